@@ -7,11 +7,14 @@
 #include <iostream>
 #include <string>
 #include <thread>
+#include <utility>
+#include <vector>
 
+#include "broker/dev_main.h"
 #include "broker/offline_main.h"
-#include "broker/options.h"
+#include "broker/options/options.h"
 #include "broker/rpc/grpc_process.h"
-#include "broker/server.h"
+#include "broker/server/server.h"
 #include "common/config/loader.h"
 #include "common/grpc_log.h"
 #include "common/lock_checks.h"
@@ -28,6 +31,9 @@ int main(int argc, char** argv) {
   penstock::OptionSet set;
   penstock::broker::DeclareOptions(&options, &set);
   penstock::broker::OfflineFlags offline;
+  penstock::broker::DevFlags dev;
+  std::vector<penstock::ProgramFlag> flags = penstock::broker::DeclareDevFlags(&dev);
+  for (penstock::ProgramFlag& flag : penstock::broker::DeclareOfflineFlags(&offline)) flags.push_back(std::move(flag));
   const penstock::ProgramText program = {
       "penstock-broker", penstock::kVersion, "Keeps tasks safe and hands them to workers.",
       "  penstock-broker                                   listen on 127.0.0.1:7420, data in ./penstock-data\n"
@@ -36,16 +42,21 @@ int main(int argc, char** argv) {
       "  penstock-broker --data-dir /var/lib/penstock --verify\n"
       "  penstock-broker --restore /backup/penstock/default --data-dir /var/lib/penstock-new\n"
       "  penstock-broker --data-dir /var/lib/penstock --repair --to /var/lib/penstock-saved\n"
-      "  penstock-broker --data-dir /backup/copy --paused-fork     look at it with penstock",
-      penstock::broker::DeclareOfflineFlags(&offline)};
+      "  penstock-broker --data-dir /backup/copy --paused-fork     look at it with penstock\n"
+      "  penstock-broker --dev                             for tests: in memory, on a free port",
+      std::move(flags)};
   if (auto code = penstock::LoadOptions(
           program, argc, argv, penstock::ReadEnvironment(), [&] { return options.Validate(); }, &set, std::cout,
           std::cerr)) {
     return *code;
   }
+  if (absl::Status status = penstock::broker::PrepareDev(dev, set, &options); !status.ok()) {
+    std::cerr << "penstock-broker: " << status.message() << "\n";
+    return penstock::kExitConfig;
+  }
   // A program that only prints a report says nothing beside it, unless something is wrong.
-  const std::string level = penstock::broker::IsOffline(offline) ? "warn" : options.log.level;
-  if (absl::Status status = penstock::SetUpLogging({level, options.log.format, options.log.file}); !status.ok()) {
+  if (penstock::broker::IsOffline(offline)) options.log.level = "warn";
+  if (absl::Status status = penstock::SetUpLogging(options.log); !status.ok()) {
     std::cerr << "penstock-broker: " << status.message() << "\n";
     return penstock::kExitConfig;
   }
@@ -67,6 +78,7 @@ int main(int argc, char** argv) {
 
   penstock::LogForGrpc(spdlog::level::warn);
   const penstock::broker::GrpcProcess grpc_process;
+  if (dev.dev) return penstock::broker::RunDev(dev, options, signals, std::cout);
   auto server = offline.paused_fork ? Server::StartPausedFork(options) : Server::Start(options);
   if (!server.ok()) {
     const std::string reason = fmt::format("cannot start: {}", penstock::ToStd(server.status().message()));

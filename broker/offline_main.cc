@@ -6,8 +6,8 @@
 #include "broker/offline/repair.h"
 #include "broker/offline/restore.h"
 #include "broker/offline/verify.h"
-#include "broker/server.h"
-#include "broker/storage/storage_files.h"
+#include "broker/server/server.h"
+#include "broker/storage/disk/storage_files.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -38,11 +38,10 @@ void Print(const OfflineFlags& flags, const Report& report, std::ostream& out) {
 }
 
 absl::StatusOr<int> Verify(const OfflineFlags& flags, const BrokerOptions& options, std::ostream& out) {
-  const absl::StatusOr<VerifyReport> verified = VerifyDataDir(options.data_dir, CoreOptions());
-  if (!verified.ok()) return WithDamageAdvice(verified.status());
-  const VerifyReport& report = *verified;
-  Print(flags, report, out);
-  return report.damaged() ? kExitDamaged : 0;
+  const absl::StatusOr<VerifyReport> report = VerifyDataDir(options.data_dir, CoreOptions());
+  if (!report.ok()) return WithDamageAdvice(report.status());
+  Print(flags, *report, out);
+  return report->damaged() ? kExitDamaged : 0;
 }
 
 absl::StatusOr<int> Repair(const OfflineFlags& flags, const BrokerOptions& options, std::ostream& out) {
@@ -83,13 +82,11 @@ std::vector<ProgramFlag> DeclareOfflineFlags(OfflineFlags* out) {
   return {
       {"--verify", "",
        "Check the data folder of a stopped broker, all of it, without changing a byte, and exit: 0 whole, 65 damaged, "
-       "78 "
-       "not to be opened.",
+       "78 not to be opened.",
        &out->verify, nullptr},
       {"--repair", "",
        "Save what can be read of a damaged data folder to a new one (--to), which is whole then, and list what is "
-       "saved "
-       "and lost. The damaged folder is not changed. Exit: 0 nothing lost, 65 something is.",
+       "saved and lost. The damaged folder is not changed. Exit: 0 nothing lost, 65 something is.",
        &out->repair, nullptr},
       {"--to", "FOLDER", "With --repair: the new data folder.", nullptr, &out->to},
       {"--restore", "FOLDER", "Make data_dir, which must be new, from a backup in this folder of backups, and exit.",
@@ -104,8 +101,7 @@ std::vector<ProgramFlag> DeclareOfflineFlags(OfflineFlags* out) {
        &out->logs},
       {"--paused-fork", "",
        "Run to look at the data folder of a stopped broker: serves what only asks, hands out nothing, fires no timer, "
-       "and "
-       "writes nothing to the folder.",
+       "and writes nothing to the folder.",
        &out->paused_fork, nullptr},
       {"-o,--output", "text|json", "How --verify, --repair and --restore print.", nullptr, &out->output},
   };
@@ -119,16 +115,10 @@ std::optional<int> RunOffline(const OfflineFlags& flags, const BrokerOptions& op
     fmt::print(err, "penstock-broker: {}\n", wrong);
     return kExitConfig;
   }
-  absl::StatusOr<int> code;
-  if (flags.verify) {
-    code = Verify(flags, options, out);
-  } else if (flags.repair) {
-    code = Repair(flags, options, out);
-  } else if (!flags.restore.empty()) {
-    code = Restore(flags, options, out);
-  } else {
-    return std::nullopt;
-  }
+  if (!IsOffline(flags)) return std::nullopt;
+  const absl::StatusOr<int> code = flags.verify   ? Verify(flags, options, out)
+                                   : flags.repair ? Repair(flags, options, out)
+                                                  : Restore(flags, options, out);
   if (code.ok()) return *code;
   fmt::print(err, "penstock-broker: {}\n", std::string(code.status().message()));
   return ExitCodeOf(code.status());

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "broker/options.h"
+#include "broker/options/options.h"
 #include "common/config/loader.h"
 
 namespace penstock::broker {

@@ -1,8 +1,8 @@
 #ifndef PENSTOCK_CLIENT_BULK_H_
 #define PENSTOCK_CLIENT_BULK_H_
 
-// Bulk jobs: the broker cancels, retries or deletes all tasks that a filter names. docs/bulk.md says what they do;
-// fields, defaults and limits: proto/penstock/v1/bulk_service.proto.
+// Bulk jobs: the broker cancels, retries, deletes or runs anew all tasks that a filter names. docs/bulk.md says what
+// they do; fields, defaults and limits: proto/penstock/v1/bulk_service.proto.
 
 #include <cstdint>
 #include <optional>
@@ -20,6 +20,7 @@ enum class BulkAction {
   kCancel = 1,  // tasks that wait or run
   kRetry = 2,   // scheduled and retryable ones run now, dead ones are redriven
   kDelete = 3,  // tasks that wait, are dead or are cancelled
+  kRerun = 4,   // finished tasks, see Client::RerunTask; those without their input are skipped
 };
 
 struct BulkJobSpec {

@@ -16,11 +16,16 @@ class CallbackScope {
   CallbackScope& operator=(const CallbackScope&) = delete;
 
   // FailedPrecondition inside a callback.
-  static absl::Status CheckMayBlock();
+  static absl::Status CheckMayBlock() {
+    if (!Inside()) return absl::OkStatus();
+    return absl::FailedPreconditionError(
+        "this call blocks, and a client's callback must not: its thread brings the answers. Use EnqueueAsync, "
+        "EnqueueManyAsync or WaitAsync there, or hand over to a thread of your own");
+  }
   static bool Inside() { return depth_ > 0; }
 
  private:
-  static thread_local int depth_;
+  static inline thread_local int depth_ = 0;
 };
 
 }  // namespace penstock

@@ -1,32 +1,24 @@
+// What the client's interface does by itself, for a broker and for a fake.
+
 #include "client/client.h"
 
+#include <algorithm>
+#include <iterator>
+
+#include "absl/time/clock.h"
 #include "client/callback_scope.h"
+#include "common/clock.h"
 #include "common/status.h"
+#include "common/status_details.h"
 
 namespace penstock {
 
 const char* ToString(TaskState state) {
-  switch (state) {
-    case TaskState::kUnknown:
-      return "unknown";
-    case TaskState::kScheduled:
-      return "scheduled";
-    case TaskState::kBlocked:
-      return "blocked";
-    case TaskState::kAvailable:
-      return "available";
-    case TaskState::kRunning:
-      return "running";
-    case TaskState::kRetryable:
-      return "retryable";
-    case TaskState::kCompleted:
-      return "completed";
-    case TaskState::kCancelled:
-      return "cancelled";
-    case TaskState::kDead:
-      return "dead";
-  }
-  return "unknown";
+  constexpr const char* kNames[] = {"unknown",   "scheduled", "blocked",   "available", "running",
+                                    "retryable", "completed", "cancelled", "dead"};
+  static_assert(std::size(kNames) == static_cast<size_t>(TaskState::kDead) + 1);
+  const auto index = static_cast<size_t>(state);
+  return kNames[index < std::size(kNames) ? index : 0];  // a later broker may have others
 }
 
 namespace {
@@ -65,6 +57,10 @@ absl::StatusOr<std::vector<EnqueueResult>> Client::EnqueueMany(std::vector<NewTa
   return EnqueueManyFuture(std::move(tasks)).get();
 }
 
+absl::StatusOr<TaskId> Client::RerunTask(TaskId) {
+  return absl::UnimplementedError("this client does not run tasks again");
+}
+
 absl::StatusOr<TaskInfo> Client::WaitTask(TaskId id, absl::Duration timeout) {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
   return WaitFuture(id, timeout).get();
@@ -101,6 +97,34 @@ absl::StatusOr<std::string> Client::ResultOf(absl::StatusOr<TaskInfo> task) {
       return absl::DeadlineExceededError(std::string("the task is still ") + ToString(task->state) +
                                          (task->waiting_reason.empty() ? "" : ": " + task->waiting_reason));
   }
+}
+
+absl::StatusOr<BulkJobInfo> BulkClient::Wait(const std::string& id, absl::Duration timeout) {
+  const absl::Duration deadline = ElapsedNow() + timeout;
+  absl::Duration pause = absl::Milliseconds(20);  // short at first, for short jobs
+  while (true) {
+    ASSIGN_OR_RETURN(BulkJobInfo job, Get(id));
+    if (job.ended()) return job;
+    if (ElapsedNow() >= deadline) return absl::DeadlineExceededError("bulk job " + id + " runs still");
+    absl::SleepFor(std::min(pause, deadline - ElapsedNow()));
+    pause = std::min(pause * 2, absl::Seconds(1));
+  }
+}
+
+absl::Status ClientOptions::Validate() const {
+  if (broker.find(':') == std::string::npos)
+    return InvalidField("broker", "write host:port, for instance localhost:7420");
+  if (timeout < absl::Milliseconds(1) || timeout > absl::Hours(24))
+    return InvalidField("timeout", "must be 1 ms to 24 h");
+  if (in_flight_bytes < (1 << 20) || in_flight_bytes > (1 << 30)) {
+    return InvalidField("in_flight_bytes", "must be 1 MiB to 1 GiB");
+  }
+  if (reconnect_min < absl::Milliseconds(1) || reconnect_max < reconnect_min) {
+    return InvalidField("reconnect_max", "must be at least reconnect_min, which must be at least 1 ms");
+  }
+  if (cert_file.empty() != key_file.empty()) return InvalidField("cert_file", "set cert_file and key_file, or neither");
+  if (ca_file.empty() && !cert_file.empty()) return InvalidField("ca_file", "is needed with cert_file");
+  return absl::OkStatus();
 }
 
 }  // namespace penstock

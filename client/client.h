@@ -127,6 +127,11 @@ class Client {
   // available already, or further. Should it have run and failed meanwhile, the repetition runs it once more at once.
   virtual absl::Status RetryTask(TaskId id) = 0;
 
+  // Enqueues the input of a finished task once more, and returns the new task. FailedPrecondition: it is not finished,
+  // or its queue did not keep its input (QueueSettings::keep_input). AlreadyExists: another task has its unique key.
+  // NotFound. Unimplemented: this client cannot.
+  virtual absl::StatusOr<TaskId> RerunTask(TaskId id);
+
   // Changes a task that waits; what is not set stays. FailedPrecondition: it runs, is finished, or its new queue
   // drains. NotFound. Aborted: it is not the revision that was asked for. ResourceExhausted: its new queue is full.
   // With kWait it is repeated as CancelTask is: if the first one had been heard and a revision was named, Aborted says

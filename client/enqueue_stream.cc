@@ -9,6 +9,7 @@
 #include "client/backoff.h"
 #include "client/call_status.h"
 #include "client/callback_scope.h"
+#include "client/proto_time.h"
 #include "common/clock.h"
 #include "common/grpc_threads.h"
 #include "common/random.h"
@@ -66,46 +67,12 @@ absl::Status TooLarge(int tasks, size_t bytes, size_t bytes_max) {
 
 }  // namespace
 
-// One gRPC stream. Deletes itself when it is over; the stream outlives it.
-class EnqueueStream::Reactor : public grpc::ClientBidiReactor<v1::EnqueueStreamRequest, v1::EnqueueStreamResponse> {
- public:
-  Reactor(EnqueueStream* stream, v1::TaskService::Stub& stub) : stream_(stream) {
-    stub.async()->EnqueueStream(&context_, this);
-    StartRead(&response_);
-    // Writes are started from other threads than gRPC's: without a hold, the call could end under them.
-    AddHold();
-    StartCall();
-  }
-  void Cancel() { context_.TryCancel(); }
-
-  void OnReadDone(bool ok) override {
-    if (!ok) return stream_->OnEnd(this);
-    stream_->OnRead(this, response_);
-    StartRead(&response_);
-  }
-  void OnWriteDone(bool ok) override { stream_->OnWriteDone(this, ok); }
-  void OnDone(const grpc::Status& status) override {
-    stream_->OnDone(this, CallStatus(status));
-    delete this;
-  }
-  void Release() {
-    if (!std::exchange(released_, true)) RemoveHold();
-  }
-
- private:
-  EnqueueStream* const stream_;
-  grpc::ClientContext context_;
-  v1::EnqueueStreamResponse response_;
-  bool released_ = false;  // guarded by the stream's mutex
-};
-
-EnqueueStream::EnqueueStream(const ClientOptions& options, std::shared_ptr<grpc::Channel> channel, const Bounds& bounds,
-                             std::shared_ptr<ChannelMaker> channels)
+EnqueueStream::EnqueueStream(const ClientOptions& options, const std::shared_ptr<grpc::Channel>& channel,
+                             const Bounds& bounds, std::shared_ptr<ChannelMaker> channels)
     : options_(options),
       bounds_(bounds),
       channels_(std::move(channels)),
-      channel_(std::move(channel)),
-      stub_(v1::TaskService::NewStub(channel_)),
+      stub_(channel),
       producer_id_(RandomBytes(16)) {
   keeper_ = std::thread([this] { Keep(); });
 }
@@ -116,20 +83,18 @@ void EnqueueStream::Stop() {
     MutexLock lock(mu_);
     stopping_ = true;
     FailAll(Gone(), &answers);
-    if (reactor_ != nullptr) {
-      reactor_->Cancel();
-      reactor_->Release();
-    }
+    if (context_ != nullptr) context_->TryCancel();
+    if (std::exchange(open_, false)) RemoveHold();
     changed_.SignalAll();
-    room_.SignalAll();
   }
   Deliver(answers);
   if (keeper_.joinable()) keeper_.join();
   MutexLock lock(mu_);
-  while (reactor_ != nullptr) changed_.Wait(mu_);
+  while (context_ != nullptr) changed_.Wait(mu_);
 }
 
 void EnqueueStream::Deliver(Answers& answers) {
+  room_.SignalAll();
   CallbackScope scope;
   for (auto& [done, result] : answers) done(std::move(result));
   // With what the callbacks hold, before Stop returns.
@@ -154,7 +119,7 @@ void EnqueueStream::Add(std::vector<v1::TaskSpec> tasks, absl::Duration deadline
     if (stopping_) refused = Gone();
     // One call at a time tries whether the broker is back, after a pause; the others fail at once.
     if (refused.ok() && options_.when_unavailable == WhenUnavailable::kFailFast && !connected_ && failures_ > 0 &&
-        (reactor_ != nullptr || ElapsedNow() < reconnect_at_)) {
+        (context_ != nullptr || ElapsedNow() < reconnect_at_)) {
       refused = absl::UnavailableError(
           fmt::format("no connection to the broker at {}: {}", options_.broker, std::string(last_error_.message())));
     }
@@ -162,11 +127,7 @@ void EnqueueStream::Add(std::vector<v1::TaskSpec> tasks, absl::Duration deadline
       refused = TooLarge(static_cast<int>(tasks.size()), bytes, message_max_);
     }
     if (refused.ok()) {
-      Call call;
-      call.tasks = static_cast<int>(tasks.size());
-      call.bytes = bytes;
-      call.deadline = deadline;
-      call.done = std::move(done);
+      Call call{static_cast<int>(tasks.size()), bytes, deadline, std::move(done)};
       budget_.OnCall();
       Append(std::move(tasks), std::move(call));
       MaybeConnect();
@@ -193,94 +154,78 @@ void EnqueueStream::Append(std::vector<v1::TaskSpec> tasks, Call call) {
 }
 
 void EnqueueStream::Seal() {
+  const uint64_t number = next_number_++;
   filling_->request.set_producer_id(producer_id_);
-  filling_->request.set_frame_number(next_number_++);
-  frames_.push_back(std::exchange(filling_, nullptr));
-  ++unsent_;
+  filling_->request.set_frame_number(number);
+  waiting_.emplace(number, std::exchange(filling_, nullptr));
 }
 
-std::shared_ptr<EnqueueStream::Frame> EnqueueStream::NextSealed(bool* wait) {
-  *wait = false;
-  if (unsent_ == 0 && !suspects_) return nullptr;
-  // After a cut all of them, otherwise the last few: frames in flight are few, since a frame grows while one is
-  // written.
+EnqueueStream::Frames::iterator EnqueueStream::NextSealed(bool* wait) {
+  // A suspect that is on its way is alone.
+  *wait = in_flight_.size() == 1 && in_flight_.begin()->second->suspect;
+  if (*wait) return waiting_.end();
   const absl::Duration now = ElapsedNow();
-  const bool in_flight = unsent_ < frames_.size();
-  std::shared_ptr<Frame> next;
-  bool suspects = false;
-  for (const auto& frame : frames_) {
-    suspects = suspects || frame->suspect;
-    // A suspect that is on its way is alone.
-    if (frame->sent && frame->suspect) *wait = true;
-    if (next != nullptr || frame->sent || frame->not_before > now || !MayBeSentAgain(*frame, now)) continue;
-    if (frame->refusals > 0 && !budget_.Take(now)) continue;
-    next = frame;
-    if (!suspects_) return next;
+  for (auto next = waiting_.begin(); next != waiting_.end(); ++next) {
+    const Frame& frame = *next->second;
+    if (frame.not_before > now || !MayBeSentAgain(frame, now)) continue;
+    if (frame.refusals > 0 && !budget_.Take(now)) continue;
+    *wait = frame.suspect && !in_flight_.empty();
+    return *wait ? waiting_.end() : next;
   }
-  suspects_ = suspects;
-  if (next != nullptr && next->suspect && in_flight) *wait = true;
-  return *wait ? nullptr : next;
+  return waiting_.end();
 }
 
 // A message costs far more than a task in it, and a write is over long before the next caller has come. So with some
 // frames under way a small one waits for an answer: which takes no longer than the commit that it could have joined.
 bool EnqueueStream::MayGrow() const {
-  return frames_.size() - unsent_ >= kFramesUnderWay && filling_->request.tasks_size() < kSmallFrameTasks &&
+  return in_flight_.size() >= kFramesUnderWay && filling_->request.tasks_size() < kSmallFrameTasks &&
          filling_->bytes < kSmallFrameBytes;
 }
 
 void EnqueueStream::WriteNext() {
-  if (reactor_ == nullptr || ended_ || writing_ != nullptr || stopping_) return;
+  if (!open_ || writing_ != nullptr) return;
   bool wait = false;
-  std::shared_ptr<Frame> next = NextSealed(&wait);
-  if (next == nullptr && !wait && filling_ != nullptr && !MayGrow()) {
+  auto next = NextSealed(&wait);
+  if (next == waiting_.end() && !wait && filling_ != nullptr && !MayGrow()) {
     Seal();
-    next = frames_.back();
+    next = std::prev(waiting_.end());
   }
-  if (next == nullptr) return;
-  next->sent = true;
-  next->first_sent = std::min(next->first_sent, ElapsedNow());
-  --unsent_;
-  writing_ = std::move(next);
-  reactor_->StartWrite(&writing_->request);
+  if (next == waiting_.end()) return;
+  writing_ = next->second;
+  writing_->first_sent = std::min(writing_->first_sent, ElapsedNow());
+  in_flight_.insert(waiting_.extract(next));
+  StartWrite(&writing_->request);
 }
 
-void EnqueueStream::OnWriteDone(Reactor* reactor, bool ok) {
+void EnqueueStream::OnWriteDone(bool ok) {
   MutexLock lock(mu_);
-  if (reactor != reactor_) return;
-  if (writing_ != nullptr) writing_->written = ok;
+  writing_->written = ok;
   writing_.reset();
   if (ok) WriteNext();  // if not, OnDone follows
 }
 
-// The broker ended the stream, or the connection broke: nothing more is written, so the call may end.
-void EnqueueStream::OnEnd(Reactor* reactor) {
-  MutexLock lock(mu_);
-  ended_ = true;
-  reactor->Release();
-}
-
-void EnqueueStream::OnRead(Reactor* reactor, v1::EnqueueStreamResponse& response) {
+void EnqueueStream::OnReadDone(bool ok) {
   Answers answers;
   {
     MutexLock lock(mu_);
-    if (reactor != reactor_) return;
+    if (!ok) {
+      // The broker ended the stream, or the connection broke: nothing more is written, so the call may end.
+      if (std::exchange(open_, false)) RemoveHold();
+      return;
+    }
     connected_ = true;
     failures_ = 0;
-    auto found =
-        std::lower_bound(frames_.begin(), frames_.end(), response.frame_number(),
-                         [](const auto& frame, uint64_t number) { return frame->request.frame_number() < number; });
-    if (found == frames_.end() || (*found)->request.frame_number() != response.frame_number()) return;
-    std::shared_ptr<Frame> frame = *found;
-    frames_.erase(found);
-    Answered(std::move(frame), response, &answers);
-    WriteNext();
+    if (const auto frame = in_flight_.extract(response_.frame_number())) {
+      Answered(frame.mapped(), response_, &answers);
+      WriteNext();
+    }
   }
-  room_.SignalAll();
   Deliver(answers);
+  StartRead(&response_);
 }
 
-void EnqueueStream::Answered(std::shared_ptr<Frame> frame, v1::EnqueueStreamResponse& response, Answers* answers) {
+void EnqueueStream::Answered(const std::shared_ptr<Frame>& frame, const v1::EnqueueStreamResponse& response,
+                             Answers* answers) {
   const auto code = static_cast<absl::StatusCode>(response.error_code());
   if (code == absl::StatusCode::kOk) {
     if (frame->refusals > 0) budget_.OnTaken();
@@ -301,30 +246,19 @@ void EnqueueStream::Answered(std::shared_ptr<Frame> frame, v1::EnqueueStreamResp
   SetDetails(response.error_details(), &status);
   const bool repeat = code == absl::StatusCode::kUnavailable ||
                       (code == absl::StatusCode::kResourceExhausted && response.has_retry_delay());
-  if (repeat) {
-    // Unavailable also says that the broker lost sight of it.
-    if (code == absl::StatusCode::kUnavailable || frame->suspect) frame->perhaps_stored = true;
-    // Otherwise the broker has nothing to remember of it.
-    if (!frame->perhaps_stored) frame->first_sent = absl::InfiniteDuration();
-    frame->suspect = false;
-    frame->written = false;
-    frame->refusal = status;
-    // The same frame again, after a while: its number makes that harmless.
-    const absl::Duration asked = response.has_retry_delay() ? absl::Seconds(response.retry_delay().seconds()) +
-                                                                  absl::Nanoseconds(response.retry_delay().nanos())
-                                                            : absl::ZeroDuration();
-    frame->not_before = ElapsedNow() + asked + Backoff(options_, ++frame->refusals);
-    frame->sent = false;
-    last_error_ = status;
-    const auto place = std::lower_bound(frames_.begin(), frames_.end(), frame, [](const auto& a, const auto& b) {
-      return a->request.frame_number() < b->request.frame_number();
-    });
-    frames_.insert(place, std::move(frame));
-    ++unsent_;
-    FailOverdue(ElapsedNow(), answers);
-    return;
-  }
-  RefuseOrSplit(*frame, status, answers);
+  if (!repeat) return RefuseOrSplit(*frame, status, answers);
+  // Unavailable also says that the broker lost sight of it.
+  if (code == absl::StatusCode::kUnavailable || frame->suspect) frame->perhaps_stored = true;
+  // Otherwise the broker has nothing to remember of it.
+  if (!frame->perhaps_stored) frame->first_sent = absl::InfiniteDuration();
+  frame->suspect = false;
+  frame->written = false;
+  frame->refusal = status;
+  // The same frame again, after a while: its number makes that harmless.
+  frame->not_before = ElapsedNow() + FromProto(response.retry_delay()) + Backoff(options_, ++frame->refusals);
+  last_error_ = status;
+  waiting_.emplace(frame->request.frame_number(), frame);
+  FailOverdue(ElapsedNow(), answers);
 }
 
 void EnqueueStream::RefuseOrSplit(Frame& frame, const absl::Status& why, Answers* answers) {
@@ -355,24 +289,27 @@ void EnqueueStream::FailCalls(Frame& frame, const absl::Status& status, Answers*
 
 void EnqueueStream::Connect() {
   connected_ = false;
-  ended_ = false;
   KeepGrpcCallbacks();
-  reactor_ = new Reactor(this, *stub_);
+  context_ = std::make_unique<grpc::ClientContext>();
+  stub_.async()->EnqueueStream(context_.get(), this);
+  StartRead(&response_);
+  // Writes are started from other threads than gRPC's: without a hold, the call could end under them.
+  AddHold();
+  open_ = true;
+  StartCall();
 }
 
 void EnqueueStream::MaybeConnect() {
-  if (reactor_ != nullptr || stopping_ || (frames_.empty() && filling_ == nullptr)) return;
+  if (context_ != nullptr || stopping_ || (waiting_.empty() && filling_ == nullptr)) return;
   if (ElapsedNow() >= reconnect_at_) Connect();
 }
 
-void EnqueueStream::OnDone(Reactor*, const absl::Status& status) {
+void EnqueueStream::OnDone(const grpc::Status& result) {
+  const absl::Status status = CallStatus(result);
   Answers answers;
   {
     MutexLock lock(mu_);
-    // No further stream before the callbacks have returned: Stop waits for this one.
-    ended_ = true;
-    writing_.reset();
-    if (absl::IsResourceExhausted(status) && unsent_ < frames_.size()) {
+    if (absl::IsResourceExhausted(status) && !in_flight_.empty()) {
       OnRefused(status, &answers);
     } else {
       OnCut(status, &answers);
@@ -380,10 +317,11 @@ void EnqueueStream::OnDone(Reactor*, const absl::Status& status) {
     connected_ = false;
     FailOverdue(ElapsedNow(), &answers);
   }
-  room_.SignalAll();
   Deliver(answers);
+  std::unique_ptr<grpc::ClientContext> over;  // destroyed without the lock
   MutexLock lock(mu_);
-  reactor_ = nullptr;
+  // No further stream before the callbacks have returned: Stop waits for this one.
+  over.swap(context_);
   MaybeConnect();
   WriteNext();
   changed_.SignalAll();
@@ -393,29 +331,24 @@ void EnqueueStream::OnRefused(const absl::Status& status, Answers* answers) {
   const std::optional<size_t> max = MessageMaxIn(status);
   if (max) message_max_ = *max;
   if (filling_ != nullptr) Seal();  // It may be too large, too.
-  std::vector<std::shared_ptr<Frame>> in_flight;
-  for (const auto& frame : frames_) {
-    if (std::exchange(frame->sent, false)) in_flight.push_back(frame);
-    frame->written = false;
-  }
-  const int ended_alone = in_flight.size() == 1 ? ++in_flight[0]->ended_alone : 0;
-  const auto is_too_large = [&](const auto& frame) { return max && frame->request.ByteSizeLong() > *max; };
-  // Of those that are too large none was stored. Of one that ended its streams for no reason that we know, who knows.
+  const int ended_alone = in_flight_.size() == 1 ? ++in_flight_.begin()->second->ended_alone : 0;
   std::vector<std::shared_ptr<Frame>> refused;
-  std::copy_if(frames_.begin(), frames_.end(), std::back_inserter(refused), is_too_large);
+  const auto refuse_if_too_large = [&](const auto& numbered) {
+    if (!max || numbered.second->request.ByteSizeLong() <= *max) return false;
+    refused.push_back(numbered.second);
+    return true;
+  };
+  std::erase_if(in_flight_, refuse_if_too_large);
+  std::erase_if(waiting_, refuse_if_too_large);
+  // Of those that are too large none was stored. Of one that ended its streams for no reason that we know, who knows.
   const bool in_doubt = refused.empty() && ended_alone >= kEndsAlone;
-  if (in_doubt) refused.push_back(in_flight[0]);
-  const auto is_refused = [&](const auto& frame) { return frame == refused[0] || is_too_large(frame); };
-  if (refused.empty()) {
-    for (const auto& frame : in_flight) frame->suspect = true;
-    suspects_ = true;
-  } else {
-    std::erase_if(frames_, is_refused);
-    std::erase_if(in_flight, is_refused);
-    // Some of the others may have been stored before the stream ended.
-    for (const auto& frame : in_flight) frame->perhaps_stored = true;
+  if (in_doubt) refused.push_back(in_flight_.extract(in_flight_.begin()).mapped());
+  for (const auto& [number, frame] : in_flight_) {
+    frame->written = false;
+    // If it is known who is to blame, the others may have been stored before the stream ended.
+    (refused.empty() ? frame->suspect : frame->perhaps_stored) = true;
   }
-  unsent_ = frames_.size();
+  waiting_.merge(in_flight_);
   for (const auto& frame : refused) {
     if (in_doubt) {
       FailCalls(*frame,
@@ -445,14 +378,12 @@ void EnqueueStream::OnCut(const absl::Status& status, Answers* answers) {
   last_error_ = why.value_or(status);
   // The next broker may have other limits.
   message_max_ = std::numeric_limits<size_t>::max();
-  for (const auto& frame : frames_) {
-    const bool sent = std::exchange(frame->sent, false);
-    const bool written = std::exchange(frame->written, false);
-    if (written || (sent && connected_)) frame->perhaps_stored = true;
+  for (const auto& [number, frame] : in_flight_) {
+    if (std::exchange(frame->written, false) || connected_) frame->perhaps_stored = true;
     // Not even a connection came about: nothing reached the broker.
     if (!frame->perhaps_stored && !frame->suspect) frame->first_sent = absl::InfiniteDuration();
   }
-  unsent_ = frames_.size();
+  waiting_.merge(in_flight_);
   // What is not known yet the next attempt tells, which comes soon.
   failures_ = why ? failures_ + 1 : 1;
   reconnect_at_ = ElapsedNow() + Backoff(options_, failures_);
@@ -465,26 +396,21 @@ void EnqueueStream::OnCut(const absl::Status& status, Answers* answers) {
 
 void EnqueueStream::FailAll(const absl::Status& status, Answers* answers) {
   if (filling_ != nullptr) Seal();
-  for (const auto& frame : frames_) {
-    for (Call& call : frame->calls) {
-      if (call.done) answers->emplace_back(std::exchange(call.done, nullptr), status);
-    }
-  }
-  frames_.clear();
-  unsent_ = 0;
-  bytes_ = 0;
+  waiting_.merge(in_flight_);
+  for (const auto& [number, frame] : waiting_) FailCalls(*frame, status, answers);
+  waiting_.clear();
 }
 
 void EnqueueStream::FailOverdue(absl::Duration now, Answers* answers) {
   const std::string why = last_error_.ok() ? "no answer from the broker in time" : std::string(last_error_.message());
   const bool fail_fast = options_.when_unavailable == WhenUnavailable::kFailFast;
-  auto fail = [&](Frame& frame) {
+  const auto fail = [&](Frame& frame, bool sent) {
     bool wanted = false;
-    const bool too_old = !frame.sent && !MayBeSentAgain(frame, now);
+    const bool too_old = !sent && !MayBeSentAgain(frame, now);
     const bool perhaps_stored = frame.perhaps_stored || frame.suspect;
     for (Call& call : frame.calls) {
       if (!call.done) continue;
-      const bool refused = !frame.sent && !frame.refusal.ok();
+      const bool refused = !sent && !frame.refusal.ok();
       const bool in_vain = refused && (fail_fast || call.deadline <= frame.not_before);
       if (call.deadline > now && !in_vain && !too_old) {
         wanted = true;
@@ -499,17 +425,16 @@ void EnqueueStream::FailOverdue(absl::Duration now, Answers* answers) {
     }
     return wanted;
   };
-  if (filling_ != nullptr) fail(*filling_);
+  if (filling_ != nullptr) fail(*filling_, false);
+  for (const auto& [number, frame] : in_flight_) fail(*frame, true);
   // A frame that nobody waits for any more is not sent again.
   size_t dropped_bytes = 0;
-  std::erase_if(frames_, [&](const std::shared_ptr<Frame>& frame) {
-    if (fail(*frame) || frame->sent) return false;
-    dropped_bytes += frame->bytes;
+  std::erase_if(waiting_, [&](const auto& numbered) {
+    if (fail(*numbered.second, false)) return false;
+    dropped_bytes += numbered.second->bytes;
     return true;
   });
   bytes_ -= dropped_bytes;
-  unsent_ = static_cast<size_t>(
-      std::count_if(frames_.begin(), frames_.end(), [](const auto& frame) { return !frame->sent; }));
 }
 
 void EnqueueStream::Keep() {
@@ -518,14 +443,12 @@ void EnqueueStream::Keep() {
     KeepGrpcAwake();
     {
       MutexLock lock(mu_);
-      if (stopping_) return;
-      changed_.WaitFor(mu_, kKeep);
+      if (!stopping_) changed_.WaitFor(mu_, kKeep);
       if (stopping_) return;
       FailOverdue(ElapsedNow(), &answers);
       MaybeConnect();
       WriteNext();
     }
-    room_.SignalAll();
     Deliver(answers);
   }
 }

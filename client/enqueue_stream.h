@@ -2,9 +2,9 @@
 #define PENSTOCK_CLIENT_ENQUEUE_STREAM_H_
 
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <limits>
+#include <map>
 #include <memory>
 #include <string>
 #include <thread>
@@ -14,8 +14,8 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "client/backoff.h"
 #include "client/client_options.h"
-#include "client/retry_budget.h"
 #include "client/task.h"
 #include "common/channel.h"
 #include "common/mutex.h"
@@ -41,7 +41,7 @@ namespace penstock {
 //
 // One mutex for everything. Callbacks run on gRPC's threads or the keeper's, or on that of Add or Stop, without the
 // mutex and in a CallbackScope.
-class EnqueueStream {
+class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, v1::EnqueueStreamResponse> {
  public:
   using Done = std::function<void(absl::StatusOr<std::vector<EnqueueResult>>)>;
 
@@ -52,11 +52,9 @@ class EnqueueStream {
   };
 
   // `channels` made the channel, and says why it does not connect. Null: gRPC's words will do.
-  EnqueueStream(const ClientOptions& options, std::shared_ptr<grpc::Channel> channel, const Bounds& bounds,
+  EnqueueStream(const ClientOptions& options, const std::shared_ptr<grpc::Channel>& channel, const Bounds& bounds,
                 std::shared_ptr<ChannelMaker> channels = nullptr);
-  EnqueueStream(const ClientOptions& options, std::shared_ptr<grpc::Channel> channel)
-      : EnqueueStream(options, std::move(channel), Bounds()) {}
-  ~EnqueueStream() { Stop(); }
+  ~EnqueueStream() override { Stop(); }
 
   // One call: tasks that are stored together or not at all. Blocks while too much is on its way, until the deadline (by
   // ElapsedNow, like all moments here); in a CallbackScope never. `done` is called once.
@@ -77,7 +75,6 @@ class EnqueueStream {
     size_t bytes = 0;                                       // of the calls
     absl::Duration not_before = -absl::InfiniteDuration();  // the broker asked for patience
     absl::Duration first_sent = absl::InfiniteDuration();   // the first time that may have brought it to the broker
-    bool sent = false;                                      // on this stream
     bool written = false;                                   // on this stream, as far as gRPC knows
     absl::Status refusal;                                   // of the broker's, that asked to send the frame again
     int refusals = 0;                                       // in a row
@@ -85,7 +82,7 @@ class EnqueueStream {
     bool suspect = false;                                   // was in flight when a stream ended over one of its frames
     int ended_alone = 0;                                    // streams that ended with nothing but this in flight
   };
-  class Reactor;
+  using Frames = std::map<uint64_t, std::shared_ptr<Frame>>;  // by their numbers
   using Answer = std::pair<Done, absl::StatusOr<std::vector<EnqueueResult>>>;
   using Answers = std::vector<Answer>;
 
@@ -95,23 +92,22 @@ class EnqueueStream {
   bool MayGrow() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // Starts the next write if the stream is free and there is one.
   void WriteNext() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
-  // The frame to write next, of those that are sealed; null: none. `wait`: nothing else may be written either.
-  std::shared_ptr<Frame> NextSealed(bool* wait) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  // The frame to write next, of those that wait; the end: none. `wait`: nothing else may be written either.
+  Frames::iterator NextSealed(bool* wait) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   bool MayBeSentAgain(const Frame& frame, absl::Duration now) const {
     return now < frame.first_sent + bounds_.send_again;
   }
 
-  void OnWriteDone(Reactor* reactor, bool ok);
-  void OnEnd(Reactor* reactor);
-  void OnRead(Reactor* reactor, v1::EnqueueStreamResponse& response);
-  void OnDone(Reactor* reactor, const absl::Status& status);
-  void Answered(std::shared_ptr<Frame> frame, v1::EnqueueStreamResponse& response, Answers* answers)
+  void OnReadDone(bool ok) override;
+  void OnWriteDone(bool ok) override;
+  void OnDone(const grpc::Status& result) override;
+  void Answered(const std::shared_ptr<Frame>& frame, const v1::EnqueueStreamResponse& response, Answers* answers)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // The stream ended because a message was too large, or so it seems.
   void OnRefused(const absl::Status& status, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // The stream ended for any other reason.
   void OnCut(const absl::Status& status, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
-  // What becomes of a frame that was refused and is not in frames_ any more. A frame of one call: it fails. Otherwise
+  // What becomes of a frame that was refused and is taken out already. A frame of one call: it fails. Otherwise
   // each call is sent again in a frame of its own.
   void RefuseOrSplit(Frame& frame, const absl::Status& why, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void FailCalls(Frame& frame, const absl::Status& status, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
@@ -125,29 +121,28 @@ class EnqueueStream {
   void FailOverdue(absl::Duration now, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // Connects again, sends what was to wait, fails calls whose time is up.
   void Keep();
-  static void Deliver(Answers& answers);
+  // Without the lock. Calls that wait for room look again.
+  void Deliver(Answers& answers);
 
   const ClientOptions options_;
   const Bounds bounds_;
   const std::shared_ptr<ChannelMaker> channels_;
-  const std::shared_ptr<grpc::Channel> channel_;
-  const std::unique_ptr<v1::TaskService::Stub> stub_;
+  v1::TaskService::Stub stub_;
   const std::string producer_id_;
+  v1::EnqueueStreamResponse response_;  // being read
 
   Mutex mu_;
   CondVar room_;     // bytes_ fell
-  CondVar changed_;  // the reactor's end, work for the keeper
+  CondVar changed_;  // the stream's end, work for the keeper
   uint64_t next_number_ ABSL_GUARDED_BY(mu_) = 1;
   std::shared_ptr<Frame> filling_ ABSL_GUARDED_BY(mu_);
-  // Sealed and not answered, in the order of their numbers.
-  std::deque<std::shared_ptr<Frame>> frames_ ABSL_GUARDED_BY(mu_);
-  size_t unsent_ ABSL_GUARDED_BY(mu_) = 0;      // of frames_, those not sent on this stream
-  bool suspects_ ABSL_GUARDED_BY(mu_) = false;  // there may be some in frames_
+  Frames waiting_ ABSL_GUARDED_BY(mu_);    // sealed, and not sent on this stream
+  Frames in_flight_ ABSL_GUARDED_BY(mu_);  // sent on this stream, and not answered
   size_t bytes_ ABSL_GUARDED_BY(mu_) = 0;
   // The largest message that the broker takes, once it has refused one; forgotten with the connection.
   size_t message_max_ ABSL_GUARDED_BY(mu_) = std::numeric_limits<size_t>::max();
-  Reactor* reactor_ ABSL_GUARDED_BY(mu_) = nullptr;
-  bool ended_ ABSL_GUARDED_BY(mu_) = false;  // the reactor takes no more writes
+  std::unique_ptr<grpc::ClientContext> context_ ABSL_GUARDED_BY(mu_);  // of the stream; null: there is none
+  bool open_ ABSL_GUARDED_BY(mu_) = false;                             // it takes writes, and is held
   std::shared_ptr<Frame> writing_ ABSL_GUARDED_BY(mu_);
   bool connected_ ABSL_GUARDED_BY(mu_) = false;  // the stream has answered
   int failures_ ABSL_GUARDED_BY(mu_) = 0;

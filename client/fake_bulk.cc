@@ -10,16 +10,12 @@ namespace penstock {
 namespace {
 
 std::vector<TaskState> StatesOf(BulkAction action) {
-  switch (action) {
-    case BulkAction::kCancel:
-      return {TaskState::kScheduled, TaskState::kAvailable, TaskState::kRunning, TaskState::kRetryable};
-    case BulkAction::kRetry:
-      return {TaskState::kScheduled, TaskState::kRetryable, TaskState::kDead};
-    case BulkAction::kDelete:
-      return {TaskState::kScheduled, TaskState::kAvailable, TaskState::kRetryable, TaskState::kDead,
-              TaskState::kCancelled};
+  if (action == BulkAction::kCancel) {
+    return {TaskState::kScheduled, TaskState::kAvailable, TaskState::kRunning, TaskState::kRetryable};
   }
-  return {};
+  if (action == BulkAction::kRetry) return {TaskState::kScheduled, TaskState::kRetryable, TaskState::kDead};
+  if (action == BulkAction::kRerun) return {TaskState::kCompleted, TaskState::kCancelled, TaskState::kDead};
+  return {TaskState::kScheduled, TaskState::kAvailable, TaskState::kRetryable, TaskState::kDead, TaskState::kCancelled};
 }
 
 }  // namespace
@@ -37,10 +33,7 @@ absl::StatusOr<BulkJobInfo> FakeBulk::Start(BulkJobSpec spec, const std::string&
   }
   if (!request_id.empty()) {
     MutexLock lock(mu_);
-    const auto known = requests_.find(request_id);
-    if (known != requests_.end()) {
-      return *std::find_if(jobs_.begin(), jobs_.end(), [&](const BulkJobInfo& job) { return job.id == known->second; });
-    }
+    if (const auto known = requests_.find(request_id); known != requests_.end()) return known->second;
   }
   ASSIGN_OR_RETURN(std::vector<TaskId> tasks, find_(spec.filter));
   if (spec.limit > 0 && tasks.size() > spec.limit) tasks.resize(spec.limit);
@@ -55,7 +48,7 @@ absl::StatusOr<BulkJobInfo> FakeBulk::Start(BulkJobSpec spec, const std::string&
   job.spec = std::move(spec);
   MutexLock lock(mu_);
   job.id = "b" + std::to_string(jobs_.size() + 1);
-  if (!request_id.empty()) requests_[request_id] = job.id;
+  if (!request_id.empty()) requests_[request_id] = job;
   return jobs_.emplace_back(std::move(job));
 }
 

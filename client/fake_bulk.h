@@ -31,7 +31,7 @@ class FakeBulk final : public BulkClient {
   const Change change_;
   mutable Mutex mu_;
   std::vector<BulkJobInfo> jobs_ ABSL_GUARDED_BY(mu_);
-  std::map<std::string, std::string> requests_ ABSL_GUARDED_BY(mu_);  // id of the job by that of the request
+  std::map<std::string, BulkJobInfo> requests_ ABSL_GUARDED_BY(mu_);  // jobs by the ids of their requests
 };
 
 }  // namespace penstock

@@ -60,6 +60,8 @@ class FakeClient : public Client {
   void SetExplanation(TaskId id, TaskExplanation explanation);
   absl::StatusOr<bool> CancelTask(TaskId id, const std::string& reason = "") override;
   absl::Status RetryTask(TaskId id) override;
+  // Of every task that the test has ended, whatever its queue keeps.
+  absl::StatusOr<TaskId> RerunTask(TaskId id) override;
   // Of a task that the test has not ended. Enqueued() shows it as it is now.
   absl::StatusOr<ChangedTask> UpdateTask(TaskId id, const TaskChange& change) override;
   // Enqueued() does not have it any more. Who waits for it is told NotFound.
@@ -75,51 +77,51 @@ class FakeClient : public Client {
   ThrottleClient& Throttles() override { return throttles_; }
 
  private:
-  absl::StatusOr<EnqueueResult> AddLocked(NewTask task) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
-  absl::StatusOr<std::vector<EnqueueResult>> AddMany(std::vector<NewTask> tasks);
-  EnqueuedTask* EnqueuedLocked(TaskId id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
-  absl::StatusOr<TaskInfo> FindLocked(TaskId id) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  // Whoever ends or logs a task that was never enqueued makes one that has no id in its info.
+  struct Known {
+    NewTask task;   // as it is now
+    TaskInfo info;  // what became of it
+    std::vector<TaskLogLine> log_lines;
+    std::vector<WaitCallback> waiters;
+
+    TaskInfo Tell() const;  // both together, as a broker tells it
+  };
   struct Subscription {
     std::string queue;
     SubscribeOptions options;
     SubscribeCallback told;
   };
+
+  absl::StatusOr<std::vector<EnqueueResult>> Add(std::vector<NewTask> tasks);
+  EnqueueResult AddLocked(NewTask task) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  absl::StatusOr<TaskInfo> InfoLocked(TaskId id) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   absl::StatusOr<std::vector<TaskId>> Find(const TaskFilter& filter) const;
-  absl::Status ChangeForBulk(const BulkJobSpec& spec, TaskId id);
-  // The task is gone; answers who waits for it and is to be told.
-  std::vector<WaitCallback> ForgetLocked(TaskId id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
-  void TellGone(const std::vector<WaitCallback>& waiters);
-  // Tells those who wait for the task, which has just ended.
-  void TellWaiters(TaskId id);
+  absl::Status Forget(TaskId id, bool even_completed);
+  // Ends a task with its result, its error or the reason, and tells those who wait for it or have subscribed. An error:
+  // it is to be cancelled, and is unknown or finished.
+  absl::Status End(TaskId id, TaskState state, std::string text);
 
   FakeThrottles throttles_;
   FakeBulk bulk_{[this](const TaskFilter& filter) { return Find(filter); },
-                 [this](const BulkJobSpec& spec, TaskId id) { return ChangeForBulk(spec, id); }};
+                 [this](const BulkJobSpec& spec, TaskId id) {
+                   if (spec.action == BulkAction::kCancel) return CancelTask(id, spec.reason).status();
+                   if (spec.action == BulkAction::kRerun) return RerunTask(id).status();
+                   return spec.action == BulkAction::kRetry ? RetryTask(id) : DeleteTask(id);
+                 }};
   FakeQueues queues_{[this](const TaskFilter& filter) { return Find(filter); },
-                     [this](TaskId id) {
-                       std::vector<WaitCallback> waiters;
-                       {
-                         MutexLock lock(mu_);
-                         waiters = ForgetLocked(id);
-                       }
-                       TellGone(waiters);
-                     }};
+                     [this](TaskId id) { (void)Forget(id, /*even_completed=*/true); }};
   FakeSchedules schedules_{[this](NewTask task) -> absl::StatusOr<TaskId> {
-    MutexLock lock(mu_);
-    absl::StatusOr<EnqueueResult> result = AddLocked(std::move(task));
-    if (!result.ok()) return result.status();
-    return result->id;
+    const auto results = Add({std::move(task)});
+    if (!results.ok()) return results.status();
+    return results->front().id;
   }};
   mutable Mutex mu_;
   CondVar changed_;
   absl::Status fail_ ABSL_GUARDED_BY(mu_);
-  std::vector<EnqueuedTask> enqueued_ ABSL_GUARDED_BY(mu_);
   uint64_t next_id_ ABSL_GUARDED_BY(mu_) = 1;
-  std::map<TaskId, TaskInfo> tasks_ ABSL_GUARDED_BY(mu_);
-  std::multimap<TaskId, WaitCallback> waiters_ ABSL_GUARDED_BY(mu_);
+  std::map<TaskId, Known> tasks_ ABSL_GUARDED_BY(mu_);
   std::map<std::string, TaskId> unique_ ABSL_GUARDED_BY(mu_);  // by queue and key
   std::map<TaskId, TaskExplanation> explanations_ ABSL_GUARDED_BY(mu_);
-  std::map<TaskId, std::vector<TaskLogLine>> log_lines_ ABSL_GUARDED_BY(mu_);
   std::vector<std::weak_ptr<Subscription>> subscriptions_ ABSL_GUARDED_BY(mu_);
 };
 

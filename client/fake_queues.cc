@@ -1,33 +1,37 @@
 #include "client/fake_queues.h"
 
-#include "absl/time/clock.h"
-#include "client/task_spec.h"
+#include "client/messages.h"
 #include "common/clock.h"
 #include "common/names.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/units.h"
 #include "fmt/format.h"
+#include "google/protobuf/util/field_mask_util.h"
 
 namespace penstock {
 namespace {
 
 constexpr absl::Duration kDay = absl::Hours(24);
 
-// Those of a broker without configuration.
-QueueSettings Defaults() {
-  QueueSettings settings;
-  settings.durability = Durability::kSync;
-  settings.retry_policy = TaskRetryPolicy{20, BackoffKind::kExponential, absl::Seconds(1), 2, absl::Hours(1), 1};
-  settings.run_timeout = absl::Minutes(30);
-  settings.result_retention = kDay;
-  settings.dead_retention = 30 * kDay;
-  settings.max_waiting = 0;
-  settings.max_waiting_bytes = 0;
-  settings.overflow_policy = OverflowPolicy::kReject;
-  settings.dead_key_policy = DeadKeyPolicy::kRelease;
-  settings.group_weights.emplace();
-  return settings;
+QueueInfo NewQueue(const std::string& name) {
+  QueueInfo info;
+  info.name = name;
+  // Those of a broker without configuration.
+  info.settings = {
+      .durability = Durability::kSync,
+      .retry_policy = TaskRetryPolicy{20, BackoffKind::kExponential, absl::Seconds(1), 2, absl::Hours(1), 1},
+      .run_timeout = absl::Minutes(30),
+      .result_retention = kDay,
+      .dead_retention = 30 * kDay,
+      .max_waiting = 0,
+      .max_waiting_bytes = 0,
+      .overflow_policy = OverflowPolicy::kReject,
+      .dead_key_policy = DeadKeyPolicy::kRelease,
+      .group_weights = std::map<std::string, double>(),
+      .keep_input = false};
+  info.create_time = WallNow();
+  return info;
 }
 
 absl::Status CheckSpan(const std::string& name, const std::optional<absl::Duration>& span, absl::Duration least,
@@ -45,71 +49,45 @@ absl::Status Apply(const QueueSettings& change, QueueSettings* settings) {
   if (change.cancelled_retention != kAsCompleted) {
     RETURN_IF_ERROR(CheckSpan("cancelled_retention", change.cancelled_retention, absl::ZeroDuration(), 365 * kDay));
   }
-  if (change.retry_policy) {
-    v1::RetryPolicy checked;
-    RETURN_IF_ERROR(FillRetryPolicy(*change.retry_policy, &checked));
+  ASSIGN_OR_RETURN(const v1::UpdateQueueRequest request, ToRequest("", change));
+  for (const auto& [group, weight] : change.group_weights.value_or(std::map<std::string, double>())) {
+    if (weight >= 0.001 && weight <= 1'000) continue;
+    return InvalidField("queue.settings.group_weights",
+                        fmt::format("must be 0.001 to 1000, that of group {} is {}", group, weight));
   }
-  if (change.group_weights) {
-    for (const auto& [group, weight] : *change.group_weights) {
-      if (weight >= 0.001 && weight <= 1'000) continue;
-      return InvalidField("queue.settings.group_weights",
-                          fmt::format("must be 0.001 to 1000, that of group {} is {}", group, weight));
-    }
-  }
-  QueueSettings changed = *settings;
-  const auto set = [](const auto& from, auto* to) {
-    if (from) *to = from;
-  };
-  set(change.durability, &changed.durability);
-  set(change.retry_policy, &changed.retry_policy);
-  set(change.run_timeout, &changed.run_timeout);
-  set(change.result_retention, &changed.result_retention);
-  set(change.cancelled_retention, &changed.cancelled_retention);
-  if (changed.cancelled_retention == kAsCompleted) changed.cancelled_retention.reset();
-  set(change.dead_retention, &changed.dead_retention);
-  set(change.max_waiting, &changed.max_waiting);
-  set(change.max_waiting_bytes, &changed.max_waiting_bytes);
-  set(change.overflow_policy, &changed.overflow_policy);
-  set(change.dead_key_policy, &changed.dead_key_policy);
-  set(change.group_weights, &changed.group_weights);
-  if (change.overflow_policy == OverflowPolicy::kDropOldest && changed.max_waiting == 0 &&
-      changed.max_waiting_bytes == 0) {
+  ASSIGN_OR_RETURN(v1::UpdateQueueRequest changed, ToRequest("", *settings));
+  google::protobuf::util::FieldMaskUtil::MergeOptions replace;
+  replace.set_replace_message_fields(true);
+  replace.set_replace_repeated_fields(true);
+  google::protobuf::util::FieldMaskUtil::MergeMessageTo(request.queue(), request.update_mask(), replace,
+                                                        changed.mutable_queue());
+  const v1::QueueSettings& all = changed.queue().settings();
+  if (change.overflow_policy == OverflowPolicy::kDropOldest && all.max_waiting() == 0 && all.max_waiting_bytes() == 0) {
     return InvalidField("queue.settings.overflow_policy",
                         "drops nothing without a limit; give max_waiting or max_waiting_bytes, too, or leave it out");
   }
-  *settings = std::move(changed);
+  *settings = ToSettings(all);
   return absl::OkStatus();
-}
-
-QueueInfo NewQueue(const std::string& name) {
-  QueueInfo info;
-  info.name = name;
-  info.settings = Defaults();
-  info.create_time = WallNow();
-  return info;
 }
 
 }  // namespace
 
 absl::StatusOr<FakeQueues::Kept*> FakeQueues::FindLocked(const std::string& name) {
-  auto found = queues_.find(name);
+  const auto found = queues_.find(name);
   if (found == queues_.end()) return absl::NotFoundError("there is no queue " + name);
   return &found->second;
 }
 
 absl::Status FakeQueues::Admit(const std::string& name) {
   MutexLock lock(mu_);
-  const auto [queue, added] = queues_.try_emplace(name);
-  if (added) queue->second.info = NewQueue(name);
-  if (!queue->second.info.draining) return absl::OkStatus();
+  const Kept& kept = queues_.try_emplace(name, Kept{NewQueue(name), {}}).first->second;
+  if (!kept.info.draining) return absl::OkStatus();
   return absl::FailedPreconditionError("queue " + name + " is draining and takes no tasks");
 }
 
 void FakeQueues::Hold(const std::string& queue, const HeldKey& key) {
   MutexLock lock(mu_);
-  const auto [kept, added] = queues_.try_emplace(queue);
-  if (added) kept->second.info = NewQueue(queue);
-  kept->second.keys.insert_or_assign(key.key, key);
+  queues_.try_emplace(queue, Kept{NewQueue(queue), {}}).first->second.keys.insert_or_assign(key.key, key);
 }
 
 absl::StatusOr<QueueInfo> FakeQueues::Create(const std::string& name, const QueueSettings& settings) {
@@ -117,10 +95,8 @@ absl::StatusOr<QueueInfo> FakeQueues::Create(const std::string& name, const Queu
   QueueInfo info = NewQueue(name);
   RETURN_IF_ERROR(Apply(settings, &info.settings));
   MutexLock lock(mu_);
-  if (!queues_.try_emplace(name, Kept{info, {}}).second) {
-    return absl::AlreadyExistsError("queue " + name + " exists already");
-  }
-  return info;
+  if (queues_.try_emplace(name, Kept{info, {}}).second) return info;
+  return absl::AlreadyExistsError("queue " + name + " exists already");
 }
 
 absl::StatusOr<QueueInfo> FakeQueues::Update(const std::string& name, const QueueSettings& settings) {
@@ -132,22 +108,20 @@ absl::StatusOr<QueueInfo> FakeQueues::Update(const std::string& name, const Queu
   return Get(name);
 }
 
+std::vector<TaskId> FakeQueues::TasksOf(const std::string& name, std::vector<TaskState> states) const {
+  return find_({.queue = name, .states = std::move(states)}).value_or(std::vector<TaskId>());
+}
+
 void FakeQueues::Count(QueueInfo* info) const {
-  const auto count = [&](std::vector<TaskState> states) -> uint64_t {
-    TaskFilter filter;
-    filter.queue = info->name;
-    filter.states = std::move(states);
-    const auto found = find_(filter);
-    return found.ok() ? found->size() : 0;
-  };
-  info->scheduled = count({TaskState::kScheduled});
-  info->available = count({TaskState::kAvailable});
-  info->running = count({TaskState::kRunning});
-  info->retryable = count({TaskState::kRetryable});
-  info->dead = info->dead_total = count({TaskState::kDead});
-  info->completed_total = count({TaskState::kCompleted});
-  info->cancelled_total = count({TaskState::kCancelled});
-  info->enqueued_total = count({});
+  const auto count = [&](TaskState state) { return TasksOf(info->name, {state}).size(); };
+  info->scheduled = count(TaskState::kScheduled);
+  info->available = count(TaskState::kAvailable);
+  info->running = count(TaskState::kRunning);
+  info->retryable = count(TaskState::kRetryable);
+  info->dead = info->dead_total = count(TaskState::kDead);
+  info->completed_total = count(TaskState::kCompleted);
+  info->cancelled_total = count(TaskState::kCancelled);
+  info->enqueued_total = TasksOf(info->name, {}).size();
 }
 
 absl::StatusOr<QueueInfo> FakeQueues::Get(const std::string& name) {
@@ -171,46 +145,37 @@ absl::StatusOr<std::vector<QueueInfo>> FakeQueues::List() {
   return all;
 }
 
-absl::Status FakeQueues::Change(const std::string& name, const std::function<void(QueueInfo&)>& change) {
+absl::Status FakeQueues::Pause(const std::string& name, const QueuePart& part, absl::Duration duration) {
   MutexLock lock(mu_);
   ASSIGN_OR_RETURN(Kept * kept, FindLocked(name));
-  change(kept->info);
+  QueueInfo& info = kept->info;
+  std::erase_if(info.pauses, [&](const QueuePause& pause) { return pause.part == part; });
+  info.pauses.push_back({.part = part});
+  if (duration != absl::InfiniteDuration()) info.pauses.back().end_time = WallNow() + duration;
+  if (part == QueuePart()) info.paused = true;
   return absl::OkStatus();
 }
 
-absl::Status FakeQueues::Pause(const std::string& name, const QueuePart& part, absl::Duration duration) {
-  return Change(name, [&](QueueInfo& info) {
-    std::erase_if(info.pauses, [&](const QueuePause& pause) { return pause.part == part; });
-    info.pauses.push_back({.part = part});
-    if (duration != absl::InfiniteDuration()) info.pauses.back().end_time = WallNow() + duration;
-    if (part == QueuePart()) info.paused = true;
-  });
-}
-
 absl::Status FakeQueues::Drain(const std::string& name) {
-  return Change(name, [](QueueInfo& info) { info.draining = true; });
+  MutexLock lock(mu_);
+  ASSIGN_OR_RETURN(Kept * kept, FindLocked(name));
+  kept->info.draining = true;
+  return absl::OkStatus();
 }
 
 absl::Status FakeQueues::Resume(const std::string& name, const QueuePart& part) {
-  return Change(name, [&](QueueInfo& info) {
-    std::erase_if(info.pauses, [&](const QueuePause& pause) { return pause.part == part; });
-    if (part == QueuePart()) info.paused = info.draining = false;
-  });
-}
-
-uint64_t FakeQueues::DeleteTasks(const std::string& name, std::vector<TaskState> states) {
-  TaskFilter filter;
-  filter.queue = name;
-  filter.states = std::move(states);
-  const auto found = find_(filter);
-  if (!found.ok()) return 0;
-  for (TaskId task : *found) forget_(task);
-  return found->size();
+  MutexLock lock(mu_);
+  ASSIGN_OR_RETURN(Kept * kept, FindLocked(name));
+  std::erase_if(kept->info.pauses, [&](const QueuePause& pause) { return pause.part == part; });
+  if (part == QueuePart()) kept->info.paused = kept->info.draining = false;
+  return absl::OkStatus();
 }
 
 absl::StatusOr<uint64_t> FakeQueues::Purge(const std::string& name) {
   RETURN_IF_ERROR(Get(name).status());
-  return DeleteTasks(name, {TaskState::kScheduled, TaskState::kAvailable, TaskState::kRetryable});
+  const auto tasks = TasksOf(name, {TaskState::kScheduled, TaskState::kAvailable, TaskState::kRetryable});
+  for (TaskId task : tasks) forget_(task);
+  return tasks.size();
 }
 
 absl::Status FakeQueues::Delete(const std::string& name, bool force) {
@@ -219,7 +184,7 @@ absl::Status FakeQueues::Delete(const std::string& name, bool force) {
     return absl::FailedPreconditionError(fmt::format(
         "queue {} has {} waiting and {} dead tasks; set force to delete them too", name, info.waiting(), info.dead));
   }
-  DeleteTasks(name, {});
+  for (TaskId task : TasksOf(name, {})) forget_(task);
   MutexLock lock(mu_);
   queues_.erase(name);
   return absl::OkStatus();

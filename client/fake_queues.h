@@ -46,9 +46,9 @@ class FakeQueues final : public QueueClient {
     std::map<std::string, HeldKey> keys;
   };
   absl::StatusOr<Kept*> FindLocked(const std::string& name) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
-  absl::Status Change(const std::string& name, const std::function<void(QueueInfo&)>& change);
+  // Those that are in one of the states; of all, if none is named.
+  std::vector<TaskId> TasksOf(const std::string& name, std::vector<TaskState> states) const;
   void Count(QueueInfo* info) const;
-  uint64_t DeleteTasks(const std::string& name, std::vector<TaskState> states);
 
   const Find find_;
   const Forget forget_;

@@ -1,6 +1,6 @@
 #include "client/fake_schedules.h"
 
-#include "client/schedule_messages.h"
+#include "client/messages.h"
 #include "common/clock.h"
 #include "common/cron.h"
 #include "common/names.h"
@@ -14,29 +14,24 @@ namespace {
 
 constexpr int kNextTimes = 5;
 
-}  // namespace
-
-absl::StatusOr<std::vector<absl::Time>> FakeSchedules::TicksOf(const std::string& field, const ScheduleTimes& times,
-                                                               int count) {
+// As FakeSchedules::Preview, with the times' place in the message of an error.
+absl::StatusOr<std::vector<absl::Time>> TicksOf(const std::string& field, const ScheduleTimes& times, int count) {
   v1::ScheduleTimes checked;  // refuses what the real client would
   RETURN_IF_ERROR(FillTimes(times, &checked));
   const absl::Time now = WallNow();
-  TickSpec spec;
-  spec.cron = times.cron;
-  spec.time_zone = times.time_zone;
-  spec.interval = times.interval;
-  spec.anchor = times.start_time.value_or(now);
-  if (times.start_time) spec.start = *times.start_time;
-  if (times.end_time) spec.end = *times.end_time;
-  if (times.cron.empty() && (times.interval < absl::Seconds(1) || times.interval > absl::Hours(24 * 365))) {
-    return InvalidField(field + ".interval", "must be 1 s to 365 days");
-  }
-  if (!times.cron.empty()) {
-    if (const auto cron = Cron::Parse(times.cron); !cron.ok()) {
-      return InvalidField(field + ".cron", ToStd(cron.status().message()));
+  if (times.cron.empty()) {
+    if (times.interval < absl::Seconds(1) || times.interval > absl::Hours(24 * 365)) {
+      return InvalidField(field + ".interval", "must be 1 s to 365 days");
     }
+  } else if (const auto cron = Cron::Parse(times.cron); !cron.ok()) {
+    return InvalidField(field + ".cron", ToStd(cron.status().message()));
   }
-  const auto made = Ticks::Make(std::move(spec));
+  const auto made = Ticks::Make({.cron = times.cron,
+                                 .time_zone = times.time_zone,
+                                 .interval = times.interval,
+                                 .anchor = times.start_time.value_or(now),
+                                 .start = times.start_time.value_or(absl::InfinitePast()),
+                                 .end = times.end_time.value_or(absl::InfiniteFuture())});
   if (!made.ok()) return InvalidField(field + ".time_zone", ToStd(made.status().message()));
   std::vector<absl::Time> ticks;
   for (auto next = made->Next(now); next && ticks.size() < static_cast<size_t>(count); next = made->Next(*next)) {
@@ -46,24 +41,26 @@ absl::StatusOr<std::vector<absl::Time>> FakeSchedules::TicksOf(const std::string
   return ticks;
 }
 
+// As the broker: a task that runs keeps its unique key until it has ended.
+absl::Status CheckOverlap(const std::string& field, const ScheduleInfo& info) {
+  if (info.overlap != Overlap::kCancelPrevious || info.task.options.unique_key.empty()) return absl::OkStatus();
+  return InvalidField(field, "cannot be kCancelPrevious while the task has a unique key; leave out unique_key");
+}
+
+}  // namespace
+
 absl::StatusOr<ScheduleInfo*> FakeSchedules::FindLocked(const std::string& name) {
   auto found = schedules_.find(name);
   if (found == schedules_.end()) return absl::NotFoundError("there is no schedule " + name);
   return &found->second;
 }
 
-// As the broker: a task that runs keeps its unique key until it has ended.
-static absl::Status CheckOverlap(const std::string& field, const ScheduleInfo& info) {
-  if (info.overlap != Overlap::kCancelPrevious || info.task.options.unique_key.empty()) return absl::OkStatus();
-  return InvalidField(field, "cannot be kCancelPrevious while the task has a unique key; leave out unique_key");
-}
-
 absl::StatusOr<ScheduleInfo> FakeSchedules::Create(NewSchedule schedule) {
   if (const std::string problem = ProblemOfName(schedule.name); !problem.empty()) {
     return InvalidField("schedule.name", problem);
   }
-  ASSIGN_OR_RETURN(v1::CreateScheduleRequest request, ToRequest(std::move(schedule)));
-  ScheduleInfo info = ToScheduleInfo(std::move(*request.mutable_schedule()));
+  ASSIGN_OR_RETURN(const v1::CreateScheduleRequest request, ToRequest(std::move(schedule)));
+  ScheduleInfo info = ToScheduleInfo(request.schedule());
   ASSIGN_OR_RETURN(info.next_times, TicksOf("schedule.times", info.times, kNextTimes));
   if (info.paused) info.next_times.clear();
   RETURN_IF_ERROR(CheckOverlap("schedule.overlap", info));
@@ -82,20 +79,18 @@ absl::StatusOr<ScheduleInfo> FakeSchedules::Update(const std::string& name, Sche
   MutexLock lock(mu_);
   ASSIGN_OR_RETURN(ScheduleInfo * kept, FindLocked(name));
   ScheduleInfo info = *kept;
-  if (change.times) {
-    info.times = *change.times;
-    if (!info.paused) info.next_times = next_times;
-  }
-  if (change.task) {
-    info.task = *change.task;
-  }
-  if (change.start_within) info.start_within = *change.start_within;
-  if (change.catch_up) info.catch_up = *change.catch_up;
-  if (change.overlap) info.overlap = *change.overlap;
-  if (change.note) info.note = *change.note;
+  if (change.times && !info.paused) info.next_times = next_times;
+  const auto set = [](auto& to, auto* out) {
+    if (to) *out = *std::move(to);
+  };
+  set(change.times, &info.times);
+  set(change.task, &info.task);
+  set(change.start_within, &info.start_within);
+  set(change.catch_up, &info.catch_up);
+  set(change.overlap, &info.overlap);
+  set(change.note, &info.note);
   RETURN_IF_ERROR(CheckOverlap("overlap", info));
-  *kept = info;
-  return info;
+  return *kept = std::move(info);
 }
 
 absl::StatusOr<ScheduleInfo> FakeSchedules::Get(const std::string& name) {
@@ -108,10 +103,10 @@ absl::StatusOr<std::vector<ScheduleInfo>> FakeSchedules::List() {
   MutexLock lock(mu_);
   std::vector<ScheduleInfo> all;
   for (const auto& [name, kept] : schedules_) {
-    all.push_back(kept);
-    all.back().task.payload.clear();
-    all.back().task.options.headers.clear();
-    if (all.back().next_times.size() > 1) all.back().next_times.resize(1);
+    ScheduleInfo& info = all.emplace_back(kept);
+    info.task.payload.clear();
+    info.task.options.headers.clear();
+    if (info.next_times.size() > 1) info.next_times.resize(1);
   }
   return all;
 }
@@ -128,11 +123,8 @@ absl::StatusOr<ScheduleInfo> FakeSchedules::SetPaused(const std::string& name, b
   ASSIGN_OR_RETURN(ScheduleInfo * kept, FindLocked(name));
   kept->paused = paused;
   kept->next_times.clear();
-  if (!paused) {
-    // Without a tick left it has ended.
-    auto ticks = TicksOf("times", kept->times, kNextTimes);
-    if (ticks.ok()) kept->next_times = *std::move(ticks);
-  }
+  // Without a tick left it has ended.
+  if (!paused) kept->next_times = TicksOf("times", kept->times, kNextTimes).value_or(std::vector<absl::Time>());
   return *kept;
 }
 

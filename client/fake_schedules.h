@@ -32,9 +32,6 @@ class FakeSchedules final : public ScheduleClient {
   absl::StatusOr<std::vector<absl::Time>> Preview(const ScheduleTimes& times, int count) override;
 
  private:
-  // As Preview, with the times' place in the message of an error.
-  static absl::StatusOr<std::vector<absl::Time>> TicksOf(const std::string& field, const ScheduleTimes& times,
-                                                         int count);
   absl::StatusOr<ScheduleInfo*> FindLocked(const std::string& name) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   absl::StatusOr<ScheduleInfo> SetPaused(const std::string& name, bool paused);
 

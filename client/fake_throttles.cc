@@ -13,6 +13,7 @@ namespace {
 
 // `at`: what the paths of fields begin with in the broker's errors.
 absl::Status Check(const NewThrottle& throttle, const std::string& at) {
+  if (throttle.max_running == 0) return InvalidField(at + "max_running", "must be 1 to 1000000");
   if (!throttle.max_running && !throttle.rate) {
     return InvalidField(at + "max_running", "must be at least 1 without a rate: a throttle has to limit something");
   }
@@ -41,7 +42,6 @@ absl::StatusOr<ThrottleInfo> FakeThrottles::Create(NewThrottle throttle) {
   if (const std::string problem = ProblemOfName(throttle.name); !problem.empty()) {
     return InvalidField("throttle.name", problem);
   }
-  if (throttle.max_running == 0) return InvalidField("throttle.max_running", "must be 1 to 1000000");
   if (throttle.rate && throttle.rate->tasks == 0) return InvalidField("throttle.rate.tasks", "must be at least 1");
   RETURN_IF_ERROR(Check(throttle, "throttle."));
   ThrottleInfo info;
@@ -62,7 +62,6 @@ absl::StatusOr<ThrottleInfo> FakeThrottles::Update(const std::string& name, Thro
   if (change.groups) changed.groups = *std::move(change.groups);
   if (change.keys) changed.keys = *std::move(change.keys);
   if (change.per) changed.per = *change.per;
-  if (change.max_running == 0) return InvalidField("max_running", "must be 1 to 1000000");
   if (change.max_running || change.no_max_running) changed.max_running = change.max_running;
   if (change.rate || change.no_rate) changed.rate = change.rate;
   if (change.note) changed.note = *std::move(change.note);

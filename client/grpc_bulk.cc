@@ -1,11 +1,27 @@
-#include "client/grpc_bulk.h"
+#include <utility>
 
+#include "client/grpc_calls.h"
 #include "client/proto_time.h"
+#include "client/task_spec.h"
 #include "common/random.h"
-#include "common/status.h"
 
 namespace penstock {
 namespace {
+
+TaskFilter ToTaskFilter(const v1::TaskFilter& filter) {
+  TaskFilter out;
+  out.queue = filter.queue();
+  for (int state : filter.states()) out.states.push_back(static_cast<TaskState>(state));
+  out.type = filter.type();
+  out.tag = filter.tag();
+  out.key = filter.key();
+  out.group = filter.group();
+  if (filter.has_start_create_time()) out.start_create_time = FromProto(filter.start_create_time());
+  if (filter.has_end_create_time()) out.end_create_time = FromProto(filter.end_create_time());
+  out.error = filter.error();
+  out.where = filter.where();
+  return out;
+}
 
 BulkJobInfo ToBulkJobInfo(const v1::BulkJob& job) {
   BulkJobInfo info;
@@ -27,77 +43,49 @@ BulkJobInfo ToBulkJobInfo(const v1::BulkJob& job) {
   return info;
 }
 
+class GrpcBulk final : public BulkClient {
+ public:
+  explicit GrpcBulk(GrpcCalls& calls) : calls_(calls) {}
+
+  absl::StatusOr<BulkJobInfo> Start(BulkJobSpec spec, const std::string& request_id) override {
+    v1::StartBulkJobRequest request;
+    v1::BulkJobSpec* out = request.mutable_spec();
+    out->set_action(static_cast<v1::BulkAction>(spec.action));
+    FillTaskFilter(spec.filter, out->mutable_filter());
+    out->set_rate(spec.rate);
+    out->set_limit(spec.limit);
+    out->set_reason(spec.reason);
+    out->set_dry_run(spec.dry_run);
+    request.set_request_id(request_id.empty() ? RandomHexId() : request_id);
+    ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::StartBulkJob, request));
+    return ToBulkJobInfo(response.job());
+  }
+
+  absl::StatusOr<BulkJobInfo> Get(const std::string& id) override {
+    ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::GetBulkJob, id));
+    return ToBulkJobInfo(response.job());
+  }
+
+  absl::StatusOr<std::vector<BulkJobInfo>> List() override {
+    ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::ListBulkJobs, v1::ListBulkJobsRequest()));
+    std::vector<BulkJobInfo> jobs;
+    for (const v1::BulkJob& job : response.jobs()) jobs.push_back(ToBulkJobInfo(job));
+    return jobs;
+  }
+
+  absl::StatusOr<BulkJobInfo> Stop(const std::string& id) override {
+    ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::StopBulkJob, id));
+    return ToBulkJobInfo(response.job());
+  }
+
+ private:
+  using Stub = v1::BulkService::Stub;
+
+  GrpcCalls& calls_;
+};
+
 }  // namespace
 
-void FillTaskFilter(const TaskFilter& filter, v1::TaskFilter* out) {
-  out->set_queue(filter.queue);
-  for (TaskState state : filter.states) out->add_states(static_cast<v1::TaskState>(state));
-  out->set_type(filter.type);
-  out->set_tag(filter.tag);
-  out->set_key(filter.key);
-  out->set_group(filter.group);
-  if (filter.start_create_time) SetProto(*filter.start_create_time, out->mutable_start_create_time());
-  if (filter.end_create_time) SetProto(*filter.end_create_time, out->mutable_end_create_time());
-  out->set_error(filter.error);
-  out->set_where(filter.where);
-}
-
-TaskFilter ToTaskFilter(const v1::TaskFilter& filter) {
-  TaskFilter out;
-  out.queue = filter.queue();
-  for (int state : filter.states()) out.states.push_back(static_cast<TaskState>(state));
-  out.type = filter.type();
-  out.tag = filter.tag();
-  out.key = filter.key();
-  out.group = filter.group();
-  if (filter.has_start_create_time()) out.start_create_time = FromProto(filter.start_create_time());
-  if (filter.has_end_create_time()) out.end_create_time = FromProto(filter.end_create_time());
-  out.error = filter.error();
-  out.where = filter.where();
-  return out;
-}
-
-template <class Request, class Response>
-absl::StatusOr<Response> GrpcBulk::Ask(grpc::Status (Stub::*method)(grpc::ClientContext*, const Request&, Response*),
-                                       const Request& request) {
-  Response response;
-  RETURN_IF_ERROR(call_([&](grpc::ClientContext* context) { return ((*stub_).*method)(context, request, &response); }));
-  return response;
-}
-
-absl::StatusOr<BulkJobInfo> GrpcBulk::Start(BulkJobSpec spec, const std::string& request_id) {
-  v1::StartBulkJobRequest request;
-  v1::BulkJobSpec* out = request.mutable_spec();
-  out->set_action(static_cast<v1::BulkAction>(spec.action));
-  FillTaskFilter(spec.filter, out->mutable_filter());
-  out->set_rate(spec.rate);
-  out->set_limit(spec.limit);
-  out->set_reason(spec.reason);
-  out->set_dry_run(spec.dry_run);
-  request.set_request_id(request_id.empty() ? RandomHexId() : request_id);
-  ASSIGN_OR_RETURN(const v1::StartBulkJobResponse response, Ask(&Stub::StartBulkJob, request));
-  return ToBulkJobInfo(response.job());
-}
-
-absl::StatusOr<BulkJobInfo> GrpcBulk::Get(const std::string& id) {
-  v1::GetBulkJobRequest request;
-  request.set_job_id(id);
-  ASSIGN_OR_RETURN(const v1::GetBulkJobResponse response, Ask(&Stub::GetBulkJob, request));
-  return ToBulkJobInfo(response.job());
-}
-
-absl::StatusOr<std::vector<BulkJobInfo>> GrpcBulk::List() {
-  ASSIGN_OR_RETURN(const v1::ListBulkJobsResponse response, Ask(&Stub::ListBulkJobs, v1::ListBulkJobsRequest()));
-  std::vector<BulkJobInfo> jobs;
-  for (const v1::BulkJob& job : response.jobs()) jobs.push_back(ToBulkJobInfo(job));
-  return jobs;
-}
-
-absl::StatusOr<BulkJobInfo> GrpcBulk::Stop(const std::string& id) {
-  v1::StopBulkJobRequest request;
-  request.set_job_id(id);
-  ASSIGN_OR_RETURN(const v1::StopBulkJobResponse response, Ask(&Stub::StopBulkJob, request));
-  return ToBulkJobInfo(response.job());
-}
+std::unique_ptr<BulkClient> MakeGrpcBulk(GrpcCalls& calls) { return std::make_unique<GrpcBulk>(calls); }
 
 }  // namespace penstock

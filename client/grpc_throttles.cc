@@ -1,8 +1,7 @@
-#include "client/grpc_throttles.h"
+#include <utility>
 
+#include "client/grpc_calls.h"
 #include "client/proto_time.h"
-#include "client/requests.h"
-#include "common/status.h"
 
 namespace penstock {
 namespace {
@@ -42,85 +41,67 @@ ThrottleInfo ToThrottleInfo(const v1::Throttle& throttle) {
   return info;
 }
 
+class GrpcThrottles final : public ThrottleClient {
+ public:
+  explicit GrpcThrottles(GrpcCalls& calls) : calls_(calls) {}
+
+  absl::StatusOr<ThrottleInfo> Create(NewThrottle throttle) override {
+    v1::CreateThrottleRequest request;
+    v1::Throttle* out = request.mutable_throttle();
+    out->set_name(throttle.name);
+    out->mutable_queues()->Assign(throttle.queues.begin(), throttle.queues.end());
+    out->mutable_types()->Assign(throttle.types.begin(), throttle.types.end());
+    out->mutable_groups()->Assign(throttle.groups.begin(), throttle.groups.end());
+    out->mutable_keys()->Assign(throttle.keys.begin(), throttle.keys.end());
+    out->set_per(static_cast<v1::ThrottlePer>(throttle.per));
+    if (throttle.max_running) out->set_max_running(*throttle.max_running);
+    if (throttle.rate) Fill(*throttle.rate, out->mutable_rate());
+    out->set_note(throttle.note);
+    ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::CreateThrottle, request));
+    return ToThrottleInfo(response.throttle());
+  }
+
+  absl::StatusOr<ThrottleInfo> Update(const std::string& name, ThrottleChange change) override {
+    v1::UpdateThrottleRequest request;
+    request.set_name(name);
+    // Whether there are none from now on, which the API wants to be told.
+    const auto fill = [](const std::optional<std::vector<std::string>>& names, auto* out) {
+      if (names) out->Assign(names->begin(), names->end());
+      return names && names->empty();
+    };
+    request.set_all_queues(fill(change.queues, request.mutable_queues()));
+    request.set_all_types(fill(change.types, request.mutable_types()));
+    request.set_all_groups(fill(change.groups, request.mutable_groups()));
+    request.set_all_keys(fill(change.keys, request.mutable_keys()));
+    if (change.per) request.set_per(static_cast<v1::ThrottlePer>(*change.per));
+    if (change.max_running) request.set_max_running(*change.max_running);
+    request.set_no_max_running(change.no_max_running);
+    if (change.rate) Fill(*change.rate, request.mutable_rate());
+    request.set_no_rate(change.no_rate);
+    if (change.note) request.set_note(*change.note);
+    ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::UpdateThrottle, request));
+    return ToThrottleInfo(response.throttle());
+  }
+
+  absl::StatusOr<ThrottleInfo> Get(const std::string& name) override {
+    ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::GetThrottle, name));
+    return ToThrottleInfo(response.throttle());
+  }
+
+  absl::StatusOr<std::vector<ThrottleInfo>> List() override {
+    return calls_.AskForAll(&Stub::ListThrottles, &v1::ListThrottlesResponse::throttles, ToThrottleInfo);
+  }
+
+  absl::Status Delete(const std::string& name) override { return calls_.Ask(&Stub::DeleteThrottle, name).status(); }
+
+ private:
+  using Stub = v1::ThrottleService::Stub;
+
+  GrpcCalls& calls_;
+};
+
 }  // namespace
 
-template <class Request, class Response>
-absl::StatusOr<Response> GrpcThrottles::Ask(grpc::Status (Stub::*method)(grpc::ClientContext*, const Request&,
-                                                                         Response*),
-                                            const Request& request) {
-  Response response;
-  RETURN_IF_ERROR(call_([&](grpc::ClientContext* context) { return ((*stub_).*method)(context, request, &response); }));
-  return response;
-}
-
-absl::StatusOr<ThrottleInfo> GrpcThrottles::Create(NewThrottle throttle) {
-  v1::CreateThrottleRequest request;
-  v1::Throttle* out = request.mutable_throttle();
-  out->set_name(throttle.name);
-  out->mutable_queues()->Assign(throttle.queues.begin(), throttle.queues.end());
-  out->mutable_types()->Assign(throttle.types.begin(), throttle.types.end());
-  out->mutable_groups()->Assign(throttle.groups.begin(), throttle.groups.end());
-  out->mutable_keys()->Assign(throttle.keys.begin(), throttle.keys.end());
-  out->set_per(static_cast<v1::ThrottlePer>(throttle.per));
-  if (throttle.max_running) out->set_max_running(*throttle.max_running);
-  if (throttle.rate) Fill(*throttle.rate, out->mutable_rate());
-  out->set_note(throttle.note);
-  ASSIGN_OR_RETURN(const v1::CreateThrottleResponse response, Ask(&Stub::CreateThrottle, request));
-  return ToThrottleInfo(response.throttle());
-}
-
-absl::StatusOr<ThrottleInfo> GrpcThrottles::Update(const std::string& name, ThrottleChange change) {
-  v1::UpdateThrottleRequest request;
-  request.set_name(name);
-  if (change.queues) {
-    request.mutable_queues()->Assign(change.queues->begin(), change.queues->end());
-    request.set_all_queues(change.queues->empty());
-  }
-  if (change.types) {
-    request.mutable_types()->Assign(change.types->begin(), change.types->end());
-    request.set_all_types(change.types->empty());
-  }
-  if (change.groups) {
-    request.mutable_groups()->Assign(change.groups->begin(), change.groups->end());
-    request.set_all_groups(change.groups->empty());
-  }
-  if (change.keys) {
-    request.mutable_keys()->Assign(change.keys->begin(), change.keys->end());
-    request.set_all_keys(change.keys->empty());
-  }
-  if (change.per) request.set_per(static_cast<v1::ThrottlePer>(*change.per));
-  if (change.max_running) request.set_max_running(*change.max_running);
-  request.set_no_max_running(change.no_max_running);
-  if (change.rate) Fill(*change.rate, request.mutable_rate());
-  request.set_no_rate(change.no_rate);
-  if (change.note) request.set_note(*change.note);
-  ASSIGN_OR_RETURN(const v1::UpdateThrottleResponse response, Ask(&Stub::UpdateThrottle, request));
-  return ToThrottleInfo(response.throttle());
-}
-
-absl::StatusOr<ThrottleInfo> GrpcThrottles::Get(const std::string& name) {
-  v1::GetThrottleRequest request;
-  request.set_name(name);
-  ASSIGN_OR_RETURN(const v1::GetThrottleResponse response, Ask(&Stub::GetThrottle, request));
-  return ToThrottleInfo(response.throttle());
-}
-
-absl::StatusOr<std::vector<ThrottleInfo>> GrpcThrottles::List() {
-  std::vector<ThrottleInfo> throttles;
-  v1::ListThrottlesRequest request;
-  request.set_page_size(kPageSize);
-  do {
-    ASSIGN_OR_RETURN(const v1::ListThrottlesResponse page, Ask(&Stub::ListThrottles, request));
-    for (const v1::Throttle& throttle : page.throttles()) throttles.push_back(ToThrottleInfo(throttle));
-    request.set_page_token(page.next_page_token());
-  } while (!request.page_token().empty());
-  return throttles;
-}
-
-absl::Status GrpcThrottles::Delete(const std::string& name) {
-  v1::DeleteThrottleRequest request;
-  request.set_name(name);
-  return Ask(&Stub::DeleteThrottle, request).status();
-}
+std::unique_ptr<ThrottleClient> MakeGrpcThrottles(GrpcCalls& calls) { return std::make_unique<GrpcThrottles>(calls); }
 
 }  // namespace penstock

@@ -44,6 +44,7 @@ struct QueueSettings {
   std::optional<OverflowPolicy> overflow_policy = {};      // kDropOldest needs one of the two
   std::optional<DeadKeyPolicy> dead_key_policy = {};
   std::optional<std::map<std::string, double>> group_weights = {};  // in place of all; who is not named has 1
+  std::optional<bool> keep_input = {};  // of tasks that are completed or cancelled from then on; see Client::RerunTask
 };
 
 // All of a queue, or those of its tasks that are of one type, group or FIFO key: set one at most, and not to nothing.

@@ -47,6 +47,7 @@ struct EnqueueOptions {
   std::optional<double> backoff_jitter = {};            // 0 to 1; default the queue's (1)
   std::optional<BackoffKind> backoff = {};              // default the queue's (exponential)
   std::optional<absl::Duration> result_retention = {};  // default the queue's (24 h)
+  std::optional<bool> keep_input = {};  // once completed or cancelled, see Client::RerunTask; default the queue's (no)
   std::map<std::string, std::string> headers = {};
   std::vector<std::string> tags = {};
   std::map<std::string, std::string> worker_labels = {};  // what its worker must have

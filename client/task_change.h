@@ -40,6 +40,7 @@ struct TaskChange {
   std::optional<absl::Duration> run_timeout = {};    // 0: the queue's
   std::optional<TaskRetryPolicy> retry_policy = {};  // in place of the whole policy
   std::optional<absl::Duration> result_retention = {};
+  std::optional<bool> keep_input = {};
   std::optional<std::string> group = {};  // empty: none
   std::optional<uint32_t> cost = {};
   std::optional<std::map<std::string, std::string>> worker_labels = {};  // in place of all; empty: any worker

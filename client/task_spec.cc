@@ -15,6 +15,7 @@ namespace {
 // The most that a broker can be set to take (limits.payload, limits.headers); it refuses what is over its own.
 constexpr size_t kPayloadMax = 16 << 20;
 constexpr size_t kHeaderBytesMax = 1 << 20;
+constexpr absl::Duration kMonth = absl::Hours(24 * 30);
 constexpr absl::Duration kYear = absl::Hours(24 * 365);
 
 absl::Status CheckName(std::string_view field, const std::string& name, size_t size_max = 256) {
@@ -43,6 +44,16 @@ absl::Status CheckSpan(std::string_view field, absl::Duration value, absl::Durat
                                  absl::FormatDuration(value));
 }
 
+// A span of which 0 says nothing.
+template <class Message>
+absl::Status FillSpan(std::string_view field, absl::Duration value, absl::Duration most, Message* out,
+                      google::protobuf::Duration* (Message::*span)()) {
+  if (value == absl::ZeroDuration()) return absl::OkStatus();
+  RETURN_IF_ERROR(CheckSpan(field, value, absl::Milliseconds(1), most));
+  SetProto(value, (out->*span)());
+  return absl::OkStatus();
+}
+
 // "TASK_STATE_DEAD" without its prefix, in small letters and words.
 std::string Words(std::string name, size_t prefix) {
   name.erase(0, prefix);
@@ -63,10 +74,8 @@ absl::Status FillPolicy(const EnqueueOptions& options, v1::RetryPolicy* policy) 
   if (options.max_attempts < 0 || options.max_attempts > 1'000)
     return InvalidField("max_attempts", "must be 1 to 1000");
   policy->set_max_attempts(options.max_attempts);
-  if (options.initial_backoff != absl::ZeroDuration()) {
-    RETURN_IF_ERROR(CheckSpan("initial_backoff", options.initial_backoff, absl::Milliseconds(1), absl::Hours(24 * 30)));
-    SetProto(options.initial_backoff, policy->mutable_initial_backoff());
-  }
+  RETURN_IF_ERROR(
+      FillSpan("initial_backoff", options.initial_backoff, kMonth, policy, &v1::RetryPolicy::mutable_initial_backoff));
   if (options.backoff_multiplier != 0 && (options.backoff_multiplier < 1 || options.backoff_multiplier > 100)) {
     return InvalidField("backoff_multiplier", "must be 1 to 100");
   }
@@ -77,10 +86,7 @@ absl::Status FillPolicy(const EnqueueOptions& options, v1::RetryPolicy* policy) 
     policy->set_backoff(ToProto(*options.backoff));
   }
   policy->set_multiplier(options.backoff_multiplier);
-  if (options.max_backoff != absl::ZeroDuration()) {
-    RETURN_IF_ERROR(CheckSpan("max_backoff", options.max_backoff, absl::Milliseconds(1), kYear));
-    SetProto(options.max_backoff, policy->mutable_max_backoff());
-  }
+  RETURN_IF_ERROR(FillSpan("max_backoff", options.max_backoff, kYear, policy, &v1::RetryPolicy::mutable_max_backoff));
   if (options.backoff_jitter) {
     if (*options.backoff_jitter < 0 || *options.backoff_jitter > 1)
       return InvalidField("backoff_jitter", "must be 0 to 1");
@@ -92,15 +98,8 @@ absl::Status FillPolicy(const EnqueueOptions& options, v1::RetryPolicy* policy) 
 }  // namespace
 
 v1::Backoff ToProto(BackoffKind backoff) {
-  switch (backoff) {
-    case BackoffKind::kLinear:
-      return v1::BACKOFF_LINEAR;
-    case BackoffKind::kFixed:
-      return v1::BACKOFF_FIXED;
-    case BackoffKind::kExponential:
-      break;
-  }
-  return v1::BACKOFF_EXPONENTIAL;
+  constexpr v1::Backoff kBackoffs[] = {v1::BACKOFF_EXPONENTIAL, v1::BACKOFF_LINEAR, v1::BACKOFF_FIXED};
+  return kBackoffs[static_cast<size_t>(backoff)];
 }
 
 absl::Status FillRetryPolicy(const TaskRetryPolicy& policy, v1::RetryPolicy* out) {
@@ -163,19 +162,12 @@ absl::Status FillTaskSpec(NewTask task, v1::TaskSpec* spec) {
     SetProto(options.delay, spec->mutable_delay());
   }
   if (options.expire_time) SetProto(*options.expire_time, spec->mutable_expire_time());
-  if (options.start_within != absl::ZeroDuration()) {
-    if (options.expire_time) return InvalidField("start_within", "set start_within or expire_time, not both");
-    RETURN_IF_ERROR(CheckSpan("start_within", options.start_within, absl::Milliseconds(1), kYear));
-    SetProto(options.start_within, spec->mutable_start_within());
+  if (options.expire_time && options.start_within != absl::ZeroDuration()) {
+    return InvalidField("start_within", "set start_within or expire_time, not both");
   }
-  if (options.life_timeout != absl::ZeroDuration()) {
-    RETURN_IF_ERROR(CheckSpan("life_timeout", options.life_timeout, absl::Milliseconds(1), kYear));
-    SetProto(options.life_timeout, spec->mutable_life_timeout());
-  }
-  if (options.run_timeout != absl::ZeroDuration()) {
-    RETURN_IF_ERROR(CheckSpan("run_timeout", options.run_timeout, absl::Milliseconds(1), absl::Hours(24 * 30)));
-    SetProto(options.run_timeout, spec->mutable_run_timeout());
-  }
+  RETURN_IF_ERROR(FillSpan("start_within", options.start_within, kYear, spec, &v1::TaskSpec::mutable_start_within));
+  RETURN_IF_ERROR(FillSpan("life_timeout", options.life_timeout, kYear, spec, &v1::TaskSpec::mutable_life_timeout));
+  RETURN_IF_ERROR(FillSpan("run_timeout", options.run_timeout, kMonth, spec, &v1::TaskSpec::mutable_run_timeout));
   if (HasPolicy(options)) RETURN_IF_ERROR(FillPolicy(options, spec->mutable_retry_policy()));
   if (!options.unique_key.empty()) {
     RETURN_IF_ERROR(CheckText("unique_key", options.unique_key, 256));
@@ -187,10 +179,9 @@ absl::Status FillTaskSpec(NewTask task, v1::TaskSpec* spec) {
       return InvalidField("unique_while_waiting", "is for keys without a unique_window");
     }
     if (options.unique_while_waiting) spec->mutable_unique_key()->set_scope(v1::UNIQUE_SCOPE_WAITING);
-    if (options.unique_conflict == UniqueConflict::kReplace) {
-      spec->mutable_unique_key()->set_conflict(v1::UNIQUE_CONFLICT_REPLACE);
-    } else if (options.unique_conflict == UniqueConflict::kDebounce) {
-      spec->mutable_unique_key()->set_conflict(v1::UNIQUE_CONFLICT_DEBOUNCE);
+    if (options.unique_conflict != UniqueConflict::kKeep) {
+      const bool replaces = options.unique_conflict == UniqueConflict::kReplace;
+      spec->mutable_unique_key()->set_conflict(replaces ? v1::UNIQUE_CONFLICT_REPLACE : v1::UNIQUE_CONFLICT_DEBOUNCE);
     }
   } else if (options.unique_window != absl::ZeroDuration()) {
     return InvalidField("unique_window", "needs a unique_key");
@@ -208,6 +199,7 @@ absl::Status FillTaskSpec(NewTask task, v1::TaskSpec* spec) {
     RETURN_IF_ERROR(CheckSpan("result_retention", *options.result_retention, absl::ZeroDuration(), kYear));
     SetProto(*options.result_retention, spec->mutable_result_retention());
   }
+  if (options.keep_input) spec->set_keep_input(*options.keep_input);
   if (options.worker_labels.size() > 8) return InvalidField("worker_labels", "must be at most 8");
   for (auto& [key, value] : options.worker_labels) {
     RETURN_IF_ERROR(CheckName("worker_labels", key, 64));
@@ -244,6 +236,7 @@ NewTask ToNewTask(v1::TaskSpec spec) {
   options.run_timeout = FromProto(spec.run_timeout());
   if (spec.has_retry_policy()) SetPolicy(ToRetryPolicy(spec.retry_policy()), &options);
   if (spec.has_result_retention()) options.result_retention = FromProto(spec.result_retention());
+  if (spec.has_keep_input()) options.keep_input = spec.keep_input();
   options.headers.insert(spec.headers().begin(), spec.headers().end());
   options.tags.assign(spec.tags().begin(), spec.tags().end());
   options.worker_labels.insert(spec.worker_labels().begin(), spec.worker_labels().end());
@@ -251,57 +244,71 @@ NewTask ToNewTask(v1::TaskSpec spec) {
   return task;
 }
 
+std::vector<std::string> ApplyChange(const TaskChange& change, NewTask* task) {
+  EnqueueOptions& options = task->options;
+  // Of run_time and delay one takes the other's place, and of expire_time and start_within, as in the broker.
+  if (change.delay) options.run_time.reset();
+  if (change.run_time) options.delay = absl::ZeroDuration();
+  if (change.start_within.value_or(absl::ZeroDuration()) != absl::ZeroDuration()) options.expire_time.reset();
+  if (change.expire_time.value_or(absl::InfiniteFuture()) != absl::InfiniteFuture()) {
+    options.start_within = absl::ZeroDuration();
+  }
+  std::vector<std::string> fields;
+  const auto set = [&](const char* field, const auto& to, auto* out) {
+    if (!to) return;
+    fields.emplace_back(field);
+    *out = *to;
+  };
+  set("queue", change.queue, &task->queue);
+  set("payload", change.payload, &task->payload);
+  set("content_type", change.content_type, &options.content_type);
+  set("headers", change.headers, &options.headers);
+  set("tags", change.tags, &options.tags);
+  set("priority", change.priority, &options.priority);
+  set("run_time", change.run_time, &options.run_time);
+  set("delay", change.delay, &options.delay);
+  set("expire_time", change.expire_time, &options.expire_time);
+  if (options.expire_time == absl::InfiniteFuture()) options.expire_time.reset();
+  set("start_within", change.start_within, &options.start_within);
+  set("life_timeout", change.life_timeout, &options.life_timeout);
+  if (change.retry_policy) {
+    fields.emplace_back("retry_policy");
+    SetPolicy(*change.retry_policy, &options);
+  }
+  set("run_timeout", change.run_timeout, &options.run_timeout);
+  set("result_retention", change.result_retention, &options.result_retention);
+  set("keep_input", change.keep_input, &options.keep_input);
+  set("group", change.group, &options.group);
+  set("cost", change.cost, &options.cost);
+  set("worker_labels", change.worker_labels, &options.worker_labels);
+  return fields;
+}
+
 absl::Status FillUpdate(TaskId id, const TaskChange& change, v1::UpdateTaskRequest* request) {
   if (change.run_time && change.delay) return InvalidField("run_time", "set run_time or delay, not both");
   // Checked as a new task's: what is not changed has a value that is right.
-  NewTask task;
-  task.queue = change.queue.value_or("queue");
-  task.type = "type";
-  task.payload = change.payload.value_or("");
-  EnqueueOptions& options = task.options;
-  options.content_type = change.content_type.value_or("");
-  options.headers = change.headers.value_or(std::map<std::string, std::string>());
-  options.tags = change.tags.value_or(std::vector<std::string>());
-  options.priority = change.priority;
-  options.run_time = change.run_time;
-  options.delay = change.delay.value_or(absl::ZeroDuration());
-  if (change.expire_time && *change.expire_time != absl::InfiniteFuture()) options.expire_time = change.expire_time;
-  options.start_within = change.start_within.value_or(absl::ZeroDuration());
-  options.life_timeout = change.life_timeout.value_or(absl::ZeroDuration());
-  if (change.retry_policy) SetPolicy(*change.retry_policy, &options);
-  options.worker_labels = change.worker_labels.value_or(std::map<std::string, std::string>());
-  options.run_timeout = change.run_timeout.value_or(absl::ZeroDuration());
-  options.result_retention = change.result_retention;
-  options.group = change.group.value_or("");
-  options.cost = change.cost.value_or(1);
+  NewTask task{"queue", "type", "", {}};
+  const std::vector<std::string> fields = ApplyChange(change, &task);
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), request->mutable_spec()));
   request->mutable_spec()->clear_type();
   if (!change.queue) request->mutable_spec()->clear_queue();
   request->set_task_id(id.ToString());
   if (change.revision) request->set_revision(*change.revision);
-  google::protobuf::FieldMask& mask = *request->mutable_update_mask();
-  if (change.queue) mask.add_paths("queue");
-  if (change.payload) mask.add_paths("payload");
-  if (change.content_type) mask.add_paths("content_type");
-  if (change.headers) mask.add_paths("headers");
-  if (change.tags) mask.add_paths("tags");
-  if (change.priority) mask.add_paths("priority");
-  if (change.run_time) mask.add_paths("run_time");
-  if (change.delay) mask.add_paths("delay");
-  if (change.expire_time) mask.add_paths("expire_time");
-  if (change.start_within) mask.add_paths("start_within");
-  if (change.life_timeout) mask.add_paths("life_timeout");
-  if (change.retry_policy) mask.add_paths("retry_policy");
-  if (change.run_timeout) mask.add_paths("run_timeout");
-  if (change.result_retention) mask.add_paths("result_retention");
-  if (change.group) mask.add_paths("group");
-  if (change.cost) mask.add_paths("cost");
-  if (change.worker_labels) mask.add_paths("worker_labels");
-  return mask.paths().empty() ? InvalidField("change", "names nothing to change") : absl::OkStatus();
+  request->mutable_update_mask()->mutable_paths()->Assign(fields.begin(), fields.end());
+  return fields.empty() ? InvalidField("change", "names nothing to change") : absl::OkStatus();
 }
 
-ChangedTask ToChangedTask(const v1::UpdateTaskResponse& response) {
-  return {response.revision(), FromProto(response.run_time())};
+void FillTaskFilter(const TaskFilter& filter, v1::TaskFilter* out) {
+  out->set_queue(filter.queue);
+  for (TaskState state : filter.states) out->add_states(static_cast<v1::TaskState>(state));
+  out->set_type(filter.type);
+  out->set_tag(filter.tag);
+  out->set_key(filter.key);
+  out->set_group(filter.group);
+  if (filter.start_create_time) SetProto(*filter.start_create_time, out->mutable_start_create_time());
+  if (filter.end_create_time) SetProto(*filter.end_create_time, out->mutable_end_create_time());
+  out->set_error(filter.error);
+  out->set_where(filter.where);
 }
 
 FinishedTask ToFinishedTask(const v1::TaskEvent& event) {

@@ -3,11 +3,15 @@
 
 // The library's structs to and from the API's messages.
 
+#include <string>
+#include <vector>
+
 #include "absl/status/status.h"
 #include "client/explanation.h"
 #include "client/subscription.h"
 #include "client/task.h"
 #include "client/task_change.h"
+#include "client/task_filter.h"
 #include "penstock/v1/task.pb.h"
 #include "penstock/v1/task_service.pb.h"
 
@@ -32,9 +36,12 @@ TaskRetryPolicy ToRetryPolicy(const v1::RetryPolicy& policy);
 // In place of the whole policy that `options` has.
 void SetPolicy(const TaskRetryPolicy& policy, EnqueueOptions* options);
 
+// Makes the task what the change says. Returns the API's names of the fields that it names.
+std::vector<std::string> ApplyChange(const TaskChange& change, NewTask* task);
 // InvalidArgument names the field.
 absl::Status FillUpdate(TaskId id, const TaskChange& change, v1::UpdateTaskRequest* request);
-ChangedTask ToChangedTask(const v1::UpdateTaskResponse& response);
+
+void FillTaskFilter(const TaskFilter& filter, v1::TaskFilter* out);
 
 }  // namespace penstock
 

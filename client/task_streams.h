@@ -7,15 +7,14 @@
 #include "client/client.h"
 #include "client/client_options.h"
 #include "common/channel.h"
-#include "penstock/v1/task_service.grpc.pb.h"
 
 namespace penstock {
 
 // Client::Watch and Client::Subscribe: what they return is the handle.
 std::shared_ptr<void> WatchTask(const ClientOptions& options, std::shared_ptr<ChannelMaker> channels,
-                                std::shared_ptr<v1::TaskService::Stub> stub, TaskId id, WatchCallback changed);
+                                const std::shared_ptr<grpc::Channel>& channel, TaskId id, WatchCallback changed);
 std::shared_ptr<void> SubscribeTasks(const ClientOptions& options, std::shared_ptr<ChannelMaker> channels,
-                                     std::shared_ptr<v1::TaskService::Stub> stub, const std::string& queue,
+                                     const std::shared_ptr<grpc::Channel>& channel, const std::string& queue,
                                      const SubscribeOptions& subscribe, SubscribeCallback told);
 
 }  // namespace penstock

@@ -1,13 +1,13 @@
 #include "client/wait_calls.h"
 
 #include <algorithm>
-#include <optional>
 #include <utility>
 #include <vector>
 
 #include "client/backoff.h"
 #include "client/call_status.h"
 #include "client/callback_scope.h"
+#include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "common/clock.h"
 #include "common/grpc_threads.h"
@@ -28,11 +28,10 @@ absl::Status Gone() { return absl::CancelledError("the client was destroyed whil
 
 }  // namespace
 
-WaitCalls::WaitCalls(const ClientOptions& options, std::shared_ptr<grpc::Channel> channel,
+WaitCalls::WaitCalls(const ClientOptions& options, const std::shared_ptr<grpc::Channel>& channel,
                      std::shared_ptr<ChannelMaker> channels)
     : options_(options), channels_(std::move(channels)) {
-  auto stub = v1::TaskService::NewStub(channel);
-  connections_.push_back({std::move(channel), std::move(stub)});
+  connections_.emplace_back(channel);
 }
 
 void WaitCalls::Stop() {
@@ -77,70 +76,57 @@ WaitCalls::Connection* WaitCalls::FindConnection() {
   for (Connection& connection : connections_) {
     if (connection.waits < kWaitsPerConnection) return &connection;
   }
-  auto channel = channels_->Make();
-  auto stub = v1::TaskService::NewStub(channel);
-  return &connections_.emplace_back(Connection{std::move(channel), std::move(stub)});
+  return &connections_.emplace_back(channels_->Make());
 }
 
 void WaitCalls::Call(Waits::iterator wait) {
   const absl::Duration now = ElapsedNow();
   const absl::Duration time = std::clamp(wait->deadline - now, absl::ZeroDuration(), kPiece);
-  wait->request.mutable_timeout()->set_seconds(absl::ToInt64Seconds(time));
-  wait->request.mutable_timeout()->set_nanos(
-      static_cast<int32_t>((time - absl::Seconds(absl::ToInt64Seconds(time))) / absl::Nanoseconds(1)));
+  SetProto(time, wait->request.mutable_timeout());
   wait->again_at = absl::InfiniteDuration();
   wait->context = std::make_unique<grpc::ClientContext>();
   wait->context->set_deadline(GrpcDeadline(time + kAnswer));
   KeepGrpcCallbacks();
-  wait->connection->stub->async()->WaitTask(
+  wait->connection->stub.async()->WaitTask(
       wait->context.get(), &wait->request, &wait->response,
       [this, wait](const grpc::Status& status) { OnAnswer(wait, CallStatus(status)); });
 }
 
 void WaitCalls::OnAnswer(Waits::iterator wait, const absl::Status& status) {
-  absl::StatusOr<TaskInfo> result;
+  std::optional<absl::StatusOr<TaskInfo>> result;
   {
     MutexLock lock(mu_);
     wait->context.reset();
-    if (!IsOver(wait, status, &result)) return;
+    result = ResultOf(wait, status);
   }
-  Finish(wait, std::move(result));
+  if (result) Finish(wait, *std::move(result));
 }
 
-bool WaitCalls::IsOver(Waits::iterator wait, const absl::Status& status, absl::StatusOr<TaskInfo>* result) {
+std::optional<absl::StatusOr<TaskInfo>> WaitCalls::ResultOf(Waits::iterator wait, const absl::Status& status) {
   const absl::Duration now = ElapsedNow();
   if (std::exchange(wait->refused, IsRefusedForNow(status)) && !wait->refused) budget_.OnTaken();
   if (status.ok() && (wait->response.finished() || now >= wait->deadline)) {
-    *result = ToTaskInfo(std::move(*wait->response.mutable_task()));
-    return true;
+    return ToTaskInfo(std::move(*wait->response.mutable_task()));
   }
-  if (stopping_) {
-    *result = Gone();
-    return true;
-  }
+  if (stopping_) return Gone();
   if (status.ok()) {
     wait->failures = 0;
     Call(wait);
-    return false;
+    return std::nullopt;
   }
   // The broker restarts, the way to it is broken, or it says when to come back: ask again until the time is up.
   const bool away =
       absl::IsUnavailable(status) || (absl::IsDeadlineExceeded(status) && now < wait->deadline) || wait->refused;
-  if (!away) {
-    *result = status;
-    return true;
-  }
+  if (!away) return status;
   // What is not known yet the next call tells.
   const std::optional<absl::Status> known = channels_->Explain(status, absl::ZeroDuration());
   const absl::Status why = Annotate(known.value_or(status), "broker at " + options_.broker);
-  if (now >= wait->deadline || (known && options_.when_unavailable == WhenUnavailable::kFailFast)) {
-    *result = now >= wait->deadline ? absl::DeadlineExceededError(why.message()) : why;
-    return true;
-  }
+  if (now >= wait->deadline) return absl::DeadlineExceededError(why.message());
+  if (known && options_.when_unavailable == WhenUnavailable::kFailFast) return why;
   wait->again_at = std::min(now + RetryPause(options_, ++wait->failures, status), wait->deadline);
   if (!keeper_.joinable()) keeper_ = std::thread([this] { Keep(); });
   paused_.Signal();
-  return false;
+  return std::nullopt;
 }
 
 void WaitCalls::Finish(Waits::iterator wait, absl::StatusOr<TaskInfo> result) {

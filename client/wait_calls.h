@@ -4,12 +4,13 @@
 #include <functional>
 #include <list>
 #include <memory>
+#include <optional>
 #include <thread>
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "client/backoff.h"
 #include "client/client_options.h"
-#include "client/retry_budget.h"
 #include "client/task.h"
 #include "common/channel.h"
 #include "common/mutex.h"
@@ -31,7 +32,7 @@ class WaitCalls {
   using Done = std::function<void(absl::StatusOr<TaskInfo>)>;
 
   // The first waits share `channel`, which `channels` made.
-  WaitCalls(const ClientOptions& options, std::shared_ptr<grpc::Channel> channel,
+  WaitCalls(const ClientOptions& options, const std::shared_ptr<grpc::Channel>& channel,
             std::shared_ptr<ChannelMaker> channels);
   ~WaitCalls() { Stop(); }
 
@@ -43,8 +44,8 @@ class WaitCalls {
 
  private:
   struct Connection {
-    std::shared_ptr<grpc::Channel> channel;
-    std::unique_ptr<v1::TaskService::Stub> stub;
+    explicit Connection(const std::shared_ptr<grpc::Channel>& channel) : stub(channel) {}
+    v1::TaskService::Stub stub;
     int waits = 0;
   };
   struct Wait {
@@ -63,8 +64,8 @@ class WaitCalls {
   Connection* FindConnection() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void Call(Waits::iterator wait) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void OnAnswer(Waits::iterator wait, const absl::Status& status);
-  // Whether the wait is over, and with what; if not, it goes on.
-  bool IsOver(Waits::iterator wait, const absl::Status& status, absl::StatusOr<TaskInfo>* result)
+  // What the wait ends with; nullopt: it goes on.
+  std::optional<absl::StatusOr<TaskInfo>> ResultOf(Waits::iterator wait, const absl::Status& status)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void Finish(Waits::iterator wait, absl::StatusOr<TaskInfo> result);
   // Calls again where a pause is over.

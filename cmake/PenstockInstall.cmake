@@ -77,6 +77,7 @@ if(PROJECT_IS_TOP_LEVEL)
 endif()
 
 # The contract and examples.
+install(FILES client/python/examples/django_orders.py DESTINATION ${PENSTOCK_DOC_DIR}/client/python/examples COMPONENT cli)
 install(DIRECTORY proto/penstock/v1 DESTINATION ${CMAKE_INSTALL_DATADIR}/penstock/proto/penstock COMPONENT dev
   FILES_MATCHING PATTERN *.proto)
 install(DIRECTORY client/examples/greetings DESTINATION ${PENSTOCK_DOC_DIR}/client/examples COMPONENT dev)
@@ -106,7 +107,11 @@ foreach(component broker worker)
 endforeach()
 
 # The manual, each file where it is in the sources, so that the links lead somewhere.
-install(FILES README.md CHANGELOG.md LICENSE DESTINATION ${PENSTOCK_DOC_DIR} COMPONENT cli)
+install(FILES README.md CHANGELOG.md CONTRIBUTING.md LICENSE DESTINATION ${PENSTOCK_DOC_DIR} COMPONENT cli)
 install(DIRECTORY docs DESTINATION ${PENSTOCK_DOC_DIR} COMPONENT cli)
 install(FILES deploy/README.md deploy/broker.yaml deploy/worker.yaml DESTINATION ${PENSTOCK_DOC_DIR}/deploy COMPONENT cli)
-install(FILES tests/checker/README.md DESTINATION ${PENSTOCK_DOC_DIR}/tests/checker COMPONENT cli)
+foreach(folder broker/core broker/storage client/python client/typescript client/go tests tests/checker tests/languages tests/mutations)
+  install(FILES ${folder}/README.md DESTINATION ${PENSTOCK_DOC_DIR}/${folder} COMPONENT cli)
+endforeach()
+install(DIRECTORY proto/penstock/v1 DESTINATION ${PENSTOCK_DOC_DIR}/proto/penstock COMPONENT cli FILES_MATCHING PATTERN *.proto)
+install(FILES tests/promises.md DESTINATION ${PENSTOCK_DOC_DIR}/tests COMPONENT cli)

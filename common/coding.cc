@@ -3,25 +3,19 @@
 namespace penstock {
 
 void PutLongVarint(std::string* out, uint64_t value) {
-  char buffer[10];
-  int size = 0;
-  while (value >= 0x80) {
-    buffer[size++] = static_cast<char>(value | 0x80);
-    value >>= 7;
+  if (value >> 56 != 0) {
+    out->push_back(static_cast<char>(value | 0x80));
+    return PutLongVarint(out, value >> 7);
   }
-  buffer[size++] = static_cast<char>(value);
-  out->append(buffer, static_cast<size_t>(size));
-}
-
-uint64_t Decoder::BigEndian(int bytes) {
-  if (input_.size() < static_cast<size_t>(bytes)) {
-    Fail();
-    return 0;
-  }
-  uint64_t value = 0;
-  for (int i = 0; i < bytes; ++i) value = value << 8 | static_cast<unsigned char>(input_[static_cast<size_t>(i)]);
-  input_.remove_prefix(static_cast<size_t>(bytes));
-  return value;
+  // Seven bits go into each byte, all at once: bytes that were stored one by one would hold up their copy.
+  const auto size = static_cast<size_t>(std::bit_width(value | 1) + 6) / 7;
+  value = (value & 0x000000000fffffff) | (value & 0x00fffffff0000000) << 4;
+  value = (value & 0x00003fff00003fff) | (value & 0x0fffc0000fffc000) << 2;
+  value = (value & 0x007f007f007f007f) | (value & 0x3f803f803f803f80) << 1;
+  value |= uint64_t{0x0080808080808080} >> 8 * (8 - size);
+  char buffer[sizeof value];
+  WriteBigEndian(buffer, __builtin_bswap64(value), sizeof value);
+  out->append(buffer, size);
 }
 
 uint64_t Decoder::LongVarint() {

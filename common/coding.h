@@ -3,14 +3,28 @@
 
 // Byte strings: big-endian numbers for keys (they sort like the numbers), varints (as in Protobuf) for values.
 
+#include <bit>
 #include <cstdint>
+#include <cstring>
 #include <string>
 #include <string_view>
 
 namespace penstock {
 
+// Turns the machine's order of bytes into big-endian, and back.
+inline uint64_t SwapBigEndian(uint64_t value) {
+  return std::endian::native == std::endian::big ? value : __builtin_bswap64(value);
+}
+// Writes the last 1 to 8 bytes of `value`, and returns their end.
+inline char* WriteBigEndian(char* out, uint64_t value, int bytes) {
+  value = SwapBigEndian(value << 8 * (8 - bytes));
+  std::memcpy(out, &value, static_cast<size_t>(bytes));
+  return out + bytes;
+}
 inline void PutBigEndian(std::string* out, uint64_t value, int bytes) {
-  for (int shift = 8 * (bytes - 1); shift >= 0; shift -= 8) out->push_back(static_cast<char>(value >> shift));
+  char buffer[sizeof value];
+  WriteBigEndian(buffer, value, bytes);
+  out->append(buffer, static_cast<size_t>(bytes));
 }
 inline void PutBig16(std::string* out, uint16_t value) { PutBigEndian(out, value, 2); }
 inline void PutBig32(std::string* out, uint32_t value) { PutBigEndian(out, value, 4); }
@@ -49,7 +63,14 @@ class Decoder {
   uint16_t Big16() { return static_cast<uint16_t>(BigEndian(2)); }
   uint32_t Big32() { return static_cast<uint32_t>(BigEndian(4)); }
   uint64_t Big64() { return BigEndian(8); }
-  uint64_t BigEndian(int bytes);
+  uint64_t BigEndian(int bytes) {
+    const auto size = static_cast<size_t>(bytes);
+    if (input_.size() < size) return Fail(), 0;
+    uint64_t value = 0;
+    std::memcpy(&value, input_.data(), size);
+    input_.remove_prefix(size);
+    return SwapBigEndian(value) >> 8 * (8 - bytes);
+  }
   uint64_t Varint() {
     if (input_.empty() || static_cast<unsigned char>(input_.front()) >= 0x80) return LongVarint();
     const uint64_t value = static_cast<unsigned char>(input_.front());

@@ -2,12 +2,11 @@
 
 #include <algorithm>
 #include <array>
-#include <bit>
-#include <cctype>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_join.h"
@@ -32,16 +31,18 @@ struct Field {
   std::string_view valid;
   std::array<std::string_view, 12> names = {};  // of the values from `low` on; empty: none
 };
-constexpr Field kSecond = {"second", 0, 59, "0-59"};
-constexpr Field kMinute = {"minute", 0, 59, "0-59"};
-constexpr Field kHour = {"hour", 0, 23, "0-23"};
-constexpr Field kDay = {"day of month", 1, 31, "1-31 or L"};
-constexpr Field kMonth = {"month",
-                          1,
-                          12,
-                          "1-12 or JAN-DEC",
-                          {"JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"}};
-constexpr Field kWeekday = {"day of week", 0, 7, "0-7 or SUN-SAT", {"SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"}};
+// In their order; the first may be missing.
+constexpr Field kFields[] = {
+    {"second", 0, 59, "0-59"},
+    {"minute", 0, 59, "0-59"},
+    {"hour", 0, 23, "0-23"},
+    {"day of month", 1, 31, "1-31 or L"},
+    {"month",
+     1,
+     12,
+     "1-12 or JAN-DEC",
+     {"JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"}},
+    {"day of week", 0, 7, "0-7 or SUN-SAT", {"SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"}}};
 
 std::optional<uint32_t> ValueOf(const Field& field, std::string_view text) {
   for (uint32_t i = 0; i < field.names.size(); ++i) {
@@ -49,11 +50,8 @@ std::optional<uint32_t> ValueOf(const Field& field, std::string_view text) {
   }
   uint32_t value = 0;
   // Digits alone: no sign, no space.
-  if (text.empty() || text.size() > 4 ||
-      !std::all_of(text.begin(), text.end(), [](unsigned char c) { return std::isdigit(c) != 0; }) ||
-      !absl::SimpleAtoi(ToAbsl(text), &value)) {
-    return std::nullopt;
-  }
+  const bool digits = text.size() <= 4 && std::all_of(text.begin(), text.end(), absl::ascii_isdigit);
+  if (!digits || !absl::SimpleAtoi(ToAbsl(text), &value)) return std::nullopt;
   if (value < field.low || value > field.high) return std::nullopt;
   return value;
 }
@@ -85,7 +83,7 @@ absl::Status AddItem(const Field& field, std::string_view item, uint64_t* bits) 
     const std::optional<uint32_t> first = ValueOf(field, range.substr(0, dash));
     std::optional<uint32_t> last = dash == std::string_view::npos ? first : ValueOf(field, range.substr(dash + 1));
     // Sunday ends a week as well as it begins one.
-    if (&field == &kWeekday && last == 0 && first != 0) last = 7;
+    if (field.high == 7 && last == 0 && first != 0) last = 7;
     if (!first || !last) return Wrong(field, item, "is not valid");
     if (*first > *last) {
       return Wrong(field, item, fmt::format("runs backwards; write {}-{},{}-{}", *first, field.high, field.low, *last));
@@ -97,7 +95,7 @@ absl::Status AddItem(const Field& field, std::string_view item, uint64_t* bits) 
   return absl::OkStatus();
 }
 
-absl::StatusOr<uint64_t> ParseField(const Field& field, std::string_view text, bool* last_day = nullptr) {
+absl::StatusOr<uint64_t> ParseField(const Field& field, std::string_view text, bool* last_day) {
   uint64_t bits = 0;
   for (absl::string_view part : absl::StrSplit(ToAbsl(text), ',')) {
     const std::string_view item = ToStd(part);
@@ -119,13 +117,6 @@ std::vector<std::string> FieldsOf(std::string_view text) {
 }
 
 bool Has(uint64_t bits, int value) { return (bits >> value & 1) != 0; }
-
-// The first value that is meant from `from` on, or -1.
-int NextBit(uint64_t bits, int from) {
-  if (from > 63) return -1;
-  const uint64_t rest = bits >> from;
-  return rest == 0 ? -1 : from + std::countr_zero(rest);
-}
 
 }  // namespace
 
@@ -154,12 +145,10 @@ absl::StatusOr<Cron> Cron::Parse(std::string_view text) {
                     fields.size()));
   }
   Cron cron;
-  ASSIGN_OR_RETURN(cron.seconds_, ParseField(kSecond, fields[0]));
-  ASSIGN_OR_RETURN(cron.minutes_, ParseField(kMinute, fields[1]));
-  ASSIGN_OR_RETURN(cron.hours_, ParseField(kHour, fields[2]));
-  ASSIGN_OR_RETURN(cron.days_, ParseField(kDay, fields[3], &cron.last_day_));
-  ASSIGN_OR_RETURN(cron.months_, ParseField(kMonth, fields[4]));
-  ASSIGN_OR_RETURN(cron.weekdays_, ParseField(kWeekday, fields[5]));
+  uint64_t* const bits[] = {&cron.seconds_, &cron.minutes_, &cron.hours_, &cron.days_, &cron.months_, &cron.weekdays_};
+  for (size_t i = 0; i < std::size(kFields); ++i) {
+    ASSIGN_OR_RETURN(*bits[i], ParseField(kFields[i], fields[i], bits[i] == &cron.days_ ? &cron.last_day_ : nullptr));
+  }
   if (Has(cron.weekdays_, 7)) cron.weekdays_ |= 1;
   cron.any_day_ = fields[3].starts_with('*');
   cron.any_weekday_ = fields[5].starts_with('*');
@@ -171,12 +160,11 @@ absl::StatusOr<Cron> Cron::Parse(std::string_view text) {
 }
 
 std::string StepsOf(std::string_view text) {
-  constexpr const Field* kFields[] = {&kSecond, &kMinute, &kHour, &kDay, &kMonth, &kWeekday};
   const std::vector<std::string> fields = FieldsOf(text);
   if (fields.size() < 5 || fields.size() > 6) return "";
   std::vector<std::string> steps;
   for (size_t i = 0; i < fields.size(); ++i) {
-    const Field& field = *kFields[i + 6 - fields.size()];
+    const Field& field = kFields[i + 6 - fields.size()];
     for (const std::string& item : std::vector<std::string>(absl::StrSplit(fields[i], ','))) {
       const size_t slash = item.find('/');
       if (slash == std::string::npos || item.find('-') < slash || item.starts_with('*')) continue;
@@ -195,41 +183,23 @@ bool Cron::MeansDay(absl::CivilDay day) const {
 }
 
 std::optional<absl::CivilSecond> Cron::NextCivil(absl::CivilSecond after) const {
-  const absl::CivilSecond from = after + 1;
-  const absl::civil_year_t year_end = std::min<absl::civil_year_t>(from.year() + kYearsLooked, kLastYear + 1);
-  absl::CivilDay day(from);
-  int hour = from.hour(), minute = from.minute(), second = from.second();
-  while (day.year() < year_end) {
-    if (!Has(months_, day.month())) {
-      day = absl::CivilDay(absl::CivilMonth(day) + 1);
-      hour = minute = second = 0;
-      continue;
+  absl::CivilSecond time = after + 1;
+  const absl::civil_year_t year_end = std::min<absl::civil_year_t>(time.year() + kYearsLooked, kLastYear + 1);
+  // What is not meant is passed over as a whole: a month, a day, an hour, a minute.
+  while (time.year() < year_end) {
+    if (!Has(months_, time.month())) {
+      time = absl::CivilMonth(time) + 1;
+    } else if (!MeansDay(absl::CivilDay(time))) {
+      time = absl::CivilDay(time) + 1;
+    } else if (!Has(hours_, time.hour())) {
+      time = absl::CivilHour(time) + 1;
+    } else if (!Has(minutes_, time.minute())) {
+      time = absl::CivilMinute(time) + 1;
+    } else if (!Has(seconds_, time.second())) {
+      ++time;
+    } else {
+      return time;
     }
-    if (MeansDay(day)) {
-      // The first time of day from hour:minute:second on.
-      const int first_second = NextBit(seconds_, 0), first_minute = NextBit(minutes_, 0);
-      int next_second = NextBit(seconds_, second);
-      if (next_second < 0) {
-        next_second = first_second;
-        ++minute;
-      }
-      int next_minute = NextBit(minutes_, minute);
-      if (next_minute != minute) next_second = first_second;
-      if (next_minute < 0) {
-        next_minute = first_minute;
-        ++hour;
-      }
-      const int next_hour = NextBit(hours_, hour);
-      if (next_hour >= 0) {
-        if (next_hour != hour) {
-          next_minute = first_minute;
-          next_second = first_second;
-        }
-        return absl::CivilSecond(day.year(), day.month(), day.day(), next_hour, next_minute, next_second);
-      }
-    }
-    ++day;
-    hour = minute = second = 0;
   }
   return std::nullopt;
 }

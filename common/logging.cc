@@ -17,11 +17,21 @@
 namespace penstock {
 namespace {
 
+using Level = spdlog::level::level_enum;
+
+struct Levels {
+  Level general = spdlog::level::info;
+  std::map<std::string, Level, std::less<>> by_component;
+  Level Of(std::string_view component) const {
+    const auto own = by_component.find(component);
+    return own == by_component.end() ? general : own->second;
+  }
+};
+
 struct Registry {
   Mutex mu;
   spdlog::sink_ptr sink ABSL_GUARDED_BY(mu) = std::make_shared<spdlog::sinks::stderr_sink_mt>();
-  spdlog::level::level_enum level ABSL_GUARDED_BY(mu) = spdlog::level::info;
-  std::map<std::string, spdlog::level::level_enum, std::less<>> levels ABSL_GUARDED_BY(mu);
+  Levels levels ABSL_GUARDED_BY(mu);
   std::map<std::string, std::shared_ptr<spdlog::logger>, std::less<>> loggers ABSL_GUARDED_BY(mu);
 };
 
@@ -30,50 +40,39 @@ Registry& TheRegistry() {
   return registry;
 }
 
-// The message as a JSON string's inside, so that no text can forge a line or a field.
-class EscapedMessage : public spdlog::custom_flag_formatter {
- public:
-  void format(const spdlog::details::log_msg& message, const std::tm&, spdlog::memory_buf_t& out) override {
-    for (char c : message.payload) {
-      if (c == '"' || c == '\\') {
-        out.push_back('\\');
-        out.push_back(c);
-      } else if (static_cast<unsigned char>(c) < 0x20) {
-        fmt::format_to(std::back_inserter(out), "\\u{:04x}", static_cast<unsigned>(c));
-      } else {
-        out.push_back(c);
-      }
-    }
-  }
-  std::unique_ptr<custom_flag_formatter> clone() const override { return std::make_unique<EscapedMessage>(); }
-};
-
-// A message in one line: control characters are shown, not obeyed.
+// A message in one line: control characters are shown, not obeyed. In JSON it is a string's inside, and no text can
+// forge a field.
 class OneLineMessage : public spdlog::custom_flag_formatter {
  public:
+  explicit OneLineMessage(bool json) : json_(json) {}
   void format(const spdlog::details::log_msg& message, const std::tm&, spdlog::memory_buf_t& out) override {
     for (char c : message.payload) {
-      if (static_cast<unsigned char>(c) < 0x20 && c != '\t') {
-        fmt::format_to(std::back_inserter(out), "\\x{:02x}", static_cast<unsigned>(c));
-      } else {
-        out.push_back(c);
+      if (static_cast<unsigned char>(c) < 0x20 && (json_ || c != '\t')) {
+        fmt::format_to(std::back_inserter(out), "\\{}{:0{}x}", json_ ? 'u' : 'x', static_cast<unsigned>(c),
+                       json_ ? 4 : 2);
+        continue;
       }
+      if (json_ && (c == '"' || c == '\\')) out.push_back('\\');
+      out.push_back(c);
     }
   }
-  std::unique_ptr<custom_flag_formatter> clone() const override { return std::make_unique<OneLineMessage>(); }
+  std::unique_ptr<custom_flag_formatter> clone() const override { return std::make_unique<OneLineMessage>(json_); }
+
+ private:
+  const bool json_;
 };
 
 std::unique_ptr<spdlog::formatter> MakeFormatter(bool json) {
   auto formatter = std::make_unique<spdlog::pattern_formatter>(spdlog::pattern_time_type::utc);
-  formatter->add_flag<EscapedMessage>('*').add_flag<OneLineMessage>('!');
+  formatter->add_flag<OneLineMessage>('*', json);
   formatter->set_pattern(json ? R"({"time":"%Y-%m-%dT%H:%M:%S.%fZ","level":"%l","component":"%n","message":"%*"})"
-                              : "%Y-%m-%dT%H:%M:%S.%eZ %-5l %n: %!");
+                              : "%Y-%m-%dT%H:%M:%S.%eZ %-5l %n: %*");
   return formatter;
 }
 
-absl::StatusOr<spdlog::level::level_enum> ParseLevel(const std::string& text) {
+absl::StatusOr<Level> ParseLevel(const std::string& text) {
   // Lines of the log say "warning".
-  static const std::map<std::string, spdlog::level::level_enum> kLevels = {
+  static const std::map<std::string, Level> kLevels = {
       {"trace", spdlog::level::trace},       {"debug", spdlog::level::debug},  {"info", spdlog::level::info},
       {"warn", spdlog::level::warn},         {"warning", spdlog::level::warn}, {"error", spdlog::level::err},
       {"critical", spdlog::level::critical}, {"off", spdlog::level::off}};
@@ -84,11 +83,6 @@ absl::StatusOr<spdlog::level::level_enum> ParseLevel(const std::string& text) {
   }
   return found->second;
 }
-
-struct Levels {
-  spdlog::level::level_enum general = spdlog::level::info;
-  std::map<std::string, spdlog::level::level_enum, std::less<>> by_component;
-};
 
 absl::StatusOr<Levels> ParseLevels(const std::string& text) {
   Levels levels;
@@ -129,12 +123,10 @@ absl::Status SetUpLogging(const LogOptions& options) {
   Registry& registry = TheRegistry();
   MutexLock lock(registry.mu);
   registry.sink = sink;
-  registry.level = levels.general;
-  registry.levels = std::move(levels.by_component);
+  registry.levels = std::move(levels);
   for (auto& [name, logger] : registry.loggers) {
     logger->sinks() = {sink};
-    auto own = registry.levels.find(name);
-    logger->set_level(own == registry.levels.end() ? registry.level : own->second);
+    logger->set_level(registry.levels.Of(name));
   }
   return absl::OkStatus();
 }
@@ -145,8 +137,7 @@ spdlog::logger& LogFor(std::string_view component) {
   auto found = registry.loggers.find(component);
   if (found != registry.loggers.end()) return *found->second;
   auto logger = std::make_shared<spdlog::logger>(std::string(component), registry.sink);
-  auto own = registry.levels.find(component);
-  logger->set_level(own == registry.levels.end() ? registry.level : own->second);
+  logger->set_level(registry.levels.Of(component));
   logger->flush_on(spdlog::level::info);
   registry.loggers.emplace(component, logger);
   return *logger;

@@ -7,6 +7,8 @@
 #include <cstdlib>
 #include <cstring>
 
+#include "absl/strings/escaping.h"
+
 namespace penstock {
 
 std::string RandomBytes(size_t count) {
@@ -23,15 +25,7 @@ std::string RandomBytes(size_t count) {
   return bytes;
 }
 
-std::string RandomHexId() {
-  static constexpr char kHex[] = "0123456789abcdef";
-  std::string text;
-  for (unsigned char byte : RandomBytes(16)) {
-    text.push_back(kHex[byte >> 4]);
-    text.push_back(kHex[byte & 15]);
-  }
-  return text;
-}
+std::string RandomHexId() { return absl::BytesToHexString(RandomBytes(16)); }
 
 double RandomFraction() {
   const std::string bytes = RandomBytes(sizeof(uint64_t));

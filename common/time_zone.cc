@@ -5,9 +5,11 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
+#include <cstdio>
 #include <cstdlib>
 #include <iterator>
 #include <map>
+#include <regex>
 #include <tuple>
 #include <utility>
 
@@ -21,7 +23,6 @@ namespace {
 
 // Offsets are smaller (RFC 8536 allows 26 hours).
 constexpr int kOffsetMax = 26 * 3'600;
-constexpr size_t kHeaderBytes = 44;
 
 int64_t SinceEpoch(absl::CivilSecond local) { return local - absl::CivilSecond(1970, 1, 1); }
 
@@ -35,64 +36,37 @@ struct Header {
   }
 };
 
-std::optional<Header> ReadHeader(std::string_view file) {
-  if (file.size() < kHeaderBytes || !file.starts_with("TZif")) return std::nullopt;
-  Decoder decoder(file.substr(4, kHeaderBytes - 4));
+std::optional<Header> ReadHeader(Decoder* decoder) {
+  if (decoder->Raw(4) != "TZif") return std::nullopt;
   Header header;
-  header.version = static_cast<uint8_t>(decoder.Raw(16)[0]);
+  header.version = decoder->Byte();
+  decoder->Raw(15);
   for (uint32_t* count :
        {&header.utc_flags, &header.standard_flags, &header.leaps, &header.changes, &header.kinds, &header.letters}) {
-    *count = decoder.Big32();
+    *count = decoder->Big32();
   }
   return header;
 }
 
-// What a POSIX TZ text consists of; each takes what it reads off the front.
-std::optional<int> TakeNumber(std::string_view* text, int max) {
-  int value = 0;
-  size_t digits = 0;
-  for (; digits < text->size() && (*text)[digits] >= '0' && (*text)[digits] <= '9' && digits < 4; ++digits) {
-    value = 10 * value + ((*text)[digits] - '0');
-  }
-  if (digits == 0 || value > max) return std::nullopt;
-  text->remove_prefix(digits);
-  return value;
+// What holds for ever, as POSIX's variable TZ says it: "CET-1CEST,M3.5.0,M10.5.0/3". Names are letters, or anything in
+// <>; a moment is a day of the year, or a day of a week of a month, and a time on it.
+const std::regex& FormOfRule() {
+  static const std::regex& form = *new std::regex([] {
+    const std::string name = "([A-Za-z]+|<[^>]+>)";
+    const std::string time = "([+-]?[0-9]{1,3}(?::[0-5][0-9]){0,2})";
+    const std::string day = "(J?)([0-9]{1,3})|M(0?[1-9]|1[0-2])[.]([1-5])[.]([0-6])";
+    const std::string moment = ",(?:" + day + ")(?:/" + time + ")?";
+    return name + time + "(?:" + name + time + "?" + moment + moment + ")?";
+  }());
+  return form;
 }
+constexpr size_t kRuleMax = 128;
 
-bool Take(std::string_view* text, char wanted) {
-  if (text->empty() || text->front() != wanted) return false;
-  text->remove_prefix(1);
-  return true;
-}
-
-// [+-]hh[:mm[:ss]]
-std::optional<int> TakeTime(std::string_view* text) {
-  const int sign = Take(text, '-') ? -1 : 1;
-  if (sign > 0) Take(text, '+');
-  const std::optional<int> hours = TakeNumber(text, 167);
-  if (!hours) return std::nullopt;
-  int seconds = *hours * 3'600;
-  for (int unit : {60, 1}) {
-    if (!Take(text, ':')) break;
-    const std::optional<int> part = TakeNumber(text, 59);
-    if (!part) return std::nullopt;
-    seconds += *part * unit;
-  }
-  return sign * seconds;
-}
-
-// Letters, or anything in <>.
-std::string_view TakeName(std::string_view* text) {
-  const bool quoted = Take(text, '<');
-  size_t size = 0;
-  while (size < text->size() &&
-         (quoted ? (*text)[size] != '>' : (((*text)[size] | 0x20) >= 'a' && ((*text)[size] | 0x20) <= 'z'))) {
-    ++size;
-  }
-  const std::string_view name = text->substr(0, size);
-  text->remove_prefix(size);
-  if (quoted) Take(text, '>');
-  return name;
+// Of [+-]hh[:mm[:ss]].
+int ToSeconds(const std::string& time) {
+  int hours = 0, minutes = 0, seconds = 0;
+  std::sscanf(time.c_str(), "%d:%d:%d", &hours, &minutes, &seconds);
+  return hours * 3'600 + (time.starts_with('-') ? -1 : 1) * (minutes * 60 + seconds);
 }
 
 constexpr size_t kZoneNameMax = 64;
@@ -117,36 +91,31 @@ std::optional<FileStamp> StampOf(const std::string& path) {
                    file.st_ctim.tv_nsec);
 }
 
-// Zones that were read. Names that are not found leave nothing here.
-class ZoneCache {
- public:
-  // Null: there is none.
-  std::shared_ptr<const TimeZone> Find(std::string_view name) {
-    const char* folder = std::getenv("TZDIR");
-    const std::string path = fmt::format("{}/{}", folder != nullptr ? folder : "/usr/share/zoneinfo", name);
-    const std::optional<FileStamp> stamp = StampOf(path);
-    if (!stamp) return nullptr;
-    MutexLock lock(mu_);
-    if (auto known = zones_.find(path); known != zones_.end()) {
-      if (known->second.stamp == *stamp) return known->second.zone;
-      zones_.erase(known);
-    }
-    const absl::StatusOr<std::string> text = ReadFile(path, kZoneFileMax);
-    absl::StatusOr<TimeZone> zone = text.ok() ? TimeZone::Parse(*text) : text.status();
-    if (!zone.ok()) return nullptr;
-    if (zones_.size() >= kZonesKept) zones_.erase(zones_.begin());
-    return zones_.insert_or_assign(path, Zone{*stamp, std::make_shared<const TimeZone>(*std::move(zone))})
-        .first->second.zone;
-  }
-
- private:
-  struct Zone {
-    FileStamp stamp;
-    std::shared_ptr<const TimeZone> zone;
-  };
-  Mutex mu_;
-  std::map<std::string, Zone> zones_ ABSL_GUARDED_BY(mu_);
+// Zones that were read, by their files. Names that are not found leave nothing here.
+struct ReadZones {
+  Mutex mu;
+  std::map<std::string, std::pair<FileStamp, std::shared_ptr<const TimeZone>>> zones ABSL_GUARDED_BY(mu);
 };
+
+// Null: there is none.
+std::shared_ptr<const TimeZone> ReadZone(std::string_view name) {
+  static ReadZones& read = *new ReadZones;
+  const char* folder = std::getenv("TZDIR");
+  const std::string path = fmt::format("{}/{}", folder != nullptr ? folder : "/usr/share/zoneinfo", name);
+  const std::optional<FileStamp> stamp = StampOf(path);
+  if (!stamp) return nullptr;
+  MutexLock lock(read.mu);
+  const auto known = read.zones.find(path);
+  if (known != read.zones.end() && known->second.first == *stamp) return known->second.second;
+  const absl::StatusOr<std::string> text = ReadFile(path, kZoneFileMax);
+  absl::StatusOr<TimeZone> zone = text.ok() ? TimeZone::Parse(*text) : text.status();
+  if (!zone.ok()) return nullptr;
+  if (read.zones.size() >= kZonesKept) read.zones.erase(read.zones.begin());
+  auto& [read_stamp, read_zone] = read.zones[path];
+  read_stamp = *stamp;
+  read_zone = std::make_shared<const TimeZone>(*std::move(zone));
+  return read_zone;
+}
 
 }  // namespace
 
@@ -155,65 +124,44 @@ TimeZone::TimeZone() : kinds_{{0, "UTC"}} {}
 // --- reading ---
 
 std::optional<TimeZone::Rule> TimeZone::ParseRule(std::string_view text) {
-  Rule rule;
-  rule.standard.abbreviation = TakeName(&text);
+  std::match_results<std::string_view::const_iterator> found;
+  if (text.size() > kRuleMax || !std::regex_match(text.begin(), text.end(), found, FormOfRule())) return std::nullopt;
+  const auto name = [&](size_t part) {
+    const std::string quoted = found[part];
+    return quoted.starts_with('<') ? quoted.substr(1, quoted.size() - 2) : quoted;
+  };
   // Offsets count westwards here.
-  const std::optional<int> standard = TakeTime(&text);
-  if (rule.standard.abbreviation.empty() || !standard) return std::nullopt;
-  rule.standard.offset = -*standard;
-  if (text.empty()) return rule;
-  Kind daylight{rule.standard.offset + 3'600, std::string(TakeName(&text))};
-  if (daylight.abbreviation.empty()) return std::nullopt;
-  if (!text.empty() && text.front() != ',') {
-    const std::optional<int> offset = TakeTime(&text);
-    if (!offset) return std::nullopt;
-    daylight.offset = -*offset;
-  }
-  rule.daylight = std::move(daylight);
+  Rule rule;
+  rule.standard = {-ToSeconds(found[2]), name(1)};
+  if (!found[3].matched) return rule;
+  rule.daylight = Kind{found[4].matched ? -ToSeconds(found[4]) : rule.standard.offset + 3'600, name(3)};
+  size_t part = 5;  // its parts: J, day of the year, month, week, day of the week, time
   for (YearlyMoment* moment : {&rule.begin, &rule.end}) {
-    if (!Take(&text, ',')) return std::nullopt;
-    std::optional<int> month = 0, week = 0, day;
-    if (Take(&text, 'M')) {
-      month = TakeNumber(&text, 12);
-      if (!Take(&text, '.')) return std::nullopt;
-      week = TakeNumber(&text, 5);
-      if (!Take(&text, '.')) return std::nullopt;
-      day = TakeNumber(&text, 6);
-      if (month == 0 || week == 0) return std::nullopt;
-    } else {
-      moment->form = Take(&text, 'J') ? 'J' : 'N';
-      day = TakeNumber(&text, 365);
-      if (moment->form == 'J' && day == 0) return std::nullopt;
-    }
-    if (!month || !week || !day) return std::nullopt;
-    moment->month = *month;
-    moment->week = *week;
-    moment->day = *day;
-    moment->seconds = 2 * 3'600;
-    if (!Take(&text, '/')) continue;
-    const std::optional<int> time = TakeTime(&text);
-    if (!time) return std::nullopt;
-    moment->seconds = *time;
+    const auto number = [&](size_t i) { return std::atoi(found[part + i].str().c_str()); };
+    const bool by_month = found[part + 2].matched;
+    moment->form = by_month ? 'M' : found[part].length() > 0 ? 'J' : 'N';
+    moment->month = number(2);
+    moment->week = number(3);
+    moment->day = number(by_month ? 4 : 1);
+    moment->seconds = found[part + 5].matched ? ToSeconds(found[part + 5]) : 2 * 3'600;
+    if (moment->day > 365 || (moment->form == 'J' && moment->day == 0)) return std::nullopt;
+    part += 6;
   }
-  if (!text.empty()) return std::nullopt;
   return rule;
 }
 
 absl::StatusOr<TimeZone> TimeZone::Parse(std::string_view file) {
   const absl::Status broken = absl::DataLossError("is no file of the tz database, or damaged");
-  std::optional<Header> header = ReadHeader(file);
-  if (!header) return broken;
+  Decoder decoder(file);
+  std::optional<Header> header = ReadHeader(&decoder);
   uint64_t time_bytes = 4;
-  if (header->version >= '2') {
+  if (header && header->version >= '2') {
     // The same again, with times of 64 bits and the rule for all that follows.
-    if (file.size() < kHeaderBytes + header->body(4)) return broken;
-    file.remove_prefix(kHeaderBytes + header->body(4));
-    header = ReadHeader(file);
-    if (!header) return broken;
+    decoder.Raw(header->body(4));
+    header = ReadHeader(&decoder);
     time_bytes = 8;
   }
-  if (header->kinds == 0 || header->kinds > 256 || file.size() < kHeaderBytes + header->body(time_bytes)) return broken;
-  Decoder decoder(file.substr(kHeaderBytes));
+  if (!header || header->kinds == 0 || header->kinds > 256) return broken;
   TimeZone zone;
   for (uint32_t i = 0; i < header->changes; ++i) {
     const int64_t time =
@@ -229,19 +177,22 @@ absl::StatusOr<TimeZone> TimeZone::Parse(std::string_view file) {
   zone.kinds_.clear();
   for (uint32_t i = 0; i < header->kinds; ++i) {
     const int offset = static_cast<int32_t>(decoder.Big32());
-    names.push_back(static_cast<uint8_t>(decoder.Raw(2)[1]));  // behind a flag for daylight time
+    decoder.Byte();  // whether it is daylight time
+    names.push_back(decoder.Byte());
     if (offset < -kOffsetMax || offset > kOffsetMax || names.back() >= header->letters) return broken;
     zone.kinds_.push_back({offset, ""});
   }
   const std::string_view letters = decoder.Raw(header->letters);
+  decoder.Raw(header->leaps * (time_bytes + 4) + header->standard_flags + header->utc_flags);
+  if (!decoder.ok()) return broken;
   for (size_t i = 0; i < names.size(); ++i) {
     const std::string_view name = letters.substr(names[i]);
     zone.kinds_[i].abbreviation = name.substr(0, name.find('\0'));
   }
   if (time_bytes == 4) return zone;
-  std::string_view rule = file.substr(kHeaderBytes + header->body(time_bytes));
-  if (!Take(&rule, '\n') || rule.find('\n') == std::string_view::npos) return broken;
-  rule = rule.substr(0, rule.find('\n'));
+  std::string_view rule = decoder.rest();
+  if (!rule.starts_with('\n') || rule.find('\n', 1) == std::string_view::npos) return broken;
+  rule = rule.substr(1, rule.find('\n', 1) - 1);
   if (rule.empty()) return zone;
   zone.rule_ = ParseRule(rule);
   if (!zone.rule_) return broken;
@@ -270,27 +221,20 @@ TimeZone::Stretch TimeZone::ByRule(int64_t time) const {
   Stretch stretch{changes_.empty() ? INT64_MIN : changes_.back(), INT64_MAX, &rule_->standard};
   if (!rule_->daylight) return stretch;
   const absl::civil_year_t year = absl::ToCivilYear(absl::FromUnixSeconds(time), absl::UTCTimeZone()).year();
-  struct Change {
-    int64_t time;
-    bool daylight;
-    bool operator<(const Change& other) const {
-      return std::pair(time, daylight) < std::pair(other.time, other.daylight);
-    }
-  };
-  std::array<Change, 6> changes;
+  std::array<std::pair<int64_t, bool>, 6> changes;  // when, and whether to daylight time
   for (int i = 0; i < 3; ++i) {
     // Each by the clock that holds until then.
     changes[2 * i] = {rule_->begin.In(year - 1 + i) - rule_->standard.offset, true};
     changes[2 * i + 1] = {rule_->end.In(year - 1 + i) - rule_->daylight->offset, false};
   }
   std::sort(changes.begin(), changes.end());
-  for (const Change& change : changes) {
-    if (change.time > time) {
-      stretch.end = change.time;
+  for (const auto& [change, to_daylight] : changes) {
+    if (change > time) {
+      stretch.end = change;
       break;
     }
-    stretch.begin = std::max(stretch.begin, change.time);
-    stretch.kind = change.daylight ? &*rule_->daylight : &rule_->standard;
+    stretch.begin = std::max(stretch.begin, change);
+    stretch.kind = to_daylight ? &*rule_->daylight : &rule_->standard;
   }
   return stretch;
 }
@@ -335,9 +279,8 @@ std::optional<absl::Time> TimeZone::NextChange(absl::Time after) const {
 
 absl::StatusOr<std::shared_ptr<const TimeZone>> FindTimeZone(std::string_view name) {
   static const auto* const utc = new std::shared_ptr<const TimeZone>(std::make_shared<TimeZone>());
-  static auto* const cache = new ZoneCache;
   if (name == "UTC") return *utc;
-  std::shared_ptr<const TimeZone> zone = IsPlainName(name) ? cache->Find(name) : nullptr;
+  std::shared_ptr<const TimeZone> zone = IsPlainName(name) ? ReadZone(name) : nullptr;
   if (zone != nullptr) return zone;
   return absl::InvalidArgumentError(fmt::format(
       "there is no time zone \"{}\"; valid are UTC and the names of the tz database, for instance Europe/Berlin "

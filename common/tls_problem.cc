@@ -6,7 +6,9 @@
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
+#include <chrono>
 #include <cstring>
+#include <future>
 #include <memory>
 #include <system_error>
 #include <thread>
@@ -15,7 +17,6 @@
 #include "absl/strings/str_join.h"
 #include "common/certificates.h"
 #include "common/clock.h"
-#include "common/mutex.h"
 #include "common/timed_wire.h"
 #include "fmt/format.h"
 
@@ -33,13 +34,8 @@ bool IsAddress(const std::string& host) {
 // outlive whoever asks.
 std::vector<sockaddr_storage> LookUp(const std::string& host, const std::string& port, absl::Duration time,
                                      const std::atomic<bool>& stop) {
-  struct Answer {
-    Mutex mu;
-    CondVar came;
-    bool is_there ABSL_GUARDED_BY(mu) = false;
-    std::vector<sockaddr_storage> addresses ABSL_GUARDED_BY(mu);
-  };
-  const auto answer = std::make_shared<Answer>();
+  const auto answer = std::make_shared<std::promise<std::vector<sockaddr_storage>>>();
+  std::future<std::vector<sockaddr_storage>> addresses = answer->get_future();
   const absl::Duration until = ElapsedNow() + time;
   try {
     std::thread([answer, host, port] {
@@ -48,19 +44,19 @@ std::vector<sockaddr_storage> LookUp(const std::string& host, const std::string&
       addrinfo* found = nullptr;
       if (getaddrinfo(host.c_str(), port.c_str(), &hints, &found) != 0) found = nullptr;
       const std::unique_ptr<addrinfo, decltype(&freeaddrinfo)> owner(found, freeaddrinfo);
-      MutexLock lock(answer->mu);
+      std::vector<sockaddr_storage> all;
       for (; found != nullptr; found = found->ai_next) {
-        std::memcpy(&answer->addresses.emplace_back(), found->ai_addr, found->ai_addrlen);
+        std::memcpy(&all.emplace_back(), found->ai_addr, found->ai_addrlen);
       }
-      answer->is_there = true;
-      answer->came.Signal();
+      answer->set_value(std::move(all));
     }).detach();
   } catch (const std::system_error&) {
     return {};  // the machine has no more threads to give
   }
-  MutexLock lock(answer->mu);
-  while (!answer->is_there && !stop && ElapsedNow() < until) answer->came.WaitFor(answer->mu, absl::Milliseconds(50));
-  return answer->addresses;
+  while (!stop && ElapsedNow() < until) {
+    if (addresses.wait_for(std::chrono::milliseconds(50)) == std::future_status::ready) return addresses.get();
+  }
+  return {};
 }
 
 Context MakeContext(const ClientTls& tls) {

@@ -3,10 +3,9 @@
 #include <algorithm>
 #include <charconv>
 #include <cmath>
-#include <optional>
-#include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "common/text.h"
 #include "common/written_values.h"
 #include "fmt/format.h"
@@ -17,92 +16,48 @@ namespace {
 
 constexpr absl::Duration kDurationMax = absl::Hours(24 * 40'000);
 
-bool IsDigit(char c) { return c >= '0' && c <= '9'; }
-bool IsLetter(char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z'); }
+// Takes a number off the front of `text`, and the blanks behind it. A comma is no point: 1,500 is another number in
+// other countries.
+std::string TakeNumber(std::string_view* text) {
+  const size_t size = std::min(text->find_first_not_of("0123456789."), text->size());
+  const std::string number(text->substr(0, size));
+  text->remove_prefix(std::min(text->find_first_not_of(" \t", size), text->size()));
+  return number;
+}
 
-void SkipBlanks(std::string_view* text) { text->remove_prefix(std::min(text->find_first_not_of(" \t"), text->size())); }
-
-// "1.5": 1, and 5 of 10.
-struct Decimal {
-  uint64_t whole = 0;
-  int64_t part = 0;
-  int64_t of = 1;
+// `count` of a unit that Abseil knows.
+struct UnitOfTime {
+  std::string_view name;
+  const char* known;
+  int count;
 };
+constexpr UnitOfTime kUnitsOfTime[] = {{"ns", "ns", 1},    {"us", "us", 1},      {"usec", "us", 1},  {"ms", "ms", 1},
+                                       {"msec", "ms", 1},  {"s", "s", 1},        {"sec", "s", 1},    {"second", "s", 1},
+                                       {"m", "m", 1},      {"min", "m", 1},      {"minute", "m", 1}, {"h", "h", 1},
+                                       {"hr", "h", 1},     {"hour", "h", 1},     {"d", "h", 24},     {"day", "h", 24},
+                                       {"w", "h", 7 * 24}, {"week", "h", 7 * 24}};
 
-// Takes a number off the front of `text`. A comma is no point: 1,500 is another number in other countries.
-std::optional<Decimal> TakeDecimal(std::string_view* text) {
-  Decimal number;
-  bool any = false;
-  if (!text->empty() && IsDigit(text->front())) {
-    const auto [end, error] = std::from_chars(text->data(), text->data() + text->size(), number.whole);
-    if (error != std::errc()) return std::nullopt;
-    text->remove_prefix(static_cast<size_t>(end - text->data()));
-    any = true;
-  }
-  if (text->starts_with('.')) {
-    text->remove_prefix(1);
-    for (; !text->empty() && IsDigit(text->front()); text->remove_prefix(1)) {
-      any = true;
-      if (number.of >= 1'000'000'000) continue;
-      number.part = 10 * number.part + (text->front() - '0');
-      number.of *= 10;
-    }
-  }
-  return any ? std::optional(number) : std::nullopt;
-}
-
-std::string_view TakeWord(std::string_view* text) {
-  const auto end = std::find_if_not(text->begin(), text->end(), IsLetter);
-  const std::string_view word = text->substr(0, static_cast<size_t>(end - text->begin()));
-  text->remove_prefix(word.size());
-  return word;
-}
-
-// Zero: there is no such unit.
-absl::Duration UnitOfTime(std::string_view name) {
-  static constexpr std::pair<std::string_view, absl::Duration> kUnits[] = {
-      {"ns", absl::Nanoseconds(1)},  {"us", absl::Microseconds(1)},   {"usec", absl::Microseconds(1)},
-      {"ms", absl::Milliseconds(1)}, {"msec", absl::Milliseconds(1)}, {"s", absl::Seconds(1)},
-      {"sec", absl::Seconds(1)},     {"second", absl::Seconds(1)},    {"m", absl::Minutes(1)},
-      {"min", absl::Minutes(1)},     {"minute", absl::Minutes(1)},    {"h", absl::Hours(1)},
-      {"hr", absl::Hours(1)},        {"hour", absl::Hours(1)},        {"d", absl::Hours(24)},
-      {"day", absl::Hours(24)},      {"w", absl::Hours(7 * 24)},      {"week", absl::Hours(7 * 24)}};
-  if (name == "M") return absl::ZeroDuration();  // elsewhere these are months
+// Null: there is no such unit.
+const UnitOfTime* FindUnitOfTime(std::string_view name) {
+  if (name == "M") return nullptr;  // elsewhere these are months
   std::string word = absl::AsciiStrToLower(ToAbsl(name));
   if (word.size() > 2 && word.back() == 's') word.pop_back();
-  for (const auto& [unit, duration] : kUnits) {
-    if (unit == word) return duration;
+  for (const UnitOfTime& unit : kUnitsOfTime) {
+    if (unit.name == word) return &unit;
   }
-  return absl::ZeroDuration();
+  return nullptr;
 }
 
-// Zero: there is no such unit.
-uint64_t UnitOfSize(std::string_view name) {
-  // As GNU's tools have it: K is 1024, kB 1000.
-  static constexpr std::pair<std::string_view, uint64_t> kUnits[] = {{"", 1},
-                                                                     {"b", 1},
-                                                                     {"byte", 1},
-                                                                     {"bytes", 1},
-                                                                     {"kib", 1ull << 10},
-                                                                     {"mib", 1ull << 20},
-                                                                     {"gib", 1ull << 30},
-                                                                     {"tib", 1ull << 40},
-                                                                     {"pib", 1ull << 50},
-                                                                     {"eib", 1ull << 60},
-                                                                     {"k", 1ull << 10},
-                                                                     {"m", 1ull << 20},
-                                                                     {"g", 1ull << 30},
-                                                                     {"t", 1ull << 40},
-                                                                     {"kb", 1'000},
-                                                                     {"mb", 1'000'000},
-                                                                     {"gb", 1'000'000'000},
-                                                                     {"tb", 1'000'000'000'000}};
-  const std::string word = absl::AsciiStrToLower(ToAbsl(name));
-  for (const auto& [unit, factor] : kUnits) {
-    if (unit == word) return factor;
-  }
-  return 0;
-}
+// `base` to the power of `power`. As GNU's tools have it: K is 1024, kB 1000.
+struct UnitOfSize {
+  std::string_view name;
+  int base;
+  int power;
+};
+constexpr UnitOfSize kUnitsOfSize[] = {
+    {"", 1, 0},        {"b", 1, 0},       {"byte", 1, 0},    {"bytes", 1, 0},   {"k", 1'024, 1},   {"m", 1'024, 2},
+    {"g", 1'024, 3},   {"t", 1'024, 4},   {"kib", 1'024, 1}, {"mib", 1'024, 2}, {"gib", 1'024, 3}, {"tib", 1'024, 4},
+    {"pib", 1'024, 5}, {"eib", 1'024, 6}, {"kb", 1'000, 1},  {"mb", 1'000, 2},  {"gb", 1'000, 3},  {"tb", 1'000, 4}};
 
 }  // namespace
 
@@ -117,13 +72,17 @@ absl::StatusOr<absl::Duration> ParseDuration(std::string_view text) {
   if (rest.empty()) return wrong();
   absl::Duration total;
   while (!rest.empty()) {
-    const std::optional<Decimal> number = TakeDecimal(&rest);
-    SkipBlanks(&rest);
-    const absl::Duration unit = UnitOfTime(TakeWord(&rest));
-    if (!number || unit == absl::ZeroDuration()) return wrong();
-    total +=
-        unit * static_cast<int64_t>(std::min<uint64_t>(number->whole, INT64_MAX)) + unit * number->part / number->of;
-    SkipBlanks(&rest);
+    std::string number = TakeNumber(&rest);
+    // Abseil takes no more digits than these, which are nothing beside a nanosecond.
+    if (const size_t point = number.find('.'); point != std::string::npos)
+      number.resize(std::min(number.size(), point + 10));
+    const size_t letters =
+        static_cast<size_t>(std::find_if_not(rest.begin(), rest.end(), absl::ascii_isalpha) - rest.begin());
+    const UnitOfTime* const unit = FindUnitOfTime(rest.substr(0, letters));
+    absl::Duration part;
+    if (unit == nullptr || !absl::ParseDuration(number + unit->known, &part)) return wrong();
+    total += part * unit->count;
+    rest.remove_prefix(std::min(rest.find_first_not_of(" \t", letters), rest.size()));
   }
   if (total > kDurationMax) return wrong();
   return total;
@@ -132,15 +91,16 @@ absl::StatusOr<absl::Duration> ParseDuration(std::string_view text) {
 absl::StatusOr<uint64_t> ParseSize(std::string_view text) {
   if (const absl::StatusOr<uint64_t> bytes = ParseCount(text); bytes.ok()) return bytes;
   std::string_view rest = ToStd(absl::StripAsciiWhitespace(ToAbsl(text)));
-  const std::optional<Decimal> number = TakeDecimal(&rest);
-  SkipBlanks(&rest);
-  const uint64_t factor = UnitOfSize(rest);
-  // There is no half a byte.
-  if (number && factor != 0 && (factor > 1 || number->part == 0) && number->whole <= UINT64_MAX / factor) {
-    const double part = static_cast<double>(number->part) / static_cast<double>(number->of);
-    const auto rest_bytes = static_cast<uint64_t>(std::llround(part * static_cast<double>(factor)));
-    const uint64_t whole_bytes = number->whole * factor;
-    if (rest_bytes <= UINT64_MAX - whole_bytes) return whole_bytes + rest_bytes;
+  const std::string number = TakeNumber(&rest);
+  long double bytes = 0;
+  const auto [end, error] = std::from_chars(number.data(), number.data() + number.size(), bytes);
+  for (const UnitOfSize& unit : kUnitsOfSize) {
+    if (!absl::EqualsIgnoreCase(ToAbsl(rest), ToAbsl(unit.name))) continue;
+    for (int i = 0; i < unit.power; ++i) bytes *= unit.base;
+    // There is no half a byte.
+    const bool whole = unit.power > 0 || bytes == std::floor(bytes);
+    if (error != std::errc() || end != number.data() + number.size() || !whole || bytes >= 0x1p64L) break;
+    return static_cast<uint64_t>(std::round(bytes));
   }
   return absl::InvalidArgumentError(fmt::format("'{}' is no size; write for instance 4096, 64KiB, 1MiB or 2GiB", text));
 }

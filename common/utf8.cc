@@ -1,31 +1,28 @@
 #include "common/utf8.h"
 
 #include <algorithm>
+#include <bit>
+#include <cstdint>
 #include <string_view>
 
 namespace penstock {
 namespace {
 
-bool IsContinuation(char byte) { return (static_cast<unsigned char>(byte) & 0xC0) == 0x80; }
-
 // How many bytes the character at the front of `text` has; 0: none of UTF-8 (RFC 3629).
 size_t CharacterSize(std::string_view text) {
-  const auto at = [&](size_t i) { return static_cast<unsigned char>(text[i]); };
-  const unsigned char first = at(0);
+  const auto first = static_cast<unsigned char>(text[0]);
   if (first < 0x80) return 1;
-  const size_t size = first >= 0xC2 && first <= 0xDF   ? 2
-                      : (first & 0xF0) == 0xE0         ? 3
-                      : first >= 0xF0 && first <= 0xF4 ? 4
-                                                       : 0;
-  if (size == 0 || text.size() < size) return 0;
+  const auto size = static_cast<size_t>(std::countl_one(first));
+  if (size < 2 || size > 4 || text.size() < size) return 0;
+  uint32_t code = first & (0x7F >> size);
   for (size_t i = 1; i < size; ++i) {
-    if (!IsContinuation(text[i])) return 0;
+    const auto byte = static_cast<unsigned char>(text[i]);
+    if ((byte & 0xC0) != 0x80) return 0;
+    code = code << 6 | (byte & 0x3F);
   }
-  if (first == 0xE0 && at(1) < 0xA0) return 0;  // longer than need be
-  if (first == 0xED && at(1) > 0x9F) return 0;  // half of a UTF-16 pair
-  if (first == 0xF0 && at(1) < 0x90) return 0;
-  if (first == 0xF4 && at(1) > 0x8F) return 0;  // past U+10FFFF
-  return size;
+  // Longer than need be, half of a UTF-16 pair, or no character at all.
+  constexpr uint32_t kLeast[] = {0, 0, 0x80, 0x800, 0x10000};
+  return code < kLeast[size] || (code >= 0xD800 && code < 0xE000) || code > 0x10FFFF ? 0 : size;
 }
 
 }  // namespace

@@ -6,7 +6,9 @@
 #include <string>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/str_replace.h"
 #include "common/text.h"
+#include "common/units.h"
 #include "fmt/format.h"
 
 namespace penstock {
@@ -24,19 +26,14 @@ bool HasForm(std::string_view text, std::string_view form) {
 }  // namespace
 
 absl::StatusOr<uint64_t> ParseCount(std::string_view text) {
-  std::string digits(Stripped(text));
-  if (digits.starts_with('+')) digits.erase(0, 1);
-  // Only where all groups are whole: 1,5 is another number in other countries.
-  if (const size_t comma = digits.find(','); comma != std::string::npos && comma >= 1 && comma <= 3) {
-    std::string groups = digits.substr(comma);
-    bool whole = groups.size() % 4 == 0;
-    for (size_t i = 0; whole && i < groups.size(); i += 4)
-      whole = HasForm(std::string_view(groups).substr(i, 4), ",000");
-    if (whole) digits.erase(std::remove(digits.begin(), digits.end(), ','), digits.end());
-  }
+  std::string given(Stripped(text));
+  if (given.starts_with('+')) given.erase(0, 1);
+  const std::string digits = absl::StrReplaceAll(given, {{",", ""}});
   uint64_t count = 0;
   const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), count);
-  if (digits.empty() || error != std::errc() || end != digits.data() + digits.size()) {
+  // With commas only as they are printed: 1,5 is another number in other countries.
+  if (error != std::errc() || end != digits.data() + digits.size() ||
+      (given != digits && given != FormatCount(count))) {
     return absl::InvalidArgumentError(fmt::format("'{}' is no whole number from 0", text));
   }
   return count;

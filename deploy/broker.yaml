@@ -87,8 +87,8 @@ sessions:
 
 # How failed attempts are repeated, for tasks and queues that have no policy of their own.
 retry:
-  # Runs of a task in all, the first included; then it is dead. 20 attempts last 4 to 8 hours at the
-  # backoff below: time to notice and repair.
+  # Runs of a task in all, the first included; then it is dead. 20 attempts last about 4 hours at
+  # the backoff below, 8 at most: time to notice and repair.
   # Valid: 1 to 1000.
   max_attempts: 20
 
@@ -116,12 +116,13 @@ retry:
   # Valid: 0 to 1.
   jitter: 1
 
-# Longest run of one attempt, for tasks and queues that set none; the worker ends it then. Lower it
-# to notice handlers that hang; raise it for long work.
+# Longest run of one attempt, for tasks that set none, of queues that are made from then on; the
+# worker ends it then. Lower it to notice handlers that hang; raise it for long work.
 # Valid: 1ms to 30d.
 run_timeout: 30m
 
-# How long finished tasks are kept, for tasks and queues that say nothing else.
+# How long finished tasks are kept, unless the task says otherwise. A queue takes these when it is
+# made.
 retention:
   # Completed and cancelled tasks and their results. Shorter saves disk; a task with a result that
   # nobody fetched by then has lost it.

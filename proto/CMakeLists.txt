@@ -1,9 +1,9 @@
 # The contract (penstock/v1) and the broker's stored records (penstock/internal/v1), which no client includes.
 set(api_protos penstock/v1/task.proto penstock/v1/task_service.proto penstock/v1/worker_service.proto
                penstock/v1/admin_service.proto penstock/v1/schedule_service.proto penstock/v1/throttle_service.proto
-               penstock/v1/bulk_service.proto)
+               penstock/v1/bulk_service.proto penstock/v1/dev_service.proto)
 set(service_protos penstock/v1/task_service.proto penstock/v1/worker_service.proto penstock/v1/admin_service.proto
-                   penstock/v1/schedule_service.proto penstock/v1/throttle_service.proto penstock/v1/bulk_service.proto)
+                   penstock/v1/schedule_service.proto penstock/v1/throttle_service.proto penstock/v1/bulk_service.proto penstock/v1/dev_service.proto)
 set(record_protos penstock/internal/v1/records.proto)
 set(error_protos penstock/internal/v1/error_details.proto)
 set(out ${CMAKE_CURRENT_BINARY_DIR})

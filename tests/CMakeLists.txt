@@ -1,4 +1,4 @@
-# docs/testing.md says what each folder is for. Targets that build everything a preset runs:
+# tests/README.md says what each folder is for. Targets that build everything a preset runs:
 add_custom_target(quick_tests)  # what AddressSanitizer runs
 add_custom_target(tsan_tests)   # what ThreadSanitizer runs: no gRPC, no RocksDB
 
@@ -11,7 +11,7 @@ if(PENSTOCK_FUZZ)
   add_subdirectory(fuzz)
   return()
 endif()
-foreach(area unit/common unit/broker unit/cli unit/client unit/worker conformance golden docs scenario checker simulation integration faults fuzz mutations chaos hostile overload install bench)
+foreach(area unit/common unit/broker unit/cli unit/client unit/worker conformance golden docs scenario checker simulation integration faults fuzz mutations chaos hostile overload install bench languages)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${area}/CMakeLists.txt)
     add_subdirectory(${area})
   endif()

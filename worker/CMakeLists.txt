@@ -1,6 +1,6 @@
 # What the runtime decides and the threads that run handlers; no gRPC here, so that their ThreadSanitizer build stays free of it.
 penstock_library(penstock_worker_core
-  SOURCES batch_run.cc crew.cc executor.cc fencing.cc follow_ups.cc outcome.cc prefetch.cc report_text.cc run_queue.cc thrown.cc worker_core.cc
+  SOURCES crew.cc executor.cc fencing.cc handler_run.cc outcome.cc report_text.cc run_queue.cc worker_core.cc
   DEPENDS penstock_task_spec absl::flat_hash_map)
 penstock_library(penstock_worker
   SOURCES broker_session.cc frame_convert.cc options.cc worker.cc
@@ -9,7 +9,7 @@ penstock_public(worker
   HEADERS worker/worker.h worker/fencing.h worker/json_handler.h worker/plugin.h worker/plugin_cpp.h)
 
 if(PENSTOCK_BUILD_PROGRAMS)
-  add_subdirectory(handlers/report)
+  add_subdirectory(examples/report)
   add_subdirectory(daemon)
 endif()
 if(PENSTOCK_BUILD_EXAMPLES)

@@ -5,7 +5,6 @@
 #include <optional>
 #include <utility>
 
-#include "absl/time/clock.h"
 #include "client/proto_time.h"
 #include "common/channel.h"
 #include "common/clock.h"
@@ -26,8 +25,7 @@ constexpr absl::Duration kAfterCancel = absl::Seconds(1);
 // At the end: for the last outcomes to be acknowledged (the broker may be away), and for the goodbye to be answered.
 constexpr absl::Duration kFlush = absl::Seconds(5);
 constexpr absl::Duration kGoodbye = absl::Seconds(2);
-// The keeper sleeps at least so long, for what is due may have to wait for a write under way; and at most so long, for
-// KeepGrpcAwake.
+// The keeper sleeps at least so long, for a write may be under way; and at most so long, for KeepGrpcAwake.
 constexpr absl::Duration kKeeperMin = absl::Milliseconds(5);
 constexpr absl::Duration kKeeperMax = absl::Milliseconds(400);
 
@@ -85,12 +83,10 @@ class BrokerSession::Reactor : public grpc::ClientBidiReactor<v1::WorkRequest, v
 };
 
 BrokerSession::BrokerSession(const WorkerOptions& options, WorkerCore::Options core_options,
-                             std::vector<std::pair<std::string, int>> types)
+                             std::map<std::string, int> types)
     : options_(options), types_(std::move(types)), core_(std::move(core_options)) {}
 
 BrokerSession::~BrokerSession() = default;
-
-absl::Duration BrokerSession::Elapsed() const { return ElapsedNow(); }
 
 absl::Status BrokerSession::Start(Executor* executor) {
   executor_ = executor;
@@ -102,7 +98,8 @@ absl::Status BrokerSession::Start(Executor* executor) {
                     {"key_file or tls.key", options_.key_file}};
   ASSIGN_OR_RETURN(channels_, ChannelMaker::Open(std::move(connection)));
   KeepGrpcCallbacks();
-  stub_ = v1::WorkerService::NewStub(channels_->Make());
+  channel_ = channels_->Make();
+  stub_ = v1::WorkerService::NewStub(channel_);
   {
     MutexLock lock(mu_);
     Connect();
@@ -117,17 +114,19 @@ void BrokerSession::Connect() {
   ended_ = false;
   welcomed_ = false;
   ++reactors_;
+  // The core says how long to wait between attempts; gRPC would wait for longer by itself.
+  grpc::experimental::ChannelResetConnectionBackoff(channel_.get());
   reactor_ = new Reactor(shared_from_this(), *stub_);
   request_.Clear();
   FillHello(options_, types_, session_id_, core_.Held(), request_.mutable_hello());
   writing_ = true;
   reactor_->StartWrite(&request_);
-  core_.OnHello(Elapsed());
+  core_.OnHello(ElapsedNow());
 }
 
 void BrokerSession::WriteNext() {
   if (reactor_ == nullptr || ended_ || !welcomed_ || writing_) return;
-  const absl::Duration now = Elapsed();
+  const absl::Duration now = ElapsedNow();
   if (core_.WantsFrame(now)) {
     request_.Clear();
     FillRequest(core_.BuildFrame(now, kFrameBytes), core_.limits().result, &request_);
@@ -160,12 +159,11 @@ void BrokerSession::OnRead(Reactor* reactor, v1::WorkResponse* response) {
   std::vector<WorkerCore::Cancel> cancels;
   tasks.reserve(static_cast<size_t>(response->deliveries_size()));
   for (v1::Delivery& delivery : *response->mutable_deliveries()) tasks.push_back(ToDelivery(&delivery));
-  bool tell;
   {
     MutexLock lock(mu_);
     if (reactor != reactor_) return;
     if (response->has_welcome()) TakeWelcome(response->welcome(), &cancels);
-    const absl::Duration now = Elapsed();
+    const absl::Duration now = ElapsedNow();
     std::erase_if(tasks, [&](const TaskDelivery& task)
                              ABSL_NO_THREAD_SAFETY_ANALYSIS { return !core_.OnDelivery(task, now, &cancels); });
     if (response->acknowledged_frame() != 0) core_.OnAcknowledged(response->acknowledged_frame());
@@ -180,12 +178,11 @@ void BrokerSession::OnRead(Reactor* reactor, v1::WorkResponse* response) {
     }
     if (core_.NextDeadline() < keeper_wakes_at_) keeper_due_.Signal();
     WriteNext();
-    tell = core_.draining();
+    if (core_.draining()) changed_.SignalAll();
   }
   // After the lock, and before what they name may be delivered again: reads are one after the other.
   CancelAll(cancels);
   if (!tasks.empty()) executor_->Submit(std::move(tasks));
-  if (tell) changed_.SignalAll();
 }
 
 void BrokerSession::TakeWelcome(const v1::Welcome& welcome, std::vector<WorkerCore::Cancel>* cancels) {
@@ -196,7 +193,7 @@ void BrokerSession::TakeWelcome(const v1::Welcome& welcome, std::vector<WorkerCo
   const auto lost_count = std::count_if(
       lost.begin(), lost.end(), [this](TaskId task) ABSL_NO_THREAD_SAFETY_ANALYSIS { return core_.Holds(task); });
   *cancels = core_.OnWelcome(welcome.resumed(), FromProto(welcome.lease()), lost, ToIds(welcome.cancelled_task_ids()),
-                             Elapsed());
+                             ElapsedNow());
   welcomed_ = true;
   away_reason_.clear();
   LogFor("worker").info("connected broker={} resumed={} lost={}", options_.broker, welcome.resumed(), lost_count);
@@ -231,7 +228,7 @@ void BrokerSession::OnDone(Reactor* reactor, const absl::Status& status) {
       cancels = core_.OnSessionLost();
       LogFor("worker").warn("session lost broker={} running={}; beginning a new one", options_.broker, cancels.size());
     }
-    reconnect_at_ = Elapsed() + core_.NextBackoff(RandomFraction());
+    reconnect_at_ = ElapsedNow() + core_.NextBackoff(RandomFraction());
     const std::string reason(ToStd(status.message()));
     if (!closing_ && refused_.ok() && away_reason_ != reason) {  // once, not at every attempt
       // What is not known yet the next attempt tells.
@@ -267,12 +264,12 @@ void BrokerSession::Keep() {
     {
       MutexLock lock(mu_);
       if (closing_) return;
-      absl::Duration now = Elapsed();
+      absl::Duration now = ElapsedNow();
       keeper_wakes_at_ = std::min(core_.NextDeadline(), now + kKeeperMax);
       if (reactor_ == nullptr && refused_.ok()) keeper_wakes_at_ = std::min(keeper_wakes_at_, reconnect_at_);
       keeper_due_.WaitFor(mu_, std::max(keeper_wakes_at_ - now, kKeeperMin));
       if (closing_) return;
-      now = Elapsed();
+      now = ElapsedNow();
       cancels = core_.OnTime(now);
       for (const WorkerCore::Cancel& cancel : cancels) {
         LogFor("worker").warn("attempt timed out task={}; its handler keeps its slot until it returns",
@@ -291,17 +288,13 @@ void BrokerSession::Keep() {
 std::vector<bool> BrokerSession::OnTurn(std::span<Executor::Ended> ended, std::span<const TaskDelivery> next) {
   std::vector<bool> start;
   start.reserve(next.size());
-  bool tell;
-  {
-    MutexLock lock(mu_);
-    const absl::Duration now = Elapsed();
-    for (Executor::Ended& run : ended) core_.OnFinish(run.task, run.token, std::move(run.outcome), now);
-    tell = !ended.empty() && core_.draining();
-    for (const TaskDelivery& task : next) start.push_back(core_.OnStart(task.id, task.fencing_token, now));
-    if (!next.empty() && core_.NextDeadline() < keeper_wakes_at_) keeper_due_.Signal();
-    WriteNext();
-  }
-  if (tell) changed_.SignalAll();
+  MutexLock lock(mu_);
+  const absl::Duration now = ElapsedNow();
+  for (Executor::Ended& run : ended) core_.OnFinish(run.task, run.token, std::move(run.outcome), now);
+  for (const TaskDelivery& task : next) start.push_back(core_.OnStart(task.id, task.fencing_token, now));
+  if (!next.empty() && core_.NextDeadline() < keeper_wakes_at_) keeper_due_.Signal();
+  WriteNext();
+  if (!ended.empty() && core_.draining()) changed_.SignalAll();
   return start;
 }
 
@@ -334,9 +327,9 @@ void BrokerSession::Drain() {
 }
 
 bool BrokerSession::WaitUntil(absl::Duration timeout, const std::function<bool()>& done) {
-  const absl::Duration limit = Elapsed() + timeout;
+  const absl::Duration limit = ElapsedNow() + timeout;
   while (!done()) {
-    const absl::Duration left = limit - Elapsed();
+    const absl::Duration left = limit - ElapsedNow();
     if (left <= absl::ZeroDuration()) return false;
     changed_.WaitFor(mu_, left);
   }
@@ -368,8 +361,7 @@ void BrokerSession::Stop(absl::Duration grace) {
       core_.HandBackRunning();
       WriteNext();
     }
-    // The keeper goes on connecting if the broker is away: tasks that are done should not run again because it
-    // restarts.
+    // The keeper goes on connecting if the broker is away: its restart is no reason to run again what is done.
     if (!core_.settled() && !welcomed_ && refused_.ok()) {
       LogFor("worker").info("waiting for the broker to take the last outcomes outcomes={} at_most={}",
                             core_.unconfirmed(), absl::FormatDuration(kFlush));
@@ -390,9 +382,9 @@ void BrokerSession::Stop(absl::Duration grace) {
   }
   keeper_due_.SignalAll();
   if (keeper_.joinable()) keeper_.join();
-  // Here and not in the destructor, which may run on gRPC's thread: the last channel must not be closed there, for gRPC
-  // then waits for that very thread.
+  // Not in the destructor, which may run on gRPC's thread: if the last channel is closed there, gRPC waits for itself.
   stub_.reset();
+  channel_.reset();
   channels_.reset();
   {
     MutexLock lock(mu_);

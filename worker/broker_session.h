@@ -27,8 +27,7 @@ class ChannelMaker;
 // executor's Clear. At most one write is under way, and what gathers meanwhile goes in the next frame.
 class BrokerSession : public Executor::Observer, public std::enable_shared_from_this<BrokerSession> {
  public:
-  BrokerSession(const WorkerOptions& options, WorkerCore::Options core_options,
-                std::vector<std::pair<std::string, int>> types);
+  BrokerSession(const WorkerOptions& options, WorkerCore::Options core_options, std::map<std::string, int> types);
   ~BrokerSession() override;
 
   // InvalidArgument: a TLS file cannot be read.
@@ -49,7 +48,6 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
  private:
   class Reactor;
 
-  absl::Duration Elapsed() const;
   void Connect() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void WriteNext() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void OnRead(Reactor* reactor, v1::WorkResponse* response);
@@ -68,9 +66,10 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   bool WaitUntil(absl::Duration timeout, const std::function<bool()>& done) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
 
   const WorkerOptions options_;
-  const std::vector<std::pair<std::string, int>> types_;
+  const std::map<std::string, int> types_;
   Executor* executor_ = nullptr;
   std::shared_ptr<ChannelMaker> channels_;
+  std::shared_ptr<grpc::Channel> channel_;
   std::unique_ptr<v1::WorkerService::Stub> stub_;
 
   mutable Mutex mu_;

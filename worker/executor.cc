@@ -7,28 +7,24 @@
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
-#include "absl/time/clock.h"
 #include "client/task_spec.h"
+#include "client/trace_context.h"
 #include "common/clock.h"
 #include "common/logging.h"
 #include "common/mutex.h"
 #include "common/status.h"
-#include "common/status_details.h"
-#include "fmt/format.h"
 #include "google/protobuf/message_lite.h"
-#include "worker/batch_run.h"
 #include "worker/crew.h"
 #include "worker/follow_ups.h"
+#include "worker/handler_run.h"
 #include "worker/run_queue.h"
-#include "worker/thrown.h"
 
 namespace penstock {
 
 namespace {
 
-// The longest wait in one go. A condition variable's clock stands still while the machine is suspended, and ours does
-// not; and glibc before 2.41 and Debian's 2.36-9+deb12u15 sometimes loses a signal (its bug 25847), after which nobody
-// would be called any more.
+// The longest wait in one go. A condition variable's clock stands still while the machine is suspended; and glibc
+// before 2.41 and Debian's 2.36-9+deb12u15 sometimes loses a signal (its bug 25847), and then nobody would be called.
 constexpr absl::Duration kWaitInOneGo = absl::Seconds(10);
 
 // What becomes of a run that was told to end and did not complete its task. Its failure says nothing about the task: it
@@ -112,12 +108,15 @@ absl::Status TaskContext::Enqueue(std::string queue, std::string type, const goo
 }
 
 absl::Status TaskContext::EnqueueSpec(v1::TaskSpec spec) {
+  AddTrace(CurrentTrace(), spec.mutable_headers());
+  AddTrace(TraceOf(task_.headers), spec.mutable_headers());  // when another thread of the handler's calls
   MutexLock lock(shared_->mu);
   if (shared_->follow_ups == nullptr) shared_->follow_ups = std::make_shared<FollowUps>();
   return shared_->follow_ups->Add(std::move(spec));
 }
 
-struct Executor::Shared {
+// Kept alive by its threads.
+struct Executor::Shared : std::enable_shared_from_this<Shared> {
   using Key = std::pair<TaskId, uint64_t>;
   using Runs = std::vector<std::shared_ptr<TaskContext::Shared>>;
 
@@ -157,15 +156,14 @@ struct Executor::Shared {
   int busy ABSL_GUARDED_BY(mu) = 0;  // threads in a handler, or about to be
   bool stopping ABSL_GUARDED_BY(mu) = false;
 
-  // `self` keeps this alive while the thread lives.
-  void StartThread(const std::shared_ptr<Shared>& self) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
-  void Work(const std::shared_ptr<Shared>& self);
+  void StartThread() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
+  void Work();
   // Waits for work; see Work.
   void Sleep() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
   // Calls one more thread if there is work for it, or an earlier time to wait for than anybody does. One call at a
   // time: who comes calls the next, so that short tasks are not scattered over all threads, and long ones still reach
   // all of them. True: `changed` is to be signalled.
-  bool CallOne(const std::shared_ptr<Shared>& self, absl::Duration now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
+  bool CallOne(absl::Duration now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
   // Runs `tasks` and says how each ended.
   void Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::vector<Ended>* ended_runs);
   // When one more thread has something to do: now, or later, when it is to look again; infinite: not as things are.
@@ -185,7 +183,7 @@ void Executor::Submit(std::vector<TaskDelivery> tasks) {
     if (shared_->stopping) return;
     const absl::Duration now = ElapsedNow();
     for (TaskDelivery& task : tasks) shared_->queue.Add(std::move(task), now);
-    call = shared_->CallOne(shared_, now);
+    call = shared_->CallOne(now);
   }
   if (call) shared_->changed.Signal();
 }
@@ -225,10 +223,10 @@ void Executor::Stop() {
   while (shared_->threads > shared_->busy) shared_->ended.Wait(shared_->mu);
 }
 
-void Executor::Shared::StartThread(const std::shared_ptr<Shared>& self) {
+void Executor::Shared::StartThread() {
   try {
     // Detached: a handler that never returns must not keep the process from ending. Stop waits for the others.
-    std::thread([self] { self->Work(self); }).detach();
+    std::thread([self = shared_from_this()] { self->Work(); }).detach();
   } catch (const std::system_error& error) {
     // The machine has no more threads to give. Those that there are do the work, later.
     LogFor("worker").error("cannot start a thread for a handler threads={} reason=\"{}\"", threads, error.what());
@@ -243,12 +241,12 @@ absl::Duration Executor::Shared::NextTurn(absl::Duration now) {
   return crew.Suffices(now) ? now + Crew::kLook : now;
 }
 
-bool Executor::Shared::CallOne(const std::shared_ptr<Shared>& self, absl::Duration now) {
+bool Executor::Shared::CallOne(absl::Duration now) {
   if (waking || stopping || queue.empty() || free_slots <= 0) return false;
   const absl::Duration next = NextTurn(now);
   if (next > now && next >= watched) return false;
   if (sleeping > 0) return waking = true;
-  if (threads < threads_max) StartThread(self);
+  if (threads < threads_max) StartThread();
   return false;
 }
 
@@ -268,7 +266,7 @@ void Executor::Shared::Sleep() {
   waking = false;
 }
 
-void Executor::Shared::Work(const std::shared_ptr<Shared>& self) {
+void Executor::Shared::Work() {
   std::vector<Ended> done;  // and not told yet
   std::vector<TaskDelivery> next;
   Runs runs;
@@ -310,7 +308,7 @@ void Executor::Shared::Work(const std::shared_ptr<Shared>& self) {
           running[{task.id, task.fencing_token}] = runs.back();
         }
       }
-      call = CallOne(self, now);
+      call = CallOne(now);
     }
     if (call) changed.Signal();
     const std::vector<bool> start = observer->OnTurn(done, next);
@@ -318,28 +316,19 @@ void Executor::Shared::Work(const std::shared_ptr<Shared>& self) {
     if (next.empty()) continue;
     if (std::find(start.begin(), start.end(), false) != start.end()) {
       MutexLock lock(mu);
-      size_t kept = 0;
-      for (size_t i = 0; i < next.size(); ++i) {
-        if (!start[i]) {
-          ++free_slots;
-          running.erase({next[i].id, next[i].fencing_token});
-          continue;
-        }
-        if (kept != i) {
-          next[kept] = std::move(next[i]);
-          runs[kept] = std::move(runs[i]);
-        }
-        ++kept;
+      for (size_t i = next.size(); i-- > 0;) {
+        if (start[i]) continue;
+        ++free_slots;
+        running.erase({next[i].id, next[i].fencing_token});
+        next.erase(next.begin() + static_cast<ptrdiff_t>(i));
+        runs.erase(runs.begin() + static_cast<ptrdiff_t>(i));
       }
-      next.resize(kept);
-      runs.resize(kept);
-      if (kept == 0) {
+      if (next.empty()) {
         --busy;
         crew.OnEnd(&member, absl::ZeroDuration());
         continue;
       }
-      call = CallOne(self, ElapsedNow());  // slots came free
-      if (call) changed.Signal();
+      if (CallOne(ElapsedNow())) changed.Signal();  // slots came free
     }
     const absl::Duration begin = ElapsedNow();
     Run(next, runs, &done);
@@ -363,6 +352,7 @@ void Executor::Shared::Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::ve
     for (size_t i = 0; i < tasks.size(); ++i) items.push_back({contexts[i], tasks[i].payload});
     outcomes = RunBatch(batch->second.handler, items);
   } else if (const auto handler = handlers.find(type); handler != handlers.end()) {
+    const TraceScope scope(TraceOf(tasks.front().headers));
     outcomes.push_back(RunHandler(handler->second, contexts.front(), tasks.front().payload));
   } else {
     outcomes.push_back(Outcome::Retry({"no handler", "this worker has no handler for " + type, ""}));
@@ -377,14 +367,6 @@ void Executor::Shared::Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::ve
       }
     }
     ended_runs->push_back({tasks[i].id, tasks[i].fencing_token, std::move(outcomes[i])});
-  }
-}
-
-Outcome Executor::RunHandler(const RawHandler& handler, TaskContext& context, std::string_view payload) {
-  try {
-    return handler(context, payload);
-  } catch (...) {
-    return OutcomeOfThrown();
   }
 }
 

@@ -6,7 +6,6 @@
 #include <memory>
 #include <span>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "common/task_id.h"
@@ -61,9 +60,6 @@ class Executor {
   void Clear();
   // Ends the threads that are not in a handler. Safe twice.
   void Stop();
-
-  // The outcome of one run, exceptions included.
-  static Outcome RunHandler(const RawHandler& handler, TaskContext& context, std::string_view payload);
 
  private:
   struct Shared;

@@ -2,9 +2,11 @@
 #define PENSTOCK_WORKER_FOLLOW_UPS_H_
 
 #include <cstddef>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
 
 namespace penstock {
@@ -20,7 +22,22 @@ struct FollowUps {
   size_t bytes = 0;  // of all tasks, encoded
 
   // ResourceExhausted says which limit the task would go over; then it is not added.
-  absl::Status Add(v1::TaskSpec task);
+  absl::Status Add(v1::TaskSpec task) {
+    if (tasks.size() >= kFollowUpsMax) {
+      return absl::ResourceExhaustedError(fmt::format(
+          "a completion enqueues at most {} tasks; let one of them enqueue the rest, or use a client", kFollowUpsMax));
+    }
+    const size_t size = task.ByteSizeLong();
+    if (bytes + size > kFollowUpBytesMax) {
+      return absl::ResourceExhaustedError(fmt::format(
+          "a completion enqueues at most {} bytes of tasks, would enqueue {}; store large data elsewhere and "
+          "enqueue where, or use a client",
+          kFollowUpBytesMax, bytes + size));
+    }
+    bytes += size;
+    tasks.push_back(std::move(task));
+    return absl::OkStatus();
+  }
 };
 
 }  // namespace penstock

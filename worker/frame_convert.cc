@@ -11,7 +11,6 @@
 #include "common/version.h"
 #include "fmt/format.h"
 #include "worker/follow_ups.h"
-#include "worker/report_text.h"
 
 namespace penstock {
 namespace {
@@ -29,31 +28,11 @@ std::string HostName() {
   return name;
 }
 
-void SetError(const HandlerError& error, v1::TaskError* out) {
-  out->set_type(error.type);
-  out->set_message(error.message);
-  out->set_detail(error.detail);
-}
-
-v1::CoolScope ToProto(CoolScope scope) {
-  switch (scope) {
-    case CoolScope::kTask:
-      return v1::COOL_SCOPE_UNSPECIFIED;
-    case CoolScope::kQueue:
-      return v1::COOL_SCOPE_QUEUE;
-    case CoolScope::kType:
-      return v1::COOL_SCOPE_TYPE;
-    case CoolScope::kGroup:
-      return v1::COOL_SCOPE_GROUP;
-    case CoolScope::kKey:
-      return v1::COOL_SCOPE_KEY;
-  }
-  return v1::COOL_SCOPE_UNSPECIFIED;
-}
-
 // What the outcome's delay cools; nothing for no time is nothing.
 v1::CoolScope CoolOf(const Outcome& outcome) {
-  return outcome.delay() > absl::ZeroDuration() ? ToProto(outcome.cool()) : v1::COOL_SCOPE_UNSPECIFIED;
+  static_assert(static_cast<int>(CoolScope::kKey) == v1::COOL_SCOPE_KEY, "the API's numbers are ours");
+  return outcome.delay() > absl::ZeroDuration() ? static_cast<v1::CoolScope>(outcome.cool())
+                                                : v1::COOL_SCOPE_UNSPECIFIED;
 }
 
 absl::Duration DelayOf(const Outcome& outcome) {
@@ -85,7 +64,9 @@ void SetOutcome(const WorkerCore::OutcomeReport& report, size_t result_max, v1::
       return;
     case Outcome::Kind::kRetry:
     case Outcome::Kind::kReject:
-      SetError(outcome.error(), out->mutable_failed()->mutable_error());
+      out->mutable_failed()->mutable_error()->set_type(outcome.error().type);
+      out->mutable_failed()->mutable_error()->set_message(outcome.error().message);
+      out->mutable_failed()->mutable_error()->set_detail(outcome.error().detail);
       out->mutable_failed()->set_reject(outcome.kind() == Outcome::Kind::kReject);
       if (outcome.delay() >= absl::ZeroDuration()) {
         SetProto(DelayOf(outcome), out->mutable_failed()->mutable_retry_after());
@@ -113,7 +94,7 @@ TaskDelivery ToDelivery(v1::Delivery* in) {
   task.fencing_token = in->fencing_token();
   task.attempt = in->attempt();
   task.max_attempts = in->max_attempts();
-  task.create_time = absl::FromUnixSeconds(in->create_time().seconds()) + absl::Nanoseconds(in->create_time().nanos());
+  task.create_time = FromProto(in->create_time());
   task.run_timeout = FromProto(in->run_timeout());
   v1::TaskSpec& spec = *in->mutable_spec();
   task.queue = std::move(*spec.mutable_queue());
@@ -128,8 +109,8 @@ TaskDelivery ToDelivery(v1::Delivery* in) {
   return task;
 }
 
-void FillHello(const WorkerOptions& options, const std::vector<std::pair<std::string, int>>& types,
-               const std::string& session_id, const std::vector<WorkerCore::HeldTask>& held_tasks, v1::Hello* hello) {
+void FillHello(const WorkerOptions& options, const std::map<std::string, int>& types, const std::string& session_id,
+               const std::vector<WorkerCore::HeldTask>& held_tasks, v1::Hello* hello) {
   std::string name = options.name;
   if (name.empty()) name = fmt::format("{}@{}", program_invocation_short_name, HostName());
   CleanText(kNameMax, &name);  // a program's file may be called anything, and be as long as a name may be
@@ -170,7 +151,6 @@ ReportLimits ToLimits(const v1::Welcome& welcome, ReportLimits before) {
 }
 
 void FillRequest(const WorkerCore::Frame& frame, size_t result_max, v1::WorkRequest* request) {
-  request->Clear();
   request->set_credit(frame.credit);
   for (const auto& [type, credit] : frame.type_credits) {
     auto* out = request->add_type_credits();
@@ -199,10 +179,7 @@ void FillRequest(const WorkerCore::Frame& frame, size_t result_max, v1::WorkRequ
     out->set_fencing_token(report.token);
     for (const auto& [time, text] : report.lines) {
       auto* line = out->add_lines();
-      const int64_t seconds = absl::ToUnixSeconds(time);
-      line->mutable_time()->set_seconds(seconds);
-      line->mutable_time()->set_nanos(
-          static_cast<int32_t>((time - absl::FromUnixSeconds(seconds)) / absl::Nanoseconds(1)));
+      SetProto(time, line->mutable_time());
       line->set_text(text);
     }
   }

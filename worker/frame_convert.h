@@ -2,14 +2,13 @@
 #define PENSTOCK_WORKER_FRAME_CONVERT_H_
 
 #include <cstddef>
+#include <map>
 #include <string>
-#include <utility>
 #include <vector>
 
-#include "absl/time/time.h"
 #include "penstock/v1/worker_service.pb.h"
 #include "worker/options.h"
-#include "worker/report_limits.h"
+#include "worker/report_text.h"
 #include "worker/task_context.h"
 #include "worker/worker_core.h"
 
@@ -22,8 +21,8 @@ namespace penstock {
 TaskDelivery ToDelivery(v1::Delivery* in);
 
 // `types`: with the limit of each, 0 for none. `session_id` empty: a new session.
-void FillHello(const WorkerOptions& options, const std::vector<std::pair<std::string, int>>& types,
-               const std::string& session_id, const std::vector<WorkerCore::HeldTask>& held, v1::Hello* hello);
+void FillHello(const WorkerOptions& options, const std::map<std::string, int>& types, const std::string& session_id,
+               const std::vector<WorkerCore::HeldTask>& held, v1::Hello* hello);
 
 // What the broker leaves out stays as in `before`.
 ReportLimits ToLimits(const v1::Welcome& welcome, ReportLimits before);

@@ -1,6 +1,8 @@
 #ifndef PENSTOCK_WORKER_PREFETCH_H_
 #define PENSTOCK_WORKER_PREFETCH_H_
 
+#include <algorithm>
+
 #include "absl/time/time.h"
 
 namespace penstock {
@@ -12,7 +14,15 @@ class Prefetch {
  public:
   Prefetch(int least, int most) : least_(least), most_(most), value_(least) {}
 
-  void OnFinish(absl::Duration now);
+  void OnFinish(absl::Duration now) {
+    constexpr absl::Duration kAhead = absl::Milliseconds(10);
+    ++finished_;
+    const absl::Duration passed = now - since_;
+    if (passed < kAhead) return;
+    value_ = std::clamp(static_cast<int>(finished_ * absl::FDivDuration(kAhead, passed)), least_, most_);
+    since_ = now;
+    finished_ = 0;
+  }
   // The guess was wrong: tasks wait here for long.
   void Reset() { value_ = least_; }
 

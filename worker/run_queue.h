@@ -27,8 +27,7 @@ class RunQueue {
   explicit RunQueue(const std::map<std::string, BatchOptions>& batches);
 
   void Add(TaskDelivery task, absl::Duration now);
-  // Moves what starts now to `tasks`: one task, or a batch of tasks of one type; nothing if there is nothing that may,
-  // with so many free slots.
+  // Moves what starts now, with so many free slots, to `tasks`: nothing, one task, or a batch of tasks of one type.
   void Take(int free_slots, absl::Duration now, std::vector<TaskDelivery>* tasks);
   // Take would give something.
   bool Ready(int free_slots, absl::Duration now) const;
@@ -43,25 +42,22 @@ class RunQueue {
     uint64_t order = 0;
     absl::Duration since;
   };
-  struct Batch {
+  // Tasks of a type that runs in batches; or all others, each of which is a batch that waits for nothing.
+  struct Line {
     size_t max_size = 1;
     absl::Duration max_wait;
     std::deque<Waiting> waiting;
 
+    // REQUIRES in both: something waits.
     absl::Duration DueAt() const;
-    size_t Size() const;  // of the next one
+    // How many tasks of the next batch start now; 0: it waits for more slots.
+    size_t CountNow(int free_slots, absl::Duration now) const;
   };
-  // What is next by the time, whatever slots there are: nothing, the first single task, or a batch of a type.
-  struct Turn {
-    bool found = false;
-    const Batch* batch = nullptr;
-  };
-  Turn Next(absl::Duration now) const;
-  // How many of its tasks start now; 0: it waits for more slots.
-  static size_t CountNow(const Turn& turn, int free_slots, absl::Duration now);
+  // Whose batch is next by the time, whatever slots there are; null: nobody's.
+  const Line* Next(absl::Duration now) const;
 
-  std::deque<Waiting> singles_;
-  std::map<std::string, Batch> batches_;
+  std::vector<Line> lines_;                // the first is that of the others
+  std::map<std::string, size_t> batches_;  // types, and where their lines are
   uint64_t next_order_ = 0;
   size_t size_ = 0;
 };

@@ -17,9 +17,9 @@
 #include "common/status.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
-#include "worker/batch_run.h"
 #include "worker/broker_session.h"
 #include "worker/executor.h"
+#include "worker/handler_run.h"
 
 namespace penstock {
 
@@ -36,10 +36,12 @@ struct Worker::Parts {
   // Set last by Start; the session and the executor live from then on.
   std::atomic<bool> started = false;
 
-  // Whether the type may be registered; notes the first mistake.
+  // Whether the type may be registered.
   bool Admit(const std::string& type, int max_concurrency);
-  void NoteMistake(absl::Status problem) {
-    if (registration.ok()) registration = std::move(problem);
+  // Notes the first mistake.
+  bool Refuse(std::string_view field, std::string_view problem) {
+    if (registration.ok()) registration = InvalidField(field, problem);
+    return false;
   }
 };
 
@@ -68,22 +70,14 @@ Worker::Worker(WorkerOptions options) : parts_(std::make_unique<Parts>()) { part
 Worker::~Worker() { Stop(); }
 
 bool Worker::Parts::Admit(const std::string& type, int max_concurrency) {
-  absl::Status problem;
-  if (const std::string wrong = ProblemOfName(type); !wrong.empty()) {
-    problem = InvalidField("type", wrong);
-  } else if (type_limits.contains(type)) {
-    problem = InvalidField("type", type + " is registered twice");
-  } else if (max_concurrency < 0 || max_concurrency > 10'000) {
-    problem = InvalidField("max_concurrency", "of type " + type + " must be 0 to 10,000");
-  } else if (started) {
-    problem = InvalidField("type", type + " is registered after the start");
+  if (const std::string wrong = ProblemOfName(type); !wrong.empty()) return Refuse("type", wrong);
+  if (type_limits.contains(type)) return Refuse("type", type + " is registered twice");
+  if (max_concurrency < 0 || max_concurrency > 10'000) {
+    return Refuse("max_concurrency", "of type " + type + " must be 0 to 10,000");
   }
-  if (problem.ok()) {
-    type_limits[type] = max_concurrency;
-    return true;
-  }
-  NoteMistake(std::move(problem));
-  return false;
+  if (started) return Refuse("type", type + " is registered after the start");
+  type_limits[type] = max_concurrency;
+  return true;
 }
 
 void Worker::RegisterRaw(std::string type, RawHandler handler, HandlerOptions options) {
@@ -97,13 +91,15 @@ void Worker::RegisterRawBatch(std::string type, RawBatchHandler handler, BatchOp
   const int slots = options.max_concurrency > 0 ? std::min(options.max_concurrency, parts_->options.concurrency)
                                                 : parts_->options.concurrency;
   if (options.max_size < 0 || options.max_size > slots) {
-    return parts_->NoteMistake(InvalidField(
-        "max_size", fmt::format("of type {} must be 1 to {}, the tasks of it that run at once, or 0 for these; is {}. "
-                                "Raise concurrency for larger batches",
-                                type, slots, options.max_size)));
+    parts_->Refuse("max_size",
+                   fmt::format("of type {} must be 1 to {}, the tasks of it that run at once, or 0 for these; is {}. "
+                               "Raise concurrency for larger batches",
+                               type, slots, options.max_size));
+    return;
   }
   if (options.max_wait < absl::ZeroDuration() || options.max_wait > absl::Seconds(10)) {
-    return parts_->NoteMistake(InvalidField("max_wait", "of type " + type + " must be 0 to 10 s"));
+    parts_->Refuse("max_wait", "of type " + type + " must be 0 to 10 s");
+    return;
   }
   if (options.max_size == 0) options.max_size = slots;
   parts_->batches[std::move(type)] = {std::move(handler), options};
@@ -122,11 +118,8 @@ absl::Status Worker::Start() {
   WorkerCore::Options core;
   core.concurrency = options.concurrency;
   core.prefetch = options.prefetch >= 0 ? options.prefetch : std::min(options.concurrency, 64);
-  std::vector<std::pair<std::string, int>> types;
-  for (const auto& [type, limit] : parts_->type_limits) {
-    types.emplace_back(type, limit);
-    if (limit > 0) core.type_limits[type] = limit;
-  }
+  core.type_limits = parts_->type_limits;
+  std::erase_if(core.type_limits, [](const auto& type) { return type.second == 0; });
   core.end_graces = parts_->end_graces;
   std::map<std::string, RawHandler> handlers;
   for (const auto& [type, handler] : parts_->handlers) {
@@ -151,7 +144,7 @@ absl::Status Worker::Start() {
   core.lease = options.lease;
   core.reconnect_min = options.reconnect_min;
   core.reconnect_max = options.reconnect_max;
-  auto session = std::make_shared<BrokerSession>(options, std::move(core), std::move(types));
+  auto session = std::make_shared<BrokerSession>(options, std::move(core), parts_->type_limits);
   auto executor = std::make_unique<Executor>(options.concurrency, std::move(handlers), session, std::move(batches));
   RETURN_IF_ERROR(session->Start(executor.get()));
   parts_->session = std::move(session);

@@ -6,7 +6,6 @@
 #include "common/status_details.h"
 #include "fmt/format.h"
 #include "worker/follow_ups.h"
-#include "worker/report_text.h"
 
 namespace penstock {
 namespace {
@@ -25,6 +24,8 @@ constexpr absl::Duration kShortRun = absl::Milliseconds(20);
 constexpr absl::Duration kStartWait = absl::Milliseconds(100);
 // A task that waits for a free slot for so long may start sooner elsewhere.
 constexpr absl::Duration kWaitMax = absl::Seconds(1);
+// The longest pause before a worker with tasks connects again: the broker keeps them for its session grace (3 s) only.
+constexpr absl::Duration kPauseWithTasks = absl::Milliseconds(500);
 // What one more part of a frame takes besides its texts.
 constexpr size_t kPartBytes = 64;
 
@@ -125,8 +126,9 @@ std::vector<WorkerCore::Cancel> WorkerCore::OnSessionLost() {
 }
 
 absl::Duration WorkerCore::NextBackoff(double draw) {
-  const absl::Duration bound =
+  absl::Duration bound =
       std::min(options_.reconnect_max, options_.reconnect_min * static_cast<double>(1 << std::min(failures_, 20)));
+  if (!idle()) bound = std::min(bound, std::max(options_.reconnect_min, kPauseWithTasks));
   ++failures_;
   return bound * draw;
 }
@@ -416,8 +418,7 @@ int WorkerCore::FreeCredit() const {
 
 bool WorkerCore::WantsFrame(absl::Duration now) const {
   if (!connected_) return false;
-  // Credit alone is worth a message when a fair part of it has gathered; otherwise it travels with the outcomes that
-  // freed it.
+  // Credit alone is worth a message when a fair part has gathered; else it travels with the outcomes that freed it.
   const int credit = FreeCredit();
   return !pending_.empty() || StartsAreDue(now) || !progress_.empty() || !logs_.empty() || stuck_changed_ ||
          draining_ != draining_told_ || now - last_sent_ >= lease_ / 3 || (credit_due_ && !draining_) ||

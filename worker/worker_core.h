@@ -17,14 +17,13 @@
 #include "worker/options.h"
 #include "worker/outcome.h"
 #include "worker/prefetch.h"
-#include "worker/report_limits.h"
+#include "worker/report_text.h"
 #include "worker/task_context.h"
 
 namespace penstock {
 
 // What the runtime decides, without threads, clock or network: how many tasks to ask for, what to tell the broker, what
-// timed out, what to hand back. Time is an argument, elapsed since any start. The owner (BrokerSession) guards it by
-// its mutex and carries out what it says.
+// timed out, what to hand back. Time is elapsed since any start. BrokerSession guards it and does as it says.
 //
 // A task is one of ours from its delivery until its outcome is decided. Decided means told: the outcome is pending,
 // then sent, then acknowledged. A handler that is still in it by then (its time was up, its lease is lost, the worker
@@ -52,8 +51,7 @@ class WorkerCore {
     uint64_t token = 0;
     Outcome outcome;
     absl::Duration run_duration;  // zero: it never started
-    // What the next attempt has to receive, so that it is told again should the connection break before the outcome is
-    // acknowledged. Empty: nothing.
+    // What the next attempt has to receive: told again should the connection break before the outcome is acknowledged.
     std::string checkpoint = {};
   };
   struct ProgressReport {
@@ -106,8 +104,7 @@ class WorkerCore {
   bool GiveUpHello(absl::Duration now);
   // How long it waits for a welcome. A connection that lives says nothing of who is behind it.
   static constexpr absl::Duration kWelcome = absl::Seconds(30);
-  // The stream is open: everything is told anew. `lost` is no longer ours; if the session is new, nothing is. Returns
-  // whom to cancel.
+  // The stream is open: all is told anew. `lost` is not ours; in a new session nothing is. Returns whom to cancel.
   std::vector<Cancel> OnWelcome(bool resumed, absl::Duration lease, const std::vector<TaskId>& lost,
                                 const std::vector<TaskId>& cancelled, absl::Duration now);
   // What the broker keeps of what handlers say.
@@ -117,7 +114,8 @@ class WorkerCore {
   // The session has ended without us: everything was given to others. Returns whom to cancel.
   std::vector<Cancel> OnSessionLost();
   // How long to wait before connecting again: from 0 to a bound that doubles, as `draw` from [0, 1) says. Full jitter:
-  // many workers of one broker must not come back at once.
+  // many workers of one broker must not come back at once. Never long while it has tasks, or it would come too late for
+  // them.
   absl::Duration NextBackoff(double draw);
 
   // --- from the broker ---

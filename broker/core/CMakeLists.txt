@@ -1,9 +1,50 @@
 # The state machine: no threads, clocks, sockets, RocksDB or gRPC.
 penstock_library(penstock_core
-  SOURCES audit.cc block_cache.cc broker_core.cc changed_task.cc checkpoint.cc clock_note.cc commit_builder.cc core_context.cc core_state.cc
-          debug_state.cc deliverer.cc dispatcher.cc enqueuer.cc estimator.cc explainer.cc janitor.cc lane.cc lane_head.cc lane_order.cc lane_position.cc lane_runs.cc lifecycle.cc lifecycle_running.cc lifecycle_waiting.cc meters.cc moments.cc pauses.cc queries.cc queue_admin.cc
-          ready_index.cc rebuild.cc retry_policy.cc schedule_record.cc schedules.cc sessions.cc shelves.cc
-          state_codec.cc task_changes.cc throttle.cc throttle_record.cc throttle_rules.cc throttles.cc timers.cc
-          waiting_bytes.cc wall_times.cc watchers.cc
+  SOURCES
+    broker_core.cc
+    wall_times.cc
+    admin/pauses.cc
+    admin/queue_admin.cc
+    admin/records.cc
+    admin/schedules.cc
+    admin/throttles.cc
+    answers/estimator.cc
+    answers/explainer.cc
+    answers/lane_position.cc
+    answers/queries.cc
+    dispatch/deliverer.cc
+    dispatch/dispatcher.cc
+    dispatch/lane_order.cc
+    dispatch/meters.cc
+    dispatch/ready_index.cc
+    dispatch/sessions.cc
+    dispatch/throttle_rules.cc
+    recovery/audit.cc
+    recovery/rebuild.cc
+    state/block_cache.cc
+    state/checkpoint.cc
+    state/clock_note.cc
+    state/commit_builder.cc
+    state/core_context.cc
+    state/core_state.cc
+    state/debug_state.cc
+    state/lane_head.cc
+    state/lane_runs.cc
+    state/shelves.cc
+    state/state_codec.cc
+    state/young_keys.cc
+    tasks/admission.cc
+    tasks/backoff.cc
+    tasks/enqueuer.cc
+    tasks/janitor.cc
+    tasks/lifecycle.cc
+    tasks/lifecycle_running.cc
+    tasks/lifecycle_waiting.cc
+    tasks/moments.cc
+    tasks/open_block.cc
+    tasks/task_changes.cc
+    tasks/timers.cc
+    tasks/waiting_bytes.cc
+    tasks/watchers.cc
   DEPENDS penstock_storage penstock_records penstock_status_details absl::btree absl::flat_hash_map absl::flat_hash_set
           absl::node_hash_map absl::span)

@@ -1,32 +1,30 @@
 #include "broker/core/broker_core.h"
 
 #include <algorithm>
+#include <deque>
 #include <string>
 #include <utility>
 #include <variant>
 
-#include "broker/core/checkpoint.h"
-#include "broker/core/core_context.h"
-#include "broker/core/debug_state.h"
-#include "broker/core/dispatcher.h"
-#include "broker/core/enqueuer.h"
-#include "broker/core/epochs.h"
-#include "broker/core/estimator.h"
-#include "broker/core/explainer.h"
-#include "broker/core/janitor.h"
-#include "broker/core/lifecycle.h"
-#include "broker/core/moments.h"
-#include "broker/core/queries.h"
-#include "broker/core/queue_admin.h"
-#include "broker/core/schedules.h"
-#include "broker/core/sessions.h"
-#include "broker/core/state_codec.h"
-#include "broker/core/throttles.h"
-#include "broker/core/timers.h"
+#include "broker/core/admin/queue_admin.h"
+#include "broker/core/admin/schedules.h"
+#include "broker/core/admin/throttles.h"
+#include "broker/core/answers/estimator.h"
+#include "broker/core/answers/explainer.h"
+#include "broker/core/answers/queries.h"
+#include "broker/core/dispatch/dispatcher.h"
+#include "broker/core/dispatch/sessions.h"
+#include "broker/core/state/checkpoint.h"
+#include "broker/core/state/core_context.h"
+#include "broker/core/state/epochs.h"
+#include "broker/core/tasks/enqueuer.h"
+#include "broker/core/tasks/janitor.h"
+#include "broker/core/tasks/lifecycle.h"
+#include "broker/core/tasks/moments.h"
+#include "broker/core/tasks/timers.h"
+#include "broker/core/tasks/watchers.h"
 #include "broker/core/wall_times.h"
-#include "broker/core/watchers.h"
 #include "broker/storage/applied.h"
-#include "broker/storage/labels.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
@@ -37,6 +35,9 @@ namespace {
 // Past what a commit of unknown outcome may have used; see also epochs.h.
 constexpr uint64_t kBlocksSkipped = 1 << 12;
 constexpr uint64_t kSessionsSkipped = 1 << 10;
+
+// Young keys that a step writes to the store, at most: that takes some milliseconds.
+constexpr int kSettledPerStep = 4'096;
 
 template <class... Visitors>
 struct Overloaded : Visitors... {
@@ -53,9 +54,9 @@ struct BrokerCore::Parts {
         watchers(context),
         timers(context),
         lifecycle(context, timers, watchers),
-        enqueuer(context, timers, lifecycle),
         throttles(context, lifecycle),
         dispatcher(context, lifecycle, timers, throttles.meters()),
+        enqueuer(context, timers, lifecycle, dispatcher),
         sessions(context, enqueuer, lifecycle, watchers, dispatcher),
         estimator(context, timers, dispatcher),
         explainer(context, lifecycle, dispatcher, estimator),
@@ -67,7 +68,6 @@ struct BrokerCore::Parts {
         moments(context, timers, lifecycle),
         checkpointer(context) {
     dispatcher.set_sessions(&sessions);
-    enqueuer.set_dispatcher(&dispatcher);
     context.drop_lane = [this](Lane* lane) {
       dispatcher.Drop(lane);
       timers.Drop(lane);
@@ -86,6 +86,11 @@ struct BrokerCore::Parts {
   // Answers what was asked for in this step, just before the dispatcher would do as it is said.
   void Explain();
   void Put(const PutBulkJobCommand& command);
+  // Who asks for a task reads its record in the store.
+  void ShowRecord(TaskId task);
+  // Answers those who go on to read many tasks in the store, once it has what they are to find. False: there are more
+  // keys to settle.
+  bool AnswerLists();
   // The clocks stand as `new_clock` says from now on.
   void TakeClock();
   // What the step told, its times on the wall.
@@ -97,9 +102,9 @@ struct BrokerCore::Parts {
   Watchers watchers;
   Timers timers;
   Lifecycle lifecycle;
-  Enqueuer enqueuer;
   Throttles throttles;
   Dispatcher dispatcher;
+  Enqueuer enqueuer;
   Sessions sessions;
   Estimator estimator;
   Explainer explainer;
@@ -112,6 +117,11 @@ struct BrokerCore::Parts {
 
   Applied applied;
   std::vector<ExplainTaskCommand> explains;  // of this step
+  struct ListQuestion {
+    uint64_t young = 0;  // young keys up to this number are to be settled before
+    std::variant<ListLanesCommand, ListRunningCommand> question;
+  };
+  std::deque<ListQuestion> lists;
   std::optional<ClockNote> new_clock;
   bool started = false;  // the first batch, which records the epoch, was made
   bool more_work = false;
@@ -121,52 +131,26 @@ BrokerCore::BrokerCore(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) 
 BrokerCore::~BrokerCore() = default;
 
 absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOptions& options, const StoreReader& store,
-                                                                CoreNow now) {
+                                                                CoreNow now, uint64_t epoch) {
   auto parts = std::make_unique<Parts>(options, store);
   CoreContext& context = parts->context;
-  const std::string applied_key = AppliedKey(options.partition);
-  auto value = store.Get(Family::kMeta, applied_key);
-  if (value.ok()) {
-    ASSIGN_OR_RETURN(parts->applied, DecodeApplied(applied_key, *value));
-  } else if (!absl::IsNotFound(value.status())) {
-    return value.status();
-  }
+  ASSIGN_OR_RETURN(parts->applied, ReadApplied(store, options.partition));
   context.now = now;
   context.now.wall = std::max(now.wall, Time{parts->applied.time_micros});
   context.sequence = parts->applied.sequence;
   RETURN_IF_ERROR(parts->moments.Restore(store));
 
-  absl::Status broken;
-  auto load = [&](char kind, auto&& take) {
-    if (!broken.ok()) return;
-    absl::Status status = store.Scan(Family::kMeta, context.keys.First(kind), context.keys.Past(kind),
-                                     [&](std::string_view key, std::string_view stored) {
-                                       broken = take(key, stored);
-                                       return broken.ok();
-                                     });
-    if (!status.ok()) broken = status;
+  const auto load = [&](char kind, absl::FunctionRef<absl::Status(std::string_view, std::string_view)> take) {
+    return ScanEach(store, Family::kMeta, context.keys.First(kind), context.keys.Past(kind), take);
   };
-  load('t', [&](std::string_view key, std::string_view stored) -> absl::Status {
-    ASSIGN_OR_RETURN(records::TypeRecord record, OpenRecord<records::TypeRecord>(key, stored));
-    Decoder decoder(key.substr(2));
-    context.state.AddType(TypeId(decoder.Big32()), record.name(), LabelText(record.labels()));
-    return absl::OkStatus();
-  });
-  load('q', [&](std::string_view key, std::string_view stored) -> absl::Status {
-    ASSIGN_OR_RETURN(records::QueueRecord record, OpenRecord<records::QueueRecord>(key, stored));
-    Decoder decoder(key.substr(2));
-    ReadQueueRecord(record, context.state.AddQueue(QueueId(decoder.Big32()), record.name()));
-    return absl::OkStatus();
-  });
-  RETURN_IF_ERROR(broken);
+  RETURN_IF_ERROR(load('t', [&](auto key, auto value) { return RestoreType(key, value, &context.state); }));
+  RETURN_IF_ERROR(load('q', [&](auto key, auto value) { return RestoreQueue(key, value, &context.state); }));
   RETURN_IF_ERROR(parts->checkpointer.Recover(store, parts->applied.sequence));
-  load('s', [&](std::string_view key, std::string_view stored) -> absl::Status {
-    ASSIGN_OR_RETURN(records::SessionRecord record, OpenRecord<records::SessionRecord>(key, stored));
-    Decoder decoder(key.substr(2));
-    parts->sessions.Restore(record, SessionNumber(decoder.Big64()));
+  RETURN_IF_ERROR(load('s', [&](std::string_view key, std::string_view value) -> absl::Status {
+    ASSIGN_OR_RETURN(const records::SessionRecord record, OpenRecord<records::SessionRecord>(key, value));
+    parts->sessions.Restore(record, SessionNumber(Decoder(key.substr(2)).Big64()));
     return absl::OkStatus();
-  });
-  RETURN_IF_ERROR(broken);
+  }));
   for (const auto& [id, lane] : context.state.lanes()) parts->timers.Restore(lane.get());
   RETURN_IF_ERROR(parts->throttles.Restore(store));
   parts->queue_admin.Restore();
@@ -177,7 +161,12 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
     return std::unique_ptr<BrokerCore>(new BrokerCore(std::move(parts)));
   }
   parts->janitor.Restore();
-  parts->applied.epoch = std::max(parts->applied.epoch + 1, EpochOfClock(now.wall, options.numbers_begin));
+  if (epoch == 0) epoch = NextEpoch(parts->applied.epoch, now.wall, options.numbers_begin);
+  if (epoch <= parts->applied.epoch) {
+    return absl::FailedPreconditionError(
+        fmt::format("epoch {} is not greater than the store's, {}", epoch, parts->applied.epoch));
+  }
+  parts->applied.epoch = epoch;
   parts->dispatcher.set_epoch(parts->applied.epoch);
   uint64_t& block = context.state.next().block;
   block = std::max(block + kBlocksSkipped, BlockOfClock(now.wall, options.numbers_begin, parts->applied.epoch));
@@ -201,6 +190,7 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
     parts_->Apply(command);
   }
   if (context.options.paused) {
+    parts_->AnswerLists();
     parts_->Explain();
     CoreBatch answers;
     answers.effects = parts_->TakeEffects();
@@ -208,7 +198,7 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
     return answers;
   }
   parts_->enqueuer.CloseBlock();
-  parts_->more_work = false;
+  parts_->more_work = !parts_->AnswerLists();
   if (!parts_->schedules.Tick()) parts_->more_work = true;
   if (!parts_->sessions.Tick()) parts_->more_work = true;
   if (!parts_->moments.Tick()) parts_->more_work = true;
@@ -241,7 +231,10 @@ void BrokerCore::Parts::Apply(Command& command) {
                  [&](OpenSessionCommand& open) { sessions.Open(open); },
                  [&](SessionBroken& broken) { sessions.Broken(broken.stream); },
                  [&](DrainWorkerCommand& drain) { sessions.Drain(drain); },
-                 [&](GetTaskCommand& get) { context.ReplyTo(get.ticket, TaskReply{queries.Snapshot(get.task)}); },
+                 [&](GetTaskCommand& get) {
+                   ShowRecord(get.task);
+                   context.ReplyTo(get.ticket, TaskReply{queries.Snapshot(get.task)});
+                 },
                  [&](WatchTaskCommand& watch) { Watch(watch); },
                  [&](UnwatchCommand& unwatch) { watchers.Remove(unwatch.ticket); },
                  [&](CancelTaskCommand& cancel) { Cancel(cancel); },
@@ -251,8 +244,12 @@ void BrokerCore::Parts::Apply(Command& command) {
                  [&](ExplainTaskCommand& explain) { explains.push_back(explain); },
                  [&](SubscribeCommand& subscribe) { Subscribe(subscribe); },
                  [&](PutBulkJobCommand& put) { Put(put); },
-                 [&](ListLanesCommand& list) { queries.Answer(list); },
-                 [&](ListRunningCommand& list) { queries.Answer(list); },
+                 [&](ListLanesCommand& list) {
+                   lists.push_back({context.state.young().next_number(), list});
+                 },
+                 [&](ListRunningCommand& list) {
+                   lists.push_back({context.state.young().next_number(), list});
+                 },
                  [&](QueueCommand& queue) { queue_admin.Apply(queue); },
                  [&](DeadTasksCommand& dead) { queue_admin.Apply(dead); },
                  [&](ListKeysCommand& list) { queue_admin.Apply(list); },
@@ -316,6 +313,7 @@ void BrokerCore::Parts::Watch(const WatchTaskCommand& command) {
                      absl::Seconds(1)));
     return;
   }
+  ShowRecord(command.task);
   TaskSnapshot snapshot = queries.Snapshot(command.task);
   const bool over = snapshot.place == TaskSnapshot::Place::kFinished || snapshot.place == TaskSnapshot::Place::kGone ||
                     IsFinal(snapshot.state);
@@ -345,6 +343,24 @@ void BrokerCore::Parts::Explain() {
   dispatcher.Prepare();
   for (const ExplainTaskCommand& explain : explains) explainer.Answer(explain);
   explains.clear();
+}
+
+void BrokerCore::Parts::ShowRecord(TaskId task) {
+  if (!context.options.paused) context.commit.Settle(Family::kTasks, context.keys.TaskRecord(task));
+}
+
+bool BrokerCore::Parts::AnswerLists() {
+  const auto settled = [this](Family family, std::string_view key) {
+    if (family == Family::kIndex) timers.NoteStored(ParseTimerKey(key));
+  };
+  const auto settle = [&](uint64_t before) {
+    return context.options.paused || context.commit.SettleOld(context.now.elapsed, before, kSettledPerStep, settled);
+  };
+  for (; !lists.empty(); lists.pop_front()) {
+    if (!settle(lists.front().young)) return false;
+    std::visit([this](const auto& list) { queries.Answer(list); }, lists.front().question);
+  }
+  return settle(0);
 }
 
 void BrokerCore::Parts::Put(const PutBulkJobCommand& command) {
@@ -378,7 +394,7 @@ CoreBatch BrokerCore::Parts::Seal() {
   }
   context.forgotten.clear();
   checkpointer.DemandIfLanesAreFull();
-  if (!started || !context.commit.empty() || !context.state.changes().empty() || checkpointer.unfinished()) {
+  if (!started || !context.commit.empty() || context.state.has_changes() || checkpointer.unfinished()) {
     // The first batch must be on disk before anything is handed out under its epoch.
     if (!started) context.effects.needs_sync = true;
     started = true;
@@ -412,6 +428,10 @@ CoreNow BrokerCore::next_deadline() const {
 }
 
 void BrokerCore::StopDispatch() { parts_->dispatcher.Stop(); }
+
+bool BrokerCore::owes_answers() const { return !parts_->lists.empty(); }
+
+const YoungKeys& BrokerCore::young() const { return parts_->context.state.young(); }
 
 uint64_t BrokerCore::epoch() const { return parts_->applied.epoch; }
 

@@ -7,11 +7,12 @@
 
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
-#include "broker/core/clock_note.h"
 #include "broker/core/command.h"
-#include "broker/core/core_types.h"
 #include "broker/core/effects.h"
 #include "broker/core/options.h"
+#include "broker/core/state/clock_note.h"
+#include "broker/core/state/young_keys.h"
+#include "broker/model/types.h"
 #include "broker/storage/commit_batch.h"
 #include "broker/storage/store.h"
 
@@ -29,9 +30,10 @@ struct CoreBatch {
 // reads through the store it was recovered from, with its own batches in flight on top. One thread.
 class BrokerCore {
  public:
-  // Rebuilds the core from the store: checkpoint, then the deltas after it. DataLoss: the store contradicts itself.
+  // Rebuilds the core from the store: checkpoint, then the deltas after it. `epoch`: under which it hands out tasks,
+  // greater than any before; 0: the next (state/epochs.h). DataLoss: the store contradicts itself.
   static absl::StatusOr<std::unique_ptr<BrokerCore>> Recover(const CoreOptions& options, const StoreReader& store,
-                                                             CoreNow now);
+                                                             CoreNow now, uint64_t epoch = 0);
   ~BrokerCore();
 
   // From the next step on the clocks stand like this. What waits for a moment on the wall follows: schedules at once,
@@ -51,8 +53,13 @@ class BrokerCore {
   // Hands out no more tasks, for a shutdown.
   void StopDispatch();
 
+  // Somebody who asked in an earlier step is answered in a later one.
+  bool owes_answers() const;
+
   uint64_t epoch() const;
-  // Everything that a recovery restores, as text: see debug_state.h.
+  // What the store does not show yet.
+  const YoungKeys& young() const;
+  // Everything that a recovery restores, as text: see RenderState.
   std::string DebugState() const;
 
  private:

@@ -4,7 +4,6 @@
 // What the core can be told. Edges validate every field, build a command, post it to the engine's mailbox and
 // wait for the effect that carries its ticket. Text is viewed, not copied: `keepalive` owns the bytes behind the views.
 
-#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -14,7 +13,9 @@
 #include <variant>
 #include <vector>
 
-#include "broker/core/core_types.h"
+#include "broker/model/queue_settings.h"
+#include "broker/model/task_terms.h"
+#include "broker/model/types.h"
 
 namespace penstock::broker {
 
@@ -24,83 +25,6 @@ struct RequestId {
   uint64_t low = 0;
   bool empty() const { return high == 0 && low == 0; }
 };
-
-// How the wait grows; the numbers are stored and equal penstock.v1.Backoff.
-enum class Backoff : uint8_t { kExponential = 1, kLinear = 2, kFixed = 3 };
-
-// How failed attempts are repeated; see penstock.v1.RetryPolicy for the formula.
-struct RetryPolicy {
-  uint32_t max_attempts = 20;
-  Span initial_backoff = kSecond;
-  double multiplier = 2;
-  Span max_backoff = 3'600 * kSecond;
-  double jitter = 1;
-  Backoff backoff = Backoff::kExponential;
-
-  friend bool operator==(const RetryPolicy&, const RetryPolicy&) = default;
-};
-
-// Some fields of a policy; the rest is somebody else's.
-struct RetryPolicyChange {
-  std::optional<uint32_t> max_attempts;
-  std::optional<Span> initial_backoff;
-  std::optional<double> multiplier;
-  std::optional<Span> max_backoff;  // raised to the initial backoff where that is longer
-  std::optional<double> jitter;
-  std::optional<Backoff> backoff;
-
-  bool empty() const { return !max_attempts && !initial_backoff && !multiplier && !max_backoff && !jitter && !backoff; }
-  RetryPolicy On(RetryPolicy base) const {
-    base.max_attempts = max_attempts.value_or(base.max_attempts);
-    base.initial_backoff = initial_backoff.value_or(base.initial_backoff);
-    base.multiplier = multiplier.value_or(base.multiplier);
-    base.max_backoff = std::max(max_backoff.value_or(base.max_backoff), base.initial_backoff);
-    base.jitter = jitter.value_or(base.jitter);
-    base.backoff = backoff.value_or(base.backoff);
-    return base;
-  }
-
-  friend bool operator==(const RetryPolicyChange&, const RetryPolicyChange&) = default;
-};
-
-// What becomes of a new task whose unique key is taken; the numbers equal penstock.v1.UniqueConflict.
-enum class UniqueConflict : uint8_t { kKeep = 1, kReplace = 2, kDebounce = 3 };
-
-// A task to be enqueued. Everything that the core decides by stands beside `spec`; the rest it does not read.
-struct NewTask {
-  std::string_view queue;
-  std::string_view type;
-  uint8_t priority = 5;
-  Time run_time = 0;  // 0 or past: now. Wall time up to the core's door. Edges leave a delay in `delay`.
-  Span delay = 0;     // counted from the moment the core takes the command
-  Time expire_time = kNever;
-  Span run_timeout = 0;                     // 0: the queue's
-  std::optional<RetryPolicy> retry_policy;  // absent: the queue's. Edges leave what is asked for in `retry_change`.
-  RetryPolicyChange retry_change;           // on the queue's, as it is when the core takes the command
-  std::string_view unique_key;              // empty: none
-  Span unique_window = 0;                   // 0: until finished
-  bool unique_waiting = false;              // until it is handed out
-  UniqueConflict unique_conflict = UniqueConflict::kKeep;
-  std::string_view key;                  // FIFO key; empty: none
-  std::string_view group;                // empty: none
-  std::optional<Span> result_retention;  // absent: the queue's
-  uint16_t cost = 1;                     // what it counts for in throttles
-  Span life_timeout = 0;                 // from when it is first due; 0: none
-  Span start_within = 0;                 // as expire_time, from when it is first due; 0: expire_time says
-  std::string_view labels;               // what its worker must have: see LabelText; empty: nothing
-  std::string_view spec;                 // serialized penstock.v1.TaskSpec, kept and delivered as it is
-
-  // Like most tasks it has nothing of what its block would keep beside its lane and its spec (SlotExtras).
-  bool is_plain() const {
-    return run_time == 0 && delay == 0 && expire_time == kNever && start_within == 0 && run_timeout == 0 &&
-           life_timeout == 0 && cost == 1 && unique_key.empty() && !result_retention && !retry_policy &&
-           retry_change.empty();
-  }
-};
-
-// A set of labels as one text, by which the core knows it: "key=value" lines in the order of their keys. Keys and
-// values hold neither '=' nor line ends.
-std::string LabelText(const std::map<std::string, std::string>& labels);
 
 struct EnqueueCommand {
   Ticket ticket;
@@ -154,9 +78,6 @@ struct ErrorText {
   std::string_view message;
   std::string_view detail;
 };
-
-// What is left alone for a while; the numbers equal penstock.v1.CoolScope.
-enum class CoolScope : uint8_t { kNone = 0, kQueue = 1, kType = 2, kGroup = 3, kKey = 4 };
 
 enum class OutcomeKind : uint8_t { kCompleted, kFailed, kRejected, kSnoozed, kReleased, kCancelled };
 
@@ -286,7 +207,7 @@ struct SubscribeCommand {
   std::string type;  // empty: all
 };
 
-// Keeps a bulk job's record; an empty one is deleted. See rpc/bulk_jobs.h.
+// Keeps a bulk job's record; an empty one is deleted. See api/bulk_jobs.h.
 struct PutBulkJobCommand {
   Ticket ticket;
   std::string id;
@@ -320,46 +241,6 @@ struct ListRunningCommand {
 };
 
 // --- queues ---
-
-struct QueueSettings {
-  bool relaxed = false;  // durability
-  RetryPolicy retry_policy;
-  Span result_retention = 24 * 3'600 * kSecond;
-  Span dead_retention = 30 * 24 * 3'600 * kSecond;
-  Span run_timeout = 30 * kMinute;
-  bool dead_blocks_key = false;  // a dead task keeps its FIFO key until it is redriven or deleted
-  // What groups get of the queue's worker time, in proportion; a group that is not named has 1. 0.001 to 1,000.
-  std::map<std::string, double> group_weights;
-  uint64_t max_waiting = 0;                 // tasks; 0: no limit
-  uint64_t max_waiting_bytes = 0;           // of TaskSpec; 0: no limit
-  bool drop_oldest = false;                 // for a new task when it is full; otherwise that is refused
-  std::optional<Span> cancelled_retention;  // absent: result_retention
-
-  friend bool operator==(const QueueSettings&, const QueueSettings&) = default;
-};
-
-// A change of some settings; absent ones stay.
-struct QueueSettingsChange {
-  std::optional<bool> relaxed;
-  std::optional<RetryPolicy> retry_policy;
-  std::optional<Span> result_retention;
-  std::optional<Span> dead_retention;
-  std::optional<Span> run_timeout;
-  std::optional<bool> dead_blocks_key;
-  std::optional<std::map<std::string, double>> group_weights;  // in place of all
-  std::optional<uint64_t> max_waiting;
-  std::optional<uint64_t> max_waiting_bytes;
-  std::optional<bool> drop_oldest;
-  std::optional<std::optional<Span>> cancelled_retention;
-};
-
-// A queue, or those of its tasks that are of one type, group or FIFO key.
-struct QueuePart {
-  CoolScope scope = CoolScope::kQueue;
-  std::string name;  // empty: the queue
-
-  friend auto operator<=>(const QueuePart&, const QueuePart&) = default;
-};
 
 enum class QueueVerb : uint8_t { kCreate, kUpdate, kPause, kResume, kDrain, kPurge, kDelete, kGet };
 

@@ -13,10 +13,11 @@
 
 #include "absl/status/status.h"
 #include "broker/core/command.h"
-#include "broker/core/core_types.h"
-#include "broker/core/queue_times.h"
-#include "broker/core/schedule.h"
-#include "broker/core/throttle.h"
+#include "broker/model/queue_times.h"
+#include "broker/model/schedule.h"
+#include "broker/model/throttle.h"
+#include "broker/model/types.h"
+#include "broker/storage/history.h"
 
 namespace penstock::broker {
 
@@ -28,16 +29,8 @@ struct EnqueueResult {
   bool replaced = false;  // the duplicate has become what the new one was to be
 };
 
-// Where a finished task's history stands: key (bucket, sequence) of family kHistory.
-struct HistoryAddress {
-  uint32_t bucket = 0;
-  uint64_t sequence = 0;
-
-  friend bool operator==(const HistoryAddress&, const HistoryAddress&) = default;
-};
-
 // What the core knows of a task without reading the store. The edge joins it with the store as it is after the same
-// batch (rpc/task_reader.h): an exception record first, then the block, then history.
+// batch (api/task_reader.h): an exception record first, then the block, then history.
 struct TaskSnapshot {
   TaskId task;
   enum class Place : uint8_t {
@@ -150,6 +143,7 @@ struct LanesReply {
   bool more = false;
   LaneId next_lane;
   BlockId next_block;
+  bool kept_input = false;  // QueueState::kept_input
 };
 
 struct RunningReply {

@@ -4,13 +4,13 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "broker/core/command.h"
-#include "broker/core/core_types.h"
+#include "broker/model/queue_settings.h"
+#include "broker/model/types.h"
 
 namespace penstock::broker {
 
-// What the core is told once. The defaults are those of docs and `penstock limits`; broker/options.h validates and
-// documents them.
+// What the core is told once. The defaults are those of docs and `penstock limits`; broker/options/options.h validates
+// and documents them.
 struct CoreOptions {
   uint8_t partition = 0;
   // For looking only: nothing is written, handed out, expired or forgotten, whatever the time. REQUIRES: only commands
@@ -35,6 +35,7 @@ struct CoreOptions {
   uint64_t max_log_bytes_per_task = 64 << 10;
   Span request_window = 10 * kMinute;  // for how long a repeated request id is recognised
   size_t block_cache_bytes = 32 << 20;
+  size_t young_bytes = 128 << 20;           // of young keys; further ones go to the store at once
   size_t block_bytes = 1 << 20;             // a block is closed when it has this much
   size_t checkpoint_bytes = 8 << 20;        // of deltas, before the next checkpoint
   size_t checkpoint_piece_bytes = 1 << 20;  // stored in one commit, about

@@ -5,8 +5,8 @@
 // Both are the same until the machine's clock has been set while a broker ran.
 
 #include "broker/core/command.h"
-#include "broker/core/core_types.h"
 #include "broker/core/effects.h"
+#include "broker/model/types.h"
 
 namespace penstock::broker {
 

@@ -12,9 +12,9 @@ constexpr size_t kWaitingMax = 1;
 
 }  // namespace
 
-CommitPipeline::CommitPipeline(Store& store, EffectReceiver& receiver, Clock& clock, absl::Duration seal_after,
-                               std::function<void(absl::Status)> on_failure, std::function<void()> on_idle)
-    : on_idle_(std::move(on_idle)), writer_(store, receiver, clock, seal_after, std::move(on_failure)) {}
+CommitPipeline::CommitPipeline(CommitLog& log, EffectReceiver& receiver, std::function<void(absl::Status)> on_failure,
+                               std::function<void()> on_idle)
+    : on_idle_(std::move(on_idle)), writer_(log, receiver, std::move(on_failure)) {}
 
 CommitPipeline::~CommitPipeline() { Stop(); }
 
@@ -86,11 +86,11 @@ void CommitPipeline::OnWritten(const CommitWriter::Written& written, size_t byte
 void CommitPipeline::Run() {
   while (true) {
     CoreBatch batch;
-    bool sync_now = false;
+    bool rest = false;
     {
       MutexLock lock(mu_);
       while (waiting_.empty() && !stopping_) {
-        const absl::Duration left = writer_.UntilSync();
+        const absl::Duration left = writer_.UntilRest();
         if (left == absl::InfiniteDuration()) {
           changed_.Wait(mu_);
         } else if (left <= absl::ZeroDuration() || !changed_.WaitFor(mu_, left)) {
@@ -98,16 +98,16 @@ void CommitPipeline::Run() {
         }
       }
       if (waiting_.empty()) {
-        if (!writer_.unsynced() && stopping_) return;
-        sync_now = true;  // nothing else to write: sync what relaxed queues were promised, or seal
+        if (!writer_.owes_rest() && stopping_) return;
+        rest = true;  // nothing else to write
       } else {
         batch = std::move(waiting_.front());
         waiting_.pop_front();
       }
     }
     changed_.SignalAll();
-    if (sync_now) {
-      if (writer_.Sync()) OnWritten({.synced = true}, 0);
+    if (rest) {
+      if (writer_.Rest()) OnWritten({.synced = true}, 0);
       continue;
     }
     const size_t bytes = batch.writes.bytes();

@@ -11,8 +11,6 @@
 #include "broker/core/broker_core.h"
 #include "broker/engine/commit_writer.h"
 #include "broker/engine/door.h"
-#include "broker/storage/store.h"
-#include "common/clock.h"
 #include "common/mutex.h"
 
 namespace penstock::broker {
@@ -38,10 +36,8 @@ class CommitPipeline {
  public:
   // `on_failure` is called once, on the commit thread, when a commit or a sync failed, before anybody is told.
   // `on_idle` is called on the commit thread when what was submitted is in the store and nothing else waits.
-  // After `seal_after` without work an empty record is written: it says in the log that all before it was on disk, so
-  // that damage to the last commit, too, is recognised as such at the next start (storage/wal_recovery.h).
-  CommitPipeline(Store& store, EffectReceiver& receiver, Clock& clock, absl::Duration seal_after,
-                 std::function<void(absl::Status)> on_failure, std::function<void()> on_idle);
+  CommitPipeline(CommitLog& log, EffectReceiver& receiver, std::function<void(absl::Status)> on_failure,
+                 std::function<void()> on_idle);
   ~CommitPipeline();
 
   void Start();

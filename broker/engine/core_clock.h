@@ -4,7 +4,7 @@
 #include <cstdint>
 
 #include "absl/time/time.h"
-#include "broker/core/core_types.h"
+#include "broker/model/types.h"
 #include "common/clock.h"
 
 namespace penstock::broker {

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/engine/local_log.h"
+#include "broker/storage/applied.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "common/text.h"
@@ -16,13 +18,16 @@ constexpr absl::Duration kIdle = absl::Seconds(1);
 }  // namespace
 
 Engine::Engine(const EngineOptions& options, Store& store, EffectReceiver& receiver, PartitionClock& clock,
-               std::function<void(absl::Status)> on_failure)
+               std::function<void(absl::Status)> on_failure, std::unique_ptr<CommitLog> log)
     : options_(options),
       store_(store),
       clock_(clock),
       mailbox_(options.mailbox, clock),
+      log_(log != nullptr ? std::move(log)
+                          : std::make_unique<LocalLog>(
+                                LocalLog::Options{options.seal_after, options.core.numbers_begin}, store, clock)),
       pipeline_(
-          store, receiver, clock, options.seal_after,
+          *log_, receiver,
           [this, on_failure = std::move(on_failure)](const absl::Status& status) {
             mailbox_.Close(OutcomeUnknown(status));
             failed_ = true;
@@ -37,7 +42,10 @@ absl::Status Engine::Start() {
   RETURN_IF_ERROR(clock_.Start(store_, options_.core.partition));
   const Now now = clock_.ReadPartition();
   core_clock_ = CoreClock(now);
-  ASSIGN_OR_RETURN(core_, BrokerCore::Recover(options_.core, store_, {ToMicros(now.wall), 0}));
+  const Time wall = ToMicros(now.wall);
+  ASSIGN_OR_RETURN(const Applied applied, ReadApplied(store_, options_.core.partition));
+  ASSIGN_OR_RETURN(const uint64_t epoch, log_->Begin(applied, wall));
+  ASSIGN_OR_RETURN(core_, BrokerCore::Recover(options_.core, store_, {wall, 0}, epoch));
   core_->SetClock(clock_.note());
   epoch_ = core_->epoch();
   LogFor("engine").info("recovered partition={} epoch={} took={}", options_.core.partition, core_->epoch(),
@@ -121,7 +129,7 @@ void Engine::Run() {
       // Waiting for a slow disk.
       core_clock_.Lost(clock_.Read().elapsed - before);
     }
-    if (ending && taken.commands.empty() && taken.expired.empty()) break;
+    if (ending && taken.commands.empty() && taken.expired.empty() && !core_->owes_answers()) break;
     wait = UntilDeadline(now);
   }
 }

@@ -9,6 +9,7 @@
 
 #include "absl/status/status.h"
 #include "broker/core/broker_core.h"
+#include "broker/engine/commit_log.h"
 #include "broker/engine/commit_pipeline.h"
 #include "broker/engine/core_clock.h"
 #include "broker/engine/door.h"
@@ -24,7 +25,7 @@ struct EngineOptions {
   MailboxLimits mailbox = {};
   // A batch takes at most about this many bytes of commands; the rest waits for the next.
   size_t batch_bytes = 1 << 20;
-  // See CommitPipeline.
+  // See LocalLog.
   absl::Duration seal_after = absl::Milliseconds(100);
 };
 
@@ -36,8 +37,9 @@ struct EngineOptions {
 // stops the engine and starts a new one on the store opened anew: the same path as any start.
 class Engine : public CommandDoor {
  public:
+  // `log`: makes the commits safe, in `store`; null: a LocalLog.
   Engine(const EngineOptions& options, Store& store, EffectReceiver& receiver, PartitionClock& clock,
-         std::function<void(absl::Status)> on_failure);
+         std::function<void(absl::Status)> on_failure, std::unique_ptr<CommitLog> log = nullptr);
   ~Engine() override;  // stops
 
   // Recovers the core and starts. DataLoss: see BrokerCore::Recover.
@@ -72,6 +74,7 @@ class Engine : public CommandDoor {
   Store& store_;
   PartitionClock& clock_;
   Mailbox mailbox_;
+  const std::unique_ptr<CommitLog> log_;
   CommitPipeline pipeline_;
   std::atomic<bool> stop_dispatch_ = false;
   // Set after the mailbox was closed.

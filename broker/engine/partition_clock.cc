@@ -29,16 +29,9 @@ PartitionClock::PartitionClock(const Clock& machine, uint64_t boot) : machine_(m
 
 absl::Status PartitionClock::Start(const StoreReader& store, uint8_t partition) {
   if (started_) return absl::OkStatus();
-  Time stored = 0;
-  const std::string key = AppliedKey(partition);
-  if (auto value = store.Get(Family::kMeta, key); value.ok()) {
-    ASSIGN_OR_RETURN(const Applied applied, DecodeApplied(key, *value));
-    stored = applied.time_micros;
-  } else if (!absl::IsNotFound(value.status())) {
-    return value.status();
-  }
+  ASSIGN_OR_RETURN(const Applied applied, ReadApplied(store, partition));
   ASSIGN_OR_RETURN(const ClockNote note, ReadClockNote(store, partition));
-  Start(stored, note);
+  Start(applied.time_micros, note);
   return absl::OkStatus();
 }
 

@@ -7,7 +7,7 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
-#include "broker/core/clock_note.h"
+#include "broker/core/state/clock_note.h"
 #include "broker/storage/store.h"
 #include "common/clock.h"
 #include "common/mutex.h"
@@ -24,7 +24,7 @@ struct ClockFigures {
 
 // The clock that a broker goes by. Its wall time is what the machine's clock said when that last held for a while, and
 // elapsed time since: a machine's clock that leaps and is put right at once moves nothing. Partition time is wall time
-// without all that the clock was ever set by (core/clock_note.h).
+// without all that the clock was ever set by (core/state/clock_note.h).
 //
 // Owned by the server, and outlives its engines. Start and Look: one thread at a time, the engine's; the rest: any.
 class PartitionClock : public Clock {

@@ -5,22 +5,23 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
-#include <sstream>
+#include <deque>
+#include <list>
+#include <map>
 #include <string_view>
+#include <thread>
+#include <tuple>
 #include <utility>
 
-#include "broker/http/http_clients.h"
-#include "broker/http/metrics_text.h"
-#include "broker/listen_address.h"
+#include "broker/http/listen_address.h"
 #include "common/mutex.h"
+#include "common/peer.h"
 #include "common/status.h"
 #include "common/version.h"
 #include "fmt/format.h"
-#include "prometheus/collectable.h"
-#include "prometheus/metric_family.h"
-#include "prometheus/text_serializer.h"
 
 namespace penstock::broker {
 namespace {
@@ -39,11 +40,6 @@ struct Answer {
 
 Answer Text(unsigned int status, std::string text) {
   return {status, kText, std::make_shared<const std::string>(std::move(text))};
-}
-
-Answer HealthAnswer(bool well, std::string_view word, std::string_view reason) {
-  return well ? Text(MHD_HTTP_OK, fmt::format("{}\n", word))
-              : Text(MHD_HTTP_SERVICE_UNAVAILABLE, fmt::format("not {}: {}\n", word, reason));
 }
 
 // The library opens sockets, too, but does not say why it could not.
@@ -73,12 +69,73 @@ absl::StatusOr<int> ListenOn(const ListenAddress& address) {
                   address.port, std::strerror(error)));
 }
 
-int PortOf(int fd) {
+// `which`: getsockname or getpeername.
+sockaddr_storage AddressOf(int fd, int (*which)(int, sockaddr*, socklen_t*)) {
   sockaddr_storage address{};
   socklen_t size = sizeof(address);
-  getsockname(fd, reinterpret_cast<sockaddr*>(&address), &size);
-  return Peer::From(address).port;
+  which(fd, reinterpret_cast<sockaddr*>(&address), &size);
+  return address;
 }
+
+// One connection.
+struct Client {
+  int fd = -1;
+  HostBytes network = {};
+  uint64_t since = 0;   // greater: it has been doing for less time what it does
+  bool asking = false;  // it has sent a whole request, and has no whole answer yet
+  bool ended = false;   // given up for another
+  // The text that it asked for; null: none, or it is not made yet.
+  std::shared_ptr<const std::string> metrics = {};
+};
+
+// Who is connected. There is always room for one more: of the address that has most connections the one gives way that
+// has been silent for the longest time; those who have asked for something are the last. From one thread.
+class Clients {
+ public:
+  explicit Clients(size_t connections_max) : connections_max_(connections_max) {}
+
+  // Shuts another down, if there are too many.
+  Client* Add(int fd) {
+    if (open_ >= connections_max_) MakeRoom();
+    clients_.push_back({.fd = fd, .network = Peer::From(AddressOf(fd, getpeername)).Network(), .since = ++moments_});
+    ++open_;
+    return &clients_.back();
+  }
+
+  // Its request begins, or its answer has been sent.
+  void SetAsking(Client* client, bool asking) {
+    client->asking = asking;
+    client->since = ++moments_;
+    client->metrics = nullptr;
+  }
+
+  void Remove(Client* client) {
+    if (!client->ended) --open_;
+    clients_.remove_if([client](const Client& each) { return &each == client; });
+  }
+
+ private:
+  void MakeRoom() {
+    std::map<HostBytes, size_t> counts;
+    for (const Client& client : clients_) counts[client.network] += client.ended ? 0 : 1;
+    const HostBytes most = std::max_element(counts.begin(), counts.end(), [](const auto& a, const auto& b) {
+                             return a.second < b.second;
+                           })->first;
+    const auto rank = [&most](const Client& client) {
+      return std::tuple(client.ended, client.network != most, client.asking, client.since);
+    };
+    const auto last = std::min_element(clients_.begin(), clients_.end(),
+                                       [&rank](const Client& a, const Client& b) { return rank(a) < rank(b); });
+    last->ended = true;
+    --open_;
+    shutdown(last->fd, SHUT_RDWR);  // whoever reads from it closes it
+  }
+
+  const size_t connections_max_;
+  std::list<Client> clients_;
+  size_t open_ = 0;  // without those that have ended
+  uint64_t moments_ = 0;
+};
 
 MHD_Result Send(MHD_Connection* connection, const Answer& answer) {
   auto* const body = new std::shared_ptr<const std::string>(answer.body);
@@ -97,23 +154,19 @@ MHD_Result Send(MHD_Connection* connection, const Answer& answer) {
   return queued;
 }
 
-}  // namespace
-
-class HttpServer::Impl {
+class HttpServerImpl : public HttpServer {
  public:
-  Impl(HttpOptions options, const HealthSource& health,
-       std::vector<std::weak_ptr<prometheus::Collectable>> collectables)
+  HttpServerImpl(HttpOptions options, std::function<Health()> health, std::function<std::string()> metrics)
       : options_(std::move(options)),
-        health_(health),
-        collectables_(std::move(collectables)),
-        clients_(options_.connections_max),
-        metrics_([this] { return CollectMetrics(); }, [this] { ResumeWaiting(); }) {}
+        health_(std::move(health)),
+        metrics_(std::move(metrics)),
+        clients_(options_.connections_max) {}
 
-  absl::Status Start() {
+  absl::Status Listen() {
     ASSIGN_OR_RETURN(const ListenAddress address, ParseListenAddress(options_.address));
     const absl::StatusOr<int> fd = ListenOn(address);
     RETURN_IF_ERROR(Annotate(fd.status(), "http.address"));
-    port_ = PortOf(*fd);
+    port_ = Peer::From(AddressOf(*fd, getsockname)).port;
     // Those that give way are there until the library has looked at them.
     const auto connections = static_cast<unsigned int>(2 * options_.connections_max + 16);
     daemon_ = MHD_start_daemon(MHD_USE_EPOLL_INTERNAL_THREAD | MHD_ALLOW_SUSPEND_RESUME, 0, nullptr, nullptr, Handle,
@@ -126,45 +179,50 @@ class HttpServer::Impl {
       close(*fd);
       return absl::UnavailableError("http.address: no thread or file descriptor is left to listen with");
     }
-    metrics_.Start();
+    maker_ = std::thread([this] { MakeMetrics(); });
     return absl::OkStatus();
   }
 
-  int port() const { return port_; }
+  int port() const override { return port_; }
 
-  void Stop() {
+  ~HttpServerImpl() override {
     if (daemon_ == nullptr) return;
     {
       MutexLock lock(mu_);
       stopping_ = true;
     }
-    metrics_.Stop();
-    ResumeWaiting();
-    MHD_stop_daemon(std::exchange(daemon_, nullptr));
+    changed_.Signal();
+    maker_.join();
+    {
+      MutexLock lock(mu_);
+      for (const auto& [connection, client] : std::exchange(waiting_, {})) MHD_resume_connection(connection);
+    }
+    MHD_stop_daemon(daemon_);
   }
 
  private:
   // Both begin and end of a connection.
   static void Connected(void* self, MHD_Connection* connection, void** client, MHD_ConnectionNotificationCode what) {
-    HttpClients& clients = static_cast<Impl*>(self)->clients_;
+    Clients& clients = static_cast<HttpServerImpl*>(self)->clients_;
     if (what == MHD_CONNECTION_NOTIFY_STARTED) {
       *client = clients.Add(MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd);
     } else {
-      clients.Remove(static_cast<HttpClient*>(*client));
+      clients.Remove(static_cast<Client*>(*client));
     }
   }
 
   static void Answered(void* self, MHD_Connection*, void** client, MHD_RequestTerminationCode) {
-    if (*client != nullptr) static_cast<Impl*>(self)->clients_.SetAsking(static_cast<HttpClient*>(*client), false);
+    if (*client != nullptr)
+      static_cast<HttpServerImpl*>(self)->clients_.SetAsking(static_cast<Client*>(*client), false);
   }
 
   // Called once a request's head is there, again when all of it is, and again when a wait is over.
   static MHD_Result Handle(void* self, MHD_Connection* connection, const char* path, const char* method, const char*,
                            const char*, size_t* body_bytes, void** client) {
-    auto& server = *static_cast<Impl*>(self);
+    auto& server = *static_cast<HttpServerImpl*>(self);
     if (*client == nullptr) {
       *client = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
-      server.clients_.SetAsking(static_cast<HttpClient*>(*client), true);
+      server.clients_.SetAsking(static_cast<Client*>(*client), true);
       const std::string_view asked = method;
       if (asked == MHD_HTTP_METHOD_GET || asked == MHD_HTTP_METHOD_HEAD || asked == MHD_HTTP_METHOD_OPTIONS) {
         return MHD_YES;
@@ -176,17 +234,16 @@ class HttpServer::Impl {
     if (std::exchange(*body_bytes, 0) > 0) return MHD_YES;  // whatever it says
     if (std::string_view(method) == MHD_HTTP_METHOD_OPTIONS) return Send(connection, server.AnswerOptions(path));
     if (std::string_view(path) != "/metrics") return Send(connection, server.AnswerAtOnce(path));
-    return server.SendMetrics(connection, static_cast<HttpClient*>(*client));
+    return server.SendMetrics(connection, static_cast<Client*>(*client));
   }
 
   Answer AnswerAtOnce(std::string_view path) const {
-    if (path == "/healthz") {
-      const Health health = health_.GetHealth();
-      return HealthAnswer(health.live, "live", health.reason);
-    }
-    if (path == "/readyz") {
-      const Health health = health_.GetHealth();
-      return HealthAnswer(health.live && health.ready, "ready", health.reason);
+    if (path == "/healthz" || path == "/readyz") {
+      const Health health = health_();
+      const bool for_live = path == "/healthz";
+      const char* const word = for_live ? "live" : "ready";
+      if (health.live && (for_live || health.ready)) return Text(MHD_HTTP_OK, fmt::format("{}\n", word));
+      return Text(MHD_HTTP_SERVICE_UNAVAILABLE, fmt::format("not {}: {}\n", word, health.reason));
     }
     if (path == "/") {
       return Text(MHD_HTTP_OK, fmt::format("penstock-broker {}: /metrics /healthz /readyz\n", kVersion));
@@ -202,71 +259,69 @@ class HttpServer::Impl {
     return answer;
   }
 
-  // Now, or when there is a text that is new enough.
-  MHD_Result SendMetrics(MHD_Connection* connection, HttpClient* client) {
-    if (client->text == 0) client->text = metrics_.Ask();
-    std::shared_ptr<const std::string> text;
-    {
-      MutexLock lock(mu_);  // a text that is made from here on resumes the connection
-      text = metrics_.Get(client->text);
-      if (text == nullptr) {
-        if (stopping_) return MHD_NO;
-        // Who waits takes the place of a probe.
-        if (waiting_.size() >= options_.connections_max / 2) {
-          return Send(connection, Text(MHD_HTTP_SERVICE_UNAVAILABLE, "503: too many wait for the metrics\n"));
-        }
-        waiting_.push_back(connection);
-        MHD_suspend_connection(connection);
-        return MHD_YES;
+  // Now, if the text has been made that it waited for.
+  MHD_Result SendMetrics(MHD_Connection* connection, Client* client) {
+    MutexLock lock(mu_);
+    if (client->metrics != nullptr) {
+      return Send(connection, {MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", client->metrics});
+    }
+    if (stopping_) return MHD_NO;
+    // Who waits takes the place of a probe.
+    if (waiting_.size() >= options_.connections_max / 2) {
+      return Send(connection, Text(MHD_HTTP_SERVICE_UNAVAILABLE, "503: too many wait for the metrics\n"));
+    }
+    waiting_.emplace_back(connection, client);
+    MHD_suspend_connection(connection);
+    changed_.Signal();
+    return MHD_YES;
+  }
+
+  // One text answers all who asked before it was begun: a hundred scrapers cost as much as one.
+  void MakeMetrics() {
+    while (true) {
+      size_t count = 0;
+      {
+        MutexLock lock(mu_);
+        while (waiting_.empty() && !stopping_) changed_.Wait(mu_);
+        if (stopping_) return;
+        count = waiting_.size();
+      }
+      const auto text = std::make_shared<const std::string>(metrics_());
+      MutexLock lock(mu_);
+      for (; count > 0; --count) {
+        const auto [connection, client] = waiting_.front();
+        waiting_.pop_front();
+        client->metrics = text;
+        MHD_resume_connection(connection);
       }
     }
-    return Send(connection, {MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", std::move(text)});
-  }
-
-  void ResumeWaiting() {
-    MutexLock lock(mu_);
-    for (MHD_Connection* connection : std::exchange(waiting_, {})) MHD_resume_connection(connection);
-  }
-
-  std::string CollectMetrics() const {
-    std::vector<prometheus::MetricFamily> families;
-    for (const auto& weak : collectables_) {
-      const std::shared_ptr<prometheus::Collectable> collectable = weak.lock();
-      if (collectable == nullptr) continue;
-      for (prometheus::MetricFamily& family : collectable->Collect()) families.push_back(std::move(family));
-    }
-    std::ostringstream text;
-    prometheus::TextSerializer().Serialize(text, families);
-    return text.str();
   }
 
   // Constant after construction.
   const HttpOptions options_;
-  const HealthSource& health_;
-  const std::vector<std::weak_ptr<prometheus::Collectable>> collectables_;
+  const std::function<Health()> health_;
+  const std::function<std::string()> metrics_;
 
-  HttpClients clients_;  // of the library's thread
-  MetricsText metrics_;
+  Clients clients_;  // of the library's thread
 
-  // Constant from Start to Stop.
+  // Constant after Listen.
   MHD_Daemon* daemon_ = nullptr;
   int port_ = 0;
+  std::thread maker_;  // of metrics, since that may wait for the core
 
   Mutex mu_;
-  std::vector<MHD_Connection*> waiting_ ABSL_GUARDED_BY(mu_);  // for a text that is being made; suspended
+  CondVar changed_;
+  std::deque<std::pair<MHD_Connection*, Client*>> waiting_ ABSL_GUARDED_BY(mu_);  // for metrics; suspended
   bool stopping_ ABSL_GUARDED_BY(mu_) = false;
 };
 
-HttpServer::HttpServer(HttpOptions options, const HealthSource& health,
-                       std::vector<std::weak_ptr<prometheus::Collectable>> collectables)
-    : impl_(std::make_unique<Impl>(std::move(options), health, std::move(collectables))) {}
+}  // namespace
 
-HttpServer::~HttpServer() { Stop(); }
-
-absl::Status HttpServer::Start() { return impl_->Start(); }
-
-int HttpServer::port() const { return impl_->port(); }
-
-void HttpServer::Stop() { impl_->Stop(); }
+absl::StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(HttpOptions options, std::function<Health()> health,
+                                                              std::function<std::string()> metrics) {
+  auto server = std::make_unique<HttpServerImpl>(std::move(options), std::move(health), std::move(metrics));
+  RETURN_IF_ERROR(server->Listen());
+  return std::unique_ptr<HttpServer>(std::move(server));
+}
 
 }  // namespace penstock::broker

@@ -9,21 +9,17 @@
 // GET, HEAD and OPTIONS, which probes use as they use GET.
 //
 // Two threads, however many connect: libmicrohttpd's has all connections and waits for none, the other makes the text
-// of /metrics (MetricsText). So probes are answered whatever scrapers, silent or slow clients do.
+// of /metrics. So probes are answered whatever scrapers, silent or slow clients do.
 //
 // No TLS and no login: for loopback and trusted networks (see insecure_allow_plaintext).
 
 #include <cstddef>
+#include <functional>
 #include <memory>
 #include <string>
-#include <vector>
 
-#include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/time/time.h"
-
-namespace prometheus {
-class Collectable;
-}
 
 namespace penstock::broker {
 
@@ -33,38 +29,21 @@ struct Health {
   std::string reason;  // why not, for people
 };
 
-// Asked by the server's threads; must not block.
-class HealthSource {
- public:
-  virtual ~HealthSource() = default;
-  virtual Health GetHealth() const = 0;
-};
-
 struct HttpOptions {
   std::string address = "127.0.0.1:7421";       // port 0: any that is free
-  size_t connections_max = 64;                  // of one more another gives way: see HttpClients
+  size_t connections_max = 64;                  // of one more another gives way
   absl::Duration idle_time = absl::Minutes(1);  // a connection on which nothing moves for so long ends; whole seconds
 };
 
 class HttpServer {
  public:
-  // `health` must outlive the server. Collectables that have gone are skipped.
-  HttpServer(HttpOptions options, const HealthSource& health,
-             std::vector<std::weak_ptr<prometheus::Collectable>> collectables);
-  ~HttpServer();
-  HttpServer(const HttpServer&) = delete;
-  HttpServer& operator=(const HttpServer&) = delete;
-
-  // Listens from then on. InvalidArgument for an address that is none, Unavailable if it is taken. Once at most.
-  absl::Status Start();
-  // The port it listens on. REQUIRES: started.
-  int port() const;
-  // Ends all connections and threads. Safe twice and without Start.
-  void Stop();
-
- private:
-  class Impl;
-  std::unique_ptr<Impl> impl_;
+  // Listens from then on. `health` is asked by the server's thread, and must not block; `metrics` makes the text of
+  // /metrics, on a thread of its own. InvalidArgument for an address that is none, Unavailable if it is taken.
+  static absl::StatusOr<std::unique_ptr<HttpServer>> Start(HttpOptions options, std::function<Health()> health,
+                                                           std::function<std::string()> metrics);
+  // Ends all connections and threads.
+  virtual ~HttpServer() = default;
+  virtual int port() const = 0;
 };
 
 }  // namespace penstock::broker

@@ -5,34 +5,22 @@
 #include <fstream>
 #include <memory>
 #include <set>
-#include <utility>
 
-#include "absl/time/clock.h"
 #include "broker/offline/report_text.h"
-#include "broker/storage/data_dir.h"
-#include "broker/storage/rocksdb_store.h"
+#include "broker/storage/disk/data_dir.h"
+#include "broker/storage/disk/rocksdb_store.h"
 #include "common/clock.h"
 #include "common/status.h"
 #include "common/units.h"
 #include "fmt/format.h"
-#include "nlohmann/json.hpp"
 
 namespace penstock::broker {
 namespace {
 
-using Json = nlohmann::ordered_json;
-
 std::string_view StateWord(State state) {
-  switch (state) {
-    case State::kScheduled:
-      return "scheduled";
-    case State::kRetryable:
-      return "retryable";
-    case State::kDead:
-      return "dead";
-    default:
-      return "available";
-  }
+  if (state == State::kScheduled) return "scheduled";
+  if (state == State::kRetryable) return "retryable";
+  return state == State::kDead ? "dead" : "available";
 }
 
 // Writes the lists as they come: there may be millions.
@@ -46,7 +34,7 @@ class Lists final : public RebuildListener {
     line["queue"] = std::string(task.queue);
     line["state"] = StateWord(task.state);
     if (!task.note.empty()) line["note"] = std::string(task.note);
-    saved_ << line.dump(-1, ' ', false, Json::error_handler_t::replace) << "\n";
+    saved_ << Dump(line, -1);
   }
   void OnLost(const LostTask& task) override {
     Json line;
@@ -54,8 +42,7 @@ class Lists final : public RebuildListener {
     if (task.whole_block) line["whole_block"] = true;
     line["why"] = std::string(task.why);
     lost_ << line.dump() << "\n";
-    if (task.whole_block) blocks_.insert(task.task.block());
-    tasks_.insert(task.task);
+    blocks_.insert(task.task.block());
     if (report_.first_lost.size() < kListedMax) {
       report_.first_lost.push_back(fmt::format("task {}{}: {}", task.task.ToString(),
                                                task.whole_block ? " and the others of its block" : "", task.why));
@@ -64,11 +51,7 @@ class Lists final : public RebuildListener {
   // Blocks that were found damaged, and that nothing else told of.
   void AddDamagedBlocks() {
     for (const StorageDamage& damage : report_.salvage.damage) {
-      if (damage.family != "blocks" || damage.task.empty()) continue;
-      const bool told =
-          blocks_.contains(damage.task.block()) ||
-          std::any_of(tasks_.begin(), tasks_.end(), [&](TaskId task) { return task.block() == damage.task.block(); });
-      if (told) continue;
+      if (damage.family != "blocks" || damage.task.empty() || blocks_.contains(damage.task.block())) continue;
       OnLost({damage.task, /*whole_block=*/true, damage.what});
       ++report_.rebuild.lost;
     }
@@ -93,8 +76,7 @@ class Lists final : public RebuildListener {
   RepairReport& report_;
   std::ofstream saved_;
   std::ofstream lost_;
-  std::set<uint64_t> blocks_;
-  std::set<TaskId> tasks_;
+  std::set<uint64_t> blocks_;  // of which something is lost
 };
 
 absl::StatusOr<std::unique_ptr<Store>> OpenNew(const std::string& path) {
@@ -125,8 +107,6 @@ absl::Status Repair(const std::string& from_db, DataDir& folder, const CoreOptio
     return absl::InternalError(
         fmt::format("what was saved does not fit together; please report this:\n{}", ToText(report->verified)));
   }
-  RETURN_IF_ERROR(folder.FinishNew());
-  report->verified.format = folder.format();
   return absl::OkStatus();
 }
 
@@ -134,23 +114,15 @@ absl::Status Repair(const std::string& from_db, DataDir& folder, const CoreOptio
 
 absl::StatusOr<RepairReport> RepairDataDir(const std::string& from, const std::string& to, const CoreOptions& options) {
   ASSIGN_OR_RETURN(const std::unique_ptr<DataDir> source, DataDir::OpenReadOnly(from, /*damaged_too=*/true));
-  std::error_code error;
-  const bool existed = std::filesystem::exists(to, error);
-  ASSIGN_OR_RETURN(std::unique_ptr<DataDir> folder, DataDir::CreateNew(to, source->instance()));
-  const std::string path = folder->path();
   RepairReport report;
   report.from = source->path();
-  report.to = path;
-  report.saved_list = path + "/saved.jsonl";
-  report.lost_list = path + "/lost.jsonl";
-  const absl::Status status = Repair(source->db_path(), *folder, options, &report);
-  folder.reset();
-  if (status.ok()) return report;
-  for (const auto& entry : std::filesystem::directory_iterator(path, error)) {
-    std::filesystem::remove_all(entry.path(), error);
-  }
-  if (!existed) std::filesystem::remove(path, error);
-  return status;
+  RETURN_IF_ERROR(DataDir::FillNew(to, source->instance(), [&](DataDir& folder) {
+    report.to = folder.path();
+    report.saved_list = folder.path() + "/saved.jsonl";
+    report.lost_list = folder.path() + "/lost.jsonl";
+    return Repair(source->db_path(), folder, options, &report);
+  }));
+  return report;
 }
 
 std::string ToText(const RepairReport& report) {
@@ -218,16 +190,9 @@ std::string ToJson(const RepairReport& report) {
   json["schedules_lost"] = report.rebuild.schedules_lost;
   json["schedules_paused"] = report.rebuild.schedules_paused;
   json["epoch_above"] = report.rebuild.applied.epoch;
-  json["damage"] = Json::array();
-  for (const StorageDamage& damage : salvage.damage) {
-    json["damage"].push_back({{"file", damage.file},
-                              {"family", damage.family},
-                              {"key", damage.key},
-                              {"task_id", damage.task.empty() ? "" : damage.task.ToString()},
-                              {"what", damage.what}});
-  }
+  json["damage"] = ToJson(salvage.damage);
   json["verified"] = Json::parse(ToJson(report.verified));
-  return json.dump(2, ' ', false, Json::error_handler_t::replace) + "\n";
+  return Dump(json, 2);
 }
 
 }  // namespace penstock::broker

@@ -3,15 +3,14 @@
 
 // `penstock-broker --repair --to NEW_FOLDER`: saves what can be read of a damaged data folder.
 
-#include <cstdint>
 #include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "broker/core/options.h"
-#include "broker/core/rebuild.h"
+#include "broker/core/recovery/rebuild.h"
 #include "broker/offline/verify.h"
-#include "broker/storage/salvage.h"
+#include "broker/storage/disk/salvage.h"
 
 namespace penstock::broker {
 

@@ -5,29 +5,21 @@
 #include <utility>
 
 #include "absl/strings/numbers.h"
-#include "absl/time/clock.h"
-#include "broker/core/clock_note.h"
-#include "broker/core/epochs.h"
+#include "broker/core/state/clock_note.h"
+#include "broker/core/state/epochs.h"
 #include "broker/offline/report_text.h"
-#include "broker/storage/backup_repository.h"
-#include "broker/storage/data_dir.h"
-#include "broker/storage/log_archive.h"
-#include "broker/storage/rocksdb_store.h"
+#include "broker/storage/disk/backup_repository.h"
+#include "broker/storage/disk/data_dir.h"
+#include "broker/storage/disk/log_archive.h"
+#include "broker/storage/disk/rocksdb_store.h"
 #include "common/clock.h"
 #include "common/status.h"
 #include "common/units.h"
 #include "common/written_values.h"
 #include "fmt/format.h"
-#include "nlohmann/json.hpp"
 
 namespace penstock::broker {
 namespace {
-
-absl::StatusOr<Applied> ReadApplied(const StoreReader& store, uint8_t partition) {
-  const std::string key = AppliedKey(partition);
-  ASSIGN_OR_RETURN(const std::string value, store.Get(Family::kMeta, key));
-  return DecodeApplied(key, value);
-}
 
 bool IsBeyond(const Applied& applied, Time wall_time, const RestoreUntil& until) {
   return (until.sequence && applied.sequence > *until.sequence) || (until.time && wall_time > *until.time);
@@ -87,8 +79,6 @@ class Restore {
     RETURN_IF_ERROR(RaiseEpoch());
     store_.reset();
     ASSIGN_OR_RETURN(report_.verified, VerifyFolder(folder_, options_));
-    RETURN_IF_ERROR(folder_.FinishNew());
-    report_.verified.format = folder_.format();
     report_.data_dir = folder_.path();
     return report_;
   }
@@ -202,17 +192,11 @@ absl::StatusOr<RestoreReport> RestoreBackup(const RestoreRequest& request, const
                    BackupRepository::OpenExisting(request.repository));
   const std::vector<BackupSummary> backups = repository->List();
   const std::string instance = backups.empty() ? "" : backups.back().note.instance;
-  std::error_code error;
-  const bool existed = std::filesystem::exists(request.data_dir, error);
-  ASSIGN_OR_RETURN(std::unique_ptr<DataDir> folder, DataDir::CreateNew(request.data_dir, instance));
-  const std::string path = folder->path();
-  absl::StatusOr<RestoreReport> report = Restore(request, options, *repository, *folder).Run();
-  folder.reset();
-  if (report.ok()) return report;
-  for (const auto& entry : std::filesystem::directory_iterator(path, error)) {
-    std::filesystem::remove_all(entry.path(), error);
-  }
-  if (!existed) std::filesystem::remove(path, error);
+  absl::StatusOr<RestoreReport> report;
+  RETURN_IF_ERROR(DataDir::FillNew(request.data_dir, instance, [&](DataDir& folder) {
+    report = Restore(request, options, *repository, folder).Run();
+    return report.status();
+  }));
   return report;
 }
 
@@ -226,14 +210,14 @@ std::string ToText(const RestoreReport& report) {
 }
 
 std::string ToJson(const RestoreReport& report) {
-  nlohmann::ordered_json json;
+  Json json;
   json["data_dir"] = report.data_dir;
   json["backup_id"] = report.backup;
   json["replayed_commits"] = report.replayed;
   json["commit"] = {{"sequence", report.applied.sequence}, {"time", FormatMicros(report.wall_time)}};
   json["epoch_above"] = report.epoch;
-  json["verified"] = nlohmann::ordered_json::parse(ToJson(report.verified));
-  return json.dump(2) + "\n";
+  json["verified"] = Json::parse(ToJson(report.verified));
+  return Dump(json, 2);
 }
 
 }  // namespace penstock::broker

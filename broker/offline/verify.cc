@@ -5,30 +5,20 @@
 #include <string_view>
 
 #include "broker/offline/report_text.h"
-#include "broker/storage/read_only_store.h"
+#include "broker/storage/disk/rocksdb_store.h"
 #include "common/status.h"
 #include "common/units.h"
 #include "common/version.h"
 #include "fmt/format.h"
-#include "nlohmann/json.hpp"
 
 namespace penstock::broker {
 namespace {
 
-using Json = nlohmann::ordered_json;
-
 constexpr std::string_view kFamilies[] = {"meta", "blocks", "deltas", "tasks", "index", "history"};
 
 std::string_view LogWord(StorageCheck::Log log) {
-  switch (log) {
-    case StorageCheck::Log::kWhole:
-      return "whole";
-    case StorageCheck::Log::kTorn:
-      return "torn tail";
-    case StorageCheck::Log::kRotten:
-      return "damaged";
-  }
-  return "";
+  if (log == StorageCheck::Log::kWhole) return "whole";
+  return log == StorageCheck::Log::kTorn ? "torn tail" : "damaged";
 }
 
 std::string Counted(size_t count, std::string_view thing) {
@@ -63,8 +53,7 @@ absl::StatusOr<VerifyReport> VerifyFolder(const DataDir& folder, const CoreOptio
       std::filesystem::exists(folder.db_path(), error) && !std::filesystem::is_empty(folder.db_path(), error);
   if (!report.has_database) return report;
   ASSIGN_OR_RETURN(report.storage, CheckStorage(folder.db_path()));
-  ASSIGN_OR_RETURN(const std::unique_ptr<Store> store,
-                   OpenReadOnlyStore(folder.db_path(), /*damaged_too=*/true, nullptr));
+  ASSIGN_OR_RETURN(const std::unique_ptr<Store> store, OpenReadOnlyStore(folder.db_path(), /*damaged_too=*/true));
   report.audit = AuditStore(options, *store);
   return report;
 }
@@ -101,9 +90,9 @@ std::string ToText(const VerifyReport& report) {
     out += fmt::format("\n{:<{}}  {:>10} {:>10} {:>10} {:>10} {:>10} {:>10} {:>10}\n", "QUEUE", width, "SCHEDULED",
                        "AVAILABLE", "RUNNING", "RETRYABLE", "DEAD", "COMPLETED", "CANCELLED");
     for (const QueueCensus& queue : audit.queues) {
-      out +=
-          fmt::format("{:<{}}  {:>10} {:>10} {:>10} {:>10} {:>10} {:>10} {:>10}\n", queue.name, width, queue.scheduled,
-                      queue.available, queue.running, queue.retryable, queue.dead, queue.completed, queue.cancelled);
+      out += fmt::format("{:<{}}  {:>10} {:>10} {:>10} {:>10} {:>10} {:>10} {:>10}\n", queue.name, width,
+                         queue.scheduled, queue.available, queue.running, queue.retryable, queue.dead,
+                         queue.completed_total, queue.cancelled_total);
     }
   }
   if (!storage.damage.empty())
@@ -168,23 +157,15 @@ std::string ToJson(const VerifyReport& report) {
                               {"running", queue.running},
                               {"retryable", queue.retryable},
                               {"dead", queue.dead},
-                              {"completed", queue.completed},
-                              {"cancelled", queue.cancelled}});
+                              {"completed", queue.completed_total},
+                              {"cancelled", queue.cancelled_total}});
   }
-  json["damage"] = Json::array();
-  for (const StorageDamage& damage : storage.damage) {
-    json["damage"].push_back({{"file", damage.file},
-                              {"family", damage.family},
-                              {"key", damage.key},
-                              {"task_id", damage.task.empty() ? "" : damage.task.ToString()},
-                              {"what", damage.what}});
-  }
+  json["damage"] = ToJson(storage.damage);
   json["findings"] = Json::array();
   for (const AuditFinding& finding : audit.findings) {
-    json["findings"].push_back(
-        {{"task_id", finding.task.empty() ? "" : finding.task.ToString()}, {"what", finding.what}});
+    json["findings"].push_back({{"task_id", TextOfTask(finding.task)}, {"what", finding.what}});
   }
-  return json.dump(2, ' ', false, Json::error_handler_t::replace) + "\n";
+  return Dump(json, 2);
 }
 
 }  // namespace penstock::broker

@@ -4,13 +4,12 @@
 // `penstock-broker --verify`: is a data folder whole?
 
 #include <string>
-#include <vector>
 
 #include "absl/status/statusor.h"
-#include "broker/core/audit.h"
 #include "broker/core/options.h"
-#include "broker/storage/data_dir.h"
-#include "broker/storage/storage_check.h"
+#include "broker/core/recovery/audit.h"
+#include "broker/storage/disk/data_dir.h"
+#include "broker/storage/disk/storage_check.h"
 
 namespace penstock::broker {
 

@@ -8,11 +8,6 @@
 #include "grpc/support/cpu.h"
 
 namespace penstock::broker {
-namespace {
-
-constexpr absl::Duration kKeepAwake = absl::Milliseconds(500);
-
-}  // namespace
 
 int GrpcProcess::ThreadsOfGrpc() { return static_cast<int>(std::clamp(gpr_cpu_num_cores() / 2, 2U, 16U)); }
 
@@ -58,7 +53,7 @@ void GrpcProcess::KeepAwake() {
   while (true) {
     {
       MutexLock lock(mu_);
-      if (!ending_) changed_.WaitFor(mu_, kKeepAwake);
+      if (!ending_) changed_.WaitFor(mu_, absl::Milliseconds(500));
       if (ending_) return;
     }
     KeepGrpcAwake();

@@ -2,8 +2,7 @@
 
 #include <utility>
 
-#include "broker/rpc/probe.h"
-#include "broker/rpc/unreadable_request.h"
+#include "broker/rpc/guard/probe.h"
 #include "common/channel.h"
 #include "common/grpc_log.h"
 #include "common/grpc_time.h"
@@ -16,7 +15,6 @@
 #include "grpcpp/resource_quota.h"
 #include "grpcpp/security/tls_certificate_provider.h"
 #include "grpcpp/security/tls_credentials_options.h"
-#include "grpcpp/support/server_interceptor.h"
 
 namespace penstock::broker {
 namespace {
@@ -24,6 +22,7 @@ namespace {
 // A client that lets calls end holds no more than those that may be open, and as many that have just ended. One more
 // than that for a client that gives up all that it has open at once, and begins anew.
 constexpr uint64_t kCallsMax = 3;
+constexpr int kStreamsMax = 1'000;  // that may be open on a connection
 // What gRPC reads at once (which needs a GrpcProcess): at most, and of a connection of which it does not know better.
 // Each idle connection keeps two such blocks; with gRPC's head of one they fill 1 KiB.
 constexpr int kReadBytesMax = 64 << 10;
@@ -56,23 +55,21 @@ absl::StatusOr<std::shared_ptr<grpc::ServerCredentials>> MakeCredentials(const s
 }
 
 void SetArguments(const GrpcServerOptions& options, grpc::ServerBuilder* builder) {
+  const auto millis = [](absl::Duration time) { return static_cast<int>(absl::ToInt64Milliseconds(time)); };
   builder->SetMaxReceiveMessageSize(static_cast<int>(options.receive_message_bytes_max));
   builder->SetMaxSendMessageSize(-1);
-  builder->AddChannelArgument(GRPC_ARG_MAX_METADATA_SIZE, static_cast<int>(options.metadata_bytes_max));
-  builder->AddChannelArgument(GRPC_ARG_MAX_CONCURRENT_STREAMS, options.streams_per_connection_max);
+  builder->AddChannelArgument(GRPC_ARG_MAX_METADATA_SIZE, 16 << 10);
+  builder->AddChannelArgument(GRPC_ARG_MAX_CONCURRENT_STREAMS, kStreamsMax);
   // Our clients ping to notice a dead connection; twice as often is still no flood.
-  builder->AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS,
-                              static_cast<int>(absl::ToInt64Milliseconds(kPingAfter / 2)));
+  builder->AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, millis(kPingAfter / 2));
   builder->AddChannelArgument(GRPC_ARG_HTTP2_MAX_PING_STRIKES, 3);
   builder->AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
   // A peer whose machine is gone is noticed in half a minute.
   builder->AddChannelArgument(GRPC_ARG_KEEPALIVE_TIME_MS, 20'000);
   builder->AddChannelArgument(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 10'000);
   builder->AddChannelArgument(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
-  builder->AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS,
-                              static_cast<int>(absl::ToInt64Milliseconds(options.handshake_time_max)));
-  builder->AddChannelArgument(GRPC_ARG_MAX_CONNECTION_IDLE_MS,
-                              static_cast<int>(absl::ToInt64Milliseconds(options.idle_time_max)));
+  builder->AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, millis(options.handshake_time_max));
+  builder->AddChannelArgument(GRPC_ARG_MAX_CONNECTION_IDLE_MS, millis(options.idle_time_max));
   // gRPC unpacks a message before it looks at its size: 4 MB could be 4 GB.
   builder->SetCompressionAlgorithmSupportStatus(GRPC_COMPRESS_DEFLATE, false);
   builder->SetCompressionAlgorithmSupportStatus(GRPC_COMPRESS_GZIP, false);
@@ -99,7 +96,7 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(const GrpcServerOp
   listening.connections_per_address_max = options.connections_per_address_max;
   auto calls = std::make_unique<GrpcCallCounts>();
   listening.calls = calls.get();
-  listening.calls_max = kCallsMax * static_cast<uint64_t>(options.streams_per_connection_max);
+  listening.calls_max = kCallsMax * kStreamsMax;
   listening.memory_max = options.memory_max;
   listening.message_max = options.receive_message_bytes_max;
   ASSIGN_OR_RETURN(std::unique_ptr<Listener> listener, Listener::Open(listening));
@@ -118,41 +115,30 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(const GrpcServerOp
     own_acceptor = builder.experimental().AddExternalConnectionAcceptor(kFromFd, own_credentials);
   }
   SetArguments(options, &builder);
-  std::vector<std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface>> interceptors;
-  interceptors.push_back(NameUnreadableRequests());
-  builder.experimental().SetInterceptorCreators(std::move(interceptors));
   grpc::ResourceQuota quota("broker");
   quota.Resize(options.buffer_bytes_max);
   builder.SetResourceQuota(quota);
   for (grpc::Service* service : services) builder.RegisterService(service);
   std::unique_ptr<grpc::Server> server = builder.BuildAndStart();
   if (server == nullptr) return absl::InternalError("gRPC cannot start its server");
-  return std::unique_ptr<GrpcServer>(new GrpcServer(options.tls, std::move(server), std::move(calls),
-                                                    std::move(listener), std::move(acceptor), std::move(own_acceptor),
-                                                    std::move(service_names)));
-}
-
-GrpcServer::GrpcServer(std::optional<TlsOptions> tls, std::unique_ptr<grpc::Server> server,
-                       std::unique_ptr<GrpcCallCounts> calls, std::unique_ptr<Listener> listener, Acceptor acceptor,
-                       Acceptor own_acceptor, std::vector<std::string> service_names)
-    : tls_(std::move(tls)),
-      server_(std::move(server)),
-      calls_(std::move(calls)),
-      listener_(std::move(listener)),
-      acceptor_(std::move(acceptor)),
-      own_acceptor_(std::move(own_acceptor)),
-      service_names_(std::move(service_names)) {
-  SetServing(true);
-  listener_->Start([this](int fd, bool own) {
+  std::unique_ptr<GrpcServer> made(new GrpcServer);
+  made->tls_ = options.tls;
+  made->server_ = std::move(server);
+  made->calls_ = std::move(calls);
+  made->listener_ = std::move(listener);
+  made->acceptor_ = std::move(acceptor);
+  made->own_acceptor_ = std::move(own_acceptor);
+  made->service_names_ = std::move(service_names);
+  made->SetServing(true);
+  made->listener_->Start([self = made.get()](int fd, bool own) {
     grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters connection;
     connection.fd = fd;
-    (own && own_acceptor_ != nullptr ? own_acceptor_ : acceptor_)->HandleNewConnection(&connection);
+    (own && self->own_acceptor_ != nullptr ? self->own_acceptor_ : self->acceptor_)->HandleNewConnection(&connection);
   });
+  return made;
 }
 
 GrpcServer::~GrpcServer() { Stop(absl::ZeroDuration()); }
-
-int GrpcServer::port() const { return listener_->port(); }
 
 absl::Status GrpcServer::Probe(absl::Duration time) const {
   const absl::Status answered = ProbeListener(*listener_, tls_.has_value(), time);
@@ -160,8 +146,6 @@ absl::Status GrpcServer::Probe(absl::Duration time) const {
   const absl::Status files = CheckTlsFiles(*tls_);
   return files.ok() ? answered : absl::FailedPreconditionError(files.message());
 }
-
-ListenerFigures GrpcServer::connections() const { return listener_->figures(); }
 
 void GrpcServer::SetServing(bool serving) {
   server_->GetHealthCheckService()->SetServingStatus(serving);

@@ -10,9 +10,9 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "broker/rpc/call_counts.h"
-#include "broker/rpc/listener.h"
-#include "broker/rpc/tls_files.h"
+#include "broker/rpc/guard/call_counts.h"
+#include "broker/rpc/guard/listener.h"
+#include "broker/rpc/guard/tls_files.h"
 
 namespace grpc {
 class Server;
@@ -32,12 +32,10 @@ struct GrpcServerOptions {
   // Lets tools ask which services there are.
   bool reflection = false;
   size_t receive_message_bytes_max = 4 << 20;
-  size_t metadata_bytes_max = 16 << 10;
   // What gRPC may hold for buffers of calls before it reads no more from connections.
   size_t buffer_bytes_max = 256 << 20;
   // Of the process: near it, connections that bring no whole request are shut; 0: it may grow.
   uint64_t memory_max = 0;
-  int streams_per_connection_max = 1'000;
   // Connections at a time, in all and from one address; what comes beyond them is closed at once.
   size_t connections_max = 10'000;
   size_t connections_per_address_max = 2'000;
@@ -47,8 +45,8 @@ struct GrpcServerOptions {
   absl::Duration idle_time_max = absl::Minutes(5);
 };
 
-// The listening gRPC server: any services, grpc.health.v1, and reflection if wanted. Owned by RpcEdge. Start and Stop
-// come from one thread.
+// The listening gRPC server: any services, grpc.health.v1, and reflection if wanted. Start and Stop come from one
+// thread.
 class GrpcServer {
  public:
   // The services outlive the server. InvalidArgument: the address or the TLS files are no good. Unavailable: the
@@ -58,14 +56,14 @@ class GrpcServer {
                                                            std::vector<std::string> service_names);
   ~GrpcServer();
 
-  int port() const;
+  int port() const { return listener_->port(); }
   // Whether the server answers on its own port: connects as a client on this machine would, with TLS where it has TLS,
   // and asks for its health. OK: it answered, also if it said NOT_SERVING. FailedPrecondition: it cannot, since the
   // files of its certificate are of no use any more, at which a restart would not help. Any other: it did not within
   // `time`. From one thread, which has SIGPIPE blocked or ignored; not after Stop.
   absl::Status Probe(absl::Duration time) const;
   // Any thread.
-  ListenerFigures connections() const;
+  ListenerFigures connections() const { return listener_->figures(); }
   // What grpc.health.v1 says for every service and for "".
   void SetServing(bool serving);
   // Only for this service.
@@ -76,17 +74,16 @@ class GrpcServer {
  private:
   using Acceptor = std::unique_ptr<grpc::experimental::ExternalConnectionAcceptor>;
 
-  GrpcServer(std::optional<TlsOptions> tls, std::unique_ptr<grpc::Server> server, std::unique_ptr<GrpcCallCounts> calls,
-             std::unique_ptr<Listener> listener, Acceptor acceptor, Acceptor own_acceptor,
-             std::vector<std::string> service_names);
+  GrpcServer() = default;
 
-  const std::optional<TlsOptions> tls_;
-  const std::unique_ptr<grpc::Server> server_;
-  const std::unique_ptr<GrpcCallCounts> calls_;
-  const std::unique_ptr<Listener> listener_;
-  const Acceptor acceptor_;
-  const Acceptor own_acceptor_;  // of this process's own connections, which show no certificate; null: as all others
-  const std::vector<std::string> service_names_;
+  // Constant after Start.
+  std::optional<TlsOptions> tls_;
+  std::unique_ptr<grpc::Server> server_;
+  std::unique_ptr<GrpcCallCounts> calls_;
+  std::unique_ptr<Listener> listener_;
+  Acceptor acceptor_;
+  Acceptor own_acceptor_;  // of this process's own connections, which show no certificate; null: as all others
+  std::vector<std::string> service_names_;
   bool stopped_ = false;
 };
 

@@ -1,24 +1,19 @@
-#include "broker/rpc/subscribe_stream.h"
-
 #include <algorithm>
+#include <deque>
 #include <utility>
+#include <vector>
 
-#include "broker/rpc/convert.h"
-#include "broker/rpc/fields.h"
-#include "common/status_grpc.h"
+#include "broker/api/command_poster.h"
+#include "broker/api/convert.h"
+#include "broker/api/fields.h"
+#include "broker/rpc/streams.h"
+#include "common/status.h"
 
 namespace penstock::broker {
 namespace {
 
 // In one message.
 constexpr size_t kEventsPerMessage = 1'000;
-
-// A stream that ends before it began.
-class RefusedSubscription final : public grpc::ServerWriteReactor<v1::SubscribeTasksResponse> {
- public:
-  explicit RefusedSubscription(const absl::Status& status) { Finish(ToGrpc(status)); }
-  void OnDone() override { delete this; }
-};
 
 void ToProto(const TaskEvent& event, v1::TaskEvent* out) {
   out->set_task_id(event.task.ToString());
@@ -29,122 +24,120 @@ void ToProto(const TaskEvent& event, v1::TaskEvent* out) {
   out->set_dead_reason(static_cast<v1::DeadReason>(event.dead_reason));
 }
 
+// Tasks of a queue as they finish, many to a message. What comes while a message is being written waits here, up to a
+// limit; what comes beyond it is counted and told as missed, so that a slow reader holds no memory and never holds the
+// broker up.
+class SubscribeStream final : public OutStream, public Waiter, private CommandPoster::Owner {
+ public:
+  SubscribeStream(ApiContext& context, const v1::SubscribeTasksRequest& request)
+      : OutStream(context.calls),
+        context_(context),
+        poster_(context.door, *this),
+        states_(request.states().begin(), request.states().end()) {}
+
+  void Subscribe(SubscribeCommand command) {
+    ticket_ = context_.tickets.AddLasting(std::static_pointer_cast<SubscribeStream>(shared_from_this()));
+    command.ticket = ticket_;
+    {
+      MutexLock lock(mu_);
+      known_ = true;
+    }
+    const absl::Status status = context_.door.Post(std::move(command), kSmallCommandBytes);
+    if (!status.ok()) Refused(status);
+  }
+
+  void OnReply(Reply reply) override {
+    if (!reply.status.ok()) return Refused(reply.status);
+    {
+      MutexLock lock(mu_);
+      greet_ = true;
+    }
+    SayNext();
+  }
+  void OnTaskEvent(TaskEvent event) override {
+    const auto state = static_cast<int>(event.state);
+    if (!states_.empty() && std::find(states_.begin(), states_.end(), state) == states_.end()) return;
+    {
+      MutexLock lock(mu_);
+      if (!known_) return;
+      if (events_.size() >= context_.limits.subscription_events) {
+        ++missed_;
+        return;
+      }
+      events_.push_back(std::move(event));
+    }
+    SayNext();
+  }
+  // The queue was deleted.
+  void OnWatchEvent(WatchEvent event) override { Refused(event.status); }
+
+ private:
+  // The core has no such subscription, or none any more.
+  void Refused(const absl::Status& status) {
+    {
+      MutexLock lock(mu_);
+      known_ = false;
+    }
+    End(status);
+  }
+
+  // Says what waits if nothing is being said.
+  void SayNext() {
+    v1::SubscribeTasksResponse response;
+    {
+      MutexLock lock(mu_);
+      if (saying_ || (events_.empty() && missed_ == 0 && !greet_)) return;
+      saying_ = true;
+      greet_ = false;
+      for (size_t i = 0; i < kEventsPerMessage && !events_.empty(); ++i) {
+        ToProto(events_.front(), response.add_events());
+        events_.pop_front();
+      }
+      // Events that were dropped came after those that still wait: they are told of when these have been.
+      if (events_.empty()) response.set_missed(std::exchange(missed_, 0));
+    }
+    Say(response);
+  }
+  void OnWritten() override {
+    {
+      MutexLock lock(mu_);
+      saying_ = false;
+    }
+    SayNext();
+  }
+
+  void OnEnd() override {
+    bool unwatch = false;
+    {
+      MutexLock lock(mu_);
+      events_.clear();
+      unwatch = std::exchange(known_, false);
+    }
+    context_.tickets.Remove(ticket_);
+    if (unwatch) poster_.Post(UnwatchCommand{ticket_}, kSmallCommandBytes, shared_from_this());
+  }
+
+  ApiContext& context_;
+  CommandPoster poster_;
+  const std::vector<int> states_;  // none: all
+  Ticket ticket_;                  // constant after Subscribe
+
+  Mutex mu_;
+  std::deque<TaskEvent> events_ ABSL_GUARDED_BY(mu_);
+  uint64_t missed_ ABSL_GUARDED_BY(mu_) = 0;
+  bool known_ ABSL_GUARDED_BY(mu_) = false;   // to the core, or will be
+  bool greet_ ABSL_GUARDED_BY(mu_) = false;   // the empty first message is to be sent
+  bool saying_ ABSL_GUARDED_BY(mu_) = false;  // until it is written
+};
+
 }  // namespace
 
-SubscribeStream::SubscribeStream(RpcContext& context, const v1::SubscribeTasksRequest& request)
-    : context_(context), poster_(context.door, *this), states_(request.states().begin(), request.states().end()) {}
-
-grpc::ServerWriteReactor<v1::SubscribeTasksResponse>* SubscribeStream::Start(RpcContext& context,
-                                                                             const v1::SubscribeTasksRequest& request) {
-  absl::StatusOr<SubscribeCommand> command = ToCommand(request, context.limits);
-  if (!command.ok()) return new RefusedSubscription(command.status());
-  auto stream = std::make_shared<SubscribeStream>(context, request);
-  stream->self_ = stream;
-  context.calls.Add(stream);
-  stream->Subscribe(*std::move(command));
+absl::StatusOr<OutStream*> StartSubscription(Api& api, const v1::SubscribeTasksRequest& request) {
+  ASSIGN_OR_RETURN(SubscribeCommand command, ToCommand(request, api.context.limits));
+  const auto stream = std::make_shared<SubscribeStream>(api.context, request);
+  stream->Begin();
+  stream->Subscribe(std::move(command));
   return stream.get();
-}
-
-void SubscribeStream::Subscribe(SubscribeCommand command) {
-  ticket_ = context_.tickets.AddLasting(shared_from_this());
-  command.ticket = ticket_;
-  {
-    MutexLock lock(mu_);
-    known_ = true;
-  }
-  const absl::Status status = context_.door.Post(std::move(command), kSmallCommandBytes);
-  if (!status.ok()) Refused(status);
-}
-
-void SubscribeStream::OnReply(Reply reply) {
-  if (!reply.status.ok()) return Refused(reply.status);
-  {
-    MutexLock lock(mu_);
-    greet_ = true;
-  }
-  WriteNext();
-}
-
-bool SubscribeStream::Wants(State state) const {
-  return states_.empty() || std::find(states_.begin(), states_.end(), static_cast<int>(state)) != states_.end();
-}
-
-void SubscribeStream::OnTaskEvent(TaskEvent event) {
-  if (!Wants(event.state)) return;
-  {
-    MutexLock lock(mu_);
-    if (end_) return;
-    if (events_.size() >= context_.limits.subscription_events) {
-      ++missed_;
-      return;
-    }
-    events_.push_back(std::move(event));
-  }
-  WriteNext();
-}
-
-void SubscribeStream::OnWatchEvent(WatchEvent event) { Refused(event.status); }
-
-void SubscribeStream::Refused(const absl::Status& status) {
-  {
-    MutexLock lock(mu_);
-    known_ = false;
-  }
-  End(status);
-}
-
-void SubscribeStream::WriteNext() {
-  {
-    MutexLock lock(mu_);
-    if (writing_ || end_ || (events_.empty() && missed_ == 0 && !greet_)) return;
-    writing_ = true;
-    greet_ = false;
-    response_.Clear();
-    for (size_t i = 0; i < kEventsPerMessage && !events_.empty(); ++i) {
-      ToProto(events_.front(), response_.add_events());
-      events_.pop_front();
-    }
-    // Events that were dropped came after those that still wait: they are told of when these have been.
-    if (events_.empty()) response_.set_missed(std::exchange(missed_, 0));
-  }
-  StartWrite(&response_);
-}
-
-void SubscribeStream::OnWriteDone(bool ok) {
-  bool ended = false;
-  {
-    MutexLock lock(mu_);
-    writing_ = false;
-    ended = end_.has_value();
-  }
-  if (!ok || ended) return End(absl::CancelledError("the caller is gone"));
-  WriteNext();
-}
-
-void SubscribeStream::OnCancel() { End(absl::CancelledError("the caller is gone")); }
-
-void SubscribeStream::Stop() { End(StoppingError()); }
-
-void SubscribeStream::End(const absl::Status& status) {
-  grpc::Status finish;
-  bool unwatch = false;
-  {
-    MutexLock lock(mu_);
-    if (!end_) end_ = status;
-    events_.clear();
-    if (writing_ || finished_) return;
-    finished_ = true;
-    unwatch = std::exchange(known_, false);
-    finish = ToGrpc(*end_);
-  }
-  context_.tickets.Remove(ticket_);
-  if (unwatch) poster_.Post(UnwatchCommand{ticket_}, kSmallCommandBytes, shared_from_this());
-  Finish(finish);
-}
-
-void SubscribeStream::OnDone() {
-  context_.calls.Remove(this);
-  self_.reset();  // may destroy this
 }
 
 }  // namespace penstock::broker

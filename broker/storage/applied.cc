@@ -37,6 +37,14 @@ absl::StatusOr<Applied> DecodeApplied(std::string_view key, std::string_view val
   return applied;
 }
 
+absl::StatusOr<Applied> ReadApplied(const StoreReader& store, uint8_t partition) {
+  const std::string key = AppliedKey(partition);
+  const auto value = store.Get(Family::kMeta, key);
+  if (absl::IsNotFound(value.status())) return Applied();
+  RETURN_IF_ERROR(value.status());
+  return DecodeApplied(key, *value);
+}
+
 uint64_t ChainHash(uint64_t previous, uint64_t sequence, std::string_view operations) {
   std::string head;
   PutBig64(&head, previous);

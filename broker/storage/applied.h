@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "absl/status/statusor.h"
+#include "broker/storage/store.h"
 
 namespace penstock::broker {
 
@@ -30,6 +31,9 @@ std::string AppliedKey(uint8_t partition);
 std::string EncodeApplied(std::string_view key, const Applied& applied);
 // DataLoss or FailedPrecondition as OpenValue; DataLoss if the body cannot be read.
 absl::StatusOr<Applied> DecodeApplied(std::string_view key, std::string_view value);
+
+// Of a partition's store; of a new one Applied().
+absl::StatusOr<Applied> ReadApplied(const StoreReader& store, uint8_t partition);
 
 // The hash after commit `sequence` with these encoded operations (CommitBatch::operations), `previous` being the hash
 // before it: equal hashes mean equal histories, which replicas and replays compare. XXH3, not cryptographic.

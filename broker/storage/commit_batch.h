@@ -1,8 +1,8 @@
 #ifndef PENSTOCK_BROKER_STORAGE_COMMIT_BATCH_H_
 #define PENSTOCK_BROKER_STORAGE_COMMIT_BATCH_H_
 
-// What one commit changes: our own list of operations, which a store converts into its own and which a replicated log
-// will carry as it is.
+// What one commit changes: our own list of operations, which a store converts into its own. The chain of hashes covers
+// its bytes (applied.h), so they never change.
 //
 //   operations = { kind:1 family:1 varint(key size) key [ varint(value size) value ] }*
 //
@@ -13,7 +13,6 @@
 #include <string_view>
 
 #include "absl/functional/function_ref.h"
-#include "absl/status/status.h"
 
 namespace penstock::broker {
 
@@ -37,28 +36,26 @@ class CommitBatch {
     std::string_view key;
     std::string_view value;  // Put: the value. DeleteRange: the end of the range, itself not deleted.
   };
+  static bool HasValue(Kind kind) { return kind == Kind::kPut || kind == Kind::kDeleteRange; }
 
-  void Put(Family family, std::string_view key, std::string_view value) { Add(Kind::kPut, family, key, value); }
-  void Delete(Family family, std::string_view key) { Add(Kind::kDelete, family, key, {}); }
+  void Add(const Operation& operation);
+  void Put(Family family, std::string_view key, std::string_view value) { Add({Kind::kPut, family, key, value}); }
+  void Delete(Family family, std::string_view key) { Add({Kind::kDelete, family, key, {}}); }
   // Only for keys that are Put once: with more, an old value may come back (measured on RocksDB 7.8).
-  void SingleDelete(Family family, std::string_view key) { Add(Kind::kSingleDelete, family, key, {}); }
+  void SingleDelete(Family family, std::string_view key) { Add({Kind::kSingleDelete, family, key, {}}); }
   void DeleteRange(Family family, std::string_view begin, std::string_view end) {
-    Add(Kind::kDeleteRange, family, begin, end);
+    Add({Kind::kDeleteRange, family, begin, end});
   }
 
   bool empty() const { return operations_.empty(); }
   size_t bytes() const { return operations_.size(); }
-  // The encoded operations, as a replicated log carries them.
   const std::string& operations() const { return operations_; }
   void Clear() { operations_.clear(); }
 
-  // Calls `visit` for every operation in order. DataLoss if the encoding is broken, which only a log from elsewhere can
-  // be.
-  absl::Status ForEach(absl::FunctionRef<void(const Operation&)> visit) const;
+  // Calls `visit` for every operation in order.
+  void ForEach(absl::FunctionRef<void(const Operation&)> visit) const;
 
  private:
-  void Add(Kind kind, Family family, std::string_view key, std::string_view value);
-
   std::string operations_;
 };
 

@@ -1,12 +1,8 @@
 #ifndef PENSTOCK_BROKER_STORAGE_ENVELOPE_H_
 #define PENSTOCK_BROKER_STORAGE_ENVELOPE_H_
 
-// What every stored value is wrapped in:
-//
-//   value = version:1 crc32c:4 body
-//
-// The version is that of the envelope, 1. The checksum, big-endian, covers the key, the version byte and the body: so a
-// value that is found under another key, which the checksums of a storage engine cannot notice, is recognised too.
+// What every stored value is wrapped in (docs/storage_format.md). The checksum covers the key, too: so a value that is
+// found under another key, which the checksums of a storage engine cannot notice, is recognised.
 
 #include <cstddef>
 #include <string>

@@ -5,7 +5,7 @@
 namespace penstock::broker {
 namespace {
 
-enum FinishedFlag : uint8_t { kAsBefore = 1, kNoResult = 2 };
+enum FinishedFlag : uint8_t { kAsBefore = 1, kNoResult = 2, kHasRecord = 4 };
 
 // Reads entries one behind the other. What an entry shares with the one before it costs nothing: most tasks of a commit
 // are neighbours, of one type, done by one worker.
@@ -31,6 +31,7 @@ class EntryDecoder {
     }
     task_.content_type = (flags & kNoResult) != 0 ? std::string_view() : decoder_.Bytes();
     task_.result = (flags & kNoResult) != 0 ? std::string_view() : decoder_.Bytes();
+    task_.record = (flags & kHasRecord) != 0 ? decoder_.Bytes() : std::string_view();
     return task_;
   }
   uint64_t worker() const { return worker_; }
@@ -50,23 +51,25 @@ class EntryDecoder {
 
 void HistoryBuilder::Add(const FinishedTask& task, Time commit_time) {
   if (entries_.empty()) {
-    last_ = Last();
+    last_ = FinishedTask();
     last_.create_time = last_.start_time = commit_time;
+    last_worker_ = 0;
   }
-  size_t worker = last_.worker;
+  size_t worker = last_worker_;
   if (worker >= workers_.size() || workers_[worker] != task.worker) {
     worker = 0;
     while (worker < workers_.size() && workers_[worker] != task.worker) ++worker;
     if (worker == workers_.size()) workers_.emplace_back(task.worker);
   }
   const bool as_before = !entries_.empty() && task.queue == last_.queue && task.type == last_.type &&
-                         task.priority == last_.priority && worker == last_.worker;
+                         task.priority == last_.priority && worker == last_worker_;
   const bool no_result = task.content_type.empty() && task.result.empty();
   PutSigned(&entries_, static_cast<int64_t>(task.task.value() - last_.task.value()));
   PutSigned(&entries_, static_cast<int64_t>(task.token.value() - last_.token.value()));
   PutSigned(&entries_, task.create_time - last_.create_time);
   PutSigned(&entries_, task.start_time - last_.start_time);
-  entries_.push_back(static_cast<char>((as_before ? kAsBefore : 0) | (no_result ? kNoResult : 0)));
+  entries_.push_back(static_cast<char>((as_before ? kAsBefore : 0) | (no_result ? kNoResult : 0) |
+                                       (task.record.empty() ? 0 : kHasRecord)));
   if (!as_before) {
     PutVarint(&entries_, task.queue.value());
     PutVarint(&entries_, task.type.value());
@@ -77,7 +80,9 @@ void HistoryBuilder::Add(const FinishedTask& task, Time commit_time) {
     PutBytes(&entries_, task.content_type);
     PutBytes(&entries_, task.result);
   }
-  last_ = {task.task, task.token, task.create_time, task.start_time, task.queue, task.type, task.priority, worker};
+  if (!task.record.empty()) PutBytes(&entries_, task.record);
+  last_ = task;
+  last_worker_ = worker;
 }
 
 std::optional<FencingToken> HistoryBuilder::TokenOf(TaskId task) const {

@@ -1,13 +1,13 @@
 #ifndef PENSTOCK_BROKER_STORAGE_HISTORY_H_
 #define PENSTOCK_BROKER_STORAGE_HISTORY_H_
 
-// History: the tasks that one commit completed at their first attempt, with their results; one record for each
-// retention bucket.
+// History: the tasks that one commit completed, with their results; one record for each retention bucket.
 //
 //   history = signed(commit time) varint(workers) bytes(worker)* entry*
 //   entry   = signed(task - before) signed(token - before) signed(create - before) signed(start - before) flags:1
 //             [varint(queue) varint(type) priority:1 varint(worker)] [bytes(content type) bytes(result)]
-//   flags:    1 queue, type, priority and worker as before; 2 content type and result are empty
+//             [bytes(TaskRecord)]
+//   flags:    1 queue, type, priority and worker as before; 2 content type and result are empty; 4 it has a TaskRecord
 //   Before the first: task and token 0, both times the commit time.
 
 #include <cstdint>
@@ -19,10 +19,17 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "broker/core/core_types.h"
-#include "broker/core/effects.h"
+#include "broker/model/types.h"
 
 namespace penstock::broker {
+
+// Where a finished task's history stands: key (bucket, sequence) of family kHistory.
+struct HistoryAddress {
+  uint32_t bucket = 0;
+  uint64_t sequence = 0;
+
+  friend bool operator==(const HistoryAddress&, const HistoryAddress&) = default;
+};
 
 struct FinishedTask {
   TaskId task;
@@ -36,6 +43,7 @@ struct FinishedTask {
   Time end_time = 0;
   std::string_view content_type;
   std::string_view result;
+  std::string_view record;  // a serialized TaskRecord; empty: it was completed at its first attempt
 };
 
 class HistoryBuilder {
@@ -50,21 +58,11 @@ class HistoryBuilder {
   std::string Finish(Time commit_time);
 
  private:
-  // What the next entry is compared with.
-  struct Last {
-    TaskId task;
-    FencingToken token;
-    Time create_time = 0;
-    Time start_time = 0;
-    QueueId queue;
-    TypeId type;
-    uint8_t priority = 0;
-    size_t worker = 0;
-  };
-
   std::vector<std::string> workers_;
   std::string entries_;
-  Last last_;
+  // What the next entry is compared with, but for its texts, which are gone.
+  FinishedTask last_;
+  size_t last_worker_ = 0;
 };
 
 // Visits the tasks of a record until `visit` returns false; views point into `body`. DataLoss if it is broken.

@@ -3,6 +3,7 @@
 
 #include <array>
 #include <cstdint>
+#include <cstring>
 #include <map>
 #include <memory>
 #include <string>
@@ -13,37 +14,47 @@
 
 namespace penstock::broker {
 
-// A store in memory: for tests, for simulations, and for the test kit of Penstock's users. It answers as RocksDbStore
-// does (one conformance suite tests both) and fails only when told to.
+class MemoryScratch final : public Scratch {
+ public:
+  bool Write(uint64_t place, std::string_view bytes) override {
+    if (bytes_.size() < place + bytes.size()) bytes_.resize(place + bytes.size());
+    std::memcpy(bytes_.data() + place, bytes.data(), bytes.size());
+    return true;
+  }
+  bool Read(uint64_t place, size_t size, char* out) const override {
+    if (place + size > bytes_.size()) return false;
+    std::memcpy(out, bytes_.data() + place, size);
+    return true;
+  }
+  void Free(uint64_t place, uint64_t size) override {
+    if (place + size >= bytes_.size()) bytes_.resize(place);
+  }
+
+ private:
+  std::string bytes_;
+};
+
+// A store in memory, for tests and for the test kit of Penstock's users. It answers as RocksDbStore does (one
+// conformance suite tests both) and never fails.
 //
-// Threads: as for every Store, commits from one thread, reads and fault switches from any.
+// Threads: as for every Store, commits from one thread, reads from any.
 class MemoryStore final : public Store {
  public:
   MemoryStore();
 
   absl::StatusOr<std::string> Get(Family family, std::string_view key) const override;
-  absl::Status Scan(Family family, std::string_view begin, std::string_view end,
-                    absl::FunctionRef<bool(std::string_view key, std::string_view value)> visit) const override;
-  absl::Status ScanBackward(Family family, std::string_view begin, std::string_view end,
-                            absl::FunctionRef<bool(std::string_view key, std::string_view value)> visit) const override;
+  absl::Status Scan(Family family, std::string_view begin, std::string_view end, Visit visit) const override;
+  absl::Status ScanBackward(Family family, std::string_view begin, std::string_view end, Visit visit) const override;
   absl::Status Commit(const CommitBatch& batch, bool sync) override;
   std::shared_ptr<Scratch> MakeScratch() const override { return std::make_shared<MemoryScratch>(); }
   std::unique_ptr<StoreReader> Snapshot() const override;
   Health GetHealth() const override;
 
-  // From now on commits fail with `status` until this is called with OK. As the contract of Store asks, any code but
-  // ResourceExhausted is final: only a reopened store takes commits again. With `keep_first` the first of the failing
-  // commits is applied all the same, as a disk may do: "outcome unknown" means both.
-  void FailNextCommits(absl::Status status, bool keep_first = false);
-
-  // A store of the same data, without faults, as after a restart. This store takes no more commits.
-  std::unique_ptr<MemoryStore> Reopen();
-
  private:
   using Table = std::map<std::string, std::shared_ptr<const std::string>, std::less<>>;
   using Tables = std::array<std::shared_ptr<Table>, kFamilyCount>;
 
-  // What outlives the store. A table that a snapshot shares is copied before it is changed.
+  // Snapshots may outlive the store. A table that a snapshot shares is copied before it is changed.
   struct Data {
     mutable Mutex mu;
     Tables tables ABSL_GUARDED_BY(mu);
@@ -51,17 +62,7 @@ class MemoryStore final : public Store {
   };
   class View;
 
-  explicit MemoryStore(std::shared_ptr<Data> data);
-
-  static void Apply(const CommitBatch& batch, Data* data);
-
-  // Constant after construction.
-  const std::shared_ptr<Data> data_;
-
-  mutable Mutex mu_;
-  absl::Status failure_ ABSL_GUARDED_BY(mu_);
-  bool final_ ABSL_GUARDED_BY(mu_) = false;  // a commit has failed for good
-  bool keep_first_ ABSL_GUARDED_BY(mu_) = false;
+  const std::shared_ptr<Data> data_ = std::make_shared<Data>();
 };
 
 }  // namespace penstock::broker

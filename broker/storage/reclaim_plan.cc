@@ -43,40 +43,34 @@ int LastLevel(const FamilyFiles& family) {
   return last;
 }
 
-// What `deletions` would free in the family's files within `range`.
-uint64_t EstimateDead(const FamilyFiles& family, const KeyRange& range, uint64_t deletions) {
+// What it costs to rewrite the files in `range`, and what so many deletions in it free.
+struct Estimate {
+  size_t files = 0;
+  bool busy = false;  // one of them is being compacted: the figures will change
   uint64_t bytes = 0;
+  uint64_t dead_bytes = 0;
+};
+
+Estimate EstimateRewrite(const FamilyFiles& family, const KeyRange& range, uint64_t deletions) {
+  Estimate estimate;
   uint64_t puts = 0;
-  uint64_t dead = 0;
   for (const TableFile& file : family.files) {
     if (!range.Overlaps(file)) continue;
-    bytes += file.bytes;
+    ++estimate.files;
+    estimate.busy = estimate.busy || file.busy;
+    estimate.bytes += file.bytes;
     puts += file.entries - std::min(file.entries, file.deletions);
     if (family.first_living && (family.first_living->empty() || file.largest < *family.first_living)) {
-      dead += file.bytes;
+      estimate.dead_bytes += file.bytes;
     }
   }
-  if (family.first_living) return dead;
-  if (deletions >= puts) return bytes;
-  return static_cast<uint64_t>(static_cast<double>(bytes) * static_cast<double>(deletions) / static_cast<double>(puts));
-}
-
-// What it costs and brings to rewrite `range`. Nothing: no other file has what `deletions` in it delete, or one of the
-// files is being compacted, so that the figures will change.
-std::optional<Rewrite> MakeRewrite(const FamilyFiles& family, const KeyRange& range, uint64_t deletions) {
-  Rewrite rewrite;
-  size_t files = 0;
-  for (const TableFile& file : family.files) {
-    if (!range.Overlaps(file)) continue;
-    if (file.busy) return std::nullopt;
-    rewrite.reads_bytes += file.bytes;
-    ++files;
+  if (family.first_living) return estimate;
+  estimate.dead_bytes = estimate.bytes;
+  if (deletions < puts) {
+    estimate.dead_bytes = static_cast<uint64_t>(static_cast<double>(estimate.bytes) * static_cast<double>(deletions) /
+                                                static_cast<double>(puts));
   }
-  if (files < 2) return std::nullopt;
-  rewrite.begin = range.begin;
-  rewrite.end = range.end;
-  rewrite.frees_bytes = EstimateDead(family, range, deletions);
-  return rewrite;
+  return estimate;
 }
 
 // The new files stand beside the old ones until they are complete.
@@ -90,8 +84,12 @@ std::vector<Rewrite> FindRewrites(const FamilyFiles& family, const DiskState& di
   const int last = LastLevel(family);
   std::vector<Rewrite> rewrites;
   const auto add = [&](const KeyRange& range, uint64_t deletions) {
-    const std::optional<Rewrite> rewrite = MakeRewrite(family, range, deletions);
-    if (rewrite && HasRoomFor(*rewrite, disk)) rewrites.push_back(*rewrite);
+    const Estimate estimate = EstimateRewrite(family, range, deletions);
+    // What a file deletes stands in others.
+    if (estimate.files < 2 || estimate.busy) return;
+    const Rewrite rewrite = {std::string(range.begin), std::string(range.end), false, estimate.bytes,
+                             estimate.dead_bytes};
+    if (HasRoomFor(rewrite, disk)) rewrites.push_back(rewrite);
   };
   std::optional<KeyRange> newest;
   uint64_t deletions = 0;
@@ -107,10 +105,6 @@ std::vector<Rewrite> FindRewrites(const FamilyFiles& family, const DiskState& di
   }
   if (newest) add(*newest, deletions);
   return rewrites;
-}
-
-uint64_t Allowance(absl::Duration waited, uint64_t bytes_per_second) {
-  return static_cast<uint64_t>(std::max(0.0, absl::ToDoubleSeconds(waited)) * static_cast<double>(bytes_per_second));
 }
 
 }  // namespace
@@ -133,7 +127,7 @@ uint64_t BytesDeletedBy(const FamilyFiles& family, uint64_t deletions) {
   if (family.files.empty()) return 0;
   KeyRange all{family.files.front().smallest, family.files.front().largest};
   for (const TableFile& file : family.files) all.Include(file);
-  return EstimateDead(family, all, deletions);
+  return EstimateRewrite(family, all, deletions).dead_bytes;
 }
 
 std::optional<Rewrite> FindDeadData(const FamilyFiles& family, const DiskState& disk) {
@@ -151,8 +145,9 @@ bool IsWorthIt(const Rewrite& rewrite, absl::Duration waited, const DiskState& d
   if (!HasRoomFor(rewrite, disk)) return false;
   if (!disk.is_short && waited < kPatience) return false;
   const uint64_t price = disk.is_short ? kPriceWhenShort : kPrice;
-  const uint64_t rate = disk.is_short ? kBytesPerSecondWhenShort : kBytesPerSecond;
-  return rewrite.reads_bytes / price < rewrite.frees_bytes || rewrite.reads_bytes <= Allowance(waited, rate);
+  const double rate = disk.is_short ? kBytesPerSecondWhenShort : kBytesPerSecond;
+  return rewrite.reads_bytes / price < rewrite.frees_bytes ||
+         static_cast<double>(rewrite.reads_bytes) <= absl::ToDoubleSeconds(waited) * rate;
 }
 
 std::optional<Rewrite> FindSmallNeighbours(const FamilyFiles& family) {

@@ -3,8 +3,8 @@
 
 // Decides when the space of deleted data is taken back. To RocksDB a deletion is one more entry, in memory at first:
 // what it deletes stays on disk until a compaction reads both, and only more traffic brings one about. So a drained
-// queue would keep its space for ever. The reclaimer (storage/reclaimer.h) does what is decided here from figures and
-// time alone.
+// queue would keep its space for ever. The reclaimer (storage/disk/reclaimer.h) does what is decided here from figures
+// and time alone.
 
 #include <cstdint>
 #include <optional>

@@ -11,18 +11,19 @@
 namespace penstock::broker {
 namespace {
 
-enum Flag : uint64_t {
-  kRunTime = 1,
-  kExpireTime = 2,
-  kRunTimeout = 4,
-  kRetryPolicy = 8,
-  kUniqueKey = 16,
-  kRetention = 32,
-  kDropped = 64,
-  kCost = 128,
-  kLifeTimeout = 256,
-  kUniqueWaiting = 512,
-  kBackoff = 1'024,
+enum Flag : uint64_t { kRunTime = 1, kDropped = 64, kUniqueKey = 2'048, kTerms = 4'096 };
+
+// Of format 3.
+enum OldFlag : uint64_t {
+  kOldExpireTime = 2,
+  kOldRunTimeout = 4,
+  kOldRetryPolicy = 8,
+  kOldUniqueKey = 16,
+  kOldRetention = 32,
+  kOldCost = 128,
+  kOldLifeTimeout = 256,
+  kOldUniqueWaiting = 512,
+  kOldBackoff = 1'024,
 };
 
 enum EntryFlag : uint8_t { kPriority = 0x0f, kNamed = 0x10, kFifo = 0x20 };
@@ -34,8 +35,6 @@ Time Plus(Time time, int64_t difference) {
 int64_t Minus(Time time, Time other) {
   return static_cast<int64_t>(static_cast<uint64_t>(time) - static_cast<uint64_t>(other));
 }
-
-void PutDouble(std::string* out, double value) { PutBig64(out, std::bit_cast<uint64_t>(value)); }
 
 void EncodeEntry(const TaskBlock::Entry& entry, std::string* out) {
   PutVarint(out, entry.lane.value());
@@ -59,7 +58,7 @@ TaskBlock::Entry DecodeEntry(Decoder& decoder) {
   return entry;
 }
 
-void EncodeHeader(BlockId id, Time create_time, const std::vector<TaskBlock::Entry>& entries, uint32_t slot_count,
+void EncodeHeader(BlockId id, Time create_time, absl::Span<const TaskBlock::Entry> entries, uint32_t slot_count,
                   std::string* out) {
   PutVarint(out, id.value());
   PutSigned(out, create_time);
@@ -70,39 +69,52 @@ void EncodeHeader(BlockId id, Time create_time, const std::vector<TaskBlock::Ent
 
 void EncodeSlot(uint32_t entry, const SlotExtras& extras, Time create_time, bool dropped, size_t spec_size,
                 std::string* out) {
+  std::string terms;
+  EncodeTerms(extras, &terms);
   uint64_t flags = 0;
   if (extras.run_time != 0) flags |= kRunTime;
-  if (extras.expire_time != kNever) flags |= kExpireTime;
-  if (extras.run_timeout != 0) flags |= kRunTimeout;
-  if (extras.retry_policy) flags |= kRetryPolicy;
-  if (!extras.unique_key.empty()) flags |= extras.unique_waiting ? kUniqueKey | kUniqueWaiting : kUniqueKey;
-  if (extras.result_retention) flags |= kRetention;
   if (dropped) flags |= kDropped;
-  if (extras.cost != 1) flags |= kCost;
-  if (extras.life_timeout != 0) flags |= kLifeTimeout;
-  if (extras.retry_policy && extras.retry_policy->backoff != Backoff::kExponential) flags |= kBackoff;
+  if (!extras.unique_key.empty()) flags |= kUniqueKey;
+  if (!terms.empty()) flags |= kTerms;
   PutVarint(out, entry);
   PutVarint(out, flags);
   if (flags & kRunTime) PutSigned(out, Minus(extras.run_time, create_time));
-  if (flags & kExpireTime) PutSigned(out, Minus(extras.expire_time, create_time));
-  if (flags & kRunTimeout) PutVarint(out, static_cast<uint64_t>(extras.run_timeout));
-  if (flags & kRetryPolicy) {
-    const RetryPolicy& policy = *extras.retry_policy;
-    PutVarint(out, policy.max_attempts);
-    PutVarint(out, static_cast<uint64_t>(policy.initial_backoff));
-    PutVarint(out, static_cast<uint64_t>(policy.max_backoff));
-    PutDouble(out, policy.multiplier);
-    PutDouble(out, policy.jitter);
-  }
-  if (flags & kUniqueKey) {
-    PutBytes(out, extras.unique_key);
-    PutVarint(out, static_cast<uint64_t>(extras.unique_window));
-  }
-  if (flags & kRetention) PutVarint(out, static_cast<uint64_t>(*extras.result_retention));
-  if (flags & kCost) PutVarint(out, extras.cost);
-  if (flags & kLifeTimeout) PutVarint(out, static_cast<uint64_t>(extras.life_timeout));
-  if (flags & kBackoff) out->push_back(static_cast<char>(extras.retry_policy->backoff));
+  if (flags & kUniqueKey) PutBytes(out, extras.unique_key);
+  if (flags & kTerms) PutBytes(out, terms);
   PutVarint(out, spec_size);
+}
+
+inline void EncodePlainSlot(uint32_t entry, size_t spec_size, std::string* out) {
+  PutVarint(out, entry);
+  PutVarint(out, 0);  // no flags
+  PutVarint(out, spec_size);
+}
+
+// False: they are broken.
+bool ReadOldExtras(uint64_t flags, Time create_time, Decoder& decoder, SlotExtras* extras) {
+  if (flags & kOldExpireTime) extras->expire_time = Plus(create_time, decoder.Signed());
+  if (flags & kOldRunTimeout) extras->run_timeout = static_cast<Span>(decoder.Varint());
+  if (flags & kOldRetryPolicy) {
+    RetryPolicyChange& retry = extras->retry;
+    retry.max_attempts = static_cast<uint32_t>(decoder.Varint());
+    retry.initial_backoff = static_cast<Span>(decoder.Varint());
+    retry.max_backoff = static_cast<Span>(decoder.Varint());
+    retry.multiplier = std::bit_cast<double>(decoder.Big64());
+    retry.jitter = std::bit_cast<double>(decoder.Big64());
+    retry.backoff = Backoff::kExponential;
+  }
+  if (flags & kOldUniqueKey) {
+    extras->unique_key = decoder.Bytes();
+    extras->unique_window = static_cast<Span>(decoder.Varint());
+    extras->unique_waiting = (flags & kOldUniqueWaiting) != 0;
+  }
+  if (flags & kOldRetention) extras->result_retention = static_cast<Span>(decoder.Varint());
+  if (flags & kOldCost) extras->cost = static_cast<uint16_t>(decoder.Varint());
+  if (flags & kOldLifeTimeout) extras->life_timeout = static_cast<Span>(decoder.Varint());
+  if ((flags & kOldBackoff) == 0) return true;
+  const auto backoff = static_cast<Backoff>(decoder.Byte());
+  extras->retry.backoff = backoff;
+  return backoff >= Backoff::kExponential && backoff <= Backoff::kFixed;
 }
 
 }  // namespace
@@ -118,32 +130,9 @@ bool TaskBlock::ReadSlot(Decoder& decoder, uint64_t* offset, Slot* slot) {
   if ((flags & ~uint64_t{kDropped}) != 0) {
     SlotExtras extras;
     if (flags & kRunTime) extras.run_time = Plus(create_time_, decoder.Signed());
-    if (flags & kExpireTime) extras.expire_time = Plus(create_time_, decoder.Signed());
-    if (flags & kRunTimeout) extras.run_timeout = static_cast<Span>(decoder.Varint());
-    if (flags & kRetryPolicy) {
-      RetryPolicy policy;
-      policy.max_attempts = static_cast<uint32_t>(decoder.Varint());
-      policy.initial_backoff = static_cast<Span>(decoder.Varint());
-      policy.max_backoff = static_cast<Span>(decoder.Varint());
-      policy.multiplier = std::bit_cast<double>(decoder.Big64());
-      policy.jitter = std::bit_cast<double>(decoder.Big64());
-      extras.retry_policy = policy;
-    }
-    if (flags & kUniqueKey) {
-      extras.unique_key = decoder.Bytes();
-      extras.unique_window = static_cast<Span>(decoder.Varint());
-      extras.unique_waiting = (flags & kUniqueWaiting) != 0;
-    }
-    if (flags & kRetention) extras.result_retention = static_cast<Span>(decoder.Varint());
-    if (flags & kCost) extras.cost = static_cast<uint16_t>(decoder.Varint());
-    if (flags & kLifeTimeout) extras.life_timeout = static_cast<Span>(decoder.Varint());
-    if (flags & kBackoff) {
-      const auto backoff = static_cast<Backoff>(decoder.Byte());
-      if (!extras.retry_policy || backoff < Backoff::kExponential || backoff > Backoff::kFixed) {
-        return false;
-      }
-      extras.retry_policy->backoff = backoff;
-    }
+    if (!ReadOldExtras(flags, create_time_, decoder, &extras)) return false;
+    if (flags & kUniqueKey) extras.unique_key = decoder.Bytes();
+    if ((flags & kTerms) && !DecodeTerms(decoder.Bytes(), &extras)) return false;
     slot->extras = static_cast<int32_t>(extras_.size());
     extras_.push_back(extras);
   }
@@ -183,11 +172,15 @@ void TaskBlock::AppendPart(uint32_t entry, absl::Span<const uint16_t> slots, std
   PutSigned(out, create_time_);
   PutVarint(out, slot_count_);
   PutVarint(out, entry);
-  EncodeEntry(entries_[entry], out);
+  EncodeEntry(this->entry(entry), out);
   PutVarint(out, slots.size());
   for (const uint16_t slot : slots) {
     PutVarint(out, slot);
-    EncodeSlot(entry, extras(slot), create_time_, dropped(slot), slots_[slot].spec_size, out);
+    if (const Slot& at = At(slot); at.extras < 0 && !at.dropped) {
+      EncodePlainSlot(entry, at.spec_size, out);
+    } else {
+      EncodeSlot(entry, extras(slot), create_time_, at.dropped, at.spec_size, out);
+    }
   }
   for (const uint16_t slot : slots) out->append(spec(slot));
 }
@@ -200,7 +193,8 @@ absl::StatusOr<std::shared_ptr<const TaskBlock>> TaskBlock::ParsePart(std::strin
   block->create_time_ = decoder.Signed();
   block->slot_count_ = static_cast<uint32_t>(decoder.Varint());
   const auto entry = static_cast<uint16_t>(decoder.Varint());
-  block->entries_ = {DecodeEntry(decoder)};
+  block->entries_.push_back(DecodeEntry(decoder));
+  block->entry_numbers_.push_back(entry);
   const uint64_t slots = decoder.Varint();
   if (!decoder.ok() || slots == 0 || slots > TaskId::kSlotsMax) return absl::DataLossError("a part is broken");
   block->numbers_.resize(slots);
@@ -220,8 +214,59 @@ absl::StatusOr<std::shared_ptr<const TaskBlock>> TaskBlock::ParsePart(std::strin
       block->fresh_.slots.push_back(block->numbers_[i]);
     }
   }
-  block->fresh_.begin = {0, static_cast<uint32_t>(block->fresh_.slots.size())};
+  block->fresh_.begin.push_back(0);
+  block->fresh_.begin.push_back(static_cast<uint32_t>(block->fresh_.slots.size()));
   return std::shared_ptr<const TaskBlock>(std::move(block));
+}
+
+std::shared_ptr<const TaskBlock> TaskBlock::Rest(absl::FunctionRef<bool(uint32_t slot)> finished) const {
+  const auto number_at = [this](size_t i) { return is_part() ? numbers_[i] : static_cast<uint16_t>(i); };
+  std::vector<bool> is_needed(is_part() ? entry_numbers_.back() + size_t{1} : entries_.size());
+  size_t bytes = 0;
+  for (size_t i = 0; i < slots_.size(); ++i) {
+    if (finished(number_at(i))) continue;
+    is_needed[slots_[i].entry] = true;
+    bytes += slots_[i].spec_size;
+  }
+  for (const SlotExtras& extras : extras_) bytes += extras.unique_key.size();
+
+  auto rest = std::make_shared<TaskBlock>();
+  rest->id_ = id_;
+  rest->create_time_ = create_time_;
+  rest->slot_count_ = slot_count_;
+  rest->body_.reserve(bytes);  // unique keys point into it, so it must not move
+  rest->fresh_.begin.push_back(0);
+  for (uint32_t number = 0; number < is_needed.size(); ++number) {
+    if (!is_needed[number]) continue;
+    rest->entries_.push_back(entry(number));
+    rest->entry_numbers_.push_back(static_cast<uint16_t>(number));
+    const auto fresh = FreshSlots(number);
+    rest->fresh_.slots.insert(rest->fresh_.slots.end(), fresh.begin(), fresh.end());
+    rest->fresh_.begin.push_back(static_cast<uint32_t>(rest->fresh_.slots.size()));
+  }
+  for (size_t i = 0; i < slots_.size(); ++i) {
+    if (finished(number_at(i))) continue;
+    rest->numbers_.push_back(number_at(i));
+    Slot& slot = rest->slots_.emplace_back(slots_[i]);
+    slot.spec_offset = static_cast<uint32_t>(rest->body_.size());
+    rest->body_.append(body_, slots_[i].spec_offset, slot.spec_size);
+    if (slot.extras < 0) continue;
+    SlotExtras& extras = rest->extras_.emplace_back(extras_[static_cast<size_t>(slot.extras)]);
+    slot.extras = static_cast<int32_t>(rest->extras_.size() - 1);
+    rest->body_ += extras.unique_key;
+    extras.unique_key = std::string_view(rest->body_).substr(slot.spec_offset + slot.spec_size);
+  }
+  return rest->is_part() ? rest : nullptr;
+}
+
+bool TaskBlock::Knows(uint32_t slot) const {
+  return is_part() ? std::binary_search(numbers_.begin(), numbers_.end(), slot) : slot < slot_count_;
+}
+
+uint32_t TaskBlock::PlaceOfEntry(uint32_t number) const {
+  auto found = std::lower_bound(entry_numbers_.begin(), entry_numbers_.end(), number);
+  if (found != entry_numbers_.end() && *found != number) found = entry_numbers_.end();
+  return static_cast<uint32_t>(found - entry_numbers_.begin());
 }
 
 const TaskBlock::Slot& TaskBlock::AtOfPart(uint32_t slot) const {
@@ -273,26 +318,14 @@ uint32_t TaskBlockBuilder::AddEntry(const TaskBlock::Entry& entry) {
 }
 
 uint32_t TaskBlockBuilder::Add(uint32_t entry, const NewTask& task, Time create_time) {
-  SlotExtras extras;
-  extras.run_time = task.run_time;
-  extras.expire_time = task.expire_time;
-  extras.run_timeout = task.run_timeout;
-  extras.retry_policy = task.retry_policy;
-  extras.unique_key = task.unique_key;
-  extras.unique_window = task.unique_window;
-  extras.unique_waiting = task.unique_waiting;
-  extras.result_retention = task.result_retention;
-  extras.cost = task.cost;
-  extras.life_timeout = task.life_timeout;
+  const SlotExtras extras{{task}, task.run_time, task.unique_key};
   EncodeSlot(entry, extras, create_time, false, task.spec.size(), &slots_);
   specs_ += task.spec;
   return slot_count_++;
 }
 
 uint32_t TaskBlockBuilder::AddPlain(uint32_t entry, std::string_view spec) {
-  PutVarint(&slots_, entry);
-  PutVarint(&slots_, 0);  // no flags
-  PutVarint(&slots_, spec.size());
+  EncodePlainSlot(entry, spec.size(), &slots_);
   specs_ += spec;
   return slot_count_++;
 }

@@ -8,12 +8,9 @@
 //   entry  = varint(lane) varint(queue) varint(type) byte:1 [name:8] [group:8]       a lane with tasks in this block;
 //            byte: priority, 0x10: its group's name follows, 0x20: its FIFO key's name and its group's follow
 //   slot   = varint(entry) varint(flags) [extras, in the order of the flags] varint(size of spec)
-//   extras = 1: signed(run_time - create time)   2: signed(expire_time - create time)   4: varint(run timeout)
-//            8: varint(max_attempts) varint(initial) varint(max) float64(multiplier) float64(jitter)
-//           16: bytes(unique key) varint(window)  32: varint(result retention)   64: dropped: the spec is gone
-//          128: varint(cost)                      256: varint(life timeout)
-//          512: the unique key is free once the task was handed out (no bytes)
-//         1024: byte:1, the kind of backoff of the policy of flag 8 (Backoff); without it, exponential
+//   extras = 1: signed(run_time - create time)      64: dropped: the spec is gone (no bytes)
+//         2048: bytes(unique key)                 4096: bytes(terms), see model/task_terms.h
+//            The other flags up to 1024 are those of format 3, which had one for each term.
 //   specs  = the serialized TaskSpecs, one behind the other
 //
 // A compacted block is a block in which the specs of tasks that are done have been dropped.
@@ -25,34 +22,25 @@
 
 #include <cstdint>
 #include <memory>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "absl/container/inlined_vector.h"
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
-#include "broker/core/command.h"
-#include "broker/core/core_types.h"
-#include "broker/core/lane.h"
+#include "broker/model/lane_key.h"
+#include "broker/model/task_terms.h"
+#include "broker/model/types.h"
 #include "common/coding.h"
 
 namespace penstock::broker {
 
 // What the core must know of a task beyond its lane; the plain task has none of it.
-struct SlotExtras {
+struct SlotExtras : TaskTerms {
   Time run_time = 0;  // 0: not scheduled
-  Time expire_time = kNever;
-  Span run_timeout = 0;
-  std::optional<RetryPolicy> retry_policy;
   std::string_view unique_key;
-  Span unique_window = 0;
-  std::optional<Span> result_retention;
-  uint16_t cost = 1;      // for throttles
-  Span life_timeout = 0;  // from when it is first due; 0: none
-  // The unique key is free once the task was handed out.
-  bool unique_waiting = false;
 };
 
 // Immutable once made; shared by the core, which caches blocks, and by deliveries on their way out.
@@ -76,8 +64,8 @@ class TaskBlock {
 
   // Slots in the order of their entries: those of entry e stand at [begin[e], begin[e + 1]).
   struct SlotIndex {
-    std::vector<uint16_t> slots;
-    std::vector<uint32_t> begin;
+    absl::InlinedVector<uint16_t, 8> slots;
+    absl::InlinedVector<uint32_t, 2> begin;
     absl::Span<const uint16_t> Of(uint32_t entry) const {
       return {slots.data() + begin[entry], begin[entry + 1] - begin[entry]};
     }
@@ -88,13 +76,17 @@ class TaskBlock {
   // A part is a block that knows of its entry's slots only. `slots`: all of the entry's.
   static absl::StatusOr<std::shared_ptr<const TaskBlock>> ParsePart(std::string part);
   void AppendPart(uint32_t entry, absl::Span<const uint16_t> slots, std::string* out) const;
+  // A part of several entries, in memory only: it knows the slots that are not `finished`, and their entries, whose
+  // FreshSlots stay whole. Null if all are finished.
+  std::shared_ptr<const TaskBlock> Rest(absl::FunctionRef<bool(uint32_t slot)> finished) const;
+  bool Knows(uint32_t slot) const;
 
   BlockId id() const { return id_; }
   Time create_time() const { return create_time_; }
   uint32_t slot_count() const { return slot_count_; }
   // REQUIRES: not of a part.
-  const std::vector<Entry>& entries() const { return entries_; }
-  const Entry& entry(uint32_t number) const { return entries_[is_part() ? 0 : number]; }
+  absl::Span<const Entry> entries() const { return entries_; }
+  const Entry& entry(uint32_t number) const { return entries_[is_part() ? PlaceOfEntry(number) : number]; }
   // The encoded block, for the store.
   const std::string& body() const { return body_; }
   size_t memory_bytes() const;
@@ -106,7 +98,8 @@ class TaskBlock {
     return std::string_view(body_).substr(at.spec_offset, at.spec_size);
   }
   bool dropped(uint32_t slot) const { return At(slot).dropped; }
-  uint32_t FirstSlot() const { return is_part() ? numbers_.front() : 0; }
+  // The slots that a part knows of.
+  absl::Span<const uint16_t> part_slots() const { return numbers_; }
   // Never null: plain tasks share the empty one.
   const SlotExtras& extras(uint32_t slot) const {
     const int32_t extras = At(slot).extras;
@@ -114,7 +107,10 @@ class TaskBlock {
   }
 
   // The slots of a directory entry that are not scheduled, ascending: what waits in its lane in the order of arrival.
-  absl::Span<const uint16_t> FreshSlots(uint32_t entry) const { return fresh_.Of(is_part() ? 0 : entry); }
+  absl::Span<const uint16_t> FreshSlots(uint32_t entry) const {
+    const uint32_t place = is_part() ? PlaceOfEntry(entry) : entry;
+    return place < entries_.size() ? fresh_.Of(place) : absl::Span<const uint16_t>();
+  }
 
   // The block without the specs of the slots that `dead` names.
   std::string Compact(absl::FunctionRef<bool(uint32_t slot)> dead) const;
@@ -127,6 +123,8 @@ class TaskBlock {
   bool is_part() const { return !numbers_.empty(); }
   const Slot& At(uint32_t slot) const { return is_part() ? AtOfPart(slot) : slots_[slot]; }
   const Slot& AtOfPart(uint32_t slot) const;
+  // In a part's entries_; their end if it does not have the entry.
+  uint32_t PlaceOfEntry(uint32_t number) const;
 
   struct Slot {
     uint32_t spec_offset = 0;
@@ -141,10 +139,12 @@ class TaskBlock {
   Time create_time_ = 0;
   uint32_t slot_count_ = 0;
   std::string body_;
-  std::vector<Entry> entries_;
-  std::vector<Slot> slots_;
+  // Most parts have one task, and are read for it alone: they need no further allocations.
+  absl::InlinedVector<Entry, 1> entries_;
+  absl::InlinedVector<Slot, 1> slots_;
   std::vector<SlotExtras> extras_;
-  std::vector<uint16_t> numbers_;  // of a part's slots, ascending; of a whole block: none
+  absl::InlinedVector<uint16_t, 8> numbers_;        // of a part's slots, ascending; of a whole block: none
+  absl::InlinedVector<uint16_t, 1> entry_numbers_;  // the same of its entries
   SlotIndex fresh_;
 };
 

@@ -1,13 +1,17 @@
 # The program is thin, so that tests can run its commands in their own process.
 penstock_library(penstock_cli
-  SOURCES app.cc arguments.cc backup_command.cc bench/bench_command.cc bench/bench_queue.cc bench/bench_result.cc bench/bench_run.cc bench/consumers.cc
-          bench/histogram.cc bench/interrupt.cc bench/machine.cc bench/producer.cc bulk_command.cc bulk_run.cc bulk_view.cc character_width.cc completion.cc completion_command.cc connection.cc console.cc context.cc dead_command.cc
-          enqueue_command.cc enqueue_lines.cc estimate_text.cc explain_command.cc help.cc key_command.cc limits_command.cc live_terminal.cc output.cc queue_command.cc queue_watch.cc retry_options.cc schedule_command.cc schedule_view.cc
-          status_command.cc status_screen.cc table.cc task_change_command.cc task_command.cc task_filter_options.cc task_lists.cc task_options.cc task_view.cc task_wait.cc
-          throttle_command.cc throttle_view.cc top_command.cc worker_command.cc
+  SOURCES app.cc arguments.cc backup_command.cc bench/bench_command.cc bench/bench_queue.cc bench/bench_result.cc bench/bench_run.cc
+          bench/consumers.cc bench/histogram.cc bench/interrupt.cc bench/producer.cc bulk_command.cc bulk_run.cc character_width.cc
+          completion.cc connection.cc console.cc context.cc dead_command.cc enqueue_command.cc enqueue_lines.cc estimate_text.cc help.cc
+          key_command.cc live_terminal.cc output.cc queue_command.cc queue_watch.cc schedule_command.cc status_command.cc status_screen.cc
+          table.cc task_change_command.cc task_command.cc task_fields.cc task_filter_options.cc task_lists.cc task_view.cc task_wait.cc
+          throttle_command.cc top_command.cc worker_command.cc
   DEPENDS penstock_client penstock_worker penstock_grpc penstock_common fmt::fmt
   PRIVATE_DEPENDS yaml-cpp)
 target_include_directories(penstock_cli SYSTEM PRIVATE ${CLI11_INCLUDE_DIR} ${NLOHMANN_JSON_INCLUDE_DIR})
 
 penstock_program(penstock SOURCES main.cc DEPENDS penstock_cli)
 penstock_jemalloc(penstock)
+
+# At -O3 GCC 12 takes the strings in a table's list of cells for uninitialised, some hundred times.
+target_compile_options(penstock_cli PRIVATE $<$<AND:$<CXX_COMPILER_ID:GNU>,$<CONFIG:Release>>:-Wno-maybe-uninitialized>)

@@ -1,14 +1,11 @@
 #include "client/cli/app.h"
 
-#include <algorithm>
+#include <variant>
 
-#include "CLI/CLI.hpp"
-#include "client/cli/arguments.h"
+#include "absl/strings/str_split.h"
+#include "client/cli/command.h"
 #include "client/cli/commands.h"
-#include "client/cli/exit_code.h"
 #include "client/cli/help.h"
-#include "client/cli/output.h"
-#include "common/status.h"
 #include "common/version.h"
 #include "fmt/format.h"
 #include "fmt/ostream.h"
@@ -29,18 +26,10 @@ void AddGlobals(CLI::App& root, Globals* out) {
               absl::Milliseconds(1))
       ->envname("PENSTOCK_TIMEOUT")
       ->default_str("10s");
-  AddChoice<Format>(root, "-o,--output", &out->format,
-                    {{"table", Format::kTable},
-                     {"json", Format::kJson},
-                     {"jsonl", Format::kJsonl},
-                     {"yaml", Format::kYaml},
-                     {"name", Format::kName}},
-                    "How to print")
+  AddWord(root, "-o,--output", "table|json|jsonl|yaml|name", &out->format, "How to print")
       ->envname("PENSTOCK_OUTPUT")
       ->default_str("table");
-  AddChoice<ColorMode>(root, "--color", &out->color,
-                       {{"auto", ColorMode::kAuto}, {"always", ColorMode::kAlways}, {"never", ColorMode::kNever}},
-                       "Colours; auto: on a terminal, unless NO_COLOR is set")
+  AddWord(root, "--color", "auto|always|never", &out->color, "Colours; auto: on a terminal, unless NO_COLOR is set")
       ->envname("PENSTOCK_COLOR")
       ->default_str("auto");
   root.add_flag("--no-headers", out->no_headers, "Tables without titles")->envname("PENSTOCK_NO_HEADERS");
@@ -51,36 +40,29 @@ void AddGlobals(CLI::App& root, Globals* out) {
   key->envname("PENSTOCK_TLS_KEY");
 }
 
-void AddVersionCommand(CLI::App& root, Action* action) {
-  CLI::App& version = AddCommand(root, "version", "The version of this program",
-                                 "penstock version\npenstock version -o json | jq .version");
-  version.callback([action] {
-    *action = [](CommandContext& context) -> absl::StatusOr<int> {
-      RETURN_IF_ERROR(PrintObject(context, fmt::format(R"({{"version": "{}"}})", kVersion), kVersion,
-                                  [] { return fmt::format("penstock {}\n", kVersion); }));
-      return kExitOk;
-    };
-  });
+absl::Status PrintVersion(CommandContext& context, const std::monostate&) {
+  return PrintObject(context, fmt::format(R"({{"version": "{}"}})", kVersion), kVersion,
+                     [] { return fmt::format("penstock {}\n", kVersion); });
 }
 
-void AddCommands(CLI::App& root, Action* action) {
-  AddStatusCommand(root, action);
-  AddTopCommand(root, action);
-  AddEnqueueCommand(root, action);
-  AddTaskCommands(root, action);
-  AddExplainCommand(root, action);
-  AddQueueCommands(root, action);
-  AddDeadCommands(root, action);
-  AddBulkCommands(root, action);
-  AddScheduleCommands(root, action);
-  AddThrottleCommands(root, action);
-  AddKeyCommands(root, action);
-  AddWorkerCommands(root, action);
-  AddBackupCommands(root, action);
-  AddLimitsCommand(root, action);
-  AddBenchCommands(root, action);
-  AddCompletionCommand(root, action);
-  AddVersionCommand(root, action);
+void AddCommands(const CommandGroup& root) {
+  AddStatusCommand(root);
+  AddTopCommand(root);
+  AddEnqueueCommand(root);
+  AddTaskCommands(root);
+  AddQueueCommands(root);
+  AddDeadCommands(root);
+  AddBulkCommands(root);
+  AddScheduleCommands(root);
+  AddThrottleCommands(root);
+  AddKeyCommands(root);
+  AddWorkerCommands(root);
+  AddBackupCommands(root);
+  AddLimitsCommand(root);
+  AddBenchCommands(root);
+  AddCompletionCommand(root);
+  root.Add("version", "The version of this program", "penstock version\npenstock version -o json | jq .version",
+           PrintVersion);
 }
 
 // Between the global options that must come together, which CLI11 would say less clearly.
@@ -90,15 +72,9 @@ std::string WrongGlobals(const Globals& globals) {
   return "";
 }
 
-// The command that was reached, and its full name.
-std::pair<const CLI::App*, std::string> Reached(const CLI::App& root) {
-  const CLI::App* app = &root;
-  std::string name = root.get_name();
-  while (!app->get_subcommands().empty()) {
-    app = app->get_subcommands().front();
-    name += " " + app->get_name();
-  }
-  return {app, name};
+// The command that was reached.
+const CLI::App& Reached(const CLI::App& app) {
+  return app.get_subcommands().empty() ? app : Reached(*app.get_subcommands().front());
 }
 
 // What is wrong with a command line that CLI11 did not take, better than it says if it is a word that it does not know.
@@ -121,23 +97,17 @@ std::string WhatIsWrong(const CLI::App& root, const CLI::App& reached, const CLI
     kind = "command";
     for (const CLI::App* command : commands) candidates.push_back(command->get_name());
   }
-  const std::string nearest = Nearest(word.substr(0, word.find('=')), candidates);
+  std::string nearest = Nearest(word.substr(0, word.find('=')), candidates);
+  // A command of another group, or of none, for instance `task explain`.
+  const auto is_word = [&](const CLI::App* command) { return command->get_name() == word; };
+  if (kind == "command" && !root.get_subcommands(is_word).empty()) nearest = root.get_name() + " " + word;
   return fmt::format("unknown {} '{}'{}", kind, word,
                      nearest.empty() ? "" : fmt::format("; did you mean {}?", nearest));
 }
 
-void AddWords(const CLI::App& app, const std::vector<std::string>& words, std::vector<std::vector<std::string>>* all) {
-  for (const CLI::App* command : app.get_subcommands(nullptr)) {
-    std::vector<std::string> path = words;
-    path.push_back(command->get_name());
-    all->push_back(path);
-    AddWords(*command, path, all);
-  }
-}
-
 // Exit code of what CLI11 threw.
 int Answer(const CLI::App& root, const CLI::ParseError& error, Console& console) {
-  const auto [reached, name] = Reached(root);
+  const CLI::App& reached = Reached(root);
   if (dynamic_cast<const CLI::CallForHelp*>(&error) != nullptr) {
     console.out << root.help();
     return kExitOk;
@@ -147,11 +117,12 @@ int Answer(const CLI::App& root, const CLI::ParseError& error, Console& console)
     return kExitOk;
   }
   if (dynamic_cast<const CLI::RequiredError*>(&error) != nullptr && root.remaining(true).empty() &&
-      !reached->get_subcommands(nullptr).empty()) {
+      !reached.get_subcommands(nullptr).empty()) {
     console.err << root.help();
     return kExitUsage;
   }
-  fmt::print(console.err, "penstock: {}\nHow to call it: {} --help\n", WhatIsWrong(root, *reached, error), name);
+  fmt::print(console.err, "penstock: {}\nHow to call it: penstock{} --help\n", WhatIsWrong(root, reached, error),
+             PathOf(reached));
   return kExitUsage;
 }
 
@@ -160,9 +131,11 @@ int Answer(const CLI::App& root, const CLI::ParseError& error, Console& console)
 std::vector<std::vector<std::string>> AllCommands() {
   CLI::App root;
   Action action;
-  AddCommands(root, &action);
+  AddCommands({root, &action});
   std::vector<std::vector<std::string>> all;
-  AddWords(root, {}, &all);
+  Walk(root, [&](const CLI::App& app) {
+    if (&app != &root) all.push_back(absl::StrSplit(PathOf(app), ' ', absl::SkipEmpty()));
+  });
   return all;
 }
 
@@ -176,7 +149,7 @@ int RunCli(const std::vector<std::string>& arguments, Console& console) {
   root.fallthrough();
   AddGlobals(root, &context.globals);
   root.require_subcommand(1);
-  AddCommands(root, &action);
+  AddCommands({root, &action});
   // Last: commands would inherit it.
   root.footer(
       "penstock status                                   is all well?\n"
@@ -189,12 +162,8 @@ int RunCli(const std::vector<std::string>& arguments, Console& console) {
   } catch (const CLI::ParseError& error) {
     return Answer(root, error, console);
   }
-  absl::StatusOr<int> code = kExitOk;
-  if (const std::string wrong = WrongGlobals(context.globals); !wrong.empty()) {
-    code = absl::InvalidArgumentError(wrong);
-  } else {
-    code = action(context);
-  }
+  const std::string wrong = WrongGlobals(context.globals);
+  const absl::StatusOr<int> code = wrong.empty() ? action(context) : absl::InvalidArgumentError(wrong);
   if (!code.ok()) context.Error(code.status());
   console.out.flush();
   if (!console.out) {

@@ -1,180 +1,45 @@
 #include "client/cli/arguments.h"
 
-#include <functional>
-#include <limits>
+#include <algorithm>
+#include <cstdlib>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
+#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "client/proto_time.h"
 #include "common/status.h"
 #include "common/text.h"
 #include "common/units.h"
 #include "common/written_values.h"
 #include "fmt/format.h"
+#include "google/protobuf/util/field_mask_util.h"
 
 namespace penstock::cli {
 namespace {
 
+using google::protobuf::FieldDescriptor;
+using google::protobuf::Message;
+using google::protobuf::Reflection;
+
 // An option whose value `parse` understands.
-template <class T, class Out>
-CLI::Option* AddParsed(CLI::App& app, const std::string& name, Out* out, const std::string& type,
+template <class T>
+CLI::Option* AddParsed(CLI::App& app, const std::string& name, const Sink<T>& out, const std::string& type,
                        const std::string& help, std::function<absl::StatusOr<T>(const std::string&)> parse) {
-  const auto check = [parse](const std::string& text) {
-    const absl::StatusOr<T> value = parse(text);
-    return value.ok() ? std::string() : std::string(value.status().message());
-  };
   return app
       .add_option_function<std::string>(
-          name, [parse, out](const std::string& text) { *out = *parse(text); }, help)
-      ->check(check)
+          name, [parse, out](const std::string& text) { out(*parse(text)); }, help)
+      ->check([parse](const std::string& text) { return std::string(parse(text).status().message()); })
       ->type_name(type);
 }
 
-constexpr int kAnyNumber = std::numeric_limits<int>::max();
-
-// A whole number; no option of ours takes less than 0.
-absl::StatusOr<int> ParseNumber(const std::string& text, int min, int max) {
-  const absl::StatusOr<uint64_t> value = ParseCount(text);
-  if (value.ok() && *value <= static_cast<uint64_t>(max) && *value >= static_cast<uint64_t>(min)) {
-    return static_cast<int>(*value);
-  }
-  return absl::InvalidArgumentError(
-      fmt::format("'{}' is no number from {} {}", text, min, max == kAnyNumber ? "on" : fmt::format("to {}", max)));
-}
-
-}  // namespace
-
-CLI::App& AddCommand(CLI::App& parent, const std::string& name, const std::string& help, const std::string& examples) {
-  CLI::App& command = *parent.add_subcommand(name, help);
-  command.footer(examples);
-  return command;
-}
-
-CLI::Option* AddDuration(CLI::App& app, const std::string& name, std::optional<absl::Duration>* out,
-                         const std::string& help, absl::Duration min) {
-  return AddParsed<absl::Duration>(
-      app, name, out, "DURATION", help, [min](const std::string& text) -> absl::StatusOr<absl::Duration> {
-        ASSIGN_OR_RETURN(const absl::Duration value, ParseDuration(text));
-        if (value >= min) return value;
-        return absl::InvalidArgumentError(
-            fmt::format("must be at least {}, is {}", penstock::FormatDuration(min), text));
-      });
-}
-
-CLI::Option* AddTime(CLI::App& app, const std::string& name, std::optional<absl::Time>* out, const std::string& help) {
-  return AddParsed<absl::Time>(app, name, out, "TIME", help, [](const std::string& text) { return ParseTime(text); });
-}
-
-CLI::Option* AddMoment(CLI::App& app, const std::string& name, std::optional<Moment>* out, const std::string& help) {
-  return AddParsed<Moment>(app, name, out, "TIME", help, [](const std::string& text) -> absl::StatusOr<Moment> {
-    Moment moment;
-    const auto time = ParseTime(text);
-    if (time.ok()) {
-      moment.time = *time;
-      return moment;
-    }
-    // As lists print it: "2m 5s ago".
-    const auto ago = ParseDuration(ToStd(absl::StripSuffix(text, " ago")));
-    if (ago.ok()) {
-      moment.ago = *ago;
-      return moment;
-    }
-    if (text.find('-') != std::string::npos) return time.status();
-    return absl::InvalidArgumentError(
-        fmt::format("'{}' is neither a time nor how long ago; write for instance 2026-11-22T15:04:05Z or 2h", text));
-  });
-}
-
-CLI::Option* AddRate(CLI::App& app, const std::string& name, std::optional<Rate>* out, const std::string& help) {
-  static constexpr uint32_t kTasksMax = 1'000'000;
-  return AddParsed<Rate>(app, name, out, "TASKS/PERIOD", help, [](const std::string& text) -> absl::StatusOr<Rate> {
-    const absl::Status wrong = absl::InvalidArgumentError(
-        fmt::format("'{}' is not TASKS/PERIOD, for instance 100/s; at most {} in 1ms to 24h", text, kTasksMax));
-    const size_t slash = text.find('/');
-    if (slash == std::string::npos || slash + 1 == text.size()) return wrong;
-    Rate rate;
-    const auto tasks = ParseCount(std::string_view(text).substr(0, slash));
-    if (!tasks.ok() || *tasks == 0 || *tasks > kTasksMax) return wrong;
-    rate.tasks = static_cast<uint32_t>(*tasks);
-    std::string period(absl::StripAsciiWhitespace(text.substr(slash + 1)));
-    if (period.empty() || period[0] < '0' || period[0] > '9') period = "1" + period;
-    const auto duration = ParseDuration(period);
-    if (!duration.ok() || *duration < absl::Milliseconds(1) || *duration > absl::Hours(24)) return wrong;
-    rate.period = *duration;
-    return rate;
-  });
-}
-
-CLI::Option* AddNumber(CLI::App& app, const std::string& name, std::optional<int>* out, int min, int max,
-                       const std::string& help) {
-  return AddParsed<int>(app, name, out, "NUMBER", help,
-                        [min, max](const std::string& text) { return ParseNumber(text, min, max); });
-}
-
-CLI::Option* AddCount(CLI::App& app, const std::string& name, std::optional<uint64_t>* out, const std::string& help) {
-  return AddParsed<uint64_t>(app, name, out, "NUMBER", help, [](const std::string& text) { return ParseCount(text); });
-}
-
-CLI::Option* AddSize(CLI::App& app, const std::string& name, std::optional<uint64_t>* out, const std::string& help,
-                     uint64_t min, uint64_t max) {
-  return AddParsed<uint64_t>(app, name, out, "SIZE", help,
-                             [min, max](const std::string& text) -> absl::StatusOr<uint64_t> {
-                               ASSIGN_OR_RETURN(const uint64_t value, ParseSize(text));
-                               if (value >= min && value <= max) return value;
-                               return absl::InvalidArgumentError(
-                                   fmt::format("'{}' is not from {} to {}", text, FormatSize(min), FormatSize(max)));
-                             });
-}
-
-CLI::Option* AddReal(CLI::App& app, const std::string& name, std::optional<double>* out, double min, double max,
-                     const std::string& help) {
-  return AddParsed<double>(
-      app, name, out, "NUMBER", help, [min, max](const std::string& text) -> absl::StatusOr<double> {
-        double value = 0;
-        if (absl::SimpleAtod(text, &value) && value >= min && value <= max) return value;
-        return absl::InvalidArgumentError(fmt::format("'{}' is no number from {} to {}", text, min, max));
-      });
-}
-
-CLI::Option* AddText(CLI::App& app, const std::string& name, std::string* out, const std::string& type,
-                     const std::string& help) {
-  return app.add_option(name, *out, help)->type_name(type);
-}
-
-CLI::Option* AddText(CLI::App& app, const std::string& name, std::optional<std::string>* out, const std::string& type,
-                     const std::string& help) {
-  return app
-      .add_option_function<std::string>(
-          name, [out](const std::string& text) { *out = text; }, help)
-      ->type_name(type);
-}
-
-CLI::Option* AddTexts(CLI::App& app, const std::string& name, std::vector<std::string>* out, const std::string& type,
+// KEY=VALUE; may be given several times.
+CLI::Option* AddPairs(CLI::App& app, const std::string& name, const Sink<std::pair<std::string, std::string>>& out,
                       const std::string& help) {
-  return app.add_option(name, *out, help)->type_name(type)->allow_extra_args(false);
-}
-
-std::pair<std::string, std::string> ToPair(const std::string& text, size_t equals) {
-  if (equals == std::string::npos) return {};
-  const std::string key(absl::StripAsciiWhitespace(text.substr(0, equals)));
-  const std::string value = text.substr(equals + 1);
-  if (equals == 0 || text[equals - 1] != ' ') return {key, value};
-  return {key, std::string(absl::StripLeadingAsciiWhitespace(value))};
-}
-
-CLI::Option* AddPairs(CLI::App& app, const std::string& name, std::map<std::string, std::string>* out,
-                      const std::string& help) {
-  return app
-      .add_option_function<std::vector<std::string>>(
-          name,
-          [out](const std::vector<std::string>& texts) {
-            for (const std::string& text : texts) {
-              auto [key, value] = ToPair(text, text.find('='));
-              (*out)[std::move(key)] = std::move(value);
-            }
-          },
-          help)
+  return AddTexts(
+             app, name, [out](const std::string& text) { out(ToPair(text, text.find('='))); }, "KEY=VALUE", help)
       ->check([](const std::string& text) {
         if (!ToPair(text, text.find('=')).first.empty()) return std::string();
         const size_t colon = text.find(':');
@@ -185,19 +50,220 @@ CLI::Option* AddPairs(CLI::App& app, const std::string& name, std::map<std::stri
                      std::string(absl::StripAsciiWhitespace(text.substr(colon + 1)));
         }
         return problem;
-      })
-      ->type_name("KEY=VALUE")
+      });
+}
+
+// -1: it is none of them.
+int NumberOf(const std::string& word, const std::string& words) {
+  const std::vector<std::string> all = absl::StrSplit(words, '|');
+  const auto found =
+      std::find_if(all.begin(), all.end(), [&](const std::string& one) { return absl::EqualsIgnoreCase(one, word); });
+  return found == all.end() ? -1 : static_cast<int>(found - all.begin());
+}
+
+CLI::Option* TakeWords(CLI::Option* option, const std::string& words) {
+  return option->type_name(words)->check([words](const std::string& word) {
+    return NumberOf(word, words) < 0 ? "'" + word + "' is none of " + words : std::string();
+  });
+}
+
+}  // namespace
+
+CLI::Option* AddDuration(CLI::App& app, const std::string& name, const Sink<absl::Duration>& out,
+                         const std::string& help, absl::Duration min) {
+  return AddParsed<absl::Duration>(
+      app, name, out, "DURATION", help, [min](const std::string& text) -> absl::StatusOr<absl::Duration> {
+        ASSIGN_OR_RETURN(const absl::Duration value, ParseDuration(text));
+        if (value >= min) return value;
+        return absl::InvalidArgumentError(
+            fmt::format("must be at least {}, is {}", penstock::FormatDuration(min), text));
+      });
+}
+
+CLI::Option* AddMoment(CLI::App& app, const std::string& name, const Sink<Moment>& out, const std::string& help) {
+  return AddParsed<Moment>(app, name, out, "TIME", help, [](const std::string& text) -> absl::StatusOr<Moment> {
+    const auto time = ParseTime(text);
+    if (time.ok()) return Moment{*time, {}};
+    // As lists print it: "2m 5s ago".
+    const auto ago = ParseDuration(ToStd(absl::StripSuffix(text, " ago")));
+    if (ago.ok()) return Moment{std::nullopt, *ago};
+    if (text.find('-') != std::string::npos) return time.status();
+    return absl::InvalidArgumentError(
+        fmt::format("'{}' is neither a time nor how long ago; write for instance 2026-11-22T15:04:05Z or 2h", text));
+  });
+}
+
+CLI::Option* AddRate(CLI::App& app, const std::string& name, const Sink<Rate>& out, const std::string& help) {
+  static constexpr uint32_t kTasksMax = 1'000'000;
+  return AddParsed<Rate>(app, name, out, "TASKS/PERIOD", help, [](const std::string& text) -> absl::StatusOr<Rate> {
+    const absl::Status wrong = absl::InvalidArgumentError(
+        fmt::format("'{}' is not TASKS/PERIOD, for instance 100/s; at most {} in 1ms to 24h", text, kTasksMax));
+    const size_t slash = text.find('/');
+    if (slash == std::string::npos || slash + 1 == text.size()) return wrong;
+    const auto tasks = ParseCount(std::string_view(text).substr(0, slash));
+    if (!tasks.ok() || *tasks == 0 || *tasks > kTasksMax) return wrong;
+    std::string period(absl::StripAsciiWhitespace(text.substr(slash + 1)));
+    if (period.empty() || period[0] < '0' || period[0] > '9') period = "1" + period;
+    const auto duration = ParseDuration(period);
+    if (!duration.ok() || *duration < absl::Milliseconds(1) || *duration > absl::Hours(24)) return wrong;
+    return Rate{static_cast<uint32_t>(*tasks), *duration};
+  });
+}
+
+CLI::Option* AddNumber(CLI::App& app, const std::string& name, const Sink<int>& out, int min, int max,
+                       const std::string& help) {
+  return AddParsed<int>(app, name, out, "NUMBER", help, [min, max](const std::string& text) -> absl::StatusOr<int> {
+    const absl::StatusOr<uint64_t> value = ParseCount(text);  // no option of ours takes less than 0
+    if (value.ok() && *value <= static_cast<uint64_t>(max) && *value >= static_cast<uint64_t>(min)) {
+      return static_cast<int>(*value);
+    }
+    return absl::InvalidArgumentError(
+        fmt::format("'{}' is no number from {} {}", text, min, max == kAnyNumber ? "on" : fmt::format("to {}", max)));
+  });
+}
+
+CLI::Option* AddSize(CLI::App& app, const std::string& name, const Sink<uint64_t>& out, const std::string& help,
+                     uint64_t min, uint64_t max) {
+  return AddParsed<uint64_t>(app, name, out, "SIZE", help,
+                             [min, max](const std::string& text) -> absl::StatusOr<uint64_t> {
+                               ASSIGN_OR_RETURN(const uint64_t value, ParseSize(text));
+                               if (value >= min && value <= max) return value;
+                               return absl::InvalidArgumentError(
+                                   fmt::format("'{}' is not from {} to {}", text, FormatSize(min), FormatSize(max)));
+                             });
+}
+
+CLI::Option* AddReal(CLI::App& app, const std::string& name, const Sink<double>& out, double min, double max,
+                     const std::string& help) {
+  return AddParsed<double>(
+      app, name, out, "NUMBER", help, [min, max](const std::string& text) -> absl::StatusOr<double> {
+        double value = 0;
+        if (absl::SimpleAtod(text, &value) && value >= min && value <= max) return value;
+        return absl::InvalidArgumentError(fmt::format("'{}' is no number from {} to {}", text, min, max));
+      });
+}
+
+CLI::Option* AddText(CLI::App& app, const std::string& name, const Sink<std::string>& out, const std::string& type,
+                     const std::string& help) {
+  return app.add_option_function<std::string>(name, out, help)->type_name(type);
+}
+
+CLI::Option* AddTexts(CLI::App& app, const std::string& name, const Sink<std::string>& out, const std::string& type,
+                      const std::string& help) {
+  return app
+      .add_option_function<std::vector<std::string>>(
+          name, [out](const std::vector<std::string>& texts) { std::for_each(texts.begin(), texts.end(), out); }, help)
+      ->type_name(type)
       ->allow_extra_args(false);
+}
+
+std::pair<std::string, std::string> ToPair(const std::string& text, size_t equals) {
+  if (equals == std::string::npos) return {};
+  const std::string key(absl::StripAsciiWhitespace(text.substr(0, equals)));
+  const std::string value = text.substr(equals + 1);
+  if (equals == 0 || text[equals - 1] != ' ') return {key, value};
+  return {key, std::string(absl::StripLeadingAsciiWhitespace(value))};
+}
+
+CLI::Option* AddWord(CLI::App& app, const std::string& name, const std::string& words, const Sink<int>& out,
+                     const std::string& help) {
+  return TakeWords(AddText(
+                       app, name, [words, out](const std::string& word) { out(NumberOf(word, words)); }, "", help),
+                   words);
+}
+
+CLI::Option* AddWords(CLI::App& app, const std::string& name, const std::string& words, const Sink<int>& out,
+                      const std::string& help) {
+  return TakeWords(AddTexts(
+                       app, name, [words, out](const std::string& word) { out(NumberOf(word, words)); }, "", help),
+                   words);
 }
 
 CLI::Option* AddNames(CLI::App& app, const std::string& type, std::vector<std::string>* out, const std::string& help) {
   return app.add_option(type, *out, help)->type_name(type)->required();
 }
 
+CLI::Option* AddField(CLI::App& app, Message* message, const std::string& name, const std::string& field,
+                      const std::string& help, double min, double max, google::protobuf::FieldMask* given) {
+  std::vector<const FieldDescriptor*> path;
+  if (!google::protobuf::util::FieldMaskUtil::GetFieldDescriptors(message->GetDescriptor(), field, &path)) std::abort();
+  const FieldDescriptor* const last = path.back();
+  path.pop_back();
+  // The message that has the field. Nothing makes it but a value: also an empty one would say something.
+  const auto owner = [=] {
+    if (given != nullptr) given->add_paths(field);
+    Message* at = message;
+    for (const FieldDescriptor* part : path) at = at->GetReflection()->MutableMessage(at, part);
+    return at;
+  };
+  // Sets the field by this function of Reflection.
+  const auto by = [=](auto set) {
+    return [=](const auto& value) {
+      Message* const at = owner();
+      (at->GetReflection()->*set)(at, last, value);
+    };
+  };
+  const auto mutable_value = [=] {
+    Message* const at = owner();
+    return at->GetReflection()->MutableMessage(at, last);
+  };
+  const size_t blank = name.find(' ');
+  const std::string option = name.substr(0, blank);
+  const std::string type = name.substr(blank == std::string::npos ? 0 : blank + 1);
+  if (last->is_map()) {
+    const auto add = [=](const std::pair<std::string, std::string>& pair) {
+      Message* const at = owner();
+      Message* const entry = at->GetReflection()->AddMessage(at, last);
+      entry->GetReflection()->SetString(entry, last->message_type()->map_key(), pair.first);
+      entry->GetReflection()->SetString(entry, last->message_type()->map_value(), pair.second);
+    };
+    return AddPairs(app, option, add, help);
+  }
+  if (last->is_repeated()) return AddTexts(app, option, by(&Reflection::AddString), type, help);
+  switch (last->cpp_type()) {
+    case FieldDescriptor::CPPTYPE_BOOL:
+      if (type != option) {
+        return AddWord(
+            app, option, type, [set = by(&Reflection::SetBool)](int word) { set(word == 0); }, help);
+      }
+      return app.add_flag_callback(
+          option, [set = by(&Reflection::SetBool)] { set(true); }, help);
+    case FieldDescriptor::CPPTYPE_ENUM:
+      if (type == option) {
+        return app.add_flag_callback(
+            option, [set = by(&Reflection::SetEnumValue), max] { set(static_cast<int>(max)); }, help);
+      }
+      return AddWord(
+          app, option, type, [set = by(&Reflection::SetEnumValue)](int word) { set(word + 1); }, help);
+    case FieldDescriptor::CPPTYPE_INT32:
+      return AddNumber(app, option, by(&Reflection::SetInt32), static_cast<int>(min), static_cast<int>(max), help);
+    case FieldDescriptor::CPPTYPE_UINT32:
+      return AddNumber(app, option, by(&Reflection::SetUInt32), static_cast<int>(min), static_cast<int>(max), help);
+    case FieldDescriptor::CPPTYPE_UINT64:
+      if (type == "SIZE") return AddSize(app, option, by(&Reflection::SetUInt64), help);
+      return AddParsed<uint64_t>(app, option, by(&Reflection::SetUInt64), type, help,
+                                 [](const std::string& text) { return ParseCount(text); });
+    case FieldDescriptor::CPPTYPE_DOUBLE:
+      return AddReal(app, option, by(&Reflection::SetDouble), min, max, help);
+    case FieldDescriptor::CPPTYPE_MESSAGE:
+      if (type == "TIME") {
+        const auto set = [=](absl::Time time) {
+          SetProto(time, static_cast<google::protobuf::Timestamp*>(mutable_value()));
+        };
+        return AddParsed<absl::Time>(app, option, set, type, help,
+                                     [](const std::string& text) { return ParseTime(text); });
+      }
+      return AddDuration(
+          app, option,
+          [=](absl::Duration value) { SetProto(value, static_cast<google::protobuf::Duration*>(mutable_value())); },
+          help, absl::Seconds(min));
+    default:
+      return AddText(app, option, by(&Reflection::SetString), type, help);
+  }
+}
+
 void AddPageOptions(CLI::App& app, PageOptions* out) {
-  AddParsed<int>(app, "--limit", &out->limit, "NUMBER", "Print at most this many; 0: all", [](const std::string& text) {
-    return ParseNumber(text, 0, kAnyNumber);
-  })->default_str("100");
+  AddNumber(app, "--limit", &out->limit, 0, kAnyNumber, "Print at most this many; 0: all")->default_str("100");
   AddText(app, "--page-token", &out->page_token, "TOKEN", "Go on where an earlier list ended: its next_page_token");
 }
 

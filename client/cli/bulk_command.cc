@@ -1,170 +1,181 @@
-#include <memory>
-#include <optional>
-#include <string>
-#include <vector>
-
-#include "CLI/CLI.hpp"
-#include "client/cli/arguments.h"
 #include "client/cli/bulk_run.h"
-#include "client/cli/bulk_view.h"
+#include "client/cli/command.h"
 #include "client/cli/commands.h"
-#include "client/cli/connection.h"
-#include "client/cli/exit_code.h"
-#include "client/cli/output.h"
 #include "client/cli/task_filter_options.h"
-#include "common/status.h"
+#include "client/proto_time.h"
+#include "common/units.h"
 #include "fmt/format.h"
 
 namespace penstock::cli {
 namespace {
 
-struct BulkOptions {
+struct BulkArguments {
+  v1::BulkJobSpec spec;  // but for its filter
   TaskFilterOptions filter;
-  std::optional<Rate> rate;
-  std::optional<int> limit;
-  std::string reason;
-  bool dry_run = false;
   bool wait = false;
   bool detach = false;
   bool yes = false;
 };
 
-// "cancels".
-std::string_view Does(v1::BulkAction action) {
-  switch (action) {
-    case v1::BULK_ACTION_CANCEL:
-      return "cancels";
-    case v1::BULK_ACTION_RETRY:
-      return "retries";
-    default:
-      return "deletes";
-  }
-}
+std::string ActionWord(v1::BulkAction action) { return Word(v1::BulkAction_Name(action), "BULK_ACTION_"); }
 
-absl::StatusOr<int> RunBulk(CommandContext& context, v1::BulkAction action, const BulkOptions& options) {
-  if (options.wait && options.detach) return absl::InvalidArgumentError("say --wait or --detach, not both");
-  v1::BulkJobSpec spec;
-  spec.set_action(action);
-  *spec.mutable_filter() = MakeFilter(options.filter, options.filter.queue, context.Now());
-  if (options.rate) spec.set_rate(options.rate->tasks / absl::ToDoubleSeconds(options.rate->period));
-  spec.set_limit(static_cast<uint64_t>(options.limit.value_or(0)));
-  spec.set_reason(options.reason);
-  spec.set_dry_run(options.dry_run);
+absl::StatusOr<int> RunBulk(CommandContext& context, const BulkArguments& arguments) {
+  if (arguments.wait && arguments.detach) return absl::InvalidArgumentError("say --wait or --detach, not both");
+  v1::BulkJobSpec spec = arguments.spec;
+  *spec.mutable_filter() = MakeFilter(arguments.filter, context.Now());
   // A retry can be undone by a cancel; these cannot.
-  if (!options.dry_run && action != v1::BULK_ACTION_RETRY) {
-    const std::string most = options.limit ? fmt::format("at most {} ", *options.limit) : "";
-    RETURN_IF_ERROR(context.Confirm(options.yes,
-                                    fmt::format("This {} {}tasks of queue {}: {}.", Does(action), most,
-                                                options.filter.queue, Describe(spec.filter())),
-                                    options.filter.queue));
+  if (!spec.dry_run() && spec.action() != v1::BULK_ACTION_RETRY) {
+    const std::string most = spec.limit() > 0 ? fmt::format("at most {} ", spec.limit()) : "";
+    RETURN_IF_ERROR(context.Confirm(arguments.yes,
+                                    fmt::format("This {}s {}tasks of queue {}: {}.", ActionWord(spec.action()), most,
+                                                spec.filter().queue(), Describe(spec.filter())),
+                                    spec.filter().queue()));
   }
-  return RunBulkJob(context, spec, options.detach);
+  return RunBulkJob(context, spec, arguments.detach);
 }
 
-void AddBulkAction(CLI::App& group, v1::BulkAction action, const std::string& verb, const std::string& help,
-                   const std::vector<v1::TaskState>& states, const std::string& examples, Action* done) {
-  auto options = std::make_shared<BulkOptions>();
-  CLI::App& command = AddCommand(group, verb, help, examples);
-  AddStateOption(command, &options->filter, states);
-  AddTaskFilterOptions(command, &options->filter);
+void AddBulkAction(const CommandGroup& group, v1::BulkAction action, const std::string& help,
+                   const std::vector<v1::TaskState>& states, const std::string& examples) {
+  auto [command, arguments] = group.Add(ActionWord(action), help, examples, RunBulk);
+  v1::BulkJobSpec* const spec = &arguments.spec;
+  spec->set_action(action);
+  AddStateOption(command, &arguments.filter, states);
+  AddTaskFilterOptions(command, &arguments.filter);
   command.get_option("--queue")->required();
-  AddRate(command, "--rate", &options->rate, "So many in a time, for instance 100/s [as fast as other work allows]");
-  AddNumber(command, "--limit", &options->limit, 1, 1'000'000'000, "At most this many [all]");
-  if (action == v1::BULK_ACTION_CANCEL) {
-    AddText(command, "--reason", &options->reason, "TEXT", "Kept with the tasks");
+  AddRate(
+      command, "--rate", [spec](const Rate& rate) { spec->set_rate(rate.PerSecond()); },
+      "So many in a time, for instance 100/s [as fast as other work allows]");
+  AddNumber(
+      command, "--limit", [spec](int limit) { spec->set_limit(static_cast<uint64_t>(limit)); }, 1, 1'000'000'000,
+      "At most this many [all]");
+  if (action == v1::BULK_ACTION_CANCEL) AddField(command, spec, "--reason TEXT", "reason", "Kept with the tasks");
+  AddField(command, spec, "--dry-run", "dry_run", "Only count what fits");
+  command.add_flag("--wait", arguments.wait, "Show how far it is until it has ended; the default");
+  command.add_flag("--detach", arguments.detach, "Print the job's id and leave it to the broker");
+  if (action != v1::BULK_ACTION_RETRY) command.add_flag("--yes", arguments.yes, "Do not ask for the queue's name");
+}
+
+Style StyleOf(v1::BulkJobState state) {
+  switch (state) {
+    case v1::BULK_JOB_STATE_DONE:
+      return Style::kGreen;
+    case v1::BULK_JOB_STATE_FAILED:
+      return Style::kRed;
+    case v1::BULK_JOB_STATE_STOPPED:
+      return Style::kYellow;
+    default:
+      return Style::kBold;
   }
-  command.add_flag("--dry-run", options->dry_run, "Only count what fits");
-  command.add_flag("--wait", options->wait, "Show how far it is until it has ended; the default");
-  command.add_flag("--detach", options->detach, "Print the job's id and leave it to the broker");
-  if (action != v1::BULK_ACTION_RETRY) command.add_flag("--yes", options->yes, "Do not ask for the queue's name");
-  command.callback([action, options, done] {
-    *done = [action, options](CommandContext& context) { return RunBulk(context, action, *options); };
-  });
 }
 
-absl::StatusOr<int> ListJobs(CommandContext& context) {
-  ASSIGN_OR_RETURN(Connection * broker, context.Broker());
-  ASSIGN_OR_RETURN(const v1::ListBulkJobsResponse response,
-                   broker->Call(&BulkStub::ListBulkJobs, v1::ListBulkJobsRequest()));
-  ListPrinter list(context, "bulk jobs", BulkJobColumns());
-  for (const v1::BulkJob& job : response.jobs()) list.Add(job, job.job_id(), BulkJobCells(job, context.Now()));
+// "2/s", "0.5/s".
+std::string RateText(double rate) {
+  return fmt::format("{}/s", rate >= 10 ? FormatRate(rate) : fmt::format("{:.3g}", rate));
+}
+
+std::string RenderJob(const CommandContext& context, const v1::BulkJob& job) {
+  const v1::BulkJobSpec& spec = job.spec();
+  Facts facts(9);
+  facts.Add("bulk job", Paint(job.job_id(), Style::kBold, context.Color()));
+  facts.Add("state", Paint(BulkStateWord(job.state()), StyleOf(job.state()), context.Color()));
+  facts.Add("error", Printable(job.error()));
+  facts.Add("action", ActionWord(spec.action()) + (spec.dry_run() ? ", as a dry run: it only counts" : ""));
+  facts.Add("queue", Printable(spec.filter().queue()));
+  facts.Add("tasks", Describe(spec.filter()));
+  if (spec.rate() > 0) facts.Add("rate", RateText(spec.rate()));
+  if (spec.limit() > 0) facts.Add("limit", CountOf(spec.limit(), "task"));
+  facts.Add("reason", Printable(spec.reason()));
+  facts.Add("started", RelativeAndExact(FromProto(job.create_time()), context.Now()));
+  if (job.has_end_time()) facts.Add("ended", RelativeAndExact(FromProto(job.end_time()), context.Now()));
+  facts.Add("counts", BulkCounts(job));
+  return facts.text;
+}
+
+Row JobRow(const v1::BulkJob& job, absl::Time now) {
+  return {{{.title = "ID"}, {job.job_id(), Style::kBold}},
+          {{.title = "ACTION"}, ActionWord(job.spec().action()) + (job.spec().dry_run() ? " (dry)" : "")},
+          {{.title = "QUEUE", .shrink_to = 10}, job.spec().filter().queue()},
+          {{.title = "STATE"}, {BulkStateWord(job.state()), StyleOf(job.state())}},
+          {{.title = "SEEN", .right = true, .optional = 1}, FormatCount(job.seen())},
+          {{.title = "FITTED", .right = true}, FormatCount(job.matched())},
+          {{.title = "CHANGED", .right = true}, FormatCount(job.changed())},
+          {{.title = "SKIPPED", .right = true}, FormatCount(job.skipped())},
+          {{.title = "STARTED", .right = true}, Relative(FromProto(job.create_time()), now)},
+          {{.title = "ENDED", .right = true, .optional = 2}, Relative(FromProto(job.end_time()), now)},
+          {{.title = "TASKS", .shrink_to = 16, .optional = 3}, Describe(job.spec().filter())}};
+}
+
+absl::Status ListJobs(CommandContext& context, const v1::ListBulkJobsRequest& request) {
+  ASSIGN_OR_RETURN(const v1::ListBulkJobsResponse response, Call(context, &BulkStub::ListBulkJobs, request));
+  ListPrinter list(context, "bulk jobs");
+  for (const v1::BulkJob& job : response.jobs()) list.Add(job, JobRow(job, context.Now()));
   list.Finish();
-  return kExitOk;
+  return absl::OkStatus();
 }
 
-absl::StatusOr<int> GetJobs(CommandContext& context, const std::vector<std::string>& ids) {
-  ASSIGN_OR_RETURN(Connection * broker, context.Broker());
-  bool first = true;
+using Ids = std::vector<std::string>;
+
+absl::StatusOr<int> GetJobs(CommandContext& context, const Ids& ids) {
   return context.ForEach(ids, [&](const std::string& id) -> absl::Status {
-    v1::GetBulkJobRequest request;
-    request.set_job_id(id);
-    ASSIGN_OR_RETURN(const v1::GetBulkJobResponse response, broker->Call(&BulkStub::GetBulkJob, request));
-    if (!std::exchange(first, false) && context.globals.format == Format::kTable) context.console.out << "\n";
-    return PrintMessage(context, response.job(), id, [&] { return RenderBulkJob(context, response.job()); });
+    ASSIGN_OR_RETURN(const v1::GetBulkJobResponse response, Call(context, &BulkStub::GetBulkJob, id));
+    return PrintStory(context, response.job(), id, [&] { return RenderJob(context, response.job()); });
   });
 }
 
-absl::StatusOr<int> StopJobs(CommandContext& context, const std::vector<std::string>& ids) {
-  ASSIGN_OR_RETURN(Connection * broker, context.Broker());
+absl::StatusOr<int> WaitForJobs(CommandContext& context, const Ids& ids) {
+  std::vector<int> codes;
+  for (const std::string& id : ids) {
+    const absl::StatusOr<int> code = WaitForBulkJob(context, id);
+    if (!code.ok()) context.Error(ids.size() == 1 ? code.status() : Annotate(code.status(), id));
+    codes.push_back(code.ok() ? *code : ExitCodeOf(code.status()));
+  }
+  return CombineExitCodes(codes);
+}
+
+absl::StatusOr<int> StopJobs(CommandContext& context, const Ids& ids) {
   return context.ForEach(ids, [&](const std::string& id) -> absl::Status {
-    v1::StopBulkJobRequest request;
-    request.set_job_id(id);
-    ASSIGN_OR_RETURN(const v1::StopBulkJobResponse response, broker->Call(&BulkStub::StopBulkJob, request));
-    return PrintMessage(context, response.job(), id, [&] {
-      return fmt::format("{} {}: {}\n", id, BulkStateWord(response.job().state()), BulkCounts(response.job()));
-    });
+    ASSIGN_OR_RETURN(const v1::StopBulkJobResponse response, Call(context, &BulkStub::StopBulkJob, id));
+    return PrintMessage(context, response.job(), id, [&] { return BulkLine(response.job()); });
   });
 }
 
 }  // namespace
 
-void AddBulkCommands(CLI::App& root, Action* action) {
-  CLI::App& group = AddCommand(root, "bulk", "Cancel, retry or delete all tasks that fit, as a job of the broker",
-                               "penstock bulk cancel --queue mail --where 'payload.customer == 42' --dry-run\n"
-                               "penstock bulk retry --queue mail --state dead --error timeout --rate 100/s\n"
-                               "penstock bulk list");
-  group.require_subcommand(1);
+void AddBulkCommands(const CommandGroup& root) {
+  const CommandGroup group =
+      root.AddGroup("bulk", "Cancel, retry, delete or rerun all tasks that fit, as a job of the broker",
+                    "penstock bulk cancel --queue mail --where 'payload.customer == 42' --dry-run\n"
+                    "penstock bulk retry --queue mail --state dead --error timeout --rate 100/s\n"
+                    "penstock bulk list");
 
-  AddBulkAction(group, v1::BULK_ACTION_CANCEL, "cancel", "Cancels tasks that wait, asks running ones to stop",
+  AddBulkAction(group, v1::BULK_ACTION_CANCEL, "Cancels tasks that wait, asks running ones to stop",
                 {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RUNNING, v1::TASK_STATE_RETRYABLE},
                 "penstock bulk cancel --queue mail --where 'payload.customer == 42' --dry-run\n"
-                "penstock bulk cancel --queue mail --where 'payload.customer == 42' --reason \"has left\" --yes",
-                action);
-  AddBulkAction(group, v1::BULK_ACTION_RETRY, "retry", "Runs scheduled and retryable tasks now, redrives dead ones",
+                "penstock bulk cancel --queue mail --where 'payload.customer == 42' --reason \"has left\" --yes");
+  AddBulkAction(group, v1::BULK_ACTION_RETRY, "Runs scheduled and retryable tasks now, redrives dead ones",
                 {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_DEAD},
                 "penstock bulk retry --queue mail --state dead --error timeout --rate 100/s\n"
-                "penstock bulk retry --queue mail --state retryable --limit 10",
-                action);
-  AddBulkAction(group, v1::BULK_ACTION_DELETE, "delete", "Deletes tasks that wait, are dead or are cancelled",
+                "penstock bulk retry --queue mail --state retryable --limit 10");
+  AddBulkAction(group, v1::BULK_ACTION_DELETE, "Deletes tasks that wait, are dead or are cancelled",
                 {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_DEAD,
                  v1::TASK_STATE_CANCELLED},
-                "penstock bulk delete --queue mail --state dead --created-before 7d --detach --yes", action);
+                "penstock bulk delete --queue mail --state dead --created-before 7d --detach --yes");
 
-  CLI::App& list = AddCommand(group, "list", "Jobs that run, and those that ended in the last 24 h, the newest first",
-                              "penstock bulk list");
-  list.callback([action] { *action = ListJobs; });
+  AddBulkAction(group, v1::BULK_ACTION_RERUN, "Enqueues the input of finished tasks once more",
+                {v1::TASK_STATE_COMPLETED, v1::TASK_STATE_CANCELLED, v1::TASK_STATE_DEAD},
+                "penstock bulk rerun --queue mail --where 'payload.customer == 42' --created-after 1h --dry-run");
 
-  const auto add_named = [&](const std::string& verb, const std::string& help, const std::string& example, auto run) {
-    auto ids = std::make_shared<std::vector<std::string>>();
-    CLI::App& command = AddCommand(group, verb, help, example);
-    AddNames(command, "JOB", ids.get(), "One or more ids");
-    command.callback([ids, action, run] {
-      *action = [ids, run](CommandContext& context) -> absl::StatusOr<int> { return run(context, *ids); };
-    });
+  group.Add("list", "Jobs that run, and those that ended in the last 24 h, the newest first", "penstock bulk list",
+            ListJobs);
+
+  const auto add_named = [&](const std::string& verb, const std::string& help,
+                             absl::StatusOr<int> (*run)(CommandContext&, const Ids&)) {
+    auto [command, ids] = group.Add(verb, help, fmt::format("penstock bulk {} b00063f4e1a2b3c", verb), run);
+    AddNames(command, "JOB", &ids, "One or more ids");
   };
-  add_named("get", "What a job is for, and how far it is", "penstock bulk get b00063f4e1a2b3c", GetJobs);
-  add_named("wait", "Waits until jobs have ended; exit code 0: all are done", "penstock bulk wait b00063f4e1a2b3c",
-            [](CommandContext& context, const std::vector<std::string>& ids) -> absl::StatusOr<int> {
-              std::vector<int> codes;
-              for (const std::string& id : ids) {
-                const absl::StatusOr<int> code = WaitForBulkJob(context, id);
-                if (!code.ok()) context.Error(ids.size() == 1 ? code.status() : Annotate(code.status(), id));
-                codes.push_back(code.ok() ? *code : ExitCodeOf(code.status()));
-              }
-              return CombineExitCodes(codes);
-            });
-  add_named("stop", "Ends jobs where they are; what they did stays done", "penstock bulk stop b00063f4e1a2b3c",
-            StopJobs);
+  add_named("get", "What a job is for, and how far it is", GetJobs);
+  add_named("wait", "Waits until jobs have ended; exit code 0: all are done", WaitForJobs);
+  add_named("stop", "Ends jobs where they are; what they did stays done", StopJobs);
 }
 
 }  // namespace penstock::cli

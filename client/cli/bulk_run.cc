@@ -1,20 +1,16 @@
 #include "client/cli/bulk_run.h"
 
 #include <algorithm>
-#include <optional>
 
 #include "absl/time/clock.h"
-#include "client/cli/bulk_view.h"
-#include "client/cli/connection.h"
+#include "client/cli/calls.h"
 #include "client/cli/exit_code.h"
 #include "client/cli/output.h"
-#include "client/proto_time.h"
 #include "common/clock.h"
 #include "common/random.h"
 #include "common/status.h"
 #include "common/units.h"
 #include "fmt/format.h"
-#include "fmt/ostream.h"
 
 namespace penstock::cli {
 namespace {
@@ -25,53 +21,39 @@ constexpr absl::Duration kPauseMax = absl::Milliseconds(500);
 // While the broker starts anew.
 constexpr absl::Duration kAway = absl::Seconds(1);
 
-// One line on a terminal, drawn over itself; nothing elsewhere.
-class ProgressLine {
- public:
-  explicit ProgressLine(Console& console) : console_(console) {}
-  ~ProgressLine() {
-    if (drawn_) console_.err << "\r\x1b[K" << std::flush;
+// What was done to a task.
+std::string_view DoneWord(v1::BulkAction action) {
+  switch (action) {
+    case v1::BULK_ACTION_CANCEL:
+      return "cancelled";
+    case v1::BULK_ACTION_RETRY:
+      return "retried";
+    case v1::BULK_ACTION_RERUN:
+      return "enqueued again";
+    default:
+      return "deleted";
   }
-  void Show(const std::string& text) {
-    if (!console_.err_is_terminal) return;
-    drawn_ = true;
-    const int columns = ColumnsOf(console_);
-    fmt::print(console_.err, "\r\x1b[K{}", columns > 0 ? Cut(text, columns - 1) : text);
-    console_.err.flush();
-  }
-
- private:
-  Console& console_;
-  bool drawn_ = false;
-};
-
-absl::StatusOr<v1::BulkJob> GetJob(Connection& broker, const std::string& id) {
-  v1::GetBulkJobRequest request;
-  request.set_job_id(id);
-  ASSIGN_OR_RETURN(v1::GetBulkJobResponse response, broker.Call(&BulkStub::GetBulkJob, request));
-  return std::move(*response.mutable_job());
 }
 
 absl::StatusOr<v1::BulkJob> WaitUntilEnded(CommandContext& context, v1::BulkJob job) {
-  ASSIGN_OR_RETURN(Connection * broker, context.Broker());
   const absl::Duration deadline = context.WaitDeadline();
   const std::string id = job.job_id();
   ProgressLine line(context.console);
   absl::Duration pause = kPauseMin;
   while (job.state() == v1::BULK_JOB_STATE_RUNNING) {
-    line.Show(fmt::format("{}: {}", id, BulkCounts(job)));
+    line.Draw(fmt::format("{}: {}", id, BulkCounts(job)));
     if (ElapsedNow() >= deadline) {
       return absl::DeadlineExceededError(
           fmt::format("bulk job {} goes on: {}; see penstock bulk get {}", id, BulkCounts(job), id));
     }
     absl::SleepFor(std::clamp(deadline - ElapsedNow(), absl::ZeroDuration(), pause));
     pause = std::min(pause * 2, kPauseMax);
-    absl::StatusOr<v1::BulkJob> next = GetJob(*broker, id);
+    absl::StatusOr<v1::GetBulkJobResponse> next = Call(context, &BulkStub::GetBulkJob, id);
     if (next.ok()) {
-      job = *std::move(next);
+      job.Swap(next->mutable_job());
     } else if (ExitCodeOf(next.status()) == kExitUnavailable) {
       // It goes on when the broker is back.
-      line.Show(fmt::format("{}: the broker is away", id));
+      line.Draw(fmt::format("{}: the broker is away", id));
       pause = kAway;
     } else {
       return next.status();
@@ -80,10 +62,9 @@ absl::StatusOr<v1::BulkJob> WaitUntilEnded(CommandContext& context, v1::BulkJob 
   return job;
 }
 
-absl::StatusOr<int> Report(CommandContext& context, const v1::BulkJob& job) {
-  RETURN_IF_ERROR(PrintMessage(context, job, job.job_id(), [&] {
-    return fmt::format("{} {}: {}\n", job.job_id(), BulkStateWord(job.state()), BulkCounts(job));
-  }));
+absl::StatusOr<int> WaitAndReport(CommandContext& context, v1::BulkJob begun) {
+  ASSIGN_OR_RETURN(const v1::BulkJob job, WaitUntilEnded(context, std::move(begun)));
+  RETURN_IF_ERROR(PrintMessage(context, job, job.job_id(), [&] { return BulkLine(job); }));
   if (job.state() == v1::BULK_JOB_STATE_DONE) return kExitOk;
   context.Error(absl::UnknownError(job.error().empty()
                                        ? fmt::format("bulk job {} was {}", job.job_id(), BulkStateWord(job.state()))
@@ -94,27 +75,34 @@ absl::StatusOr<int> Report(CommandContext& context, const v1::BulkJob& job) {
 }  // namespace
 
 absl::StatusOr<int> RunBulkJob(CommandContext& context, const v1::BulkJobSpec& spec, bool detach) {
-  ASSIGN_OR_RETURN(Connection * broker, context.Broker());
   v1::StartBulkJobRequest request;
   *request.mutable_spec() = spec;
   request.set_request_id(RandomHexId());
-  ASSIGN_OR_RETURN(v1::StartBulkJobResponse response, broker->Call(&BulkStub::StartBulkJob, request));
-  v1::BulkJob& job = *response.mutable_job();
-  if (detach) {
-    RETURN_IF_ERROR(PrintMessage(context, job, job.job_id(), [&] {
-      return fmt::format("{} started; penstock bulk get {} shows how far it is\n", job.job_id(), job.job_id());
-    }));
-    return kExitOk;
-  }
-  ASSIGN_OR_RETURN(const v1::BulkJob ended, WaitUntilEnded(context, std::move(job)));
-  return Report(context, ended);
+  ASSIGN_OR_RETURN(const v1::StartBulkJobResponse response, Call(context, &BulkStub::StartBulkJob, request));
+  const v1::BulkJob& job = response.job();
+  if (!detach) return WaitAndReport(context, job);
+  RETURN_IF_ERROR(PrintMessage(context, job, job.job_id(), [&] {
+    return fmt::format("{} started; penstock bulk get {} shows how far it is\n", job.job_id(), job.job_id());
+  }));
+  return kExitOk;
 }
 
 absl::StatusOr<int> WaitForBulkJob(CommandContext& context, const std::string& id) {
-  ASSIGN_OR_RETURN(Connection * broker, context.Broker());
-  ASSIGN_OR_RETURN(v1::BulkJob job, GetJob(*broker, id));
-  ASSIGN_OR_RETURN(const v1::BulkJob ended, WaitUntilEnded(context, std::move(job)));
-  return Report(context, ended);
+  ASSIGN_OR_RETURN(const v1::GetBulkJobResponse response, Call(context, &BulkStub::GetBulkJob, id));
+  return WaitAndReport(context, response.job());
+}
+
+std::string BulkCounts(const v1::BulkJob& job) {
+  const std::string fitted = fmt::format("{} fitted, {} seen", CountOf(job.matched(), "task"), FormatCount(job.seen()));
+  if (job.spec().dry_run()) return fitted;
+  return fmt::format("{} {}, {} skipped; {}", FormatCount(job.changed()), DoneWord(job.spec().action()),
+                     FormatCount(job.skipped()), fitted);
+}
+
+std::string BulkStateWord(v1::BulkJobState state) { return Word(v1::BulkJobState_Name(state), "BULK_JOB_STATE_"); }
+
+std::string BulkLine(const v1::BulkJob& job) {
+  return fmt::format("{} {}: {}\n", job.job_id(), BulkStateWord(job.state()), BulkCounts(job));
 }
 
 }  // namespace penstock::cli

@@ -16,6 +16,13 @@ absl::StatusOr<int> RunBulkJob(CommandContext& context, const v1::BulkJobSpec& s
 // The same for one that was started before.
 absl::StatusOr<int> WaitForBulkJob(CommandContext& context, const std::string& id);
 
+// "333 cancelled, 2 skipped; 335 tasks fitted, 1,000 seen".
+std::string BulkCounts(const v1::BulkJob& job);
+// "running".
+std::string BulkStateWord(v1::BulkJobState state);
+// "b00063f4e1a2b3c running: " and the counts, as a line.
+std::string BulkLine(const v1::BulkJob& job);
+
 }  // namespace penstock::cli
 
 #endif  // PENSTOCK_CLIENT_CLI_BULK_RUN_H_

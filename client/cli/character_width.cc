@@ -1,8 +1,10 @@
-#include "client/cli/character_width.h"
+// WidthOfCharacter.
 
 #include <algorithm>
 #include <cstdint>
 #include <iterator>
+
+#include "client/cli/table.h"
 
 namespace penstock::cli {
 namespace {

@@ -1,35 +1,35 @@
 #ifndef PENSTOCK_CLIENT_CLI_COMMANDS_H_
 #define PENSTOCK_CLIENT_CLI_COMMANDS_H_
 
-// The command groups. Each adds itself to the tree; a command that was chosen on the command line puts what it does
-// into `action`. To add a group: a file of its own, a line here, a line in app.cc.
-
-#include "client/cli/context.h"
-
-namespace CLI {
-class App;
-}
+// The commands. To add some: a file of their own, a line here, a line in app.cc.
 
 namespace penstock::cli {
 
-void AddStatusCommand(CLI::App& root, Action* action);
-void AddTopCommand(CLI::App& root, Action* action);
-void AddQueueCommands(CLI::App& root, Action* action);
-void AddTaskCommands(CLI::App& root, Action* action);
-// update and delete, into the group `task`.
-void AddTaskChangeCommands(CLI::App& group, Action* action);
-void AddExplainCommand(CLI::App& root, Action* action);
-void AddKeyCommands(CLI::App& root, Action* action);
-void AddWorkerCommands(CLI::App& root, Action* action);
-void AddDeadCommands(CLI::App& root, Action* action);
-void AddBulkCommands(CLI::App& root, Action* action);
-void AddScheduleCommands(CLI::App& root, Action* action);
-void AddThrottleCommands(CLI::App& root, Action* action);
-void AddEnqueueCommand(CLI::App& root, Action* action);
-void AddBackupCommands(CLI::App& root, Action* action);
-void AddLimitsCommand(CLI::App& root, Action* action);
-void AddBenchCommands(CLI::App& root, Action* action);
-void AddCompletionCommand(CLI::App& root, Action* action);
+class CommandGroup;
+
+void AddStatusCommand(const CommandGroup& root);
+void AddTopCommand(const CommandGroup& root);
+void AddQueueCommands(const CommandGroup& root);
+// watch, into the group `queue`.
+void AddQueueWatchCommand(const CommandGroup& group);
+// task and explain.
+void AddTaskCommands(const CommandGroup& root);
+// Into the group `task`: list; update and delete.
+void AddTaskListCommand(const CommandGroup& group);
+void AddTaskChangeCommands(const CommandGroup& group);
+void AddKeyCommands(const CommandGroup& root);
+void AddWorkerCommands(const CommandGroup& root);
+void AddDeadCommands(const CommandGroup& root);
+// list, into the group `dead`.
+void AddDeadListCommand(const CommandGroup& group);
+void AddBulkCommands(const CommandGroup& root);
+void AddScheduleCommands(const CommandGroup& root);
+void AddThrottleCommands(const CommandGroup& root);
+void AddEnqueueCommand(const CommandGroup& root);
+void AddBackupCommands(const CommandGroup& root);
+void AddLimitsCommand(const CommandGroup& root);
+void AddBenchCommands(const CommandGroup& root);
+void AddCompletionCommand(const CommandGroup& root);
 
 }  // namespace penstock::cli
 

@@ -1,13 +1,16 @@
-#include "client/cli/completion.h"
+// completion: scripts that complete a command line in a shell, made from the tree of commands. What an option or
+// argument takes is its type name: "a|b|c" offers these words, FILE files; for QUEUE, TYPE, SCHEDULE, THROTTLE and
+// WORKER the broker is asked.
 
 #include <set>
 #include <string_view>
 #include <vector>
 
-#include "CLI/CLI.hpp"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
+#include "client/cli/command.h"
+#include "client/cli/commands.h"
 #include "client/cli/help.h"
 #include "fmt/format.h"
 
@@ -18,23 +21,6 @@ namespace {
 // the like are names that the broker has, "type" those of tasks, "file" files, "=a b c" these words. Empty: anything.
 using Kind = std::string;
 
-struct OptionEntry {
-  std::vector<std::string> names;  // with their dashes
-  std::string help;
-  bool takes_value = false;
-  Kind kind;
-};
-
-struct Entry {
-  std::string path;  // " queue list"; the root's is empty
-  std::string name;
-  std::string help;
-  std::vector<OptionEntry> options;  // its own; the root's are everybody's
-  std::vector<Kind> arguments;
-  bool repeats = false;  // its last argument
-  std::vector<Entry> commands;
-};
-
 Kind KindOf(const CLI::Option& option) {
   const std::string type = option.get_type_name();
   if (type.find('|') != std::string::npos) return "=" + absl::StrReplaceAll(type, {{"|", " "}});
@@ -44,58 +30,31 @@ Kind KindOf(const CLI::Option& option) {
   return "";
 }
 
-OptionEntry ToEntry(const CLI::Option& option) {
-  OptionEntry entry;
-  for (const std::string& name : option.get_snames()) entry.names.push_back("-" + name);
-  for (const std::string& name : option.get_lnames()) entry.names.push_back("--" + name);
-  entry.help = option.get_description();
-  entry.takes_value = TakesValue(option);
-  if (entry.takes_value) entry.kind = KindOf(option);
-  return entry;
-}
-
-Entry ToEntry(const CLI::App& app, const std::string& parent) {
-  Entry entry;
-  entry.name = app.get_name();
-  entry.help = app.get_description();
-  entry.path = app.get_parent() == nullptr ? "" : parent + " " + entry.name;
-  for (const CLI::Option* option : OptionsOf(app, false)) {
-    // Every command has --help; the root's stands for all.
-    if (app.get_parent() == nullptr || option != app.get_help_ptr()) entry.options.push_back(ToEntry(*option));
-  }
-  for (const CLI::Option* option : OptionsOf(app, true)) {
-    entry.arguments.push_back(KindOf(*option));
-    entry.repeats = option->get_items_expected_max() > 1;
-  }
-  for (const CLI::App* command : app.get_subcommands(nullptr)) entry.commands.push_back(ToEntry(*command, entry.path));
-  return entry;
-}
-
-template <class Visit>
-void Walk(const Entry& entry, const Visit& visit) {
-  visit(entry);
-  for (const Entry& command : entry.commands) Walk(command, visit);
+// Whether the last argument may be given again and again.
+bool Repeats(const CLI::App& app) {
+  const std::vector<const CLI::Option*> arguments = OptionsOf(app, true);
+  return !arguments.empty() && arguments.back()->get_items_expected_max() > 1;
 }
 
 // "' queue' | ' queue list' | ..." for a shell's case.
-std::string AllPaths(const Entry& root, std::string_view separator) {
+std::string AllPaths(const CLI::App& root, std::string_view separator) {
   std::vector<std::string> paths;
-  Walk(root, [&](const Entry& entry) {
-    if (!entry.path.empty()) paths.push_back("'" + entry.path + "'");
+  Walk(root, [&](const CLI::App& app) {
+    if (&app != &root) paths.push_back("'" + PathOf(app) + "'");
   });
   return fmt::format("{}", fmt::join(paths, separator));
 }
 
 // "' task get|--payload' | ..." for a shell's case: the options that `fits` names, each behind its command.
 template <class Fits>
-std::vector<std::string> OptionPatterns(const Entry& root, std::string_view anywhere, Fits fits) {
+std::vector<std::string> OptionPatterns(const CLI::App& root, std::string_view anywhere, Fits fits) {
   std::vector<std::string> patterns;
-  Walk(root, [&](const Entry& entry) {
-    for (const OptionEntry& option : entry.options) {
-      if (!fits(option)) continue;
-      for (const std::string& name : option.names) {
-        patterns.push_back(entry.path.empty() ? fmt::format("{}{}'", anywhere, name)
-                                              : fmt::format("'{}|{}'", entry.path, name));
+  Walk(root, [&](const CLI::App& app) {
+    for (const CLI::Option* option : OptionsOf(app, false)) {
+      if (!fits(*option)) continue;
+      for (const std::string& name : NamesOf(*option)) {
+        patterns.push_back(&app == &root ? fmt::format("{}{}'", anywhere, name)
+                                         : fmt::format("'{}|{}'", PathOf(app), name));
       }
     }
   });
@@ -103,38 +62,38 @@ std::vector<std::string> OptionPatterns(const Entry& root, std::string_view anyw
 }
 
 // The options after which no value comes.
-std::vector<std::string> Flags(const Entry& root, std::string_view anywhere) {
-  return OptionPatterns(root, anywhere, [](const OptionEntry& option) { return !option.takes_value; });
+std::vector<std::string> Flags(const CLI::App& root, std::string_view anywhere) {
+  return OptionPatterns(root, anywhere, [](const CLI::Option& option) { return !TakesValue(option); });
 }
 
 // A case of bash's or zsh's for each kind of value that an option takes.
-std::string ValueCases(const Entry& root) {
+std::string ValueCases(const CLI::App& root) {
   std::set<Kind> kinds;
-  Walk(root, [&](const Entry& entry) {
-    for (const OptionEntry& option : entry.options) kinds.insert(option.kind);
+  Walk(root, [&](const CLI::App& app) {
+    for (const CLI::Option* option : OptionsOf(app, false)) kinds.insert(KindOf(*option));
   });
   std::string text;
   for (const Kind& kind : kinds) {
     if (kind.empty()) continue;
-    const auto patterns = OptionPatterns(root, "*'|", [&](const OptionEntry& option) { return option.kind == kind; });
+    const auto patterns =
+        OptionPatterns(root, "*'|", [&](const CLI::Option& option) { return KindOf(option) == kind; });
     text += fmt::format("      {}) _penstock_offer '{}' ;;\n", fmt::join(patterns, " | "), kind);
   }
   return text;
 }
 
-std::vector<std::string> OptionNames(const Entry& entry) {
+// "--file --wait ..."
+std::string OptionNames(const CLI::App& app) {
   std::vector<std::string> names;
-  for (const OptionEntry& option : entry.options) names.insert(names.end(), option.names.begin(), option.names.end());
-  return names;
+  for (const CLI::Option* option : OptionsOf(app, false)) names.push_back(absl::StrJoin(NamesOf(*option), " "));
+  return absl::StrJoin(names, " ");
 }
 
 // What bash and zsh set for a command's arguments: their kinds, and that of all behind them.
-std::string Arguments(const Entry& entry) {
+std::string Arguments(const CLI::App& app) {
   std::vector<std::string> quoted;
-  for (const Kind& kind : entry.arguments) quoted.push_back("'" + kind + "'");
-  std::string text = fmt::format("arguments=({})", fmt::join(quoted, " "));
-  if (entry.repeats) text += fmt::format(" rest='{}'", entry.arguments.back());
-  return text;
+  for (const CLI::Option* option : OptionsOf(app, true)) quoted.push_back("'" + KindOf(*option) + "'");
+  return fmt::format("arguments=({}){}", fmt::join(quoted, " "), Repeats(app) ? " rest=" + quoted.back() : "");
 }
 
 std::string WithoutQuotes(const std::string& text) { return absl::StrReplaceAll(text, {{"'", ""}}); }
@@ -146,7 +105,7 @@ std::string Described(const std::string& name, const std::string& help) {
 
 // What bash and zsh do with each word before the one that is completed: how far the command goes, how many arguments
 // there are behind it, and which option waits for its value.
-std::string WordReader(const Entry& root) {
+std::string WordReader(const CLI::App& root) {
   return fmt::format(R"sh(    if [[ -n $before && $word != -?* ]]; then
       case $before in -e | --endpoint | --broker) endpoint=(--endpoint "$word") ;; esac
       before=''
@@ -172,17 +131,14 @@ std::string WordReader(const Entry& root) {
 // Prints the types of tasks that the broker knows, from its workers and from queues whose tasks nobody handles.
 constexpr char kTypesOfStatus[] = R"(grep -o 'types":\[[^]]*' | cut -d '[' -f 2 | tr -d '"' | tr , '\n' | sort -u)";
 
-}  // namespace
-
-std::string BashCompletion(const CLI::App& app) {
-  const Entry root = ToEntry(app, "");
+std::string BashCompletion(const CLI::App& root) {
   std::string cases;
-  Walk(root, [&](const Entry& entry) {
+  Walk(root, [&](const CLI::App& app) {
     std::vector<std::string> commands;
-    for (const Entry& command : entry.commands) commands.push_back(command.name);
-    cases += fmt::format("    '{}') {}{} ;;\n", entry.path,
-                         entry.path.empty() ? "" : fmt::format("options='{}' ", fmt::join(OptionNames(entry), " ")),
-                         commands.empty() ? Arguments(entry) : fmt::format("rest='={}'", fmt::join(commands, " ")));
+    for (const CLI::App* command : app.get_subcommands(nullptr)) commands.push_back(command->get_name());
+    cases += fmt::format("    '{}') {}{} ;;\n", PathOf(app),
+                         &app == &root ? "" : fmt::format("options='{}' ", OptionNames(app)),
+                         commands.empty() ? Arguments(app) : fmt::format("rest='={}'", fmt::join(commands, " ")));
   });
   return fmt::format(R"sh(# Completion of penstock for bash, made by: penstock completion bash
 # To use it: source <(penstock completion bash)
@@ -249,25 +205,26 @@ _penstock() {{
 }}
 complete -F _penstock penstock
 )sh",
-                     kTypesOfStatus, fmt::join(OptionNames(root), " "), WordReader(root), cases, ValueCases(root));
+                     kTypesOfStatus, OptionNames(root), WordReader(root), cases, ValueCases(root));
 }
 
-std::string ZshCompletion(const CLI::App& app) {
-  const Entry root = ToEntry(app, "");
-  const auto describe_options = [](const Entry& entry) {
+std::string ZshCompletion(const CLI::App& root) {
+  const auto describe_options = [](const CLI::App& app) {
     std::vector<std::string> items;
-    for (const OptionEntry& option : entry.options) {
-      for (const std::string& name : option.names) items.push_back(Described(name, option.help));
+    for (const CLI::Option* option : OptionsOf(app, false)) {
+      for (const std::string& name : NamesOf(*option)) items.push_back(Described(name, option->get_description()));
     }
     return absl::StrJoin(items, " ");
   };
   std::string cases;
-  Walk(root, [&](const Entry& entry) {
+  Walk(root, [&](const CLI::App& app) {
     std::vector<std::string> commands;
-    for (const Entry& command : entry.commands) commands.push_back(Described(command.name, command.help));
-    cases += fmt::format(
-        "    '{}') {}{} ;;\n", entry.path, entry.path.empty() ? "" : fmt::format("own=({}) ", describe_options(entry)),
-        commands.empty() ? Arguments(entry) : fmt::format("subcommands=({})", fmt::join(commands, " ")));
+    for (const CLI::App* command : app.get_subcommands(nullptr)) {
+      commands.push_back(Described(command->get_name(), command->get_description()));
+    }
+    cases += fmt::format("    '{}') {}{} ;;\n", PathOf(app),
+                         &app == &root ? "" : fmt::format("own=({}) ", describe_options(app)),
+                         commands.empty() ? Arguments(app) : fmt::format("subcommands=({})", fmt::join(commands, " ")));
   });
   return fmt::format(R"sh(#compdef penstock
 # Completion of penstock for zsh, made by: penstock completion zsh
@@ -318,31 +275,30 @@ if [[ $funcstack[1] == _penstock ]]; then _penstock "$@"; else compdef _penstock
                      kTypesOfStatus, describe_options(root), WordReader(root), cases, ValueCases(root));
 }
 
-std::string FishCompletion(const CLI::App& app) {
-  const Entry root = ToEntry(app, "");
+std::string FishCompletion(const CLI::App& root) {
   std::string lines;
   const auto offer = [](const Kind& kind) -> std::string {
     if (kind.empty()) return "";
     if (kind == "file") return " -F";
     return kind[0] == '=' ? fmt::format(" -a '{}'", kind.substr(1)) : fmt::format(" -a '(__penstock_names {})'", kind);
   };
-  Walk(root, [&](const Entry& entry) {
-    const std::string at = fmt::format("complete -c penstock -n \"__penstock_at '{}'", entry.path);
-    for (const Entry& command : entry.commands) {
-      lines += fmt::format("{}\" -a {} -d '{}'\n", at, command.name, WithoutQuotes(command.help));
+  Walk(root, [&](const CLI::App& app) {
+    const std::string at = fmt::format("complete -c penstock -n \"__penstock_at '{}'", PathOf(app));
+    for (const CLI::App* command : app.get_subcommands(nullptr)) {
+      lines += fmt::format("{}\" -a {} -d '{}'\n", at, command->get_name(), WithoutQuotes(command->get_description()));
     }
-    for (size_t i = 0; i < entry.arguments.size(); ++i) {
-      if (entry.arguments[i].empty()) continue;
-      const bool repeats = entry.repeats && i + 1 == entry.arguments.size();
-      lines += fmt::format("{} {}\"{}\n", at, repeats ? "" : std::to_string(i), offer(entry.arguments[i]));
+    const std::vector<const CLI::Option*> arguments = OptionsOf(app, true);
+    for (size_t i = 0; i < arguments.size(); ++i) {
+      const std::string offered = offer(KindOf(*arguments[i]));
+      const bool repeats = Repeats(app) && i + 1 == arguments.size();
+      if (!offered.empty()) lines += fmt::format("{} {}\"{}\n", at, repeats ? "" : std::to_string(i), offered);
     }
-    for (const OptionEntry& option : entry.options) {
-      std::string line = entry.path.empty() ? "complete -c penstock" : at + "\"";
-      for (const std::string& name : option.names)
-        line += name.starts_with("--") ? " -l " + name.substr(2) : " -s " + name.substr(1);
-      if (option.takes_value) line += option.kind == "file" ? " -r" : " -x";
-      if (option.takes_value) line += offer(option.kind);
-      lines += fmt::format("{} -d '{}'\n", line, WithoutQuotes(option.help));
+    for (const CLI::Option* option : OptionsOf(app, false)) {
+      lines += &app == &root ? "complete -c penstock" : at + "\"";
+      for (const std::string& name : option->get_snames()) lines += " -s " + name;
+      for (const std::string& name : option->get_lnames()) lines += " -l " + name;
+      if (TakesValue(*option)) lines += (KindOf(*option) == "file" ? " -r" : " -x") + offer(KindOf(*option));
+      lines += fmt::format(" -d '{}'\n", WithoutQuotes(option->get_description()));
     }
   });
   return fmt::format(R"sh(# Completion of penstock for fish, made by: penstock completion fish
@@ -403,6 +359,29 @@ end
 complete -c penstock -f
 {})sh",
                      kTypesOfStatus, fmt::join(Flags(root, "'*|"), " "), AllPaths(root, " "), lines);
+}
+
+struct CompletionArguments {
+  int shell = 0;
+  const CLI::App* root = nullptr;
+};
+
+absl::Status PrintCompletion(CommandContext& context, const CompletionArguments& arguments) {
+  constexpr std::string (*kGenerators[])(const CLI::App&) = {BashCompletion, ZshCompletion, FishCompletion};
+  context.console.out << kGenerators[arguments.shell](*arguments.root);
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+void AddCompletionCommand(const CommandGroup& root) {
+  auto [completion, arguments] = root.Add("completion", "A script that completes command lines in your shell",
+                                          "source <(penstock completion bash)\n"
+                                          "penstock completion zsh > \"${fpath[1]}/_penstock\"\n"
+                                          "penstock completion fish > ~/.config/fish/completions/penstock.fish",
+                                          PrintCompletion);
+  arguments.root = completion.get_parent();
+  AddWord(completion, "SHELL", "bash|zsh|fish", &arguments.shell, "bash, zsh or fish")->required();
 }
 
 }  // namespace penstock::cli

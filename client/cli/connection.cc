@@ -77,11 +77,7 @@ Connection::Connection(const ClientOptions& options, std::shared_ptr<ChannelMake
     : options_(options),
       channels_(std::move(channels)),
       channel_(channels_->Make()),
-      admin_(v1::AdminService::NewStub(channel_)),
-      bulk_(v1::BulkService::NewStub(channel_)),
-      schedules_(v1::ScheduleService::NewStub(channel_)),
-      throttles_(v1::ThrottleService::NewStub(channel_)),
-      tasks_(v1::TaskService::NewStub(channel_)) {}
+      stubs_(channel_, channel_, channel_, channel_, channel_) {}
 
 absl::Status Connection::Explain(const grpc::Status& status, size_t request_bytes, absl::Duration timeout) const {
   const absl::Status plain = CallStatus(status);
@@ -108,7 +104,9 @@ absl::Status Connection::Explain(const grpc::Status& status, size_t request_byte
                               message));
     case absl::StatusCode::kResourceExhausted:
       if (const std::string limit = LimitOf(plain); !limit.empty()) {
-        return with(fmt::format("{} (limit {}; see penstock limits)", message, limit));
+        // Others are a queue's own.
+        const bool listed = limit.find('.') != std::string::npos;
+        return with(fmt::format("{} (limit {}; see penstock {})", message, limit, listed ? "limits" : "queue get"));
       }
       // gRPC refuses it before the broker sees it. What is too large was in the arguments.
       if (const uint64_t limit = MessageLimit(message, request_bytes); limit > 0) {

@@ -3,6 +3,7 @@
 
 #include <memory>
 #include <string>
+#include <tuple>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -30,6 +31,10 @@ using ScheduleStub = v1::ScheduleService::Stub;
 using ThrottleStub = v1::ThrottleService::Stub;
 using TaskStub = v1::TaskService::Stub;
 
+// A method of a service, for instance &AdminStub::GetStatus.
+template <class Stub, class Request, class Response>
+using Method = grpc::Status (Stub::*)(grpc::ClientContext*, const Request&, Response*);
+
 // What gRPC says when it could not connect, as people say it, with what to do.
 std::string WhyNotConnected(const std::string& message);
 
@@ -43,13 +48,13 @@ class Connection {
 
   // connection.Call(&AdminStub::GetStatus, request): the response, or the error explained. `timeout` 0: the options'.
   template <class Stub, class Request, class Response>
-  absl::StatusOr<Response> Call(grpc::Status (Stub::*method)(grpc::ClientContext*, const Request&, Response*),
-                                const Request& request, absl::Duration timeout = absl::ZeroDuration()) {
+  absl::StatusOr<Response> Call(Method<Stub, Request, Response> method, const Request& request,
+                                absl::Duration timeout = absl::ZeroDuration()) {
     if (timeout <= absl::ZeroDuration()) timeout = options_.timeout;
     grpc::ClientContext context;
     context.set_deadline(GrpcDeadline(timeout));
     Response response;
-    const grpc::Status status = (stub(static_cast<Stub*>(nullptr)).*method)(&context, request, &response);
+    const grpc::Status status = (std::get<Stub>(stubs_).*method)(&context, request, &response);
     if (!status.ok()) return Explain(status, request.ByteSizeLong(), timeout);
     return response;
   }
@@ -61,7 +66,7 @@ class Connection {
     grpc::ClientContext context;
     const absl::Duration timeout = deadline - ElapsedNow();
     context.set_deadline(GrpcDeadline(timeout));
-    const auto reader = (stub(static_cast<Stub*>(nullptr)).*method)(&context, request);
+    const auto reader = (std::get<Stub>(stubs_).*method)(&context, request);
     for (Response response; reader->Read(&response);) visit(response);
     const grpc::Status status = reader->Finish();
     if (status.ok()) return absl::OkStatus();
@@ -71,21 +76,12 @@ class Connection {
  private:
   Connection(const ClientOptions& options, std::shared_ptr<ChannelMaker> channels);
 
-  AdminStub& stub(AdminStub*) { return *admin_; }
-  BulkStub& stub(BulkStub*) { return *bulk_; }
-  ScheduleStub& stub(ScheduleStub*) { return *schedules_; }
-  ThrottleStub& stub(ThrottleStub*) { return *throttles_; }
-  TaskStub& stub(TaskStub*) { return *tasks_; }
   absl::Status Explain(const grpc::Status& status, size_t request_bytes, absl::Duration timeout) const;
 
   const ClientOptions options_;
   const std::shared_ptr<ChannelMaker> channels_;
   const std::shared_ptr<grpc::Channel> channel_;
-  const std::unique_ptr<AdminStub> admin_;
-  const std::unique_ptr<BulkStub> bulk_;
-  const std::unique_ptr<ScheduleStub> schedules_;
-  const std::unique_ptr<ThrottleStub> throttles_;
-  const std::unique_ptr<TaskStub> tasks_;
+  std::tuple<AdminStub, BulkStub, ScheduleStub, ThrottleStub, TaskStub> stubs_;
 };
 
 }  // namespace penstock::cli

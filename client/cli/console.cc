@@ -8,6 +8,7 @@
 #include <iostream>
 
 #include "absl/strings/numbers.h"
+#include "client/cli/table.h"
 
 namespace penstock::cli {
 
@@ -32,6 +33,22 @@ int ColumnsOf(const Console& console) {
   if (variable != nullptr && absl::SimpleAtoi(variable, &columns) && columns > 0) return columns;
   winsize size{};
   return ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 ? size.ws_col : 0;
+}
+
+bool ProgressLine::IsDue() const {
+  return console_.err_is_terminal && console_.clock->Read().elapsed - drawn_ >= pause_;
+}
+
+void ProgressLine::Draw(std::string_view text) {
+  if (!console_.err_is_terminal) return;
+  drawn_ = console_.clock->Read().elapsed;
+  // A line that is broken could not be drawn over.
+  console_.err << "\r\x1b[K" << CutLines(text, ColumnsOf(console_)) << std::flush;
+}
+
+void ProgressLine::Clear() {
+  if (drawn_ != kNever) console_.err << "\r\x1b[K" << std::flush;
+  drawn_ = kNever;
 }
 
 }  // namespace penstock::cli

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <ostream>
+#include <string_view>
 
 #include "common/clock.h"
 
@@ -29,6 +30,27 @@ Console ProcessConsole();
 
 // How many columns a line of `out` may have; 0: any number.
 int ColumnsOf(const Console& console);
+
+// A line on standard error that is drawn over itself, and goes in the end; nothing where that is no terminal.
+class ProgressLine {
+ public:
+  // `pause`: the least time between two drawings.
+  explicit ProgressLine(Console& console, absl::Duration pause = absl::ZeroDuration())
+      : console_(console), pause_(pause) {}
+  ~ProgressLine() { Clear(); }
+
+  // Whether it is time to draw it again.
+  bool IsDue() const;
+  void Draw(std::string_view text);
+  void Clear();
+
+ private:
+  static constexpr absl::Duration kNever = -absl::InfiniteDuration();
+
+  Console& console_;
+  const absl::Duration pause_;
+  absl::Duration drawn_ = kNever;
+};
 
 }  // namespace penstock::cli
 

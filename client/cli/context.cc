@@ -53,8 +53,8 @@ bool CommandContext::Color() const {
   return console.out_is_terminal && !IsSet("NO_COLOR") && (term == nullptr || std::string_view(term) != "dumb");
 }
 
-TableOptions CommandContext::MakeTableOptions(int indent) const {
-  return {.columns = ColumnsOf(console), .color = Color(), .headers = !globals.no_headers, .indent = indent};
+TableOptions CommandContext::MakeTableOptions() const {
+  return {.columns = ColumnsOf(console), .color = Color(), .headers = !globals.no_headers};
 }
 
 void CommandContext::Note(std::string_view text) {
@@ -82,8 +82,9 @@ absl::Status CommandContext::Confirm(bool yes, std::string_view what, std::strin
   return absl::OkStatus();
 }
 
-int CommandContext::ForEach(const std::vector<std::string>& names,
-                            const std::function<absl::Status(const std::string&)>& one) {
+absl::StatusOr<int> CommandContext::ForEach(const std::vector<std::string>& names,
+                                            const std::function<absl::Status(const std::string&)>& one) {
+  RETURN_IF_ERROR(Broker().status());
   std::vector<int> codes;
   for (const std::string& name : names) {
     const absl::Status status = one(name);

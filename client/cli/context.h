@@ -49,19 +49,21 @@ class CommandContext {
 
   absl::Time Now() const { return console.clock->Read().wall; }
   bool Color() const;
-  TableOptions MakeTableOptions(int indent = 0) const;
+  TableOptions MakeTableOptions() const;
   // Says something that is not data, on standard error.
   void Note(std::string_view text);
   void Error(const absl::Status& status);
   // OK if `yes` is set or the operator types `name`. Says first what is going to happen.
   absl::Status Confirm(bool yes, std::string_view what, std::string_view name);
-  // Does `one` for each of `names`; errors are printed as they come. 0, or what all failures have in common, or 7 if
-  // only some failed.
-  int ForEach(const std::vector<std::string>& names, const std::function<absl::Status(const std::string&)>& one);
+  // Asks the broker to do `one` for each of `names`; errors are printed as they come. 0, or what all failures have in
+  // common, or 7 if only some failed.
+  absl::StatusOr<int> ForEach(const std::vector<std::string>& names,
+                              const std::function<absl::Status(const std::string&)>& one);
 
   Globals globals;
   Console& console;
-  bool yaml_begun = false;  // an object was printed as YAML: the next is another document
+  bool yaml_begun = false;   // an object was printed as YAML: the next is another document
+  bool story_begun = false;  // a text of several lines was printed
 
  private:
   std::unique_ptr<Connection> connection_;

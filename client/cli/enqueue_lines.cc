@@ -2,15 +2,13 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <string>
 #include <utility>
 #include <vector>
 
-#include "client/cli/connection.h"
+#include "client/cli/calls.h"
 #include "client/cli/exit_code.h"
 #include "client/cli/output.h"
-#include "client/cli/table.h"
-#include "client/cli/task_options.h"
+#include "client/cli/task_fields.h"
 #include "client/client.h"
 #include "client/task_spec.h"
 #include "common/input.h"
@@ -20,8 +18,6 @@
 #include "common/text.h"
 #include "common/units.h"
 #include "fmt/format.h"
-#include "fmt/ostream.h"
-#include "penstock/v1/task_service.pb.h"
 
 namespace penstock::cli {
 namespace {
@@ -88,52 +84,10 @@ class Answers {
   std::vector<Answer> answers_ ABSL_GUARDED_BY(mu_);
 };
 
-// A line on a terminal that is drawn over and over.
-class Progress {
- public:
-  explicit Progress(Console& console) : console_(console), start_(Now()) {}
-  ~Progress() { Clear(); }
-
-  void Draw(uint64_t done, uint64_t bytes_read) {
-    if (!console_.err_is_terminal) return;
-    const absl::Duration now = Now();
-    if (now - drawn_ < kRedraw) return;
-    drawn_ = now;
-    std::string line = fmt::format("{} tasks, {}/s", FormatCount(done), FormatRate(RateOf(done)));
-    if (console_.in_bytes > 0) {
-      constexpr int kWidth = 30;
-      const double part = std::min(1.0, static_cast<double>(bytes_read) / static_cast<double>(console_.in_bytes));
-      const auto filled = static_cast<size_t>(part * kWidth);
-      line = fmt::format("[{}{}] {:3.0f}%  {}", std::string(filled, '#'), std::string(kWidth - filled, '.'), part * 100,
-                         line);
-    }
-    // A line that is broken could not be drawn over.
-    if (const int columns = ColumnsOf(console_); columns > 0) line = CutLines(line, columns);
-    fmt::print(console_.err, "\r\x1b[K{}", line);
-    console_.err.flush();
-  }
-  void Clear() {
-    if (drawn_ == kNever) return;
-    drawn_ = kNever;
-    console_.err << "\r\x1b[K" << std::flush;
-  }
-  double RateOf(uint64_t done) const { return static_cast<double>(done) / absl::ToDoubleSeconds(Elapsed()); }
-  absl::Duration Elapsed() const { return std::max(Now() - start_, absl::Milliseconds(1)); }
-
- private:
-  static constexpr absl::Duration kNever = -absl::InfiniteDuration();
-
-  absl::Duration Now() const { return console_.clock->Read().elapsed; }
-
-  Console& console_;
-  const absl::Duration start_;
-  absl::Duration drawn_ = kNever;
-};
-
 class LineEnqueuer {
  public:
   LineEnqueuer(CommandContext& context, const NewTask& model)
-      : context_(context), model_(model), list_(context, "tasks", {}), progress_(context.console), payloads_(context) {}
+      : context_(context), model_(model), list_(context, "tasks"), payloads_(context) {}
 
   absl::StatusOr<int> Run() {
     ASSIGN_OR_RETURN(client_, Client::Connect(context_.MakeClientOptions()));
@@ -178,8 +132,23 @@ class LineEnqueuer {
         Failed(answer.line, answer.result.status());
       }
     }
-    progress_.Draw(answered(), payloads_.bytes());
+    if (progress_.IsDue()) progress_.Draw(ProgressText());
   }
+
+  std::string ProgressText() const {
+    const std::string text = fmt::format("{} tasks, {}/s", FormatCount(answered()), FormatRate(RateOf(answered())));
+    const uint64_t size = context_.console.in_bytes;
+    if (size == 0) return text;
+    constexpr int kWidth = 30;
+    const double part = std::min(1.0, static_cast<double>(payloads_.bytes()) / static_cast<double>(size));
+    const auto filled = static_cast<size_t>(part * kWidth);
+    return fmt::format("[{}{}] {:3.0f}%  {}", std::string(filled, '#'), std::string(kWidth - filled, '.'), part * 100,
+                       text);
+  }
+  absl::Duration Elapsed() const {
+    return std::max(context_.console.clock->Read().elapsed - start_, absl::Milliseconds(1));
+  }
+  double RateOf(uint64_t tasks) const { return static_cast<double>(tasks) / absl::ToDoubleSeconds(Elapsed()); }
 
   void Succeeded(const EnqueueResult& result) {
     ++enqueued_;
@@ -189,7 +158,7 @@ class LineEnqueuer {
     item.set_task_id(result.id.ToString());
     item.set_duplicate(result.duplicate);
     item.set_replaced(result.replaced);
-    list_.Add(item, item.task_id(), {});
+    list_.Add(item, {});
   }
 
   void Failed(uint64_t line, const absl::Status& status) {
@@ -224,9 +193,8 @@ class LineEnqueuer {
       context_.Error(Annotate(Explain(failure_), fmt::format("line {} and what follows it", first_lost_)));
     }
     if (!input_.ok()) context_.Error(input_);
-    std::string text =
-        fmt::format("enqueued {} in {}, {}/s", CountOf(enqueued_ - duplicates_, "task"),
-                    penstock::FormatDuration(progress_.Elapsed()), FormatRate(progress_.RateOf(enqueued_)));
+    std::string text = fmt::format("enqueued {} in {}, {}/s", CountOf(enqueued_ - duplicates_, "task"),
+                                   penstock::FormatDuration(Elapsed()), FormatRate(RateOf(enqueued_)));
     if (duplicates_ > 0) text += fmt::format("; {} were there already", FormatCount(duplicates_));
     if (failed() > 0) text += fmt::format("; {} failed", FormatCount(failed()));
     if (stopped_early_) text += fmt::format("; stopped after line {}", FormatCount(payloads_.line()));
@@ -236,7 +204,8 @@ class LineEnqueuer {
   CommandContext& context_;
   const NewTask& model_;
   ListPrinter list_;
-  Progress progress_;
+  const absl::Duration start_ = context_.console.clock->Read().elapsed;
+  ProgressLine progress_{context_.console, kRedraw};
   Answers answers_;
   Payloads payloads_;
   uint64_t sent_ = 0;
@@ -292,14 +261,13 @@ absl::StatusOr<int> EnqueueLinesAtOnce(CommandContext& context, const NewTask& m
   }
   v1::EnqueueManyResponse response;
   if (!lines.empty()) {
-    ASSIGN_OR_RETURN(Connection * broker, context.Broker());
-    absl::StatusOr<v1::EnqueueManyResponse> answer = broker->Call(&TaskStub::EnqueueMany, request);
+    absl::StatusOr<v1::EnqueueManyResponse> answer = Call(context, &TaskStub::EnqueueMany, request);
     if (!answer.ok()) return NameLine(answer.status(), lines);
     response = *std::move(answer);
   }
   if (context.globals.format != Format::kTable) {
-    ListPrinter list(context, "tasks", {});
-    for (const v1::EnqueueResult& result : response.results()) list.Add(result, result.task_id(), {});
+    ListPrinter list(context, "tasks");
+    for (const v1::EnqueueResult& result : response.results()) list.Add(result, {});
     list.Finish();
   }
   context.Note(fmt::format("enqueued {} at once", CountOf(lines.size(), "task")));

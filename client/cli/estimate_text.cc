@@ -24,6 +24,14 @@ std::string Rounded(absl::Duration duration) {
   return penstock::FormatDuration(absl::Milliseconds(std::round(millis / unit) * unit));
 }
 
+// "12 of its queue", "about 12 of its queue (3 to 40)", "none".
+std::string PositionText(const v1::QueuePosition& position) {
+  if (position.high() == 0) return "none";
+  if (position.low() == position.high()) return fmt::format("{} of its queue", FormatCount(position.expected()));
+  return fmt::format("about {} of its queue ({} to {})", FormatCount(position.expected()), FormatCount(position.low()),
+                     FormatCount(position.high()));
+}
+
 }  // namespace
 
 std::string EstimateText(const v1::TimeEstimate& estimate) {
@@ -34,13 +42,6 @@ std::string EstimateText(const v1::TimeEstimate& estimate) {
   return fmt::format("about {} ({} to {})", Rounded(FromProto(estimate.expected())), Rounded(low), Rounded(high));
 }
 
-std::string PositionText(const v1::QueuePosition& position) {
-  if (position.high() == 0) return "none";
-  if (position.low() == position.high()) return fmt::format("{} of its queue", FormatCount(position.expected()));
-  return fmt::format("about {} of its queue ({} to {})", FormatCount(position.expected()), FormatCount(position.low()),
-                     FormatCount(position.high()));
-}
-
 std::string EndText(const v1::QueuePause& pause, absl::Time now) {
   if (!pause.has_end_time()) return "until it is resumed";
   const absl::Duration left = std::max(FromProto(pause.end_time()) - now, absl::ZeroDuration());
@@ -48,25 +49,22 @@ std::string EndText(const v1::QueuePause& pause, absl::Time now) {
 }
 
 std::string ExplainLines(const CommandContext& context, const v1::ExplainTaskResponse& explain, int width) {
-  std::string text;
-  const auto fact = [&](std::string_view label, std::string_view value) {
-    text += fmt::format("{:<{}} {}\n", label, width, value);
-  };
+  Facts facts(width);
   std::string label = "waits";
   for (const v1::WaitReason& reason : explain.reasons()) {
     // The position says it with more care.
     if (reason.code() == v1::WaitReason::CODE_TURN) continue;
-    fact(label, Paint(Printable(reason.text()), Style::kYellow, context.Color()));
+    facts.Add(label, Paint(Printable(reason.text()), Style::kYellow, context.Color()));
     label.clear();
     if (reason.task_ids_size() > 0 && reason.code() == v1::WaitReason::CODE_THROTTLED) {
       const std::vector<std::string> tasks(reason.task_ids().begin(), reason.task_ids().end());
-      fact("", "  by " + absl::StrJoin(tasks, ", "));
+      facts.Add("", "  by " + absl::StrJoin(tasks, ", "));
     }
   }
-  if (!explain.has_position()) return text;
-  fact("before", PositionText(explain.position()));
-  fact("starts", explain.has_starts_in() ? EstimateText(explain.starts_in()) : "nobody can tell");
-  return text;
+  if (!explain.has_position()) return facts.text;
+  facts.Add("before", PositionText(explain.position()));
+  facts.Add("starts", explain.has_starts_in() ? EstimateText(explain.starts_in()) : "nobody can tell");
+  return facts.text;
 }
 
 }  // namespace penstock::cli

@@ -13,8 +13,6 @@ namespace penstock::cli {
 
 // "about 12s (8s to 20s)"; "at once". Two digits: nobody knows more.
 std::string EstimateText(const v1::TimeEstimate& estimate);
-// "12 of its queue", "about 12 of its queue (3 to 40)", "none".
-std::string PositionText(const v1::QueuePosition& position);
 // "for another 30s"; "until it is resumed".
 std::string EndText(const v1::QueuePause& pause, absl::Time now);
 // The lines of a task's story that say why it is not running and when it will be; empty: it runs or is finished.

@@ -6,45 +6,28 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
 #include "client/cli/exit_code.h"
+#include "client/cli/table.h"
 #include "fmt/format.h"
 
 namespace penstock::cli {
 namespace {
 
 // Where descriptions begin.
-constexpr size_t kTextColumn = 28;
-constexpr size_t kLineWidth = 100;
+constexpr int kTextColumn = 28;
+constexpr int kLineWidth = 100;
 
 // "  names          text", the text broken into lines where need be.
 std::string Entry(const std::string& names, const std::string& text) {
-  std::string result = "  " + names;
-  if (result.size() + 2 > kTextColumn)
-    result += '\n' + std::string(kTextColumn, ' ');
-  else
-    result.append(kTextColumn - result.size(), ' ');
-  size_t at = kTextColumn;
-  bool first = true;
-  for (const std::string& word : std::vector<std::string>(absl::StrSplit(text, ' '))) {
-    if (!first && at + 1 + word.size() > kLineWidth) {
-      result += '\n' + std::string(kTextColumn, ' ');
-      at = kTextColumn;
-    } else if (!first) {
-      result += ' ';
-      ++at;
-    }
-    result += word;
-    at += word.size();
-    first = false;
-  }
-  return result + '\n';
+  const std::string front = "  " + names;
+  // The text as if it stood alone, with room for what comes before it.
+  std::string lines = Wrap(std::string(kTextColumn, ' ') + text, kLineWidth, kTextColumn) + '\n';
+  return front.size() + 2 > kTextColumn ? front + '\n' + lines : lines.replace(0, front.size(), front);
 }
 
-std::string NamesOf(const CLI::Option& option) {
-  std::vector<std::string> names;
-  for (const std::string& name : option.get_snames()) names.push_back("-" + name);
-  for (const std::string& name : option.get_lnames()) names.push_back("--" + name);
-  const std::string joined = fmt::format("{}{}", option.get_snames().empty() ? "    " : "", fmt::join(names, ", "));
-  return TakesValue(option) ? joined + " " + option.get_type_name() : joined;
+std::string NamesAndType(const CLI::Option& option) {
+  const std::string names =
+      (option.get_snames().empty() ? "    " : "") + fmt::format("{}", fmt::join(NamesOf(option), ", "));
+  return TakesValue(option) ? names + " " + option.get_type_name() : names;
 }
 
 std::string TextOf(const CLI::Option& option) {
@@ -86,9 +69,7 @@ class HelpFormatter : public CLI::FormatterBase {
       for (const CLI::App* command : commands) help += Entry(command->get_name(), command->get_description());
     }
     std::string options;
-    for (const CLI::Option* option : OptionsOf(*app, false)) {
-      if (is_root || option != app->get_help_ptr()) options += Entry(NamesOf(*option), TextOf(*option));
-    }
+    for (const CLI::Option* option : OptionsOf(*app, false)) options += Entry(NamesAndType(*option), TextOf(*option));
     if (!options.empty())
       help += (is_root ? "\nOptions of every command (and what sets them for all):\n" : "\nOptions:\n") + options;
     if (is_root) {
@@ -126,15 +107,27 @@ std::shared_ptr<CLI::FormatterBase> MakeHelpFormatter() { return std::make_share
 
 bool TakesValue(const CLI::Option& option) { return option.get_items_expected_max() > 0; }
 
+std::vector<std::string> NamesOf(const CLI::Option& option) {
+  std::vector<std::string> names;
+  for (const std::string& name : option.get_snames()) names.push_back("-" + name);
+  for (const std::string& name : option.get_lnames()) names.push_back("--" + name);
+  return names;
+}
+
 std::vector<const CLI::Option*> OptionsOf(const CLI::App& app, bool positional) {
-  return app.get_options([positional](const CLI::Option* option) {
-    return option->get_positional() == positional && !option->get_group().empty();
+  return app.get_options([&app, positional](const CLI::Option* option) {
+    const bool is_inherited = app.get_parent() != nullptr && option == app.get_help_ptr();
+    return option->get_positional() == positional && !option->get_group().empty() && !is_inherited;
   });
+}
+
+std::string PathOf(const CLI::App& app) {
+  return app.get_parent() == nullptr ? "" : PathOf(*app.get_parent()) + " " + app.get_name();
 }
 
 std::string Nearest(const std::string& word, const std::vector<std::string>& candidates) {
   std::string nearest;
-  size_t least = std::max<size_t>(word.size() / 2, 1) + 1;
+  size_t least = std::max<size_t>(word.find_first_not_of('-') == 0 ? word.size() / 2 : word.size() / 3, 1) + 1;
   for (const std::string& candidate : candidates) {
     const size_t distance = absl::StartsWith(candidate, word) ? 1 : Distance(word, candidate);
     if (distance >= least) continue;

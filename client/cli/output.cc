@@ -95,10 +95,10 @@ std::string ToYaml(const google::protobuf::Message& message) { return YamlOf(ToT
 
 namespace {
 
-absl::Status PrintTree(CommandContext& context, const std::function<Json()>& tree, std::string_view name,
-                       const std::function<std::string()>& table) {
+void Print(CommandContext& context, Format format, const std::function<Json()>& tree, std::string_view name,
+           const std::function<std::string()>& table) {
   std::ostream& out = context.console.out;
-  switch (context.globals.format) {
+  switch (format) {
     case Format::kTable:
       out << table();
       break;
@@ -114,36 +114,61 @@ absl::Status PrintTree(CommandContext& context, const std::function<Json()>& tre
       out << YamlOf(tree()) << "\n";
       break;
     case Format::kName:
-      if (name.empty()) return absl::InvalidArgumentError(kHasNoName);
-      out << name << "\n";
+      if (!name.empty()) out << name << "\n";
       break;
   }
-  out.flush();
+}
+
+absl::Status PrintOne(CommandContext& context, const std::function<Json()>& tree, std::string_view name,
+                      const std::function<std::string()>& table) {
+  if (context.globals.format == Format::kName && name.empty()) return absl::InvalidArgumentError(kHasNoName);
+  Print(context, context.globals.format, tree, name, table);
+  context.console.out.flush();
   return absl::OkStatus();
+}
+
+// Of a message of the API: its first field is its name, or its number.
+std::string NameOf(const google::protobuf::Message& message) {
+  const google::protobuf::FieldDescriptor* const name = message.GetDescriptor()->field(0);
+  const google::protobuf::Reflection& reflection = *message.GetReflection();
+  return name->cpp_type() == google::protobuf::FieldDescriptor::CPPTYPE_STRING
+             ? reflection.GetString(message, name)
+             : std::to_string(reflection.GetUInt32(message, name));
 }
 
 }  // namespace
 
 absl::Status PrintMessage(CommandContext& context, const google::protobuf::Message& message, std::string_view name,
                           const std::function<std::string()>& table) {
-  return PrintTree(
+  return PrintOne(
       context, [&] { return ToTree(message); }, name, table);
+}
+
+absl::Status PrintStory(CommandContext& context, const google::protobuf::Message& message, std::string_view name,
+                        const std::function<std::string()>& table) {
+  if (context.globals.format == Format::kTable && std::exchange(context.story_begun, true)) context.console.out << "\n";
+  return PrintMessage(context, message, name, table);
+}
+
+void PrintEvent(CommandContext& context, const google::protobuf::Message& message, std::string_view name,
+                const std::function<std::string()>& table) {
+  // What follows has no end that a single JSON value could wait for.
+  const Format format = context.globals.format == Format::kJson ? Format::kJsonl : context.globals.format;
+  Print(
+      context, format, [&] { return ToTree(message); }, name, table);
 }
 
 absl::Status PrintObject(CommandContext& context, const std::string& json, std::string_view name,
                          const std::function<std::string()>& table) {
-  return PrintTree(
+  return PrintOne(
       context, [&] { return Json::parse(json, nullptr, /*allow_exceptions=*/false); }, name, table);
 }
 
-ListPrinter::ListPrinter(CommandContext& context, std::string_view things, std::vector<Column> columns)
-    : context_(context), things_(things), table_(std::move(columns)) {}
-
-void ListPrinter::Add(const google::protobuf::Message& item, std::string_view name, std::vector<Cell> cells) {
+void ListPrinter::Add(const google::protobuf::Message& item, const Row& row) {
   std::ostream& out = context_.console.out;
   switch (context_.globals.format) {
     case Format::kTable:
-      table_.AddRow(std::move(cells));
+      table_.Add(row);
       break;
     case Format::kJson:
       out << (any_ ? ",\n    " : "{\n  \"items\": [\n    ") << Indented(Dump(ToTree(item), 2), 4);
@@ -155,7 +180,7 @@ void ListPrinter::Add(const google::protobuf::Message& item, std::string_view na
       out << (any_ ? "  - " : "items:\n  - ") << Indented(YamlOf(ToTree(item)), 4) << "\n";
       break;
     case Format::kName:
-      out << name << "\n";
+      out << NameOf(item) << "\n";
       break;
   }
   any_ = true;
@@ -187,6 +212,10 @@ void ListPrinter::Finish(std::string_view next_page_token) {
     context_.Note(
         fmt::format("there are more {}: --page-token {} goes on, --limit 0 shows all", things_, next_page_token));
   }
+}
+
+void Facts::Add(std::string_view label, std::string_view fact) {
+  if (!fact.empty()) text += fmt::format("{:<{}} {}\n", label, label_width_, fact);
 }
 
 absl::Status PrintBytes(CommandContext& context, std::string_view bytes, std::string_view what,

@@ -32,6 +32,15 @@ inline constexpr char kHasNoName[] = "this has no name: use another --output tha
 absl::Status PrintMessage(CommandContext& context, const google::protobuf::Message& message, std::string_view name,
                           const std::function<std::string()>& table);
 
+// The same of one of several things whose texts have several lines: a blank one stands between them.
+absl::Status PrintStory(CommandContext& context, const google::protobuf::Message& message, std::string_view name,
+                        const std::function<std::string()>& table);
+
+// The same of one of many messages that come as things happen, which nobody waits for: JSON is a line each, and what
+// has no name is left out by -o name.
+void PrintEvent(CommandContext& context, const google::protobuf::Message& message, std::string_view name,
+                const std::function<std::string()>& table);
+
 // The same for what is no message of the API: `json` is the text of one JSON object.
 absl::Status PrintObject(CommandContext& context, const std::string& json, std::string_view name,
                          const std::function<std::string()>& table);
@@ -41,10 +50,10 @@ absl::Status PrintObject(CommandContext& context, const std::string& json, std::
 class ListPrinter {
  public:
   // `things`: what there is none of when the list is empty, for instance "queues".
-  ListPrinter(CommandContext& context, std::string_view things, std::vector<Column> columns);
+  ListPrinter(CommandContext& context, std::string_view things) : context_(context), things_(things) {}
 
-  // `cells` as the columns.
-  void Add(const google::protobuf::Message& item, std::string_view name, std::vector<Cell> cells);
+  // An item's name is its first field. All rows have the same columns.
+  void Add(const google::protobuf::Message& item, const Row& row);
   // Call it once, at the end. With a token, tables are followed by a hint on standard error.
   void Finish(std::string_view next_page_token = "");
 
@@ -53,6 +62,17 @@ class ListPrinter {
   const std::string things_;
   Table table_;
   bool any_ = false;
+};
+
+// Facts about one thing, a line each: a label, and what it is. Nothing is said about what is empty.
+class Facts {
+ public:
+  explicit Facts(int label_width) : label_width_(label_width) {}
+  void Add(std::string_view label, std::string_view fact);
+  std::string text;
+
+ private:
+  const int label_width_;
 };
 
 // A payload or a result. To `file`, or as it is to standard output; if that is a terminal, text only

@@ -1,19 +1,15 @@
-#include "client/cli/queue_watch.h"
+// queue watch.
 
 #include <utility>
 
 #include "absl/time/clock.h"
-#include "client/cli/connection.h"
-#include "client/cli/exit_code.h"
-#include "client/cli/output.h"
+#include "client/cli/command.h"
+#include "client/cli/commands.h"
 #include "client/cli/task_view.h"
 #include "client/proto_time.h"
 #include "common/clock.h"
-#include "common/status.h"
 #include "common/units.h"
 #include "fmt/format.h"
-#include "fmt/ostream.h"
-#include "penstock/v1/task_service.pb.h"
 
 namespace penstock::cli {
 namespace {
@@ -21,13 +17,12 @@ namespace {
 // Between two attempts to reach a broker that has gone away.
 constexpr absl::Duration kPause = absl::Milliseconds(500);
 
+// Prints tasks of a queue as they finish, until --timeout has passed or somebody interrupts it. A broker that goes away
+// is waited for; what was missed is told on standard error.
 class QueueWatch {
  public:
-  QueueWatch(CommandContext& context, const QueueWatchOptions& options) : context_(context) {
-    request_.set_queue(options.queue);
-    request_.set_type(options.type);
-    for (v1::TaskState state : options.states) request_.add_states(state);
-  }
+  QueueWatch(CommandContext& context, const v1::SubscribeTasksRequest& request)
+      : context_(context), request_(request) {}
 
   absl::StatusOr<int> Run() {
     const absl::Duration deadline = context_.WaitDeadline();
@@ -47,50 +42,46 @@ class QueueWatch {
   void Take(const v1::SubscribeTasksResponse& response) {
     heard_ = true;
     if (std::exchange(away_, false)) context_.Note("-- the broker is back");
-    for (const v1::TaskEvent& event : response.events()) Print(event);
+    for (const v1::TaskEvent& event : response.events()) {
+      PrintEvent(context_, event, event.task_id(), [&] { return Line(event); });
+    }
     context_.console.out.flush();
     if (response.missed() > 0) {
       context_.Note(fmt::format("-- {} more finished while this was too slow", FormatCount(response.missed())));
     }
   }
 
-  void Print(const v1::TaskEvent& event) {
-    std::ostream& out = context_.console.out;
-    switch (context_.globals.format) {
-      case Format::kTable: {
-        std::string how =
-            Paint(fmt::format("{:<9}", StateWord(event.state())), StyleOf(event.state()), context_.Color());
-        if (event.state() == v1::TASK_STATE_DEAD) how += " (" + ReasonWord(event.dead_reason()) + ")";
-        fmt::print(out, "{}  {}  {}  attempt {}  {}\n",
-                   absl::FormatTime("%H:%M:%E3S", FromProto(event.time()), absl::LocalTimeZone()), event.task_id(),
-                   Printable(event.type()), event.attempt(), how);
-        break;
-      }
-      case Format::kYaml:
-        if (std::exchange(context_.yaml_begun, true)) out << "---\n";
-        out << ToYaml(event);
-        break;
-      // What follows has no end that a single JSON value could wait for.
-      case Format::kJson:
-      case Format::kJsonl:
-        out << ToJson(event, false) << "\n";
-        break;
-      case Format::kName:
-        out << event.task_id() << "\n";
-        break;
-    }
+  std::string Line(const v1::TaskEvent& event) const {
+    std::string how = Paint(fmt::format("{:<9}", StateWord(event.state())), StyleOf(event.state()), context_.Color());
+    if (event.state() == v1::TASK_STATE_DEAD) how += " (" + ReasonWord(event.dead_reason()) + ")";
+    return fmt::format("{}  {}  {}  attempt {}  {}\n",
+                       absl::FormatTime("%H:%M:%E3S", FromProto(event.time()), absl::LocalTimeZone()), event.task_id(),
+                       Printable(event.type()), event.attempt(), how);
   }
 
   CommandContext& context_;
-  v1::SubscribeTasksRequest request_;
+  const v1::SubscribeTasksRequest& request_;
   bool heard_ = false;
   bool away_ = false;
 };
 
+absl::StatusOr<int> WatchQueue(CommandContext& context, const v1::SubscribeTasksRequest& request) {
+  return QueueWatch(context, request).Run();
+}
+
 }  // namespace
 
-absl::StatusOr<int> WatchQueue(CommandContext& context, const QueueWatchOptions& options) {
-  return QueueWatch(context, options).Run();
+void AddQueueWatchCommand(const CommandGroup& group) {
+  auto [watch, watched] =
+      group.Add("watch", "Tells of tasks as they finish, from now on; until --timeout or Ctrl-C",
+                "penstock queue watch mail\npenstock queue watch mail --state dead -o jsonl", WatchQueue);
+  AddField(watch, &watched, "QUEUE", "queue", "Its name")->required();
+  AddField(watch, &watched, "--type TYPE", "type", "Only tasks of this type");
+  const auto add_state = [request = &watched](int word) {
+    constexpr v1::TaskState kEnds[] = {v1::TASK_STATE_COMPLETED, v1::TASK_STATE_CANCELLED, v1::TASK_STATE_DEAD};
+    request->add_states(kEnds[word]);
+  };
+  AddWord(watch, "--state", "completed|cancelled|dead", add_state, "Only tasks that finish so");
 }
 
 }  // namespace penstock::cli

@@ -1,29 +1,20 @@
-#include "CLI/CLI.hpp"
+// status and limits: what the broker says of itself.
+
 #include "absl/time/clock.h"
-#include "client/cli/arguments.h"
+#include "client/cli/command.h"
 #include "client/cli/commands.h"
-#include "client/cli/connection.h"
-#include "client/cli/exit_code.h"
-#include "client/cli/output.h"
 #include "client/cli/status_screen.h"
-#include "common/status.h"
-#include "fmt/format.h"
 
 namespace penstock::cli {
 namespace {
 
-struct StatusOptions {
+struct StatusArguments {
   std::optional<absl::Duration> watch;
-  std::optional<int> max_queues;
-  std::optional<int> max_workers;
+  v1::GetStatusRequest request;
 };
 
-absl::StatusOr<int> ShowStatus(CommandContext& context, const StatusOptions& options, bool redraw) {
-  ASSIGN_OR_RETURN(Connection * broker, context.Broker());
-  v1::GetStatusRequest request;
-  request.set_max_queues(options.max_queues.value_or(20));
-  request.set_max_workers(options.max_workers.value_or(20));
-  ASSIGN_OR_RETURN(const v1::GetStatusResponse status, broker->Call(&AdminStub::GetStatus, request));
+absl::StatusOr<int> ShowStatus(CommandContext& context, const v1::GetStatusRequest& request, bool redraw) {
+  ASSIGN_OR_RETURN(const v1::GetStatusResponse status, Call(context, &AdminStub::GetStatus, request));
   RETURN_IF_ERROR(PrintMessage(context, status, "", [&] {
     const TableOptions table = context.MakeTableOptions();
     const std::string screen = RenderStatus(status, {.endpoint = context.globals.endpoint,
@@ -37,43 +28,60 @@ absl::StatusOr<int> ShowStatus(CommandContext& context, const StatusOptions& opt
   return IsHealthy(status) ? kExitOk : kExitFailed;
 }
 
-// Until it is interrupted: a broker that restarts is waited for.
-absl::StatusOr<int> WatchStatus(CommandContext& context, const StatusOptions& options) {
+// With --watch until it is interrupted: a broker that restarts is waited for.
+absl::StatusOr<int> RunStatus(CommandContext& context, const StatusArguments& arguments) {
+  if (!arguments.watch) return ShowStatus(context, arguments.request, false);
   const bool redraw = context.console.out_is_terminal && context.globals.format == Format::kTable;
   for (bool first = true;; first = false) {
     if (!first && !redraw && context.globals.format == Format::kTable) context.console.out << "\n";
-    const absl::StatusOr<int> shown = ShowStatus(context, options, redraw);
+    const absl::StatusOr<int> shown = ShowStatus(context, arguments.request, redraw);
     if (!shown.ok()) {
       if (ExitCodeOf(shown.status()) != kExitUnavailable) return shown;
       context.Error(shown.status());
     }
     if (!context.console.out) return kExitFailed;
-    absl::SleepFor(*options.watch);
+    absl::SleepFor(*arguments.watch);
   }
+}
+
+absl::Status ShowLimits(CommandContext& context, const v1::GetLimitsRequest& request) {
+  ASSIGN_OR_RETURN(const v1::GetLimitsResponse response, Call(context, &AdminStub::GetLimits, request));
+  ListPrinter list(context, "limits");
+  for (const v1::Limit& limit : response.limits()) {
+    const bool changed = limit.value() != limit.default_value();
+    list.Add(limit, {{{.title = "OPTION"}, limit.option()},
+                     {{.title = "VALUE"}, {limit.value(), changed ? Style::kBold : Style::kPlain}},
+                     {{.title = "DEFAULT"}, {limit.default_value(), Style::kDim}},
+                     {{.title = "WHAT FOR", .shrink_to = 20}, limit.description()}});
+  }
+  list.Finish();
+  return absl::OkStatus();
 }
 
 }  // namespace
 
-void AddStatusCommand(CLI::App& root, Action* action) {
-  auto options = std::make_shared<StatusOptions>();
-  CLI::App& command = AddCommand(root, "status", "Is all well? The broker, its queues and workers on one screen",
-                                 "penstock status\n"
-                                 "penstock status --watch          again every 2 s\n"
-                                 "penstock status -o json | jq .totals");
-  AddDuration(command, "--watch", &options->watch, "Show it again and again, every 2 s or as said",
+void AddStatusCommand(const CommandGroup& root) {
+  auto [status, arguments] = root.Add("status", "Is all well? The broker, its queues and workers on one screen",
+                                      "penstock status\n"
+                                      "penstock status --watch          again every 2 s\n"
+                                      "penstock status -o json | jq .totals",
+                                      RunStatus);
+  AddDuration(status, "--watch", &arguments.watch, "Show it again and again, every 2 s or as said",
               absl::Milliseconds(10))
       ->expected(0, 1)
       ->default_str("2s");
-  AddNumber(command, "--max-queues", &options->max_queues, 1, 1'000,
-            "Show at most this many queues, those with the oldest waiting tasks")
+  arguments.request.set_max_queues(20);
+  arguments.request.set_max_workers(20);
+  AddField(status, &arguments.request, "--max-queues NUMBER", "max_queues",
+           "Show at most this many queues, those with the oldest waiting tasks", 1, 1'000)
       ->default_str("20");
-  AddNumber(command, "--max-workers", &options->max_workers, 1, 1'000, "Show at most this many workers")
+  AddField(status, &arguments.request, "--max-workers NUMBER", "max_workers", "Show at most this many workers", 1,
+           1'000)
       ->default_str("20");
-  command.callback([options, action] {
-    *action = [options](CommandContext& context) {
-      return options->watch ? WatchStatus(context, *options) : ShowStatus(context, *options, false);
-    };
-  });
+}
+
+void AddLimitsCommand(const CommandGroup& root) {
+  root.Add("limits", "The limits in force at the broker, and what each is for", "penstock limits", ShowLimits);
 }
 
 }  // namespace penstock::cli

@@ -21,7 +21,48 @@ constexpr absl::Duration kQuiet = absl::Seconds(15);
 Cell Count(uint64_t count, Style style = Style::kPlain) {
   return {FormatCount(count), count == 0 ? Style::kDim : style};
 }
-Cell Rate(double rate) { return {FormatRate(rate), FormatRate(rate) == "0" ? Style::kDim : Style::kPlain}; }
+Cell RateCell(double rate) { return {FormatRate(rate), FormatRate(rate) == "0" ? Style::kDim : Style::kPlain}; }
+
+Row StatusRow(const v1::Queue& queue) {
+  const v1::QueueStats& stats = queue.stats();
+  const std::string flags = FlagsOf(queue);
+  Cell note(flags, Style::kYellow);
+  if (flags.empty() && stats.has_drained_in()) note = {"drained in " + EstimateText(stats.drained_in()), Style::kDim};
+  const std::string oldest = penstock::FormatDuration(FromProto(stats.oldest_age()));
+  return {{{.title = "NAME", .shrink_to = 12},
+           {queue.name(), stats.unhandled_types_size() > 0 ? Style::kYellow : Style::kBold}},
+          {{.title = "AVAILABLE", .right = true}, Count(stats.available())},
+          {{.title = "OLDEST", .right = true}, stats.available() > 0 ? Cell(oldest) : Cell("-", Style::kDim)},
+          {{.title = "RUNNING", .right = true}, Count(stats.running())},
+          {{.title = "SCHEDULED", .right = true, .optional = 1}, Count(stats.scheduled())},
+          {{.title = "RETRYABLE", .right = true, .optional = 3}, Count(stats.retryable(), Style::kYellow)},
+          {{.title = "DEAD", .right = true}, Count(stats.dead(), Style::kRed)},
+          {{.title = "IN/S", .right = true, .optional = 2}, RateCell(stats.enqueue_rate())},
+          {{.title = "OUT/S", .right = true, .optional = 2}, RateCell(stats.finish_rate())},
+          {{.title = "NOTES"}, note}};
+}
+
+Row StatusRow(const v1::Worker& worker) {
+  const absl::Duration silence = FromProto(worker.silence());
+  const int stuck = worker.stuck_task_ids_size();
+  std::vector<std::string> notes;
+  if (!worker.connected()) notes.push_back("disconnected");
+  if (worker.draining()) notes.push_back("draining");
+  if (stuck > 0) notes.push_back(fmt::format("{} stuck", stuck));
+  const Style style = notes.empty() ? Style::kDim : Style::kYellow;
+  // Tasks that were delivered ahead of time.
+  const int prefetched = worker.running() - worker.started();
+  if (prefetched > 0) notes.push_back(fmt::format("{} prefetched", prefetched));
+  return {{{.title = "NAME", .shrink_to = 12}, {worker.name(), Style::kBold}},
+          {{.title = "ID"}, worker.worker_id()},
+          {{.title = "SLOTS", .right = true}, fmt::format("{}/{}", worker.started() + stuck, worker.concurrency())},
+          {{.title = "HEARD", .right = true},
+           {penstock::FormatDuration(silence) + " ago", silence > kQuiet ? Style::kYellow : Style::kPlain}},
+          {{.title = "HOST:PID", .shrink_to = 10, .optional = 1}, fmt::format("{}:{}", worker.host(), worker.pid())},
+          {{.title = "QUEUES", .shrink_to = 10}, absl::StrJoin(worker.queues(), ",")},
+          {{.title = "TYPES", .shrink_to = 10}, absl::StrJoin(worker.types(), ",")},
+          {{.title = "NOTES"}, {absl::StrJoin(notes, ", "), style}}};
+}
 
 class Screen {
  public:
@@ -133,9 +174,11 @@ class Screen {
     const v1::BrokerStatus& broker = status_.broker();
     const bool low = broker.disk_free_bytes() <= broker.disk_watermark_bytes();
     Line("");
-    Line(fmt::format("  disk     {} free, enqueues stop below {}",
-                     Painted(FormatSize(broker.disk_free_bytes()), low ? Style::kRed : Style::kPlain),
-                     FormatSize(broker.disk_watermark_bytes())));
+    if (broker.disk_free_bytes() > 0 || broker.disk_watermark_bytes() > 0) {  // none: all is in memory
+      Line(fmt::format("  disk     {} free, enqueues stop below {}",
+                       Painted(FormatSize(broker.disk_free_bytes()), low ? Style::kRed : Style::kPlain),
+                       FormatSize(broker.disk_watermark_bytes())));
+    }
     Line(fmt::format("  data     {} in {}", FormatSize(broker.data_bytes()),
                      broker.data_dir().empty() ? "memory" : Printable(broker.data_dir())));
     Line(fmt::format("  memory   {}, of it {} of commands waiting", FormatSize(broker.memory_bytes()),
@@ -171,12 +214,6 @@ class Screen {
     return Wrap(text, options_.columns, 2).substr(kTitle.size());
   }
 
-  static Cell NoteOf(const v1::Queue& queue) {
-    const std::string flags = FlagsOf(queue);
-    if (!flags.empty() || !queue.stats().has_drained_in()) return {flags, Style::kYellow};
-    return {"drained in " + EstimateText(queue.stats().drained_in()), Style::kDim};
-  }
-
   void AddQueues() {
     Line("");
     Line(Painted("QUEUES", Style::kBold) + Totals());
@@ -186,27 +223,8 @@ class Screen {
           "hello");
       return;
     }
-    Table table({{.title = "NAME", .shrink_to = 12},
-                 {.title = "AVAILABLE", .right = true},
-                 {.title = "OLDEST", .right = true},
-                 {.title = "RUNNING", .right = true},
-                 {.title = "SCHEDULED", .right = true, .optional = 1},
-                 {.title = "RETRYABLE", .right = true, .optional = 3},
-                 {.title = "DEAD", .right = true},
-                 {.title = "IN/S", .right = true, .optional = 2},
-                 {.title = "OUT/S", .right = true, .optional = 2},
-                 {.title = "NOTES"}});
-    for (int i = 0; i < queues_max_; ++i) {
-      const v1::Queue& queue = *queues_[static_cast<size_t>(i)];
-      const v1::QueueStats& stats = queue.stats();
-      const Style name_style = stats.unhandled_types_size() > 0 ? Style::kYellow : Style::kBold;
-      table.AddRow({Cell(queue.name(), name_style), Count(stats.available()),
-                    stats.available() > 0 ? Cell(penstock::FormatDuration(FromProto(stats.oldest_age())))
-                                          : Cell("-", Style::kDim),
-                    Count(stats.running()), Count(stats.scheduled()), Count(stats.retryable(), Style::kYellow),
-                    Count(stats.dead(), Style::kRed), Rate(stats.enqueue_rate()), Rate(stats.finish_rate()),
-                    NoteOf(queue)});
-    }
+    Table table;
+    for (int i = 0; i < queues_max_; ++i) table.Add(StatusRow(*queues_[static_cast<size_t>(i)]));
     text_ += table.Render(MakeTableOptions());
     if (queues_max_ < status_.queue_count()) {
       Line(fmt::format("  and {} more: penstock queue list",
@@ -230,39 +248,14 @@ class Screen {
       Line("  none: nothing runs until one connects, for instance: penstock-worker --config worker.yaml");
       return;
     }
-    Table table({{.title = "NAME", .shrink_to = 12},
-                 {.title = "ID"},
-                 {.title = "SLOTS", .right = true},
-                 {.title = "HEARD", .right = true},
-                 {.title = "HOST:PID", .shrink_to = 10, .optional = 1},
-                 {.title = "QUEUES", .shrink_to = 10},
-                 {.title = "TYPES", .shrink_to = 10},
-                 {.title = "NOTES"}});
-    for (int i = 0; i < workers_max_; ++i) AddWorker(status_.workers(i), &table);
+    Table table;
+    table.SetColumns(StatusRow(v1::Worker()));  // titles also where there is no room for a row
+    for (int i = 0; i < workers_max_; ++i) table.Add(StatusRow(status_.workers(i)));
     text_ += table.Render(MakeTableOptions());
     if (workers_max_ < status_.worker_count()) {
       Line(fmt::format("  and {} more: penstock worker list",
                        FormatCount(static_cast<uint64_t>(status_.worker_count() - workers_max_))));
     }
-  }
-
-  void AddWorker(const v1::Worker& worker, Table* table) {
-    const absl::Duration silence = FromProto(worker.silence());
-    const int stuck = worker.stuck_task_ids_size();
-    std::vector<std::string> notes;
-    if (!worker.connected()) notes.push_back("disconnected");
-    if (worker.draining()) notes.push_back("draining");
-    if (stuck > 0) notes.push_back(fmt::format("{} stuck", stuck));
-    // Tasks that were delivered ahead of time.
-    if (worker.running() > worker.started())
-      notes.push_back(fmt::format("{} prefetched", worker.running() - worker.started()));
-    const bool odd = !worker.connected() || worker.draining() || stuck > 0;
-    table->AddRow({Cell(worker.name(), Style::kBold), worker.worker_id(),
-                   Cell(fmt::format("{}/{}", worker.started() + stuck, worker.concurrency())),
-                   Cell(penstock::FormatDuration(silence) + " ago", silence > kQuiet ? Style::kYellow : Style::kPlain),
-                   Cell(fmt::format("{}:{}", worker.host(), worker.pid())), Cell(absl::StrJoin(worker.queues(), ",")),
-                   Cell(absl::StrJoin(worker.types(), ",")),
-                   Cell(absl::StrJoin(notes, ", "), odd ? Style::kYellow : Style::kDim)});
   }
 
   const v1::GetStatusResponse& status_;

@@ -14,7 +14,7 @@ class Queue;
 
 namespace penstock::cli {
 
-enum class QueueOrder { kOldest, kName, kAvailable, kRunning, kDead, kIn, kOut };
+enum class QueueOrder { kOldest, kAvailable, kRunning, kDead, kIn, kOut, kName };
 
 struct ScreenOptions {
   std::string endpoint;

@@ -4,7 +4,7 @@
 #include <cstddef>
 #include <set>
 
-#include "client/cli/character_width.h"
+#include "common/utf8.h"
 #include "fmt/format.h"
 
 namespace penstock::cli {
@@ -37,22 +37,9 @@ std::string_view SequenceOf(Style style) {
 
 // Bytes of the UTF-8 character that `text` begins with; 0: none does.
 size_t CharacterBytes(std::string_view text) {
-  const auto byte = [&](size_t i) { return i < text.size() ? static_cast<unsigned char>(text[i]) : 0u; };
-  const auto follows = [&](size_t i) { return (byte(i) & 0xc0u) == 0x80u; };
-  const unsigned first = byte(0);
-  if (first < 0x80) return 1;
-  if (first >= 0xc2 && first <= 0xdf) return follows(1) ? 2 : 0;
-  if (first >= 0xe0 && first <= 0xef) {
-    const bool overlong = first == 0xe0 && byte(1) < 0xa0;
-    const bool surrogate = first == 0xed && byte(1) > 0x9f;
-    return follows(1) && follows(2) && !overlong && !surrogate ? 3 : 0;
-  }
-  if (first >= 0xf0 && first <= 0xf4) {
-    const bool overlong = first == 0xf0 && byte(1) < 0x90;
-    const bool beyond = first == 0xf4 && byte(1) > 0x8f;
-    return follows(1) && follows(2) && follows(3) && !overlong && !beyond ? 4 : 0;
-  }
-  return 0;
+  const auto first = static_cast<unsigned char>(text[0]);
+  const size_t bytes = first < 0xc0 ? 1 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
+  return IsUtf8(text.substr(0, bytes)) ? bytes : 0;
 }
 
 // C0, DEL, and C1, which some terminals obey too.
@@ -211,6 +198,18 @@ void Table::AddRow(std::vector<Cell> cells) {
   cells.resize(columns_.size(), Cell(""));
   for (Cell& cell : cells) cell.text = Printable(cell.text);
   rows_.push_back(std::move(cells));
+}
+
+void Table::Add(const Row& row) {
+  SetColumns(row);
+  std::vector<Cell> cells;
+  for (const ColumnCell& entry : row) cells.push_back(entry.cell);
+  AddRow(std::move(cells));
+}
+
+void Table::SetColumns(const Row& row) {
+  columns_.clear();
+  for (const ColumnCell& entry : row) columns_.push_back(entry.column);
 }
 
 std::vector<int> Table::Widths(const TableOptions& options) const {

@@ -25,7 +25,10 @@ std::string Printable(std::string_view text, bool lines = false);
 // Valid UTF-8 without control characters other than line breaks and tabs.
 bool IsText(std::string_view bytes);
 
-// Columns that `text` takes (character_width.h). Escape sequences of colours take none, and are never cut.
+// Columns of a terminal that a character of UTF-8 takes: 2 for those of East Asia and emoji, 0 for accents and the like
+// that go with the one before, otherwise 1. What wcwidth(3) says, without a locale.
+int WidthOfCharacter(std::string_view character);
+// Columns that `text` takes. Escape sequences of colours take none, and are never cut.
 int WidthOf(std::string_view text);
 // The first `columns` columns of printable `text`; what is cut off leaves an ellipsis.
 std::string Cut(std::string_view text, int columns);
@@ -53,6 +56,13 @@ struct Column {
   int optional = 0;
 };
 
+// What a list shows of an item: its cells, each with its column.
+struct ColumnCell {
+  Column column;
+  Cell cell;
+};
+using Row = std::vector<ColumnCell>;
+
 struct TableOptions {
   int columns = 0;  // 0: any width
   bool color = false;
@@ -64,11 +74,13 @@ struct TableOptions {
 // middle, and so that they still differ, if there is a way. Used by one thread.
 class Table {
  public:
-  explicit Table(std::vector<Column> columns) : columns_(std::move(columns)) {}
+  explicit Table(std::vector<Column> columns = {}) : columns_(std::move(columns)) {}
 
   // One cell for each column. Their texts are made printable.
   void AddRow(std::vector<Cell> cells);
-  bool empty() const { return rows_.empty(); }
+  // The same for a table that has the columns of its rows.
+  void Add(const Row& row);
+  void SetColumns(const Row& row);
   std::string Render(const TableOptions& options) const;
 
  private:

@@ -1,19 +1,15 @@
+// task, but for its commands list, update and delete; and explain.
+
 #include <algorithm>
 #include <optional>
 
-#include "CLI/CLI.hpp"
-#include "client/cli/arguments.h"
+#include "client/cli/command.h"
 #include "client/cli/commands.h"
-#include "client/cli/connection.h"
-#include "client/cli/exit_code.h"
-#include "client/cli/output.h"
-#include "client/cli/task_lists.h"
 #include "client/cli/task_view.h"
 #include "client/cli/task_wait.h"
 #include "client/proto_time.h"
-#include "common/status.h"
+#include "common/random.h"
 #include "fmt/format.h"
-#include "fmt/ostream.h"
 
 namespace penstock::cli {
 namespace {
@@ -23,81 +19,45 @@ constexpr absl::Duration kTailEvery = absl::Milliseconds(500);
 // How often `task wait` looks whether a task waits for something outside.
 constexpr absl::Duration kLookEvery = absl::Seconds(5);
 
+using Ids = std::vector<std::string>;
+
 absl::StatusOr<v1::Task> GetTask(CommandContext& context, const std::string& id, bool include_payload) {
-  ASSIGN_OR_RETURN(Connection * broker, context.Broker());
   v1::GetTaskRequest request;
   request.set_task_id(id);
   request.set_include_payload(include_payload);
-  ASSIGN_OR_RETURN(v1::GetTaskResponse response, broker->Call(&TaskStub::GetTask, request));
+  ASSIGN_OR_RETURN(v1::GetTaskResponse response, Call(context, &TaskStub::GetTask, request));
   return std::move(*response.mutable_task());
 }
 
-// Why a task waits, where it stands, and when it may start; nothing if it does not wait, or nobody can say.
-std::optional<v1::ExplainTaskResponse> ExplainTask(CommandContext& context, const v1::Task& task) {
+// With why it waits, where it stands, and when it may start, if it waits and somebody can say.
+std::string RenderWithReasons(CommandContext& context, const v1::Task& task) {
   const bool waits = task.state() == v1::TASK_STATE_SCHEDULED || task.state() == v1::TASK_STATE_AVAILABLE ||
                      task.state() == v1::TASK_STATE_RETRYABLE;
-  if (!waits) return std::nullopt;
-  auto broker = context.Broker();
-  if (!broker.ok()) return std::nullopt;
-  v1::ExplainTaskRequest request;
-  request.set_task_id(task.task_id());
-  auto explain = (*broker)->Call(&TaskStub::ExplainTask, request);
-  if (!explain.ok()) return std::nullopt;
-  return *std::move(explain);
+  if (!waits) return RenderTask(context, task);
+  const auto explain = Call(context, &TaskStub::ExplainTask, task.task_id());
+  return RenderTask(context, task, explain.ok() ? &*explain : nullptr);
 }
 
-absl::Status PrintTask(CommandContext& context, const v1::Task& task) {
-  return PrintMessage(context, task, task.task_id(), [&] {
-    const auto explain = ExplainTask(context, task);
-    return RenderTask(context, task, explain ? &*explain : nullptr);
-  });
-}
-
-struct GetOptions {
-  std::vector<std::string> ids;
+struct GetArguments {
+  Ids ids;
   bool payload = false;
 };
 
-absl::StatusOr<int> ShowTasks(CommandContext& context, const GetOptions& options) {
-  bool first = true;
-  return context.ForEach(options.ids, [&](const std::string& id) -> absl::Status {
-    ASSIGN_OR_RETURN(const v1::Task task, GetTask(context, id, options.payload));
-    if (!std::exchange(first, false) && context.globals.format == Format::kTable) context.console.out << "\n";
-    return PrintTask(context, task);
+absl::StatusOr<int> ShowTasks(CommandContext& context, const GetArguments& arguments) {
+  return context.ForEach(arguments.ids, [&](const std::string& id) -> absl::Status {
+    ASSIGN_OR_RETURN(const v1::Task task, GetTask(context, id, arguments.payload));
+    return PrintStory(context, task, id, [&] { return RenderWithReasons(context, task); });
   });
 }
 
-struct CancelOptions {
-  std::vector<std::string> ids;
-  std::string reason;
-};
-
-absl::StatusOr<int> CancelTasks(CommandContext& context, const CancelOptions& options) {
-  ASSIGN_OR_RETURN(Connection * broker, context.Broker());
-  return context.ForEach(options.ids, [&](const std::string& id) -> absl::Status {
-    v1::CancelTaskRequest request;
-    request.set_task_id(id);
-    request.set_reason(options.reason);
-    ASSIGN_OR_RETURN(const v1::CancelTaskResponse response, broker->Call(&TaskStub::CancelTask, request));
-    return PrintMessage(context, response, id, [&] {
-      return response.state() == v1::TASK_STATE_CANCELLED
-                 ? fmt::format("task {} cancelled\n", id)
-                 : fmt::format("task {} is {} and was asked to stop\n", id, StateWord(response.state()));
-    });
-  });
-}
-
-absl::StatusOr<int> RetryTasks(CommandContext& context, const std::vector<std::string>& ids) {
-  ASSIGN_OR_RETURN(Connection * broker, context.Broker());
+absl::StatusOr<int> ExplainTasks(CommandContext& context, const Ids& ids) {
   return context.ForEach(ids, [&](const std::string& id) -> absl::Status {
-    v1::RetryTaskRequest request;
-    request.set_task_id(id);
-    ASSIGN_OR_RETURN(const v1::RetryTaskResponse response, broker->Call(&TaskStub::RetryTask, request));
-    return PrintMessage(context, response, id, [&] { return fmt::format("task {} is available\n", id); });
+    ASSIGN_OR_RETURN(const v1::ExplainTaskResponse explain, Call(context, &TaskStub::ExplainTask, id));
+    return PrintStory(context, explain, id, [&] { return RenderExplanation(context, id, explain); });
   });
 }
 
-absl::StatusOr<int> WaitForTasks(CommandContext& context, const std::vector<std::string>& ids) {
+absl::StatusOr<int> WaitForTasks(CommandContext& context, const Ids& ids) {
   const absl::Duration deadline = context.WaitDeadline();
   // A wait that cannot end by itself should say so.
   std::string reason;
@@ -115,7 +75,7 @@ absl::StatusOr<int> WaitForTasks(CommandContext& context, const std::vector<std:
     return absl::OkStatus();
   };
   const bool as_table = context.globals.format == Format::kTable;
-  ListPrinter table(context, "tasks", TaskColumns());
+  ListPrinter table(context, "tasks");
   std::vector<int> codes;
   for (const std::string& id : ids) {
     const absl::StatusOr<v1::Task> task = WaitUntilFinished(context, id, deadline, kLookEvery, look);
@@ -123,7 +83,7 @@ absl::StatusOr<int> WaitForTasks(CommandContext& context, const std::vector<std:
     codes.push_back(task.ok() ? ReportOutcome(context, *task) : ExitCodeOf(task.status()));
     if (!task.ok()) continue;
     if (as_table) {
-      table.Add(*task, task->task_id(), TaskCells(*task, context.Now()));
+      table.Add(*task, TaskRow(*task, context.Now()));
     } else {
       // As `task get` prints them, each when it is finished.
       RETURN_IF_ERROR(PrintMessage(context, *task, task->task_id(), nullptr));
@@ -134,76 +94,82 @@ absl::StatusOr<int> WaitForTasks(CommandContext& context, const std::vector<std:
   return CombineExitCodes(codes);
 }
 
-struct BytesOptions {
+// Of what a task consists of: to print it alone.
+struct PartArguments {
   std::string id;
-  std::string out;
+  std::string file;
   bool wait = false;
 };
 
-absl::StatusOr<int> PrintResult(CommandContext& context, const BytesOptions& options) {
-  v1::Task task;
-  if (options.wait) {
-    ASSIGN_OR_RETURN(task, WaitUntilFinished(context, options.id, context.WaitDeadline()));
-  } else {
-    ASSIGN_OR_RETURN(task, GetTask(context, options.id, false));
+// With the whole task where programs read it.
+absl::Status PrintPart(CommandContext& context, const PartArguments& arguments, const v1::Task& task,
+                       std::string_view bytes, std::string_view what, std::string_view content_type) {
+  if (arguments.file.empty() && context.globals.format != Format::kTable) {
+    return PrintMessage(context, task, task.task_id(), nullptr);
   }
+  return PrintBytes(context, bytes, what, content_type, arguments.file);
+}
+
+absl::StatusOr<int> PrintResult(CommandContext& context, const PartArguments& arguments) {
+  ASSIGN_OR_RETURN(const v1::Task task, arguments.wait
+                                            ? WaitUntilFinished(context, arguments.id, context.WaitDeadline())
+                                            : GetTask(context, arguments.id, false));
   switch (task.state()) {
     case v1::TASK_STATE_COMPLETED:
-      break;
+      RETURN_IF_ERROR(PrintPart(context, arguments, task, task.result(), "result", task.result_content_type()));
+      return kExitOk;
     case v1::TASK_STATE_DEAD:
     case v1::TASK_STATE_CANCELLED:
       return ReportOutcome(context, task);
     default:
-      return absl::FailedPreconditionError(
-          fmt::format("task {} is {}: it has no result yet; --wait waits for it", options.id, StateWord(task.state())));
+      return absl::FailedPreconditionError(fmt::format("task {} is {}: it has no result yet; --wait waits for it",
+                                                       arguments.id, StateWord(task.state())));
   }
-  if (!options.out.empty() || context.globals.format == Format::kTable) {
-    RETURN_IF_ERROR(PrintBytes(context, task.result(), "result", task.result_content_type(), options.out));
-  } else {
-    RETURN_IF_ERROR(PrintMessage(context, task, task.task_id(), nullptr));
-  }
-  return kExitOk;
 }
 
-absl::StatusOr<int> PrintPayload(CommandContext& context, const BytesOptions& options) {
-  ASSIGN_OR_RETURN(const v1::Task task, GetTask(context, options.id, true));
-  if (task.state() == v1::TASK_STATE_COMPLETED || task.state() == v1::TASK_STATE_CANCELLED) {
-    return absl::FailedPreconditionError(
-        fmt::format("task {} is {}: its payload is no longer kept", options.id, StateWord(task.state())));
-  }
-  if (!options.out.empty() || context.globals.format == Format::kTable) {
-    RETURN_IF_ERROR(PrintBytes(context, task.spec().payload(), "payload", task.spec().content_type(), options.out));
-  } else {
-    RETURN_IF_ERROR(PrintMessage(context, task, task.task_id(), nullptr));
-  }
-  return kExitOk;
+// A task with what it has only until it is completed or cancelled.
+absl::StatusOr<v1::Task> GetWithPayload(CommandContext& context, const std::string& id, std::string_view what,
+                                        bool is_input) {
+  ASSIGN_OR_RETURN(v1::Task task, GetTask(context, id, true));
+  if (task.state() != v1::TASK_STATE_COMPLETED && task.state() != v1::TASK_STATE_CANCELLED) return task;
+  if (is_input && task.input_kept()) return task;
+  return absl::FailedPreconditionError(
+      fmt::format("task {} is {}: {} is no longer kept", id, StateWord(task.state()), what));
 }
 
-absl::StatusOr<int> PrintCheckpoint(CommandContext& context, const BytesOptions& options) {
-  ASSIGN_OR_RETURN(const v1::Task task, GetTask(context, options.id, true));
-  if (task.state() == v1::TASK_STATE_COMPLETED || task.state() == v1::TASK_STATE_CANCELLED) {
-    return absl::FailedPreconditionError(
-        fmt::format("task {} is {}: what its handler saved is no longer kept", options.id, StateWord(task.state())));
+absl::StatusOr<int> RerunTasks(CommandContext& context, const Ids& ids) {
+  return context.ForEach(ids, [&](const std::string& id) -> absl::Status {
+    v1::RerunTaskRequest request;
+    request.set_task_id(id);
+    request.set_request_id(RandomHexId());
+    ASSIGN_OR_RETURN(const v1::RerunTaskResponse response, Call(context, &TaskStub::RerunTask, request));
+    return PrintMessage(context, response, response.task_id(), [&] { return response.task_id() + "\n"; });
+  });
+}
+
+absl::Status PrintPayload(CommandContext& context, const PartArguments& arguments) {
+  ASSIGN_OR_RETURN(const v1::Task task, GetWithPayload(context, arguments.id, "its payload", /*is_input=*/true));
+  return PrintPart(context, arguments, task, task.spec().payload(), "payload", task.spec().content_type());
+}
+
+absl::Status PrintCheckpoint(CommandContext& context, const PartArguments& arguments) {
+  ASSIGN_OR_RETURN(const v1::Task task,
+                   GetWithPayload(context, arguments.id, "what its handler saved", /*is_input=*/false));
+  if (task.checkpoint().empty()) {
+    return absl::NotFoundError(fmt::format("the handler of task {} has saved nothing", arguments.id));
   }
-  if (task.checkpoint().empty())
-    return absl::NotFoundError(fmt::format("the handler of task {} has saved nothing", options.id));
-  if (!options.out.empty() || context.globals.format == Format::kTable) {
-    RETURN_IF_ERROR(PrintBytes(context, task.checkpoint(), "checkpoint", "", options.out));
-  } else {
-    RETURN_IF_ERROR(PrintMessage(context, task, task.task_id(), nullptr));
-  }
-  return kExitOk;
+  return PrintPart(context, arguments, task, task.checkpoint(), "checkpoint", "");
 }
 
 // Prints what a task's handlers log, on standard output, and what becomes of the task, on standard error.
 class Tail {
  public:
-  Tail(CommandContext& context, std::string id) : context_(context), id_(std::move(id)) {}
+  Tail(CommandContext& context, const std::string& id) : context_(context) { request_.set_task_id(id); }
 
   absl::StatusOr<int> Follow() {
-    ASSIGN_OR_RETURN(broker_, context_.Broker());
-    ASSIGN_OR_RETURN(const v1::Task task, WaitUntilFinished(context_, id_, context_.WaitDeadline(), kTailEvery,
-                                                            [this](const v1::Task& now) { return Look(now); }));
+    ASSIGN_OR_RETURN(const v1::Task task,
+                     WaitUntilFinished(context_, request_.task_id(), context_.WaitDeadline(), kTailEvery,
+                                       [this](const v1::Task& now) { return Look(now); }));
     return ReportOutcome(context_, task);
   }
 
@@ -217,152 +183,105 @@ class Tail {
       state += fmt::format(", attempt {} on {}", task.attempt(), Printable(task.worker()));
     if (!task.waiting_reason().empty()) state += ": " + Printable(task.waiting_reason());
     if (task.has_progress()) state += ", " + ProgressText(task.progress());
-    if (state != std::exchange(state_, state)) context_.Note(fmt::format("-- task {} {}", id_, state));
+    if (state != std::exchange(state_, state)) context_.Note(fmt::format("-- task {} {}", request_.task_id(), state));
     return absl::OkStatus();
   }
 
   absl::Status PrintLines() {
-    v1::ListTaskLogLinesRequest request;
-    request.set_task_id(id_);
-    request.set_after_position(position_);
-    ASSIGN_OR_RETURN(const v1::ListTaskLogLinesResponse response, broker_->Call(&TaskStub::ListTaskLogLines, request));
-    for (const v1::LogLine& line : response.lines()) PrintLine(line);
+    ASSIGN_OR_RETURN(const auto response, Call(context_, &TaskStub::ListTaskLogLines, request_));
+    for (const v1::LogLine& line : response.lines()) {
+      PrintEvent(context_, line, "", [&] {
+        return fmt::format("{}  {}\n", absl::FormatTime("%H:%M:%E3S", FromProto(line.time()), absl::LocalTimeZone()),
+                           context_.console.out_is_terminal ? Printable(line.text(), true) : line.text());
+      });
+    }
     context_.console.out.flush();
-    position_ = std::max(position_, response.last_position());
+    request_.set_after_position(std::max(request_.after_position(), response.last_position()));
     if (response.truncated() && !std::exchange(truncated_, true)) {
       context_.Note("-- lines are missing: the task logged more than the broker keeps (limits.log_bytes_per_task)");
     }
     return absl::OkStatus();
   }
 
-  void PrintLine(const v1::LogLine& line) {
-    std::ostream& out = context_.console.out;
-    switch (context_.globals.format) {
-      case Format::kTable:
-        fmt::print(out, "{}  {}\n", absl::FormatTime("%H:%M:%E3S", FromProto(line.time()), absl::LocalTimeZone()),
-                   context_.console.out_is_terminal ? Printable(line.text(), true) : line.text());
-        break;
-      case Format::kYaml:
-        if (std::exchange(context_.yaml_begun, true)) out << "---\n";
-        out << ToYaml(line);
-        break;
-      // What follows has no end that a single JSON value could wait for.
-      case Format::kJson:
-      case Format::kJsonl:
-        out << ToJson(line, false) << "\n";
-        break;
-      case Format::kName:
-        break;
-    }
-  }
-
   CommandContext& context_;
-  const std::string id_;
-  Connection* broker_ = nullptr;
-  uint64_t position_ = 0;
+  v1::ListTaskLogLinesRequest request_;  // for what follows
   bool truncated_ = false;
   std::string state_;
 };
 
-std::shared_ptr<BytesOptions> AddBytesOptions(CLI::App& command) {
-  auto options = std::make_shared<BytesOptions>();
-  AddText(command, "TASK", &options->id, "TASK", "Its id")->required();
-  AddText(command, "--out", &options->out, "FILE", "Write it there instead of to standard output");
-  return options;
-}
+absl::StatusOr<int> TailTask(CommandContext& context, const std::string& id) { return Tail(context, id).Follow(); }
 
-void AddListCommand(CLI::App& group, Action* action) {
-  auto options = std::make_shared<TaskListOptions>();
-  CLI::App& list =
-      AddCommand(group, "list", "Tasks of a queue, or of all",
-                 "penstock task list --queue mail --state running\n"
-                 "penstock task list --queue mail --state dead,retryable --error timeout --created-after 2h\n"
-                 "penstock task list --queue mail --where 'payload.customer == 42 && payload.plan != \"free\"'\n"
-                 "penstock task list --queue mail --state retryable --limit 0 -o name | xargs penstock task retry");
-  AddStateOption(list, &options->filter,
-                 {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RUNNING, v1::TASK_STATE_RETRYABLE,
-                  v1::TASK_STATE_COMPLETED, v1::TASK_STATE_CANCELLED, v1::TASK_STATE_DEAD});
-  AddTaskFilterOptions(list, &options->filter);
-  AddPageOptions(list, &options->page);
-  list.callback([options, action] {
-    *action = [options](CommandContext& context) { return ListTasks(context, *options, "tasks"); };
-  });
+void AddPartArguments(CLI::App& command, PartArguments* out) {
+  AddText(command, "TASK", &out->id, "TASK", "Its id")->required();
+  AddText(command, "--out", &out->file, "FILE", "Write it there instead of to standard output");
 }
 
 }  // namespace
 
-void AddTaskCommands(CLI::App& root, Action* action) {
-  CLI::App& group = AddCommand(root, "task", "Tasks: see, find, cancel, retry, wait for, result, log lines, payload",
-                               "penstock task get 0000000004000\n"
-                               "penstock task list --queue mail --state running\n"
-                               "penstock task tail 0000000004000");
-  group.require_subcommand(1);
+void AddTaskCommands(const CommandGroup& root) {
+  const CommandGroup group =
+      root.AddGroup("task", "Tasks: see, find, cancel, retry, wait for, result, log lines, payload",
+                    "penstock task get 0000000004000\n"
+                    "penstock task list --queue mail --state running\n"
+                    "penstock task tail 0000000004000");
 
-  auto got = std::make_shared<GetOptions>();
-  CLI::App& get = AddCommand(group, "get", "A task's whole story: state, times, every attempt with its error",
-                             "penstock task get 0000000004000\npenstock task get 0000000004000 -o json | jq .attempts");
-  AddNames(get, "TASK", &got->ids, "One or more ids");
-  get.add_flag("--payload", got->payload, "With the payload and what its handler saved, as long as they are kept");
-  get.callback([got, action] { *action = [got](CommandContext& context) { return ShowTasks(context, *got); }; });
+  auto [get, got] =
+      group.Add("get", "A task's whole story: state, times, every attempt with its error",
+                "penstock task get 0000000004000\npenstock task get 0000000004000 -o json | jq .attempts", ShowTasks);
+  AddNames(get, "TASK", &got.ids, "One or more ids");
+  get.add_flag("--payload", got.payload, "With the payload and what its handler saved, as long as they are kept");
 
-  AddListCommand(group, action);
+  AddTaskListCommand(group);
 
-  auto cancelled = std::make_shared<CancelOptions>();
-  CLI::App& cancel = AddCommand(group, "cancel", "Cancels tasks that wait, asks running ones to stop",
-                                "penstock task cancel 0000000004000 --reason \"wrong address\"");
-  AddNames(cancel, "TASK", &cancelled->ids, "One or more ids");
-  AddText(cancel, "--reason", &cancelled->reason, "TEXT", "Kept with the task");
-  cancel.callback([cancelled, action] {
-    *action = [cancelled](CommandContext& context) { return CancelTasks(context, *cancelled); };
-  });
+  auto [cancel, cancelled] = group.AddForEach(
+      "cancel", "Cancels tasks that wait, asks running ones to stop",
+      "penstock task cancel 0000000004000 --reason \"wrong address\"", "TASK", "One or more ids", &TaskStub::CancelTask,
+      [](const v1::CancelTaskRequest& request, const v1::CancelTaskResponse& response) {
+        return response.state() == v1::TASK_STATE_CANCELLED
+                   ? fmt::format("task {} cancelled", request.task_id())
+                   : fmt::format("task {} is {} and was asked to stop", request.task_id(), StateWord(response.state()));
+      });
+  AddField(cancel, &cancelled, "--reason TEXT", "reason", "Kept with the task");
 
-  auto retried = std::make_shared<std::vector<std::string>>();
-  CLI::App& retry = AddCommand(group, "retry", "Runs scheduled or retryable tasks now, redrives dead ones",
-                               "penstock task retry 0000000004000");
-  AddNames(retry, "TASK", retried.get(), "One or more ids");
-  retry.callback(
-      [retried, action] { *action = [retried](CommandContext& context) { return RetryTasks(context, *retried); }; });
+  group.AddForEach(
+      "retry", "Runs scheduled or retryable tasks now, redrives dead ones", "penstock task retry 0000000004000", "TASK",
+      "One or more ids", &TaskStub::RetryTask,
+      [](const auto& request, const auto&) { return fmt::format("task {} is available", request.task_id()); });
 
-  AddTaskChangeCommands(group, action);
+  auto [rerun, finished] = group.Add(
+      "rerun", "Enqueues the input of finished tasks once more and prints the new ids; see queue update --keep-input",
+      "penstock task rerun 0000000004000", RerunTasks);
+  AddNames(rerun, "TASK", &finished, "One or more ids");
 
-  auto awaited = std::make_shared<std::vector<std::string>>();
-  CLI::App& wait =
-      AddCommand(group, "wait",
-                 "Waits until tasks are finished; exit code 0: completed, 1: dead or cancelled, 5: --timeout passed",
-                 "penstock task wait 0000000004000 --timeout 5m");
-  AddNames(wait, "TASK", awaited.get(), "One or more ids");
-  wait.callback(
-      [awaited, action] { *action = [awaited](CommandContext& context) { return WaitForTasks(context, *awaited); }; });
+  AddTaskChangeCommands(group);
 
-  CLI::App& result =
-      AddCommand(group, "result", "What a completed task's handler returned",
-                 "penstock task result 0000000004000 --out report.html\npenstock task result 0000000004000 --wait");
-  auto result_options = AddBytesOptions(result);
-  result.add_flag("--wait", result_options->wait, "Wait until it is finished, at most --timeout");
-  result.callback([result_options, action] {
-    *action = [result_options](CommandContext& context) { return PrintResult(context, *result_options); };
-  });
+  auto [wait, awaited] = group.Add(
+      "wait", "Waits until tasks are finished; exit code 0: completed, 1: dead or cancelled, 5: --timeout passed",
+      "penstock task wait 0000000004000 --timeout 5m", WaitForTasks);
+  AddNames(wait, "TASK", &awaited, "One or more ids");
 
-  auto tailed = std::make_shared<std::string>();
-  CLI::App& tail = AddCommand(group, "tail", "Follows a task's log lines and state until it is finished",
-                              "penstock task tail 0000000004000");
-  AddText(tail, "TASK", tailed.get(), "TASK", "Its id")->required();
-  tail.callback(
-      [tailed, action] { *action = [tailed](CommandContext& context) { return Tail(context, *tailed).Follow(); }; });
+  auto [result, resulted] = group.Add(
+      "result", "What a completed task's handler returned",
+      "penstock task result 0000000004000 --out report.html\npenstock task result 0000000004000 --wait", PrintResult);
+  AddPartArguments(result, &resulted);
+  result.add_flag("--wait", resulted.wait, "Wait until it is finished, at most --timeout");
 
-  CLI::App& payload = AddCommand(group, "payload", "What a task's handler gets",
-                                 "penstock task payload 0000000004000 --out payload.json");
-  auto payload_options = AddBytesOptions(payload);
-  payload.callback([payload_options, action] {
-    *action = [payload_options](CommandContext& context) { return PrintPayload(context, *payload_options); };
-  });
+  auto [tail, tailed] = group.Add("tail", "Follows a task's log lines and state until it is finished",
+                                  "penstock task tail 0000000004000", TailTask);
+  AddText(tail, "TASK", &tailed, "TASK", "Its id")->required();
 
-  CLI::App& checkpoint = AddCommand(group, "checkpoint", "What a task's handler saved for its next attempt",
-                                    "penstock task checkpoint 0000000004000");
-  auto checkpoint_options = AddBytesOptions(checkpoint);
-  checkpoint.callback([checkpoint_options, action] {
-    *action = [checkpoint_options](CommandContext& context) { return PrintCheckpoint(context, *checkpoint_options); };
-  });
+  auto [payload, payloads] = group.Add("payload", "What a task's handler gets",
+                                       "penstock task payload 0000000004000 --out payload.json", PrintPayload);
+  AddPartArguments(payload, &payloads);
+
+  auto [checkpoint, checkpoints] = group.Add("checkpoint", "What a task's handler saved for its next attempt",
+                                             "penstock task checkpoint 0000000004000", PrintCheckpoint);
+  AddPartArguments(checkpoint, &checkpoints);
+
+  auto [explain, explained] = root.Add(
+      "explain", "Why a task is not running: every reason, what is before it, and when it may start",
+      "penstock explain 0000000004000\npenstock explain 0000000004000 -o json | jq .reasons[].text", ExplainTasks);
+  AddNames(explain, "TASK", &explained, "One or more ids");
 }
 
 }  // namespace penstock::cli

@@ -1,8 +1,5 @@
 #include "client/cli/task_filter_options.h"
 
-#include <algorithm>
-
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_join.h"
 #include "client/cli/output.h"
 #include "client/cli/task_view.h"
@@ -10,67 +7,47 @@
 #include "fmt/format.h"
 
 namespace penstock::cli {
+namespace {
+
+void AppendWord(std::string* text, int state) { *text += StateWord(static_cast<v1::TaskState>(state)); }
+
+}  // namespace
 
 void AddStateOption(CLI::App& command, TaskFilterOptions* out, const std::vector<v1::TaskState>& states) {
-  std::vector<std::string> words;
-  words.reserve(states.size());
-  for (v1::TaskState state : states) words.push_back(StateWord(state));
-  const std::string joined = absl::StrJoin(words, "|");
-  command
-      .add_option_function<std::vector<std::string>>(
-          "--state",
-          [out, words, states](const std::vector<std::string>& given) {
-            for (const std::string& word : given) {
-              const auto at = std::find(words.begin(), words.end(), absl::AsciiStrToLower(word));
-              if (at != words.end()) out->states.push_back(states[static_cast<size_t>(at - words.begin())]);
-            }
-          },
-          "Only tasks in this state; several with commas, or the option several times")
-      ->check([words, joined](const std::string& word) {
-        return std::find(words.begin(), words.end(), absl::AsciiStrToLower(word)) == words.end()
-                   ? "'" + word + "' is none of " + joined
-                   : std::string();
-      })
-      ->delimiter(',')
-      ->allow_extra_args(false)
-      ->type_name(joined);
+  AddWords(
+      command, "--state", absl::StrJoin(states, "|", AppendWord),
+      [out, states](int word) { out->filter.add_states(states[static_cast<size_t>(word)]); },
+      "Only tasks in this state; several with commas, or the option several times")
+      ->delimiter(',');
 }
 
 void AddTaskFilterOptions(CLI::App& command, TaskFilterOptions* out) {
-  AddText(command, "-q,--queue", &out->queue, "QUEUE", "Only tasks of this queue");
-  AddText(command, "--type", &out->type, "TYPE", "Only tasks of this type");
-  AddText(command, "--tag", &out->tag, "TAG", "Only tasks with this tag (finished ones have lost theirs)");
-  AddText(command, "--key", &out->key, "KEY", "Only tasks with this FIFO key");
-  AddText(command, "--group", &out->group, "GROUP", "Only tasks of this group");
+  const auto add = [&](const char* name, const char* field, const char* help) {
+    AddField(command, &out->filter, name, field, help);
+  };
+  add("-q,--queue QUEUE", "queue", "Only tasks of this queue");
+  add("--type TYPE", "type", "Only tasks of this type");
+  add("--tag TAG", "tag", "Only tasks with this tag (finished ones have lost theirs)");
+  add("--key KEY", "key", "Only tasks with this FIFO key");
+  add("--group GROUP", "group", "Only tasks of this group");
   AddMoment(command, "--created-after", &out->created_after,
             "Only tasks enqueued then or later; a time, or how long ago: 2h");
   AddMoment(command, "--created-before", &out->created_before, "Only tasks enqueued before then");
-  AddText(command, "--error", &out->error, "TEXT",
-          "Only tasks with this text in the type or message of the last attempt's error");
-  AddText(command, "--where", &out->where, "CONDITION",
-          "Only tasks whose payload is JSON and fits, for instance 'payload.customer == 42' (docs/filters.md)");
+  add("--error TEXT", "error", "Only tasks with this text in the type or message of the last attempt's error");
+  add("--where CONDITION", "where",
+      "Only tasks whose payload is JSON and fits, for instance 'payload.customer == 42' (docs/bulk.md)");
 }
 
-v1::TaskFilter MakeFilter(const TaskFilterOptions& options, const std::string& queue, absl::Time now) {
-  v1::TaskFilter filter;
-  filter.set_queue(queue);
-  for (v1::TaskState state : options.states) filter.add_states(state);
-  filter.set_type(options.type);
-  filter.set_tag(options.tag);
-  filter.set_key(options.key);
-  filter.set_group(options.group);
+v1::TaskFilter MakeFilter(const TaskFilterOptions& options, absl::Time now) {
+  v1::TaskFilter filter = options.filter;
   if (options.created_after) SetProto(options.created_after->At(now), filter.mutable_start_create_time());
   if (options.created_before) SetProto(options.created_before->At(now), filter.mutable_end_create_time());
-  filter.set_error(options.error);
-  filter.set_where(options.where);
   return filter;
 }
 
 std::string Describe(const v1::TaskFilter& filter) {
   std::vector<std::string> parts;
-  std::vector<std::string> states;
-  for (int state : filter.states()) states.push_back(StateWord(static_cast<v1::TaskState>(state)));
-  if (!states.empty()) parts.push_back(absl::StrJoin(states, " or "));
+  if (!filter.states().empty()) parts.push_back(absl::StrJoin(filter.states(), " or ", AppendWord));
   const auto add = [&](std::string_view what, const std::string& value) {
     if (!value.empty()) parts.push_back(fmt::format("{} {}", what, Printable(value)));
   };
@@ -86,11 +63,6 @@ std::string Describe(const v1::TaskFilter& filter) {
   add("with error", filter.error());
   add("where", filter.where());
   return parts.empty() ? "all" : absl::StrJoin(parts, ", ");
-}
-
-bool IsDetailed(const TaskFilterOptions& options) {
-  return !options.tag.empty() || !options.key.empty() || !options.group.empty() || options.created_after ||
-         options.created_before || !options.error.empty() || !options.where.empty();
 }
 
 }  // namespace penstock::cli

@@ -14,16 +14,9 @@
 namespace penstock::cli {
 
 struct TaskFilterOptions {
-  std::string queue;
-  std::vector<v1::TaskState> states;  // empty: all
-  std::string type;
-  std::string tag;
-  std::string key;
-  std::string group;
+  v1::TaskFilter filter;  // but for these times
   std::optional<Moment> created_after;
   std::optional<Moment> created_before;
-  std::string error;
-  std::string where;
 };
 
 // --state, several times or several with commas, of these states.
@@ -31,12 +24,9 @@ void AddStateOption(CLI::App& command, TaskFilterOptions* out, const std::vector
 // All the others.
 void AddTaskFilterOptions(CLI::App& command, TaskFilterOptions* out);
 
-// `queue` in place of the options'.
-v1::TaskFilter MakeFilter(const TaskFilterOptions& options, const std::string& queue, absl::Time now);
+v1::TaskFilter MakeFilter(const TaskFilterOptions& options, absl::Time now);
 // What it says for people: "dead, of type mail.send, payload.customer == 42"; of an empty one "all".
 std::string Describe(const v1::TaskFilter& filter);
-// Anything but queue, states and type.
-bool IsDetailed(const TaskFilterOptions& options);
 
 }  // namespace penstock::cli
 

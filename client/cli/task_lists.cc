@@ -1,19 +1,23 @@
-#include "client/cli/task_lists.h"
+// task list and dead list.
 
 #include <algorithm>
-#include <vector>
 
-#include "client/cli/connection.h"
-#include "client/cli/exit_code.h"
-#include "client/cli/output.h"
-#include "client/cli/pages.h"
+#include "client/cli/command.h"
+#include "client/cli/commands.h"
+#include "client/cli/task_filter_options.h"
 #include "client/cli/task_view.h"
-#include "common/status.h"
+#include "common/status_details.h"
 
 namespace penstock::cli {
 namespace {
 
-bool MayHave(const v1::QueueStats& stats, v1::TaskState state) {
+struct ListArguments {
+  TaskFilterOptions filter;  // without a queue: all queues
+  PageOptions page;
+  std::string things = "tasks";  // what there is none of, if so
+};
+
+bool MayHave(const v1::QueueStats& stats, int state) {
   switch (state) {
     case v1::TASK_STATE_DEAD:
       return stats.dead() > 0;
@@ -29,73 +33,84 @@ bool MayHave(const v1::QueueStats& stats, v1::TaskState state) {
 }
 
 // The queues to look into.
-absl::StatusOr<std::vector<std::string>> QueuesOf(Connection& broker, const TaskFilterOptions& filter) {
+absl::StatusOr<std::vector<std::string>> QueuesOf(CommandContext& context, const v1::TaskFilter& filter) {
+  if (!filter.queue().empty()) return std::vector<std::string>{filter.queue()};
   std::vector<std::string> queues;
-  if (!filter.queue.empty()) return std::vector<std::string>{filter.queue};
-  const auto done = WalkPages<v1::ListQueuesResponse>(
-      {.limit = 0, .page_token = {}},
-      [&](int size, const std::string& from) {
-        v1::ListQueuesRequest request;
-        request.set_page_size(size);
-        request.set_page_token(from);
-        return broker.Call(&AdminStub::ListQueues, request);
-      },
-      [&](const v1::ListQueuesResponse& response) {
-        for (const v1::Queue& queue : response.queues()) {
-          const bool may_have =
-              filter.states.empty() || std::any_of(filter.states.begin(), filter.states.end(),
-                                                   [&](v1::TaskState state) { return MayHave(queue.stats(), state); });
-          if (may_have) queues.push_back(queue.name());
-        }
-        return response.queues_size();
-      });
-  if (!done.ok()) return done.status();
+  const auto look = [&](const v1::Queue& queue) {
+    const auto may_have = [&](int state) { return MayHave(queue.stats(), state); };
+    if (filter.states().empty() || std::any_of(filter.states().begin(), filter.states().end(), may_have)) {
+      queues.push_back(queue.name());
+    }
+  };
+  RETURN_IF_ERROR(WalkPages(context, {.limit = 0, .page_token = {}}, &AdminStub::ListQueues, {},
+                            &v1::ListQueuesResponse::queues, look)
+                      .status());
   return queues;
+}
+
+absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) {
+  v1::ListTasksRequest request;
+  *request.mutable_filter() = MakeFilter(arguments.filter, context.Now());  // the same for all pages
+  const bool one_queue = !request.filter().queue().empty();
+  PageOptions page = arguments.page;
+  if (!one_queue && !page.page_token.empty()) {
+    return absl::InvalidArgumentError("--page-token: a token is a queue's, so --queue is needed with it");
+  }
+  ASSIGN_OR_RETURN(const std::vector<std::string> queues, QueuesOf(context, request.filter()));
+  ListPrinter list(context, arguments.things);
+  std::string token;
+  int listed = 0;
+  bool more = false;
+  size_t without_input = 0;  // queues
+  const auto add = [&](const v1::Task& task) {
+    list.Add(task, TaskRow(task, context.Now()));
+    ++listed;
+  };
+  for (const std::string& queue : queues) {
+    if (arguments.page.limit > 0 && (page.limit = arguments.page.limit - listed) == 0) {
+      more = true;
+      break;
+    }
+    request.mutable_filter()->set_queue(queue);
+    const auto next = WalkPages(context, page, &TaskStub::ListTasks, request, &v1::ListTasksResponse::tasks, add);
+    // A queue that keeps no input refuses the filter. That is an error only if all queues do.
+    if (FieldOf(next.status()) == "filter.states" && ++without_input < queues.size()) continue;
+    RETURN_IF_ERROR(next.status());
+    token = *next;
+    more = more || !token.empty();
+  }
+  // A token goes on within one queue only.
+  list.Finish(one_queue ? token : "");
+  if (without_input > 0) context.Note("left out: " + CountOf(without_input, "queue") + " without --keep-input");
+  if (more && !one_queue)
+    context.Note("there are more " + arguments.things + ": --limit 0 shows all, --queue those of one queue");
+  return absl::OkStatus();
 }
 
 }  // namespace
 
-absl::StatusOr<int> ListTasks(CommandContext& context, const TaskListOptions& options, const std::string& things) {
-  const TaskFilterOptions& filter = options.filter;
-  if (filter.queue.empty() && !options.page.page_token.empty()) {
-    return absl::InvalidArgumentError("--page-token: a token is a queue's, so --queue is needed with it");
-  }
-  ASSIGN_OR_RETURN(Connection * broker, context.Broker());
-  ASSIGN_OR_RETURN(const std::vector<std::string> queues, QueuesOf(*broker, filter));
-  ListPrinter list(context, things, TaskColumns());
-  const absl::Time now = context.Now();  // the same for all pages
-  std::string token;
-  int listed = 0;
-  bool more = false;
-  for (const std::string& queue : queues) {
-    PageOptions page = options.page;
-    if (page.limit > 0 && (page.limit -= listed) == 0) {
-      more = true;
-      break;
-    }
-    ASSIGN_OR_RETURN(token, WalkPages<v1::ListTasksResponse>(
-                                page,
-                                [&](int size, const std::string& from) {
-                                  v1::ListTasksRequest request;
-                                  *request.mutable_filter() = MakeFilter(filter, queue, now);
-                                  request.set_page_size(size);
-                                  request.set_page_token(from);
-                                  return broker->Call(&TaskStub::ListTasks, request);
-                                },
-                                [&](const v1::ListTasksResponse& response) {
-                                  for (const v1::Task& task : response.tasks()) {
-                                    list.Add(task, task.task_id(), TaskCells(task, context.Now()));
-                                  }
-                                  listed += response.tasks_size();
-                                  return response.tasks_size();
-                                }));
-    more = more || !token.empty();
-  }
-  // A token goes on within one queue only.
-  list.Finish(filter.queue.empty() ? "" : token);
-  if (more && filter.queue.empty())
-    context.Note("there are more " + things + ": --limit 0 shows all, --queue those of one queue");
-  return kExitOk;
+void AddTaskListCommand(const CommandGroup& group) {
+  auto [list, arguments] =
+      group.Add("list", "Tasks of a queue, or of all",
+                "penstock task list --queue mail --state running\n"
+                "penstock task list --queue mail --state dead,retryable --error timeout --created-after 2h\n"
+                "penstock task list --queue mail --where 'payload.customer == 42 && payload.plan != \"free\"'\n"
+                "penstock task list --queue mail --state retryable --limit 0 -o name | xargs penstock task retry",
+                ListTasks);
+  AddStateOption(list, &arguments.filter,
+                 {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RUNNING, v1::TASK_STATE_RETRYABLE,
+                  v1::TASK_STATE_COMPLETED, v1::TASK_STATE_CANCELLED, v1::TASK_STATE_DEAD});
+  AddTaskFilterOptions(list, &arguments.filter);
+  AddPageOptions(list, &arguments.page);
+}
+
+void AddDeadListCommand(const CommandGroup& group) {
+  auto [list, arguments] = group.Add("list", "Dead tasks of a queue, or of all",
+                                     "penstock dead list\npenstock dead list --queue mail --type mail.send", ListTasks);
+  arguments.things = "dead tasks";
+  arguments.filter.filter.add_states(v1::TASK_STATE_DEAD);
+  AddTaskFilterOptions(list, &arguments.filter);
+  AddPageOptions(list, &arguments.page);
 }
 
 }  // namespace penstock::cli

@@ -13,59 +13,53 @@
 namespace penstock::cli {
 namespace {
 
-// The lines of a task's story: a label, then what it is about.
-class Story {
- public:
-  Story(const CommandContext& context, const v1::Task& task, const v1::ExplainTaskResponse* explain)
-      : task_(task), now_(context.Now()), table_(context.MakeTableOptions()) {
-    if (explain != nullptr) explained_ = ExplainLines(context, *explain, kLabelWidth);
-  }
+constexpr int kLabelWidth = 9;
 
-  std::string Render() {
+class Story : private Facts {
+ public:
+  Story(const CommandContext& context, const v1::Task& task)
+      : Facts(kLabelWidth), task_(task), now_(context.Now()), color_(context.Color()) {}
+
+  // `explained`: lines that say why it is not running.
+  std::string Render(const std::string& explained) {
     const v1::TaskSpec& spec = task_.spec();
-    Fact("task", Paint(task_.task_id(), Style::kBold, table_.color));
-    Fact("state", State());
-    text_ += explained_;
-    if (explained_.empty() && !task_.waiting_reason().empty())
-      Fact("waits", Paint(Printable(task_.waiting_reason()), Style::kYellow, table_.color));
-    Fact("queue", Printable(spec.queue()));
-    Fact("type", Printable(spec.type()));
+    Add("task", Paint(task_.task_id(), Style::kBold, color_));
+    Add("state", State());
+    text += explained;
+    if (explained.empty()) Add("waits", Paint(Printable(task_.waiting_reason()), Style::kYellow, color_));
+    Add("queue", Printable(spec.queue()));
+    Add("type", Printable(spec.type()));
     if (task_.has_priority() || spec.has_priority()) {
-      Fact("priority", std::to_string(task_.has_priority() ? task_.priority() : spec.priority()));
+      Add("priority", std::to_string(task_.has_priority() ? task_.priority() : spec.priority()));
     }
-    Fact("tags", Printable(absl::StrJoin(spec.tags(), ", ")));
+    Add("tags", Printable(absl::StrJoin(spec.tags(), ", ")));
     const std::map<std::string, std::string> headers(spec.headers().begin(), spec.headers().end());
-    for (const auto& [key, value] : headers) Fact("header", Printable(fmt::format("{}={}", key, value)));
-    if (spec.has_unique_key()) Fact("unique", UniqueKey());
-    Fact("key", Printable(spec.key()));
-    Fact("group", Printable(spec.group()));
-    if (spec.cost() > 1) Fact("cost", std::to_string(spec.cost()));
+    for (const auto& [key, value] : headers) Add("header", Printable(fmt::format("{}={}", key, value)));
+    if (spec.has_unique_key()) Add("unique", UniqueKey());
+    Add("key", Printable(spec.key()));
+    Add("group", Printable(spec.group()));
+    if (spec.cost() > 1) Add("cost", std::to_string(spec.cost()));
     const std::map<std::string, std::string> labels(spec.worker_labels().begin(), spec.worker_labels().end());
-    Fact("labels", Printable(absl::StrJoin(labels, ", ", absl::PairFormatter("="))));
+    Add("labels", Printable(absl::StrJoin(labels, ", ", absl::PairFormatter("="))));
     AddTimes();
-    Fact("attempts", Attempts());
-    if (!task_.worker().empty()) Fact("worker", Printable(task_.worker()));
+    Add("attempts", Attempts());
+    Add("worker", Printable(task_.worker()));
     if (task_.has_progress()) {
-      Fact("progress", fmt::format("{}, told {}", ProgressText(task_.progress()),
-                                   Relative(FromProto(task_.progress().update_time()), now_)));
+      Add("progress", fmt::format("{}, told {}", ProgressText(task_.progress()),
+                                  Relative(FromProto(task_.progress().update_time()), now_)));
     }
-    if (!spec.payload().empty()) Fact("payload", Bytes(spec.payload(), spec.content_type(), "payload"));
-    if (!task_.checkpoint().empty()) Fact("saved", Bytes(task_.checkpoint(), "", "checkpoint"));
-    if (!task_.result().empty()) Fact("result", Bytes(task_.result(), task_.result_content_type(), "result"));
-    Fact("log", fmt::format("penstock task tail {}", task_.task_id()));
+    if (!spec.payload().empty()) Add("payload", Bytes(spec.payload(), spec.content_type(), "payload"));
+    if (!task_.checkpoint().empty()) Add("saved", Bytes(task_.checkpoint(), "", "checkpoint"));
+    if (!task_.result().empty()) Add("result", Bytes(task_.result(), task_.result_content_type(), "result"));
+    Add("log", fmt::format("penstock task tail {}", task_.task_id()));
     for (const v1::Attempt& attempt : task_.attempts()) AddAttempt(attempt);
     // Not cut: the terminal breaks long lines, and the end of an error may be what matters.
-    return text_;
+    return text;
   }
 
  private:
-  // Nothing is said about what is not there.
-  void Fact(std::string_view label, std::string_view value) {
-    if (!value.empty()) text_ += fmt::format("{:<{}} {}\n", label, kLabelWidth, value);
-  }
-
   std::string State() const {
-    std::string state = Paint(StateWord(task_.state()), StyleOf(task_.state()), table_.color);
+    std::string state = Paint(StateWord(task_.state()), StyleOf(task_.state()), color_);
     if (task_.state() == v1::TASK_STATE_DEAD) state += fmt::format(", {}", ReasonWord(task_.dead_reason()));
     if (task_.cancel_requested()) state += ", asked to stop";
     if (task_.stuck()) state += ", stuck: given up, but its handler still holds a slot";
@@ -74,31 +68,32 @@ class Story {
 
   std::string UniqueKey() const {
     const v1::UniqueKey& unique = task_.spec().unique_key();
-    return fmt::format("{}, {}", Printable(unique.key()),
-                       FromProto(unique.window()) == absl::ZeroDuration()
-                           ? "until it is finished"
-                           : fmt::format("for {}", penstock::FormatDuration(FromProto(unique.window()))));
+    const std::string until = unique.scope() == v1::UNIQUE_SCOPE_WAITING ? "until a worker gets it"
+                              : FromProto(unique.window()) == absl::ZeroDuration()
+                                  ? "until it is finished"
+                                  : "for " + penstock::FormatDuration(FromProto(unique.window()));
+    return fmt::format("{}, {}", Printable(unique.key()), until);
   }
 
   void AddTimes() {
     const auto add = [this](std::string_view label, bool is_set, const google::protobuf::Timestamp& time) {
-      if (is_set) Fact(label, RelativeAndExact(FromProto(time), now_));
+      if (is_set) Add(label, RelativeAndExact(FromProto(time), now_));
     };
     add("created", task_.has_create_time(), task_.create_time());
     const bool waits = task_.state() == v1::TASK_STATE_SCHEDULED || task_.state() == v1::TASK_STATE_RETRYABLE;
     add("due", waits && task_.has_run_time(), task_.run_time());
     add("expires", task_.spec().has_expire_time(), task_.spec().expire_time());
     if (task_.spec().has_start_within()) {
-      Fact("expires", penstock::FormatDuration(FromProto(task_.spec().start_within())) + " after it is first due");
+      Add("expires", penstock::FormatDuration(FromProto(task_.spec().start_within())) + " after it is first due");
     }
     if (task_.spec().has_life_timeout()) {
-      Fact("life", penstock::FormatDuration(FromProto(task_.spec().life_timeout())) + " from when it is first due");
+      Add("life", penstock::FormatDuration(FromProto(task_.spec().life_timeout())) + " from when it is first due");
     }
     add("ended", task_.has_end_time(), task_.end_time());
     add("forgotten", task_.has_forget_time(), task_.forget_time());
     if (task_.has_run_timeout() || task_.spec().has_run_timeout()) {
       const auto& timeout = task_.has_run_timeout() ? task_.run_timeout() : task_.spec().run_timeout();
-      Fact("timeout", penstock::FormatDuration(FromProto(timeout)) + " an attempt");
+      Add("timeout", penstock::FormatDuration(FromProto(timeout)) + " an attempt");
     }
   }
 
@@ -127,11 +122,11 @@ class Story {
         style = Style::kRed;
     }
     const absl::Duration took = (attempt.has_end_time() ? FromProto(attempt.end_time()) : now_) - start;
-    text_ += fmt::format("\nattempt {}: {} {} {}, begun {}", attempt.number(), Paint(outcome, style, table_.color),
-                         attempt.has_end_time() ? "after" : "for", penstock::FormatDuration(took),
-                         RelativeAndExact(start, now_));
-    if (!attempt.worker().empty()) text_ += fmt::format(" on {}", Printable(attempt.worker()));
-    text_ += "\n";
+    text += fmt::format("\nattempt {}: {} {} {}, begun {}", attempt.number(), Paint(outcome, style, color_),
+                        attempt.has_end_time() ? "after" : "for", penstock::FormatDuration(took),
+                        RelativeAndExact(start, now_));
+    if (!attempt.worker().empty()) text += fmt::format(" on {}", Printable(attempt.worker()));
+    text += "\n";
     if (!attempt.has_error()) return;
     Indent(attempt.error().type().empty() ? attempt.error().message()
                                           : attempt.error().type() + ": " + attempt.error().message());
@@ -141,17 +136,13 @@ class Story {
     lines = lines.substr(0, lines.find_last_not_of(" \r\n") + 1);
     if (lines.empty()) return;
     for (const std::string& line : std::vector<std::string>(absl::StrSplit(Printable(lines, true), '\n'))) {
-      text_ += fmt::format("  {}\n", line);
+      text += fmt::format("  {}\n", line);
     }
   }
 
-  static constexpr int kLabelWidth = 9;
-
   const v1::Task& task_;
   const absl::Time now_;
-  const TableOptions table_;
-  std::string explained_;
-  std::string text_;
+  const bool color_;
 };
 
 // What is worth saying about a task in a list.
@@ -201,34 +192,32 @@ std::string ErrorLine(const v1::TaskError& error) {
 }
 
 std::string RenderTask(const CommandContext& context, const v1::Task& task, const v1::ExplainTaskResponse* explain) {
-  return Story(context, task, explain).Render();
+  return Story(context, task).Render(explain == nullptr ? "" : ExplainLines(context, *explain, kLabelWidth));
 }
 
-std::vector<Column> TaskColumns() {
-  return {{.title = "ID"},
-          {.title = "QUEUE", .shrink_to = 10},
-          {.title = "TYPE", .shrink_to = 12},
-          {.title = "STATE"},
-          {.title = "ATTEMPT", .right = true},
-          {.title = "CREATED", .right = true},
-          {.title = "DUE", .right = true, .optional = 1},
-          {.title = "ENDED", .right = true, .optional = 1},
-          {.title = "WORKER", .shrink_to = 10, .optional = 1},
-          {.title = "NOTES", .shrink_to = 16}};
+std::string RenderExplanation(const CommandContext& context, const std::string& id,
+                              const v1::ExplainTaskResponse& explain) {
+  Facts facts(kLabelWidth);
+  facts.Add("task", Paint(id, Style::kBold, context.Color()));
+  facts.Add("state", Paint(StateWord(explain.state()), StyleOf(explain.state()), context.Color()));
+  if (explain.has_position() && explain.reasons_size() == 0) {
+    facts.Add("waits", "nothing keeps it: it is handed out next");
+  }
+  return facts.text + ExplainLines(context, explain, kLabelWidth);
 }
 
-std::vector<Cell> TaskCells(const v1::Task& task, absl::Time now) {
+Row TaskRow(const v1::Task& task, absl::Time now) {
   const bool waits = task.state() == v1::TASK_STATE_SCHEDULED || task.state() == v1::TASK_STATE_RETRYABLE;
-  return {Cell(task.task_id(), Style::kBold),
-          task.spec().queue(),
-          task.spec().type(),
-          Cell(StateWord(task.state()), StyleOf(task.state())),
-          std::to_string(task.attempt()),
-          Relative(FromProto(task.create_time()), now),
-          waits ? Relative(FromProto(task.run_time()), now) : "-",
-          Relative(FromProto(task.end_time()), now),
-          task.worker().empty() ? "-" : task.worker(),
-          NoteOf(task)};
+  return {{{.title = "ID"}, {task.task_id(), Style::kBold}},
+          {{.title = "QUEUE", .shrink_to = 10}, task.spec().queue()},
+          {{.title = "TYPE", .shrink_to = 12}, task.spec().type()},
+          {{.title = "STATE"}, {StateWord(task.state()), StyleOf(task.state())}},
+          {{.title = "ATTEMPT", .right = true}, std::to_string(task.attempt())},
+          {{.title = "CREATED", .right = true}, Relative(FromProto(task.create_time()), now)},
+          {{.title = "DUE", .right = true, .optional = 1}, waits ? Relative(FromProto(task.run_time()), now) : "-"},
+          {{.title = "ENDED", .right = true, .optional = 1}, Relative(FromProto(task.end_time()), now)},
+          {{.title = "WORKER", .shrink_to = 10, .optional = 1}, task.worker().empty() ? "-" : task.worker()},
+          {{.title = "NOTES", .shrink_to = 16}, NoteOf(task)}};
 }
 
 }  // namespace penstock::cli

@@ -28,10 +28,12 @@ std::string ProgressText(const v1::Progress& progress);
 // `explain`: why it is not running, if it waits and that is known.
 std::string RenderTask(const CommandContext& context, const v1::Task& task,
                        const v1::ExplainTaskResponse* explain = nullptr);
+// The beginning of it, as far as `explain` knows it.
+std::string RenderExplanation(const CommandContext& context, const std::string& id,
+                              const v1::ExplainTaskResponse& explain);
 
-// A task as a row of a list.
-std::vector<Column> TaskColumns();
-std::vector<Cell> TaskCells(const v1::Task& task, absl::Time now);
+// A task in a list.
+Row TaskRow(const v1::Task& task, absl::Time now);
 
 }  // namespace penstock::cli
 

@@ -19,27 +19,23 @@ constexpr absl::Duration kPause = absl::Seconds(1);
 // The first call is answered at once: the broker is there, and knows the task. What goes wrong later is waited out.
 constexpr absl::Duration kFirst = absl::Milliseconds(1);
 
-// One call that waits for at most `time`.
-absl::StatusOr<v1::WaitTaskResponse> WaitOnce(Connection& broker, const std::string& id, absl::Duration time) {
-  v1::WaitTaskRequest request;
-  request.set_task_id(id);
-  SetProto(time, request.mutable_timeout());
-  // The broker answers when `time` has passed; the call's own deadline is for a broker that does not.
-  return broker.Call(&TaskStub::WaitTask, request, time + absl::Seconds(5));
-}
-
 }  // namespace
 
 absl::StatusOr<v1::Task> WaitUntilFinished(CommandContext& context, const std::string& id, absl::Duration deadline,
                                            absl::Duration every,
                                            const std::function<absl::Status(const v1::Task&)>& look) {
   ASSIGN_OR_RETURN(Connection * broker, context.Broker());
+  v1::WaitTaskRequest request;
+  request.set_task_id(id);
   bool answered = false;
   std::string state = "unknown";
   while (true) {
     // 0 would mean as long as the broker likes.
     const absl::Duration left = std::max(deadline - ElapsedNow(), absl::Milliseconds(1));
-    absl::StatusOr<v1::WaitTaskResponse> response = WaitOnce(*broker, id, std::min(left, answered ? every : kFirst));
+    const absl::Duration time = std::min(left, answered ? every : kFirst);
+    SetProto(time, request.mutable_timeout());
+    // The broker answers when `time` has passed; the call's own deadline is for a broker that does not.
+    absl::StatusOr<v1::WaitTaskResponse> response = broker->Call(&TaskStub::WaitTask, request, time + absl::Seconds(5));
     if (response.ok()) {
       answered = true;
       state = StateWord(response->task().state());

@@ -1,19 +1,8 @@
-#include <memory>
-#include <optional>
-#include <string>
-#include <utility>
-#include <vector>
-
-#include "CLI/CLI.hpp"
-#include "client/cli/arguments.h"
+#include "absl/strings/str_join.h"
+#include "client/cli/command.h"
 #include "client/cli/commands.h"
-#include "client/cli/connection.h"
-#include "client/cli/exit_code.h"
-#include "client/cli/output.h"
-#include "client/cli/pages.h"
-#include "client/cli/throttle_view.h"
 #include "client/proto_time.h"
-#include "common/status.h"
+#include "common/units.h"
 #include "fmt/format.h"
 
 namespace penstock::cli {
@@ -21,217 +10,183 @@ namespace {
 
 constexpr int kUnitsMax = 1'000'000;
 
-// What create and update have in common.
-struct ThrottleOptions {
-  std::string name;
-  std::vector<std::string> queues;
-  std::vector<std::string> types;
-  std::vector<std::string> groups;
-  std::vector<std::string> keys;
-  bool all_queues = false;
-  bool all_types = false;
-  bool all_groups = false;
-  bool all_keys = false;
-  v1::ThrottlePer per = v1::THROTTLE_PER_UNSPECIFIED;
-  std::optional<int> max_running;
-  bool no_max_running = false;
-  std::optional<Rate> rate;
-  bool no_rate = false;
-  std::optional<int> burst;
-  std::string note;
-  bool note_given = false;
-};
-
-void AddThrottleOptions(CLI::App& command, ThrottleOptions* out) {
-  AddTexts(command, "--queue", &out->queues, "QUEUE", "Count tasks of this queue; may be repeated [all queues]");
-  AddTexts(command, "--type", &out->types, "TYPE", "Count tasks of this type; may be repeated [all types]");
-  AddTexts(command, "--group", &out->groups, "GROUP",
-           "Count tasks of this group, one customer, say; may be repeated [all groups]");
-  AddTexts(command, "--key", &out->keys, "KEY", "Count tasks of this FIFO key; may be repeated [all keys]");
-  AddChoice<v1::ThrottlePer>(command, "--per", &out->per,
-                             {{"all", v1::THROTTLE_PER_ALL},
-                              {"queue", v1::THROTTLE_PER_QUEUE},
-                              {"type", v1::THROTTLE_PER_TYPE},
-                              {"group", v1::THROTTLE_PER_GROUP},
-                              {"key", v1::THROTTLE_PER_KEY}},
-                             "What is counted apart, each with a meter of its own; default: all together");
-  AddRate(command, "--rate", &out->rate, "So many start in a time, for instance 100/s or 5/10m");
-  AddNumber(command, "--burst", &out->burst, 1, kUnitsMax, "So many start at once after a rest [as many as --rate]");
-  AddText(command, "--note", &out->note, "TEXT", "For people");
+std::string PerText(v1::ThrottlePer per) {
+  return per == v1::THROTTLE_PER_UNSPECIFIED ? "all" : Word(v1::ThrottlePer_Name(per), "THROTTLE_PER_");
 }
 
-absl::StatusOr<v1::ThrottleRate> RateOf(const ThrottleOptions& options) {
-  v1::ThrottleRate rate;
-  if (!options.rate) return absl::InvalidArgumentError("--burst goes with --rate");
-  rate.set_tasks(options.rate->tasks);
-  SetProto(options.rate->period, rate.mutable_period());
-  rate.set_burst(static_cast<uint32_t>(options.burst.value_or(0)));
-  return rate;
+std::string StateText(v1::MeterState state) {
+  return state == v1::METER_STATE_UNSPECIFIED ? "open" : Word(v1::MeterState_Name(state), "METER_STATE_");
+}
+
+std::string RateText(const v1::ThrottleRate& rate) {
+  return fmt::format("{}/{}", FormatCount(rate.tasks()), penstock::FormatDuration(FromProto(rate.period())));
+}
+
+std::string NamesText(const google::protobuf::RepeatedPtrField<std::string>& names) {
+  return names.empty() ? "all" : Printable(absl::StrJoin(names, ", "));
+}
+
+// Whose tasks it counts, as in a list: all of them, or those of some groups or keys.
+std::string OfText(const v1::Throttle& throttle) {
+  std::string text;
+  if (!throttle.groups().empty()) text = "group " + NamesText(throttle.groups());
+  if (!throttle.keys().empty()) text += (text.empty() ? "key " : ", key ") + NamesText(throttle.keys());
+  return text.empty() ? "all" : text;
+}
+
+Row MeterRow(const v1::Throttle& throttle, const v1::ThrottleMeter& meter, absl::Time now) {
+  std::string scope = meter.scope();
+  if (scope.empty()) scope = throttle.per() <= v1::THROTTLE_PER_ALL ? "all" : "?";
+  const std::string state = StateText(meter.state());
+  return {{{.title = "METER", .shrink_to = 12}, {scope, Style::kBold}},
+          {{.title = "RUNNING", .right = true}, throttle.has_max_running() ? FormatCount(meter.running()) : "-"},
+          {{.title = "AVAILABLE", .right = true}, throttle.has_rate() ? std::to_string(meter.available()) : "-"},
+          {{.title = "WAITING", .right = true}, FormatCount(meter.waiting())},
+          {{.title = "STATE"}, {state, state == "open" ? Style::kPlain : Style::kYellow}},
+          {{.title = "OPENS"}, Relative(FromProto(meter.open_time()), now)}};
+}
+
+std::string RenderThrottle(const CommandContext& context, const v1::Throttle& throttle) {
+  const absl::Time now = context.Now();
+  Facts facts(11);
+  facts.Add("throttle", Paint(throttle.name(), Style::kBold, context.Color()));
+  facts.Add("note", Printable(throttle.note()));
+  facts.Add("queues", NamesText(throttle.queues()));
+  facts.Add("types", NamesText(throttle.types()));
+  if (!throttle.groups().empty()) facts.Add("groups", NamesText(throttle.groups()));
+  if (!throttle.keys().empty()) facts.Add("keys", NamesText(throttle.keys()));
+  facts.Add("per", PerText(throttle.per()));
+  if (throttle.has_max_running()) {
+    facts.Add("max running",
+              fmt::format("{}, {} run", FormatCount(throttle.max_running()), FormatCount(throttle.running())));
+  }
+  if (throttle.has_rate()) {
+    facts.Add("rate", fmt::format("{}, {} at once", RateText(throttle.rate()), FormatCount(throttle.rate().burst())));
+  }
+  facts.Add("created", RelativeAndExact(FromProto(throttle.create_time()), now));
+  facts.Add("changed", RelativeAndExact(FromProto(throttle.update_time()), now));
+  if (throttle.meters().empty()) return facts.text;
+  Table table;
+  for (const v1::ThrottleMeter& meter : throttle.meters()) table.Add(MeterRow(throttle, meter, now));
+  return facts.text + "\n" + table.Render(context.MakeTableOptions()) + (throttle.more_meters() ? "and more\n" : "");
+}
+
+Row ThrottleRow(const v1::Throttle& throttle, absl::Time) {
+  const bool caps = throttle.has_max_running();
+  const uint64_t waiting = throttle.waiting_meters();
+  return {{{.title = "NAME", .shrink_to = 12}, {throttle.name(), Style::kBold}},
+          {{.title = "QUEUES", .shrink_to = 10, .optional = 2}, NamesText(throttle.queues())},
+          {{.title = "TYPES", .shrink_to = 10, .optional = 1}, NamesText(throttle.types())},
+          {{.title = "OF", .shrink_to = 12}, OfText(throttle)},
+          {{.title = "PER"}, PerText(throttle.per())},
+          {{.title = "MAX", .right = true}, caps ? FormatCount(throttle.max_running()) : "-"},
+          {{.title = "RUNNING", .right = true}, caps ? FormatCount(throttle.running()) : "-"},
+          {{.title = "RATE", .right = true}, throttle.has_rate() ? RateText(throttle.rate()) : "-"},
+          {{.title = "BURST", .right = true, .optional = 3},
+           throttle.has_rate() ? FormatCount(throttle.rate().burst()) : "-"},
+          {{.title = "WAITING METERS", .right = true},
+           {FormatCount(waiting), waiting > 0 ? Style::kYellow : Style::kPlain}}};
 }
 
 absl::Status PrintThrottle(CommandContext& context, const v1::Throttle& throttle) {
   return PrintMessage(context, throttle, throttle.name(), [&] { return RenderThrottle(context, throttle); });
 }
 
-absl::StatusOr<int> CreateThrottle(CommandContext& context, const ThrottleOptions& options) {
-  v1::CreateThrottleRequest request;
-  v1::Throttle* throttle = request.mutable_throttle();
-  throttle->set_name(options.name);
-  throttle->mutable_queues()->Assign(options.queues.begin(), options.queues.end());
-  throttle->mutable_types()->Assign(options.types.begin(), options.types.end());
-  throttle->mutable_groups()->Assign(options.groups.begin(), options.groups.end());
-  throttle->mutable_keys()->Assign(options.keys.begin(), options.keys.end());
-  throttle->set_per(options.per);
-  if (options.max_running) throttle->set_max_running(static_cast<uint32_t>(*options.max_running));
-  if (options.rate || options.burst) {
-    ASSIGN_OR_RETURN(*throttle->mutable_rate(), RateOf(options));
-  }
-  throttle->set_note(options.note);
-  ASSIGN_OR_RETURN(Connection * broker, context.Broker());
-  ASSIGN_OR_RETURN(const v1::CreateThrottleResponse response, broker->Call(&ThrottleStub::CreateThrottle, request));
-  RETURN_IF_ERROR(PrintThrottle(context, response.throttle()));
-  return kExitOk;
+absl::Status GetThrottle(CommandContext& context, const v1::GetThrottleRequest& request) {
+  ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::GetThrottle, request));
+  return PrintThrottle(context, response.throttle());
 }
 
-absl::StatusOr<int> UpdateThrottle(CommandContext& context, const ThrottleOptions& options) {
-  v1::UpdateThrottleRequest request;
-  request.set_name(options.name);
-  request.mutable_queues()->Assign(options.queues.begin(), options.queues.end());
-  request.set_all_queues(options.all_queues);
-  request.mutable_types()->Assign(options.types.begin(), options.types.end());
-  request.set_all_types(options.all_types);
-  request.mutable_groups()->Assign(options.groups.begin(), options.groups.end());
-  request.set_all_groups(options.all_groups);
-  request.mutable_keys()->Assign(options.keys.begin(), options.keys.end());
-  request.set_all_keys(options.all_keys);
-  request.set_per(options.per);
-  if (options.max_running) request.set_max_running(static_cast<uint32_t>(*options.max_running));
-  if (options.no_max_running && options.max_running) {
+absl::Status CheckRate(const v1::ThrottleRate& rate) {
+  return rate.burst() > 0 && rate.tasks() == 0 ? absl::InvalidArgumentError("--burst goes with --rate")
+                                               : absl::OkStatus();
+}
+
+absl::Status CreateThrottle(CommandContext& context, const v1::CreateThrottleRequest& request) {
+  RETURN_IF_ERROR(CheckRate(request.throttle().rate()));
+  ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::CreateThrottle, request));
+  return PrintThrottle(context, response.throttle());
+}
+
+absl::Status UpdateThrottle(CommandContext& context, const v1::UpdateThrottleRequest& request) {
+  if (request.no_max_running() && request.has_max_running()) {
     return absl::InvalidArgumentError("say --max-running or --no-max-running, not both");
   }
-  request.set_no_max_running(options.no_max_running);
-  if (options.no_rate && (options.rate || options.burst)) {
-    return absl::InvalidArgumentError("say --rate or --no-rate, not both");
-  }
-  request.set_no_rate(options.no_rate);
-  if (options.rate || options.burst) {
-    ASSIGN_OR_RETURN(*request.mutable_rate(), RateOf(options));
-  }
-  if (options.note_given) request.set_note(options.note);
+  if (request.no_rate() && request.has_rate()) return absl::InvalidArgumentError("say --rate or --no-rate, not both");
+  RETURN_IF_ERROR(CheckRate(request.rate()));
   v1::UpdateThrottleRequest nothing;
-  nothing.set_name(options.name);
+  nothing.set_name(request.name());
   if (request.SerializeAsString() == nothing.SerializeAsString()) {
     return absl::InvalidArgumentError("nothing to change: say what, for instance --max-running 5");
   }
-  ASSIGN_OR_RETURN(Connection * broker, context.Broker());
-  ASSIGN_OR_RETURN(const v1::UpdateThrottleResponse response, broker->Call(&ThrottleStub::UpdateThrottle, request));
-  RETURN_IF_ERROR(PrintThrottle(context, response.throttle()));
-  return kExitOk;
+  ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::UpdateThrottle, request));
+  return PrintThrottle(context, response.throttle());
 }
 
-absl::StatusOr<int> ListThrottles(CommandContext& context, const PageOptions& page) {
-  ASSIGN_OR_RETURN(Connection * broker, context.Broker());
-  ListPrinter list(context, "throttles", ThrottleColumns());
-  const auto token = WalkPages<v1::ListThrottlesResponse>(
-      page,
-      [&](int size, const std::string& from) {
-        v1::ListThrottlesRequest request;
-        request.set_page_size(size);
-        request.set_page_token(from);
-        return broker->Call(&ThrottleStub::ListThrottles, request);
-      },
-      [&](const v1::ListThrottlesResponse& response) {
-        for (const v1::Throttle& throttle : response.throttles()) {
-          list.Add(throttle, throttle.name(), ThrottleCells(throttle));
-        }
-        return response.throttles_size();
-      });
-  if (!token.ok()) return token.status();
-  list.Finish(*token);
-  return kExitOk;
-}
-
-absl::StatusOr<int> GetThrottle(CommandContext& context, const std::string& name) {
-  v1::GetThrottleRequest request;
-  request.set_name(name);
-  ASSIGN_OR_RETURN(Connection * broker, context.Broker());
-  ASSIGN_OR_RETURN(const v1::GetThrottleResponse response, broker->Call(&ThrottleStub::GetThrottle, request));
-  RETURN_IF_ERROR(PrintThrottle(context, response.throttle()));
-  return kExitOk;
+// What create and update have in common: fields of a Throttle, or of a request to change one.
+template <class Message>
+void AddThrottleFields(CLI::App& command, Message* out) {
+  AddField(command, out, "THROTTLE", "name", "Its name")->required();
+  AddField(command, out, "--queue QUEUE", "queues", "Count tasks of this queue; may be repeated [all queues]");
+  AddField(command, out, "--type TYPE", "types", "Count tasks of this type; may be repeated [all types]");
+  AddField(command, out, "--group GROUP", "groups",
+           "Count tasks of this group, one customer, say; may be repeated [all groups]");
+  AddField(command, out, "--key KEY", "keys", "Count tasks of this FIFO key; may be repeated [all keys]");
+  AddField(command, out, "--per all|queue|type|group|key", "per",
+           "What is counted apart, each with a meter of its own; default: all together");
+  const auto set_rate = [out](const Rate& rate) {
+    out->mutable_rate()->set_tasks(rate.tasks);
+    SetProto(rate.period, out->mutable_rate()->mutable_period());
+  };
+  AddRate(command, "--rate", set_rate, "So many start in a time, for instance 100/s or 5/10m");
+  AddField(command, out, "--burst NUMBER", "rate.burst", "So many start at once after a rest [as many as --rate]", 1,
+           kUnitsMax);
+  AddField(command, out, "--note TEXT", "note", "For people");
 }
 
 }  // namespace
 
-void AddThrottleCommands(CLI::App& root, Action* action) {
-  CLI::App& group = AddCommand(root, "throttle",
-                               "Throttles: how many tasks run at once and start in a time. Create, see, change, delete",
-                               "penstock throttle create mail-api --type mail.send --max-running 10 --rate 100/s\n"
-                               "penstock throttle create tenants --queue reports --per group --max-running 2\n"
-                               "penstock throttle create acme --queue reports --group acme --rate 5/s\n"
-                               "penstock throttle list\npenstock throttle get mail-api");
-  group.require_subcommand(1);
+void AddThrottleCommands(const CommandGroup& root) {
+  const CommandGroup group = root.AddGroup(
+      "throttle", "Throttles: how many tasks run at once and start in a time. Create, see, change, delete",
+      "penstock throttle create mail-api --type mail.send --max-running 10 --rate 100/s\n"
+      "penstock throttle create tenants --queue reports --per group --max-running 2\n"
+      "penstock throttle create acme --queue reports --group acme --rate 5/s\n"
+      "penstock throttle list\npenstock throttle get mail-api");
+  group.AddList("Throttles in the order of their names", "penstock throttle list\npenstock throttle list -o json",
+                "throttles", &ThrottleStub::ListThrottles, &v1::ListThrottlesResponse::throttles, ThrottleRow);
 
-  auto page = std::make_shared<PageOptions>();
-  CLI::App& list = AddCommand(group, "list", "Throttles in the order of their names",
-                              "penstock throttle list\npenstock throttle list -o json");
-  AddPageOptions(list, page.get());
-  list.callback(
-      [page, action] { *action = [page](CommandContext& context) { return ListThrottles(context, *page); }; });
-
-  auto name = std::make_shared<std::string>();
-  CLI::App& get = AddCommand(group, "get", "One throttle and its meters: what runs, what is left, when it opens",
-                             "penstock throttle get mail-api");
+  auto [get, got] = group.Add("get", "One throttle and its meters: what runs, what is left, when it opens",
+                              "penstock throttle get mail-api", GetThrottle);
   get.alias("show");
-  AddText(get, "THROTTLE", name.get(), "THROTTLE", "Its name")->required();
-  get.callback([name, action] { *action = [name](CommandContext& context) { return GetThrottle(context, *name); }; });
+  AddField(get, &got, "THROTTLE", "name", "Its name")->required();
 
-  auto created = std::make_shared<ThrottleOptions>();
-  CLI::App& create = AddCommand(group, "create", "Makes a throttle, which holds at once",
-                                "penstock throttle create mail-api --type mail.send --max-running 10 --rate 100/s\n"
-                                "penstock throttle create polite --per key --rate 1/10s\n"
-                                "penstock throttle create acme --queue mail --group acme --rate 5/s");
-  AddText(create, "THROTTLE", &created->name, "THROTTLE", "Its name")->required();
-  AddThrottleOptions(create, created.get());
-  AddNumber(create, "--max-running", &created->max_running, 1, kUnitsMax, "So many run at once [no cap]");
-  create.callback([created, action] {
-    *action = [created](CommandContext& context) { return CreateThrottle(context, *created); };
-  });
+  auto [create, created] =
+      group.Add("create", "Makes a throttle, which holds at once",
+                "penstock throttle create mail-api --type mail.send --max-running 10 --rate 100/s\n"
+                "penstock throttle create polite --per key --rate 1/10s\n"
+                "penstock throttle create acme --queue mail --group acme --rate 5/s",
+                CreateThrottle);
+  AddThrottleFields(create, created.mutable_throttle());
+  AddField(create, &created, "--max-running NUMBER", "throttle.max_running", "So many run at once [no cap]", 1,
+           kUnitsMax);
 
-  auto updated = std::make_shared<ThrottleOptions>();
-  CLI::App& update = AddCommand(group, "update", "Changes what is given, at once, also for what waits already",
-                                "penstock throttle update mail-api --max-running 20\n"
-                                "penstock throttle update mail-api --no-rate");
-  AddText(update, "THROTTLE", &updated->name, "THROTTLE", "Its name")->required();
-  AddThrottleOptions(update, updated.get());
-  AddNumber(update, "--max-running", &updated->max_running, 1, kUnitsMax, "So many run at once");
-  update.add_flag("--no-max-running", updated->no_max_running, "As many as there are");
-  update.add_flag("--no-rate", updated->no_rate, "No rate any more");
-  update.add_flag("--all-queues", updated->all_queues, "Count tasks of all queues again");
-  update.add_flag("--all-types", updated->all_types, "Count tasks of all types again");
-  update.add_flag("--all-groups", updated->all_groups, "Count tasks of all groups again, and of none");
-  update.add_flag("--all-keys", updated->all_keys, "Count tasks of all FIFO keys again, and without one");
-  CLI::Option* note = update.get_option("--note");
-  update.callback([updated, note, action] {
-    updated->note_given = note->count() > 0;
-    *action = [updated](CommandContext& context) { return UpdateThrottle(context, *updated); };
-  });
+  auto [update, updated] = group.Add("update", "Changes what is given, at once, also for what waits already",
+                                     "penstock throttle update mail-api --max-running 20\n"
+                                     "penstock throttle update mail-api --no-rate",
+                                     UpdateThrottle);
+  AddThrottleFields(update, &updated);
+  AddField(update, &updated, "--max-running NUMBER", "max_running", "So many run at once", 1, kUnitsMax);
+  AddField(update, &updated, "--no-max-running", "no_max_running", "As many as there are");
+  AddField(update, &updated, "--no-rate", "no_rate", "No rate any more");
+  AddField(update, &updated, "--all-queues", "all_queues", "Count tasks of all queues again");
+  AddField(update, &updated, "--all-types", "all_types", "Count tasks of all types again");
+  AddField(update, &updated, "--all-groups", "all_groups", "Count tasks of all groups again, and of none");
+  AddField(update, &updated, "--all-keys", "all_keys", "Count tasks of all FIFO keys again, and without one");
 
-  auto names = std::make_shared<std::vector<std::string>>();
-  CLI::App& remove =
-      AddCommand(group, "delete", "Forgets a throttle; what it held back may run", "penstock throttle delete mail-api");
-  AddNames(remove, "THROTTLE", names.get(), "One or more throttles");
-  remove.callback([names, action] {
-    *action = [names](CommandContext& context) -> absl::StatusOr<int> {
-      ASSIGN_OR_RETURN(Connection * broker, context.Broker());
-      return context.ForEach(*names, [&](const std::string& one) -> absl::Status {
-        v1::DeleteThrottleRequest request;
-        request.set_name(one);
-        ASSIGN_OR_RETURN(const v1::DeleteThrottleResponse response,
-                         broker->Call(&ThrottleStub::DeleteThrottle, request));
-        return PrintMessage(context, response, one, [&] { return fmt::format("throttle {} deleted\n", one); });
-      });
-    };
-  });
+  group.AddForEach("delete", "Forgets a throttle; what it held back may run", "penstock throttle delete mail-api",
+                   "THROTTLE", "One or more throttles", &ThrottleStub::DeleteThrottle,
+                   [](const auto& request, const auto&) { return fmt::format("throttle {} deleted", request.name()); });
 }
 
 }  // namespace penstock::cli

@@ -1,39 +1,30 @@
 #include <algorithm>
 
-#include "CLI/CLI.hpp"
-#include "client/cli/arguments.h"
+#include "absl/strings/str_split.h"
+#include "client/cli/command.h"
 #include "client/cli/commands.h"
-#include "client/cli/connection.h"
-#include "client/cli/exit_code.h"
 #include "client/cli/live_terminal.h"
 #include "client/cli/status_screen.h"
 #include "common/clock.h"
-#include "common/status.h"
 #include "common/units.h"
 #include "fmt/format.h"
 
 namespace penstock::cli {
 namespace {
 
-struct TopOptions {
-  std::optional<absl::Duration> every;
+struct TopArguments {
+  absl::Duration every = absl::Seconds(1);
   QueueOrder order = QueueOrder::kOldest;
 };
 
-struct SortKey {
-  char key;
-  QueueOrder order;
-  const char* name;
-};
-constexpr SortKey kSortKeys[] = {{'o', QueueOrder::kOldest, "oldest"},   {'a', QueueOrder::kAvailable, "available"},
-                                 {'r', QueueOrder::kRunning, "running"}, {'d', QueueOrder::kDead, "dead"},
-                                 {'i', QueueOrder::kIn, "in"},           {'u', QueueOrder::kOut, "out"},
-                                 {'n', QueueOrder::kName, "name"}};
+// Keys and words for the orders, in the order of QueueOrder.
+constexpr std::string_view kSortKeys = "oardiun";
+constexpr char kSortWords[] = "oldest|available|running|dead|in|out|name";
 
 class Top {
  public:
-  Top(CommandContext& context, const TopOptions& options)
-      : context_(context), every_(options.every.value_or(absl::Seconds(1))), order_(options.order) {}
+  Top(CommandContext& context, const TopArguments& arguments)
+      : context_(context), every_(arguments.every), order_(arguments.order) {}
 
   absl::StatusOr<int> Run() {
     // Before the connection, which starts threads.
@@ -53,7 +44,7 @@ class Top {
         case LiveTerminal::Event::kKey:
           if (key == 'q' || key == 'Q') return kExitOk;
           if (key == ' ') next = -absl::InfiniteDuration();
-          OnSortKey(key);
+          if (kSortKeys.find(key) != std::string_view::npos) order_ = static_cast<QueueOrder>(kSortKeys.find(key));
           break;
         case LiveTerminal::Event::kRedraw:
         case LiveTerminal::Event::kNothing:
@@ -113,17 +104,12 @@ class Top {
     screen.append(static_cast<size_t>(std::max(0, rows - 1 - lines)), '\n');
     std::string keys =
         fmt::format("{} quit  {} now  sort by", Paint("q", Style::kBold, color), Paint("space", Style::kBold, color));
-    for (const SortKey& sort : kSortKeys) {
-      const std::string name = sort.order == order_ ? Paint(sort.name, Style::kGreen, color) : sort.name;
-      keys += fmt::format("  {} {}", Paint(std::string(1, sort.key), Style::kBold, color), name);
+    const std::vector<std::string> words = absl::StrSplit(kSortWords, '|');
+    for (size_t i = 0; i < words.size(); ++i) {
+      const Style style = static_cast<QueueOrder>(i) == order_ ? Style::kGreen : Style::kPlain;
+      keys += fmt::format("  {} {}", Paint(kSortKeys.substr(i, 1), Style::kBold, color), Paint(words[i], style, color));
     }
     return screen + CutLines(keys + fmt::format("  every {}", penstock::FormatDuration(every_)), columns);
-  }
-
-  void OnSortKey(char key) {
-    for (const SortKey& sort : kSortKeys) {
-      if (sort.key == key) order_ = sort.order;
-    }
   }
 
   CommandContext& context_;
@@ -136,20 +122,19 @@ class Top {
   absl::Status error_;
 };
 
+absl::StatusOr<int> RunTop(CommandContext& context, const TopArguments& arguments) {
+  return Top(context, arguments).Run();
+}
+
 }  // namespace
 
-void AddTopCommand(CLI::App& root, Action* action) {
-  auto options = std::make_shared<TopOptions>();
-  CLI::App& command = AddCommand(root, "top", "Queues and workers, live on the whole screen",
-                                 "penstock top\npenstock top --every 500ms --sort available");
-  AddDuration(command, "--every", &options->every, "How often to ask the broker", absl::Milliseconds(100))
+void AddTopCommand(const CommandGroup& root) {
+  auto [top, arguments] = root.Add("top", "Queues and workers, live on the whole screen",
+                                   "penstock top\npenstock top --every 500ms --sort available", RunTop);
+  AddDuration(top, "--every", &arguments.every, "How often to ask the broker", absl::Milliseconds(100))
       ->default_str("1s");
-  std::vector<std::pair<std::string, QueueOrder>> orders;
-  for (const SortKey& sort : kSortKeys) orders.emplace_back(sort.name, sort.order);
-  AddChoice<QueueOrder>(command, "--sort", &options->order, orders, "Which queues come first; keys change it")
+  AddWord(top, "--sort", kSortWords, &arguments.order, "Which queues come first; keys change it")
       ->default_str("oldest");
-  command.callback(
-      [options, action] { *action = [options](CommandContext& context) { return Top(context, *options).Run(); }; });
 }
 
 }  // namespace penstock::cli

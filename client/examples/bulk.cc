@@ -24,11 +24,9 @@ int main(int argc, char** argv) {
 
   std::vector<penstock::NewTask> tasks;
   for (int i = 0; i < 1'000; ++i) {
-    penstock::NewTask task;
-    task.queue = "invoices";
-    task.type = "invoice.send";
-    task.payload = "{\"customer\": " + std::to_string(i % 10) + ", \"month\": " + std::to_string(i % 12 + 1) + "}";
-    tasks.push_back(std::move(task));
+    const std::string payload =
+        "{\"customer\": " + std::to_string(i % 10) + ", \"month\": " + std::to_string(i % 12 + 1) + "}";
+    tasks.push_back({.queue = "invoices", .type = "invoice.send", .payload = payload});
   }
   if (const auto enqueued = (*client)->EnqueueMany(std::move(tasks)); !enqueued.ok()) return Fail(enqueued.status());
 

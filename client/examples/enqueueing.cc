@@ -5,7 +5,6 @@
 #include <iostream>
 
 #include "client/client.h"
-#include "common/status_details.h"
 
 namespace {
 
@@ -17,15 +16,12 @@ int Fail(const absl::Status& status) {
 // A page was edited: it is indexed once it has been left alone for 30 seconds, as it is then.
 absl::StatusOr<penstock::EnqueueResult> IndexSoon(penstock::Client& client, const std::string& page,
                                                   const std::string& text) {
-  penstock::NewTask task;
-  task.queue = "search";
-  task.type = "page.index";
-  task.payload = text;
-  task.options.unique_key = page;
-  task.options.unique_while_waiting = true;  // an edit while the page is being indexed has it indexed again
-  task.options.unique_conflict = penstock::UniqueConflict::kDebounce;
-  task.options.delay = absl::Seconds(30);
-  return client.Enqueue(std::move(task));
+  penstock::EnqueueOptions options;
+  options.unique_key = page;
+  options.unique_while_waiting = true;  // an edit while the page is being indexed has it indexed again
+  options.unique_conflict = penstock::UniqueConflict::kDebounce;
+  options.delay = absl::Seconds(30);
+  return client.Enqueue({.queue = "search", .type = "page.index", .payload = text, .options = options});
 }
 
 }  // namespace

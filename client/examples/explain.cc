@@ -1,5 +1,4 @@
-// Asks why a task is not running, what is before it and when it may start; and hears of tasks as they finish, without
-// asking again and again.
+// Asks why a task is not running, what is before it and when it may start; and hears of tasks as they finish.
 //
 //   explain_example 127.0.0.1:7420 [TASK]      without a task: one that only a worker with a GPU runs
 
@@ -35,9 +34,7 @@ int main(int argc, char** argv) {
   if (argc > 2) {
     task = penstock::TaskId::Parse(argv[2]).value_or(penstock::TaskId());
   } else {
-    penstock::EnqueueOptions options;
-    options.worker_labels = {{"gpu", "yes"}};
-    const auto enqueued = (*client)->Enqueue("images", "image.resize", "cat.png", options);
+    const auto enqueued = (*client)->Enqueue("images", "image.resize", "cat.png", {.worker_labels = {{"gpu", "yes"}}});
     if (!enqueued.ok()) return Fail(enqueued.status());
     task = *enqueued;
   }

@@ -1,6 +1,5 @@
 // A service with a queue of its own that takes only so much. It fills the queue until it is refused, asks how long what
-// waits will take, and lets a customer's parcels go on that an undeliverable one holds up. Deletes the queue at the
-// end.
+// waits will take, and lets parcels go on that an undeliverable one holds up. Then it deletes the queue.
 //
 //   queues_example 127.0.0.1:7420
 
@@ -31,9 +30,8 @@ absl::StatusOr<penstock::QueueInfo> Ensure(penstock::QueueClient& queues, const 
 absl::StatusOr<std::vector<penstock::TaskId>> Fill(penstock::Client& client) {
   std::vector<penstock::TaskId> parcels;
   while (true) {
-    penstock::EnqueueOptions options;
-    options.key = "customer-" + std::to_string(parcels.size() % 10);
-    const auto parcel = client.Enqueue(kQueue, "parcel.send", parcels.size() == 7 ? "no address" : "a book", options);
+    const auto parcel = client.Enqueue(kQueue, "parcel.send", parcels.size() == 7 ? "no address" : "a book",
+                                       {.key = "customer-" + std::to_string(parcels.size() % 10)});
     if (penstock::LimitOf(parcel.status()) == "max_waiting") {
       std::cout << parcels.size() << " parcels wait, the next is refused: " << parcel.status().message() << std::endl;
       return parcels;

@@ -1,6 +1,5 @@
 // What a service does with Penstock: enqueues tasks, waits for them, uses their results. Here: one HTML report for each
-// JUnit XML file, and one for all of them together. A worker with the report plug-in makes them; deploy/demo runs it
-// all.
+// JUnit XML file, and one for all of them. A worker with the report plug-in makes them; deploy/demo runs it all.
 //
 //   report_demo --broker 127.0.0.1:7420 --out reports results/*.xml
 
@@ -36,7 +35,7 @@ penstock::NewTask ReportTask(const ReportPage& page, const std::filesystem::path
 
 json LinkTo(const ReportPage& page) { return {{"title", page.title}, {"page", page.name}}; }
 
-// Prints what became of a report. The result's fields stand in worker/handlers/report/report_handler.h.
+// Prints what became of a report. The result's fields stand in worker/examples/report/report_handler.h.
 bool Print(const std::string& title, const absl::StatusOr<std::string>& result) {
   if (!result.ok()) {
     std::cout << fmt::format("{}: no report: {}", title, result.status().ToString()) << std::endl;

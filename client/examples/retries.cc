@@ -4,8 +4,7 @@
 //   retries 127.0.0.1:7420
 //
 // Both call a provider that is down. The waits grow by 100 ms from attempt to attempt. The first has attempts enough;
-// the second gives up 500 ms after it was first due, whatever its attempts. Prints what became of each, attempt by
-// attempt.
+// the second gives up 500 ms after it was first due, whatever its attempts. Prints every attempt.
 
 #include <atomic>
 #include <iostream>
@@ -36,11 +35,7 @@ int main(int argc, char** argv) {
     std::cerr << "retries: " << client.status().message() << "\n";
     return 1;
   }
-  penstock::WorkerOptions options;
-  options.broker = broker;
-  options.queues = {"retries-example"};
-  options.name = "example";
-  penstock::Worker worker(options);
+  penstock::Worker worker({.broker = broker, .name = "example", .queues = {"retries-example"}});
   std::atomic<int> calls = 0;
   worker.RegisterRaw("call", [&](penstock::TaskContext&, std::string_view payload) {
     if (payload == "patient" && ++calls == 3) return penstock::Outcome::Done("answered");

@@ -22,11 +22,8 @@ int main(int argc, char** argv) {
   }
   std::vector<penstock::TaskId> orders;
   auto enqueue = [&](const std::string& tenant, const std::string& customer, int number) {
-    penstock::EnqueueOptions options;
-    options.group = tenant;
-    options.key = tenant + "/" + customer;
-    auto id =
-        (*client)->Enqueue("orders", "order.handle", tenant + " " + customer + " " + std::to_string(number), options);
+    auto id = (*client)->Enqueue("orders", "order.handle", tenant + " " + customer + " " + std::to_string(number),
+                                 {.key = tenant + "/" + customer, .group = tenant});
     if (!id.ok()) {
       std::cerr << "tenants: " << id.status().message() << "\n";
       return false;
@@ -41,11 +38,7 @@ int main(int argc, char** argv) {
     if (!enqueue("small", "eve", i)) return 1;
   }
 
-  penstock::WorkerOptions options;
-  options.broker = broker;
-  options.queues = {"orders"};
-  options.concurrency = 1;
-  penstock::Worker worker(options);
+  penstock::Worker worker({.broker = broker, .queues = {"orders"}, .concurrency = 1});
   worker.RegisterRaw("order.handle", [](penstock::TaskContext&, std::string_view order) {
     std::cout << order << std::endl;
     return penstock::Outcome::Done();

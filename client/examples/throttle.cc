@@ -1,6 +1,5 @@
 // A service whose provider allows 10 calls a second and 3 at a time, whichever queue they come from: it makes the
-// throttle, or changes the one it made when it started before, and enqueues more than that into two queues. Workers
-// need to know nothing of it.
+// throttle, or changes the one it made before, and enqueues more than that into two queues. Workers know nothing of it.
 //
 //   throttle_example 127.0.0.1:7420
 
@@ -47,10 +46,9 @@ int main(int argc, char** argv) {
 
   for (int i = 0; i < 20; ++i) {
     const bool letter = i % 10 == 0;
-    penstock::EnqueueOptions options;
-    options.cost = letter ? 3 : 1;  // a newsletter is three calls
+    const uint32_t cost = letter ? 3 : 1;  // a newsletter is three calls
     const absl::StatusOr<penstock::TaskId> task =
-        (*client)->Enqueue(letter ? "newsletters" : "mail", "mail.send", "hello", options);
+        (*client)->Enqueue(letter ? "newsletters" : "mail", "mail.send", "hello", {.cost = cost});
     if (!task.ok()) return Fail(task.status());
   }
   std::cout << "20 tasks wait for throttle " << info->name << ": at most " << *info->max_running << " at a time, "

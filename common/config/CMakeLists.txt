@@ -1,5 +1,5 @@
 penstock_library(penstock_config
-  SOURCES config_errors.cc loader.cc option_set.cc render.cc value_text.cc yaml_node.cc yaml_slips.cc
+  SOURCES loader.cc option_set.cc render.cc value_text.cc yaml_node.cc
   DEPENDS penstock_common absl::status absl::statusor absl::time
   PRIVATE_DEPENDS yaml-cpp)
 target_include_directories(penstock_config SYSTEM PRIVATE ${CLI11_INCLUDE_DIR})

@@ -6,24 +6,15 @@
 #include <ostream>
 
 #include "CLI/CLI.hpp"
+#include "absl/strings/str_split.h"
 #include "common/config/render.h"
 #include "common/config/value_text.h"
-#include "common/text.h"
 #include "fmt/format.h"
 
 namespace penstock {
 namespace {
 
-constexpr char kConfigEnv[] = "PENSTOCK_CONFIG";
 constexpr char kProgramGroup[] = "Program";
-
-struct OwnFlags {
-  CLI::Option* config;
-  CLI::Option* check;
-  CLI::Option* print;
-  CLI::Option* version;
-  CLI::Option* help;
-};
 
 std::string HelpLine(const Option& option) {
   std::string text = option.about().what;
@@ -32,46 +23,27 @@ std::string HelpLine(const Option& option) {
   return text + ".";
 }
 
-// Of CLI11's many overloads, the ones without a variable.
-CLI::Option* AddFlag(CLI::App& app, const std::string& names, const std::string& what) {
-  return app.add_flag(names, what)->multi_option_policy(CLI::MultiOptionPolicy::TakeLast);
-}
-CLI::Option* AddOption(CLI::App& app, const std::string& names, const std::string& what, std::string_view type) {
-  return app.add_option(names, what)
-      ->type_name(std::string(type))
-      ->multi_option_policy(CLI::MultiOptionPolicy::TakeLast);
-}
-
-OwnFlags AddOwnFlags(CLI::App& app) {
-  app.set_help_flag();
-  OwnFlags own;
-  own.config = AddOption(app, "-c,--config", "Read options from this YAML file; or PENSTOCK_CONFIG.", "FILE");
-  own.check = AddFlag(app, "--check-config", "Check the configuration, name every error, and exit.");
-  own.print = AddFlag(app, "--print-config", "Print the values in force and where each comes from, and exit.");
-  own.version = AddFlag(app, "-V,--version", "Print the version, and exit.");
-  own.help = AddFlag(app, "-h,--help", "Print this, and exit.");
-  for (CLI::Option* option : {own.config, own.check, own.print, own.version, own.help}) {
-    option->group(kProgramGroup);
-  }
-  return own;
+// `type`: of its value, which stays text here; empty: it has none.
+CLI::Option* AddFlag(CLI::App& app, const std::string& names, std::string_view type, const std::string& what,
+                     const std::string& group) {
+  // Of CLI11's many overloads, the ones without a variable.
+  CLI::Option* const flag =
+      type.empty() ? app.add_flag(names, what) : app.add_option(names, what)->type_name(std::string(type));
+  return flag->multi_option_policy(CLI::MultiOptionPolicy::TakeLast)->group(group);
 }
 
-// Declares the options as flags. Their values stay text here; OptionSet reads them, as from every other source.
+// Declares the options as flags. OptionSet reads their values, as from every other source.
 std::vector<std::pair<const Option*, CLI::Option*>> AddFlags(const OptionSet& options, CLI::App& app) {
   std::vector<std::pair<const Option*, CLI::Option*>> flags;
   for (const Option& option : options.options()) {
     if (option.flag().empty()) continue;
     std::string names = option.flag();
     if (option.about().letter != 0) names = fmt::format("-{},{}", option.about().letter, names);
-    CLI::Option* flag = nullptr;
-    if (option.type() == OptionType::kBool) {
-      flag = AddFlag(app, names, HelpLine(option));
-    } else {
-      flag = AddOption(app, names, HelpLine(option), option.type_name());
-      if (option.type() == OptionType::kList) flag->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
-    }
     const size_t dot = option.about().path.find('.');
-    flag->group(dot == std::string::npos ? "General" : option.about().path.substr(0, dot));
+    CLI::Option* const flag =
+        AddFlag(app, names, option.type() == OptionType::kBool ? "" : option.type_name(), HelpLine(option),
+                dot == std::string::npos ? "General" : option.about().path.substr(0, dot));
+    if (option.type() == OptionType::kList) flag->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
     flags.emplace_back(&option, flag);
   }
   return flags;
@@ -114,24 +86,26 @@ void ReportExtras(const CLI::App& app, const OptionSet& options, ConfigErrors* e
   }
 }
 
-// What `found` says of options that were read: not of those that `unread` names as wrong, or as probably meant.
-ConfigErrors WithoutDoubtful(const ConfigErrors& found, const ConfigErrors& unread, const OptionSet& options) {
-  std::vector<std::string> doubtful;
-  for (const Option& option : options.options()) {
-    const std::string& path = option.about().path;
-    const bool named = std::any_of(unread.errors().begin(), unread.errors().end(), [&](const ConfigError& error) {
-      return error.option == path || error.problem.find(path) != std::string::npos;
+bool Names(const ConfigError& error, const std::string& path) {
+  return error.option == path || error.problem.find(path) != std::string::npos;
+}
+
+// Adds what `found` says of options that were read: not of those that `errors` names as wrong, or as probably meant.
+void AddContradictions(const ConfigErrors& found, const OptionSet& options, ConfigErrors* errors) {
+  const std::vector<ConfigError> unread = errors->errors();
+  for (ConfigError error : found.errors()) {
+    const bool doubtful = std::any_of(options.options().begin(), options.options().end(), [&](const Option& option) {
+      const std::string& path = option.about().path;
+      return Names(error, path) &&
+             std::any_of(unread.begin(), unread.end(), [&](const ConfigError& other) { return Names(other, path); });
     });
-    if (named) doubtful.push_back(path);
+    if (doubtful) continue;
+    const Option* const option = options.Find(error.option);
+    if (error.where.empty() && option != nullptr && option->origin() != Option::kDefault) {
+      error.where = option->origin();
+    }
+    errors->Add(std::move(error));
   }
-  ConfigErrors certain;
-  for (const ConfigError& error : found.errors()) {
-    const std::string text = error.option + ": " + error.problem;
-    const bool doubted = std::any_of(doubtful.begin(), doubtful.end(),
-                                     [&](const std::string& path) { return text.find(path) != std::string::npos; });
-    if (!doubted) certain.Add(error);
-  }
-  return certain;
 }
 
 }  // namespace
@@ -139,112 +113,82 @@ ConfigErrors WithoutDoubtful(const ConfigErrors& found, const ConfigErrors& unre
 Environment ReadEnvironment() {
   Environment environment;
   for (char** entry = environ; entry != nullptr && *entry != nullptr; ++entry) {
-    const std::string_view text = *entry;
-    const size_t equals = text.find('=');
-    if (equals != std::string_view::npos) environment.emplace(text.substr(0, equals), text.substr(equals + 1));
+    environment.insert(std::pair<std::string, std::string>(absl::StrSplit(*entry, absl::MaxSplits('=', 1))));
   }
   return environment;
 }
 
-LoadedOptions ReadOptions(const ProgramText& program, int argc, const char* const* argv, const Environment& environment,
-                          const ValidateOptions& validate, OptionSet* options) {
-  LoadedOptions loaded;
+std::optional<int> LoadOptions(const ProgramText& program, int argc, const char* const* argv,
+                               const Environment& environment, const ValidateOptions& validate, OptionSet* options,
+                               std::ostream& out, std::ostream& err) {
+  const auto variable = environment.find("PENSTOCK_CONFIG");
+  std::string file = variable == environment.end() ? "" : variable->second;
+  bool check = false, print = false, version = false, help = false;
+  std::vector<ProgramFlag> program_flags = {
+      {"-c,--config", "FILE", "Read options from this YAML file; or PENSTOCK_CONFIG.", nullptr, &file},
+      {"--check-config", "", "Check the configuration, name every error, and exit.", &check},
+      {"--print-config", "", "Print the values in force and where each comes from, and exit.", &print},
+      {"-V,--version", "", "Print the version, and exit.", &version},
+      {"-h,--help", "", "Print this, and exit.", &help}};
+  program_flags.insert(program_flags.end(), program.flags.begin(), program.flags.end());
   CLI::App app(program.what, program.name);
   app.allow_extras();
-  const OwnFlags own = AddOwnFlags(app);
-  std::vector<std::pair<const ProgramFlag*, CLI::Option*>> program_flags;
-  for (const ProgramFlag& flag : program.flags) {
-    program_flags.emplace_back(&flag, flag.type.empty() ? AddFlag(app, flag.names, flag.what)
-                                                        : AddOption(app, flag.names, flag.what, flag.type));
-    program_flags.back().second->group(kProgramGroup);
+  app.set_help_flag();
+  std::vector<CLI::Option*> given;
+  for (const ProgramFlag& flag : program_flags) {
+    given.push_back(AddFlag(app, flag.names, flag.type, flag.what, kProgramGroup));
   }
   const auto flags = AddFlags(*options, app);
+  ConfigErrors errors;
   // CLI11 takes the words from the back.
   std::vector<std::string> words(argv + std::min(argc, 1), argv + argc);
   std::reverse(words.begin(), words.end());
   try {
     app.parse(words);
   } catch (const CLI::ParseError& error) {
-    loaded.errors.Add({"", "", error.what()});
+    errors.Add({"", "", error.what()});
   }
-  if (own.help->count() > 0) {
-    loaded.action = ProgramAction::kHelp;
-    loaded.help = Help(program, app);
-    return loaded;
+  for (size_t i = 0; i < given.size(); ++i) {
+    if (given[i]->count() == 0) continue;
+    if (program_flags[i].set != nullptr) *program_flags[i].set = true;
+    if (program_flags[i].value != nullptr) *program_flags[i].value = given[i]->results().back();
   }
-  if (own.version->count() > 0) {
-    loaded.action = ProgramAction::kVersion;
-    return loaded;
-  }
-  if (own.check->count() > 0) {
-    loaded.action = ProgramAction::kCheckConfig;
-  } else if (own.print->count() > 0) {
-    loaded.action = ProgramAction::kPrintConfig;
-  }
-  ReportExtras(app, *options, &loaded.errors);
-  // From here on an error is about one option, and the others say what they should.
-  bool readable = loaded.errors.empty();
-  for (const auto& [flag, given] : program_flags) {
-    if (given->count() == 0) continue;
-    if (flag->set != nullptr) *flag->set = true;
-    if (flag->value != nullptr) *flag->value = given->results().back();
-  }
-
-  if (own.config->count() > 0) {
-    loaded.config_file = own.config->results().back();
-  } else if (const auto found = environment.find(kConfigEnv); found != environment.end()) {
-    loaded.config_file = found->second;
-  }
-  if (!loaded.config_file.empty()) {
-    const absl::StatusOr<YamlNode> root = ReadYamlFile(loaded.config_file);
-    if (root.ok()) {
-      options->ReadYaml(*root, "", &loaded.errors);
-    } else {
-      loaded.errors.Add({"", "", std::string(root.status().message())});
-      readable = false;
-    }
-  }
-  options->ReadEnvironment(environment, &loaded.errors, &loaded.warnings);
-  for (const auto& [option, flag] : flags) {
-    if (flag->count() > 0) options->ReadFlag(option->about().path, flag->results(), &loaded.errors);
-  }
-
-  if (readable && validate) {
-    const ConfigErrors contradictions = WithoutDoubtful(validate(), loaded.errors, *options);
-    for (ConfigError error : contradictions.errors()) {
-      const Option* option = options->Find(error.option);
-      if (error.where.empty() && option != nullptr && option->origin().source != OptionSource::kDefault) {
-        error.where = option->origin().where;
-      }
-      loaded.errors.Add(std::move(error));
-    }
-  }
-  return loaded;
-}
-
-std::optional<int> LoadOptions(const ProgramText& program, int argc, const char* const* argv,
-                               const Environment& environment, const ValidateOptions& validate, OptionSet* options,
-                               std::ostream& out, std::ostream& err) {
-  const LoadedOptions loaded = ReadOptions(program, argc, argv, environment, validate, options);
-  if (loaded.action == ProgramAction::kHelp) {
-    out << loaded.help;
+  if (help) {
+    out << Help(program, app);
     return 0;
   }
-  if (loaded.action == ProgramAction::kVersion) {
+  if (version) {
     out << program.name << " " << program.version << "\n";
     return 0;
   }
-  for (const std::string& warning : loaded.warnings) err << program.name << ": warning: " << warning << "\n";
-  if (!loaded.errors.empty()) {
-    for (const ConfigError& error : loaded.errors.errors()) err << program.name << ": " << error.ToString() << "\n";
-    return kExitConfig;
+
+  ReportExtras(app, *options, &errors);
+  // From here on an error is about one option, and the others say what they should.
+  bool readable = errors.empty();
+  if (!file.empty()) {
+    const absl::StatusOr<YamlNode> root = ReadYamlFile(file);
+    if (root.ok()) {
+      options->ReadYaml(*root, "", &errors);
+    } else {
+      errors.Add({"", "", std::string(root.status().message())});
+      readable = false;
+    }
   }
-  if (loaded.action == ProgramAction::kCheckConfig) {
-    out << "The configuration is valid"
-        << (loaded.config_file.empty() ? " (no file was read)" : ": " + loaded.config_file) << ".\n";
+  std::vector<std::string> warnings;
+  options->ReadEnvironment(environment, &errors, &warnings);
+  for (const auto& [option, flag] : flags) {
+    if (flag->count() > 0) options->ReadFlag(option->about().path, flag->results(), &errors);
+  }
+  if (readable && validate) AddContradictions(validate(), *options, &errors);
+
+  for (const std::string& warning : warnings) err << program.name << ": warning: " << warning << "\n";
+  for (const ConfigError& error : errors.errors()) err << program.name << ": " << error.ToString() << "\n";
+  if (!errors.empty()) return kExitConfig;
+  if (check) {
+    out << "The configuration is valid" << (file.empty() ? " (no file was read)" : ": " + file) << ".\n";
     return 0;
   }
-  if (loaded.action == ProgramAction::kPrintConfig) {
+  if (print) {
     out << RenderEffective(*options);
     return 0;
   }

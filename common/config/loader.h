@@ -3,12 +3,10 @@
 
 // Fills a program's options: a flag wins over the environment, that over the file, that over the default.
 //
-//   std::optional<int> exit_code = LoadOptions(program, argc, argv, ReadEnvironment(), validate, &set);
-//   if (exit_code) return *exit_code;
+//   if (auto code = LoadOptions(program, argc, argv, ReadEnvironment(), validate, &set, out, err)) return *code;
 //
 // Every program that uses it has, beside its options, these flags: --config FILE (-c, or PENSTOCK_CONFIG),
-// --check-config,
-// --print-config, --help (-h), --version (-V).
+// --check-config, --print-config, --help (-h), --version (-V).
 
 #include <functional>
 #include <iosfwd>
@@ -17,10 +15,12 @@
 #include <string>
 #include <vector>
 
-#include "common/config/config_errors.h"
 #include "common/config/option_set.h"
 
 namespace penstock {
+
+// The configuration is wrong (EX_CONFIG of sysexits.h, at which systemd need not restart).
+inline constexpr int kExitConfig = 78;
 
 using Environment = std::map<std::string, std::string>;
 // The process's variables.
@@ -45,30 +45,13 @@ struct ProgramText {
   std::vector<ProgramFlag> flags = {};
 };
 
-enum class ProgramAction { kRun, kHelp, kVersion, kCheckConfig, kPrintConfig };
-
-struct LoadedOptions {
-  ProgramAction action = ProgramAction::kRun;
-  std::string config_file;  // empty: none
-  ConfigErrors errors;      // all of them, not only the first
-  // Harmless for sure is none of them, wrong for sure neither.
-  std::vector<std::string> warnings;
-  std::string help;
-};
-
 // Finds contradictions between options, naming each that has to do with one. Where single values could not be read,
 // those of its errors that may come of that are left out, so that it compares what was meant.
 using ValidateOptions = std::function<ConfigErrors()>;
 
-LoadedOptions ReadOptions(const ProgramText& program, int argc, const char* const* argv, const Environment& environment,
-                          const ValidateOptions& validate, OptionSet* options);
-
-// Exit codes: the configuration is wrong (EX_CONFIG of sysexits.h, at which systemd need not restart).
-inline constexpr int kExitConfig = 78;
-
-// ReadOptions, and then what every main does: prints errors and warnings, answers --help, --version, --check-config and
-// --print-config. Returns the code to exit with, or nullopt: go on and run. `out` and `err` are standard output and
-// error.
+// Reads the options, and does what every main does next: prints errors (all of them, not only the first) and warnings,
+// answers --help, --version, --check-config and --print-config. Returns the code to exit with, or nullopt: go on and
+// run. `out` and `err` are standard output and error.
 std::optional<int> LoadOptions(const ProgramText& program, int argc, const char* const* argv,
                                const Environment& environment, const ValidateOptions& validate, OptionSet* options,
                                std::ostream& out, std::ostream& err);

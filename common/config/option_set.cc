@@ -10,59 +10,27 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
 #include "common/config/value_text.h"
 #include "common/status.h"
 #include "common/text.h"
 #include "common/units.h"
 #include "common/written_values.h"
 #include "fmt/format.h"
-#include "fmt/ranges.h"
 
 namespace penstock {
 namespace {
+
+constexpr char kVariables[] = "PENSTOCK_";
 
 [[noreturn]] void DieOfDeclaration(std::string_view path, std::string_view problem) {
   fmt::print(stderr, "option {} is declared wrongly: {}\n", path, problem);
   std::abort();
 }
 
-std::string FlagOf(std::string_view path) {
-  std::string flag = "--" + std::string(path);
-  std::replace(flag.begin(), flag.end(), '_', '-');
-  return flag;
-}
-
-std::string EnvOf(std::string_view path) {
-  std::string env = "PENSTOCK_";
-  for (char c : path) {
-    if (c == '.') {
-      env += "__";
-    } else {
-      env += c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
-    }
-  }
-  return env;
-}
-
-// The other way round, for whatever begins with the prefix.
-std::string PathOfVariable(std::string_view name) {
-  name.remove_prefix(std::string_view("PENSTOCK_").size());
-  std::string path;
-  for (size_t i = 0; i < name.size(); ++i) {
-    if (name.substr(i, 2) == "__") {
-      path += '.';
-      ++i;
-    } else {
-      path += name[i] >= 'A' && name[i] <= 'Z' ? static_cast<char>(name[i] - 'A' + 'a') : name[i];
-    }
-  }
-  return path;
-}
-
-std::string_view LastPart(std::string_view path) {
-  const size_t dot = path.rfind('.');
-  return dot == std::string_view::npos ? path : path.substr(dot + 1);
-}
+std::string_view LastPart(std::string_view path) { return path.substr(path.rfind('.') + 1); }
 
 bool HasWord(const std::string& sentence, std::string_view word) {
   const std::string text = absl::AsciiStrToLower(sentence);
@@ -73,68 +41,82 @@ bool HasWord(const std::string& sentence, std::string_view word) {
   return false;
 }
 
-std::vector<std::string> SplitList(std::string_view text) {
-  std::vector<std::string> items;
-  while (!text.empty()) {
-    const size_t comma = std::min(text.find(','), text.size());
-    std::string_view item = text.substr(0, comma);
-    while (item.starts_with(' ')) item.remove_prefix(1);
-    while (item.ends_with(' ')) item.remove_suffix(1);
-    if (!item.empty()) items.emplace_back(item);
-    text.remove_prefix(std::min(comma + 1, text.size()));
-  }
-  return items;
-}
+std::string DidYouMean(const std::string& meant) { return meant.empty() ? "" : "; did you mean " + meant + "?"; }
 
 absl::Status OutOfBounds(std::string_view text, bool small, std::string_view valid) {
   return absl::InvalidArgumentError(fmt::format("'{}' is too {}; valid: {}", text, small ? "small" : "large", valid));
 }
 
-// The first bounds that a number without any would be compared with are those of its type; saying them helps nobody.
-template <class T>
-std::string RangeText(T min, T max, std::string (*print)(T)) {
-  if (max == std::numeric_limits<T>::max()) return print(min) + " or more";
-  return print(min) + " to " + print(max);
+absl::StatusOr<int64_t> ReadInteger(std::string_view given) {
+  const absl::StatusOr<uint64_t> count = ParseCount(given);
+  const std::string text = count.ok() ? std::to_string(*count) : std::string(given);
+  // What 64 bits cannot hold becomes the nearest number, which is out of bounds, too.
+  char* end = nullptr;
+  const int64_t number = std::strtoll(text.c_str(), &end, 10);
+  if (!text.empty() && end == text.c_str() + text.size()) return number;
+  return absl::InvalidArgumentError(fmt::format("'{}' is no whole number", given));
 }
 
-std::string PrintInteger(int64_t value) { return std::to_string(value); }
-std::string PrintNumber(double value) { return fmt::format("{}", value); }
+absl::StatusOr<double> ReadNumber(std::string_view text) {
+  double number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (end == text.data() + text.size() && error == std::errc() && std::isfinite(number)) return number;
+  return absl::InvalidArgumentError(fmt::format("'{}' is no number", text));
+}
+
+std::string PrintInteger(int64_t number) { return std::to_string(number); }
+std::string PrintNumber(double number) { return fmt::format("{}", number); }
 
 }  // namespace
 
+std::string ConfigError::ToString() const {
+  std::string text;
+  if (!where.empty()) text += where + ": ";
+  // A flag's name says the option already.
+  if (!option.empty() && !where.starts_with("-")) text += option + ": ";
+  return text + problem;
+}
+
+std::string ConfigErrors::ToString() const {
+  return absl::StrJoin(errors_, "\n", [](std::string* out, const ConfigError& error) { *out += error.ToString(); });
+}
+
 std::string_view Option::type_name() const {
-  switch (type_) {
-    case OptionType::kBool:
-      return "true|false";
-    case OptionType::kInteger:
-      return "integer";
-    case OptionType::kNumber:
-      return "number";
-    case OptionType::kSize:
-      return "size";
-    case OptionType::kDuration:
-      return "duration";
-    case OptionType::kText:
-      return "text";
-    case OptionType::kChoice:
-      return "word";
-    case OptionType::kList:
-      return "list";
-    case OptionType::kSubtree:
-      return "section";
-  }
-  return "";
+  // In the order of OptionType.
+  constexpr std::string_view kNames[] = {"true|false", "integer", "number", "size",   "duration",
+                                         "text",       "word",    "list",   "section"};
+  return kNames[static_cast<size_t>(type_)];
 }
 
 std::string Option::Yaml() const {
   if (type_ == OptionType::kSubtree) return "";
-  if (type_ != OptionType::kList) return QuoteYaml(Text());
-  std::string text;
-  for (const std::string& item : items_()) text += (text.empty() ? "" : ", ") + QuoteYaml(item);
-  return "[" + text + "]";
+  if (list_ == nullptr) return QuoteYaml(Text());
+  return "[" + absl::StrJoin(*list_, ", ", [](std::string* out, const std::string& item) { *out += QuoteYaml(item); }) +
+         "]";
 }
 
-Option& OptionSet::Add(OptionText about, OptionType type) {
+std::vector<std::string> Option::Split(const std::string& text) const {
+  if (list_ == nullptr) return {text};
+  std::vector<std::string> items = absl::StrSplit(text, ',');
+  for (std::string& item : items) absl::StripAsciiWhitespace(&item);
+  std::erase(items, "");
+  return items;
+}
+
+void Option::Take(const std::vector<std::string>& texts, const std::string& where, const std::string& name,
+                  ConfigErrors* errors) {
+  if (list_ != nullptr) {
+    *list_ = texts;
+  } else if (const absl::Status status = set_(texts.back()); !status.ok()) {
+    return errors->Add({where, name, std::string(status.message())});
+  }
+  origin_ = where;
+}
+
+// --- declarations ---
+
+Option& OptionSet::Add(OptionText about, OptionType type, std::string valid, Setter set,
+                       std::function<std::string()> print) {
   const std::string& path = about.path;
   if (about.what.empty()) DieOfDeclaration(path, "it says not what it is for");
   if (path.empty() || path.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_.") != std::string::npos) {
@@ -151,124 +133,111 @@ Option& OptionSet::Add(OptionText about, OptionType type) {
   }
   Option& option = options_.emplace_back();
   if (type != OptionType::kSubtree) {
-    option.flag_ = FlagOf(path);
-    option.env_ = EnvOf(path);
+    option.flag_ = "--" + absl::StrReplaceAll(path, {{"_", "-"}});
+    option.env_ = kVariables + absl::AsciiStrToUpper(absl::StrReplaceAll(path, {{".", "__"}}));
   }
   option.about_ = std::move(about);
   option.type_ = type;
+  option.valid_ = std::move(valid);
+  option.set_ = std::move(set);
+  option.print_ = std::move(print);
+  option.default_text_ = option.Text();
   return option;
 }
 
 void OptionSet::Bool(OptionText about, bool* value) {
-  Option& option = Add(std::move(about), OptionType::kBool);
-  option.set_ = [value](const std::vector<std::string>& texts) {
-    const std::string text = absl::AsciiStrToLower(texts[0]);
-    const bool yes = text == "true" || text == "yes" || text == "on" || text == "1";
-    if (!yes && text != "false" && text != "no" && text != "off" && text != "0") {
-      return absl::InvalidArgumentError(fmt::format("'{}' is neither true nor false", texts[0]));
-    }
-    *value = yes;
-    return absl::OkStatus();
-  };
-  option.print_ = [value] { return std::string(*value ? "true" : "false"); };
-  option.default_text_ = option.Text();
+  Add(
+      std::move(about), OptionType::kBool, "",
+      [value](const std::string& given) {
+        const std::string text = absl::AsciiStrToLower(given);
+        const bool yes = text == "true" || text == "yes" || text == "on" || text == "1";
+        if (!yes && text != "false" && text != "no" && text != "off" && text != "0") {
+          return absl::InvalidArgumentError(fmt::format("'{}' is neither true nor false", given));
+        }
+        *value = yes;
+        return absl::OkStatus();
+      },
+      [value] { return *value ? "true" : "false"; });
+}
+
+template <class T>
+void OptionSet::AddBounded(OptionText about, OptionType type, T min, T max, absl::StatusOr<T> (*read)(std::string_view),
+                           std::string (*print)(T), std::function<void(T)> set, std::function<T()> get) {
+  const std::string valid = print(min) + " to " + print(max);
+  Add(
+      std::move(about), type, valid,
+      [=](const std::string& text) {
+        const absl::StatusOr<T> value = read(text);
+        if (!value.ok()) {
+          // The others' messages have examples.
+          const bool plain = type == OptionType::kInteger || type == OptionType::kNumber;
+          return plain
+                     ? absl::InvalidArgumentError(fmt::format("{}; valid: {}", ToStd(value.status().message()), valid))
+                     : value.status();
+        }
+        if (*value < min || *value > max) return OutOfBounds(text, *value < min, valid);
+        set(*value);
+        return absl::OkStatus();
+      },
+      [print, get] { return print(get()); });
 }
 
 void OptionSet::AddInteger(OptionText about, int64_t min, int64_t max, std::function<void(int64_t)> set,
                            std::function<int64_t()> get) {
-  Option& option = Add(std::move(about), OptionType::kInteger);
-  option.valid_ = RangeText(min, max, PrintInteger);
-  option.set_ = [min, max, set = std::move(set), valid = option.valid_](const std::vector<std::string>& texts) {
-    const absl::StatusOr<uint64_t> count = ParseCount(texts[0]);
-    const std::string text = count.ok() ? std::to_string(*count) : texts[0];
-    int64_t number = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-    if (end != text.data() + text.size() || error == std::errc::invalid_argument) {
-      return absl::InvalidArgumentError(fmt::format("'{}' is no whole number; valid: {}", text, valid));
-    }
-    const bool overflow = error == std::errc::result_out_of_range;
-    if (overflow || number < min || number > max) {
-      return OutOfBounds(text, overflow ? text.starts_with('-') : number < min, valid);
-    }
-    set(number);
-    return absl::OkStatus();
-  };
-  option.print_ = [get = std::move(get)] { return PrintInteger(get()); };
-  option.default_text_ = option.Text();
+  AddBounded(std::move(about), OptionType::kInteger, min, max, ReadInteger, PrintInteger, std::move(set),
+             std::move(get));
 }
 
 void OptionSet::Number(OptionText about, double* value, double min, double max) {
-  Option& option = Add(std::move(about), OptionType::kNumber);
-  option.valid_ = RangeText(min, max, PrintNumber);
-  option.set_ = [value, min, max, valid = option.valid_](const std::vector<std::string>& texts) {
-    const std::string& text = texts[0];
-    double number = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-    if (end != text.data() + text.size() || error != std::errc() || !std::isfinite(number)) {
-      return absl::InvalidArgumentError(fmt::format("'{}' is no number; valid: {}", text, valid));
-    }
-    if (number < min || number > max) return OutOfBounds(text, number < min, valid);
-    *value = number;
-    return absl::OkStatus();
-  };
-  option.print_ = [value] { return PrintNumber(*value); };
-  option.default_text_ = option.Text();
+  AddBounded<double>(
+      std::move(about), OptionType::kNumber, min, max, ReadNumber, PrintNumber,
+      [value](double number) { *value = number; }, [value] { return *value; });
 }
 
 void OptionSet::Size(OptionText about, uint64_t* value, uint64_t min, uint64_t max) {
-  Option& option = Add(std::move(about), OptionType::kSize);
-  option.valid_ = RangeText(min, max, ExactSize);
-  option.set_ = [value, min, max, valid = option.valid_](const std::vector<std::string>& texts) -> absl::Status {
-    ASSIGN_OR_RETURN(const uint64_t size, ParseSize(texts[0]));
-    if (size < min || size > max) return OutOfBounds(texts[0], size < min, valid);
-    *value = size;
-    return absl::OkStatus();
-  };
-  option.print_ = [value] { return ExactSize(*value); };
-  option.default_text_ = option.Text();
+  AddBounded<uint64_t>(
+      std::move(about), OptionType::kSize, min, max, ParseSize, ExactSize, [value](uint64_t size) { *value = size; },
+      [value] { return *value; });
 }
 
 void OptionSet::Size(OptionText about, std::optional<uint64_t>* value, uint64_t min, uint64_t max, std::string word) {
-  Option& option = Add(std::move(about), OptionType::kSize);
-  option.valid_ = word + " or " + RangeText(min, max, ExactSize);
-  option.set_ = [value, min, max, word, valid = option.valid_](const std::vector<std::string>& texts) -> absl::Status {
-    if (absl::EqualsIgnoreCase(texts[0], word)) {
-      value->reset();
-      return absl::OkStatus();
-    }
-    const absl::StatusOr<uint64_t> size = ParseSize(texts[0]);
-    if (!size.ok()) {
-      return absl::InvalidArgumentError(fmt::format("{}, or {}", ToStd(size.status().message()), word));
-    }
-    if (*size < min || *size > max) return OutOfBounds(texts[0], *size < min, valid);
-    *value = *size;
-    return absl::OkStatus();
-  };
-  option.print_ = [value, word] { return *value ? ExactSize(**value) : word; };
-  option.default_text_ = option.Text();
+  const std::string valid = fmt::format("{} or {} to {}", word, ExactSize(min), ExactSize(max));
+  Add(
+      std::move(about), OptionType::kSize, valid,
+      [=](const std::string& text) {
+        const absl::StatusOr<uint64_t> size = ParseSize(text);
+        const bool is_word = absl::EqualsIgnoreCase(text, word);
+        if (!is_word && !size.ok()) {
+          return absl::InvalidArgumentError(fmt::format("{}, or {}", ToStd(size.status().message()), word));
+        }
+        if (!is_word && (*size < min || *size > max)) return OutOfBounds(text, *size < min, valid);
+        *value = is_word ? std::nullopt : std::optional(*size);
+        return absl::OkStatus();
+      },
+      [value, word] { return *value ? ExactSize(**value) : word; });
 }
 
 void OptionSet::Duration(OptionText about, absl::Duration* value, absl::Duration min, absl::Duration max) {
-  Option& option = Add(std::move(about), OptionType::kDuration);
-  option.valid_ = ExactDuration(min) + " to " + ExactDuration(max);
-  option.set_ = [value, min, max, valid = option.valid_](const std::vector<std::string>& texts) -> absl::Status {
-    ASSIGN_OR_RETURN(const absl::Duration duration, ParseDuration(texts[0]));
-    if (duration < min || duration > max) return OutOfBounds(texts[0], duration < min, valid);
-    *value = duration;
-    return absl::OkStatus();
-  };
-  option.print_ = [value] { return ExactDuration(*value); };
-  option.default_text_ = option.Text();
+  AddBounded<absl::Duration>(
+      std::move(about), OptionType::kDuration, min, max, ParseDuration, ExactDuration,
+      [value](absl::Duration duration) { *value = duration; }, [value] { return *value; });
+}
+
+void OptionSet::Duration(OptionText about, int64_t* micros, absl::Duration min, absl::Duration max) {
+  AddBounded<absl::Duration>(
+      std::move(about), OptionType::kDuration, min, max, ParseDuration, ExactDuration,
+      [micros](absl::Duration duration) { *micros = absl::ToInt64Microseconds(duration); },
+      [micros] { return absl::Microseconds(*micros); });
 }
 
 void OptionSet::Text(OptionText about, std::string* value) {
-  Option& option = Add(std::move(about), OptionType::kText);
-  option.set_ = [value](const std::vector<std::string>& texts) {
-    *value = texts[0];
-    return absl::OkStatus();
-  };
-  option.print_ = [value] { return *value; };
-  option.default_text_ = option.Text();
+  Add(
+      std::move(about), OptionType::kText, "",
+      [value](const std::string& text) {
+        *value = text;
+        return absl::OkStatus();
+      },
+      [value] { return *value; });
 }
 
 void OptionSet::Choice(OptionText about, std::string* value, std::vector<std::string> choices) {
@@ -279,39 +248,31 @@ void OptionSet::Choice(OptionText about, std::string* value, std::vector<std::st
 
 void OptionSet::AddChoice(OptionText about, std::vector<std::string> choices, std::function<void(size_t)> set,
                           std::function<std::string()> get) {
-  Option& option = Add(std::move(about), OptionType::kChoice);
-  option.valid_ = fmt::format("{}", fmt::join(choices, ", "));
-  option.set_ = [choices = std::move(choices), set = std::move(set),
-                 valid = option.valid_](const std::vector<std::string>& texts) {
-    const auto found = std::find_if(choices.begin(), choices.end(), [&](const std::string& choice) {
-      return absl::EqualsIgnoreCase(choice, texts[0]);
-    });
-    if (found == choices.end()) {
-      return absl::InvalidArgumentError(fmt::format("'{}' is none of {}", texts[0], valid));
-    }
-    set(static_cast<size_t>(found - choices.begin()));
-    return absl::OkStatus();
-  };
-  option.print_ = std::move(get);
-  option.default_text_ = option.Text();
+  const std::string valid = absl::StrJoin(choices, ", ");
+  Add(
+      std::move(about), OptionType::kChoice, valid,
+      [=](const std::string& text) {
+        const auto found = std::find_if(choices.begin(), choices.end(), [&](const std::string& choice) {
+          return absl::EqualsIgnoreCase(choice, text);
+        });
+        if (found == choices.end()) {
+          return absl::InvalidArgumentError(fmt::format("'{}' is none of {}", text, valid));
+        }
+        set(static_cast<size_t>(found - choices.begin()));
+        return absl::OkStatus();
+      },
+      std::move(get));
 }
 
 void OptionSet::List(OptionText about, std::vector<std::string>* value) {
-  Option& option = Add(std::move(about), OptionType::kList);
-  option.set_ = [value](const std::vector<std::string>& texts) {
-    *value = texts;
-    return absl::OkStatus();
-  };
-  option.print_ = [value] { return fmt::format("{}", fmt::join(*value, ",")); };
-  option.items_ = [value] { return *value; };
-  option.default_text_ = option.Text();
+  Add(std::move(about), OptionType::kList, "", nullptr, [value] { return absl::StrJoin(*value, ","); }).list_ = value;
 }
 
 void OptionSet::Subtree(OptionText about, YamlNode* value) {
-  Option& option = Add(std::move(about), OptionType::kSubtree);
-  option.subtree_ = value;
-  option.print_ = [] { return std::string(); };
+  Add(std::move(about), OptionType::kSubtree, "", nullptr, [] { return ""; }).subtree_ = value;
 }
+
+// --- values ---
 
 Option* OptionSet::FindMutable(std::string_view path) {
   for (Option& option : options_) {
@@ -320,75 +281,67 @@ Option* OptionSet::FindMutable(std::string_view path) {
   return nullptr;
 }
 
-const Option* OptionSet::Find(std::string_view path) const { return const_cast<OptionSet*>(this)->FindMutable(path); }
-
-bool OptionSet::IsSection(std::string_view path) const {
-  const std::string start = std::string(path) + ".";
+bool OptionSet::IsSection(const std::string& path) const {
   return std::any_of(options_.begin(), options_.end(),
-                     [&](const Option& option) { return option.about_.path.starts_with(start); });
+                     [&](const Option& option) { return option.about_.path.starts_with(path + "."); });
 }
 
-void OptionSet::ReadYaml(const YamlNode& map, std::string_view prefix, ConfigErrors* errors) {
+void OptionSet::ReadYaml(const YamlNode& map, const std::string& prefix, ConfigErrors* errors) {
   if (map.kind == YamlNode::Kind::kNull) return;
   if (map.kind != YamlNode::Kind::kMap) {
-    errors->Add({map.Where(), std::string(prefix), "options are expected here, each as 'name: value'"});
+    errors->Add({map.Where(), prefix, "options are expected here, each as 'name: value'"});
     return;
   }
-  ReadMap(map, "", prefix, errors);
+  ReadMap(map, "", prefix.empty() ? "" : prefix + ".", errors);
 }
 
-void OptionSet::ReadMap(const YamlNode& map, const std::string& section, std::string_view prefix,
+void OptionSet::ReadMap(const YamlNode& map, const std::string& section, const std::string& prefix,
                         ConfigErrors* errors) {
   for (const YamlEntry& entry : map.entries) {
-    const std::string path = section.empty() ? entry.key : section + "." + entry.key;
+    const std::string path = section + entry.key;
     if (Option* option = FindMutable(path)) {
-      ReadValue(entry.value, prefix, *option, errors);
+      ReadValue(entry.value, prefix + path, *option, errors);
     } else if (!IsSection(path)) {
       const std::string where = map.file == nullptr ? "" : fmt::format("{}:{}", *map.file, entry.line);
-      errors->Add(
-          {where, prefix.empty() ? path : fmt::format("{}.{}", prefix, path), "no such option" + SuggestKey(path)});
+      errors->Add({where, prefix + path, "no such option" + DidYouMean(NearestPath(path))});
     } else if (entry.value.kind == YamlNode::Kind::kMap) {
-      ReadMap(entry.value, path, prefix, errors);
+      ReadMap(entry.value, path + ".", prefix, errors);
     } else if (entry.value.kind != YamlNode::Kind::kNull) {  // a section may be empty
       errors->Add({entry.value.Where(), path, "a section; its options stand below it, indented"});
     }
   }
 }
 
-void OptionSet::ReadValue(const YamlNode& value, std::string_view prefix, Option& option, ConfigErrors* errors) {
-  auto refuse = [&](std::string problem) {
-    const std::string& path = option.about_.path;
-    errors->Add({value.Where(), prefix.empty() ? path : fmt::format("{}.{}", prefix, path), std::move(problem)});
-  };
-  if (option.type_ == OptionType::kSubtree) {
+void OptionSet::ReadValue(const YamlNode& value, const std::string& name, Option& option, ConfigErrors* errors) {
+  auto refuse = [&](std::string problem) { errors->Add({value.Where(), name, std::move(problem)}); };
+  if (option.subtree_ != nullptr) {
     *option.subtree_ = value;
-    option.origin_ = {OptionSource::kFile, value.Where()};
+    option.origin_ = value.Where();
     return;
   }
-  std::vector<std::string> texts;
-  if (value.kind == YamlNode::Kind::kScalar) {
-    texts = option.type_ == OptionType::kList ? SplitList(value.text) : std::vector<std::string>{value.text};
-  } else if (value.kind == YamlNode::Kind::kNull) {
+  if (value.kind == YamlNode::Kind::kScalar) return option.Take(option.Split(value.text), value.Where(), name, errors);
+  if (value.kind == YamlNode::Kind::kNull) {
     return refuse("has no value; write one (\"\" for an empty text), or delete the line for the default");
-  } else if (value.kind == YamlNode::Kind::kList && option.type_ == OptionType::kList) {
-    for (const YamlNode& item : value.items) {
-      if (item.kind != YamlNode::Kind::kScalar) return refuse("every item of the list must be one value");
-      texts.push_back(item.text);
-    }
-  } else {
-    return refuse(option.type_ == OptionType::kList ? "a list is expected" : "one value is expected");
   }
-  const absl::Status status = option.set_(texts);
-  if (!status.ok()) return refuse(std::string(status.message()));
-  option.origin_ = {OptionSource::kFile, value.Where()};
+  if (option.list_ == nullptr) return refuse("one value is expected");
+  if (value.kind != YamlNode::Kind::kList) return refuse("a list is expected");
+  std::vector<std::string> items;
+  for (const YamlNode& item : value.items) {
+    if (item.kind != YamlNode::Kind::kScalar) return refuse("every item of the list must be one value");
+    items.push_back(item.text);
+  }
+  option.Take(items, value.Where(), name, errors);
 }
 
 std::string OptionSet::NearestPath(const std::string& path) const {
+  const std::string last(LastPart(path));
   std::vector<std::string> paths;
+  std::vector<std::string> words;
   for (const Option& option : options_) {
-    // The right word in the wrong section is likelier than a slip of the pen.
-    if (LastPart(option.about_.path) == LastPart(path)) return option.about_.path;
     paths.push_back(option.about_.path);
+    words.emplace_back(LastPart(paths.back()));
+    // The right word in the wrong section is likelier than a slip of the pen.
+    if (words.back() == last) return paths.back();
   }
   for (const auto& [section, what] : sections_) paths.push_back(section);
   // A section that is right makes none of its options nearer.
@@ -397,66 +350,45 @@ std::string OptionSet::NearestPath(const std::string& path) const {
   for (const std::string& known : paths) {
     if (!section.empty() && known.starts_with(section)) beside.push_back(known.substr(section.size()));
   }
-  std::string nearest = beside.empty() ? NearestOf(path, paths) : NearestOf(path.substr(section.size()), beside);
-  if (!nearest.empty() && !beside.empty()) nearest = section + nearest;
-  if (nearest.empty()) {
-    // Another word for the same thing: grpc.port for grpc.address, which is "host:port", or max_payload for payload.
-    for (const Option& option : options_) {
-      const bool near = section.empty() || beside.empty() || option.about_.path.starts_with(section);
-      const std::string word(LastPart(path));
-      if (near && (HasWord(option.about_.what, word) || HasWord(word, LastPart(option.about_.path)))) {
-        return option.about_.path;
-      }
-    }
-    // A section of no meaning, or none: look at the last word alone.
-    std::vector<std::string> words;
-    for (const Option& option : options_) words.emplace_back(LastPart(option.about_.path));
-    const std::string word = NearestOf(LastPart(path), words);
-    for (const Option& option : options_) {
-      if (!word.empty() && nearest.empty() && LastPart(option.about_.path) == word) nearest = option.about_.path;
-    }
+  const std::string nearest = beside.empty() ? NearestOf(path, paths) : NearestOf(path.substr(section.size()), beside);
+  if (!nearest.empty()) return beside.empty() ? nearest : section + nearest;
+  // Another word for the same thing: grpc.port for grpc.address, which is "host:port", or max_payload for payload.
+  for (const Option& option : options_) {
+    const std::string& known = option.about_.path;
+    if (!beside.empty() && !known.starts_with(section)) continue;
+    if (HasWord(option.about_.what, last) || HasWord(last, LastPart(known))) return known;
   }
-  return nearest;
-}
-
-std::string OptionSet::SuggestKey(const std::string& path) const {
-  const std::string nearest = NearestPath(path);
-  return nearest.empty() ? "" : "; did you mean " + nearest + "?";
+  // A section of no meaning, or none: look at the last word alone.
+  const auto found = std::find(words.begin(), words.end(), NearestOf(last, words));
+  return found == words.end() ? "" : paths[static_cast<size_t>(found - words.begin())];
 }
 
 std::string OptionSet::SuggestFlag(std::string_view flag) const {
   std::string path(flag.substr(std::min(flag.find_first_not_of('-'), flag.size())));
   std::replace(path.begin(), path.end(), '-', '_');
   const Option* const nearest = Find(NearestPath(absl::AsciiStrToLower(path)));
-  return nearest == nullptr || nearest->flag_.empty() ? "" : "; did you mean " + nearest->flag_ + "?";
+  return nearest == nullptr ? "" : DidYouMean(nearest->flag_);
 }
 
 void OptionSet::ReadEnvironment(const std::map<std::string, std::string>& environment, ConfigErrors* errors,
                                 std::vector<std::string>* warnings) {
-  std::vector<std::string> names;
   for (Option& option : options_) {
-    if (option.env_.empty()) continue;
-    names.push_back(option.env_);
     const auto found = environment.find(option.env_);
-    if (found == environment.end()) continue;
-    const absl::Status status = option.set_(
-        option.type_ == OptionType::kList ? SplitList(found->second) : std::vector<std::string>{found->second});
-    if (status.ok()) {
-      option.origin_ = {OptionSource::kEnvironment, option.env_};
-    } else {
-      errors->Add({option.env_, option.about_.path, std::string(status.message())});
-    }
+    if (option.env_.empty() || found == environment.end()) continue;
+    option.Take(option.Split(found->second), option.env_, option.about_.path, errors);
   }
-  for (auto found = environment.lower_bound("PENSTOCK_");
-       found != environment.end() && found->first.starts_with("PENSTOCK_"); ++found) {
+  for (auto found = environment.lower_bound(kVariables);
+       found != environment.end() && found->first.starts_with(kVariables); ++found) {
     // Without a section it may be anything, for instance what Kubernetes sets for a service named penstock.
     if (found->first.find("__") == std::string::npos) continue;
-    if (std::find(names.begin(), names.end(), found->first) != names.end()) continue;
     // As the same word in a file would be looked for: what all variables begin with makes none of them nearer.
-    const std::string path = PathOfVariable(found->first);
-    const Option* nearest = Find(NearestPath(path));
+    const std::string path = absl::StrReplaceAll(
+        absl::AsciiStrToLower(found->first.substr(std::string_view(kVariables).size())), {{"__", "."}});
+    const Option* const known = Find(path);
+    if (known != nullptr && known->env_ == found->first) continue;
+    const Option* const nearest = Find(NearestPath(path));
     if (nearest != nullptr && !nearest->env_.empty()) {
-      warnings->push_back(fmt::format("{} is no option; did you mean {}?", found->first, nearest->env_));
+      warnings->push_back(fmt::format("{} is no option{}", found->first, DidYouMean(nearest->env_)));
     } else if (sections_.contains(path.substr(0, path.find('.')))) {
       warnings->push_back(fmt::format("{} is no option", found->first));
     }
@@ -464,22 +396,13 @@ void OptionSet::ReadEnvironment(const std::map<std::string, std::string>& enviro
 }
 
 void OptionSet::ReadFlag(const std::string& path, const std::vector<std::string>& values, ConfigErrors* errors) {
-  Option* option = FindMutable(path);
+  Option* const option = FindMutable(path);
   if (option == nullptr || values.empty()) return;
   std::vector<std::string> texts;
-  if (option->type_ == OptionType::kList) {
-    for (const std::string& value : values) {
-      for (std::string& item : SplitList(value)) texts.push_back(std::move(item));
-    }
-  } else {
-    texts = {values.back()};
+  for (const std::string& value : values) {
+    for (std::string& text : option->Split(value)) texts.push_back(std::move(text));
   }
-  const absl::Status status = option->set_(texts);
-  if (status.ok()) {
-    option->origin_ = {OptionSource::kFlag, option->flag_};
-  } else {
-    errors->Add({option->flag_, path, std::string(status.message())});
-  }
+  option->Take(texts, option->flag_, path, errors);
 }
 
 }  // namespace penstock

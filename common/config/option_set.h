@@ -7,8 +7,7 @@
 //
 //   OptionSet set;
 //   set.Section("limits", "What the broker accepts.");
-//   set.Size({.path = "limits.payload", .what = "Largest payload of a task.", .why = "..."}, &limits.payload, 1, 16 <<
-//   20);
+//   set.Size({.path = "limits.payload", .what = "Largest payload.", .why = "..."}, &limits.payload, 1, 16 << 20);
 //
 // The same declarations read the entries of a structured section (ReadYaml with the entry's node), so that a list of
 // handlers is checked like the rest. Not thread-safe. The variables must outlive the set. A declaration that
@@ -17,7 +16,6 @@
 #include <concepts>
 #include <cstdint>
 #include <functional>
-#include <limits>
 #include <map>
 #include <optional>
 #include <string>
@@ -26,29 +24,47 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "common/config/config_errors.h"
 #include "common/config/yaml_node.h"
 
 namespace penstock {
+
+// One thing that is wrong with a configuration.
+struct ConfigError {
+  // "broker.yaml:12", "PENSTOCK_LIMITS__PAYLOAD" or "--limits.payload". Empty when no place is to blame.
+  std::string where;
+  // "limits.payload". Empty when no option is to blame.
+  std::string option;
+  // What is wrong, with the value, and what would be right.
+  std::string problem;
+
+  // "broker.yaml:12: limits.payload: '17 MiB' is too large; valid: 1 KiB to 16 MiB"
+  std::string ToString() const;
+};
+
+// Everything that is wrong with a configuration: readers add and go on, so that an operator sees all errors at once.
+class ConfigErrors {
+ public:
+  void Add(ConfigError error) { errors_.push_back(std::move(error)); }
+
+  bool empty() const { return errors_.empty(); }
+  const std::vector<ConfigError>& errors() const { return errors_; }
+  // One line an error.
+  std::string ToString() const;
+
+ private:
+  std::vector<ConfigError> errors_;
+};
 
 struct OptionText {
   std::string path = {};  // lower case and '_', sections divided by '.'
   std::string what = {};  // one sentence
   std::string why = {};   // one sentence: why one would change it
   char letter = 0;        // a second, short flag
-  bool limit = false;     // listed among the limits
 };
 
 enum class OptionType { kBool, kInteger, kNumber, kSize, kDuration, kText, kChoice, kList, kSubtree };
-
-enum class OptionSource { kDefault, kFile, kEnvironment, kFlag };
-
-struct OptionOrigin {
-  OptionSource source = OptionSource::kDefault;
-  // "default", "broker.yaml:12", "PENSTOCK_LIMITS__PAYLOAD" or "--limits.payload".
-  std::string where = "default";
-};
 
 class Option {
  public:
@@ -66,12 +82,20 @@ class Option {
   std::string Text() const { return print_(); }
   // The value as YAML in one line. Empty for a subtree.
   std::string Yaml() const;
-  const OptionOrigin& origin() const { return origin_; }
+  // Where the value comes from: kDefault, "broker.yaml:12", "PENSTOCK_LIMITS__PAYLOAD" or "--limits.payload".
+  static constexpr char kDefault[] = "default";
+  const std::string& origin() const { return origin_; }
   // The node of a subtree, else null.
   const YamlNode* subtree() const { return subtree_; }
 
  private:
   friend class OptionSet;
+
+  // What a text means: its items for a list, else itself.
+  std::vector<std::string> Split(const std::string& text) const;
+  // Takes the value that stands at `where`: the last text, or all of them for a list. `name` is the option's in errors.
+  void Take(const std::vector<std::string>& texts, const std::string& where, const std::string& name,
+            ConfigErrors* errors);
 
   OptionText about_;
   OptionType type_ = OptionType::kText;
@@ -79,11 +103,11 @@ class Option {
   std::string env_;
   std::string valid_;
   std::string default_text_;
-  OptionOrigin origin_;
-  // Sets the variable; exactly one text unless it is a list. The error says what is wrong with the value.
-  std::function<absl::Status(const std::vector<std::string>&)> set_;
+  std::string origin_ = kDefault;
+  // Sets the variable. The error says what is wrong with the value.
+  std::function<absl::Status(const std::string&)> set_;
   std::function<std::string()> print_;
-  std::function<std::vector<std::string>()> items_;  // of a list
+  std::vector<std::string>* list_ = nullptr;  // the variable of a list, which has no set_
   YamlNode* subtree_ = nullptr;
 };
 
@@ -109,6 +133,7 @@ class OptionSet {
   // A size, or a word for "none" (for instance "auto").
   void Size(OptionText about, std::optional<uint64_t>* value, uint64_t min, uint64_t max, std::string word);
   void Duration(OptionText about, absl::Duration* value, absl::Duration min, absl::Duration max);
+  void Duration(OptionText about, int64_t* micros, absl::Duration min, absl::Duration max);
   void Text(OptionText about, std::string* value);
   void Choice(OptionText about, std::string* value, std::vector<std::string> choices);
   template <class E>
@@ -132,7 +157,7 @@ class OptionSet {
 
   // Takes the values that stand in `map`: a whole file, or (with a prefix for messages, for instance "handlers[2]") an
   // entry of a structured section. Unknown keys are errors that name the nearest known one.
-  void ReadYaml(const YamlNode& map, std::string_view prefix, ConfigErrors* errors);
+  void ReadYaml(const YamlNode& map, const std::string& prefix, ConfigErrors* errors);
   // Takes the values of variables named like options. `warnings` gets variables that look like misspelt options: those
   // may belong to another Penstock program.
   void ReadEnvironment(const std::map<std::string, std::string>& environment, ConfigErrors* errors,
@@ -142,23 +167,29 @@ class OptionSet {
   // In the order of declaration.
   const std::vector<Option>& options() const { return options_; }
   const std::map<std::string, std::string>& sections() const { return sections_; }
-  const Option* Find(std::string_view path) const;
+  const Option* Find(std::string_view path) const { return const_cast<OptionSet*>(this)->FindMutable(path); }
   // " Did you mean --limits.payload?" or empty.
   std::string SuggestFlag(std::string_view flag) const;
 
  private:
-  Option& Add(OptionText about, OptionType type);
+  using Setter = std::function<absl::Status(const std::string&)>;
+
+  Option& Add(OptionText about, OptionType type, std::string valid, Setter set, std::function<std::string()> print);
+  // A value with bounds: `read` makes it of a text, `print` a text that is read back.
+  template <class T>
+  void AddBounded(OptionText about, OptionType type, T min, T max, absl::StatusOr<T> (*read)(std::string_view),
+                  std::string (*print)(T), std::function<void(T)> set, std::function<T()> get);
   void AddInteger(OptionText about, int64_t min, int64_t max, std::function<void(int64_t)> set,
                   std::function<int64_t()> get);
   void AddChoice(OptionText about, std::vector<std::string> choices, std::function<void(size_t)> set,
                  std::function<std::string()> get);
   Option* FindMutable(std::string_view path);
-  bool IsSection(std::string_view path) const;
-  void ReadMap(const YamlNode& map, const std::string& section, std::string_view prefix, ConfigErrors* errors);
-  static void ReadValue(const YamlNode& value, std::string_view prefix, Option& option, ConfigErrors* errors);
+  bool IsSection(const std::string& path) const;
+  // `section`: the path of `map`, with a dot behind it; empty for all options.
+  void ReadMap(const YamlNode& map, const std::string& section, const std::string& prefix, ConfigErrors* errors);
+  static void ReadValue(const YamlNode& value, const std::string& name, Option& option, ConfigErrors* errors);
   // The option or section that is most likely meant by `path`, or empty.
   std::string NearestPath(const std::string& path) const;
-  std::string SuggestKey(const std::string& path) const;
 
   std::vector<Option> options_;
   std::map<std::string, std::string> sections_;

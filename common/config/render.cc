@@ -1,8 +1,9 @@
 #include "common/config/render.h"
 
-#include <algorithm>
 #include <vector>
 
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "fmt/format.h"
 
 namespace penstock {
@@ -10,34 +11,20 @@ namespace {
 
 constexpr size_t kWidth = 100;
 
-std::vector<std::string> SplitPath(std::string_view path) {
-  std::vector<std::string> parts;
-  for (size_t start = 0; start <= path.size();) {
-    const size_t dot = std::min(path.find('.', start), path.size());
-    parts.emplace_back(path.substr(start, dot - start));
-    start = dot + 1;
-  }
-  return parts;
-}
-
 // Words in comment lines of at most kWidth characters. Lines of the text stay lines.
-std::string Comment(std::string_view text, size_t indent) {
+std::string Comment(const std::string& text, size_t indent) {
   const std::string margin = std::string(indent, ' ') + "#";
   std::string out;
-  while (!text.empty()) {
-    const size_t end = std::min(text.find('\n'), text.size());
-    std::string_view rest = text.substr(0, end);
-    text.remove_prefix(std::min(end + 1, text.size()));
-    do {
-      size_t cut = rest.size();
-      const size_t room = kWidth - margin.size() - 1;
-      if (cut > room) {
-        cut = rest.rfind(' ', room);
-        if (cut == std::string_view::npos || cut == 0) cut = std::min(rest.find(' '), rest.size());
+  for (const std::string& line : std::vector<std::string>(absl::StrSplit(text, '\n'))) {
+    std::string comment = margin;
+    for (const std::string& word : std::vector<std::string>(absl::StrSplit(line, ' ', absl::SkipEmpty()))) {
+      if (comment.size() + 1 + word.size() > kWidth && comment != margin) {
+        out += comment + "\n";
+        comment = margin;
       }
-      out += margin + (cut == 0 ? "" : " ") + std::string(rest.substr(0, cut)) + "\n";
-      rest.remove_prefix(std::min(cut + 1, rest.size()));
-    } while (!rest.empty());
+      comment += " " + word;
+    }
+    out += comment + "\n";
   }
   return out;
 }
@@ -47,13 +34,13 @@ template <class SectionFn, class OptionFn>
 void Walk(const OptionSet& options, SectionFn section, OptionFn option) {
   std::vector<std::string> open;
   for (const Option& each : options.options()) {
-    const std::vector<std::string> parts = SplitPath(each.about().path);
+    const std::vector<std::string> parts = absl::StrSplit(each.about().path, '.');
     size_t shared = 0;
     while (shared < open.size() && shared + 1 < parts.size() && open[shared] == parts[shared]) ++shared;
     open.resize(shared);
     while (open.size() + 1 < parts.size()) {
       open.push_back(parts[open.size()]);
-      section(fmt::format("{}", fmt::join(open, ".")), open.back(), 2 * (open.size() - 1));
+      section(absl::StrJoin(open, "."), open.back(), 2 * (open.size() - 1));
     }
     option(each, parts.back(), 2 * open.size());
   }
@@ -70,16 +57,16 @@ std::string RenderEffective(const OptionSet& options) {
       },
       [&](const Option& option, const std::string& name, size_t indent) {
         if (option.subtree() == nullptr) {
-          out += fmt::format("{:{}}{}: {}  # {}\n", "", indent, name, option.Yaml(), option.origin().where);
+          out += fmt::format("{:{}}{}: {}  # {}\n", "", indent, name, option.Yaml(), option.origin());
         } else if (option.subtree()->kind != YamlNode::Kind::kNull) {
-          out += fmt::format("{:{}}{}:  # {}\n", "", indent, name, option.origin().where);
+          out += fmt::format("{:{}}{}:  # {}\n", "", indent, name, option.origin());
           out += EmitYaml(*option.subtree(), static_cast<int>(indent) + 2);
         }
       });
   return out;
 }
 
-std::string RenderCommented(const OptionSet& options, std::string_view title) {
+std::string RenderCommented(const OptionSet& options, const std::string& title) {
   std::string out = Comment(title, 0);
   Walk(
       options,

@@ -4,7 +4,6 @@
 // A set of options as text that is itself a valid file.
 
 #include <string>
-#include <string_view>
 
 #include "common/config/option_set.h"
 
@@ -15,7 +14,7 @@ std::string RenderEffective(const OptionSet& options);
 
 // A file to start from: every option with its default, what it is for, what is valid and why one would change it.
 // `title` is the comment at its top; it may have several lines.
-std::string RenderCommented(const OptionSet& options, std::string_view title);
+std::string RenderCommented(const OptionSet& options, const std::string& title);
 
 }  // namespace penstock
 

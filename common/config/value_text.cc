@@ -1,6 +1,7 @@
 #include "common/config/value_text.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "fmt/format.h"
 
@@ -26,37 +27,27 @@ size_t Distance(std::string_view a, std::string_view b) {
 }  // namespace
 
 std::string ExactSize(uint64_t bytes) {
-  struct Unit {
-    const char* name;
-    uint64_t factor;
-  };
-  static constexpr Unit kUnits[] = {{"TiB", 1ull << 40}, {"GiB", 1ull << 30},       {"MiB", 1ull << 20},
-                                    {"KiB", 1ull << 10}, {"TB", 1'000'000'000'000}, {"GB", 1'000'000'000},
-                                    {"MB", 1'000'000}};
-  if (bytes > 0) {
-    for (const Unit& unit : kUnits) {
-      if (bytes % unit.factor == 0) return fmt::format("{} {}", bytes / unit.factor, unit.name);
-    }
+  static constexpr std::pair<uint64_t, const char*> kUnits[] = {
+      {1ull << 40, "TiB"},       {1ull << 30, "GiB"},   {1ull << 20, "MiB"}, {1ull << 10, "KiB"},
+      {1'000'000'000'000, "TB"}, {1'000'000'000, "GB"}, {1'000'000, "MB"}};
+  for (const auto& [unit, name] : kUnits) {
+    if (bytes > 0 && bytes % unit == 0) return fmt::format("{} {}", bytes / unit, name);
   }
   return fmt::format("{} B", bytes);
 }
 
 std::string ExactDuration(absl::Duration duration) {
+  static constexpr std::pair<absl::Duration, const char*> kUnits[] = {
+      {absl::Hours(1), "h"},         {absl::Minutes(1), "m"},       {absl::Seconds(1), "s"},
+      {absl::Milliseconds(1), "ms"}, {absl::Microseconds(1), "us"}, {absl::Nanoseconds(1), "ns"}};
   const absl::Duration day = absl::Hours(24);
   if (duration >= 2 * day && duration % day == absl::ZeroDuration()) return fmt::format("{}d", duration / day);
-  if (duration == absl::ZeroDuration()) return "0s";
   std::string text;
-  auto take = [&](absl::Duration unit, const char* name) {
+  for (const auto& [unit, name] : kUnits) {
     const int64_t count = absl::IDivDuration(duration, unit, &duration);
     if (count != 0) text += fmt::format("{}{}", count, name);
-  };
-  take(absl::Hours(1), "h");
-  take(absl::Minutes(1), "m");
-  take(absl::Seconds(1), "s");
-  take(absl::Milliseconds(1), "ms");
-  take(absl::Microseconds(1), "us");
-  take(absl::Nanoseconds(1), "ns");
-  return text;
+  }
+  return text.empty() ? "0s" : text;
 }
 
 std::string NearestOf(std::string_view word, const std::vector<std::string>& candidates) {

@@ -1,9 +1,11 @@
 #include "common/config/yaml_node.h"
 
 #include <algorithm>
+#include <optional>
 #include <sstream>
+#include <utility>
 
-#include "common/config/yaml_slips.h"
+#include "absl/strings/ascii.h"
 #include "common/input.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -30,123 +32,154 @@ class TreeBuilder : public YAML::EventHandler {
   }
   void OnDocumentEnd() override {}
 
-  void OnNull(const YAML::Mark& mark, YAML::anchor_t) override { Leaf(mark, YamlNode::Kind::kNull, ""); }
+  void OnNull(const YAML::Mark& mark, YAML::anchor_t) override {
+    if (KeyIsDue()) throw YAML::ParserException(mark, "a key is missing");
+    // Its mark is where the parser noticed that a value is missing.
+    const int key_line = InMap() ? open_.back()->entries.back().line : mark.line + 1;
+    Add(mark, YamlNode::Kind::kNull).line = key_line;
+  }
   void OnAlias(const YAML::Mark& mark, YAML::anchor_t) override {
     throw YAML::ParserException(mark, "aliases are not supported; repeat the value");
   }
   void OnScalar(const YAML::Mark& mark, const std::string& tag, YAML::anchor_t, const std::string& value) override {
     RefuseTag(mark, tag);
-    Leaf(mark, YamlNode::Kind::kScalar, value, tag == "!");
+    if (KeyIsDue()) return AddKey(mark, value);
+    YamlNode& node = Add(mark, YamlNode::Kind::kScalar);
+    node.text = value;
+    node.quoted = tag == "!";
   }
   void OnSequenceStart(const YAML::Mark& mark, const std::string& tag, YAML::anchor_t,
                        YAML::EmitterStyle::value) override {
     RefuseTag(mark, tag);
     Open(mark, YamlNode::Kind::kList);
   }
-  void OnSequenceEnd() override { Close(); }
+  void OnSequenceEnd() override { open_.pop_back(); }
   void OnMapStart(const YAML::Mark& mark, const std::string& tag, YAML::anchor_t, YAML::EmitterStyle::value) override {
     RefuseTag(mark, tag);
     Open(mark, YamlNode::Kind::kMap);
   }
-  void OnMapEnd() override { Close(); }
+  void OnMapEnd() override { open_.pop_back(); }
 
  private:
-  struct Level {
-    YamlNode node;
-    bool has_key = false;
-    std::string key;
-    int key_line = 0;
-  };
-
   static void RefuseTag(const YAML::Mark& mark, const std::string& tag) {
     // "?" and "!" are what the parser gives plain and quoted values.
     if (!tag.empty() && tag != "?" && tag != "!") throw YAML::ParserException(mark, "tags are not supported: " + tag);
   }
 
-  YamlNode Make(const YAML::Mark& mark, YamlNode::Kind kind) const {
-    YamlNode node;
+  bool InMap() const { return !open_.empty() && open_.back()->kind == YamlNode::Kind::kMap; }
+  // The last key of the map has its value: another key follows.
+  bool KeyIsDue() const {
+    return InMap() && (open_.back()->entries.empty() || open_.back()->entries.back().value.line > 0);
+  }
+
+  void AddKey(const YAML::Mark& mark, const std::string& key) {
+    if (key.size() > kKeyBytesMax) {
+      throw YAML::ParserException(mark, fmt::format("a key has more than {} bytes", kKeyBytesMax));
+    }
+    std::vector<YamlEntry>& entries = open_.back()->entries;
+    if (entries.size() >= kYamlEntriesMax) {
+      throw YAML::ParserException(mark, fmt::format("more than {} keys", kYamlEntriesMax));
+    }
+    for (const YamlEntry& entry : entries) {
+      if (entry.key == key) {
+        throw YAML::ParserException(mark,
+                                    fmt::format("'{}' stands here again; it was set in line {}", key, entry.line));
+      }
+    }
+    entries.push_back({key, mark.line + 1, YamlNode()});
+  }
+
+  // A value, where it belongs in the tree.
+  YamlNode& Add(const YAML::Mark& mark, YamlNode::Kind kind) {
+    YamlNode& node = open_.empty() ? root_
+                     : InMap()     ? open_.back()->entries.back().value
+                                   : open_.back()->items.emplace_back();
     node.kind = kind;
     node.file = file_;
     node.line = mark.line + 1;
     return node;
   }
 
-  bool KeyIsDue() const {
-    return !levels_.empty() && levels_.back().node.kind == YamlNode::Kind::kMap && !levels_.back().has_key;
-  }
-
-  void Leaf(const YAML::Mark& mark, YamlNode::Kind kind, const std::string& text, bool quoted = false) {
-    if (KeyIsDue()) {
-      TakeKey(mark, kind, text);
-      return;
-    }
-    YamlNode node = Make(mark, kind);
-    node.text = text;
-    node.quoted = quoted;
-    Add(std::move(node));
-  }
-
-  void TakeKey(const YAML::Mark& mark, YamlNode::Kind kind, const std::string& key) {
-    if (kind != YamlNode::Kind::kScalar) throw YAML::ParserException(mark, "a key is missing");
-    if (key.size() > kKeyBytesMax) {
-      throw YAML::ParserException(mark, fmt::format("a key has more than {} bytes", kKeyBytesMax));
-    }
-    Level& level = levels_.back();
-    if (level.node.entries.size() >= kYamlEntriesMax) {
-      throw YAML::ParserException(mark, fmt::format("more than {} keys", kYamlEntriesMax));
-    }
-    for (const YamlEntry& entry : level.node.entries) {
-      if (entry.key == key) {
-        throw YAML::ParserException(mark,
-                                    fmt::format("'{}' stands here again; it was set in line {}", key, entry.line));
-      }
-    }
-    level.has_key = true;
-    level.key = key;
-    level.key_line = mark.line + 1;
-  }
-
   void Open(const YAML::Mark& mark, YamlNode::Kind kind) {
     if (KeyIsDue()) throw YAML::ParserException(mark, "a key must be a word, not a list or a section");
-    if (levels_.size() >= kYamlDepthMax) {
+    if (open_.size() >= kYamlDepthMax) {
       throw YAML::ParserException(mark, fmt::format("more than {} levels", kYamlDepthMax));
     }
-    levels_.emplace_back().node = Make(mark, kind);
-  }
-
-  void Close() {
-    YamlNode node = std::move(levels_.back().node);
-    levels_.pop_back();
-    Add(std::move(node));
-  }
-
-  void Add(YamlNode node) {
-    if (levels_.empty()) {
-      root_ = std::move(node);
-      return;
-    }
-    Level& level = levels_.back();
-    if (level.node.kind == YamlNode::Kind::kList) {
-      level.node.items.push_back(std::move(node));
-      return;
-    }
-    // A missing value's mark is where the parser noticed it.
-    if (node.kind == YamlNode::Kind::kNull) node.line = level.key_line;
-    level.node.entries.push_back({std::move(level.key), level.key_line, std::move(node)});
-    level.has_key = false;
+    open_.push_back(&Add(mark, kind));
   }
 
   const std::shared_ptr<const std::string> file_;
   int documents_ = 0;
-  std::vector<Level> levels_;
   YamlNode root_;
+  std::vector<YamlNode*> open_;  // lists and maps that have not ended, each in the one before it
 };
+
+// What is not seen in an editor or comes along when a file is copied from a page, and what the parser misreads or names
+// so that nobody finds it.
+constexpr std::string_view kNoBreakSpace = "\xc2\xa0";
+
+std::string_view TakeLine(std::string_view* text) {
+  const size_t end = std::min(text->find_first_of("\r\n"), text->size());
+  const std::string_view line = text->substr(0, end);
+  const bool windows = text->substr(end).starts_with("\r\n");
+  text->remove_prefix(std::min(end + (windows ? 2 : 1), text->size()));
+  return line;
+}
+
+// What stands before the first word of a line: blanks, tabs, and the dashes of lists.
+std::string_view MarginOf(std::string_view line) { return line.substr(0, line.find_first_not_of(" \t-")); }
+
+// Whether a text of several lines begins behind this one: "key: |", "- >-  # comment".
+bool BeginsText(std::string_view line) {
+  line = line.substr(0, line.find(" #"));
+  line = line.substr(0, line.find_last_not_of(" \t") + 1);
+  const std::string_view sign = line.substr(line.find_last_of(" \t") + 1);
+  const std::string_view before = line.substr(0, line.size() - sign.size());
+  return (sign.starts_with('|') || sign.starts_with('>')) &&
+         sign.find_first_not_of("+-0123456789", 1) == std::string_view::npos &&
+         before.find_last_of(":-") == before.find_last_not_of(" \t");
+}
+
+// A slip that the parser would take for part of a word, with its line; nullopt: there is none.
+std::optional<std::pair<int, std::string>> SlipBeforeParsing(std::string_view text) {
+  if (text.find(kNoBreakSpace) == std::string_view::npos) return std::nullopt;
+  // Lines that stand deeper belong to a text, which may hold anything.
+  size_t text_above = std::string_view::npos;
+  for (int number = 1; !text.empty(); ++number) {
+    const std::string_view line = TakeLine(&text);
+    const size_t indent = line.find_first_not_of(' ');
+    if (indent > text_above) continue;
+    const size_t margin = MarginOf(line).size();
+    const std::string_view rest = line.substr(margin);
+    text_above = std::string_view::npos;
+    // Of "- key: |" the key counts.
+    if (BeginsText(line)) text_above = rest.find(':') == std::string_view::npos ? indent : margin;
+    // Elsewhere it may be part of a text.
+    const size_t colon = rest.find_first_of(":#\"'");
+    const bool after_key =
+        colon != std::string_view::npos && rest[colon] == ':' && rest.substr(colon + 1).starts_with(kNoBreakSpace);
+    if (rest.starts_with(kNoBreakSpace) || after_key) {
+      return std::pair(number, "a no-break space stands here, as in text copied from a page; type a blank instead");
+    }
+  }
+  return std::nullopt;
+}
+
+// The slip in the line of a parser's error that explains it, or empty.
+std::string SlipBehindError(std::string_view text, int line) {
+  for (int number = 1; number < line && !text.empty(); ++number) TakeLine(&text);
+  const std::string_view wrong = TakeLine(&text);
+  if (MarginOf(wrong).find('\t') != std::string_view::npos) {
+    return "a tab stands at the beginning of this line; YAML is indented with blanks";
+  }
+  if (wrong.starts_with("```")) return "``` is no YAML, but marks code on the page it was copied from; delete the line";
+  return "";
+}
 
 bool IsPlain(std::string_view text) {
   if (text.empty() || text == "~" || text == "null" || text == "Null" || text == "NULL") return false;
-  auto safe = [](char c) {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '.' ||
-           c == '/' || c == '+' || c == '=' || static_cast<unsigned char>(c) >= 0x80;
+  auto safe = [](unsigned char c) {
+    return absl::ascii_isalnum(c) || c == '_' || c == '.' || c == '/' || c == '+' || c == '=' || c >= 0x80;
   };
   // '-' and ':' mean something at an edge or beside a space, but for a number's sign.
   if (text.size() > 1 && text[0] == '-' && text[1] >= '0' && text[1] <= '9') text.remove_prefix(1);
@@ -191,8 +224,8 @@ absl::StatusOr<YamlNode> ParseYaml(std::string_view text, std::string_view file)
   if (text.size() > kYamlBytesMax) {
     return absl::InvalidArgumentError(fmt::format("{}: larger than {} bytes", file, kYamlBytesMax));
   }
-  if (const YamlSlip slip = SlipBeforeParsing(text); slip.line > 0) {
-    return absl::InvalidArgumentError(fmt::format("{}:{}: {}", file, slip.line, slip.problem));
+  if (const auto slip = SlipBeforeParsing(text)) {
+    return absl::InvalidArgumentError(fmt::format("{}:{}: {}", file, slip->first, slip->second));
   }
   std::string lines(text);
   // As old systems end lines, which the parser takes for part of a word.

@@ -123,6 +123,25 @@ run_packages_test() {
   return "$status"
 }
 
+# is_at_least OLDEST VERSION: whether VERSION, for instance v20.1.0, is as new.
+is_at_least() { [[ -n "$2" ]] && printf '%s\n' "$1" "${2#v}" | sort -C -V; }
+
+# run_library LANGUAGE: all that the library in client/LANGUAGE checks of itself, with the programs of the preset dev.
+run_library() {
+  local name word oldest version=''
+  case $1 in
+    python) word=Python name=Python oldest=3.11 version=$(python3 -c 'import platform; print(platform.python_version())' 2>/dev/null) || true ;;
+    typescript) word=TypeScript name=Node.js oldest=20 version=$(node --version 2>/dev/null) || true ;;
+    go) word=Go name=Go oldest=1.25 version=$(go env GOVERSION 2>/dev/null) || true ;;
+  esac
+  if ! is_at_least "$oldest" "${version#go}"; then
+    note "needs $name $oldest or newer; ${version:-none} is here"
+    return 3
+  fi
+  PENSTOCK_BIN="$root/build/dev/bin" "$root/client/$1/check" 2>&1 | indent &&
+    "$root/tests/docs/readme.py" "$root" "$root/build/dev/bin" "$word" 2>&1 | indent
+}
+
 # git_here ARGUMENT...: git in this project, also when it belongs to another user than the one who tests.
 git_here() { git -c safe.directory='*' -C "$root" "$@"; }
 
@@ -147,7 +166,7 @@ check_format() {
 
 # Each script with all that it sources.
 check_scripts() {
-  (cd -- "$root" && our_files deploy .ci tests | xargs -0 -r grep -lZE -m 1 '^#!.*bash' |
+  (cd -- "$root" && our_files deploy .ci tests client | xargs -0 -r grep -lZE -m 1 '^#!.*(bash|/sh$)' |
     xargs -0 -r shellcheck --external-sources --check-sourced --source-path=SCRIPTDIR)
 }
 

@@ -23,6 +23,8 @@ build_packages=(
 test_packages=(
   openssl                                                         # certificates for the tests of TLS
   python3-grpcio python3-grpc-tools                               # the Python example
+  python3-protobuf python3-yaml                                   # the cases of all languages
+  python3-venv                                                    # the Python library and its example
   git                                                             # a project that fetches Penstock
 )
 

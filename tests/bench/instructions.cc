@@ -14,18 +14,19 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/types/span.h"
+#include "broker/api/convert.h"
+#include "broker/api/convert_worker.h"
+#include "broker/api/delivery_wire.h"
 #include "broker/core/broker_core.h"
-#include "broker/core/throttle.h"
-#include "broker/rpc/convert.h"
-#include "broker/rpc/convert_worker.h"
-#include "broker/rpc/delivery_wire.h"
+#include "broker/model/throttle.h"
+#include "broker/storage/disk/rocksdb_store.h"
 #include "broker/storage/memory_store.h"
-#include "broker/storage/rocksdb_store.h"
 #include "fmt/format.h"
 #include "penstock/v1/task_service.pb.h"
 #include "penstock/v1/worker_service.pb.h"
@@ -71,6 +72,8 @@ struct Shape {
   // A backlog of so many tasks for each group, of which memory holds a small part; some run for long, so that the
   // groups come to be at different places of it.
   int scattered = 0;
+  // Every task fails at its first attempt, and is due again at once.
+  bool failing = false;
 };
 
 v1::TaskSpec Spec(const Shape& shape, int number) {
@@ -162,6 +165,10 @@ class Life {
       outcome.task = task;
       outcome.token = token;
       outcome.run_duration = shape_.scattered == 0 ? 100 : 100 << task.value() % 7;
+      if (shape_.failing && failed_.insert(task).second) {
+        outcome.kind = OutcomeKind::kFailed;
+        outcome.delay = 0;
+      }
     }
     if (input.outcomes.size() != kBatch) Check(absl::InternalError("not everything was delivered"));
     Step(std::move(input), count);
@@ -196,6 +203,7 @@ class Life {
   Span elapsed_ = 0;
   uint64_t frame_ = 0;
   std::vector<std::pair<TaskId, FencingToken>> held_;
+  std::set<TaskId> failed_;
   CommitBatch writes_;
 };
 
@@ -238,6 +246,18 @@ void CoreLife(const Shape& shape) {
   for (int i = 0; i < 2 * kBatches; ++i) {
     life->Deliver(i >= kBatches);
     life->Complete(i >= kBatches);
+  }
+}
+
+// Both attempts of each task.
+void CoreRetry() {
+  Life life({.failing = true});
+  for (int i = 0; i < 2 * kBatches; ++i) {
+    life.Enqueue(i, false);
+    for (int attempt = 1; attempt <= 2; ++attempt) {
+      life.Deliver(i >= kBatches);
+      life.Complete(i >= kBatches);
+    }
   }
 }
 
@@ -355,6 +375,7 @@ const std::map<std::string, void (*)()>& Scenarios() {
        [] { CoreLife({.groups = 50'000, .throttle = Rate(1'000, 1, ThrottlePer::kGroup)}); }},
       {"core_life_cap_1000_groups", [] { CoreLife({.groups = 1'000, .throttle = Cap(1, ThrottlePer::kGroup)}); }},
       {"core_life_cap_50000_groups", [] { CoreLife({.groups = 50'000, .throttle = Cap(1, ThrottlePer::kGroup)}); }},
+      {"core_life_retried", CoreRetry},
       {"store_commit", StoreCommit},
       {"wire_deliver", WireDeliver},
       {"wire_enqueue", WireEnqueue},

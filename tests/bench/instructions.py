@@ -23,6 +23,8 @@ TOLERANCE = 0.03
 # movsb" copies a block with one instruction, which callgrind counts once for every byte.
 PLAIN_PROCESSOR = ("glibc.cpu.hwcaps=-AVX,-AVX2,-ERMS,-FSRM,-AVX_Fast_Unaligned_Load:glibc.cpu.x86_rep_movsb_threshold=1000000000:"
                    "glibc.cpu.x86_rep_stosb_threshold=1000000000")
+# With fast bins the allocator tidies up later after what was freed outside of the count, which moves it by up to a tenth.
+TUNABLES = PLAIN_PROCESSOR + ":glibc.malloc.mxfast=0"
 
 
 def count(program, scenario):
@@ -31,7 +33,7 @@ def count(program, scenario):
         ran = subprocess.run(
             ["setarch", os.uname().machine, "--addr-no-randomize", "valgrind", "--tool=callgrind", "--instr-atstart=no",
              f"--callgrind-out-file={folder}/out", program, scenario],
-            capture_output=True, text=True, env={**os.environ, "TMPDIR": folder, "GLIBC_TUNABLES": PLAIN_PROCESSOR}, check=False)
+            capture_output=True, text=True, env={**os.environ, "TMPDIR": folder, "GLIBC_TUNABLES": TUNABLES}, check=False)
     if ran.returncode != 0:
         sys.exit(f"{program} {scenario} failed:\n{ran.stdout}{ran.stderr}")
     collected = int(re.search(r"Collected : (\d+)", ran.stderr).group(1))

@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
+#include "broker/storage/disk/rocksdb_store.h"
 #include "broker/storage/memory_store.h"
-#include "broker/storage/rocksdb_store.h"
 #include "broker/storage/store.h"
 #include "fmt/format.h"
 #include "gmock/gmock.h"
@@ -32,11 +32,11 @@ class Subject {
 
 class MemorySubject : public Subject {
  public:
-  Store& store() override { return *store_; }
-  void Reopen() override { store_ = store_->Reopen(); }
+  Store& store() override { return store_; }
+  void Reopen() override {}
 
  private:
-  std::unique_ptr<MemoryStore> store_ = std::make_unique<MemoryStore>();
+  MemoryStore store_;
 };
 
 class RocksDbSubject : public Subject {

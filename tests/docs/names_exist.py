@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """names_exist.py SOURCE_FOLDER: what the documentation names is there.
 
-Every row of docs/features.md names a test, and each that it names exists: `program`: `Suite.Test`, where a name of a test
+Every row of tests/promises.md names a test, and each that it names exists: `program`: `Suite.Test`, where a name of a test
 may have * in it and go without its suite; a program alone; a scenario script; a file; "rule" or "rules" and names of the
-checker's. In all documents, paths in backquotes and links lead to something."""
+checker's. In all documents, paths in backquotes and links lead to something, also to headings."""
 import fnmatch
 import pathlib
 import re
@@ -62,6 +62,12 @@ def wrong_names(cell, programs, rules, is_there):
             yield f"{program}: {name}" if program else name
 
 
+def headings_of(document):
+    """As GitHub and GitLab name them in links."""
+    text = re.sub(r"^```.*?^```", "", document.read_text(), flags=re.M | re.S)
+    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in re.findall(r"^#+ (.*)$", text, re.M)}
+
+
 def main():
     root = pathlib.Path(sys.argv[1]).resolve()
     programs = programs_of(root)
@@ -73,24 +79,31 @@ def main():
 
     wrong = []
     rows = 0
-    for number, line in enumerate((root / "docs/features.md").read_text().splitlines(), 1):
+    for number, line in enumerate((root / "tests/promises.md").read_text().splitlines(), 1):
         cells = re.split(r"(?<!\\)\|", line)
         if not line.startswith("| ") or line.startswith("| promise"):
             continue
         rows += 1
         if "`" not in cells[-2]:
-            wrong.append(f"docs/features.md:{number}: no test is named")
-        wrong += [f"docs/features.md:{number}: {name}" for name in wrong_names(cells[-2], programs, rules, is_there)]
+            wrong.append(f"tests/promises.md:{number}: no test is named")
+        wrong += [f"tests/promises.md:{number}: {name}" for name in wrong_names(cells[-2], programs, rules, is_there)]
 
     folders = "|".join(path.name for path in root.iterdir() if (path / "CMakeLists.txt").exists()) + "|docs|deploy"
-    for document in [root / "README.md", *sorted((root / "docs").glob("*.md"))]:
+    documents = [*root.glob("*.md"), *(page for folder in folders.split("|") for page in (root / folder).rglob("*.md")
+                                         if not {"node_modules", "build"} & set(page.relative_to(root).parts))]
+    for document in sorted(documents):
         text = document.read_text()
+        name = document.relative_to(root)
         # NAME and vN stand for any; a class may be named without its endings.
         paths = {re.sub(r"NAME|vN", "*", path) for path in re.findall(rf"`((?:{folders})/[\w./+-]*)`", text)}
-        wrong += [f"{document.relative_to(root)}: {path}" for path in sorted(paths) if not any(root.glob(f"{path}*"))]
-        for link in sorted(set(re.findall(r"\]\(([^)#:\s]+)(?:#[^)]*)?\)", text))):
-            if not (document.parent / link).exists():
-                wrong.append(f"{document.relative_to(root)}: link to {link}")
+        wrong += [f"{name}: {path}" for path in sorted(paths) if not any(root.glob(f"{path}*"))]
+        prose = re.sub(r"^```.*?^```", "", text, flags=re.M | re.S)
+        for link, heading in sorted(set(re.findall(r"\]\(([^)#:\s]*)(?:#([^)]*))?\)", prose))):
+            target = document.parent / link if link else document
+            if not target.exists():
+                wrong.append(f"{name}: link to {link}")
+            elif heading and heading not in headings_of(target):
+                wrong.append(f"{name}: link to {link}#{heading}")
 
     for what in wrong:
         print("not there: " + what)

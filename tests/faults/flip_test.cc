@@ -3,8 +3,8 @@
 //
 // penstock-faults --flips runs as many as wanted, and repeats one.
 
+#include "broker/storage/disk/rocksdb_store.h"
 #include "broker/storage/envelope.h"
-#include "broker/storage/rocksdb_store.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/faults/fault_scenario.h"

@@ -3,8 +3,8 @@
 #include <cstdlib>
 #include <utility>
 
+#include "broker/api/task_reader.h"
 #include "broker/core/broker_core.h"
-#include "broker/rpc/task_reader.h"
 #include "broker/storage/applied.h"
 #include "broker/storage/envelope.h"
 #include "broker/storage/task_block.h"

@@ -8,8 +8,8 @@
 #include <string_view>
 #include <vector>
 
-#include "broker/core/core_types.h"
 #include "broker/core/options.h"
+#include "broker/model/types.h"
 #include "broker/storage/store.h"
 #include "penstock/v1/task.pb.h"
 

@@ -8,7 +8,7 @@
 #include <string>
 
 #include "broker/engine/engine.h"
-#include "broker/storage/rocksdb_store.h"
+#include "broker/storage/disk/rocksdb_store.h"
 #include "tests/faults/ledger.h"
 #include "tests/faults/workload.h"
 #include "tests/support/power_loss_fs.h"

@@ -8,11 +8,11 @@
 #include <memory>
 
 #include "absl/time/clock.h"
-#include "broker/core/audit.h"
-#include "broker/storage/backup_repository.h"
-#include "broker/storage/data_dir.h"
-#include "broker/storage/log_archive.h"
-#include "broker/storage/rocksdb_store.h"
+#include "broker/core/recovery/audit.h"
+#include "broker/storage/disk/backup_repository.h"
+#include "broker/storage/disk/data_dir.h"
+#include "broker/storage/disk/log_archive.h"
+#include "broker/storage/disk/rocksdb_store.h"
 #include "gtest/gtest.h"
 #include "tests/faults/ledger.h"
 #include "tests/faults/workload.h"

@@ -275,7 +275,7 @@ void Workload::Enqueue() {
     fresh.priority = static_cast<uint8_t>(Below(3) * 4);
     if (OneIn(5)) fresh.run_time = Wall() + static_cast<Span>(Below(60)) * kSecond;
     fresh.unique_key = task.unique_key;
-    if (OneIn(6)) fresh.retry_policy = RetryPolicy{.max_attempts = 2, .initial_backoff = kSecond};
+    if (OneIn(6)) fresh.retry = RetryPolicyChange::To(RetryPolicy{.max_attempts = 2, .initial_backoff = kSecond});
     fresh.spec = texts->specs.back();
     command.tasks.push_back(fresh);
     request.serials.push_back(task.serial);

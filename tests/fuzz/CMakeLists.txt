@@ -1,4 +1,4 @@
-# Fuzzing: docs/testing.md. Each target is one file with a LLVMFuzzerTestOneInput. With PENSTOCK_FUZZ (preset fuzz) it is
+# Fuzzing: tests/README.md. Each target is one file with a LLVMFuzzerTestOneInput. With PENSTOCK_FUZZ (preset fuzz) it is
 # a program for libFuzzer, in bin/fuzz; otherwise fuzz_test runs all of them over the corpora.
 set(fuzz_targets "")
 set(fuzz_libraries "")

@@ -13,18 +13,19 @@
 #include <utility>
 #include <vector>
 
-#include "broker/core/schedule.h"
-#include "broker/core/throttle.h"
-#include "broker/rpc/convert.h"
-#include "broker/rpc/convert_backup.h"
-#include "broker/rpc/convert_bulk.h"
-#include "broker/rpc/convert_queue.h"
-#include "broker/rpc/convert_schedule.h"
-#include "broker/rpc/convert_throttle.h"
-#include "broker/rpc/convert_update.h"
-#include "broker/rpc/fields.h"
-#include "broker/rpc/list_tasks_call.h"
-#include "broker/rpc/page_token.h"
+#include "broker/api/backup_calls.h"
+#include "broker/api/bulk_calls.h"
+#include "broker/api/convert.h"
+#include "broker/api/convert_queue.h"
+#include "broker/api/convert_schedule.h"
+#include "broker/api/convert_throttle.h"
+#include "broker/api/fields.h"
+#include "broker/api/page_token.h"
+#include "broker/api/rerun.h"
+#include "broker/api/task_walk.h"
+#include "broker/api/update_task.h"
+#include "broker/model/schedule.h"
+#include "broker/model/throttle.h"
 #include "tests/fuzz/api_requests.h"
 #include "tests/fuzz/api_world.h"
 #include "tests/fuzz/fuzz_input.h"
@@ -52,10 +53,8 @@ void Send(Owned<Request> request, ApiWorld& world) {
   auto command = [&] {
     if constexpr (requires { ToCommand(*request, kLimits, world.now()); }) {
       return ToCommand(*request, kLimits, world.now());
-    } else if constexpr (requires { ToCommand(*request, kLimits); }) {
-      return ToCommand(*request, kLimits);
     } else {
-      return ToCommand(*request);
+      return ToCommand(*request, kLimits);
     }
   }();
   request.reset();
@@ -167,51 +166,27 @@ void Send(Owned<v1::UpdateTaskRequest> request, ApiWorld& world) {
   }
   world.Take(std::move(command));
 }
+void Send(Owned<v1::RerunTaskRequest> request, ApiWorld& world) {
+  const std::optional<TaskId> id = TaskOf(*request);
+  const auto request_id = CallId(request->request_id(), kLimits);
+  if (!request_id.ok()) return CheckRefusal(request_id.status());
+  if (!id) return;
+  v1::Task task;
+  world.ReadTask(*id, [&](const TaskSnapshot& snapshot, TaskReader* reader) {
+    if (!reader->Read(snapshot, {.payload = true}, &task).ok()) task.Clear();
+  });
+  auto command = ToRerun(std::move(task), kLimits);
+  FUZZ_CHECK(command.ok() || absl::IsFailedPrecondition(command.status()));
+  if (!command.ok()) return;
+  command->command.request_id = *request_id;
+  Enqueue(std::move(command), world);
+}
 void Send(Owned<v1::ListTasksRequest> request, ApiWorld& world) {
   absl::StatusOr<TaskListing> listing = ToListing(*request, kLimits);
   request.reset();
   if (!listing.ok()) return CheckRefusal(listing.status());
   FUZZ_CHECK(listing->page_size >= 1 && listing->page_size <= kLimits.page);
   world.List(*std::move(listing));
-}
-
-// Requests that name something, and no more.
-template <class Request>
-void OfQueue(QueueVerb verb, const Request& request, ApiWorld& world) {
-  world.Take(ToQueueCommand(verb, request.name(), kLimits));
-}
-void Send(Owned<v1::GetQueueRequest> request, ApiWorld& world) { OfQueue(QueueVerb::kGet, *request, world); }
-void Send(Owned<v1::PauseQueueRequest> request, ApiWorld& world) { world.Take(ToCommand(*request, kLimits)); }
-void Send(Owned<v1::ResumeQueueRequest> request, ApiWorld& world) { world.Take(ToCommand(*request, kLimits)); }
-void Send(Owned<v1::DrainQueueRequest> request, ApiWorld& world) { OfQueue(QueueVerb::kDrain, *request, world); }
-void Send(Owned<v1::PurgeQueueRequest> request, ApiWorld& world) { OfQueue(QueueVerb::kPurge, *request, world); }
-void Send(Owned<v1::DeleteQueueRequest> request, ApiWorld& world) {
-  auto command = ToQueueCommand(QueueVerb::kDelete, request->name(), kLimits);
-  if (command.ok()) command->force = request->force();
-  world.Take(std::move(command));
-}
-template <class Request>
-void OfSchedule(ScheduleVerb verb, const Request& request, ApiWorld& world) {
-  world.Take(ToScheduleCommand(verb, request.name(), kLimits));
-}
-void Send(Owned<v1::GetScheduleRequest> request, ApiWorld& world) { OfSchedule(ScheduleVerb::kGet, *request, world); }
-void Send(Owned<v1::PauseScheduleRequest> request, ApiWorld& world) {
-  OfSchedule(ScheduleVerb::kPause, *request, world);
-}
-void Send(Owned<v1::ResumeScheduleRequest> request, ApiWorld& world) {
-  OfSchedule(ScheduleVerb::kResume, *request, world);
-}
-void Send(Owned<v1::DeleteScheduleRequest> request, ApiWorld& world) {
-  OfSchedule(ScheduleVerb::kDelete, *request, world);
-}
-void Send(Owned<v1::RunScheduleNowRequest> request, ApiWorld& world) {
-  OfSchedule(ScheduleVerb::kRunNow, *request, world);
-}
-void Send(Owned<v1::GetThrottleRequest> request, ApiWorld& world) {
-  world.Take(ToThrottleCommand(ThrottleVerb::kGet, request->name(), kLimits));
-}
-void Send(Owned<v1::DeleteThrottleRequest> request, ApiWorld& world) {
-  world.Take(ToThrottleCommand(ThrottleVerb::kDelete, request->name(), kLimits));
 }
 
 // Requests that are answered from the core's status.
@@ -292,6 +267,7 @@ constexpr ApiRequest kRequests[] = {
     Of<v1::GetThrottleRequest>(),      Of<v1::ListThrottlesRequest>(),
     Of<v1::DeleteThrottleRequest>(),   Of<v1::StartBulkJobRequest>(),
     Of<v1::GetBulkJobRequest>(),       Of<v1::StopBulkJobRequest>(),
+    Of<v1::RerunTaskRequest>(),
 };
 
 // Texts that stand in errors and tokens.

@@ -4,10 +4,10 @@
 #include <type_traits>
 #include <variant>
 
-#include "broker/rpc/convert_queue.h"
-#include "broker/rpc/convert_schedule.h"
-#include "broker/rpc/convert_throttle.h"
-#include "broker/rpc/convert_worker.h"
+#include "broker/api/convert_queue.h"
+#include "broker/api/convert_schedule.h"
+#include "broker/api/convert_throttle.h"
+#include "broker/api/convert_worker.h"
 #include "common/status_details.h"
 #include "tests/fuzz/fuzz_input.h"
 

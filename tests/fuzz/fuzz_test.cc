@@ -127,6 +127,8 @@ TEST(ApiFuzzTest, TheRequestOfEveryRpcIsSent) {
   const std::vector<std::string> sent = ApiRequests();
   int rpcs = 0;
   for (const auto& entry : std::filesystem::directory_iterator(SourcePath("proto/penstock/v1"))) {
+    // Steers brokers for tests, and is no part of what they serve.
+    if (entry.path().filename() == "dev_service.proto") continue;
     const std::string name = "penstock/v1/" + entry.path().filename().string();
     const auto* file = google::protobuf::DescriptorPool::generated_pool()->FindFileByName(name);
     // Nothing here uses a message of it, so the linker leaves it out.

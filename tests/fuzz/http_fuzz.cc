@@ -15,21 +15,12 @@
 namespace penstock::broker {
 namespace {
 
-class AlwaysWell : public HealthSource {
- public:
-  Health GetHealth() const override { return {}; }
-};
-
 HttpServer& Server() {
-  static AlwaysWell health;
   // Lives for ever: its threads need not end before the process.
-  static HttpServer* const server = [] {
-    HttpOptions options;
-    options.address = "127.0.0.1:0";
-    auto* made = new HttpServer(options, health, {});
-    FUZZ_CHECK(made->Start().ok());
-    return made;
-  }();
+  static HttpServer* const server = HttpServer::Start(
+                                        {.address = "127.0.0.1:0"}, [] { return Health(); }, [] { return ""; })
+                                        .value()
+                                        .release();
   return *server;
 }
 

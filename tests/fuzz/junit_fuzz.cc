@@ -4,9 +4,9 @@
 #include <algorithm>
 
 #include "tests/fuzz/fuzz_input.h"
-#include "worker/handlers/report/junit_reader.h"
-#include "worker/handlers/report/report_html.h"
-#include "worker/handlers/report/report_model.h"
+#include "worker/examples/report/junit_reader.h"
+#include "worker/examples/report/report_html.h"
+#include "worker/examples/report/report_model.h"
 
 namespace penstock::report {
 namespace {

@@ -126,7 +126,7 @@ def stories(classes):
         "changes": [enqueue(delay="60s", tags=["a"]), enqueue(unique_key={"key": "u"}), enqueue(unique_key={"key": "u"}),
                     call("UpdateTask", **task, spec={"delay": "10s", "priority": 1}), call("ExplainTask", **task),
                     call("RetryTask", **task), call("WaitTask", **task, timeout="1s"), call("CancelTask", **task),
-                    call("DeleteTask", **task), call("GetTask", **task, include_payload=True)],
+                    call("DeleteTask", **task), call("GetTask", **task, include_payload=True), call("RerunTask", **task)],
         "queue": [call("CreateQueue", queue=mail), call("SubscribeTasks", queue="mail"), enqueue(), enqueue(priority=9),
                   call("PauseQueue", **mail), call("GetStatus"), call("ResumeQueue", **mail), call("DrainQueue", **mail),
                   call("UpdateQueue", queue={**mail, "settings": {"max_waiting": 1, "durability": "DURABILITY_RELAXED"}}),
@@ -156,7 +156,7 @@ def write_requests(classes):
         write("api", name, bytes([2 + number]) + fill(classes[name]()).SerializeToString())
     for name, parts in stories(classes).items():
         write("api", name, BETWEEN.join(parts))
-    # Of every phase of a list (rpc/task_walk.h) a forged token.
+    # Of every phase of a list (api/task_walk.h) a forged token.
     for phase in range(1, 8):
         token = f"{phase:02x}" + f"{1:016x}" * 4
         write("api", f"page{phase}", BETWEEN.join([
@@ -187,7 +187,7 @@ def write_records(classes):
 
 
 def log_records(content):
-    """The records of a log file: broker/storage/wal_scan.h has the format."""
+    """The records of a log file: broker/storage/disk/wal_scan.h has the format."""
     record, at = b"", 0
     while at + 7 <= len(content):
         if 32768 - at % 32768 < 7:
@@ -265,7 +265,7 @@ def write_stored():
         for number, body in enumerate(sorted(bodies, key=len)[-8:]):
             if len(body) <= 6000:
                 write("stored", f"kind{kind}_{number}", bytes([kind]) + body)
-    # As the encoders' comments describe them: broker/storage/task_block.h, history.h, core/state_codec.h.
+    # As the encoders' comments describe them: broker/storage/task_block.h, history.h, core/state/state_codec.h.
     write("stored", "block", bytes([0, 1, 0, 2, 1, 1, 1, 5, 2, 1, 1, 0x15]) + b"namename" +
           bytes([3, 0, 3, 4, 8, 1, 1, 16, 3]) + b"key" + bytes([9, 1, 0, 0, 1]) + b"abc")
     write("stored", "history", bytes([1, 0, 1, 1]) + b"w" + bytes([2, 2, 1, 1, 0, 1, 1, 5, 0, 0, 2]) + b"ok" +

@@ -1,8 +1,7 @@
 // The small stored records. The first byte says which; what can be read can be brought into memory and back, and keeps
 // what a later version wrote.
 
-#include "broker/core/schedule_record.h"
-#include "broker/core/throttle_record.h"
+#include "broker/core/admin/records.h"
 #include "broker/storage/records.h"
 #include "tests/fuzz/fuzz_input.h"
 

@@ -1,7 +1,7 @@
 // The payload of report.generate, and the plug-in's options: JSON that anybody may have enqueued.
 
 #include "tests/fuzz/fuzz_input.h"
-#include "worker/handlers/report/report_request.h"
+#include "worker/examples/report/report_request.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace penstock::report;  // NOLINT: all of it is here

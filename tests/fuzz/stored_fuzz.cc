@@ -2,8 +2,8 @@
 // its envelope. It is refused, or can be used in every way.
 
 #include "absl/status/status.h"
-#include "broker/core/core_state.h"
-#include "broker/core/state_codec.h"
+#include "broker/core/state/core_state.h"
+#include "broker/core/state/state_codec.h"
 #include "broker/storage/applied.h"
 #include "broker/storage/envelope.h"
 #include "broker/storage/history.h"

@@ -1,7 +1,7 @@
 // A log file of RocksDB's that we read by ourselves, and its MANIFEST, whose records have the same form.
 
-#include "broker/storage/wal_commits.h"
-#include "broker/storage/wal_scan.h"
+#include "broker/storage/disk/wal_commits.h"
+#include "broker/storage/disk/wal_scan.h"
 #include "tests/fuzz/fuzz_input.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
@@ -16,11 +16,10 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   auto take = [](std::string_view payload) {
     const auto commit = ParseLoggedCommit(payload);
     auto touch = [](const CommitBatch& writes) {
-      const absl::Status status = writes.ForEach([](const CommitBatch::Operation& operation) {
+      writes.ForEach([](const CommitBatch::Operation& operation) {
         Touch(operation.key);
         Touch(operation.value);
       });
-      FUZZ_CHECK(status.ok());
     };
     if (commit.ok()) {
       touch(commit->writes);

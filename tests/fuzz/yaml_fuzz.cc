@@ -1,8 +1,7 @@
 // A configuration file of the broker: refused with the line of what is wrong, or read; and what is read can be written
 // and means the same again.
 
-#include "broker/options.h"
-#include "common/config/config_errors.h"
+#include "broker/options/options.h"
 #include "common/config/option_set.h"
 #include "common/config/yaml_node.h"
 #include "tests/fuzz/fuzz_input.h"

@@ -3,15 +3,16 @@
 #include <memory>
 #include <set>
 
+#include "broker/api/task_reader.h"
 #include "broker/core/broker_core.h"
-#include "broker/core/schedule.h"
-#include "broker/core/throttle.h"
-#include "broker/rpc/task_reader.h"
+#include "broker/model/labels.h"
+#include "broker/model/schedule.h"
+#include "broker/model/throttle.h"
 #include "broker/storage/applied.h"
-#include "broker/storage/data_dir.h"
+#include "broker/storage/disk/data_dir.h"
+#include "broker/storage/disk/rocksdb_store.h"
 #include "broker/storage/history.h"
 #include "broker/storage/keys.h"
-#include "broker/storage/read_only_store.h"
 #include "broker/storage/records.h"
 #include "common/coding.h"
 #include "common/status.h"
@@ -120,7 +121,7 @@ absl::StatusOr<std::string> BulkJobsOf(const StoreReader& store) {
 
 absl::StatusOr<std::string> DumpDataDir(const std::string& path) {
   ASSIGN_OR_RETURN(const std::unique_ptr<DataDir> folder, DataDir::OpenReadOnly(path));
-  ASSIGN_OR_RETURN(const std::unique_ptr<Store> store, OpenReadOnlyStore(folder->db_path(), false, nullptr));
+  ASSIGN_OR_RETURN(const std::unique_ptr<Store> store, OpenReadOnlyStore(folder->db_path(), false));
   const std::string key = AppliedKey(0);
   ASSIGN_OR_RETURN(const std::string value, store->Get(Family::kMeta, key));
   ASSIGN_OR_RETURN(const Applied applied, DecodeApplied(key, value));

@@ -5,10 +5,10 @@
 #include <fstream>
 #include <sstream>
 
-#include "broker/core/audit.h"
+#include "broker/core/recovery/audit.h"
 #include "broker/offline/verify.h"
-#include "broker/storage/data_dir.h"
-#include "broker/storage/rocksdb_store.h"
+#include "broker/storage/disk/data_dir.h"
+#include "broker/storage/disk/rocksdb_store.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/golden/golden_dump.h"
@@ -60,7 +60,7 @@ TEST_P(GoldenTest, HoldsWhatItHeldAndIsNotTouchedByLooking) {
 TEST_P(GoldenTest, RunsWhatWaitsAndFitsTogetherAfterwards) {
   const auto data_dir = DataDir::Open(path_);
   ASSERT_TRUE(data_dir.ok()) << data_dir.status();
-  EXPECT_THAT(ReadFile(path_ + "/FORMAT"), ::testing::StartsWith("format=3\nmin_reader=3\n"));
+  EXPECT_THAT(ReadFile(path_ + "/FORMAT"), ::testing::StartsWith("format=4\nmin_reader=4\n"));
   RocksDbStoreOptions store_options;
   store_options.path = (*data_dir)->db_path();
   auto store = OpenRocksDbStore(store_options, nullptr);

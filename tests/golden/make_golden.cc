@@ -10,11 +10,12 @@
 #include <fstream>
 #include <iostream>
 
-#include "broker/core/schedule.h"
-#include "broker/core/throttle.h"
-#include "broker/storage/data_dir.h"
+#include "broker/model/labels.h"
+#include "broker/model/schedule.h"
+#include "broker/model/throttle.h"
+#include "broker/storage/disk/data_dir.h"
+#include "broker/storage/disk/rocksdb_store.h"
 #include "broker/storage/records.h"
-#include "broker/storage/rocksdb_store.h"
 #include "fmt/format.h"
 #include "penstock/v1/bulk_service.pb.h"
 #include "tests/golden/golden_dump.h"
@@ -320,7 +321,7 @@ void WaitWithConditions(SteppedBroker& broker) {
   task.type = "work";
   task.labels = LabelText({{"gpu", "yes"}});
   task.life_timeout = kHour;
-  task.retry_change.backoff = Backoff::kLinear;
+  task.retry.backoff = Backoff::kLinear;
   task.spec = spec.SerializeAsString();
   broker.Do(ScheduleCommand{Ticket(7), ScheduleVerb::kCreate, "yearly", change});
 }

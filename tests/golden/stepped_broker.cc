@@ -4,7 +4,7 @@
 #include <iostream>
 #include <utility>
 
-#include "broker/rpc/convert.h"
+#include "broker/api/convert.h"
 
 namespace penstock::broker {
 namespace {

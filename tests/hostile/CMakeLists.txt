@@ -6,6 +6,6 @@ penstock_program(penstock-hostile
 target_include_directories(penstock-hostile SYSTEM PRIVATE ${CLI11_INCLUDE_DIR})
 add_dependencies(penstock-hostile penstock-broker)
 
-# Beside the crowd an honest call may wait for a minute on a busy machine (docs/security.md): by hand.
+# Beside the crowd an honest call may wait for a minute on a busy machine: by hand.
 add_test(NAME hostile_clients COMMAND penstock-hostile --seconds 1.5 --without rapid_reset_crowd)
 set_tests_properties(hostile_clients PROPERTIES LABELS reliability TIMEOUT 1200)

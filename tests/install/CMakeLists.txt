@@ -23,7 +23,7 @@ add_test(NAME units_test
   COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/units_test.py ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}/bin ${CMAKE_COMMAND})
 
 add_test(NAME quick_start_test
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/quick_start_test.sh ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}/bin)
+  COMMAND ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/tests/docs/readme.py ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}/bin "Any program")
 
 add_test(NAME build_folder_test
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/build_folder_test.sh ${PROJECT_SOURCE_DIR})

@@ -14,7 +14,7 @@ def anchors(document):
 
 links, broken = 0, []
 for document in sorted(root.rglob("*.md")):
-    for target, anchor in re.findall(r"\]\(([^)#\s]*)(?:#([^)\s]*))?\)", document.read_text()):
+    for target, anchor in re.findall(r"\]\(([^)#\s]*)(?:#([^)\s]*))?\)", re.sub(r"^```.*?^```", "", document.read_text(), flags=re.S | re.M)):
         if "://" in target:
             continue
         links += 1

@@ -82,6 +82,6 @@ penstock_test(fencing_test
 add_dependencies(fencing_test penstock-broker fenced_store)
 
 penstock_test(bulk_integration_test
-  SOURCES bulk_test.cc
+  SOURCES bulk_test.cc ${PROJECT_SOURCE_DIR}/tests/support/gated_store.cc
   DEPENDS penstock_test_core penstock_cli penstock_client penstock_server penstock_worker penstock_core
   LABELS quick)

@@ -9,14 +9,15 @@
 #include <utility>
 #include <vector>
 
-#include "broker/server.h"
-#include "broker/storage/memory_store.h"
+#include "broker/server/server.h"
 #include "client/cli/app.h"
 #include "client/client.h"
+#include "client/fake_client.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "tests/support/gated_store.h"
 #include "tests/support/recount.h"
 #include "worker/worker.h"
 
@@ -43,7 +44,7 @@ class BulkTest : public ::testing::Test {
   }
 
   void Start() {
-    server_ = broker::Server::StartOn(options_, *store_, SystemClock()).value();
+    server_ = broker::Server::StartOn(options_, store_, SystemClock()).value();
     options_.grpc.address = "127.0.0.1:" + std::to_string(server_->grpc_port());
   }
   void Stop() {
@@ -52,7 +53,6 @@ class BulkTest : public ::testing::Test {
   }
   void Restart() {
     Stop();
-    store_ = store_->Reopen();
     Start();
   }
 
@@ -107,7 +107,7 @@ class BulkTest : public ::testing::Test {
     }
   }
 
-  std::unique_ptr<broker::MemoryStore> store_ = std::make_unique<broker::MemoryStore>();
+  broker::GatedStore store_;
   broker::BrokerOptions options_;
   std::unique_ptr<broker::Server> server_;
   std::unique_ptr<Client> client_;
@@ -136,7 +136,7 @@ TEST_F(BulkTest, CancelsByConditionAcrossARestartEachTaskOnce) {
   EXPECT_TRUE(List({.queue = "mail", .where = "payload.customer == 1"}).empty());
   EXPECT_THAT(Cli({"queue", "get", "mail", "-o", "json"}).out, HasSubstr("\"cancelled_total\": \"1300\""));
   Stop();
-  EXPECT_EQ(broker::Recount(broker::CoreOptions(), *store_), "");
+  EXPECT_EQ(broker::Recount(broker::CoreOptions(), store_), "");
 }
 
 TEST_F(BulkTest, AFullDiskInTheMiddleLosesNoTaskAndCountsNoneTwice) {
@@ -147,9 +147,9 @@ TEST_F(BulkTest, AFullDiskInTheMiddleLosesNoTaskAndCountsNoneTwice) {
   const auto job = client_->Bulk().Start(spec);
   ASSERT_TRUE(job.ok()) << job.status();
   AwaitProgress(job->id, 100);
-  store_->FailNextCommits(absl::ResourceExhaustedError("no space left on device"));
+  store_.Fail(absl::ResourceExhaustedError("no space left on device"));
   EXPECT_FALSE(Cli({"enqueue", "other", "t"}).code == 0);
-  store_->FailNextCommits(absl::OkStatus());
+  store_.Fail(absl::OkStatus());
   const auto ended = client_->Bulk().Wait(job->id, kLong);
   ASSERT_TRUE(ended.ok()) << ended.status();
   EXPECT_EQ(ended->state, BulkJobState::kDone);
@@ -186,6 +186,103 @@ TEST_F(BulkTest, WhatFailsAgainIsNotRetriedAgainByTheSameJob) {
   while (List(failed).size() < ids.size() || runs < 600) absl::SleepFor(absl::Milliseconds(5));
   EXPECT_EQ(runs, 600) << "each once more";
   worker.Stop();
+}
+
+TEST_F(BulkTest, FinishedTasksAreFoundByTheirInputAndRunAgain) {
+  std::atomic<int> runs{0};
+  Worker worker({.broker = options_.grpc.address, .queues = {"mail"}, .concurrency = 8});
+  worker.RegisterRaw("mail.send", [&](TaskContext&, std::string_view payload) {
+    ++runs;
+    return Outcome::Done(std::string(payload));
+  });
+  ASSERT_TRUE(worker.Start().ok());
+  const TaskId lost = Enqueue(1).front();
+  ASSERT_TRUE(client_->WaitTask(lost, kLong).ok());
+  const auto refused = client_->RerunTask(lost);
+  EXPECT_TRUE(absl::IsFailedPrecondition(refused.status())) << refused.status();
+  EXPECT_THAT(std::string(refused.status().message()), HasSubstr("queue update mail --keep-input yes"));
+
+  ASSERT_TRUE(client_->Queues().Update("mail", {.keep_input = true}).ok());
+  const std::vector<TaskId> ids =
+      Enqueue(30, {.run_time = absl::Now() - absl::Hours(1), .headers = {{"a", "b"}}, .tags = {"new"}});
+  for (TaskId id : ids) ASSERT_TRUE(client_->WaitTask(id, kLong)->finished());
+  Restart();
+  EXPECT_EQ(List({.queue = "mail", .tag = "new"}).size(), 30);
+  const TaskFilter one = {.queue = "mail", .states = {TaskState::kCompleted}, .where = "payload.customer == 1"};
+  EXPECT_EQ(List(one, 3).size(), 10);
+
+  const auto again = client_->RerunTask(ids[4]);
+  ASSERT_TRUE(again.ok()) << again.status();
+  EXPECT_EQ(client_->Wait<std::string>(*again, kLong).value(), R"({"customer": 1})");
+  const TaskInfo info = client_->GetTask(*again, /*include_payload=*/true).value();
+  EXPECT_EQ(info.payload, R"({"customer": 1})");
+  EXPECT_EQ(info.tags, std::vector<std::string>{"new"});
+  EXPECT_EQ(info.headers.at("a"), "b");
+  EXPECT_EQ(info.headers.at("penstock-rerun-of"), ids[4].ToString());
+
+  BulkJobSpec spec;
+  spec.action = BulkAction::kRerun;
+  spec.filter = {.queue = "mail"};
+  const auto job = client_->Bulk().Start(spec);
+  ASSERT_TRUE(job.ok()) << job.status();
+  const auto ended = client_->Bulk().Wait(job->id, kLong);
+  ASSERT_TRUE(ended.ok()) << ended.status();
+  EXPECT_EQ(ended->changed, 31) << "and not those that it made itself";
+  EXPECT_EQ(ended->skipped, 1) << "the first, whose input is lost";
+  while (runs < 1 + 30 + 1 + 31) absl::SleepFor(absl::Milliseconds(1));
+  worker.Stop();
+  EXPECT_EQ(runs, 1 + 30 + 1 + 31);
+  Stop();
+  EXPECT_EQ(broker::Recount(broker::CoreOptions(), store_), "");
+}
+
+TEST_F(BulkTest, ARerunReplacesNoNewerTask) {
+  FakeClient fake;
+  for (Client* client : {client_.get(), static_cast<Client*>(&fake)}) {
+    const EnqueueOptions options = {
+        .unique_key = "ann", .unique_conflict = UniqueConflict::kReplace, .keep_input = true};
+    const TaskId older = client->Enqueue("mail", "mail.send", "old", options).value();
+    ASSERT_TRUE(client->CancelTask(older).ok());
+    const TaskId newer = client->Enqueue("mail", "mail.send", "new", options).value();
+    EXPECT_TRUE(absl::IsAlreadyExists(client->RerunTask(older).status()));
+    EXPECT_EQ(client->GetTask(newer, /*include_payload=*/true).value().payload, "new");
+  }
+}
+
+TEST_F(BulkTest, ARerunThatItsQueueWillNotTakeFailsWithTheReason) {
+  ASSERT_TRUE(client_->CancelTask(Enqueue(1, {.keep_input = true}).front()).ok());
+  const std::vector<std::string> rerun = {"bulk", "rerun", "--queue", "mail", "--yes", "--timeout", "2m"};
+  ASSERT_EQ(Cli({"queue", "drain", "mail"}).code, 0);
+  EXPECT_THAT(Cli(rerun).err, HasSubstr("failed: the new task is refused: queue mail is draining"));
+  ASSERT_EQ(Cli({"queue", "resume", "mail"}).code, 0);
+  ASSERT_TRUE(client_->Queues().Update("mail", {.max_waiting_bytes = 10}).ok());
+  EXPECT_THAT(Cli(rerun).err, HasSubstr("failed: queue mail is full"));
+}
+
+TEST_F(BulkTest, ListsByInputAreRefusedOnlyIfNoQueueKeepsIt) {
+  const TaskId id = Enqueue(1, {.tags = {"new"}}).front();
+  for (const char* other : {"letters", "parcels"}) ASSERT_TRUE(client_->Enqueue(other, "send", "x").ok());
+  const std::vector<std::string> list = {"task", "list", "--state", "cancelled", "--tag", "new", "-o", "name"};
+  EXPECT_THAT(Cli(list).err, HasSubstr("--keep-input yes"));
+  ASSERT_TRUE(client_->Queues().Update("mail", {.keep_input = true}).ok());
+  EXPECT_TRUE(List({.queue = "mail", .states = {TaskState::kCancelled}, .tag = "new"}).empty());
+  ASSERT_TRUE(client_->CancelTask(id).ok());
+  const Ran ran = Cli(list);
+  EXPECT_EQ(ran.code, 0) << ran.err;
+  EXPECT_EQ(ran.out, id.ToString() + "\n");
+}
+
+TEST_F(BulkTest, KeptInputGoesWithItsQueue) {
+  Worker worker({.broker = options_.grpc.address, .queues = {"mail"}, .concurrency = 1});
+  worker.RegisterRaw("mail.send", [](TaskContext&, std::string_view) { return Outcome::Done("sent"); });
+  ASSERT_TRUE(worker.Start().ok());
+  const TaskId id = Enqueue(1, {.keep_input = true}).front();
+  ASSERT_TRUE(client_->WaitTask(id, kLong).ok());
+  worker.Stop();
+  EXPECT_THAT(Cli({"task", "payload", id.ToString()}).out, HasSubstr("customer"));
+  ASSERT_EQ(Cli({"queue", "delete", "mail", "--yes"}).code, 0);
+  EXPECT_EQ(Cli({"task", "payload", id.ToString()}).out, "");
+  EXPECT_TRUE(absl::IsNotFound(client_->RerunTask(id).status()));
 }
 
 TEST_F(BulkTest, RunningTasksAreAskedToStop) {

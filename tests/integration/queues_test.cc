@@ -78,6 +78,7 @@ TEST_F(QueuesTest, EverySettingOfTheApiCanBeGivenChangedAndRead) {
   settings.overflow_policy = OverflowPolicy::kDropOldest;
   settings.dead_key_policy = DeadKeyPolicy::kBlock;
   settings.group_weights = {{"gold", 3}};
+  settings.keep_input = true;
   const auto created = queues().Create("created", settings);
   ASSERT_TRUE(created.ok()) << created.status();
   const v1::QueueSettings wanted = Read("created");

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Plants one mistake after another in a copy of the tree and shows that the tests find it. README.md has the results.
+"""Plants one mistake after another in a copy of the tree and shows that the tests find it.
 
 A mutation is a file in list/: what it breaks, what must find it, and the edits. Every old text must stand in its file
 exactly once, so that a mutation which the code has outgrown is noticed; --check looks for nothing else, and is a test.
 
     what: a lease's token is not compared
     rules: stale completion
-    file: broker/core/sessions.cc
+    file: broker/core/dispatch/sessions.cc
     <<<<
     old text
     ====
@@ -40,8 +40,6 @@ import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 LIST = pathlib.Path(__file__).resolve().parent / "list"
-README = pathlib.Path(__file__).resolve().parent / "README.md"
-TABLE = "| mutation | what | found by | on |\n|---|---|---|---|\n"
 
 # A run hangs that takes so many times as long as that of the tree itself, and longer than this.
 HANG_TIMES = 10
@@ -183,11 +181,10 @@ class Judge:
 
 
 class Results:
-    """What found each mutation, and when: in a file of the folder, and, if wished, in README.md."""
+    """What found each mutation, and when: in a file of the folder."""
 
-    def __init__(self, folder, record):
+    def __init__(self, folder):
         self.path = folder / "results.json"
-        self.record = record
         self.found = json.loads(self.path.read_text()) if self.path.exists() else {}
 
     def has(self, mutation):
@@ -199,22 +196,6 @@ class Results:
         if found:
             self.found[mutation.name] = {"by": found, "on": datetime.date.today().isoformat()}
         self.path.write_text(json.dumps(self.found, indent=1))
-        if self.record:
-            self.write_readme()
-
-    def write_readme(self):
-        """The rows of mutations that this folder knows nothing of stay as they are."""
-        head, _, rows = README.read_text().partition(TABLE)
-        known = {row.split("|")[1].strip(" `"): row for row in rows.splitlines() if row.startswith("|")}
-        lines = []
-        for path in sorted(LIST.glob("*.txt")):
-            mutation = Mutation(path)
-            result = self.found.get(mutation.name)
-            if result:
-                lines.append(f"| `{mutation.name}` | {mutation.what} | {result['by']} | {result['on']} |")
-            elif mutation.name in known:
-                lines.append(known[mutation.name])
-        README.write_text(head + TABLE + "\n".join(lines) + "\n")
 
 
 def check(mutations):
@@ -265,7 +246,6 @@ def main():
                         help="of the tree as it is, in seconds; a mutation hangs that takes ten times as long as that did")
     parser.add_argument("--folder", help="where the copy is built and kept; default: a temporary folder")
     parser.add_argument("--go-on", action="store_true", help="leave out what was found before, with the same --folder")
-    parser.add_argument("--record", action="store_true", help="write the results to README.md")
     arguments = parser.parse_args()
     if arguments.go_on and not arguments.folder:
         parser.error("--go-on needs the --folder of the run that it goes on with")
@@ -280,7 +260,7 @@ def main():
 
     folder = pathlib.Path(arguments.folder or tempfile.mkdtemp(prefix="penstock-mutations-")).resolve()
     copy = Copy(folder, arguments.jobs)
-    results = Results(folder, arguments.record)
+    results = Results(folder)
     if arguments.go_on:
         mutations = [mutation for mutation in mutations if not results.has(mutation)]
     judges = {mutation.tests: Judge(mutation.tests, arguments) for mutation in mutations}

@@ -1,6 +1,6 @@
 // penstock-overload: what a broker does with three times the work that it can do. A real broker on a slow disk, whose
 // capacity is measured first; then producers who offer three times as much, however they fare, with a worker beside
-// them. docs/reliability.md has the figures and says what must hold.
+// them. docs/reliability.md says what must hold.
 //
 //   penstock-overload                        all scenarios, 10 s each
 //   penstock-overload --seconds 60 unary     one of them, for longer

@@ -7,8 +7,8 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
-#include "broker/rpc/fields.h"
-#include "broker/storage/labels.h"
+#include "broker/api/fields.h"
+#include "broker/model/labels.h"
 #include "broker/storage/records.h"
 #include "common/name_hash.h"
 #include "common/text.h"
@@ -191,7 +191,7 @@ std::string Script::Run(std::string_view line) {
   }
   std::string out;
   std::vector<Command> commands;
-  if (RunOwn(words, &out) || RunSearch(words) || RunBulk(words)) {
+  if (RunOwn(words, &out) || RunSearch(words) || RunRerun(words) || RunBulk(words)) {
     out += std::exchange(edge_told_, "");
     return out.empty() ? "ok\n" : out;
   }
@@ -365,6 +365,8 @@ NewTask Script::ReadTask(const std::map<std::string, std::string>& named) {
       task.group = Keep(value);
     } else if (name == "retention") {
       task.result_retention = ParseSpan(value);
+    } else if (name == "keep_input") {
+      task.keep_input = value == "true";
     } else if (name == "cost") {
       task.cost = static_cast<uint16_t>(ParseNumber(value));
     } else if (name == "labels") {
@@ -381,12 +383,13 @@ NewTask Script::ReadTask(const std::map<std::string, std::string>& named) {
       Wrong("no such field", name);
     }
   }
-  if (NamesPolicy(named)) task.retry_policy = PolicyOf(named, options_.queue_defaults.retry_policy);
+  if (NamesPolicy(named)) task.retry = RetryPolicyChange::To(PolicyOf(named, options_.queue_defaults.retry_policy));
   if (named.contains("json") || named.contains("tags") || named.contains("run_time")) {
     whole.set_queue(std::string(task.queue));
     whole.set_type(std::string(task.type));
     whole.set_key(std::string(task.key));
     whole.set_group(std::string(task.group));
+    if (!task.unique_key.empty()) whole.mutable_unique_key()->set_key(std::string(task.unique_key));
     spec = whole.SerializeAsString();
   }
   task.spec = Keep(std::move(spec));
@@ -459,6 +462,7 @@ bool Script::Build(const Words& words, std::vector<Command>* commands) {
     if (words.named.contains("dead_blocks_key")) {
       command.settings.dead_blocks_key = named("dead_blocks_key") == "true";
     }
+    if (words.named.contains("keep_input")) command.settings.keep_input = named("keep_input") == "true";
     if (words.named.contains("max_waiting")) command.settings.max_waiting = ParseNumber(named("max_waiting"));
     if (words.named.contains("max_bytes")) command.settings.max_waiting_bytes = ParseNumber(named("max_bytes"));
     if (words.named.contains("overflow")) command.settings.drop_oldest = named("overflow") == "drop";

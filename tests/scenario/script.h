@@ -9,9 +9,11 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
+#include "broker/api/page_token.h"
+#include "broker/api/task_walk.h"
 #include "broker/core/broker_core.h"
-#include "broker/rpc/page_token.h"
-#include "broker/rpc/task_walk.h"
+#include "broker/storage/history.h"
 #include "penstock/v1/bulk_service.pb.h"
 #include "tests/support/core_driver.h"
 
@@ -20,7 +22,7 @@ namespace penstock::broker {
 class ScriptEdge;
 
 // Runs the commands of a scenario against a core, one at a time, and tells what came of each as text.
-// docs/testing.md says how a script is read. Tasks are called T1, T2, ... in the order of their enqueue, tokens
+// tests/README.md says how a script is read. Tasks are called T1, T2, ... in the order of their enqueue, tokens
 // epoch.sequence, times are seconds since the script's start. After every commit the driver checks that a recovery
 // gives the same state and that everything in the store fits.
 class Script {
@@ -58,8 +60,9 @@ class Script {
   bool BuildThrottleCommand(const Words& words, std::vector<Command>* commands);
   // explain TASK, estimate QUEUE, subscribe QUEUE; script_explain.cc.
   bool BuildExplainCommand(const Words& words, std::vector<Command>* commands);
-  // search QUEUE, bulk ...; script_bulk.cc.
+  // search QUEUE, rerun TASK, bulk ...; script_bulk.cc.
   bool RunSearch(const Words& words);
+  bool RunRerun(const Words& words);
   bool RunBulk(const Words& words);
   void SetOptions(const Words& words);
   // `settle`: with what the step leaves for later, as the engine would do at once.
@@ -71,6 +74,8 @@ class Script {
   std::string TellMessage(const SessionMessage& message);
   std::string TellSnapshot(const TaskSnapshot& snapshot);
   std::string TellStored(const TaskSnapshot& snapshot);
+  // What the history has of a task, if it has it.
+  void VisitFinished(const TaskSnapshot& snapshot, absl::FunctionRef<void(const FinishedTask&)> visit);
   std::string TellStatus(const StatusReply& status);
   std::string TellKeys(const KeysReply& keys);
   std::string TellPause(const PauseView& pause) const;

@@ -1,4 +1,4 @@
-// search QUEUE, and bulk cancel|retry|delete QUEUE, bulk run, bulk stop|get JOB, in scenario scripts.
+// search QUEUE, rerun TASK, and bulk cancel|retry|delete|rerun QUEUE, bulk run, bulk stop|get JOB, in scenario scripts.
 
 #include <memory>
 #include <stdexcept>
@@ -7,7 +7,8 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
-#include "broker/rpc/fields.h"
+#include "broker/api/convert.h"
+#include "broker/api/fields.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "penstock/v1/bulk_service.pb.h"
@@ -103,6 +104,16 @@ std::string Script::TellPage(const absl::StatusOr<TaskPage>& page) {
   search_from_ = page->next;
   if (!page->at_end) return out + "more\n";
   return out.empty() ? "none\n" : out;
+}
+
+bool Script::RunRerun(const Words& words) {
+  if (words.name != "rerun") return false;
+  const auto request = words.named.find("request");
+  edge().Rerun(TaskOf(words.plain.at(0)), request == words.named.end() ? RequestId() : HashId(request->second),
+               [this](const absl::StatusOr<TaskId>& made) {
+                 edge_told_ += (made.ok() ? NameOf(*made) : ErrorLine(made.status())) + "\n";
+               });
+  return true;
 }
 
 bool Script::RunBulk(const Words& words) {

@@ -29,6 +29,11 @@ void ScriptEdge::Search(const TaskFilter& filter, const PageToken& from, uint32_
   TaskWalk::Start(shared_from_this(), std::make_shared<const TaskFilter>(filter), from, page_size, std::move(done));
 }
 
+void ScriptEdge::Rerun(TaskId task, RequestId request, std::function<void(absl::StatusOr<TaskId>)> done) {
+  static const ApiLimits limits;
+  broker::Rerun(shared_from_this(), limits, task, request, std::move(done));
+}
+
 void ScriptEdge::StartJob(BulkOrder order, BulkCore::Done done) {
   Told([&](const Now& now, BulkEffects* effects) { core_.Start(now, std::move(order), std::move(done), effects); });
 }
@@ -58,6 +63,9 @@ void ScriptEdge::Do(BulkEffects effects) {
     Ask(std::move(post.command), post.bytes, [this, heard = std::move(post.heard)](Reply reply) {
       Told([&](const Now& now, BulkEffects* more) { heard(now, std::move(reply), more); });
     });
+  }
+  for (const BulkRerun& rerun : effects.reruns) {
+    Rerun(rerun.task, rerun.request, [heard = rerun.heard](const auto& made) { heard(made.status()); });
   }
   for (BulkLook& look : effects.looks) {
     TaskWalk::Start(shared_from_this(), std::move(look.filter), look.from, look.page_size,

@@ -6,9 +6,9 @@
 #include <memory>
 #include <string>
 
-#include "broker/rpc/bulk_core.h"
-#include "broker/rpc/task_source.h"
-#include "broker/rpc/task_walk.h"
+#include "broker/api/bulk_core.h"
+#include "broker/api/rerun.h"
+#include "broker/api/task_walk.h"
 #include "tests/support/core_driver.h"
 
 namespace penstock::broker {
@@ -26,6 +26,7 @@ class ScriptEdge final : public TaskSource, public std::enable_shared_from_this<
   bool Hear(Reply* reply);
 
   void Search(const TaskFilter& filter, const PageToken& from, uint32_t page_size, TaskWalk::Done done);
+  void Rerun(TaskId task, RequestId request, std::function<void(absl::StatusOr<TaskId>)> done);
   void StartJob(BulkOrder order, BulkCore::Done done);
   void StopJob(const std::string& id, BulkCore::Done done);
   // All that the jobs can do now.

@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-#include "broker/core/schedule.h"
+#include "broker/model/schedule.h"
 #include "common/units.h"
 #include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
@@ -63,7 +63,7 @@ bool Script::BuildScheduleCommand(const Words& words, std::vector<Command>* comm
     task.labels = named("labels");  // one: "gpu:yes"
     if (!task.labels.empty()) task.labels.replace(task.labels.find(':'), 1, "=");
     if (words.named.contains("attempts"))
-      task.retry_change.max_attempts = static_cast<uint32_t>(std::stoul(named("attempts")));
+      task.retry.max_attempts = static_cast<uint32_t>(std::stoul(named("attempts")));
     v1::TaskSpec spec;
     spec.set_queue(task.queue);
     spec.set_type(task.type);

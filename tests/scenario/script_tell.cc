@@ -4,12 +4,13 @@
 #include <utility>
 
 #include "absl/strings/str_replace.h"
+#include "broker/model/labels.h"
 #include "broker/storage/envelope.h"
 #include "broker/storage/history.h"
 #include "broker/storage/keys.h"
-#include "broker/storage/labels.h"
 #include "broker/storage/records.h"
 #include "broker/storage/task_block.h"
+#include "broker/storage/task_records.h"
 #include "common/name_hash.h"
 #include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
@@ -231,6 +232,15 @@ std::string Script::TellStored(const TaskSnapshot& snapshot) {
   const MemoryStore& store = driver().store();
   const TaskId task = snapshot.task;
   auto record = GetRecord<records::TaskRecord>(store, Family::kTasks, keys.TaskRecord(task));
+  std::string past_result;
+  if (absl::IsNotFound(record.status())) {
+    VisitFinished(snapshot, [&](const FinishedTask& finished) {
+      if (finished.record.empty()) return;
+      record = records::TaskRecord();
+      record->ParseFromString(std::string(finished.record));
+      past_result = fmt::format("  result={} ({})\n", finished.result, finished.content_type);
+    });
+  }
   if (record.ok()) {
     State state = static_cast<State>(record->state());
     if (!IsFinal(state) && record->run_time() <= driver().now().wall) state = State::kAvailable;
@@ -249,16 +259,16 @@ std::string Script::TellStored(const TaskSnapshot& snapshot) {
     if (!record->cancel_reason().empty()) out += " why=" + record->cancel_reason();
     if (!snapshot.waiting_reason.empty()) out += " waits: " + snapshot.waiting_reason;
     out += "\n";
-    for (uint32_t i = 0; i < record->attempt_records(); ++i) {
-      auto attempt = GetRecord<records::AttemptRecord>(store, Family::kTasks, keys.Attempt(task, i));
-      if (!attempt.ok()) continue;
+    const absl::Status read = VisitAttempts(store, keys, task, *record, [&](const records::AttemptRecord& attempt) {
       out += fmt::format(
-          "  attempt {} {} {}..{} {}{}{}\n", attempt->number(), attempt->worker(),
-          When(attempt->start_time() + driver().wall_offset()), When(attempt->end_time() + driver().wall_offset()),
-          EnumText(v1::AttemptOutcome_Name(static_cast<v1::AttemptOutcome>(attempt->outcome())), "ATTEMPT_OUTCOME_"),
-          attempt->error_type().empty() ? "" : " " + attempt->error_type() + ":",
-          attempt->error_message().empty() ? "" : " " + attempt->error_message());
-    }
+          "  attempt {} {} {}..{} {}{}{}\n", attempt.number(), attempt.worker(),
+          When(attempt.start_time() + driver().wall_offset()), When(attempt.end_time() + driver().wall_offset()),
+          EnumText(v1::AttemptOutcome_Name(static_cast<v1::AttemptOutcome>(attempt.outcome())), "ATTEMPT_OUTCOME_"),
+          attempt.error_type().empty() ? "" : " " + attempt.error_type() + ":",
+          attempt.error_message().empty() ? "" : " " + attempt.error_message());
+      return true;
+    });
+    if (!read.ok()) out += fmt::format("  attempts: {}\n", ToStd(read.message()));
     if (record->log_records() > 0 || record->log_truncated()) {
       int lines = 0;
       for (uint32_t i = 0; i < record->log_records(); ++i) {
@@ -277,8 +287,27 @@ std::string Script::TellStored(const TaskSnapshot& snapshot) {
       out += result.ok() ? fmt::format("  result={} ({})\n", result->result(), result->content_type())
                          : "  result is missing\n";
     }
-    return out;
+    return out + past_result;
   }
+  std::string out;
+  VisitFinished(snapshot, [&](const FinishedTask& finished) {
+    out = fmt::format("{} completed attempt=1 worker={} {}..{} result={} ({})\n", NameOf(task), finished.worker,
+                      When(finished.start_time), When(finished.end_time), finished.result, finished.content_type);
+  });
+  if (!out.empty()) return out;
+  if (snapshot.place == TaskSnapshot::Place::kFinished) return NameOf(task) + " finished and forgotten\n";
+  const BlockId id(task.block());
+  if (!store.Get(Family::kBlocks, keys.Block(id)).ok() && !store.Get(Family::kTasks, keys.CompactedBlock(id)).ok()) {
+    return NameOf(task) + " not found\n";
+  }
+  return fmt::format("{} {}{}\n", NameOf(task), NameOfState(snapshot.state),
+                     snapshot.waiting_reason.empty() ? "" : " waits: " + snapshot.waiting_reason);
+}
+
+void Script::VisitFinished(const TaskSnapshot& snapshot, absl::FunctionRef<void(const FinishedTask&)> visit) {
+  const Keys keys(options_.partition);
+  const MemoryStore& store = driver().store();
+  const TaskId task = snapshot.task;
   std::vector<HistoryAddress> finishes = snapshot.finishes;
   if (snapshot.place != TaskSnapshot::Place::kFinished) {
     const std::string key = keys.Finishes(BlockId(task.block()));
@@ -288,26 +317,19 @@ std::string Script::TellStored(const TaskSnapshot& snapshot) {
       if (decoded.ok()) finishes = *decoded;
     }
   }
-  std::string out;
   for (const HistoryAddress& address : finishes) {
     const std::string key = keys.History(address.bucket, address.sequence);
     auto value = store.Get(Family::kHistory, key);
     if (!value.ok()) continue;
+    bool found = false;
     (void)VisitHistory(*OpenValue(key, *value), [&](const FinishedTask& finished) {
       if (finished.task != task) return true;
-      out = fmt::format("{} completed attempt=1 worker={} {}..{} result={} ({})\n", NameOf(task), finished.worker,
-                        When(finished.start_time), When(finished.end_time), finished.result, finished.content_type);
+      found = true;
+      visit(finished);
       return false;
     });
-    if (!out.empty()) return out;
+    if (found) return;
   }
-  if (snapshot.place == TaskSnapshot::Place::kFinished) return NameOf(task) + " finished and forgotten\n";
-  const BlockId id(task.block());
-  if (!store.Get(Family::kBlocks, keys.Block(id)).ok() && !store.Get(Family::kTasks, keys.CompactedBlock(id)).ok()) {
-    return NameOf(task) + " not found\n";
-  }
-  return fmt::format("{} {}{}\n", NameOf(task), NameOfState(snapshot.state),
-                     snapshot.waiting_reason.empty() ? "" : " waits: " + snapshot.waiting_reason);
 }
 
 std::string Script::TellQueue(const QueueView& queue) {

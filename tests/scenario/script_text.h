@@ -5,7 +5,7 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "broker/core/core_types.h"
+#include "broker/model/types.h"
 #include "common/units.h"
 #include "fmt/format.h"
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_split.h"
-#include "broker/core/throttle.h"
+#include "broker/model/throttle.h"
 #include "common/units.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <variant>
 
-#include "broker/core/schedule.h"
-#include "broker/core/throttle.h"
+#include "broker/model/schedule.h"
+#include "broker/model/throttle.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
 #include "tests/simulation/schedule_words.h"
@@ -83,8 +83,8 @@ std::string ScheduleLine(const ScheduleCommand& command, Time start) {
   if (change.task) {
     line += fmt::format(" q={} type={}", change.task->queue, change.task->type);
     if (!change.task->unique_key.empty()) line += fmt::format(" unique={}", change.task->unique_key);
-    if (change.task->retry_change.max_attempts) {
-      line += fmt::format(" attempts={}", *change.task->retry_change.max_attempts);
+    if (change.task->retry.max_attempts) {
+      line += fmt::format(" attempts={}", *change.task->retry.max_attempts);
     }
   }
   if (change.catch_up) line += fmt::format(" catch_up={}", kCatchUps[static_cast<size_t>(*change.catch_up)]);
@@ -193,11 +193,12 @@ std::string DoorScript::TaskWords(const NewTask& task) const {
   if (task.cost > 1) line += fmt::format(" cost={}", task.cost);
   if (task.unique_window > 0) line += fmt::format(" window={}", Seconds(task.unique_window));
   if (task.result_retention) line += fmt::format(" retention={}", Seconds(*task.result_retention));
-  if (task.retry_policy) {
-    line += fmt::format(" attempts={} backoff={} jitter={}", task.retry_policy->max_attempts,
-                        Seconds(task.retry_policy->initial_backoff), task.retry_policy->jitter);
-    if (task.retry_policy->backoff == Backoff::kLinear) line += " growth=linear";
-    if (task.retry_policy->backoff == Backoff::kFixed) line += " growth=fixed";
+  if (!task.retry.empty()) {
+    const RetryPolicy policy = task.retry.On(RetryPolicy());
+    line += fmt::format(" attempts={} backoff={} jitter={}", policy.max_attempts, Seconds(policy.initial_backoff),
+                        policy.jitter);
+    if (policy.backoff == Backoff::kLinear) line += " growth=linear";
+    if (policy.backoff == Backoff::kFixed) line += " growth=fixed";
   }
   if (task.spec.size() > 200) line += fmt::format(" size={}", task.spec.size());
   return line;

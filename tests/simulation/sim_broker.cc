@@ -28,7 +28,10 @@ void SimBroker::Start() {
     edge_.OnProblem("recovery", std::string(status.message()));
     return;
   }
-  auto core = BrokerCore::Recover(config_.core, store_, {PartitionNow(), 0});
+  log_ = std::make_unique<LocalLog>(LocalLog::Options{.numbers_begin = config_.core.numbers_begin}, store_, clock_);
+  const auto applied = ReadApplied(store_, config_.core.partition);
+  const auto epoch = applied.ok() ? log_->Begin(*applied, PartitionNow()) : applied.status();
+  auto core = epoch.ok() ? BrokerCore::Recover(config_.core, store_, {PartitionNow(), 0}, *epoch) : epoch.status();
   if (!core.ok()) {
     edge_.OnProblem("recovery", std::string(core.status().message()));
     return;
@@ -36,12 +39,12 @@ void SimBroker::Start() {
   core_ = *std::move(core);
   core_->SetClock(own_clock_->note());
   mailbox_ = std::make_unique<Mailbox>(MailboxLimits{.bytes = config_.mailbox_bytes}, clock_);
-  writer_ = std::make_unique<CommitWriter>(store_, static_cast<EffectReceiver&>(*this), clock_, absl::Milliseconds(100),
-                                           [this](const absl::Status& status) {
-                                             mailbox_->Close(OutcomeUnknown(status));
-                                             closing_ = failed_ = true;
-                                             Wake();
-                                           });
+  writer_ =
+      std::make_unique<CommitWriter>(*log_, static_cast<EffectReceiver&>(*this), [this](const absl::Status& status) {
+        mailbox_->Close(OutcomeUnknown(status));
+        closing_ = failed_ = true;
+        Wake();
+      });
   core_clock_ = CoreClock(own_clock_->ReadPartition());
   closing_ = stopping_ = failed_ = ended_ = held_ = false;
   taken_ = 0;
@@ -156,12 +159,12 @@ void SimBroker::PumpWriter() {
   ++idle_;
   if (waiting_.empty()) {
     if (ended_) return GoDown();
-    const absl::Duration rest = writer_->UntilSync();
+    const absl::Duration rest = writer_->UntilRest();
     if (rest == absl::InfiniteDuration()) return;
     loop_.After(ToMicros(rest), [this, life = life_, idle = idle_] {
       if (life != life_ || idle != idle_ || core_ == nullptr) return;
       ++coverage_[static_cast<size_t>(Point::kIdle)];
-      if (!writer_->Sync()) return;
+      if (!writer_->Rest()) return;
       OnIdle();
       PumpWriter();
     });

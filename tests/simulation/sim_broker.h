@@ -10,6 +10,7 @@
 #include "broker/core/broker_core.h"
 #include "broker/engine/commit_writer.h"
 #include "broker/engine/core_clock.h"
+#include "broker/engine/local_log.h"
 #include "broker/engine/mailbox.h"
 #include "broker/engine/partition_clock.h"
 #include "tests/simulation/coverage.h"
@@ -111,6 +112,7 @@ class SimBroker : private EffectReceiver {
   uint64_t life_ = 0;  // events of earlier lives are void
   std::unique_ptr<PartitionClock> own_clock_;
   std::unique_ptr<Mailbox> mailbox_;
+  std::unique_ptr<LocalLog> log_;
   std::unique_ptr<CommitWriter> writer_;
   CoreClock core_clock_;
   std::unique_ptr<BrokerCore> core_;

@@ -4,7 +4,7 @@
 #include <utility>
 #include <variant>
 
-#include "broker/rpc/open_calls.h"
+#include "broker/api/open_calls.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
 #include "tests/simulation/sim_broker.h"

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "broker/rpc/bulk_core.h"
-#include "broker/rpc/task_source.h"
+#include "broker/api/bulk_core.h"
+#include "broker/api/task_walk.h"
 #include "tests/checker/history.h"
 #include "tests/simulation/sim_loop.h"
 

@@ -6,8 +6,8 @@
 #include <string_view>
 #include <vector>
 
-#include "broker/core/core_types.h"
 #include "broker/core/options.h"
+#include "broker/model/types.h"
 
 namespace penstock::broker {
 

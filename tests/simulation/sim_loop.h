@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "broker/core/core_types.h"
+#include "broker/model/types.h"
 #include "common/clock.h"
 #include "common/random.h"
 

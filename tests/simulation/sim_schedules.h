@@ -6,7 +6,7 @@
 #include <string>
 
 #include "broker/core/effects.h"
-#include "broker/core/schedule.h"
+#include "broker/model/schedule.h"
 #include "tests/checker/history.h"
 #include "tests/simulation/sim_loop.h"
 #include "tests/simulation/sim_tasks.h"

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "broker/storage/store.h"
+#include "broker/storage/memory_store.h"
 #include "tests/simulation/sim_files.h"
 
 namespace penstock::broker {

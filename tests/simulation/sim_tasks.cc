@@ -73,19 +73,22 @@ NewTask SimTaskMaker::Make(const std::string& queue, const Fixed* fixed, histche
     line->cost = task.cost;
   }
   if (world_.has(Feature::kPolicies) && random_.OneIn(4)) {
-    task.retry_policy = RetryPolicy{.max_attempts = static_cast<uint32_t>(random_.Between(1, 4)),
-                                    .initial_backoff = static_cast<Span>(random_.Below(3)) * kSecond,
-                                    .multiplier = 2,
-                                    .max_backoff = 20 * kSecond,
-                                    .jitter = random_.OneIn(2) ? 1.0 : 0.0};
-    if (world_.has(Feature::kBackoffs)) task.retry_policy->backoff = static_cast<Backoff>(1 + random_.Below(3));
+    RetryPolicy policy{.max_attempts = static_cast<uint32_t>(random_.Between(1, 4)),
+                       .initial_backoff = static_cast<Span>(random_.Below(3)) * kSecond,
+                       .multiplier = 2,
+                       .max_backoff = 20 * kSecond,
+                       .jitter = random_.OneIn(2) ? 1.0 : 0.0};
+    if (world_.has(Feature::kBackoffs)) policy.backoff = static_cast<Backoff>(1 + random_.Below(3));
+    task.retry = RetryPolicyChange::To(policy);
     static constexpr const char* kGrowths[] = {"", "exponential", "linear", ""};
-    line->max_attempts = task.retry_policy->max_attempts;
-    line->backoff = task.retry_policy->jitter == 0 ? task.retry_policy->initial_backoff : 0;
-    line->growth = kGrowths[static_cast<size_t>(task.retry_policy->backoff)];
-    line->max_backoff = task.retry_policy->max_backoff;
+    line->max_attempts = policy.max_attempts;
+    line->backoff = policy.jitter == 0 ? policy.initial_backoff : 0;
+    line->growth = kGrowths[static_cast<size_t>(policy.backoff)];
+    line->max_backoff = policy.max_backoff;
   }
   if (world_.has(Feature::kShortRetention) && random_.OneIn(4)) task.result_retention = random_.Below(10) * kSecond;
+  // Searches are judged as if no finished task were found by its input.
+  if (!world_.has(Feature::kBulkJobs) && made_ % 5 == 0) task.keep_input = true;
   if (fixed != nullptr) {
     task.type = fixed->type;
     task.key = fixed->key;
@@ -119,10 +122,7 @@ ScheduledTask SimTaskMaker::MakeScheduled(const std::string& queue, histcheck::E
   task.type = drawn.type;
   task.priority = drawn.priority;
   task.life_timeout = drawn.life_timeout;
-  if (const auto& policy = drawn.retry_policy; policy) {
-    task.retry_change = {policy->max_attempts, policy->initial_backoff, policy->multiplier,
-                         policy->max_backoff,  policy->jitter,          policy->backoff};
-  }
+  task.retry = drawn.retry;
   // Its ticks say when, and its unique key, if it has one, is the schedule's own.
   line->run_time = 0;
   line->delay = -1;

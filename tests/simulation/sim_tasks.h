@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "broker/core/command.h"
-#include "broker/core/schedule.h"
+#include "broker/model/schedule.h"
 #include "tests/checker/history.h"
 #include "tests/simulation/sim_loop.h"
 

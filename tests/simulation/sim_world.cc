@@ -3,10 +3,11 @@
 #include <algorithm>
 #include <set>
 
-#include "broker/rpc/task_walk.h"
+#include "broker/api/task_walk.h"
 #include "broker/storage/history.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/records.h"
+#include "broker/storage/task_records.h"
 #include "common/coding.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
@@ -709,10 +710,11 @@ void SimWorld::AddKept(TaskId task, const records::TaskRecord& record, EndState*
   const SimStore& store = broker_.store();
   const Keys keys(config_.core.partition);
   const auto add = [](const std::string& text, std::string* to) { *to += (to->empty() ? "" : ",") + text; };
-  for (uint32_t i = 0; i < record.attempt_records(); ++i) {
-    const auto attempt = GetRecord<records::AttemptRecord>(store, Family::kTasks, keys.Attempt(task, i));
-    if (attempt.ok() && attempt->error_type() == "E") add(attempt->error_message(), &end->errors);
-  }
+  const absl::Status read = VisitAttempts(store, keys, task, record, [&](const records::AttemptRecord& attempt) {
+    if (attempt.error_type() == "E") add(attempt.error_message(), &end->errors);
+    return true;
+  });
+  if (!read.ok()) add(std::string(read.message()), &end->errors);
   for (uint32_t i = 0; i < record.log_records(); ++i) {
     const auto log = GetRecord<records::LogRecord>(store, Family::kTasks, keys.Log(task, i));
     if (!log.ok()) continue;
@@ -724,7 +726,7 @@ void SimWorld::AddKept(TaskId task, const records::TaskRecord& record, EndState*
   if (record.log_truncated()) add("...", &end->log);
 }
 
-// As rpc/task_reader.h joins them: what the core knows, then the task's record, its block, and history.
+// As api/task_reader.h joins them: what the core knows, then the task's record, its block, and history.
 SimWorld::EndState SimWorld::StateOf(TaskId task) {
   Effects effects = broker_.AskAtRest(GetTaskCommand{Ticket(next_ticket_++), task});
   const TaskSnapshot snapshot = std::get<TaskReply>(effects.replies.at(0).value).snapshot;
@@ -756,6 +758,7 @@ SimWorld::EndState SimWorld::StateOf(TaskId task) {
   }
   EndState end{"gone"};
   for (const HistoryAddress& address : finishes) {
+    if (end.state != "gone") break;
     const std::string key = keys.History(address.bucket, address.sequence);
     auto value = store.Get(Family::kHistory, key);
     if (!value.ok()) continue;
@@ -765,6 +768,9 @@ SimWorld::EndState SimWorld::StateOf(TaskId task) {
       if (finished.task != task) return true;
       end.state = "completed";
       end.result = finished.result;
+      if (records::TaskRecord past; !finished.record.empty() && past.ParseFromString(std::string(finished.record))) {
+        AddKept(task, past, &end);
+      }
       return false;
     });
   }

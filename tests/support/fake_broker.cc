@@ -327,6 +327,12 @@ class FakeBroker::Tasks : public v1::TaskService::Service {
     response->set_state(task.state() == v1::TASK_STATE_RUNNING ? task.state() : v1::TASK_STATE_CANCELLED);
     return grpc::Status::OK;
   }
+  grpc::Status RerunTask(grpc::ServerContext*, const v1::RerunTaskRequest* request,
+                         v1::RerunTaskResponse* response) override {
+    RETURN_IF_FAILED(RerunTask);
+    response->set_task_id("0000000005000");
+    return grpc::Status::OK;
+  }
   grpc::Status RetryTask(grpc::ServerContext*, const v1::RetryTaskRequest* request, v1::RetryTaskResponse*) override {
     RETURN_IF_FAILED(RetryTask);
     v1::Task task;

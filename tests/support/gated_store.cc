@@ -8,32 +8,31 @@ namespace {
 
 std::string FirstKey(const CommitBatch& batch) {
   std::optional<std::string> first;
-  batch
-      .ForEach([&](const CommitBatch::Operation& operation) {
-        if (!first) first = std::string(operation.key);
-      })
-      .IgnoreError();
+  batch.ForEach([&](const CommitBatch::Operation& operation) {
+    if (!first) first = std::string(operation.key);
+  });
   return first.value_or("");
 }
 
 }  // namespace
 
 absl::StatusOr<std::string> GatedStore::Get(Family family, std::string_view key) const {
-  return memory_->Get(family, key);
+  return memory_.Get(family, key);
 }
 
 absl::Status GatedStore::Scan(Family family, std::string_view begin, std::string_view end,
                               absl::FunctionRef<bool(std::string_view key, std::string_view value)> visit) const {
-  return memory_->Scan(family, begin, end, visit);
+  return memory_.Scan(family, begin, end, visit);
 }
 
 absl::Status GatedStore::ScanBackward(
     Family family, std::string_view begin, std::string_view end,
     absl::FunctionRef<bool(std::string_view key, std::string_view value)> visit) const {
-  return memory_->ScanBackward(family, begin, end, visit);
+  return memory_.ScanBackward(family, begin, end, visit);
 }
 
 absl::Status GatedStore::Commit(const CommitBatch& batch, bool sync) {
+  absl::Status failure;
   {
     MutexLock lock(mu_);
     ++attempts_;
@@ -43,9 +42,12 @@ absl::Status GatedStore::Commit(const CommitBatch& batch, bool sync) {
       changed_.Wait(mu_);
     }
     held_ = false;
+    failure = failure_;
+    final_ = final_ || (!failure.ok() && !absl::IsResourceExhausted(failure));
+    if (!failure.ok() && !std::exchange(keep_first_, false)) return failure;
   }
-  absl::Status status = memory_->Commit(batch, sync);
-  if (!status.ok()) return status;
+  absl::Status status = memory_.Commit(batch, sync);
+  if (!failure.ok()) return failure;
   MutexLock lock(mu_);
   if (!batch.empty()) written_.push_back(FirstKey(batch));
   if (sync) {
@@ -56,9 +58,14 @@ absl::Status GatedStore::Commit(const CommitBatch& batch, bool sync) {
   return status;
 }
 
-std::unique_ptr<StoreReader> GatedStore::Snapshot() const { return memory_->Snapshot(); }
+std::unique_ptr<StoreReader> GatedStore::Snapshot() const { return memory_.Snapshot(); }
 
-Store::Health GatedStore::GetHealth() const { return memory_->GetHealth(); }
+Store::Health GatedStore::GetHealth() const {
+  Health health = memory_.GetHealth();
+  MutexLock lock(mu_);
+  health.status = failure_;
+  return health;
+}
 
 void GatedStore::Set(Gate gate) {
   MutexLock lock(mu_);
@@ -77,9 +84,18 @@ void GatedStore::AwaitHeld() {
   while (!held_) changed_.Wait(mu_);
 }
 
-void GatedStore::Fail(absl::Status status, bool keep_first) { memory_->FailNextCommits(std::move(status), keep_first); }
+void GatedStore::Fail(absl::Status status, bool keep_first) {
+  MutexLock lock(mu_);
+  if (final_) return;
+  failure_ = std::move(status);
+  keep_first_ = keep_first && !failure_.ok();
+}
 
-void GatedStore::Reopen() { memory_ = memory_->Reopen(); }
+void GatedStore::Reopen() {
+  MutexLock lock(mu_);
+  failure_ = absl::OkStatus();
+  final_ = keep_first_ = false;
+}
 
 size_t GatedStore::attempts() const {
   MutexLock lock(mu_);

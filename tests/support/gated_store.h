@@ -35,7 +35,9 @@ class GatedStore final : public Store {
   void Open();
   // Waits until a commit stands at the gate.
   void AwaitHeld();
-  // From now on commits fail; see MemoryStore::FailNextCommits.
+  // From now on commits fail with `status` until this is called with OK. As the contract of Store asks, any code but
+  // ResourceExhausted is final: only a reopened store takes commits again. With `keep_first` the first of the failing
+  // commits is applied all the same, as a disk may do: "outcome unknown" means both.
   void Fail(absl::Status status, bool keep_first = false);
   // The same data without faults, as after a restart.
   void Reopen();
@@ -54,12 +56,15 @@ class GatedStore final : public Store {
   enum class Gate { kOpen, kHoldSyncs, kHoldAll };
   void Set(Gate gate);
 
-  std::unique_ptr<MemoryStore> memory_ = std::make_unique<MemoryStore>();
+  MemoryStore memory_;
 
   mutable Mutex mu_;
   CondVar changed_;
   Gate gate_ ABSL_GUARDED_BY(mu_) = Gate::kOpen;
   bool held_ ABSL_GUARDED_BY(mu_) = false;
+  absl::Status failure_ ABSL_GUARDED_BY(mu_);
+  bool final_ ABSL_GUARDED_BY(mu_) = false;  // a commit has failed for good
+  bool keep_first_ ABSL_GUARDED_BY(mu_) = false;
   size_t attempts_ ABSL_GUARDED_BY(mu_) = 0;
   size_t syncs_ ABSL_GUARDED_BY(mu_) = 0;
   size_t durable_commits_ ABSL_GUARDED_BY(mu_) = 0;

@@ -1,6 +1,6 @@
 #include "tests/support/recount.h"
 
-#include "broker/core/audit.h"
+#include "broker/core/recovery/audit.h"
 
 namespace penstock::broker {
 namespace {

@@ -1,7 +1,7 @@
 penstock_library(penstock_worker_daemon
   SOURCES
-    command_handler.cc daemon_options.cc environment.cc error_lines.cc first_process.cc guard.cc handler_checks.cc launcher.cc
-    plugin_host.cc process_tree.cc program.cc program_start.cc run_files.cc task_json.cc
+    command_handler.cc daemon_options.cc environment.cc error_lines.cc guard.cc handler_checks.cc launcher.cc
+    plugin_host.cc process_tree.cc program.cc run_files.cc task_json.cc
   DEPENDS penstock_config penstock_worker ${CMAKE_DL_LIBS})
 penstock_program(penstock-worker
   SOURCES main.cc

@@ -112,8 +112,7 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
   const bool ended_well = WIFEXITED(status) && WEXITSTATUS(status) == 0;
   if (!ended_well) SaveCheckpoint(files.NewCheckpoint(true), context);
 
-  // Many programs end with 0 at SIGTERM, however far they have come: that is no completion. One that had ended before
-  // it was told has done its work.
+  // Many programs end with 0 at SIGTERM, however far they are: that is no completion, unless they ended before it.
   if (told_to_end != absl::InfiniteDuration() && context.cancelled()) {
     return context.cancel_reason() == CancelReason::kShutdown ? Outcome::Release() : Outcome::Cancelled();
   }

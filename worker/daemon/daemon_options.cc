@@ -1,11 +1,9 @@
 #include "worker/daemon/daemon_options.h"
 
-#include <functional>
 #include <set>
 
 #include "common/names.h"
 #include "common/status_details.h"
-#include "common/text.h"
 #include "fmt/format.h"
 #include "nlohmann/json.hpp"
 
@@ -74,57 +72,33 @@ HandlerEntry ReadEntry(const YamlNode& node, const std::string& name, ConfigErro
   CommandOptions& command = entry.command;
   YamlNode plugin_options, environment;
   std::vector<std::string> reject_exit_codes = {"65"};
-  bool payload_in_file = false;
   OptionSet set;
-  set.Text({.path = "plugin", .what = "Path of a plug-in.", .why = "It is the handler."}, &entry.plugin);
-  set.Subtree({.path = "options", .what = "The plug-in's own options.", .why = "See its documentation."},
-              &plugin_options);
-  set.Text({.path = "type", .what = "The type that the command handles.", .why = "Tasks of this type are run by it."},
-           &entry.type);
-  set.List({.path = "command", .what = "The program and its arguments; no shell.", .why = "It is the handler."},
-           &command.command);
-  set.Choice({.path = "payload",
-              .what = "Where the program finds the payload.",
-              .why = "file for programs that cannot read standard input."},
-             &payload_in_file, {{false, "stdin"}, {true, "file"}});
-  set.Text({.path = "directory",
-            .what = "The folder that the program runs in.",
-            .why = "For programs that look for files beside them."},
-           &command.directory);
+  set.Text({.path = "plugin", .what = "Path of a plug-in."}, &entry.plugin);
+  set.Subtree({.path = "options", .what = "The plug-in's own options."}, &plugin_options);
+  set.Text({.path = "type", .what = "The type that the command handles."}, &entry.type);
+  set.List({.path = "command", .what = "The program and its arguments; no shell."}, &command.command);
+  set.Choice({.path = "payload", .what = "Where the program finds the payload."}, &command.payload_in_file,
+             {{false, "stdin"}, {true, "file"}});
+  set.Text({.path = "directory", .what = "The folder that the program runs in."}, &command.directory);
   set.Subtree({.path = "environment",
-               .what = "Variables, in place of the worker's PATH, HOME, LANG, TZ and TMPDIR or beside them.",
-               .why = "What the program needs."},
+               .what = "Variables, in place of the worker's PATH, HOME, LANG, TZ and TMPDIR or beside them."},
               &environment);
-  set.Text({.path = "result_content_type", .what = "What standard output is.", .why = "For those who read the result."},
-           &command.result_content_type);
-  set.Size({.path = "result_max",
-            .what = "Largest result; a larger one rejects the task. 0: as much as the broker takes.",
-            .why = "The broker takes at most limits.result."},
-           &command.result_max, 0, kResultMost);
-  set.List({.path = "reject_exit_codes",
-            .what = "Exit codes that make a task dead at once.",
-            .why = "For mistakes that no retry mends."},
-           &reject_exit_codes);
-  set.Duration({.path = "kill_grace",
-                .what = "Time between SIGTERM and SIGKILL; at most 0.5 s when the worker ends.",
-                .why = "For programs that clean up."},
-               &command.kill_grace, absl::ZeroDuration(), absl::Minutes(10));
+  set.Text({.path = "result_content_type", .what = "What standard output is."}, &command.result_content_type);
   set.Size(
-      {.path = "memory_max", .what = "Address space of the program; 0: no limit.", .why = "To protect the machine."},
-      &command.memory_max, 0, uint64_t{1} << 50);
-  set.Integer({.path = "cpu_seconds_max",
-               .what = "CPU time of the program, which then gets SIGXCPU; 0: no limit.",
-               .why = "To protect the machine."},
+      {.path = "result_max", .what = "Largest result; a larger one rejects the task. 0: as much as the broker takes."},
+      &command.result_max, 0, kResultMost);
+  set.List({.path = "reject_exit_codes", .what = "Exit codes that make a task dead at once."}, &reject_exit_codes);
+  set.Duration({.path = "kill_grace", .what = "Time between SIGTERM and SIGKILL; at most 0.5 s when the worker ends."},
+               &command.kill_grace, absl::ZeroDuration(), absl::Minutes(10));
+  set.Size({.path = "memory_max", .what = "Address space of the program; 0: no limit."}, &command.memory_max, 0,
+           uint64_t{1} << 50);
+  set.Integer({.path = "cpu_seconds_max", .what = "CPU time of the program, which then gets SIGXCPU; 0: no limit."},
               &command.cpu_seconds_max, 0, 30 * 86'400);
-  set.Integer(
-      {.path = "open_files_max", .what = "Open files of the program; 0: no limit.", .why = "To protect the machine."},
-      &command.open_files_max, 0, 1'000'000);
-  set.Integer({.path = "max_concurrency",
-               .what = "Tasks of each type that run at once; 0: as many as slots.",
-               .why = "To protect what the handler uses."},
+  set.Integer({.path = "open_files_max", .what = "Open files of the program; 0: no limit."}, &command.open_files_max, 0,
+              1'000'000);
+  set.Integer({.path = "max_concurrency", .what = "Tasks of each type that run at once; 0: as many as slots."},
               &entry.options.max_concurrency, 0, 10'000);
   set.ReadYaml(node, name, errors);
-  command.payload_in_file = payload_in_file;
   if (const YamlNode* line = node.Find("command"); line != nullptr) entry.command_line = line->text;
   auto wrong = [&](const std::string& what) { errors->Add({node.Where(), name, what}); };
   if (entry.plugin.empty() == command.command.empty()) wrong("set either plugin or command");

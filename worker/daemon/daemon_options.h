@@ -4,7 +4,6 @@
 #include <string>
 #include <vector>
 
-#include "common/config/config_errors.h"
 #include "common/config/option_set.h"
 #include "common/logging.h"
 #include "worker/daemon/command_handler.h"

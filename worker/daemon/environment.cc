@@ -4,6 +4,7 @@
 
 #include "absl/time/time.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 #include "nlohmann/json.hpp"
 
 namespace penstock {
@@ -21,6 +22,26 @@ std::string VariableName(std::string_view header) {
     name += lower ? static_cast<char>(c - 'a' + 'A') : kept ? c : '_';
   }
   return name;
+}
+
+// What a program is told of its task, in its file and, but for lists and maps, in variables.
+nlohmann::ordered_json AboutTask(const TaskContext& context) {
+  nlohmann::ordered_json task = {
+      {"task_id", context.id().ToString()},
+      {"queue", context.queue()},
+      {"type", context.type()},
+      {"attempt", context.attempt()},
+      {"max_attempts", context.max_attempts()},
+      {"fencing_token", std::to_string(context.fencing_token())},  // too large for many readers of numbers
+      {"content_type", context.content_type()},
+      {"create_time", absl::ToUnixSeconds(context.create_time())},
+      {"key", context.key()},
+      {"group", context.group()},
+      {"tags", context.tags()},
+      {"headers", context.headers()},
+  };
+  if (context.deadline() != absl::InfiniteFuture()) task["deadline"] = absl::ToUnixSeconds(context.deadline());
+  return task;
 }
 
 }  // namespace
@@ -43,21 +64,12 @@ std::map<std::string, std::string> ConfiguredVariables(const CommandOptions& opt
 std::vector<std::string> VariablesOfRun(const CommandOptions& options, const TaskContext& context,
                                         const RunFiles& files) {
   std::map<std::string, std::string> variables = ConfiguredVariables(options);
-  variables["PENSTOCK_TASK_ID"] = context.id().ToString();
-  variables["PENSTOCK_QUEUE"] = context.queue();
-  variables["PENSTOCK_TYPE"] = context.type();
-  variables["PENSTOCK_ATTEMPT"] = std::to_string(context.attempt());
-  variables["PENSTOCK_MAX_ATTEMPTS"] = std::to_string(context.max_attempts());
-  variables["PENSTOCK_FENCING_TOKEN"] = std::to_string(context.fencing_token());
-  variables["PENSTOCK_CONTENT_TYPE"] = context.content_type();
-  variables["PENSTOCK_CREATE_TIME"] = std::to_string(absl::ToUnixSeconds(context.create_time()));
-  if (context.deadline() != absl::InfiniteFuture()) {
-    variables["PENSTOCK_DEADLINE"] = std::to_string(absl::ToUnixSeconds(context.deadline()));
+  const nlohmann::ordered_json about = AboutTask(context);
+  for (const auto& [name, value] : about.items()) {
+    if (value.is_structured()) continue;
+    variables["PENSTOCK_" + VariableName(name)] = value.is_string() ? value.get<std::string>() : value.dump();
   }
-  variables["PENSTOCK_KEY"] = context.key();
-  variables["PENSTOCK_GROUP"] = context.group();
-  std::string& tags = variables["PENSTOCK_TAGS"] = "";
-  for (const std::string& tag : context.tags()) tags += (tags.empty() ? "" : "\n") + tag;
+  variables["PENSTOCK_TAGS"] = fmt::format("{}", fmt::join(context.tags(), "\n"));
   const auto add_header = [&](const std::string& name, const std::string& value) {
     if (name.size() + 1 + value.size() <= kVariableBytesMax) variables.emplace(name, value);
   };
@@ -76,23 +88,6 @@ std::vector<std::string> VariablesOfRun(const CommandOptions& options, const Tas
   return texts;
 }
 
-std::string TaskAsJson(const TaskContext& context) {
-  nlohmann::ordered_json task = {
-      {"task_id", context.id().ToString()},
-      {"queue", context.queue()},
-      {"type", context.type()},
-      {"attempt", context.attempt()},
-      {"max_attempts", context.max_attempts()},
-      {"fencing_token", std::to_string(context.fencing_token())},  // too large for many readers of numbers
-      {"content_type", context.content_type()},
-      {"create_time", absl::ToUnixSeconds(context.create_time())},
-      {"key", context.key()},
-      {"group", context.group()},
-      {"tags", context.tags()},
-      {"headers", context.headers()},
-  };
-  if (context.deadline() != absl::InfiniteFuture()) task["deadline"] = absl::ToUnixSeconds(context.deadline());
-  return task.dump() + "\n";
-}
+std::string TaskAsJson(const TaskContext& context) { return AboutTask(context).dump() + "\n"; }
 
 }  // namespace penstock

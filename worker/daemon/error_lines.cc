@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <iterator>
 
 #include "common/text.h"
 #include "common/units.h"
@@ -28,14 +29,7 @@ std::string LastBytes(std::string_view text) {
   return std::string(text.substr(text.size() - std::min(text.size(), kTailBytes)));
 }
 
-std::optional<CoolScope> ParseScope(std::string_view word) {
-  if (word.empty()) return CoolScope::kTask;
-  if (word == "queue") return CoolScope::kQueue;
-  if (word == "type") return CoolScope::kType;
-  if (word == "group") return CoolScope::kGroup;
-  if (word == "key") return CoolScope::kKey;
-  return std::nullopt;
-}
+constexpr std::string_view kScopes[] = {"", "queue", "type", "group", "key"};  // in the order of CoolScope
 
 }  // namespace
 
@@ -89,19 +83,17 @@ void ErrorLines::TakeWait(std::string_view text, bool snooze) {
   while (text.ends_with(' ') || text.ends_with('\r')) text.remove_suffix(1);
   // "5 min" is a time alone.
   const size_t space = ParseDuration(text).ok() ? std::string_view::npos : text.rfind(' ');
-  const std::string_view time = text.substr(0, space);
-  std::string_view word = space == std::string_view::npos ? std::string_view() : text.substr(space);
-  while (word.starts_with(' ')) word.remove_prefix(1);
-  const absl::StatusOr<absl::Duration> delay = ParseDuration(time);
-  const std::optional<CoolScope> scope = ParseScope(word);
-  if (!delay.ok() || !scope) {
+  const std::string_view word = space == std::string_view::npos ? std::string_view() : text.substr(space + 1);
+  const absl::StatusOr<absl::Duration> delay = ParseDuration(text.substr(0, space));
+  const std::string_view* const scope = std::find(std::begin(kScopes), std::end(kScopes), word);
+  if (!delay.ok() || scope == std::end(kScopes)) {
     context_.Log(line_);
     context_.Log(fmt::format(
         "the line above is ignored: {}",
         delay.ok() ? fmt::format("'{}' is none of queue, type, group, key", word) : ToStd(delay.status().message())));
     return;
   }
-  wait_ = {*delay, *scope, snooze};
+  wait_ = {*delay, static_cast<CoolScope>(scope - kScopes), snooze};
 }
 
 }  // namespace penstock

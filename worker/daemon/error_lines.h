@@ -12,8 +12,7 @@
 
 namespace penstock {
 
-// A command's standard error, line by line: kept with the task, but for lines by which the command speaks to the
-// daemon.
+// A command's standard error, line by line: kept with the task, but for lines that are for the daemon.
 //
 //   penstock-progress: 40 text            progress, in percent
 //   penstock-retry-after: 30s [SCOPE]     should the command fail, its next attempt is not before that

@@ -13,19 +13,18 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <charconv>
 #include <string>
 #include <vector>
 
 #include "absl/time/time.h"
 #include "common/clock.h"
 #include "worker/daemon/process_tree.h"
-#include "worker/daemon/program_start.h"
 
 namespace penstock {
 namespace {
 
-// What was killed may be held by the kernel, by a network disk that does not answer for instance. It is not waited for
-// for ever.
+// What was killed may be held by the kernel, for instance by a network disk that does not answer.
 constexpr absl::Duration kEndMax = absl::Seconds(5);
 // How often what is left is looked for again: processes that began meanwhile were missed.
 constexpr absl::Duration kLookAgain = absl::Milliseconds(20);
@@ -88,17 +87,6 @@ void LimitCpu(uint64_t seconds) {
   end.error = errno;
   (void)!write(report, &end, sizeof(end));
   _exit(127);
-}
-
-bool ReadAll(int fd, char* to, size_t size) {
-  while (size > 0) {
-    const ssize_t got = read(fd, to, size);
-    if (got < 0 && errno == EINTR) continue;
-    if (got <= 0) return false;
-    to += got;
-    size -= static_cast<size_t>(got);
-  }
-  return true;
 }
 
 class Guard {
@@ -194,12 +182,50 @@ ProgramEnd Guard::Run(ProgramStart start) {
 
 }  // namespace
 
+std::string ProgramStart::Encode() const {
+  std::string text;
+  const auto add = [&](std::string_view part) {
+    text += part.substr(0, part.find('\0'));
+    text += '\0';
+  };
+  for (uint64_t number : {memory_max, cpu_seconds_max, open_files_max, uint64_t{command.size()}}) {
+    add(std::to_string(number));
+  }
+  add(directory);
+  for (const std::string& argument : command) add(argument);
+  for (const std::string& variable : environment) add(variable);
+  return text;
+}
+
+ProgramStart ProgramStart::Decode(std::string_view text) {
+  const auto take = [&] {
+    const std::string_view part = text.substr(0, text.find('\0'));
+    text.remove_prefix(std::min(part.size() + 1, text.size()));
+    return part;
+  };
+  const auto take_number = [&] {
+    const std::string_view part = take();
+    uint64_t number = 0;
+    std::from_chars(part.data(), part.data() + part.size(), number);
+    return number;
+  };
+  ProgramStart start;
+  start.memory_max = take_number();
+  start.cpu_seconds_max = take_number();
+  start.open_files_max = take_number();
+  const uint64_t arguments = take_number();
+  start.directory = take();
+  for (uint64_t i = 0; i < arguments; ++i) start.command.emplace_back(take());
+  while (!text.empty()) start.environment.emplace_back(take());
+  return start;
+}
+
 void GuardProgram(const GuardFiles& files) {
   prctl(PR_SET_CHILD_SUBREAPER, 1);
   uint64_t size = 0;
-  if (!ReadAll(files.control, reinterpret_cast<char*>(&size), sizeof(size))) _exit(0);
+  if (recv(files.control, &size, sizeof(size), MSG_WAITALL) != sizeof(size)) _exit(0);
   std::string text(size, '\0');
-  if (!ReadAll(files.control, text.data(), text.size())) _exit(0);
+  if (recv(files.control, text.data(), size, MSG_WAITALL) != static_cast<ssize_t>(size)) _exit(0);
   const ProgramEnd end = Guard(files).Run(ProgramStart::Decode(text));
   send(files.control, &end, sizeof(end), MSG_NOSIGNAL);
   _exit(0);

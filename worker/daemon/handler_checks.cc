@@ -9,6 +9,8 @@
 #include <cstring>
 #include <fstream>
 #include <map>
+#include <string>
+#include <vector>
 
 #include "absl/strings/str_split.h"
 #include "common/text.h"
@@ -71,11 +73,9 @@ std::string ProblemOfCommand(const CommandOptions& options) {
   const auto path_variable = variables.find("PATH");
   const std::string path = path_variable != variables.end() ? path_variable->second : "/bin:/usr/bin";
   std::string found_problem;
-  for (size_t begin = 0; begin <= path.size();) {
-    const size_t end = std::min(path.find(':', begin), path.size());
-    const std::string folder = path.substr(begin, end - begin);
+  const std::vector<std::string> folders = absl::StrSplit(path, ':');
+  for (const std::string& folder : folders) {
     const std::string file = From(options.directory, (folder.empty() ? "." : folder) + "/" + program);
-    begin = end + 1;
     const std::string problem = ProblemOfFile(file);
     if (problem.empty()) return "";
     if (found_problem.empty() && access(file.c_str(), F_OK) == 0) found_problem = problem;

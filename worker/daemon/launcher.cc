@@ -19,15 +19,13 @@
 #include "common/mutex.h"
 #include "worker/daemon/guard.h"
 #include "worker/daemon/process_tree.h"
-#include "worker/daemon/program_start.h"
 
 namespace penstock {
 namespace {
 
 constexpr size_t kFiles = 4;  // control, in, out, err
 
-// The name in ps. Not the worker's: whoever kills penstock-worker by name shall not hit the guards, which are there to
-// clean up after it.
+// The name in ps. Whoever kills penstock-worker by name shall not hit the guards, which clean up after it.
 void SetTitle(std::string_view title) {
   prctl(PR_SET_NAME, title.data());
   char arguments[4'096];
@@ -39,21 +37,22 @@ void SetTitle(std::string_view title) {
   memcpy(program_invocation_name, title.data(), title.size());
 }
 
-// Receives what LaunchGuard sent. False: the worker has ended.
+// A message with the descriptors that LaunchGuard sends.
+struct FilesMessage {
+  char byte = 0;
+  iovec data = {&byte, 1};
+  alignas(cmsghdr) char space[CMSG_SPACE(sizeof(int[kFiles]))] = {};
+  msghdr header = {nullptr, 0, &data, 1, space, sizeof(space), 0};
+};
+
+// False: the worker has ended.
 bool Receive(int requests, int (&files)[kFiles]) {
   while (true) {
-    char byte;
-    iovec data = {&byte, 1};
-    alignas(cmsghdr) char space[CMSG_SPACE(sizeof(files))];
-    msghdr message = {};
-    message.msg_iov = &data;
-    message.msg_iovlen = 1;
-    message.msg_control = space;
-    message.msg_controllen = sizeof(space);
-    const ssize_t got = recvmsg(requests, &message, MSG_CMSG_CLOEXEC);
+    FilesMessage message;
+    const ssize_t got = recvmsg(requests, &message.header, MSG_CMSG_CLOEXEC);
     if (got < 0 && errno == EINTR) continue;
     if (got <= 0) return false;
-    const cmsghdr* const header = CMSG_FIRSTHDR(&message);
+    const cmsghdr* const header = CMSG_FIRSTHDR(&message.header);
     if (header == nullptr || header->cmsg_len != CMSG_LEN(sizeof(files))) continue;  // out of descriptors
     memcpy(files, CMSG_DATA(header), sizeof(files));
     return true;
@@ -128,11 +127,11 @@ void TakeInChildren(int children, std::set<pid_t>* guards) {
 
 struct Launcher {
   Mutex mu;
-  int requests ABSL_GUARDED_BY(mu) = -1;                  // -1: there is none
-  std::vector<pid_t> processes ABSL_GUARDED_BY(mu) = {};  // this one and those before, until they are taken in
+  int requests ABSL_GUARDED_BY(mu) = -1;             // -1: there is none
+  std::vector<pid_t> processes ABSL_GUARDED_BY(mu);  // this one and those before, until they are taken in
 
   absl::Status Start() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
-  // Takes in what has ended: it is a zombie until then.
+  // Takes in what has ended: it is a zombie until then. One that was given up lives as long as its guards.
   void Reap() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
   // False: it has ended.
   bool Send(const int (&files)[kFiles]) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
@@ -150,42 +149,35 @@ absl::Status Launcher::Start() {
     return absl::ErrnoToStatus(errno, "cannot make a socket");
   }
   const pid_t worker = getpid();
-  const pid_t pid = fork();
-  if (pid == 0) {
+  const pid_t process = fork();
+  if (process == 0) {
     close(ends[0]);  // or it would not see the worker's end
     ServeLauncher(ends[1], worker);
   }
   const int error = errno;
   close(ends[1]);
-  if (pid < 0) {
+  if (process < 0) {
     close(ends[0]);
     return absl::ErrnoToStatus(error, "cannot start a process");
   }
   requests = ends[0];
-  processes.push_back(pid);
+  processes.push_back(process);
   return absl::OkStatus();
 }
 
 void Launcher::Reap() {
-  std::erase_if(processes, [](pid_t pid) { return waitpid(pid, nullptr, WNOHANG) != 0; });
+  std::erase_if(processes, [](pid_t process) { return waitpid(process, nullptr, WNOHANG) != 0; });
 }
 
 bool Launcher::Send(const int (&files)[kFiles]) {
-  char byte = 0;
-  iovec data = {&byte, 1};
-  alignas(cmsghdr) char space[CMSG_SPACE(sizeof(files))] = {};
-  msghdr message = {};
-  message.msg_iov = &data;
-  message.msg_iovlen = 1;
-  message.msg_control = space;
-  message.msg_controllen = sizeof(space);
-  cmsghdr* const header = CMSG_FIRSTHDR(&message);
+  FilesMessage message;
+  cmsghdr* const header = CMSG_FIRSTHDR(&message.header);
   header->cmsg_level = SOL_SOCKET;
   header->cmsg_type = SCM_RIGHTS;
   header->cmsg_len = CMSG_LEN(sizeof(files));
   memcpy(CMSG_DATA(header), files, sizeof(files));
   ssize_t sent;
-  while ((sent = sendmsg(requests, &message, MSG_NOSIGNAL)) < 0 && errno == EINTR) {
+  while ((sent = sendmsg(requests, &message.header, MSG_NOSIGNAL)) < 0 && errno == EINTR) {
   }
   if (sent >= 0) return true;
   close(requests);

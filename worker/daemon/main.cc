@@ -1,6 +1,8 @@
 // penstock-worker: runs plug-ins and commands for tasks.
 
 #include <signal.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <iostream>
@@ -9,18 +11,49 @@
 #include "common/grpc_log.h"
 #include "common/lock_checks.h"
 #include "common/logging.h"
-#include "common/text.h"
 #include "common/version.h"
 #include "worker/daemon/daemon_options.h"
-#include "worker/daemon/first_process.h"
 #include "worker/daemon/launcher.h"
 #include "worker/daemon/plugin_host.h"
 #include "worker/daemon/program.h"
 #include "worker/daemon/run_files.h"
 #include "worker/worker.h"
 
+namespace {
+
+// The first process of a container inherits every orphan there (of a plug-in, of `docker exec`) and has to take in what
+// ends, or it stays as a zombie. Beside its own work it cannot: it would take exit codes that others wait for.
+//
+// So if this process is the first one, it makes a child, in which this function returns, and stays behind: it passes
+// signals on, takes in orphans, and ends as the child does. Call it before there are threads.
+void LeaveFirstProcess() {
+  if (getpid() != 1) return;
+  sigset_t all, before;
+  sigfillset(&all);
+  sigprocmask(SIG_SETMASK, &all, &before);
+  const pid_t worker = fork();
+  if (worker <= 0) {  // without a process to spare it works as it is
+    // A terminal's signals go to its foreground group: the worker gets them from here, and once.
+    if (worker == 0) setpgid(0, 0);
+    sigprocmask(SIG_SETMASK, &before, nullptr);
+    return;
+  }
+  while (true) {
+    const int number = sigwaitinfo(&all, nullptr);
+    if (number > 0 && number != SIGCHLD) kill(worker, number);
+    int status;
+    pid_t ended;
+    while ((ended = waitpid(-1, &status, WNOHANG)) > 0) {
+      // The kernel kills what is left in the container.
+      if (ended == worker) _exit(WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status));
+    }
+  }
+}
+
+}  // namespace
+
 int main(int argc, char** argv) {
-  penstock::LeaveFirstProcess();  // before the check of plug-ins loads them: they may start threads
+  LeaveFirstProcess();  // before the check of plug-ins loads them: they may start threads
   penstock::TurnOffLockChecks();
   signal(SIGPIPE, SIG_IGN);  // a command may end without having read its payload
   penstock::DaemonOptions options;

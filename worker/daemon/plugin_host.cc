@@ -3,8 +3,8 @@
 #include <dlfcn.h>
 
 #include <algorithm>
-#include <cmath>
 #include <deque>
+#include <functional>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -32,18 +32,8 @@ absl::Duration Seconds(double seconds) {
 }
 
 CoolScope ToScope(int32_t scope) {
-  switch (scope) {
-    case PENSTOCK_COOL_QUEUE:
-      return CoolScope::kQueue;
-    case PENSTOCK_COOL_TYPE:
-      return CoolScope::kType;
-    case PENSTOCK_COOL_GROUP:
-      return CoolScope::kGroup;
-    case PENSTOCK_COOL_KEY:
-      return CoolScope::kKey;
-    default:
-      return CoolScope::kTask;
-  }
+  static_assert(static_cast<int>(CoolScope::kKey) == PENSTOCK_COOL_KEY, "the ABI's numbers are ours");
+  return scope >= 0 && scope <= PENSTOCK_COOL_KEY ? static_cast<CoolScope>(scope) : CoolScope::kTask;
 }
 
 absl::Status Enqueue(TaskContext& context, const std::string& queue, const std::string& type, std::string payload,
@@ -53,71 +43,7 @@ absl::Status Enqueue(TaskContext& context, const std::string& queue, const std::
   return context.EnqueueSpec(std::move(task));
 }
 
-// What one run of a handler tells. Lives while the handler runs.
-struct Run {
-  explicit Run(TaskContext* context_in) : context(context_in) {}
-
-  TaskContext* const context;
-  Mutex mu;                                                 // its functions may be called from any thread
-  std::optional<Outcome> outcome ABSL_GUARDED_BY(mu) = {};  // the first that was told counts
-  CoolScope cool ABSL_GUARDED_BY(mu) = CoolScope::kTask;
-
-  static Run& Of(penstock_run_context* context) { return *reinterpret_cast<Run*>(context); }
-  void Cool(CoolScope scope) {
-    MutexLock lock(mu);
-    cool = scope;
-  }
-  void Tell(Outcome told) {
-    MutexLock lock(mu);
-    if (!outcome) outcome = std::move(told);
-  }
-};
-
-penstock_run RunFunctions(Run* run) {
-  penstock_run functions = {};
-  functions.struct_size = sizeof(functions);
-  functions.context = reinterpret_cast<penstock_run_context*>(run);
-  functions.progress = [](penstock_run_context* context, double percent, penstock_text text) {
-    const double clamped = percent >= 0 ? std::min(percent, 100.0) : 0;
-    Run::Of(context).context->Progress(clamped, String(text).substr(0, 1 << 10));
-  };
-  functions.log = [](penstock_run_context* context, penstock_text line) {
-    Run::Of(context).context->Log(String(line));
-  };
-  functions.is_cancelled = [](penstock_run_context* context) { return Run::Of(context).context->cancelled() ? 1 : 0; };
-  functions.done = [](penstock_run_context* context, penstock_text result, penstock_text content_type) {
-    Run::Of(context).Tell(Outcome::Done(String(result), String(content_type)));
-  };
-  functions.retry = [](penstock_run_context* context, penstock_text type, penstock_text message) {
-    Run::Of(context).Tell(Outcome::Retry({String(type), String(message), ""}));
-  };
-  functions.retry_after = [](penstock_run_context* context, double seconds, penstock_text type, penstock_text message) {
-    Run::Of(context).Tell(Outcome::RetryAfter(Seconds(seconds), {String(type), String(message), ""}));
-  };
-  functions.snooze = [](penstock_run_context* context, double seconds) {
-    Run::Of(context).Tell(Outcome::Snooze(Seconds(seconds)));
-  };
-  functions.reject = [](penstock_run_context* context, penstock_text type, penstock_text message) {
-    Run::Of(context).Tell(Outcome::Reject({String(type), String(message), ""}));
-  };
-  functions.save_checkpoint = [](penstock_run_context* context, penstock_text checkpoint) {
-    TaskContext& task = *Run::Of(context).context;
-    const absl::Status saved = task.SaveCheckpoint(String(checkpoint));
-    if (!saved.ok()) task.Log(fmt::format("not saved: {}", ToStd(saved.message())));
-    return saved.ok() ? 0 : 1;
-  };
-  functions.enqueue = [](penstock_run_context* context, penstock_text queue, penstock_text type, penstock_text payload,
-                         penstock_text options_json) {
-    TaskContext& task = *Run::Of(context).context;
-    const absl::Status enqueued = Enqueue(task, String(queue), String(type), String(payload), String(options_json));
-    if (!enqueued.ok()) task.Log(fmt::format("not enqueued: {}", ToStd(enqueued.message())));
-    return enqueued.ok() ? 0 : 1;
-  };
-  functions.cool = [](penstock_run_context* context, int32_t scope) { Run::Of(context).Cool(ToScope(scope)); };
-  return functions;
-}
-
-// Everything that a handler is given for one task. Stays where it is while the handler runs.
+// One run of a handler: what it is given, and what it tells. Stays where it is while the handler runs.
 class Call {
  public:
   Call(TaskContext& context, std::string_view payload);
@@ -130,15 +56,23 @@ class Call {
   Outcome End();
 
  private:
+  static Call& Of(penstock_run_context* context) { return *reinterpret_cast<Call*>(context); }
+  void Tell(Outcome told) {
+    MutexLock lock(mu_);
+    if (!outcome_) outcome_ = std::move(told);
+  }
+
+  TaskContext& context_;
   const std::string id_;
   std::vector<penstock_header> headers_;
-  Run run_;
   penstock_task task_ = {};
-  const penstock_run functions_;
+  penstock_run functions_ = {};
+  Mutex mu_;                                             // the functions may be called from any thread
+  std::optional<Outcome> outcome_ ABSL_GUARDED_BY(mu_);  // the first that was told counts
+  CoolScope cool_ ABSL_GUARDED_BY(mu_) = CoolScope::kTask;
 };
 
-Call::Call(TaskContext& context, std::string_view payload)
-    : id_(context.id().ToString()), run_(&context), functions_(RunFunctions(&run_)) {
+Call::Call(TaskContext& context, std::string_view payload) : context_(context), id_(context.id().ToString()) {
   for (const auto& [key, value] : context.headers()) headers_.push_back({Text(key), Text(value)});
   task_.struct_size = sizeof(task_);
   task_.attempt = context.attempt();
@@ -156,25 +90,57 @@ Call::Call(TaskContext& context, std::string_view payload)
   task_.checkpoint = Text(context.checkpoint());
   task_.key = Text(context.key());
   task_.group = Text(context.group());
+
+  functions_.struct_size = sizeof(functions_);
+  functions_.context = reinterpret_cast<penstock_run_context*>(this);
+  functions_.progress = [](penstock_run_context* run, double percent, penstock_text text) {
+    const double clamped = percent >= 0 ? std::min(percent, 100.0) : 0;
+    Of(run).context_.Progress(clamped, String(text).substr(0, 1 << 10));
+  };
+  functions_.log = [](penstock_run_context* run, penstock_text line) { Of(run).context_.Log(String(line)); };
+  functions_.is_cancelled = [](penstock_run_context* run) { return Of(run).context_.cancelled() ? 1 : 0; };
+  functions_.done = [](penstock_run_context* run, penstock_text result, penstock_text content_type) {
+    Of(run).Tell(Outcome::Done(String(result), String(content_type)));
+  };
+  functions_.retry = [](penstock_run_context* run, penstock_text type, penstock_text message) {
+    Of(run).Tell(Outcome::Retry({String(type), String(message), ""}));
+  };
+  functions_.retry_after = [](penstock_run_context* run, double seconds, penstock_text type, penstock_text message) {
+    Of(run).Tell(Outcome::RetryAfter(Seconds(seconds), {String(type), String(message), ""}));
+  };
+  functions_.snooze = [](penstock_run_context* run, double seconds) {
+    Of(run).Tell(Outcome::Snooze(Seconds(seconds)));
+  };
+  functions_.reject = [](penstock_run_context* run, penstock_text type, penstock_text message) {
+    Of(run).Tell(Outcome::Reject({String(type), String(message), ""}));
+  };
+  functions_.save_checkpoint = [](penstock_run_context* run, penstock_text checkpoint) {
+    const absl::Status saved = Of(run).context_.SaveCheckpoint(String(checkpoint));
+    if (!saved.ok()) Of(run).context_.Log(fmt::format("not saved: {}", ToStd(saved.message())));
+    return saved.ok() ? 0 : 1;
+  };
+  functions_.enqueue = [](penstock_run_context* run, penstock_text queue, penstock_text type, penstock_text bytes,
+                          penstock_text options_json) {
+    const absl::Status enqueued =
+        Enqueue(Of(run).context_, String(queue), String(type), String(bytes), String(options_json));
+    if (!enqueued.ok()) Of(run).context_.Log(fmt::format("not enqueued: {}", ToStd(enqueued.message())));
+    return enqueued.ok() ? 0 : 1;
+  };
+  functions_.cool = [](penstock_run_context* run, int32_t scope) {
+    Call& call = Of(run);
+    MutexLock lock(call.mu_);
+    call.cool_ = ToScope(scope);
+  };
 }
 
 Outcome Call::End() {
-  MutexLock lock(run_.mu);
-  if (!run_.outcome) {
-    return Outcome::Retry({"no outcome", "the plug-in's handler returned without an outcome", ""});
+  MutexLock lock(mu_);
+  if (!outcome_) return Outcome::Retry({"no outcome", "the plug-in's handler returned without an outcome", ""});
+  if (outcome_->kind() == Outcome::Kind::kSnooze) return Outcome::Snooze(outcome_->delay(), cool_);
+  if (outcome_->kind() == Outcome::Kind::kRetry && outcome_->delay() >= absl::ZeroDuration()) {
+    return Outcome::RetryAfter(outcome_->delay(), outcome_->error(), cool_);
   }
-  Outcome outcome = *std::move(run_.outcome);
-  if (outcome.kind() == Outcome::Kind::kSnooze) return Outcome::Snooze(outcome.delay(), run_.cool);
-  if (outcome.kind() == Outcome::Kind::kRetry && outcome.delay() >= absl::ZeroDuration()) {
-    return Outcome::RetryAfter(outcome.delay(), outcome.error(), run_.cool);
-  }
-  return outcome;
-}
-
-Outcome RunPlugin(penstock_handler handler, void* user_data, TaskContext& context, std::string_view payload) {
-  Call call(context, payload);
-  handler(user_data, call.task(), call.functions());
-  return call.End();
+  return *std::move(outcome_);
 }
 
 std::vector<Outcome> RunPluginBatch(penstock_batch_handler handler, void* user_data,
@@ -193,26 +159,22 @@ std::vector<Outcome> RunPluginBatch(penstock_batch_handler handler, void* user_d
   return outcomes;
 }
 
+// What a plug-in says while it is loaded.
 struct Loading {
-  struct Handler {
-    std::string type;
-    penstock_handler single = nullptr;
-    penstock_batch_handler batch = nullptr;
-    void* user_data = nullptr;
-    BatchOptions options = {};
-  };
-  std::vector<Handler> handlers;
+  // Registers a handler of a type with a worker.
+  using Register = std::function<void(const std::string& type, HandlerOptions options, Worker* worker)>;
+  std::vector<std::pair<std::string, Register>> handlers;
   std::string error;
 
-  int Add(Handler handler) {
-    if (const std::string problem = ProblemOfName(handler.type); !problem.empty()) {
-      error = fmt::format("type {}", problem);
+  static int Add(penstock_host_context* context, penstock_text type, Register handler) {
+    Loading& loading = *reinterpret_cast<Loading*>(context);
+    if (const std::string problem = ProblemOfName(String(type)); !problem.empty()) {
+      loading.error = fmt::format("type {}", problem);
       return 1;
     }
-    handlers.push_back(std::move(handler));
+    loading.handlers.emplace_back(String(type), std::move(handler));
     return 0;
   }
-  static Loading& Of(penstock_host_context* context) { return *reinterpret_cast<Loading*>(context); }
 };
 
 }  // namespace
@@ -235,17 +197,27 @@ absl::Status LoadPlugin(const std::string& path, const std::string& options_json
   host.options_json = Text(options_json);
   host.register_handler = [](penstock_host_context* context, penstock_text type, penstock_handler handler,
                              void* user_data) {
-    return Loading::Of(context).Add({String(type), handler, nullptr, user_data});
+    const auto run = [=](TaskContext& task, std::string_view payload) {
+      Call call(task, payload);
+      handler(user_data, call.task(), call.functions());
+      return call.End();
+    };
+    return Loading::Add(context, type, [=](const std::string& name, HandlerOptions options, Worker* to) {
+      to->RegisterRaw(name, run, options);
+    });
   };
   host.register_batch_handler = [](penstock_host_context* context, penstock_text type, penstock_batch_handler handler,
                                    void* user_data, uint32_t max_size, double max_wait_seconds) {
-    BatchOptions options;
-    options.max_size = static_cast<int>(std::min<uint32_t>(max_size, 1'000'000));
-    options.max_wait = Seconds(max_wait_seconds);
-    return Loading::Of(context).Add({String(type), nullptr, handler, user_data, options});
+    const auto run = [=](std::span<const RawBatchTask> tasks) { return RunPluginBatch(handler, user_data, tasks); };
+    return Loading::Add(context, type, [=](const std::string& name, HandlerOptions options, Worker* to) {
+      to->RegisterRawBatch(name, run,
+                           {.max_size = static_cast<int>(std::min<uint32_t>(max_size, 1'000'000)),
+                            .max_wait = Seconds(max_wait_seconds),
+                            .max_concurrency = options.max_concurrency});
+    });
   };
   host.set_error = [](penstock_host_context* context, penstock_text message) {
-    Loading::Of(context).error = String(message);
+    reinterpret_cast<Loading*>(context)->error = String(message);
   };
   host.log = [](penstock_host_context*, penstock_text line) { LogFor("plugin").info("{}", String(line)); };
   penstock_plugin plugin = {};
@@ -257,26 +229,9 @@ absl::Status LoadPlugin(const std::string& path, const std::string& options_json
   }
   if (result != 0) return wrong(loading.error.empty() ? "it could not start and did not say why" : loading.error);
   if (loading.handlers.empty()) return wrong("it registered no handler");
-  for (const Loading::Handler& entry : loading.handlers) {
-    if (entry.batch != nullptr) {
-      BatchOptions options = entry.options;
-      options.max_concurrency = handler_options.max_concurrency;
-      worker->RegisterRawBatch(
-          entry.type,
-          [handler = entry.batch, user_data = entry.user_data](std::span<const RawBatchTask> tasks) {
-            return RunPluginBatch(handler, user_data, tasks);
-          },
-          options);
-    } else {
-      worker->RegisterRaw(
-          entry.type,
-          [handler = entry.single, user_data = entry.user_data](TaskContext& context, std::string_view payload) {
-            return RunPlugin(handler, user_data, context, payload);
-          },
-          handler_options);
-    }
-    LogFor("plugin").info("loaded plugin={} version={} type={}", String(plugin.name), String(plugin.version),
-                          entry.type);
+  for (const auto& [type, register_handler] : loading.handlers) {
+    register_handler(type, handler_options, worker);
+    LogFor("plugin").info("loaded plugin={} version={} type={}", String(plugin.name), String(plugin.version), type);
   }
   return absl::OkStatus();
 }

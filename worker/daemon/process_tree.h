@@ -13,8 +13,7 @@ struct ProcessBelow {
   pid_t group = 0;
 };
 
-// The children of this process, theirs, and so on, as /proc shows them: those that begin meanwhile may be missing. For
-// processes of one thread.
+// The children of this process, theirs, and so on; not all that begin meanwhile. For processes of one thread.
 std::vector<ProcessBelow> ProcessesBelow();
 
 }  // namespace penstock

@@ -43,18 +43,20 @@ void Program::Fd::Close() {
   fd_ = -1;
 }
 
+absl::Status Program::MakePipe(Fd* to_read, Fd* to_write) {
+  int ends[2];
+  if (pipe2(ends, O_CLOEXEC) != 0) return absl::ErrnoToStatus(errno, "cannot make a pipe");
+  *to_read = Fd(ends[0]);
+  *to_write = Fd(ends[1]);
+  return absl::OkStatus();
+}
+
 absl::Status Program::Start(const ProgramStart& start) {
-  int in[2], out[2], err[2], control[2];
-  // Each is owned from the moment that it is open.
-  if (pipe2(in, O_CLOEXEC) != 0) return absl::ErrnoToStatus(errno, "cannot make a pipe");
-  const Fd program_in(in[0]);
-  in_ = Fd(in[1]);
-  if (pipe2(out, O_CLOEXEC) != 0) return absl::ErrnoToStatus(errno, "cannot make a pipe");
-  const Fd program_out(out[1]);
-  out_ = Fd(out[0]);
-  if (pipe2(err, O_CLOEXEC) != 0) return absl::ErrnoToStatus(errno, "cannot make a pipe");
-  const Fd program_err(err[1]);
-  err_ = Fd(err[0]);
+  Fd program_in, program_out, program_err;
+  RETURN_IF_ERROR(MakePipe(&program_in, &in_));
+  RETURN_IF_ERROR(MakePipe(&out_, &program_out));
+  RETURN_IF_ERROR(MakePipe(&err_, &program_err));
+  int control[2];
   if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, control) != 0) {
     return absl::ErrnoToStatus(errno, "cannot make a socket");
   }

@@ -7,7 +7,7 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
-#include "worker/daemon/program_start.h"
+#include "worker/daemon/guard.h"
 
 namespace penstock {
 
@@ -54,6 +54,7 @@ class Program {
     int fd_ = -1;
   };
 
+  static absl::Status MakePipe(Fd* to_read, Fd* to_write);
   void Tell(char word);
   void Write(std::string_view* input);
   static void ReadSome(Fd& from, const Take& take);
@@ -63,8 +64,7 @@ class Program {
   ProgramEnd end_;
 };
 
-// Raises this process's limit of open files as far as so many programs at a time need it. False: the machine does not
-// let it, and some may not start.
+// Raises this process's limit of open files for so many programs at a time. False: some may not start all the same.
 bool AllowPrograms(int count);
 
 }  // namespace penstock

@@ -4,7 +4,6 @@
 #include <sys/types.h>
 #include <time.h>
 
-#include <cstddef>
 #include <optional>
 #include <string>
 #include <string_view>

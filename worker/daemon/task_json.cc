@@ -26,8 +26,7 @@ void SkipSpace(std::string_view* text) {
   }
 }
 
-// Takes the string, object, list or word that `text` begins with. Checks no more than is needed to find its end; all of
-// the text if there is none.
+// Takes the value that `text` begins with; all of the text if that has no end. Checks no more than it needs to find it.
 std::string_view TakeValue(std::string_view* text) {
   size_t size = 0;
   int depth = 0;

@@ -4,6 +4,7 @@
 #include <sqlite3.h>
 
 #include <cstdint>
+#include <memory>
 #include <string>
 
 #include "absl/status/status.h"
@@ -40,50 +41,44 @@ class FencedLedger {
   FencedLedger& operator=(FencedLedger&&) = delete;
   ~FencedLedger() { sqlite3_close(file_); }
 
-  // FailedPrecondition: a newer run has written the account; nothing was changed. The check and the write are one
-  // statement: nothing can come in between.
+  // FailedPrecondition: a newer run has written the account. One statement checks and writes: nothing comes in between.
   absl::Status SetBalance(const std::string& account, int64_t balance, FencingToken token) {
-    sqlite3_stmt* statement = nullptr;
-    if (sqlite3_prepare_v2(
-            file_,
-            "INSERT INTO account (id, balance, fence) VALUES (?1, ?2, ?3) ON CONFLICT (id) DO UPDATE "
-            "SET balance = excluded.balance, fence = excluded.fence WHERE account.fence <= excluded.fence",
-            -1, &statement, nullptr) != SQLITE_OK) {
-      return Error("cannot write");
+    const Statement write = Prepare(
+        "INSERT INTO account (id, balance, fence) VALUES (?1, ?2, ?3) ON CONFLICT (id) DO UPDATE "
+        "SET balance = excluded.balance, fence = excluded.fence WHERE account.fence <= excluded.fence",
+        account);
+    if (write == nullptr) return Error("cannot write");
+    sqlite3_bind_int64(write.get(), 2, balance);
+    sqlite3_bind_int64(write.get(), 3, token.ForSql());
+    if (sqlite3_step(write.get()) != SQLITE_DONE) return Error("cannot write");
+    if (sqlite3_changes(file_) == 0) {
+      return absl::FailedPreconditionError("a newer run has written account " + account);
     }
-    sqlite3_bind_text(statement, 1, account.data(), static_cast<int>(account.size()), SQLITE_TRANSIENT);
-    sqlite3_bind_int64(statement, 2, balance);
-    sqlite3_bind_int64(statement, 3, token.ForSql());
-    const int result = sqlite3_step(statement);
-    const int changed = sqlite3_changes(file_);
-    sqlite3_finalize(statement);
-    if (result != SQLITE_DONE) return Error("cannot write");
-    if (changed == 0) return absl::FailedPreconditionError("a newer run has written account " + account);
     return absl::OkStatus();
   }
 
   // NotFound: there is no such account.
   absl::StatusOr<Entry> Read(const std::string& account) {
-    sqlite3_stmt* statement = nullptr;
-    if (sqlite3_prepare_v2(file_, "SELECT balance, fence FROM account WHERE id = ?1", -1, &statement, nullptr) !=
-        SQLITE_OK) {
-      return Error("cannot read");
-    }
-    sqlite3_bind_text(statement, 1, account.data(), static_cast<int>(account.size()), SQLITE_TRANSIENT);
-    const int result = sqlite3_step(statement);
-    Entry entry;
-    if (result == SQLITE_ROW) {
-      entry.balance = sqlite3_column_int64(statement, 0);
-      entry.fence = FencingToken(static_cast<uint64_t>(sqlite3_column_int64(statement, 1)));
-    }
-    sqlite3_finalize(statement);
-    if (result == SQLITE_ROW) return entry;
+    const Statement read = Prepare("SELECT balance, fence FROM account WHERE id = ?1", account);
+    const int result = read != nullptr ? sqlite3_step(read.get()) : SQLITE_ERROR;
     if (result == SQLITE_DONE) return absl::NotFoundError("no account " + account);
-    return Error("cannot read");
+    if (result != SQLITE_ROW) return Error("cannot read");
+    const auto fence = static_cast<uint64_t>(sqlite3_column_int64(read.get(), 1));
+    return Entry{sqlite3_column_int64(read.get(), 0), FencingToken(fence)};
   }
 
  private:
+  using Statement = std::unique_ptr<sqlite3_stmt, int (*)(sqlite3_stmt*)>;
+
   explicit FencedLedger(sqlite3* file) : file_(file) {}
+  // With the account as its first parameter. Null: Error says why.
+  Statement Prepare(const char* sql, const std::string& account) {
+    sqlite3_stmt* statement = nullptr;
+    if (sqlite3_prepare_v2(file_, sql, -1, &statement, nullptr) == SQLITE_OK) {
+      sqlite3_bind_text(statement, 1, account.data(), static_cast<int>(account.size()), SQLITE_TRANSIENT);
+    }
+    return {statement, &sqlite3_finalize};
+  }
   absl::Status Error(const std::string& what) const {
     return absl::UnavailableError(what + ": " + sqlite3_errmsg(file_));
   }

@@ -7,7 +7,6 @@
 // one prints "working" and waits until GO exists. Freeze it (kill -STOP); when its lease has lapsed, the second one
 // books the task. Make GO and wake the first (kill -CONT): it tries to write, and prints "refused".
 
-#include <fcntl.h>
 #include <unistd.h>
 
 #include <charconv>
@@ -46,13 +45,7 @@ int main(int argc, char** argv) {
   }
   const std::string path = argv[2];
   const std::string go = argc > 3 ? argv[3] : "";
-  penstock::WorkerOptions options;
-  options.broker = argv[1];
-  options.queues = {"ledger"};
-  options.concurrency = 2;
-  options.lease = absl::Seconds(2);
-
-  penstock::Worker worker(options);
+  penstock::Worker worker({.broker = argv[1], .queues = {"ledger"}, .concurrency = 2, .lease = absl::Seconds(2)});
   worker.RegisterRaw("ledger.set_balance", [&](TaskContext& context, std::string_view payload) {
     std::string account;
     int64_t balance = 0;

@@ -10,12 +10,7 @@
 #include "worker/worker.h"
 
 int main(int argc, char** argv) {
-  penstock::WorkerOptions options;
-  if (argc > 1) options.broker = argv[1];
-  options.queues = {"hello"};
-  options.concurrency = 2;
-
-  penstock::Worker worker(options);
+  penstock::Worker worker({.broker = argc > 1 ? argv[1] : "127.0.0.1:7420", .queues = {"hello"}, .concurrency = 2});
   worker.RegisterRaw("hello.greet", [](penstock::TaskContext& context, std::string_view name) {
     // Once more would not help: the task is dead at once, and kept with this error.
     if (name.empty()) return penstock::Outcome::Reject({"no name", "the payload must be a name", ""});

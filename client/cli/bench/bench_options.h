@@ -17,22 +17,22 @@ struct BenchOptions {
   Scenario scenario = Scenario::kEnqueue;
   uint64_t tasks = 200'000;
   size_t payload_bytes = 256;
-  int batch = 1;            // tasks of a call
-  int in_flight = 4'096;    // tasks that wait for their acknowledgement, over all producers
-  int callers = 0;          // blocking threads that enqueue, over all producers; 0: in_flight counts
-  int producers = 1;        // connections that enqueue
-  int workers = 1;          // connections that take tasks
-  int slots = 64;           // of a worker
-  double rate = 200;        // tasks a second (latency)
-  absl::Duration duration;  // idle: how long
-  absl::Duration delay;     // fill: all tasks are due this long after the beginning; 0: at once
-  int queues = 1;           // more than one: their names are numbered
-  int keys = 0;             // the tasks take turns with so many FIFO keys; 0: they have none
-  int keyed = 100;          // with keys: so many of 100 tasks have one
-  int groups = 0;           // and with so many groups
-  bool skewed = false;      // of which a few have most of the tasks
-  int priorities = 1;       // and with so many priorities
-  int failing = 0;          // of 100 tasks so many fail once; none that has a key
+  int batch = 1;          // tasks of a call
+  int in_flight = 4'096;  // tasks that wait for their acknowledgement, over all producers
+  int callers = 0;        // blocking threads that enqueue, over all producers; 0: in_flight counts
+  int producers = 1;      // connections that enqueue
+  int workers = 1;        // connections that take tasks
+  int slots = 64;         // of a worker
+  double rate = 200;      // tasks a second (latency)
+  absl::Duration duration = absl::Seconds(10);  // idle and latency: how long
+  absl::Duration delay;                         // fill: all tasks are due this long after the beginning; 0: at once
+  int queues = 1;                               // more than one: their names are numbered
+  int keys = 0;                                 // the tasks take turns with so many FIFO keys; 0: they have none
+  int keyed = 100;                              // with keys: so many of 100 tasks have one
+  int groups = 0;                               // and with so many groups
+  bool skewed = false;                          // of which a few have most of the tasks
+  int priorities = 1;                           // and with so many priorities
+  int failing = 0;                              // of 100 tasks so many fail once; none that has a key
   absl::Duration backoff = absl::Seconds(1);
   int slow = 0;  // of 100 tasks so many run for run_time, the others for nothing
   absl::Duration run_time = absl::Milliseconds(50);

@@ -4,6 +4,7 @@
 
 #include "absl/time/clock.h"
 #include "client/cli/bench/producer.h"
+#include "client/cli/calls.h"
 #include "client/proto_time.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -41,9 +42,7 @@ absl::Status BenchQueue::Make() {
 }
 
 absl::Status BenchQueue::MakeOne(const std::string& name) {
-  v1::GetQueueRequest get;
-  get.set_name(name);
-  const auto found = broker_.Call(&AdminStub::GetQueue, get);
+  const auto found = Call(context_, &AdminStub::GetQueue, name);
   if (found.ok()) {
     const v1::QueueStats& stats = found->queue().stats();
     const uint64_t tasks = stats.available() + stats.scheduled() + stats.running() + stats.retryable() + stats.dead();
@@ -67,36 +66,22 @@ absl::Status BenchQueue::MakeOne(const std::string& name) {
     SetProto(options_.backoff, policy.mutable_initial_backoff());
     SetProto(options_.backoff, policy.mutable_max_backoff());
   }
-  if (options_.retention) {
-    const int64_t millis = absl::ToInt64Milliseconds(*options_.retention);
-    settings.mutable_result_retention()->set_seconds(millis / 1000);
-    settings.mutable_result_retention()->set_nanos(static_cast<int32_t>(millis % 1000 * 1'000'000));
-  }
-  return broker_.Call(&AdminStub::CreateQueue, create).status();
+  if (options_.retention) SetProto(*options_.retention, settings.mutable_result_retention());
+  return Call(context_, &AdminStub::CreateQueue, create).status();
 }
 
 absl::Status BenchQueue::Pause() {
-  return ForEach([&](const std::string& name) {
-    v1::PauseQueueRequest request;
-    request.set_name(name);
-    return broker_.Call(&AdminStub::PauseQueue, request).status();
-  });
+  return ForEach([&](const std::string& name) { return Call(context_, &AdminStub::PauseQueue, name).status(); });
 }
 
 absl::Status BenchQueue::Resume() {
-  return ForEach([&](const std::string& name) {
-    v1::ResumeQueueRequest request;
-    request.set_name(name);
-    return broker_.Call(&AdminStub::ResumeQueue, request).status();
-  });
+  return ForEach([&](const std::string& name) { return Call(context_, &AdminStub::ResumeQueue, name).status(); });
 }
 
 absl::StatusOr<uint64_t> BenchQueue::Completed() {
   uint64_t completed = 0;
   RETURN_IF_ERROR(ForEach([&](const std::string& name) -> absl::Status {
-    v1::GetQueueRequest request;
-    request.set_name(name);
-    ASSIGN_OR_RETURN(const v1::GetQueueResponse response, broker_.Call(&AdminStub::GetQueue, request));
+    ASSIGN_OR_RETURN(const v1::GetQueueResponse response, Call(context_, &AdminStub::GetQueue, name));
     completed += response.queue().stats().completed_total();
     return absl::OkStatus();
   }));
@@ -106,7 +91,7 @@ absl::StatusOr<uint64_t> BenchQueue::Completed() {
 absl::StatusOr<bool> BenchQueue::WorkersConnected(int count) {
   v1::GetStatusRequest request;
   request.set_max_workers(1'000);
-  ASSIGN_OR_RETURN(const v1::GetStatusResponse response, broker_.Call(&AdminStub::GetStatus, request));
+  ASSIGN_OR_RETURN(const v1::GetStatusResponse response, Call(context_, &AdminStub::GetStatus, request));
   int connected = 0;
   for (const v1::Worker& worker : response.workers()) {
     connected += worker.connected() && worker.queues_size() > 0 && worker.queues(0) == options_.QueueName(0) ? 1 : 0;
@@ -128,7 +113,7 @@ absl::Status BenchQueue::RemoveOne(const std::string& name) {
   request.set_force(true);
   absl::Status status;
   for (int i = 0; i < kDeleteTries; ++i) {
-    status = broker_.Call(&AdminStub::DeleteQueue, request).status();
+    status = Call(context_, &AdminStub::DeleteQueue, request).status();
     if (!absl::IsFailedPrecondition(status)) break;
     absl::SleepFor(absl::Milliseconds(100));
   }
@@ -136,24 +121,22 @@ absl::Status BenchQueue::RemoveOne(const std::string& name) {
 }
 
 absl::StatusOr<BrokerUsage> BenchQueue::Usage() {
-  ASSIGN_OR_RETURN(const v1::GetStatusResponse response, broker_.Call(&AdminStub::GetStatus, SmallStatus()));
+  ASSIGN_OR_RETURN(const v1::GetStatusResponse response, Call(context_, &AdminStub::GetStatus, SmallStatus()));
   const v1::BrokerStatus& broker = response.broker();
   return BrokerUsage{FromProto(broker.cpu_time()), broker.commit_count(), broker.sync_count(), broker.written_bytes(),
                      broker.memory_bytes()};
 }
 
 absl::StatusOr<std::string> BenchQueue::BrokerVersion() {
-  ASSIGN_OR_RETURN(const v1::GetStatusResponse response, broker_.Call(&AdminStub::GetStatus, SmallStatus()));
+  ASSIGN_OR_RETURN(const v1::GetStatusResponse response, Call(context_, &AdminStub::GetStatus, SmallStatus()));
   return response.broker().version();
 }
 
 absl::StatusOr<Histogram> BenchQueue::MeasureRoundTrip() {
   Histogram times;
-  v1::GetQueueRequest request;
-  request.set_name(options_.QueueName(0));
   for (int i = 0; i < kRoundTrips; ++i) {
     const BenchClock::time_point begin = BenchClock::now();
-    RETURN_IF_ERROR(broker_.Call(&AdminStub::GetQueue, request).status());
+    RETURN_IF_ERROR(Call(context_, &AdminStub::GetQueue, options_.QueueName(0)).status());
     times.Add(absl::FromChrono(BenchClock::now() - begin));
   }
   return times;

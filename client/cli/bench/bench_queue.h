@@ -7,14 +7,14 @@
 #include "absl/status/statusor.h"
 #include "client/cli/bench/bench_options.h"
 #include "client/cli/bench/bench_result.h"
-#include "client/cli/connection.h"
+#include "client/cli/context.h"
 
 namespace penstock::cli {
 
 // The queues of a benchmark and the broker behind them, as an operator sees them. One thread.
 class BenchQueue {
  public:
-  BenchQueue(Connection& broker, const BenchOptions& options) : broker_(broker), options_(options) {}
+  BenchQueue(CommandContext& context, const BenchOptions& options) : context_(context), options_(options) {}
 
   // Makes the queues. FailedPrecondition: one exists with tasks, or is not ours, and force is not set.
   absl::Status Make();
@@ -39,7 +39,7 @@ class BenchQueue {
   template <class Visit>
   absl::Status ForEach(Visit visit);
 
-  Connection& broker_;
+  CommandContext& context_;
   const BenchOptions& options_;
   int made_ = 0;
 };

@@ -51,21 +51,8 @@ std::string Workers(const BenchOptions& options) {
 }  // namespace
 
 const char* ToString(Scenario scenario) {
-  switch (scenario) {
-    case Scenario::kEnqueue:
-      return "enqueue";
-    case Scenario::kDrain:
-      return "drain";
-    case Scenario::kBoth:
-      return "both";
-    case Scenario::kLatency:
-      return "latency";
-    case Scenario::kFill:
-      return "fill";
-    case Scenario::kIdle:
-      return "idle";
-  }
-  return "";
+  constexpr const char* kNames[] = {"enqueue", "drain", "both", "latency", "fill", "idle"};
+  return kNames[static_cast<size_t>(scenario)];
 }
 
 double BenchResult::TasksPerSecond() const {

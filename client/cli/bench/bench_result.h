@@ -3,9 +3,10 @@
 
 #include <string>
 
+#include "absl/status/statusor.h"
 #include "client/cli/bench/bench_options.h"
 #include "client/cli/bench/histogram.h"
-#include "client/cli/bench/machine.h"
+#include "client/cli/context.h"
 
 namespace penstock::cli {
 
@@ -16,6 +17,14 @@ struct BrokerUsage {
   uint64_t syncs = 0;
   uint64_t written_bytes = 0;  // to the disk
   uint64_t memory_bytes = 0;   // at the end
+};
+
+// What figures of one machine have to be seen against.
+struct Machine {
+  int cores = 0;
+  std::string fsync_dir;
+  Histogram fdatasync;   // of 4 KiB appended to a file
+  Histogram round_trip;  // of a small call to the broker
 };
 
 struct BenchResult {
@@ -41,6 +50,10 @@ struct BenchResult {
   // idle: what a connected worker costs the broker.
   int64_t MemoryPerWorker() const;
 };
+
+// Does what the options say against the broker of `context`, with producers and workers in this process, and deletes
+// its queue afterwards, also after an error or an interrupt. Cancelled: the user interrupted it.
+absl::StatusOr<BenchResult> RunBench(CommandContext& context, const BenchOptions& options);
 
 // For people.
 std::string RenderText(const BenchResult& result);

@@ -1,6 +1,7 @@
-#include "client/cli/bench/bench_run.h"
-
+#include <errno.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <atomic>
@@ -13,16 +14,14 @@
 
 #include "absl/time/clock.h"
 #include "client/cli/bench/bench_queue.h"
+#include "client/cli/bench/bench_result.h"
 #include "client/cli/bench/consumers.h"
 #include "client/cli/bench/interrupt.h"
 #include "client/cli/bench/producer.h"
-#include "client/cli/connection.h"
-#include "client/cli/output.h"
 #include "common/clock.h"
 #include "common/status.h"
 #include "common/units.h"
 #include "fmt/format.h"
-#include "fmt/ostream.h"
 
 namespace penstock::cli {
 namespace {
@@ -33,17 +32,50 @@ constexpr absl::Duration kLook = absl::Milliseconds(2);
 constexpr uint64_t kWarmUp = 50;
 constexpr double kWarmUpRate = 200;  // at least: at a slow rate it would take minutes
 
+// Appends 4 KiB to a file in `folder` and waits for fdatasync, 100 times. The file is gone afterwards.
+absl::StatusOr<Histogram> MeasureFdatasync(const std::string& folder) {
+  constexpr int kSyncs = 100;
+  std::string path = folder + "/penstock-bench-XXXXXX";
+  const int file = mkstemp(path.data());
+  if (file < 0) return absl::ErrnoToStatus(errno, "--fsync-dir: cannot make a file in " + folder);
+  unlink(path.c_str());
+  const std::string bytes(4096, 'x');
+  Histogram times;
+  absl::Status status;
+  for (int i = 0; i < kSyncs && status.ok(); ++i) {
+    const absl::Duration begin = ElapsedNow();
+    if (write(file, bytes.data(), bytes.size()) != static_cast<ssize_t>(bytes.size()) || fdatasync(file) != 0) {
+      status = absl::ErrnoToStatus(errno, "--fsync-dir: cannot write in " + folder);
+    }
+    times.Add(ElapsedNow() - begin);
+  }
+  close(file);
+  if (!status.ok()) return status;
+  return times;
+}
+
+// User and system time of this process.
+absl::Duration OwnCpu() {
+  struct rusage usage = {};
+  getrusage(RUSAGE_SELF, &usage);
+  return absl::DurationFromTimeval(usage.ru_utime) + absl::DurationFromTimeval(usage.ru_stime);
+}
+
 class BenchRun {
  public:
-  BenchRun(CommandContext& context, Connection& broker, const BenchOptions& options)
-      : context_(context), options_(options), queue_(broker, options), consumers_(options) {
+  BenchRun(CommandContext& context, const BenchOptions& options)
+      : context_(context),
+        options_(options),
+        queue_(context, options),
+        progress_(context.console, kRedraw),
+        consumers_(options) {
     result_.options = options;
   }
 
   absl::StatusOr<BenchResult> Run() {
     RETURN_IF_ERROR(queue_.Make());
     absl::Status status = Measure();
-    Clear();
+    progress_.Clear();
     consumers_.Stop();
     producers_.clear();
     if (Interrupt::number() != 0) status = absl::CancelledError("interrupted");
@@ -66,11 +98,10 @@ class BenchRun {
     switch (options_.scenario) {
       case Scenario::kEnqueue:
       case Scenario::kFill:
+      case Scenario::kBoth:
         return MeasureEnqueue();
       case Scenario::kDrain:
         return MeasureDrain();
-      case Scenario::kBoth:
-        return MeasureBoth();
       case Scenario::kLatency:
         return MeasureLatency();
       case Scenario::kIdle:
@@ -80,8 +111,10 @@ class BenchRun {
   }
 
   absl::Status MeasureEnqueue() {
+    if (options_.HasWorkers()) RETURN_IF_ERROR(StartConsumers(false));
     RETURN_IF_ERROR(Begin());
     RETURN_IF_ERROR(Produce("enqueued"));
+    if (options_.HasWorkers()) RETURN_IF_ERROR(AwaitCompleted(options_.tasks));
     return End();
   }
 
@@ -91,14 +124,6 @@ class BenchRun {
     RETURN_IF_ERROR(StartConsumers(false));
     RETURN_IF_ERROR(Begin());
     RETURN_IF_ERROR(queue_.Resume());
-    RETURN_IF_ERROR(AwaitCompleted(options_.tasks));
-    return End();
-  }
-
-  absl::Status MeasureBoth() {
-    RETURN_IF_ERROR(StartConsumers(false));
-    RETURN_IF_ERROR(Begin());
-    RETURN_IF_ERROR(Produce("enqueued"));
     RETURN_IF_ERROR(AwaitCompleted(options_.tasks));
     return End();
   }
@@ -226,16 +251,9 @@ class BenchRun {
     return absl::CancelledError("interrupted");
   }
 
-  // A line on a terminal that is drawn over and over.
   void Draw(std::string_view what, uint64_t count) {
-    Console& console = context_.console;
-    if (!console.err_is_terminal || ElapsedNow() - drawn_ < kRedraw) return;
-    drawn_ = ElapsedNow();
-    fmt::print(console.err, "\r\x1b[K{} of {} tasks {}", FormatCount(count), FormatCount(options_.tasks), what);
-    console.err.flush();
-  }
-  void Clear() {
-    if (drawn_ != -absl::InfiniteDuration()) context_.console.err << "\r\x1b[K" << std::flush;
+    if (!progress_.IsDue()) return;
+    progress_.Draw(fmt::format("{} of {} tasks {}", FormatCount(count), FormatCount(options_.tasks), what));
   }
 
   CommandContext& context_;
@@ -245,7 +263,7 @@ class BenchRun {
   BrokerUsage usage_before_;
   absl::Duration own_before_;
   BenchClock::time_point began_;
-  absl::Duration drawn_ = -absl::InfiniteDuration();
+  ProgressLine progress_;
   std::vector<std::unique_ptr<Producer>> producers_;
   Consumers consumers_;
 };
@@ -254,8 +272,7 @@ class BenchRun {
 
 absl::StatusOr<BenchResult> RunBench(CommandContext& context, const BenchOptions& options) {
   const Interrupt interrupt;
-  ASSIGN_OR_RETURN(Connection * broker, context.Broker());
-  return BenchRun(context, *broker, options).Run();
+  return BenchRun(context, options).Run();
 }
 
 }  // namespace penstock::cli

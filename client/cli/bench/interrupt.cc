@@ -15,19 +15,12 @@ void Note(int number) {
 
 }  // namespace
 
-Interrupt::Interrupt() {
-  noted = 0;
-  struct sigaction action = {};
-  action.sa_handler = Note;
-  sigemptyset(&action.sa_mask);
-  action.sa_flags = SA_RESTART;
-  sigaction(SIGINT, &action, &before_int_);
-  sigaction(SIGTERM, &action, &before_term_);
-}
+Interrupt::Interrupt() : before_int_(std::signal(SIGINT, Note)), before_term_(std::signal(SIGTERM, Note)) {}
 
 Interrupt::~Interrupt() {
-  sigaction(SIGINT, &before_int_, nullptr);
-  sigaction(SIGTERM, &before_term_, nullptr);
+  std::signal(SIGINT, before_int_);
+  std::signal(SIGTERM, before_term_);
+  noted = 0;
 }
 
 int Interrupt::number() { return noted; }

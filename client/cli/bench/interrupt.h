@@ -1,7 +1,7 @@
 #ifndef PENSTOCK_CLIENT_CLI_BENCH_INTERRUPT_H_
 #define PENSTOCK_CLIENT_CLI_BENCH_INTERRUPT_H_
 
-#include <signal.h>
+#include <csignal>
 
 namespace penstock::cli {
 
@@ -15,8 +15,9 @@ class Interrupt {
   static int number();
 
  private:
-  struct sigaction before_int_ = {};
-  struct sigaction before_term_ = {};
+  using Handler = void (*)(int);
+  const Handler before_int_;
+  const Handler before_term_;
 };
 
 }  // namespace penstock::cli

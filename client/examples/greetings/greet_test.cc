@@ -1,5 +1,4 @@
-// Tests the greeting as a project that uses Penstock would: with a broker in the test's own process and a clock to
-// move.
+// Tests the greeting as a project that uses Penstock would: with a broker in the test's process and a clock to move.
 
 #include <penstock/broker/test_broker.h>
 #include <penstock/client/client.h>

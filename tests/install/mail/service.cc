@@ -10,7 +10,7 @@
 #include "retry.pb.h"
 
 #if __has_include("common/status.h") || __has_include(<penstock/common/status.h>) || \
-    __has_include("broker/server.h") || __has_include("tests/support/fake_broker.h") || \
+    __has_include("broker/server/server.h") || __has_include("tests/support/fake_broker.h") || \
     __has_include(<penstock/v1/task.pb.h>) || __has_include(<penstock/internal/v1/error_details.pb.h>)
 #error "Penstock's own headers are on the include path"
 #endif

@@ -678,6 +678,20 @@ TEST_F(CommandsTest, EnqueueSendsEveryFieldAndPrintsTheId) {
                   "seconds: 7200 } start_within { seconds: 3000 } }"));
 }
 
+// penstock-worker and traced programs say their trace so.
+TEST_F(CommandsTest, EnqueueBelongsToTheTraceOfItsEnvironment) {
+  constexpr char kTrace[] = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+  setenv("TRACEPARENT", kTrace, 1);
+  EXPECT_EQ(Run({"enqueue", "q", "t"}).code, 0);
+  EXPECT_THAT(Calls().back(), HasSubstr(std::string("headers { key: \"traceparent\" value: \"") + kTrace + "\" }"));
+  EXPECT_EQ(Run({"enqueue", "q", "t", "--header", "traceparent=mine"}).code, 0);
+  EXPECT_THAT(Calls().back(), AllOf(HasSubstr("\"mine\""), Not(HasSubstr(kTrace))));
+  setenv("TRACEPARENT", "nonsense", 1);
+  EXPECT_EQ(Run({"enqueue", "q", "t"}).code, 0);
+  EXPECT_THAT(Calls().back(), Not(HasSubstr("headers")));
+  unsetenv("TRACEPARENT");
+}
+
 TEST_F(CommandsTest, AnUpdateOfATaskSendsWhatWasGivenAndNoMore) {
   const Ran ran =
       Run({"task",    "update",         kScheduled, "--payload",      "{}", "--header",   "a=b=c", "--tag",
@@ -689,8 +703,8 @@ TEST_F(CommandsTest, AnUpdateOfATaskSendsWhatWasGivenAndNoMore) {
       Calls().back(),
       "UpdateTask task_id: \"0000000004003\" spec { payload: \"{}\" headers { key: \"a\" value: \"b=c\" } priority: 9 "
       "tags: \"x\" cost: 3 life_timeout { seconds: 7200 } start_within { seconds: 300 } worker_labels { key: "
-      "\"gpu\" value: \"yes\" } } update_mask { paths: \"payload\" paths: \"headers\" paths: \"tags\" paths: "
-      "\"priority\" paths: \"start_within\" paths: \"life_timeout\" paths: \"group\" paths: \"cost\" paths: "
+      "\"gpu\" value: \"yes\" } } update_mask { paths: \"cost\" paths: \"group\" paths: \"headers\" paths: "
+      "\"life_timeout\" paths: \"payload\" paths: \"priority\" paths: \"start_within\" paths: \"tags\" paths: "
       "\"worker_labels\" } revision: 0");
   const Ran cleared =
       Run({"task", "update", kScheduled, "--clear", "worker-labels", "--clear", "expire-at", "-o", "name"});

@@ -6,7 +6,7 @@
 #include <thread>
 #include <vector>
 
-#include "broker/server.h"
+#include "broker/server/server.h"
 #include "broker/storage/memory_store.h"
 #include "client/client.h"
 #include "common/clock.h"
@@ -83,8 +83,8 @@ TEST_F(ClientLimitsTest, OnlyTheCallThatIsTooLargeFails) {
 }
 
 TEST_F(ClientLimitsTest, LimitThatTheOperatorLoweredIsLearnt) {
-  broker_options_.limits.message = 256 << 10;
-  broker_options_.limits.payload = 128 << 10;
+  broker_options_.grpc.receive_message_bytes_max = 256 << 10;
+  broker_options_.api.payload = 128 << 10;
   Start();
   // Frames would grow beyond what this broker takes.
   std::vector<std::future<absl::StatusOr<EnqueueResult>>> futures;
@@ -106,8 +106,8 @@ TEST_F(ClientLimitsTest, LimitThatTheOperatorLoweredIsLearnt) {
 }
 
 TEST_F(ClientLimitsTest, LimitThatTheOperatorRaisedCounts) {
-  broker_options_.limits.message = 32 << 20;
-  broker_options_.limits.payload = 16 << 20;
+  broker_options_.grpc.receive_message_bytes_max = 32 << 20;
+  broker_options_.api.payload = 16 << 20;
   Start();
   EXPECT_TRUE(client_->Enqueue("mail", "send", std::string(12 << 20, 'x')).ok());
 }
@@ -124,7 +124,7 @@ TEST_F(ClientLimitsTest, FieldThatOnlyTheBrokerKnowsIsWrongIsNamed) {
 }
 
 TEST_F(ClientLimitsTest, LimitOfTheBrokerIsNamed) {
-  broker_options_.limits.queues = 1;
+  broker_options_.core.max_queues = 1;
   Start();
   ASSERT_TRUE(client_->Enqueue("first", "send", "x").ok());
   const absl::Status status = client_->Enqueue("second", "send", "x").status();

@@ -1,5 +1,3 @@
-#include "client/retry_budget.h"
-
 #include "client/backoff.h"
 #include "common/status_details.h"
 #include "gtest/gtest.h"

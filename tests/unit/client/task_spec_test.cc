@@ -117,6 +117,7 @@ TEST(TaskSpecTest, EveryFieldThatTheApiLetsChangeCanBeChanged) {
   change.run_timeout = absl::Hours(1);
   change.retry_policy.emplace();
   change.result_retention = absl::Hours(1);
+  change.keep_input = true;
   change.group = "g";
   change.cost = 2;
   change.worker_labels.emplace();

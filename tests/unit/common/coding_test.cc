@@ -56,6 +56,14 @@ TEST(CodingTest, VarintsOfEveryLengthComeBack) {
   }
 }
 
+TEST(CodingTest, EachBitOfAVarintStandsWhereProtobufHasIt) {
+  for (size_t bit = 0; bit < 64; ++bit) {
+    std::string text;
+    PutVarint(&text, uint64_t{1} << bit);
+    EXPECT_EQ(text, std::string(bit / 7, '\x80') + static_cast<char>(1 << bit % 7)) << bit;
+  }
+}
+
 TEST(CodingTest, SignedExtremesComeBack) {
   for (int64_t value :
        {std::numeric_limits<int64_t>::min(), int64_t{-1}, int64_t{0}, std::numeric_limits<int64_t>::max()}) {

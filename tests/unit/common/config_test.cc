@@ -73,10 +73,10 @@ TEST_F(ConfigTest, FlagWinsOverEnvironmentOverFileOverDefault) {
   EXPECT_EQ(payload_, 30u);
   EXPECT_EQ(message_, 200u);
   EXPECT_EQ(grace_, absl::Seconds(2));
-  EXPECT_EQ(set_.Find("limits.payload")->origin().where, "--limits.payload");
-  EXPECT_EQ(set_.Find("limits.message")->origin().where, "PENSTOCK_LIMITS__MESSAGE");
-  EXPECT_EQ(set_.Find("grace_time")->origin().where, file_ + ":4");
-  EXPECT_EQ(set_.Find("verbose")->origin().source, OptionSource::kDefault);
+  EXPECT_EQ(set_.Find("limits.payload")->origin(), "--limits.payload");
+  EXPECT_EQ(set_.Find("limits.message")->origin(), "PENSTOCK_LIMITS__MESSAGE");
+  EXPECT_EQ(set_.Find("grace_time")->origin(), file_ + ":4");
+  EXPECT_EQ(set_.Find("verbose")->origin(), "default");
 }
 
 TEST_F(ConfigTest, FileIsFoundByVariable) {

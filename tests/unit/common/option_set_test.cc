@@ -32,8 +32,7 @@ struct Values {
 void Declare(Values* v, OptionSet* set) {
   set->Section("limits", "What is accepted.");
   set->Bool({.path = "dry_run", .what = "Does nothing."}, &v->flag);
-  set->Integer({.path = "limits.count", .what = "How many.", .why = "More is slower.", .limit = true}, &v->count, 1,
-               100);
+  set->Integer({.path = "limits.count", .what = "How many.", .why = "More is slower."}, &v->count, 1, 100);
   set->Size({.path = "limits.payload", .what = "Largest payload."}, &v->size, 1 << 10, 16 << 20);
   set->Size({.path = "limits.watermark", .what = "Free space."}, &v->watermark, 0, uint64_t{1} << 40, "auto");
   set->Number({.path = "ratio", .what = "A part."}, &v->ratio, 0, 1);
@@ -77,7 +76,7 @@ TEST_F(OptionSetTest, EveryTypeIsRead) {
   EXPECT_EQ(values_.mode, Mode::kOn);
   EXPECT_EQ(values_.format, "json");
   EXPECT_THAT(values_.queues, ElementsAre("b", "c"));
-  EXPECT_EQ(set_.Find("limits.count")->origin().where, "t.yaml:2");
+  EXPECT_EQ(set_.Find("limits.count")->origin(), "t.yaml:2");
 }
 
 TEST_F(OptionSetTest, ValuesMayBeWrittenAsTheyArePrintedElsewhere) {
@@ -169,7 +168,7 @@ TEST_F(OptionSetTest, EnvironmentIsRead) {
   EXPECT_THAT(warnings, ElementsAre("PENSTOCK_LIMITS__NOSUCH is no option",
                                     "PENSTOCK_LIMITS__PAYLAOD is no option; did you mean PENSTOCK_LIMITS__PAYLOAD?",
                                     "PENSTOCK_LIMIT__PAYLOAD is no option; did you mean PENSTOCK_LIMITS__PAYLOAD?"));
-  EXPECT_EQ(set_.Find("limits.count")->origin().where, "PENSTOCK_LIMITS__COUNT");
+  EXPECT_EQ(set_.Find("limits.count")->origin(), "PENSTOCK_LIMITS__COUNT");
 }
 
 TEST_F(OptionSetTest, MetadataIsListed) {
@@ -179,7 +178,6 @@ TEST_F(OptionSetTest, MetadataIsListed) {
   EXPECT_EQ(count.valid(), "1 to 100");
   EXPECT_EQ(count.default_text(), "10");
   EXPECT_EQ(count.about().why, "More is slower.");
-  EXPECT_TRUE(count.about().limit);
   EXPECT_EQ(set_.Find("dry_run")->flag(), "--dry-run");
   EXPECT_EQ(set_.Find("handlers")->flag(), "");
   EXPECT_EQ(set_.options().size(), 11u);

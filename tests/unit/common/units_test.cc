@@ -25,6 +25,7 @@ TEST(UnitsTest, DurationsAreRead) {
                                                           {"1h 30m", absl::Minutes(90)},
                                                           {"5 min", absl::Minutes(5)},
                                                           {"1.5 h", absl::Minutes(90)},
+                                                          {"0.50000000000000000000h", absl::Minutes(30)},
                                                           {"2 days", absl::Hours(48)},
                                                           {"30 s", absl::Seconds(30)},
                                                           {"90S", absl::Seconds(90)},

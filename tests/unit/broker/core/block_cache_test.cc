@@ -1,4 +1,4 @@
-#include "broker/core/block_cache.h"
+#include "broker/core/state/block_cache.h"
 
 #include <array>
 #include <string>
@@ -59,7 +59,8 @@ class BlockCacheTest : public ::testing::Test {
 
   CountingStore store_;
   Keys keys_{0};
-  BlockCache cache_{store_, keys_, 3'500};
+  CoreState state_{0};
+  BlockCache cache_{store_, keys_, state_, 3'500};
 };
 
 TEST_F(BlockCacheTest, ReadsABlockOnceAndKeepsTheRecent) {
@@ -115,6 +116,23 @@ TEST_F(BlockCacheTest, TheCompactedBlockTakesTheOldOnesPlace) {
   EXPECT_EQ((*cache_.Load(BlockId(1), true))->body(), smaller->body());
 }
 
+TEST_F(BlockCacheTest, OfABlockThatIsMostlyDoneTheRestStays) {
+  TaskBlockBuilder builder;
+  const uint32_t entry = builder.AddEntry({LaneId(1), QueueId(1), TypeId(1), 5});
+  for (int i = 0; i < 20; ++i) builder.AddPlain(entry, std::string(100, static_cast<char>('a' + i)));
+  Store(*builder.Finish(BlockId(1), 0));
+  BlockState* state = state_.TouchBlock(BlockId(1), 20);
+  ASSERT_TRUE(cache_.Load(BlockId(1), false).ok());
+  for (uint32_t slot = 0; slot < 19; ++slot) state_.End(TaskId(0, 1, slot), {false, true, 0}, state, 1);
+  for (uint64_t id = 2; id <= 40; ++id) cache_.Insert(Make(id, 800));
+  const uint64_t reads = cache_.reads();
+  EXPECT_EQ((*cache_.LoadSlot(BlockId(1), 19, false))->spec(19), std::string(100, 't'));
+  EXPECT_EQ((*cache_.LoadEntry(BlockId(1), 0, false))->spec(19), std::string(100, 't'));
+  EXPECT_EQ(cache_.reads(), reads);
+  EXPECT_EQ((*cache_.Load(BlockId(1), false))->spec(0), std::string(100, 'a')) << "who asks for a block gets all of it";
+  EXPECT_EQ(cache_.reads(), reads + 1);
+}
+
 // Ten blocks of a thousand tasks, one of each of a hundred lanes, ten times over.
 class ShelvesTest : public BlockCacheTest {
  protected:
@@ -133,7 +151,7 @@ class ShelvesTest : public BlockCacheTest {
   void ExpectAllIsThere(uint64_t from = 1) {
     for (uint32_t lane = 0; lane < kLanes; ++lane) {
       for (uint64_t id = from; id <= kBlocks; ++id) {
-        const auto block = cache_.LoadEntry(BlockId(id), lane, false, kLanes);
+        const auto block = cache_.LoadEntry(BlockId(id), lane, false);
         ASSERT_TRUE(block.ok()) << block.status();
         ASSERT_EQ((*block)->FreshSlots(lane).size(), 10u);
         for (const uint16_t slot : (*block)->FreshSlots(lane)) ASSERT_EQ((*block)->spec(slot), SpecOf(id, slot));
@@ -142,19 +160,29 @@ class ShelvesTest : public BlockCacheTest {
   }
 };
 
-TEST_F(ShelvesTest, ABlockIsReadTwiceHoweverManyLanesNeedIt) {
+TEST_F(ShelvesTest, ABlockIsReadFourTimesHoweverManyLanesNeedIt) {
   ExpectAllIsThere();
   // Without shelves it would be a thousand reads of blocks.
-  EXPECT_LE(store_.reads(Family::kBlocks), 2 * kBlocks);
+  EXPECT_LE(store_.reads(Family::kBlocks), 4 * kBlocks);
   const auto one = cache_.LoadSlot(BlockId(7), 321, false);
   ASSERT_TRUE(one.ok());
   EXPECT_EQ((*one)->spec(321), SpecOf(7, 321));
 }
 
+// As tasks with a delay are read.
+TEST_F(ShelvesTest, ABlockThatIsNeededSlotBySlotIsShelvedToo) {
+  for (uint32_t slot = 0; slot < 10 * kLanes; slot += 7) {
+    for (uint64_t id = 1; id <= kBlocks; ++id) {
+      ASSERT_EQ((*cache_.LoadSlot(BlockId(id), slot, false))->spec(slot), SpecOf(id, slot));
+    }
+  }
+  EXPECT_LE(store_.reads(Family::kBlocks), 4 * kBlocks);
+}
+
 TEST_F(ShelvesTest, ABlockThatIsDoneIsGoneFromItsShelf) {
   ExpectAllIsThere();
   cache_.Remove(BlockId(1));
-  EXPECT_TRUE(absl::IsNotFound(cache_.LoadEntry(BlockId(1), 3, false, kLanes).status()));
+  EXPECT_TRUE(absl::IsNotFound(cache_.LoadEntry(BlockId(1), 3, false).status()));
   EXPECT_TRUE(absl::IsNotFound(cache_.LoadSlot(BlockId(1), 3, false).status()));
   ExpectAllIsThere(2);
 }

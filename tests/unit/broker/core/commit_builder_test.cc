@@ -1,4 +1,4 @@
-#include "broker/core/commit_builder.h"
+#include "broker/core/state/commit_builder.h"
 
 #include <map>
 #include <optional>
@@ -34,7 +34,8 @@ class CommitBuilderTest : public ::testing::Test {
     commit_.Committed();
   }
   MemoryStore store_;
-  CommitBuilder commit_{store_};
+  YoungKeys young_;
+  CommitBuilder commit_{store_, young_};
   std::deque<CommitBatch> sealed_;
 };
 
@@ -70,20 +71,6 @@ TEST_F(CommitBuilderTest, FamiliesDoNotMix) {
   EXPECT_EQ(Scanned(commit_), "");
   EXPECT_EQ(*commit_.Get(Family::kTasks, "k"), "task");
   EXPECT_EQ(*commit_.Get(Family::kHistory, "k"), "history") << "a repeated outcome asks for it before it is committed";
-}
-
-TEST_F(CommitBuilderTest, AScanMayWrite) {
-  for (char c = 'a'; c < 'f'; ++c) commit_.Put(Family::kIndex, std::string(1, c), "1");
-  Seal();
-  Commit();
-  ASSERT_TRUE(commit_
-                  .Scan(Family::kIndex, "", "",
-                        [&](std::string_view key, std::string_view) {
-                          commit_.Delete(Family::kIndex, key);
-                          return true;
-                        })
-                  .ok());
-  EXPECT_EQ(Scanned(commit_), "");
 }
 
 // Against a plain map, with random writes, seals, commits and scans.

@@ -306,7 +306,7 @@ TEST_F(CoreLifeTest, WhatATaskDoesNotSayOfItsPolicyIsTheQueues) {
   create.settings.retry_policy = RetryPolicy{.max_attempts = 7, .initial_backoff = 10 * kSecond, .jitter = 1};
   driver_.Step(Command(create));
   NewTask task = Plain();
-  task.retry_change.jitter = 0;
+  task.retry.jitter = 0;
   const Ticket stream = Connect(10);
   Enqueue(task);
   EXPECT_EQ(delivered_[0].max_attempts, 7u);
@@ -480,7 +480,7 @@ TEST_F(CoreLifeTest, AFullQueueGivesUpNothingWhereThatWouldNotBeEnough) {
 
 TEST_F(CoreLifeTest, FailedAttemptsBackOffAndDieWithTheirReason) {
   NewTask task = Plain();
-  task.retry_policy = RetryPolicy{.max_attempts = 2, .initial_backoff = 10 * kSecond, .jitter = 0};
+  task.retry = RetryPolicyChange::To(RetryPolicy{.max_attempts = 2, .initial_backoff = 10 * kSecond, .jitter = 0});
   const Ticket stream = Connect(10);
   Enqueue(task);
   Report(stream, Outcome(delivered_[0], OutcomeKind::kFailed));

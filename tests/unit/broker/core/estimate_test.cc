@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "broker/core/throttle.h"
+#include "broker/model/throttle.h"
 #include "fmt/format.h"
 #include "gtest/gtest.h"
 #include "tests/support/core_driver.h"
@@ -275,8 +275,16 @@ void Report(const char* name, Scores scores, double share_least, double error_mo
   EXPECT_LE(scores.position_error, position_error_most) << name;
 }
 
-// docs/explain.md promises nine in ten, and has what came of it when it was written: of 40 drains and about 480 starts,
-// so that 85 in a hundred are no less than that.
+// docs/explain.md promises nine in ten: of 40 drains and about 480 starts, so that 85 in a hundred are no less than
+// that. What came of it (position: error in parts of what waits; median errors of starts and drains, and how many were
+// within):
+//   one type                    exact   9 %, 93 %   6 %, 90 %
+//   every run equally long      exact   1 %, 100 %  1 %, 80 %
+//   three types                 6 %     16 %, 90 %  9 %, 95 %
+//   two types, four priorities  3 %     11 %, 94 %  9 %, 98 %
+//   five groups                 6 %     15 %, 92 %  8 %, 95 %
+//   30 FIFO keys, 20 slots      13 %    29 %, 92 %  10 %, 90 %
+//   15 FIFO keys, 20 slots      16 %    27 %, 84 %  14 %, 90 %
 TEST(EstimateTest, StartsAndDrainsComeAboutAsEstimated) {
   Report("one type", Measure({}), 0.85, 0.12, 0.001);
   Report("steady", Measure({.steady = true}), 0.75, 0.03, 0.001);

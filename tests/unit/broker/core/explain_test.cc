@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
-#include "broker/core/throttle.h"
-#include "broker/storage/labels.h"
+#include "broker/model/labels.h"
+#include "broker/model/throttle.h"
 #include "fmt/format.h"
 #include "gtest/gtest.h"
 #include "tests/support/core_driver.h"

@@ -17,10 +17,13 @@ struct Tenant {
   Span run_duration;  // of each of its tasks
   int backlog;
 };
+// Worker time, for each second and tenant.
+using Seconds = std::map<Span, std::map<std::string, Span>>;
 
 // One worker with some slots works for so long on what was enqueued before it came. Returns the worker time of each
 // tenant as a part of the whole.
-std::map<std::string, double> Share(const std::vector<Tenant>& tenants, uint32_t slots, Span duration) {
+std::map<std::string, double> Share(const std::vector<Tenant>& tenants, uint32_t slots, Span duration,
+                                    Seconds* seconds = nullptr) {
   CoreOptions options;
   options.max_tasks_per_worker = 10'000;
   CoreDriver driver(options);
@@ -80,6 +83,7 @@ std::map<std::string, double> Share(const std::vector<Tenant>& tenants, uint32_t
     now = end;
     const Tenant* tenant = owner.at(outcome.task);
     used[tenant->name] += tenant->run_duration;
+    if (seconds != nullptr) (*seconds)[now / kSecond][tenant->name] += tenant->run_duration;
     total += tenant->run_duration;
     SessionInput input;
     input.stream = stream;
@@ -111,6 +115,23 @@ TEST(GroupShareTest, ShortTasksAreCounted) {
   for (const Tenant& tenant : tenants) {
     const auto run = static_cast<double>(tenant.run_duration);
     EXPECT_NEAR(shares.at(tenant.name) / run, shares.at("a"), 0.02 * shares.at("a")) << tenant.name;
+  }
+}
+
+TEST(GroupShareTest, SharesOfAnyTenSecondsAreWithinATenth) {
+  const std::vector<Tenant> tenants = {
+      {"a", 1, 8 * kMilli, 4'000}, {"b", 1, 30 * kMilli, 1'200}, {"c", 1, 100 * kMilli, 400}};
+  Seconds seconds;
+  Share(tenants, 4, 20 * kSecond, &seconds);
+  for (Span begin = 0; begin <= 10; ++begin) {
+    Span least = kNever, most = 0;
+    for (const Tenant& tenant : tenants) {
+      Span used = 0;
+      for (Span second = begin; second < begin + 10; ++second) used += seconds[second][tenant.name];
+      least = std::min(least, used);
+      most = std::max(most, used);
+    }
+    EXPECT_LT(most - least, least / 10) << "from second " << begin;
   }
 }
 

@@ -27,7 +27,9 @@ TEST(HistoryTest, KeepsEveryTaskWithItsWorkerAndResult) {
   HistoryBuilder builder;
   builder.Add(Finished(0, "a", "r0"), 1'000);
   builder.Add(Finished(1, "b", ""), 1'000);
-  builder.Add(Finished(2, "a", "r2"), 1'000);
+  FinishedTask again = Finished(2, "a", "r2");
+  again.record = "its record";
+  builder.Add(again, 1'000);
   EXPECT_EQ(builder.TokenOf(TaskId(0, 5, 1)), FencingToken(101));
   EXPECT_EQ(builder.TokenOf(TaskId(0, 5, 3)), std::nullopt);
   const std::string body = builder.Finish(1'000);
@@ -39,6 +41,7 @@ TEST(HistoryTest, KeepsEveryTaskWithItsWorkerAndResult) {
                 EXPECT_EQ(task.start_time, 950);
                 EXPECT_EQ(task.end_time, 1'000);
                 EXPECT_EQ(task.priority, 7);
+                EXPECT_EQ(task.record, task.task.slot() == 2 ? "its record" : "");
                 EXPECT_EQ(task.token, FencingToken(100 + task.task.slot()));
                 return true;
               }).ok());

@@ -1,4 +1,4 @@
-#include "broker/core/lane_head.h"
+#include "broker/core/state/lane_head.h"
 
 #include <memory>
 

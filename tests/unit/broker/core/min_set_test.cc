@@ -1,4 +1,4 @@
-#include "broker/core/min_set.h"
+#include "broker/core/dispatch/min_set.h"
 
 #include <random>
 #include <set>

@@ -4,8 +4,8 @@
 #include <memory>
 #include <string>
 
-#include "broker/core/schedule.h"
-#include "broker/core/throttle.h"
+#include "broker/model/schedule.h"
+#include "broker/model/throttle.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/records.h"
 #include "gtest/gtest.h"
@@ -126,6 +126,7 @@ TEST(NewerRecordsTest, UnknownFieldsSurviveBeingWrittenAgain) {
   outcome.kind = OutcomeKind::kFailed;
   failed.outcomes = {outcome};
   driver.Step(Command(failed));
+  driver.Step(Command(GetTaskCommand{driver.NewTicket(), id}));  // then its record is in the store
 
   const Keys keys(0);
   const std::string queue = keys.Queue(QueueId(1)), session_prefix = keys.First('s'), schedule = keys.Schedule("s"),

@@ -52,6 +52,7 @@ class RandomWorld {
     options.checkpoint_piece_bytes = 200;
     options.block_bytes = 700;
     options.block_cache_bytes = 2'000;
+    options.young_bytes = 3'000;
     options.queue_defaults.retry_policy.max_attempts = 4;
     options.queue_defaults.retry_policy.max_backoff = 20 * kSecond;
     return options;
@@ -232,7 +233,7 @@ class RandomWorld {
           if (Draw(15) == 0) task.expire_time = driver_.now().wall + (30 + Draw(60)) * kSecond;
           if (Draw(15) == 0) task.start_within = (5 + Draw(60)) * kSecond;
           if (Draw(8) == 0) task.life_timeout = (5 + Draw(100)) * kSecond;
-          if (Draw(8) == 0) task.retry_change.backoff = static_cast<Backoff>(1 + Draw(3));
+          if (Draw(8) == 0) task.retry.backoff = static_cast<Backoff>(1 + Draw(3));
           if (Draw(6) == 0) {
             task.unique_key = Draw(2) ? "k1" : "k2";
             task.unique_waiting = Draw(3) == 0;

@@ -320,7 +320,7 @@ class ModelWorld {
       if (Draw(8) == 0) task.expire_time = wall() + Draw(90) * kSecond;
       if (Draw(8) == 0) task.start_within = (1 + Draw(90)) * kSecond;
       if (Draw(4) == 0) task.life_timeout = (1 + Draw(120)) * kSecond;
-      if (Draw(8) == 0) task.retry_change.backoff = static_cast<Backoff>(1 + Draw(3));
+      if (Draw(8) == 0) task.retry.backoff = static_cast<Backoff>(1 + Draw(3));
       if (Draw(8) == 0) {
         task.unique_key = kUniqueKeys[Draw(3)];
         task.unique_conflict = static_cast<UniqueConflict>(1 + Draw(3));
@@ -330,8 +330,8 @@ class ModelWorld {
       if (Draw(3) == 0 && !task.unique_waiting) task.unique_window = Draw(200) * kSecond;
       if (Draw(8) == 0) task.result_retention = Draw(3) * 50 * kSecond;
       if (Draw(6) == 0)
-        task.retry_policy =
-            RetryPolicy{.max_attempts = static_cast<uint32_t>(1 + Draw(3)), .initial_backoff = Draw(2) * kSecond};
+        task.retry = RetryPolicyChange::To(
+            RetryPolicy{.max_attempts = static_cast<uint32_t>(1 + Draw(3)), .initial_backoff = Draw(2) * kSecond});
       task.spec = large ? kLarge : kSmall;
       command.tasks.push_back(task);
       due_of_[command.ticket].push_back(task.run_time);

@@ -1,7 +1,7 @@
 // What is left of a store after damage becomes a whole store again, and nothing that waits is lost without a word.
 // PENSTOCK_SEEDS=N runs more seeds.
 
-#include "broker/core/rebuild.h"
+#include "broker/core/recovery/rebuild.h"
 
 #include <cstdlib>
 #include <functional>
@@ -10,9 +10,9 @@
 #include <set>
 #include <string>
 
-#include "broker/core/audit.h"
-#include "broker/core/epochs.h"
-#include "broker/core/lane_head.h"
+#include "broker/core/recovery/audit.h"
+#include "broker/core/state/epochs.h"
+#include "broker/core/state/lane_head.h"
 #include "broker/storage/history.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/records.h"

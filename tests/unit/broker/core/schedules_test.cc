@@ -1,4 +1,4 @@
-#include "broker/core/schedules.h"
+#include "broker/core/admin/schedules.h"
 
 #include <map>
 #include <memory>

@@ -1,13 +1,14 @@
-#include "broker/core/state_codec.h"
+#include "broker/core/state/state_codec.h"
 
 #include <algorithm>
+#include <cstdlib>
 #include <map>
 #include <random>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "broker/core/debug_state.h"
+#include "broker/core/state/core_state.h"
 #include "gtest/gtest.h"
 
 namespace penstock::broker {
@@ -170,7 +171,9 @@ class Changer {
 };
 
 TEST(StateCodecTest, ReplayedDeltasGiveTheSameStateAndSoDoCheckpoints) {
-  for (uint64_t seed = 1; seed <= 20; ++seed) {
+  const char* wanted = std::getenv("PENSTOCK_SEEDS");
+  const uint64_t seeds = wanted != nullptr ? std::strtoull(wanted, nullptr, 10) : 20;
+  for (uint64_t seed = 1; seed <= seeds; ++seed) {
     SCOPED_TRACE(seed);
     Changer changer(seed);
     CoreState replayed(0);

@@ -1,5 +1,7 @@
 #include "broker/storage/task_block.h"
 
+#include <bit>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -27,8 +29,8 @@ std::shared_ptr<const TaskBlock> TwoLanes() {
   rich.run_time = kNow + kMinute;
   rich.expire_time = kNow + 2 * kMinute;
   rich.run_timeout = 7 * kSecond;
-  rich.retry_policy =
-      RetryPolicy{.max_attempts = 3, .initial_backoff = 5, .multiplier = 1.5, .max_backoff = 9, .jitter = 0.25};
+  rich.retry = RetryPolicyChange::To(
+      RetryPolicy{.max_attempts = 3, .initial_backoff = 5, .multiplier = 1.5, .max_backoff = 9, .jitter = 0.25});
   rich.unique_key = "key";
   rich.unique_window = 4 * kSecond;
   rich.result_retention = 0;
@@ -54,7 +56,7 @@ TEST(TaskBlockTest, KeepsWhatWasPutIn) {
   EXPECT_EQ(extras.expire_time, kNow + 2 * kMinute);
   EXPECT_EQ(extras.run_timeout, 7 * kSecond);
   EXPECT_EQ(
-      extras.retry_policy,
+      extras.retry.On(RetryPolicy()),
       (RetryPolicy{.max_attempts = 3, .initial_backoff = 5, .multiplier = 1.5, .max_backoff = 9, .jitter = 0.25}));
   EXPECT_EQ(extras.unique_key, "key");
   EXPECT_EQ(extras.unique_window, 4 * kSecond);
@@ -81,13 +83,13 @@ TEST(TaskBlockTest, ATaskWithAnyOptionIsNotPlain) {
       [](NewTask* task) { task->cost = 2; },
       [](NewTask* task) { task->unique_key = "key"; },
       [](NewTask* task) { task->result_retention = 0; },
-      [](NewTask* task) { task->retry_policy = RetryPolicy(); },
-      [](NewTask* task) { task->retry_change.max_attempts = 1; },
-      [](NewTask* task) { task->retry_change.initial_backoff = 1; },
-      [](NewTask* task) { task->retry_change.multiplier = 1; },
-      [](NewTask* task) { task->retry_change.max_backoff = 1; },
-      [](NewTask* task) { task->retry_change.jitter = 0; },
-      [](NewTask* task) { task->retry_change.backoff = Backoff::kFixed; },
+      [](NewTask* task) { task->retry = RetryPolicyChange::To(RetryPolicy()); },
+      [](NewTask* task) { task->retry.max_attempts = 1; },
+      [](NewTask* task) { task->retry.initial_backoff = 1; },
+      [](NewTask* task) { task->retry.multiplier = 1; },
+      [](NewTask* task) { task->retry.max_backoff = 1; },
+      [](NewTask* task) { task->retry.jitter = 0; },
+      [](NewTask* task) { task->retry.backoff = Backoff::kFixed; },
   };
   for (size_t i = 0; i < options.size(); ++i) {
     NewTask task = Plain("spec");
@@ -103,16 +105,103 @@ TEST(TaskBlockTest, KeepsLivesAndEveryKindOfBackoff) {
     NewTask task = Plain("one");
     task.cost = 3;
     task.life_timeout = 90 * kSecond;
-    task.retry_policy = RetryPolicy{.max_attempts = 3, .backoff = backoff};
+    task.retry = RetryPolicyChange::To(RetryPolicy{.max_attempts = 3, .backoff = backoff});
     builder.Add(entry, task, kNow);
     builder.Add(entry, Plain("two"), kNow);
     const auto block = builder.Finish(BlockId(77), kNow);
     EXPECT_EQ(block->extras(0).cost, 3);
     EXPECT_EQ(block->extras(0).life_timeout, 90 * kSecond);
-    EXPECT_EQ(block->extras(0).retry_policy->backoff, backoff);
+    EXPECT_EQ(block->extras(0).retry.backoff, backoff);
     EXPECT_EQ(block->extras(1).life_timeout, 0);
     EXPECT_EQ(block->spec(1), "two");
   }
+}
+
+// Written by format 3: flags 1 to 1024, one for each term.
+TEST(TaskBlockTest, OldSlotsAreRead) {
+  std::string body;
+  PutVarint(&body, 77);
+  PutSigned(&body, kNow);
+  PutVarint(&body, 1);
+  for (const uint64_t part : {11, 1, 2, 5}) PutVarint(&body, part);  // an entry: lane, queue, type, priority
+  PutVarint(&body, 1);
+  PutVarint(&body, 0);
+  PutVarint(&body, 1 | 2 | 4 | 8 | 16 | 32 | 128 | 256 | 512 | 1'024);
+  PutSigned(&body, kMinute);
+  PutSigned(&body, 2 * kMinute);
+  PutVarint(&body, 7 * kSecond);
+  for (const uint64_t part : {3, 5, 9}) PutVarint(&body, part);
+  for (const double part : {1.5, 0.25}) PutBig64(&body, std::bit_cast<uint64_t>(part));
+  PutBytes(&body, "key");
+  PutVarint(&body, 0);
+  PutVarint(&body, 6 * kSecond);
+  PutVarint(&body, 3);
+  PutVarint(&body, 90 * kSecond);
+  body.push_back(static_cast<char>(Backoff::kLinear));
+  PutVarint(&body, 4);
+  body += "spec";
+  const auto block = TaskBlock::Parse(body);
+  ASSERT_TRUE(block.ok()) << block.status();
+  const SlotExtras& extras = (*block)->extras(0);
+  EXPECT_EQ(extras.run_time, kNow + kMinute);
+  EXPECT_EQ(extras.unique_key, "key");
+  EXPECT_EQ((*block)->spec(0), "spec");
+  TaskTerms terms;
+  terms.expire_time = kNow + 2 * kMinute;
+  terms.run_timeout = 7 * kSecond;
+  terms.retry = {3, 5, 1.5, 9, 0.25, Backoff::kLinear};
+  terms.unique_waiting = true;
+  terms.result_retention = 6 * kSecond;
+  terms.cost = 3;
+  terms.life_timeout = 90 * kSecond;
+  EXPECT_EQ(extras, terms);
+  // Written again, as a block is when what is finished is dropped.
+  const auto again = TaskBlock::Parse((*block)->Compact([](uint32_t) { return false; }));
+  ASSERT_TRUE(again.ok());
+  EXPECT_EQ((*again)->extras(0), terms);
+  EXPECT_EQ((*again)->extras(0).run_time, kNow + kMinute);
+}
+
+template <class Value>
+Value One(const Value&) {
+  return static_cast<Value>(1);
+}
+template <class Value>
+std::optional<Value> One(const std::optional<Value>&) {
+  return static_cast<Value>(1);
+}
+
+TEST(TaskTermsTest, EveryTermIsStored) {
+  TaskTerms terms;
+  uint64_t last = 0;
+  // One after the other, so that none can stand for another.
+  VisitTerms(
+      [&](uint64_t number, auto& value, const auto& plain) {
+        EXPECT_GT(number, last);
+        last = number;
+        value = One(value);
+        EXPECT_EQ(value != plain, &value != static_cast<void*>(&terms.cost)) << number;
+        std::string stored;
+        EncodeTerms(terms, &stored);
+        TaskTerms read;
+        EXPECT_TRUE(DecodeTerms(stored, &read));
+        EXPECT_EQ(read, terms) << number;
+      },
+      terms, static_cast<const TaskTerms&>(TaskTerms()));
+  std::string stored;
+  EncodeTerms(TaskTerms(), &stored);
+  EXPECT_EQ(stored, "") << "a plain task";
+  EncodeTerms(terms, &stored);
+  for (size_t size = 1; size < stored.size(); size += 2) {
+    TaskTerms read;
+    EXPECT_FALSE(DecodeTerms(stored.substr(0, size), &read)) << size;
+  }
+  // Of a later version.
+  PutVarint(&stored, 1'000);
+  PutVarint(&stored, 5);
+  TaskTerms read;
+  EXPECT_TRUE(DecodeTerms(stored, &read));
+  EXPECT_EQ(read, terms);
 }
 
 TEST(TaskBlockTest, APartIsWhatOneEntryHas) {
@@ -139,6 +228,23 @@ TEST(TaskBlockTest, APartIsWhatOneEntryHas) {
       EXPECT_TRUE(absl::IsDataLoss(TaskBlock::ParsePart(bytes.substr(0, size)).status())) << size;
     }
   }
+}
+
+TEST(TaskBlockTest, ARestKnowsWhatIsNotFinishedAndOutlivesItsBlock) {
+  auto rest = TwoLanes()->Rest([](uint32_t slot) { return slot == 0; });
+  EXPECT_FALSE(rest->Knows(0));
+  EXPECT_EQ(rest->slot_count(), 4u);
+  EXPECT_EQ(rest->FreshSlots(0), TwoLanes()->FreshSlots(0)) << "positions of lanes count in them";
+  const auto second = rest->Rest([](uint32_t slot) { return slot != 1; });
+  EXPECT_TRUE(second->FreshSlots(0).empty());
+  EXPECT_EQ(second->lane_of(1).lane, LaneId(12));
+  EXPECT_EQ(second->spec(1), "two");
+  rest = rest->Rest([](uint32_t slot) { return slot == 1; });
+  EXPECT_TRUE(rest->Knows(2));
+  EXPECT_EQ(rest->spec(2), "three");
+  EXPECT_EQ(rest->extras(2).unique_key, "key");
+  EXPECT_EQ(rest->extras(2).run_time, kNow + kMinute);
+  EXPECT_EQ(rest->Rest([](uint32_t) { return true; }), nullptr);
 }
 
 TEST(TaskBlockTest, FreshSlotsAreThoseThatAreNotScheduled) {

@@ -1,4 +1,4 @@
-#include "broker/core/throttles.h"
+#include "broker/core/admin/throttles.h"
 
 #include <algorithm>
 #include <cmath>

@@ -1,4 +1,4 @@
-#include "broker/core/timers.h"
+#include "broker/core/tasks/timers.h"
 
 #include <map>
 #include <random>
@@ -28,7 +28,7 @@ class TimersTest : public ::testing::Test {
   }
   int StoredTimers() {
     int count = 0;
-    EXPECT_TRUE(store_.Scan(Family::kIndex, "", "", [&](auto, auto) { return ++count > 0; }).ok());
+    EXPECT_TRUE(context_.commit.Scan(Family::kIndex, "", "", [&](auto, auto) { return ++count > 0; }).ok());
     return count;
   }
   static TaskId Task(uint64_t block, uint32_t slot = 0) { return TaskId(0, block, slot); }
@@ -100,6 +100,41 @@ TEST_F(TimersTest, ManyRunsAreAdvancedInBoundedSteps) {
   EXPECT_GE(steps, 3);
   EXPECT_EQ(queue_->counters.available, 3'000u);
   EXPECT_EQ(lane_->timed_due(), 3'000u);
+}
+
+TEST_F(TimersTest, WhatIsCutFromARunIsNotFoundInIt) {
+  timers_.Add(lane_, 9'000, Task(1), 5, TimerKind::kScheduled);
+  Commit();
+  for (const uint32_t slot : {2u, 0u, 4u, 4u}) timers_.CutFromRun(lane_->id, 9'000, Task(1, slot));
+  std::map<TaskId, uint32_t> runs;
+  EXPECT_TRUE(context_.commit
+                  .Scan(Family::kIndex, "", "",
+                        [&](std::string_view key, std::string_view value) {
+                          TimerKind kind = TimerKind::kReturned;
+                          EXPECT_TRUE(
+                              DecodeTimer(OpenValue(key, value).value(), &runs[ParseTimerKey(key).task], &kind));
+                          EXPECT_EQ(kind, TimerKind::kScheduled);
+                          return true;
+                        })
+                  .ok());
+  EXPECT_EQ(runs, (std::map<TaskId, uint32_t>{{Task(1, 1), 1}, {Task(1, 3), 1}}));
+}
+
+TEST_F(TimersTest, YoungSettledAndStoredTimersComeInOneOrder) {
+  timers_.Add(lane_, 3'000, Task(2), 1, TimerKind::kRetryable);
+  const auto settled = [&](Family, std::string_view key) { timers_.NoteStored(ParseTimerKey(key)); };
+  ASSERT_TRUE(context_.commit.SettleOld(0, context_.state.young().next_number(), 10, settled));
+  timers_.Add(lane_, 2'000, Task(1), 1, TimerKind::kRetryable);
+  timers_.Add(lane_, 4'000, Task(3), 1, TimerKind::kRetryable);
+  for (uint64_t block = 1; block <= 4; ++block) {
+    Commit();
+    context_.now.wall = timers_.next_wake();
+    timers_.Advance();
+    ASSERT_TRUE(timers_.Peek(lane_));
+    EXPECT_EQ(timers_.Peek(lane_)->position.task, Task(block));
+    timers_.Take(lane_);
+    if (block == 3) timers_.Add(lane_, kMinute, Task(4), 1, TimerKind::kRetryable);
+  }
 }
 
 TEST_F(TimersTest, DroppedLanesWakeNobody) {

@@ -10,6 +10,6 @@ penstock_test(engine_parts_test
 # The slot is the server's, which needs gRPC; by itself it does not.
 penstock_test(engine_test
   SOURCES engine_fixture.cc engine_failure_test.cc engine_slot_test.cc engine_stop_test.cc engine_test.cc
-          ${PROJECT_SOURCE_DIR}/broker/engine_slot.cc ${engine_support}
+          ${PROJECT_SOURCE_DIR}/broker/server/engine_slot.cc ${engine_support}
   DEPENDS penstock_engine
   LABELS quick tsan)

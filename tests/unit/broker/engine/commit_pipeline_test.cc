@@ -3,6 +3,7 @@
 #include <string>
 #include <thread>
 
+#include "broker/engine/local_log.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/support/effect_recorder.h"
@@ -24,7 +25,7 @@ class CommitPipelineTest : public ::testing::Test {
  protected:
   CommitPipelineTest()
       : pipeline_(
-            store_, receiver_, clock_, kNoSeal,
+            log_, receiver_,
             [this](const absl::Status& status) {
               MutexLock lock(mu_);
               failures_.push_back(status);
@@ -75,6 +76,7 @@ class CommitPipelineTest : public ::testing::Test {
   CondVar failed_;
   std::vector<absl::Status> failures_ ABSL_GUARDED_BY(mu_);
   std::vector<size_t> idle_commits_ ABSL_GUARDED_BY(mu_);  // that the store had whenever the pipeline became idle
+  LocalLog log_{{.seal_after = kNoSeal}, store_, clock_};
   CommitPipeline pipeline_;
 };
 
@@ -207,7 +209,7 @@ TEST_F(CommitPipelineTest, StopIsSafeTwiceAndWithoutStart) {
   pipeline_.Stop();
   pipeline_.Stop();
   CommitPipeline other(
-      store_, receiver_, clock_, kNoSeal, [](const absl::Status&) {}, [] {});
+      log_, receiver_, [](const absl::Status&) {}, [] {});
   other.Start();
   other.Stop();
   other.Stop();
@@ -290,8 +292,9 @@ TEST_F(CommitPipelineTest, FiguresCountCommitsSyncsBytesAndTheTimeTheyTook) {
 }
 
 TEST_F(CommitPipelineTest, WithNothingElseToWriteTheLastCommitIsSealedOnce) {
+  LocalLog log({.seal_after = absl::Milliseconds(1)}, store_, clock_);
   CommitPipeline sealing(
-      store_, receiver_, clock_, absl::Milliseconds(1), [](const absl::Status&) {}, [] {});
+      log, receiver_, [](const absl::Status&) {}, [] {});
   sealing.Start();
   sealing.Submit(Batch(1));
   store_.AwaitSyncs(2);
@@ -303,8 +306,9 @@ TEST_F(CommitPipelineTest, WithNothingElseToWriteTheLastCommitIsSealedOnce) {
 }
 
 TEST_F(CommitPipelineTest, RelaxedCommitIsSyncedAndThenSealed) {
+  LocalLog log({.seal_after = absl::Milliseconds(1)}, store_, clock_);
   CommitPipeline sealing(
-      store_, receiver_, clock_, absl::Milliseconds(1), [](const absl::Status&) {}, [] {});
+      log, receiver_, [](const absl::Status&) {}, [] {});
   sealing.Start();
   sealing.Submit(Batch(1, Durability::kRelaxed));
   store_.AwaitSyncs(2);

@@ -1,4 +1,4 @@
-#include "broker/engine_slot.h"
+#include "broker/server/engine_slot.h"
 
 #include <memory>
 #include <string>

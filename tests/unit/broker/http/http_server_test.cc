@@ -5,15 +5,13 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <atomic>
+#include <functional>
 #include <memory>
 #include <string>
 #include <thread>
 #include <utility>
 #include <vector>
 
-#include "broker/http/broker_metrics.h"
-#include "broker/http/metrics_text.h"
 #include "common/mutex.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -30,9 +28,9 @@ using ::testing::StartsWith;
 // As much as the server takes of one without an answer; more, and the client would be reset while it sends.
 constexpr size_t kEndlessHead = 20'000;
 
-class SetHealth : public HealthSource {
+class SetHealth {
  public:
-  Health GetHealth() const override {
+  Health GetHealth() const {
     MutexLock lock(mu_);
     return health_;
   }
@@ -70,10 +68,10 @@ class HttpServerTest : public ::testing::Test {
  protected:
   void StartServer(HttpOptions options = {}) {
     options.address = "127.0.0.1:0";
-    server_ = std::make_unique<HttpServer>(options, health_,
-                                           std::vector<std::weak_ptr<prometheus::Collectable>>{metrics_, gone_});
-    const absl::Status status = server_->Start();
-    ASSERT_TRUE(status.ok()) << status;
+    auto server = HttpServer::Start(
+        options, [this] { return health_.GetHealth(); }, metrics_);
+    ASSERT_TRUE(server.ok()) << server.status();
+    server_ = *std::move(server);
   }
   // The whole answer to these bytes, after which the connection is to end.
   std::string Ask(std::string_view request) const {
@@ -84,12 +82,7 @@ class HttpServerTest : public ::testing::Test {
   std::string Get(const std::string& path) const { return testing::HttpGet(server_->port(), path); }
 
   SetHealth health_;
-  std::shared_ptr<prometheus::Collectable> metrics_ = std::make_shared<BrokerMetrics>([] {
-    MetricsSnapshot snapshot;
-    snapshot.version = "9.9.9";
-    return snapshot;
-  });
-  std::weak_ptr<prometheus::Collectable> gone_ = std::make_shared<BrokerMetrics>([] { return MetricsSnapshot(); });
+  std::function<std::string()> metrics_ = [] { return "penstock_build_info 1\n"; };
   std::unique_ptr<HttpServer> server_;
 };
 
@@ -105,7 +98,7 @@ TEST_F(HttpServerTest, MetricsAreServedAsPrometheusText) {
   const std::string answer = Get("/metrics?of=all");
   EXPECT_THAT(answer, StartsWith("HTTP/1.1 200 OK\r\n"));
   EXPECT_THAT(answer, HasSubstr("\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\n"));
-  EXPECT_THAT(answer, HasSubstr("penstock_build_info{version=\"9.9.9\"} 1\n"));
+  EXPECT_THAT(answer, ::testing::EndsWith("\r\n\r\npenstock_build_info 1\n"));
 }
 
 TEST_F(HttpServerTest, ProbesFollowHealthAndSayWhy) {
@@ -223,31 +216,23 @@ TEST_F(HttpServerTest, ProbesAreAnsweredWhereThousandsOfFilesAreOpen) {
   setrlimit(RLIMIT_NOFILE, &before);
 }
 
-TEST_F(HttpServerTest, StopEndsOpenConnectionsAndIsSafeTwice) {
+TEST_F(HttpServerTest, ItsEndEndsOpenConnections) {
   StartServer({.connections_max = 2, .idle_time = absl::Hours(1)});
   const RawConnection silent(server_->port());
   const RawConnection begun(server_->port());
   begun.Send("GET /");
-  server_->Stop();
-  server_->Stop();
+  server_.reset();
   EXPECT_EQ(silent.ReadToEnd(), "");
   EXPECT_EQ(begun.ReadToEnd(), "");
-}
-
-TEST_F(HttpServerTest, StopWithoutStartIsHarmless) {
-  HttpServer server({.address = "127.0.0.1:0"}, health_, {});
-  server.Stop();
 }
 
 TEST_F(HttpServerTest, TakenPortAndBadAddressAreNamed) {
   StartServer();
   const std::string taken = "127.0.0.1:" + std::to_string(server_->port());
-  HttpServer second({.address = taken}, health_, {});
-  const absl::Status status = second.Start();
+  const absl::Status status = HttpServer::Start({.address = taken}, {}, {}).status();
   EXPECT_EQ(status.code(), absl::StatusCode::kUnavailable);
   EXPECT_THAT(std::string(status.message()), AllOf(HasSubstr(taken), HasSubstr("Address already in use")));
-  HttpServer third({.address = "nonsense"}, health_, {});
-  EXPECT_EQ(third.Start().code(), absl::StatusCode::kInvalidArgument);
+  EXPECT_TRUE(absl::IsInvalidArgument(HttpServer::Start({.address = "nonsense"}, {}, {}).status()));
 }
 
 TEST_F(HttpServerTest, ManyClientsAreAnsweredAtATime) {
@@ -263,48 +248,41 @@ TEST_F(HttpServerTest, ManyClientsAreAnsweredAtATime) {
   EXPECT_THAT(answered, ::testing::Each(20));
 }
 
-TEST(MetricsTextTest, OneTextAnswersAllWhoAskedBeforeItWasBegun) {
+TEST_F(HttpServerTest, OneTextAnswersAllWhoAskedBeforeItWasBegun) {
   Mutex mu;
   CondVar changed;
-  int begun = 0, may_end = 0, made = 0;
-  MetricsText texts(
-      [&] {
-        MutexLock lock(mu);
-        const int number = ++begun;
-        changed.SignalAll();
-        while (may_end < number) changed.Wait(mu);
-        return std::to_string(number);
-      },
-      [&] {
-        MutexLock lock(mu);
-        ++made;
-        changed.SignalAll();
-      });
-  const auto await = [&](const int& value, int wanted) {
+  int begun = 0, may_end = 0;
+  metrics_ = [&] {
     MutexLock lock(mu);
-    while (value < wanted) changed.Wait(mu);
+    const int number = ++begun;
+    changed.SignalAll();
+    while (may_end < number) changed.Wait(mu);
+    return std::to_string(number);
   };
   const auto let = [&](int number) {
     MutexLock lock(mu);
     may_end = number;
     changed.SignalAll();
   };
-  texts.Start();
-  const uint64_t first = texts.Ask();
-  await(begun, 1);
+  StartServer();
+  const std::string scrape = "GET /metrics HTTP/1.0\r\n\r\n";
+  const RawConnection first(server_->port());
+  first.Send(scrape);
+  {
+    MutexLock lock(mu);
+    while (begun < 1) changed.Wait(mu);
+  }
   // What is being made may not have what is true now.
-  const uint64_t second = texts.Ask();
-  EXPECT_EQ(texts.Ask(), second);
-  EXPECT_EQ(texts.Get(first), nullptr);
+  const RawConnection second(server_->port()), third(server_->port());
+  second.Send(scrape);
+  third.Send(scrape);
+  // The server has read both: it takes what came before the first of these in one turn at the latest.
+  for (int i = 0; i < 2; ++i) EXPECT_THAT(Get("/healthz"), Says(200, "live\n"));
   let(1);
-  await(made, 1);
-  EXPECT_EQ(*texts.Get(first), "1");
-  EXPECT_EQ(texts.Get(second), nullptr);
+  EXPECT_THAT(first.ReadToEnd(), Says(200, "1"));
   let(2);
-  await(made, 2);
-  EXPECT_EQ(*texts.Get(second), "2");
-  texts.Stop();
-  EXPECT_EQ(begun, 2);
+  EXPECT_THAT(second.ReadToEnd(), Says(200, "2"));
+  EXPECT_THAT(third.ReadToEnd(), Says(200, "2"));
 }
 
 }  // namespace

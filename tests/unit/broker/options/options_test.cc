@@ -1,4 +1,4 @@
-#include "broker/options.h"
+#include "broker/options/options.h"
 
 #include <unistd.h>
 
@@ -69,7 +69,7 @@ TEST(BrokerOptionsTest, CommentedFileIsUpToDateAndEqualsTheDefaults) {
   set.ReadYaml(*root, "", &errors);
   EXPECT_THAT(errors.ToString(), IsEmpty());
   for (const Option& option : set.options()) {
-    EXPECT_EQ(option.origin().source, OptionSource::kFile) << option.about().path << " is missing";
+    EXPECT_NE(option.origin(), Option::kDefault) << option.about().path << " is missing";
     EXPECT_EQ(option.Text(), option.default_text()) << option.about().path;
   }
 }
@@ -100,10 +100,11 @@ TEST(BrokerOptionsTest, TlsLetsOtherMachinesIn) {
 }
 
 TEST(BrokerOptionsTest, HalfOfTlsIsNamed) {
-  EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.tls.cert = "/nonexistent.pem"; }),
+  EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.tls.certificate_file = "/nonexistent.pem"; }),
               AllOf(HasSubstr("tls.key: is missing"), HasSubstr("tls.cert: '/nonexistent.pem' cannot be read")));
-  EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.tls.key = "/nonexistent.pem"; }), HasSubstr("tls.cert: is missing"));
-  EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.tls.client_ca = "/nonexistent.pem"; }),
+  EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.tls.key_file = "/nonexistent.pem"; }),
+              HasSubstr("tls.cert: is missing"));
+  EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.tls.client_ca_file = "/nonexistent.pem"; }),
               HasSubstr("tls.client_ca: has no effect"));
 }
 
@@ -120,17 +121,17 @@ TEST(BrokerOptionsTest, ContradictionsAreAllNamed) {
   const std::string problems = ProblemsOf([](BrokerOptions& o) {
     o.data_dir = "";
     o.log.level = "loud";
-    o.sessions.lease_default = absl::Hours(2);
-    o.sessions.lease_max = absl::Hours(1);
-    o.sessions.grace = absl::Hours(3);
-    o.retry.initial_backoff = absl::Hours(2);
-    o.retry.backoff = RetryBackoff::kFixed;
-    o.retry.multiplier = 3;
-    o.limits.payload = 8 << 20;
-    o.limits.log_line = 64 << 10;
-    o.limits.log_bytes_per_task = 1 << 10;
-    o.limits.mailbox = 1 << 20;
-    o.limits.memory = 128 << 20;
+    o.core.lease = 2 * kHour;
+    o.api.lease_max = kHour;
+    o.core.session_grace = 3 * kHour;
+    o.core.queue_defaults.retry_policy.initial_backoff = 2 * kHour;
+    o.core.queue_defaults.retry_policy.backoff = Backoff::kFixed;
+    o.core.queue_defaults.retry_policy.multiplier = 3;
+    o.api.payload = 8 << 20;
+    o.api.log_line = 64 << 10;
+    o.core.max_log_bytes_per_task = 1 << 10;
+    o.mailbox.bytes = 1 << 20;
+    o.grpc.memory_max = 128 << 20;
   });
   EXPECT_THAT(problems, HasSubstr("data_dir: is empty"));
   EXPECT_THAT(problems, HasSubstr("log.level: log level: 'loud'"));
@@ -148,13 +149,13 @@ TEST(BrokerOptionsTest, ReflectionFollowsTheAddressUnlessItIsSet) {
   BrokerOptions options;
   options.grpc.address = "0.0.0.0:7420";
   EXPECT_FALSE(options.ServesReflection());
-  options.grpc.reflection = Reflection::kOn;
+  options.grpc_reflection = true;
   EXPECT_TRUE(options.ServesReflection());
 }
 
 TEST(BrokerOptionsTest, LimitsAreListedWithValueAndDefault) {
   BrokerOptions options;
-  options.limits.payload = 2 << 20;
+  options.api.payload = 2 << 20;
   const std::vector<LimitInfo> limits = ListLimits(options);
   EXPECT_GE(limits.size(), 25u);
   bool found = false;

@@ -1,26 +1,11 @@
-add_library(penstock_fake_door STATIC ${PROJECT_SOURCE_DIR}/tests/support/fake_door.cc)
-target_include_directories(penstock_fake_door PUBLIC ${PROJECT_SOURCE_DIR})
-target_link_libraries(penstock_fake_door PUBLIC penstock_common penstock_storage penstock_status_details
-                                         PRIVATE penstock_options)
-
-penstock_test(rpc_convert_test
-  SOURCES convert_test.cc convert_queue_test.cc convert_throttle_test.cc convert_update_test.cc convert_worker_test.cc
-          delivery_wire_test.cc
-  DEPENDS penstock_rpc
-  LABELS quick)
-
 penstock_test(rpc_test
-  SOURCES admin_service_test.cc backup_calls_test.cc edge_parts_test.cc task_reader_test.cc task_service_test.cc work_stream_test.cc
+  SOURCES admin_service_test.cc backup_calls_test.cc edge_parts_test.cc task_reader_test.cc task_service_test.cc
+          work_stream_test.cc
   DEPENDS penstock_rpc penstock_fake_door penstock_storage penstock_records
   LABELS quick)
 
-penstock_test(rpc_server_test
-  SOURCES connection_guard_test.cc grpc_process_test.cc grpc_server_test.cc listener_test.cc unfinished_budget_test.cc ${PROJECT_SOURCE_DIR}/tests/support/tcp_client.cc
-  DEPENDS penstock_rpc
-  LABELS quick)
-
 penstock_test(rpc_schedule_test
-  SOURCES convert_schedule_test.cc schedule_service_test.cc
+  SOURCES schedule_service_test.cc
   DEPENDS penstock_rpc penstock_fake_door penstock_storage penstock_records
   LABELS quick)
 
@@ -29,9 +14,9 @@ penstock_test(rpc_subscribe_test
   DEPENDS penstock_rpc penstock_fake_door penstock_storage penstock_records
   LABELS quick)
 
-penstock_test(rpc_bulk_test
-  SOURCES bulk_core_test.cc bulk_jobs_test.cc task_filter_test.cc where_test.cc ${PROJECT_SOURCE_DIR}/tests/fuzz/where_fuzz.cc
-  DEPENDS penstock_rpc penstock_fake_door penstock_storage penstock_records
+penstock_test(rpc_server_test
+  SOURCES connection_guard_test.cc grpc_process_test.cc grpc_server_test.cc listener_test.cc unfinished_budget_test.cc ${PROJECT_SOURCE_DIR}/tests/support/tcp_client.cc
+  DEPENDS penstock_rpc
   LABELS quick)
 
 add_test(NAME proto_comments_test

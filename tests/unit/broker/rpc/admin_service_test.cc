@@ -3,8 +3,8 @@
 #include <string>
 #include <vector>
 
-#include "broker/rpc/convert_queue.h"
-#include "broker/rpc/page_token.h"
+#include "broker/api/convert_queue.h"
+#include "broker/api/page_token.h"
 #include "common/status_grpc.h"
 #include "gtest/gtest.h"
 #include "penstock/v1/admin_service.grpc.pb.h"
@@ -135,10 +135,10 @@ TEST_F(AdminServiceTest, WhatIsWrongIsAmongTheFewThatStatusReturns) {
 }
 
 TEST_F(AdminServiceTest, RatesComeFromSamples) {
-  edge_->SampleRates();
+  edge_->api.SampleRates();
   clock.Advance(absl::Seconds(2));
   status_.queues[0].counters.enqueued_total = 100;
-  edge_->SampleRates();
+  edge_->api.SampleRates();
   v1::GetQueueRequest request;
   request.set_name("a");
   v1::GetQueueResponse response;

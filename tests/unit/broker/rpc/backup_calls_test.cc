@@ -3,8 +3,7 @@
 #include <deque>
 #include <functional>
 
-#include "broker/rpc/backup_door.h"
-#include "broker/rpc/rpc_edge.h"
+#include "broker/api/backup_door.h"
 #include "gmock/gmock.h"
 #include "penstock/v1/admin_service.grpc.pb.h"
 #include "tests/unit/broker/rpc/edge_fixture.h"
@@ -58,17 +57,12 @@ class FakeBackupDoor final : public BackupDoor {
 class BackupCallsTest : public ::testing::Test {
  protected:
   BackupCallsTest() { Start(&backups_); }
-  ~BackupCallsTest() override { edge_->Stop(absl::ZeroDuration()); }
 
   void Start(BackupDoor* backups) {
-    RpcEdge::Options options;
-    options.server.address = "127.0.0.1:0";
+    ApiOptions options;
     options.backups = backups;
-    auto edge = RpcEdge::Start(std::move(options), door_, tickets_, facts_, clock_);
-    ASSERT_TRUE(edge.ok()) << edge.status();
-    edge_ = *std::move(edge);
-    stub_ = v1::AdminService::NewStub(
-        grpc::CreateChannel(fmt::format("127.0.0.1:{}", edge_->port()), grpc::InsecureChannelCredentials()));
+    edge_ = std::make_unique<ServedApi>(std::move(options), door_, tickets_, facts_, clock_);
+    stub_ = v1::AdminService::NewStub(edge_->Connect());
   }
 
   // All answers of a CreateBackup.
@@ -84,7 +78,7 @@ class BackupCallsTest : public ::testing::Test {
   FixedFacts facts_;
   ManualClock clock_;
   FakeBackupDoor backups_;
-  std::unique_ptr<RpcEdge> edge_;
+  std::unique_ptr<ServedApi> edge_;
   std::unique_ptr<v1::AdminService::Stub> stub_;
 };
 

@@ -1,4 +1,4 @@
-#include "broker/rpc/connection_guard.h"
+#include "broker/rpc/guard/connection_guard.h"
 
 #include <map>
 #include <vector>

@@ -6,8 +6,8 @@
 #include <thread>
 #include <utility>
 
-#include "broker/rpc/rpc_edge.h"
-#include "broker/rpc/ticket_table.h"
+#include "broker/api/ticket_table.h"
+#include "broker/rpc/services.h"
 #include "broker/storage/memory_store.h"
 #include "common/clock.h"
 #include "fmt/format.h"
@@ -26,18 +26,44 @@ class FixedFacts : public BrokerFacts {
   BrokerFigures figures;
 };
 
-// The gRPC edge on a free port of this machine, in front of a FakeDoor.
+// The API over gRPC on a free port of this machine.
+class ServedApi {
+ public:
+  ServedApi(ApiOptions options, CommandDoor& door, TicketTable& tickets, const BrokerFacts& facts, const Clock& clock)
+      : api(std::move(options), door, tickets, facts, clock) {
+    api.EnterEngine();
+    GrpcServerOptions grpc_options;
+    grpc_options.address = "127.0.0.1:0";
+    auto edge = ServeApi(grpc_options, api);
+    EXPECT_TRUE(edge.ok()) << edge.status();
+    edge_ = *std::move(edge);
+  }
+  ~ServedApi() { Stop(absl::ZeroDuration()); }
+
+  std::shared_ptr<grpc::Channel> Connect() const {
+    return grpc::CreateChannel(fmt::format("127.0.0.1:{}", edge_->port()), grpc::InsecureChannelCredentials());
+  }
+  void Stop(absl::Duration grace) {
+    api.StopCalls();
+    edge_->Stop(grace);
+    api.StopReads();
+  }
+
+  Api api;
+
+ private:
+  std::shared_ptr<GrpcServer> edge_;
+};
+
+// One in front of a FakeDoor.
 class EdgeFixture : public ::testing::Test {
  protected:
   EdgeFixture() {
-    RpcEdge::Options options;
-    options.server.address = "127.0.0.1:0";
+    ApiOptions options;
     options.limit_infos = {{"limits.payload", "1 MiB", "1 MiB", "Largest payload."}};
     options.version = "1.2.3";
-    auto edge = RpcEdge::Start(std::move(options), door, tickets, facts, clock);
-    EXPECT_TRUE(edge.ok()) << edge.status();
-    edge_ = *std::move(edge);
-    channel = grpc::CreateChannel(fmt::format("127.0.0.1:{}", edge_->port()), grpc::InsecureChannelCredentials());
+    edge_ = std::make_unique<ServedApi>(std::move(options), door, tickets, facts, clock);
+    channel = edge_->Connect();
     door.SetStore(&store);
   }
   ~EdgeFixture() override {
@@ -57,7 +83,7 @@ class EdgeFixture : public ::testing::Test {
   MemoryStore store;
   FixedFacts facts;
   ManualClock clock;
-  std::unique_ptr<RpcEdge> edge_;
+  std::unique_ptr<ServedApi> edge_;
   std::shared_ptr<grpc::Channel> channel;
 
  private:

@@ -7,13 +7,13 @@
 #include <utility>
 #include <vector>
 
-#include "broker/rpc/command_poster.h"
-#include "broker/rpc/open_calls.h"
-#include "broker/rpc/page_token.h"
-#include "broker/rpc/rate_meter.h"
-#include "broker/rpc/read_pool.h"
-#include "broker/rpc/status_feed.h"
-#include "broker/rpc/ticket_table.h"
+#include "broker/api/command_poster.h"
+#include "broker/api/open_calls.h"
+#include "broker/api/page_token.h"
+#include "broker/api/rate_meter.h"
+#include "broker/api/read_pool.h"
+#include "broker/api/status_feed.h"
+#include "broker/api/ticket_table.h"
 #include "broker/rpc/work_stream_outbox.h"
 #include "common/status_details.h"
 #include "gtest/gtest.h"

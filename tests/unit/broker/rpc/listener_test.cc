@@ -1,4 +1,4 @@
-#include "broker/rpc/listener.h"
+#include "broker/rpc/guard/listener.h"
 
 #include <arpa/inet.h>
 #include <netdb.h>

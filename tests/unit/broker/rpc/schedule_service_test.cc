@@ -3,7 +3,7 @@
 #include <utility>
 #include <vector>
 
-#include "broker/core/schedule.h"
+#include "broker/model/schedule.h"
 #include "common/status_details.h"
 #include "common/status_grpc.h"
 #include "gtest/gtest.h"

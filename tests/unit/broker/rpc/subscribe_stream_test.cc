@@ -1,7 +1,5 @@
 // SubscribeTasks at the edge: what finishes is told, many to a message; what a slow reader cannot take is counted.
 
-#include "broker/rpc/subscribe_stream.h"
-
 #include <memory>
 #include <string>
 #include <utility>

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "broker/core/lane_head.h"
+#include "broker/core/state/lane_head.h"
 #include "broker/storage/history.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/records.h"
@@ -79,7 +79,7 @@ class TaskReaderTest : public EdgeFixture {
       NewTask task;
       task.spec = bytes;
       if (slot == 2) task.run_time = now_ + kHour;
-      if (slot == 3) task.retry_policy = RetryPolicy{.max_attempts = 4};
+      if (slot == 3) task.retry = RetryPolicyChange::To(RetryPolicy{.max_attempts = 4});
       if (slot == 3) task.run_timeout = 9 * kSecond;
       builder.Add(entry, task, now_ - kHour);
     }

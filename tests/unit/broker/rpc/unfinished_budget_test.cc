@@ -1,4 +1,4 @@
-#include "broker/rpc/unfinished_budget.h"
+#include "broker/rpc/guard/unfinished_budget.h"
 
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"

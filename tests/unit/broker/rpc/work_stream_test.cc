@@ -345,7 +345,7 @@ TEST_F(WorkStreamTest, StoppingBrokerLeavesTheSessionToBeResumed) {
 TEST_F(WorkStreamTest, StreamsOfAFailedEngineEndAndNewOnesBegin) {
   Connect();
   door.SetRefusal(absl::UnavailableError("the storage failed"));
-  edge_->LeaveEngine();
+  edge_->api.LeaveEngine();
   EXPECT_EQ(stream_->Finish().error_code(), grpc::StatusCode::UNAVAILABLE);
   door.SetRefusal(absl::OkStatus());
   grpc::ClientContext second;

@@ -1,5 +1,6 @@
 penstock_test(storage_test
   SOURCES applied_test.cc commit_batch_test.cc envelope_test.cc memory_store_test.cc reclaim_plan_test.cc
+          ${PROJECT_SOURCE_DIR}/tests/support/gated_store.cc
   DEPENDS penstock_storage
   LABELS quick tsan)
 

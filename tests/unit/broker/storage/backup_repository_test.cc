@@ -1,12 +1,12 @@
-#include "broker/storage/backup_repository.h"
+#include "broker/storage/disk/backup_repository.h"
 
 #include <sys/stat.h>
 
 #include <filesystem>
 #include <map>
 
-#include "broker/storage/log_archive.h"
-#include "broker/storage/rocksdb_store.h"
+#include "broker/storage/disk/log_archive.h"
+#include "broker/storage/disk/rocksdb_store.h"
 #include "fmt/format.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"

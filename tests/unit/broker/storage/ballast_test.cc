@@ -1,4 +1,4 @@
-#include "broker/storage/ballast.h"
+#include "broker/storage/disk/ballast.h"
 
 #include <sys/stat.h>
 #include <unistd.h>

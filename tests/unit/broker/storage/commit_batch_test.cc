@@ -10,11 +10,11 @@ namespace {
 
 std::string Render(const CommitBatch& batch) {
   std::string text;
-  const absl::Status status = batch.ForEach([&](const CommitBatch::Operation& operation) {
+  batch.ForEach([&](const CommitBatch::Operation& operation) {
     text += fmt::format("{} {} {} [{}]\n", static_cast<int>(operation.kind), static_cast<int>(operation.family),
                         operation.key, operation.value);
   });
-  return status.ok() ? text : status.ToString();
+  return text;
 }
 
 TEST(CommitBatchTest, OperationsAreVisitedInOrder) {
@@ -34,7 +34,7 @@ TEST(CommitBatchTest, OperationsAreVisitedInOrder) {
             "4 2 a [b]\n");
 }
 
-// A replicated log depends on it.
+// The chain of hashes depends on it.
 TEST(CommitBatchTest, EncodingIsFixed) {
   CommitBatch batch;
   batch.Put(Family::kTasks, "k", "value");

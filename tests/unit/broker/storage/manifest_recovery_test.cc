@@ -1,7 +1,7 @@
 // What damage to RocksDB's MANIFEST does: an unsynced tail is cut, rot is refused. Power cuts that tear it:
 // tests/faults/power_loss_test.cc.
 
-#include "broker/storage/manifest_recovery.h"
+#include "broker/storage/disk/manifest_recovery.h"
 
 #include <filesystem>
 #include <fstream>
@@ -9,7 +9,7 @@
 #include <sstream>
 #include <string>
 
-#include "broker/storage/rocksdb_store.h"
+#include "broker/storage/disk/rocksdb_store.h"
 #include "fmt/format.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"

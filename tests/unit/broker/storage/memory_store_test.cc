@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "gtest/gtest.h"
+#include "tests/support/gated_store.h"
 
 namespace penstock::broker {
 namespace {
@@ -18,39 +19,39 @@ absl::Status Put(Store& store, std::string_view key) {
 
 bool Has(const Store& store, std::string_view key) { return store.Get(Family::kTasks, key).ok(); }
 
-TEST(MemoryStoreTest, FullDiskHeals) {
-  MemoryStore store;
-  store.FailNextCommits(absl::ResourceExhaustedError("full"));
+TEST(GatedStoreTest, FullDiskHeals) {
+  GatedStore store;
+  store.Fail(absl::ResourceExhaustedError("full"));
   EXPECT_TRUE(absl::IsResourceExhausted(Put(store, "a")));
   EXPECT_TRUE(absl::IsResourceExhausted(store.GetHealth().status));
   EXPECT_FALSE(Has(store, "a"));
-  store.FailNextCommits(absl::OkStatus());
+  store.Fail(absl::OkStatus());
   EXPECT_TRUE(Put(store, "a").ok());
   EXPECT_TRUE(Has(store, "a"));
 }
 
-TEST(MemoryStoreTest, OtherFailureLastsUntilReopened) {
-  MemoryStore store;
+TEST(GatedStoreTest, OtherFailureLastsUntilReopened) {
+  GatedStore store;
   ASSERT_TRUE(Put(store, "before").ok());
-  store.FailNextCommits(absl::UnavailableError("broken"));
+  store.Fail(absl::UnavailableError("broken"));
   EXPECT_TRUE(absl::IsUnavailable(Put(store, "a")));
-  store.FailNextCommits(absl::OkStatus());
+  store.Fail(absl::OkStatus());
   EXPECT_TRUE(absl::IsUnavailable(Put(store, "b")));
 
-  const std::unique_ptr<MemoryStore> reopened = store.Reopen();
-  EXPECT_TRUE(Has(*reopened, "before"));
-  EXPECT_FALSE(Has(*reopened, "a"));
-  EXPECT_TRUE(Put(*reopened, "c").ok());
-  EXPECT_TRUE(absl::IsUnavailable(Put(store, "d")));
+  store.Reopen();
+  EXPECT_TRUE(Has(store, "before"));
+  EXPECT_FALSE(Has(store, "a"));
+  EXPECT_TRUE(Put(store, "c").ok());
 }
 
-TEST(MemoryStoreTest, FailedCommitMayHaveBeenApplied) {
-  MemoryStore store;
-  store.FailNextCommits(absl::UnavailableError("broken"), /*keep_first=*/true);
+TEST(GatedStoreTest, FailedCommitMayHaveBeenApplied) {
+  GatedStore store;
+  store.Fail(absl::UnavailableError("broken"), /*keep_first=*/true);
   EXPECT_TRUE(absl::IsUnavailable(Put(store, "a")));
   EXPECT_TRUE(absl::IsUnavailable(Put(store, "b")));
-  EXPECT_TRUE(Has(*store.Reopen(), "a"));
-  EXPECT_FALSE(Has(*store.Reopen(), "b"));
+  store.Reopen();
+  EXPECT_TRUE(Has(store, "a"));
+  EXPECT_FALSE(Has(store, "b"));
 }
 
 TEST(MemoryStoreTest, SnapshotOutlivesTheStore) {

@@ -1,6 +1,6 @@
 // A real RocksDB folder that shrinks by itself. Nothing but the reclaimer's clock moves.
 
-#include "broker/storage/reclaimer.h"
+#include "broker/storage/disk/reclaimer.h"
 
 #include <filesystem>
 #include <memory>

@@ -1,4 +1,4 @@
-#include "broker/storage/rocksdb_diary.h"
+#include "broker/storage/disk/rocksdb_diary.h"
 
 #include <filesystem>
 #include <string>

@@ -1,7 +1,7 @@
 // What only the store on disk does: faults of the disk. What it shares with others:
 // tests/conformance/store_conformance_test.cc.
 
-#include "broker/storage/rocksdb_store.h"
+#include "broker/storage/disk/rocksdb_store.h"
 
 #include <filesystem>
 #include <fstream>

@@ -1,15 +1,14 @@
 // Checking and salvaging databases that were damaged on purpose.
 
-#include "broker/storage/salvage.h"
+#include "broker/storage/disk/salvage.h"
 
 #include <filesystem>
 #include <map>
 #include <random>
 
+#include "broker/storage/disk/rocksdb_store.h"
+#include "broker/storage/disk/storage_check.h"
 #include "broker/storage/memory_store.h"
-#include "broker/storage/read_only_store.h"
-#include "broker/storage/rocksdb_store.h"
-#include "broker/storage/storage_check.h"
 #include "fmt/format.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -111,7 +110,7 @@ TEST_F(SalvageTest, WholeDatabaseIsWholeAndIsNotTouched) {
   EXPECT_EQ(Salvaged(&report), content_);
   EXPECT_THAT(report.damage, IsEmpty());
   EXPECT_EQ(report.log_commits, 20u);
-  const auto store = OpenReadOnlyStore(db(), false, nullptr);
+  const auto store = OpenReadOnlyStore(db(), false);
   ASSERT_TRUE(store.ok()) << store.status();
   EXPECT_EQ(Read(**store), content_);
   EXPECT_EQ((*store)->Commit(CommitBatch(), true).code(), absl::StatusCode::kFailedPrecondition);
@@ -178,7 +177,7 @@ TEST_F(SalvageTest, TornTailIsNoDamage) {
   EXPECT_EQ(check->log, StorageCheck::Log::kTorn);
   EXPECT_GT(check->open.dropped_bytes, 0u);
   EXPECT_THAT(check->damage, IsEmpty());
-  EXPECT_TRUE(OpenReadOnlyStore(db(), false, nullptr).ok());
+  EXPECT_TRUE(OpenReadOnlyStore(db(), false).ok());
   EXPECT_EQ(Fingerprint(db()), before);
 }
 
@@ -189,7 +188,7 @@ TEST_F(SalvageTest, RotInTheLogCostsOneValueNotWhatIsBehind) {
   const auto check = CheckStorage(db());
   ASSERT_TRUE(check.ok()) << check.status();
   EXPECT_EQ(check->log, StorageCheck::Log::kRotten);
-  EXPECT_EQ(OpenReadOnlyStore(db(), false, nullptr).status().code(), absl::StatusCode::kDataLoss);
+  EXPECT_EQ(OpenReadOnlyStore(db(), false).status().code(), absl::StatusCode::kDataLoss);
   SalvageReport report;
   Content salvaged = Salvaged(&report);
   Content expected = content_;

@@ -1,4 +1,4 @@
-#include "broker/storage/scratch_file.h"
+#include "broker/storage/disk/scratch_file.h"
 
 #include <filesystem>
 #include <string>

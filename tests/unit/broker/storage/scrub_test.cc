@@ -1,4 +1,4 @@
-#include "broker/storage/scrub.h"
+#include "broker/storage/disk/scrub.h"
 
 #include <filesystem>
 #include <memory>
@@ -6,8 +6,8 @@
 #include <thread>
 #include <vector>
 
+#include "broker/storage/disk/rocksdb_store.h"
 #include "broker/storage/memory_store.h"
-#include "broker/storage/rocksdb_store.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "rocksdb/db.h"

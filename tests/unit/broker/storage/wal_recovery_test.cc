@@ -1,6 +1,6 @@
 // Power cuts and bit rot, with the real store over a file system that forgets what was not synced.
 
-#include "broker/storage/wal_recovery.h"
+#include "broker/storage/disk/wal_recovery.h"
 
 #include <filesystem>
 #include <fstream>

@@ -1,4 +1,4 @@
-#include "broker/storage/wal_scan.h"
+#include "broker/storage/disk/wal_scan.h"
 
 #include <random>
 #include <string>

@@ -51,13 +51,13 @@ _penstock() {
     fi
     before=''
     case "$command|$word" in
-      *'|-h' | *'|--help' | *'|--version' | *'|--no-headers' | ' enqueue|--stdin-lines' | ' enqueue|--all-or-none' | ' enqueue|--wait' | ' enqueue|--unique-while-waiting' | ' task get|--payload' | ' task result|--wait' | ' queue purge|--yes' | ' queue delete|--yes' | ' queue delete|--force' | ' dead redrive|--all' | ' dead purge|--all' | ' dead purge|--yes' | ' bulk cancel|--dry-run' | ' bulk cancel|--wait' | ' bulk cancel|--detach' | ' bulk cancel|--yes' | ' bulk retry|--dry-run' | ' bulk retry|--wait' | ' bulk retry|--detach' | ' bulk delete|--dry-run' | ' bulk delete|--wait' | ' bulk delete|--detach' | ' bulk delete|--yes' | ' schedule create|--paused' | ' schedule create|--unique-while-waiting' | ' schedule update|--no-end' | ' schedule update|--unique-while-waiting' | ' throttle update|--no-max-running' | ' throttle update|--no-rate' | ' throttle update|--all-queues' | ' throttle update|--all-types' | ' throttle update|--all-groups' | ' throttle update|--all-keys' | ' backup delete|--yes' | ' bench enqueue|--skewed' | ' bench enqueue|--relaxed' | ' bench enqueue|--force' | ' bench drain|--skewed' | ' bench drain|--relaxed' | ' bench drain|--force' | ' bench both|--skewed' | ' bench both|--relaxed' | ' bench both|--force' | ' bench fill|--skewed' | ' bench fill|--relaxed' | ' bench fill|--force' | ' bench idle|--relaxed' | ' bench idle|--force' | ' bench latency|--skewed' | ' bench latency|--relaxed' | ' bench latency|--force') ;;
+      *'|-h' | *'|--help' | *'|--version' | *'|--no-headers' | ' enqueue|--stdin-lines' | ' enqueue|--all-or-none' | ' enqueue|--wait' | ' enqueue|--unique-while-waiting' | ' task get|--payload' | ' task result|--wait' | ' queue purge|--yes' | ' queue delete|--yes' | ' queue delete|--force' | ' dead redrive|--all' | ' dead purge|--all' | ' dead purge|--yes' | ' bulk cancel|--dry-run' | ' bulk cancel|--wait' | ' bulk cancel|--detach' | ' bulk cancel|--yes' | ' bulk retry|--dry-run' | ' bulk retry|--wait' | ' bulk retry|--detach' | ' bulk delete|--dry-run' | ' bulk delete|--wait' | ' bulk delete|--detach' | ' bulk delete|--yes' | ' bulk rerun|--dry-run' | ' bulk rerun|--wait' | ' bulk rerun|--detach' | ' bulk rerun|--yes' | ' schedule create|--paused' | ' schedule create|--unique-while-waiting' | ' schedule update|--no-end' | ' schedule update|--unique-while-waiting' | ' throttle update|--no-max-running' | ' throttle update|--no-rate' | ' throttle update|--all-queues' | ' throttle update|--all-types' | ' throttle update|--all-groups' | ' throttle update|--all-keys' | ' backup delete|--yes' | ' bench enqueue|--skewed' | ' bench enqueue|--relaxed' | ' bench enqueue|--force' | ' bench drain|--skewed' | ' bench drain|--relaxed' | ' bench drain|--force' | ' bench both|--skewed' | ' bench both|--relaxed' | ' bench both|--force' | ' bench fill|--skewed' | ' bench fill|--relaxed' | ' bench fill|--force' | ' bench idle|--relaxed' | ' bench idle|--force' | ' bench latency|--skewed' | ' bench latency|--relaxed' | ' bench latency|--force') ;;
       *'|--endpoint='* | *'|--broker='*) endpoint=(--endpoint "${word#*=}") ;;
       *'|-'*=*) ;;
       *'|-'?*) before=$word ;;
       *)
         case "$command $word" in
-          ' status' | ' top' | ' enqueue' | ' task' | ' task get' | ' task list' | ' task cancel' | ' task retry' | ' task update' | ' task delete' | ' task wait' | ' task result' | ' task tail' | ' task payload' | ' task checkpoint' | ' explain' | ' queue' | ' queue list' | ' queue get' | ' queue watch' | ' queue create' | ' queue update' | ' queue pause' | ' queue resume' | ' queue drain' | ' queue purge' | ' queue delete' | ' dead' | ' dead list' | ' dead show' | ' dead redrive' | ' dead purge' | ' bulk' | ' bulk cancel' | ' bulk retry' | ' bulk delete' | ' bulk list' | ' bulk get' | ' bulk wait' | ' bulk stop' | ' schedule' | ' schedule list' | ' schedule get' | ' schedule create' | ' schedule update' | ' schedule pause' | ' schedule resume' | ' schedule run' | ' schedule delete' | ' schedule preview' | ' throttle' | ' throttle list' | ' throttle get' | ' throttle create' | ' throttle update' | ' throttle delete' | ' key' | ' key list' | ' key release' | ' worker' | ' worker list' | ' worker drain' | ' backup' | ' backup create' | ' backup list' | ' backup verify' | ' backup delete' | ' limits' | ' bench' | ' bench enqueue' | ' bench drain' | ' bench both' | ' bench fill' | ' bench idle' | ' bench latency' | ' completion' | ' version') command+=" $word" ;;
+          ' status' | ' top' | ' enqueue' | ' task' | ' task get' | ' task list' | ' task cancel' | ' task retry' | ' task rerun' | ' task update' | ' task delete' | ' task wait' | ' task result' | ' task tail' | ' task payload' | ' task checkpoint' | ' explain' | ' queue' | ' queue list' | ' queue get' | ' queue watch' | ' queue create' | ' queue update' | ' queue pause' | ' queue resume' | ' queue drain' | ' queue purge' | ' queue delete' | ' dead' | ' dead list' | ' dead show' | ' dead redrive' | ' dead purge' | ' bulk' | ' bulk cancel' | ' bulk retry' | ' bulk delete' | ' bulk rerun' | ' bulk list' | ' bulk get' | ' bulk wait' | ' bulk stop' | ' schedule' | ' schedule list' | ' schedule get' | ' schedule create' | ' schedule update' | ' schedule pause' | ' schedule resume' | ' schedule run' | ' schedule delete' | ' schedule preview' | ' throttle' | ' throttle list' | ' throttle get' | ' throttle create' | ' throttle update' | ' throttle delete' | ' key' | ' key list' | ' key release' | ' worker' | ' worker list' | ' worker drain' | ' backup' | ' backup create' | ' backup list' | ' backup verify' | ' backup delete' | ' limits' | ' bench' | ' bench enqueue' | ' bench drain' | ' bench both' | ' bench fill' | ' bench idle' | ' bench latency' | ' completion' | ' version') command+=" $word" ;;
           *) ((++argument)) ;;
         esac
         ;;
@@ -72,13 +72,14 @@ _penstock() {
     '') rest='=status top enqueue task explain queue dead bulk schedule throttle key worker backup limits bench completion version' ;;
     ' status') options='--watch --max-queues --max-workers' arguments=() ;;
     ' top') options='--every --sort' arguments=() ;;
-    ' enqueue') options='--file --stdin-lines --all-or-none --wait --request-id --delay --run-at --expire-at --expire-in --start-within --priority --run-timeout --life-timeout --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --unique-key --unique-window --unique-while-waiting --on-conflict --key --group --cost --retention --header --worker-label --tag --content-type' arguments=('queue' 'type' '') ;;
-    ' task') options='' rest='=get list cancel retry update delete wait result tail payload checkpoint' ;;
+    ' enqueue') options='--file --stdin-lines --all-or-none --wait --request-id --delay --run-at --expire-at --expire-in --start-within --priority --run-timeout --life-timeout --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --unique-key --unique-window --unique-while-waiting --on-conflict --key --group --cost --retention --keep-input --header --worker-label --tag --content-type' arguments=('queue' 'type' '') ;;
+    ' task') options='' rest='=get list cancel retry rerun update delete wait result tail payload checkpoint' ;;
     ' task get') options='--payload' arguments=('') rest='' ;;
     ' task list') options='--state -q --queue --type --tag --key --group --created-after --created-before --error --where --limit --page-token' arguments=() ;;
     ' task cancel') options='--reason' arguments=('') rest='' ;;
     ' task retry') options='' arguments=('') rest='' ;;
-    ' task update') options='--queue --payload --file --content-type --header --tag --priority --delay --run-at --expire-at --start-within --life-timeout --run-timeout --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --retention --group --cost --worker-label --clear --revision' arguments=('') rest='' ;;
+    ' task rerun') options='' arguments=('') rest='' ;;
+    ' task update') options='--queue --payload --file --delay --run-at --expire-at --start-within --priority --run-timeout --life-timeout --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --group --cost --retention --keep-input --header --worker-label --tag --content-type --clear --revision' arguments=('') rest='' ;;
     ' task delete') options='' arguments=('') rest='' ;;
     ' task wait') options='' arguments=('') rest='' ;;
     ' task result') options='--out --wait' arguments=('') ;;
@@ -90,8 +91,8 @@ _penstock() {
     ' queue list') options='--limit --page-token' arguments=() ;;
     ' queue get') options='' arguments=('queue') ;;
     ' queue watch') options='--type --state' arguments=('queue') ;;
-    ' queue create') options='--durability --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --result-retention --dead-retention --cancelled-retention --run-timeout --dead-key-policy --max-waiting --max-waiting-bytes --overflow-policy --group-weight' arguments=('queue') ;;
-    ' queue update') options='--durability --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --result-retention --dead-retention --cancelled-retention --run-timeout --dead-key-policy --max-waiting --max-waiting-bytes --overflow-policy --group-weight' arguments=('queue') ;;
+    ' queue create') options='--durability --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --result-retention --dead-retention --cancelled-retention --run-timeout --dead-key-policy --max-waiting --max-waiting-bytes --overflow-policy --keep-input --group-weight' arguments=('queue') ;;
+    ' queue update') options='--durability --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --result-retention --dead-retention --cancelled-retention --run-timeout --dead-key-policy --max-waiting --max-waiting-bytes --overflow-policy --keep-input --group-weight' arguments=('queue') ;;
     ' queue pause') options='--type --group --key --for' arguments=('queue') rest='queue' ;;
     ' queue resume') options='--type --group --key' arguments=('queue') rest='queue' ;;
     ' queue drain') options='' arguments=('queue') rest='queue' ;;
@@ -102,10 +103,11 @@ _penstock() {
     ' dead show') options='' arguments=('') rest='' ;;
     ' dead redrive') options='-q --queue --type --tag --key --group --created-after --created-before --error --where --all --limit --rate' arguments=('') rest='' ;;
     ' dead purge') options='-q --queue --type --tag --key --group --created-after --created-before --error --where --all --limit --yes' arguments=() ;;
-    ' bulk') options='' rest='=cancel retry delete list get wait stop' ;;
+    ' bulk') options='' rest='=cancel retry delete rerun list get wait stop' ;;
     ' bulk cancel') options='--state -q --queue --type --tag --key --group --created-after --created-before --error --where --rate --limit --reason --dry-run --wait --detach --yes' arguments=() ;;
     ' bulk retry') options='--state -q --queue --type --tag --key --group --created-after --created-before --error --where --rate --limit --dry-run --wait --detach' arguments=() ;;
     ' bulk delete') options='--state -q --queue --type --tag --key --group --created-after --created-before --error --where --rate --limit --dry-run --wait --detach --yes' arguments=() ;;
+    ' bulk rerun') options='--state -q --queue --type --tag --key --group --created-after --created-before --error --where --rate --limit --dry-run --wait --detach --yes' arguments=() ;;
     ' bulk list') options='' arguments=() ;;
     ' bulk get') options='' arguments=('') rest='' ;;
     ' bulk wait') options='' arguments=('') rest='' ;;
@@ -113,8 +115,8 @@ _penstock() {
     ' schedule') options='' rest='=list get create update pause resume run delete preview' ;;
     ' schedule list') options='--limit --page-token' arguments=() ;;
     ' schedule get') options='' arguments=('schedule') ;;
-    ' schedule create') options='--file --cron --zone --every --start --end --start-within --catch-up --overlap --note --paused --priority --run-timeout --life-timeout --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --unique-key --unique-window --unique-while-waiting --on-conflict --key --group --cost --retention --header --worker-label --tag --content-type' arguments=('schedule' 'queue' 'type' '') ;;
-    ' schedule update') options='--cron --zone --every --start --end --no-end --start-within --catch-up --overlap --note --queue --type --payload --file --priority --run-timeout --life-timeout --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --unique-key --unique-window --unique-while-waiting --on-conflict --key --group --cost --retention --header --worker-label --tag --content-type' arguments=('schedule') ;;
+    ' schedule create') options='--file --cron --zone --every --start --end --start-within --catch-up --overlap --note --paused --priority --run-timeout --life-timeout --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --unique-key --unique-window --unique-while-waiting --on-conflict --key --group --cost --retention --keep-input --header --worker-label --tag --content-type' arguments=('schedule' 'queue' 'type' '') ;;
+    ' schedule update') options='--cron --zone --every --start --end --no-end --start-within --catch-up --overlap --note --queue --type --payload --file --priority --run-timeout --life-timeout --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --unique-key --unique-window --unique-while-waiting --on-conflict --key --group --cost --retention --keep-input --header --worker-label --tag --content-type' arguments=('schedule') ;;
     ' schedule pause') options='' arguments=('schedule') rest='schedule' ;;
     ' schedule resume') options='' arguments=('schedule') rest='schedule' ;;
     ' schedule run') options='' arguments=('schedule') rest='schedule' ;;
@@ -155,7 +157,7 @@ _penstock() {
       ' throttle create|--per' | ' throttle update|--per') _penstock_offer '=all queue type group key' ;;
       ' schedule create|--overlap' | ' schedule update|--overlap') _penstock_offer '=allow skip cancel' ;;
       *'|--color') _penstock_offer '=auto always never' ;;
-      ' queue watch|--state') _penstock_offer '=completed cancelled dead' ;;
+      ' queue watch|--state' | ' bulk rerun|--state') _penstock_offer '=completed cancelled dead' ;;
       ' enqueue|--backoff' | ' task update|--backoff' | ' queue create|--backoff' | ' queue update|--backoff' | ' schedule create|--backoff' | ' schedule update|--backoff') _penstock_offer '=exponential linear fixed' ;;
       ' task update|--clear') _penstock_offer '=headers tags worker-labels retry-policy expire-at' ;;
       ' enqueue|--on-conflict' | ' schedule create|--on-conflict' | ' schedule update|--on-conflict') _penstock_offer '=keep replace debounce' ;;
@@ -169,9 +171,10 @@ _penstock() {
       ' bulk retry|--state') _penstock_offer '=scheduled retryable dead' ;;
       ' queue create|--durability' | ' queue update|--durability') _penstock_offer '=sync relaxed' ;;
       *'|-o' | *'|--output') _penstock_offer '=table json jsonl yaml name' ;;
+      ' enqueue|--keep-input' | ' task update|--keep-input' | ' queue create|--keep-input' | ' queue update|--keep-input' | ' schedule create|--keep-input' | ' schedule update|--keep-input') _penstock_offer '=yes no' ;;
       *'|--tls-ca' | *'|--tls-cert' | *'|--tls-key' | ' enqueue|--file' | ' task update|--file' | ' task result|--out' | ' task payload|--out' | ' task checkpoint|--out' | ' schedule create|--file' | ' schedule update|--file') _penstock_offer 'file' ;;
-      ' task list|-q' | ' task list|--queue' | ' task update|--queue' | ' dead list|-q' | ' dead list|--queue' | ' dead redrive|-q' | ' dead redrive|--queue' | ' dead purge|-q' | ' dead purge|--queue' | ' bulk cancel|-q' | ' bulk cancel|--queue' | ' bulk retry|-q' | ' bulk retry|--queue' | ' bulk delete|-q' | ' bulk delete|--queue' | ' schedule update|--queue' | ' throttle create|--queue' | ' throttle update|--queue' | ' bench enqueue|--queue' | ' bench drain|--queue' | ' bench both|--queue' | ' bench fill|--queue' | ' bench idle|--queue' | ' bench latency|--queue') _penstock_offer 'queue' ;;
-      ' task list|--type' | ' queue watch|--type' | ' queue pause|--type' | ' queue resume|--type' | ' dead list|--type' | ' dead redrive|--type' | ' dead purge|--type' | ' bulk cancel|--type' | ' bulk retry|--type' | ' bulk delete|--type' | ' schedule update|--type' | ' throttle create|--type' | ' throttle update|--type') _penstock_offer 'type' ;;
+      ' task list|-q' | ' task list|--queue' | ' task update|--queue' | ' dead list|-q' | ' dead list|--queue' | ' dead redrive|-q' | ' dead redrive|--queue' | ' dead purge|-q' | ' dead purge|--queue' | ' bulk cancel|-q' | ' bulk cancel|--queue' | ' bulk retry|-q' | ' bulk retry|--queue' | ' bulk delete|-q' | ' bulk delete|--queue' | ' bulk rerun|-q' | ' bulk rerun|--queue' | ' schedule update|--queue' | ' throttle create|--queue' | ' throttle update|--queue' | ' bench enqueue|--queue' | ' bench drain|--queue' | ' bench both|--queue' | ' bench fill|--queue' | ' bench idle|--queue' | ' bench latency|--queue') _penstock_offer 'queue' ;;
+      ' task list|--type' | ' queue watch|--type' | ' queue pause|--type' | ' queue resume|--type' | ' dead list|--type' | ' dead redrive|--type' | ' dead purge|--type' | ' bulk cancel|--type' | ' bulk retry|--type' | ' bulk delete|--type' | ' bulk rerun|--type' | ' schedule update|--type' | ' throttle create|--type' | ' throttle update|--type') _penstock_offer 'type' ;;
     esac
   else
     _penstock_offer "${arguments[argument]-$rest}"

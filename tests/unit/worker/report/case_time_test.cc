@@ -1,4 +1,4 @@
-#include "worker/handlers/report/case_time.h"
+#include "worker/examples/report/case_time.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

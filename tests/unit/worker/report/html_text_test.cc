@@ -1,4 +1,4 @@
-#include "worker/handlers/report/html_text.h"
+#include "worker/examples/report/html_text.h"
 
 #include <gtest/gtest.h>
 

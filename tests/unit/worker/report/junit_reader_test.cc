@@ -1,4 +1,4 @@
-#include "worker/handlers/report/junit_reader.h"
+#include "worker/examples/report/junit_reader.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -10,7 +10,7 @@
 #include "common/text.h"
 #include "fmt/format.h"
 #include "tests/unit/worker/report/read_junit.h"
-#include "worker/handlers/report/report_model.h"
+#include "worker/examples/report/report_model.h"
 
 namespace penstock::report {
 namespace {

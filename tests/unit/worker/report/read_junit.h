@@ -13,8 +13,8 @@
 #include "common/text.h"
 #include "fmt/format.h"
 #include "tests/support/project_paths.h"
-#include "worker/handlers/report/junit_reader.h"
-#include "worker/handlers/report/report_model.h"
+#include "worker/examples/report/junit_reader.h"
+#include "worker/examples/report/report_model.h"
 
 namespace penstock::report {
 

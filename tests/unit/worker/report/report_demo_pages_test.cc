@@ -4,7 +4,7 @@
 
 #include <set>
 
-#include "worker/handlers/report/report_request.h"
+#include "worker/examples/report/report_request.h"
 
 namespace {
 

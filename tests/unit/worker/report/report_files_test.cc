@@ -1,4 +1,4 @@
-#include "worker/handlers/report/report_files.h"
+#include "worker/examples/report/report_files.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

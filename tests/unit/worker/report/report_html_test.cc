@@ -1,4 +1,4 @@
-#include "worker/handlers/report/report_html.h"
+#include "worker/examples/report/report_html.h"
 
 #include <expat.h>
 #include <gmock/gmock.h>
@@ -12,8 +12,8 @@
 #include <string>
 
 #include "tests/support/project_paths.h"
-#include "worker/handlers/report/junit_reader.h"
-#include "worker/handlers/report/report_model.h"
+#include "worker/examples/report/junit_reader.h"
+#include "worker/examples/report/report_model.h"
 
 namespace penstock::report {
 namespace {

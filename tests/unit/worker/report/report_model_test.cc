@@ -1,4 +1,4 @@
-#include "worker/handlers/report/report_model.h"
+#include "worker/examples/report/report_model.h"
 
 #include <gtest/gtest.h>
 

@@ -1,11 +1,11 @@
-#include "worker/handlers/report/xml_cleaner.h"
+#include "worker/examples/report/xml_cleaner.h"
 
 #include <gtest/gtest.h>
 
 #include <string>
 
 #include "common/text.h"
-#include "worker/handlers/report/text_decoder.h"
+#include "worker/examples/report/text_decoder.h"
 
 namespace penstock::report {
 namespace {

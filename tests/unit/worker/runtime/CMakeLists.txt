@@ -3,7 +3,7 @@ penstock_test(worker_core_test
   DEPENDS penstock_worker_core
   LABELS quick tsan)
 penstock_test(worker_executor_test
-  SOURCES batch_run_test.cc crew_test.cc executor_test.cc run_queue_test.cc
+  SOURCES crew_test.cc executor_test.cc handler_run_test.cc run_queue_test.cc
   DEPENDS penstock_worker_core
   LABELS quick tsan)
 penstock_test(worker_fencing_test

@@ -4,7 +4,9 @@
 #include <functional>
 #include <set>
 #include <stdexcept>
+#include <thread>
 
+#include "client/trace_context.h"
 #include "common/mutex.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -14,6 +16,7 @@ namespace penstock {
 namespace {
 
 using ::testing::ElementsAre;
+using ::testing::Pair;
 using ::testing::SizeIs;
 
 // Keeps what it is told; tests wait for it.
@@ -298,6 +301,25 @@ TEST(ExecutorTest, WhatAHandlerEnqueuesGoesWithItsCompletionOnly) {
   EXPECT_EQ(follow_ups->tasks[0].delay().seconds(), 3);
   EXPECT_EQ(follow_ups->tasks[1].unique_key().key(), "k");
   EXPECT_EQ(ends[3].outcome.result(), "result");
+}
+
+TEST(ExecutorTest, WhatAHandlerEnqueuesBelongsToItsTasksTrace) {
+  constexpr char kTrace[] = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+  std::string of_thread;
+  Fixture it(1, [&](TaskContext& context, std::string_view) -> Outcome {
+    of_thread += CurrentTrace().traceparent + ";";
+    std::thread([&] { EXPECT_TRUE(context.Enqueue("next", "step.two", "").ok()); }).join();
+    return Outcome::Done();
+  });
+  TaskDelivery traced = Delivery(1);
+  traced.headers = {{"traceparent", kTrace}, {"tracestate", "vendor=1"}, {"other", "x"}};
+  it.executor.Submit({traced, Delivery(2)});
+  const auto ends = it.recorder->WaitForEnds(2);
+  EXPECT_EQ(of_thread, std::string(kTrace) + ";;");
+  const auto& headers = ends[0].outcome.follow_ups()->tasks[0].headers();
+  EXPECT_THAT(std::map(headers.begin(), headers.end()),
+              ElementsAre(Pair("traceparent", kTrace), Pair("tracestate", "vendor=1")));
+  EXPECT_TRUE(ends[1].outcome.follow_ups()->tasks[0].headers().empty());
 }
 
 TEST(ExecutorTest, WhatAHandlerEnqueuesIsCheckedAndBounded) {

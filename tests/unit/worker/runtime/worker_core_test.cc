@@ -584,5 +584,15 @@ TEST_F(WorkerCoreTest, BackoffGrowsToItsBound) {
   EXPECT_EQ(core_.NextBackoff(0.999), absl::Milliseconds(9'990));
 }
 
+// The broker gives its tasks to others after the session grace.
+TEST_F(WorkerCoreTest, BackoffStaysShortWhileThereAreTasks) {
+  Run(1);
+  for (int i = 0; i < 40; ++i) EXPECT_LE(core_.NextBackoff(0.999), absl::Milliseconds(500)) << i;
+  core_.OnFinish(Task(1), 101, Outcome::Done(), kStart);
+  EXPECT_LE(core_.NextBackoff(0.999), absl::Milliseconds(500)) << "its outcome is to be told";
+  core_.OnAcknowledged(Frame().number);
+  EXPECT_EQ(core_.NextBackoff(0.999), absl::Milliseconds(9'990));
+}
+
 }  // namespace
 }  // namespace penstock

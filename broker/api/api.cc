@@ -1,0 +1,46 @@
+#include "broker/api/api.h"
+
+#include <utility>
+
+namespace penstock::broker {
+
+// Reads wait for the disk, not for a processor; two keep one slow read from stopping the others.
+constexpr size_t kReadThreads = 2;
+
+Api::Api(ApiOptions options, CommandDoor& door, TicketTable& tickets, const BrokerFacts& broker_facts,
+         const Clock& clock)
+    : reads(kReadThreads, options.reads_waiting),
+      held_back(options.limits.held_back),
+      context{door, tickets, calls, reads, clock, options.limits, held_back, options.version, options.partition},
+      facts(broker_facts),
+      limit_infos(std::move(options.limit_infos)),
+      backups(options.backups),
+      status(door, tickets),
+      bulk_jobs(context, options.bulk),
+      queues_(door, tickets, /*with_workers=*/false) {}
+
+absl::Status ApiContext::Read(std::function<void(std::unique_ptr<TaskReader> reader)> read) {
+  return reads.Submit([this, read = std::move(read)] {
+    std::unique_ptr<StoreReader> store = door.Snapshot();
+    read(store == nullptr ? nullptr : std::make_unique<TaskReader>(std::move(store), partition, ReadingNow()));
+  });
+}
+
+void Api::SampleRates() {
+  queues_.Get([this](const StatusFeed::Answer& answer) {
+    if (answer.ok()) rates.Sample(**answer, context.clock.Read());
+  });
+}
+
+void Api::LeaveEngine() {
+  calls.StopOpen();
+  bulk_jobs.LeaveEngine();
+  reads.AwaitIdle();
+}
+
+void Api::StopCalls() {
+  calls.StopAll();
+  bulk_jobs.Stop();
+}
+
+}  // namespace penstock::broker

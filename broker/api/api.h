@@ -1,0 +1,98 @@
+#ifndef PENSTOCK_BROKER_API_API_H_
+#define PENSTOCK_BROKER_API_API_H_
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "broker/api/api_context.h"
+#include "broker/api/backup_door.h"
+#include "broker/api/bulk_jobs.h"
+#include "broker/api/rate_meter.h"
+#include "broker/api/status_feed.h"
+#include "broker/options/limit_info.h"
+
+namespace penstock::broker {
+
+// What the server knows of itself beside the core; see penstock.v1.BrokerStatus.
+struct BrokerFigures {
+  std::string version;
+  absl::Time start_time;
+  absl::Duration uptime;
+  std::vector<std::string> problems;  // worst first, each with what to do
+  std::vector<std::string> notices;   // what is worth knowing though nothing is wrong
+  bool enqueues_refused = false;
+  std::string data_dir;
+  uint64_t disk_free_bytes = 0;
+  uint64_t disk_watermark_bytes = 0;
+  uint64_t disk_ballast_bytes = 0;
+  uint64_t data_bytes = 0;
+  uint64_t memory_bytes = 0;
+  absl::Duration cpu_time;
+  uint64_t written_bytes = 0;
+  uint64_t commit_count = 0;
+  uint64_t sync_count = 0;
+  absl::Duration commit_latency_p50;
+  absl::Duration commit_latency_p99;
+  uint64_t mailbox_bytes = 0;
+};
+
+// Implemented by the server.
+class BrokerFacts {
+ public:
+  virtual ~BrokerFacts() = default;
+  // Any thread, the commit thread among them: must not wait for a disk.
+  virtual BrokerFigures Read() const = 0;
+};
+
+struct ApiOptions {
+  ApiLimits limits;
+  size_t reads_waiting = 1'000;        // gets and lists that wait for a thread
+  std::vector<LimitInfo> limit_infos;  // what GetLimits shows
+  std::string version;
+  uint8_t partition = 0;
+  BackupDoor* backups = nullptr;  // outlives the API; null: this broker makes no backups
+  BulkJobs::Options bulk;
+};
+
+// What the methods work with (methods.h), once for all transports. Owned by the broker's server, which stops it before
+// the engine, so that calls get their answers, and destroys it after: the engine answers what no call waits for any
+// more (a sample of the rates, the end of a session).
+class Api {
+ public:
+  // All references outlive it.
+  Api(ApiOptions options, CommandDoor& door, TicketTable& tickets, const BrokerFacts& facts, const Clock& clock);
+
+  // Asks for the status and shows it to the rate meter. The server calls it once a second.
+  void SampleRates();
+
+  // An engine runs behind the door: bulk jobs go on.
+  void EnterEngine() { bulk_jobs.EnterEngine(); }
+  // The engine has failed and stopped, and the door takes nothing: ends the calls that are known to that engine only
+  // (streams, waits) with UNAVAILABLE, so that their clients connect again, and returns when nothing reads from its
+  // store any more. Not from a thread of a transport or the engine.
+  void LeaveEngine();
+
+  // In this order: ends streams and waits with UNAVAILABLE; then the transports stop; then what they read with.
+  void StopCalls();
+  void StopReads() { reads.Stop(); }
+
+  // For the methods and streams of all transports. In the order in which they depend on each other.
+  OpenCalls calls;
+  ReadPool reads;
+  Allowance held_back;
+  ApiContext context;
+  const BrokerFacts& facts;
+  const std::vector<LimitInfo> limit_infos;
+  BackupDoor* const backups;
+  RateMeter rates;
+  StatusFeed status;
+  BulkJobs bulk_jobs;
+
+ private:
+  StatusFeed queues_;  // for the rates
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_API_API_H_

@@ -1,0 +1,98 @@
+#include "broker/api/backup_calls.h"
+
+#include <string>
+
+#include "broker/api/calls.h"
+#include "broker/api/fields.h"
+#include "common/status.h"
+
+namespace penstock::broker {
+namespace {
+
+constexpr size_t kFolderNameMax = 64;
+constexpr size_t kLabelMax = 256;
+constexpr int32_t kKeepMax = 10'000;
+
+// A plain name: nothing that leads out of the option's folder.
+absl::Status CheckFolder(const std::string& folder) {
+  const FieldPath field("folder");
+  if (folder.empty()) return absl::OkStatus();
+  RETURN_IF_ERROR(CheckSize(field, folder, 1, kFolderNameMax));
+  for (const char c : folder) {
+    const bool allowed =
+        (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' || c == '_' || c == '-';
+    if (!allowed) return BadField(field, "may have A-Z a-z 0-9 . _ - only: it names a folder within backup.dir");
+  }
+  if (folder[0] == '.') return BadField(field, "must not begin with a dot");
+  return absl::OkStatus();
+}
+
+// Of a request about one backup.
+template <class Request>
+absl::Status CheckOne(const Request& request) {
+  RETURN_IF_ERROR(CheckFolder(request.folder()));
+  return CheckNumber(FieldPath("backup_id"), request.backup_id(), 1, UINT32_MAX);
+}
+
+void ListBackups(Api& api, const v1::ListBackupsRequest& request, v1::ListBackupsResponse* response, Call& call) {
+  if (const absl::Status status = CheckBackupCall(api.backups, request); !status.ok()) return call.End(status);
+  api.backups->List(request.folder(), [response, &call](const absl::StatusOr<std::vector<BackupView>>& backups) {
+    if (backups.ok()) {
+      for (const BackupView& backup : *backups) ToProto(backup, response->add_backups());
+    }
+    call.End(backups.status());
+  });
+}
+
+void VerifyBackup(Api& api, const v1::VerifyBackupRequest& request, v1::VerifyBackupResponse* response, Call& call) {
+  if (const absl::Status status = CheckBackupCall(api.backups, request); !status.ok()) return call.End(status);
+  api.backups->Verify(request.folder(), request.backup_id(),
+                      [response, &call](const absl::StatusOr<BackupView>& backup) {
+                        if (backup.ok()) ToProto(*backup, response->mutable_backup());
+                        call.End(backup.status());
+                      });
+}
+
+void DeleteBackup(Api& api, const v1::DeleteBackupRequest& request, v1::DeleteBackupResponse*, Call& call) {
+  if (const absl::Status status = CheckBackupCall(api.backups, request); !status.ok()) return call.End(status);
+  api.backups->Delete(request.folder(), request.backup_id(),
+                      [&call](const absl::StatusOr<BackupView>& backup) { call.End(backup.status()); });
+}
+
+}  // namespace
+
+absl::Status CheckBackupRequest(const v1::CreateBackupRequest& request) {
+  RETURN_IF_ERROR(CheckFolder(request.folder()));
+  RETURN_IF_ERROR(CheckSize(FieldPath("label"), request.label(), 0, kLabelMax));
+  return CheckNumber(FieldPath("keep"), request.keep(), 0, kKeepMax);
+}
+
+absl::Status CheckBackupRequest(const v1::ListBackupsRequest& request) { return CheckFolder(request.folder()); }
+
+absl::Status CheckBackupRequest(const v1::VerifyBackupRequest& request) { return CheckOne(request); }
+
+absl::Status CheckBackupRequest(const v1::DeleteBackupRequest& request) { return CheckOne(request); }
+
+void ToProto(const BackupView& backup, v1::Backup* out) {
+  out->set_backup_id(backup.id);
+  SetTimestamp(ToMicros(backup.create_time), out->mutable_create_time());
+  out->set_bytes(backup.bytes);
+  out->set_files(static_cast<int32_t>(backup.files));
+  out->set_label(backup.label);
+  out->set_commit_sequence(backup.commit_sequence);
+  SetTimestamp(backup.commit_time, out->mutable_commit_time());
+  out->set_epoch(backup.epoch);
+  out->set_version(backup.version);
+  out->set_path(backup.path);
+}
+
+std::vector<Method> BackupMethods() {
+  return {
+      Stream<v1::CreateBackupRequest>(kChanges, Right::kAdminister),
+      Unary<v1::ListBackupsRequest, v1::ListBackupsResponse>(kAsks, Right::kAdminister, ListBackups),
+      Unary<v1::VerifyBackupRequest, v1::VerifyBackupResponse>(kAsks, Right::kAdminister, VerifyBackup),
+      Unary<v1::DeleteBackupRequest, v1::DeleteBackupResponse>(kChanges, Right::kAdminister, DeleteBackup),
+  };
+}
+
+}  // namespace penstock::broker

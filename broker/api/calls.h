@@ -1,0 +1,130 @@
+#ifndef PENSTOCK_BROKER_API_CALLS_H_
+#define PENSTOCK_BROKER_API_CALLS_H_
+
+// What the files *_calls.cc are made of. Each has a table of methods: their messages, whether they change something
+// that is stored, the right that callers need, and how they are answered: by a function that checks the request, has
+// the core or the store answer it, and ends the call. It blocks nobody. The caller may be gone when an answer comes:
+// the call is there until its end.
+
+#include <memory>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "broker/api/convert.h"
+#include "broker/api/methods.h"
+#include "google/protobuf/descriptor.h"
+#include "penstock/v1/task_service.pb.h"
+
+namespace penstock::broker {
+
+std::vector<Method> TaskMethods();
+// AdminService: the broker as a whole; queues, their keys and dead tasks, and workers; backups.
+std::vector<Method> StatusMethods();
+std::vector<Method> QueueMethods();
+std::vector<Method> BackupMethods();
+std::vector<Method> ScheduleMethods();
+std::vector<Method> ThrottleMethods();
+std::vector<Method> BulkMethods();
+
+// Calls that have a file of their own.
+void RerunTask(Api& api, const v1::RerunTaskRequest& request, v1::RerunTaskResponse* response, Call& call);
+void UpdateTask(Api& api, const v1::UpdateTaskRequest& request, v1::UpdateTaskResponse* response, Call& call);
+void WaitTask(Api& api, const v1::WaitTaskRequest& request, v1::WaitTaskResponse* response, Call& call);
+
+// --- rows of a table ---
+
+inline constexpr bool kAsks = false;
+inline constexpr bool kChanges = true;
+
+// The name of the method that takes such a request: a service stands in one file with its messages.
+std::string_view MethodOf(const google::protobuf::Descriptor& request);
+
+template <class Request>
+Method Stream(bool changes, Right right) {
+  return {MethodOf(*Request::descriptor()), changes, right};
+}
+
+template <class Request, class Response, class Run>
+Method Row(bool changes, Right right, Run run) {
+  using google::protobuf::Message;
+  Method method = Stream<Request>(changes, right);
+  method.run = [run](Api& api, const Message& request, Message* response, Call& call) {
+    run(api, static_cast<const Request&>(request), static_cast<Response*>(response), call);
+  };
+  method.request = &Request::default_instance();
+  method.response = &Response::default_instance();
+  return method;
+}
+template <class Request, class Response>
+Method Unary(bool changes, Right right, void (*run)(Api& api, const Request& request, Response* response, Call& call)) {
+  return Row<Request, Response>(changes, right, run);
+}
+
+// --- what the core is asked ---
+
+// Posts the command that the request becomes (ToCommand, convert*.h), and calls `on_reply` with its reply. A refusal
+// ends the call at once.
+template <class Request, class OnReply>
+void AskCore(Api& api, Call& call, const Request& request, OnReply on_reply) {
+  ApiContext& context = api.context;
+  const auto ask = [&](auto command, size_t bytes) {
+    Ask(context.door, context.tickets, std::move(command), bytes, std::move(on_reply), call.Patience());
+  };
+  if constexpr (requires { ToCommand(request, context.limits, context.WallNow()); }) {
+    auto sized = ToCommand(request, context.limits, context.WallNow());
+    return sized.ok() ? ask(std::move(sized->command), sized->bytes) : call.End(sized.status());
+  } else {
+    auto command = ToCommand(request, context.limits);
+    return command.ok() ? ask(*std::move(command), kSmallCommandBytes) : call.End(command.status());
+  }
+}
+
+// Calls `answer` with the value of the reply; `answer` ends the call.
+template <class Value, class Request, class Answer>
+void AskThen(Api& api, Call& call, const Request& request, Answer answer) {
+  AskCore(api, call, request, [&call, answer = std::move(answer)](Reply reply) {
+    auto* value = std::get_if<Value>(&reply.value);
+    if (reply.status.ok() && value == nullptr) reply.status = absl::InternalError("the core gave another answer");
+    if (!reply.status.ok()) return call.End(reply.status);
+    answer(std::move(*value));
+  });
+}
+
+// A method that the core answers with a value, of which `fill` makes the response.
+template <class Request, class Response, class Value>
+Method ByCore(bool changes, Right right, void (*fill)(const Api& api, const Value& value, Response* response)) {
+  return Row<Request, Response>(changes, right,
+                                [fill](Api& api, const Request& request, Response* response, Call& call) {
+                                  AskThen<Value>(api, call, request, [&api, &call, response, fill](const Value& value) {
+                                    fill(api, value, response);
+                                    call.End(absl::OkStatus());
+                                  });
+                                });
+}
+// One that has nothing to answer but its status.
+template <class Request, class Response>
+Method ByCore(bool changes, Right right) {
+  return Row<Request, Response>(changes, right, [](Api& api, const Request& request, Response*, Call& call) {
+    AskCore(api, call, request, [&call](const Reply& reply) { call.End(reply.status); });
+  });
+}
+
+// --- what is read ---
+
+// Calls `read` in the pool with a reader of the store as it then is, and ends the call with what it returns.
+template <class Read>
+void ReadThenEnd(Api& api, Call& call, Read read) {
+  const absl::Status status = api.context.Read([&call, read = std::move(read)](std::unique_ptr<TaskReader> reader) {
+    // Only a few reads run at a time: none for callers who are gone.
+    if (call.IsGone()) return call.End(absl::CancelledError("the caller is gone"));
+    call.End(reader == nullptr ? StoppingError() : read(reader.get()));
+  });
+  if (!status.ok()) call.End(status);
+}
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_API_CALLS_H_

@@ -1,0 +1,48 @@
+#ifndef PENSTOCK_BROKER_CORE_ANSWERS_QUERIES_H_
+#define PENSTOCK_BROKER_CORE_ANSWERS_QUERIES_H_
+
+#include <cstdint>
+
+#include "broker/core/admin/queue_admin.h"
+#include "broker/core/answers/explainer.h"
+#include "broker/core/dispatch/dispatcher.h"
+#include "broker/core/dispatch/sessions.h"
+#include "broker/core/state/core_context.h"
+#include "broker/core/tasks/lifecycle.h"
+
+namespace penstock::broker {
+
+// Answers from memory what only the core knows; edges join them with the store (api/task_reader.h).
+class Queries {
+ public:
+  Queries(CoreContext& context, Lifecycle& lifecycle, Sessions& sessions, Dispatcher& dispatcher, Explainer& explainer,
+          QueueAdmin& queues)
+      : context_(context),
+        lifecycle_(lifecycle),
+        sessions_(sessions),
+        dispatcher_(dispatcher),
+        explainer_(explainer),
+        queues_(queues) {}
+
+  TaskSnapshot Snapshot(TaskId task);
+  void Answer(const ListLanesCommand& command);
+  void Answer(const ListRunningCommand& command);
+  void Answer(const StatusCommand& command, uint64_t epoch);
+
+ private:
+  TaskSnapshot RunningSnapshot(const Lease& lease);
+  WorkerView ViewOf(SessionNumber number, const Session& session) const;
+  // The first of the lane's segments that may hold runs of this block or later ones.
+  uint64_t SegmentOf(const Lane& lane, BlockId block);
+
+  CoreContext& context_;
+  Lifecycle& lifecycle_;
+  Sessions& sessions_;
+  Dispatcher& dispatcher_;
+  Explainer& explainer_;
+  QueueAdmin& queues_;
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_CORE_ANSWERS_QUERIES_H_

@@ -1,0 +1,548 @@
+#include "broker/core/dispatch/meters.h"
+
+#include <algorithm>
+#include <cstdlib>
+
+#include "common/name_hash.h"
+#include "common/units.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+namespace {
+
+// Of those who wait for a meter, so many look again at a time: several, so that priorities and groups are chosen
+// among, and few, because most find it closed again.
+constexpr size_t kUnparked = 16;
+
+// Of those who wait for a meter, to see who shares it.
+constexpr uint32_t kWaitersLooked = 16;
+
+// Of meters that belong to no throttle.
+const ThrottleRule kLeftAlone;
+
+}  // namespace
+
+Meters::Meter& Meters::At(const MeterKey& key) {
+  std::unique_ptr<Meter>& meter = meters_[key];
+  if (meter == nullptr) {
+    meter = std::make_unique<Meter>();
+    meter->load = &loads_[key.throttle];
+  }
+  return *meter;
+}
+
+Meters::Meter* Meters::Find(const MeterKey& key) {
+  auto found = meters_.find(key);
+  return found == meters_.end() ? nullptr : found->second.get();
+}
+
+void Meters::DropIfIdle(const MeterKey& key) {
+  auto found = meters_.find(key);
+  if (found == meters_.end() || found->second->running > 0 || !found->second->waiting.empty()) return;
+  SetWake(key, *found->second, kNever);
+  opening_.erase(key);
+  meters_.erase(found);
+}
+
+void Meters::SetWake(const MeterKey& key, Meter& meter, Time wake) {
+  if (meter.wake == wake) return;
+  if (meter.wake != kNever) wakes_.erase({meter.wake, key});
+  if (wake != kNever) wakes_.insert({wake, key});
+  meter.wake = wake;
+}
+
+void Meters::NoteOpening(const MeterKey& key, Meter& meter) {
+  if (!meter.waiting.empty()) opening_.insert(key);
+}
+
+// --- judging ---
+
+bool Meters::Counted(const TaskPlace& place) const {
+  if (rules_.empty()) return false;
+  const auto rules = rules_.Of(place.queue, place.type);
+  return std::any_of(rules.begin(), rules.end(), [&](const ThrottleRule* rule) { return rule->Covers(place); });
+}
+
+bool Meters::CountsParts(QueueId queue, TypeId type) const {
+  if (rules_.empty()) return false;
+  const auto rules = rules_.Of(queue, type);
+  return std::any_of(rules.begin(), rules.end(), [](const ThrottleRule* rule) { return rule->of_parts(); });
+}
+
+void Meters::ForEachCounting(const TaskPlace& place, Visit visit) {
+  if (rules_.empty()) return;
+  for (const ThrottleRule* rule : rules_.Of(place.queue, place.type)) {
+    MeterKey key;
+    if (rule->KeyOf(place, &key) && !visit(*rule, key)) return;
+  }
+}
+
+bool Meters::ForEachLeftAlone(const TaskPlace& place, Visit visit) {
+  bool more = true;
+  const auto visit_alone = [&](const MeterKey& key) { more = more && visit(kLeftAlone, key); };
+  if (!paused_.empty() && !context_.state.FindQueue(place.queue)->pauses.empty()) {
+    visit_alone(PauseKey(place.queue, CoolScope::kType, NameHash(context_.state.TypeName(place.type))));
+    if (place.group != 0) visit_alone(PauseKey(place.queue, CoolScope::kGroup, place.group));
+    if (place.key != 0) visit_alone(PauseKey(place.queue, CoolScope::kKey, place.key));
+  }
+  if (cooled_until_ > context_.now.wall) {
+    for (CoolScope scope : {CoolScope::kQueue, CoolScope::kType, CoolScope::kGroup, CoolScope::kKey}) {
+      if (const auto key = CoolKey(scope, place)) visit_alone(*key);
+    }
+  }
+  return more;
+}
+
+void Meters::ForEach(const TaskPlace& place, Visit visit) {
+  if (ForEachLeftAlone(place, visit)) ForEachCounting(place, visit);
+}
+
+Time Meters::LeftAloneUntil(const TaskPlace& place) {
+  Time until = 0;
+  if (left_alone_until_ <= context_.now.wall) return until;
+  ForEachLeftAlone(place, [&](const ThrottleRule& rule, const MeterKey& key) {
+    const MeterVerdict verdict = Judge(rule, key, 1);
+    if (!verdict.open()) until = std::max(until, verdict.opens == 0 ? kNever : verdict.opens);
+    return true;
+  });
+  return until;
+}
+
+MeterVerdict Meters::Judge(const ThrottleRule& rule, const MeterKey& key, uint16_t cost) {
+  MeterVerdict verdict;
+  verdict.key = key;
+  verdict.whole_class = key.throttle == kCooledQueue || key.throttle == kCooledType || key.throttle == kPausedType ||
+                        (key.throttle.value() >= kThrottleIdsBegin && !rule.is_apart());
+  const Time now = context_.now.wall;
+  const Meter* meter = Find(key);
+  if (cost == 0) cost = meter == nullptr ? 1 : meter->need;
+  const MeterTimes times = context_.state.TimesOf(key);
+  if (const Time until = verdict.paused() ? PausedUntil(key) : times.cooled_until; until > now) {
+    verdict.state = MeterState::kCooled;
+    verdict.opens = until == kNever ? 0 : until;
+  } else if (rule.max_running > 0 && meter != nullptr && meter->running > 0 &&
+             meter->running + cost > rule.max_running) {
+    verdict.state = MeterState::kFull;
+  } else if (rule.bucket.interval > 0) {
+    const Time available = rule.bucket.AvailableAt(times.full, cost);
+    if (available > now) {
+      verdict.state = MeterState::kRate;
+      verdict.opens = available;
+    }
+  }
+  return verdict;
+}
+
+MeterVerdict Meters::JudgeByKey(const MeterKey& key, uint16_t cost) {
+  const ThrottleRule* rule = rules_.Find(key.throttle);
+  return Judge(rule == nullptr ? kLeftAlone : *rule, key, cost);
+}
+
+MeterVerdict Meters::Check(const TaskPlace& place, uint16_t cost) {
+  MeterVerdict closed;
+  ForEach(place, [&](const ThrottleRule& rule, const MeterKey& key) {
+    closed = Judge(rule, key, cost);
+    return closed.open();
+  });
+  return closed;
+}
+
+std::vector<MeterVerdict> Meters::CheckAll(const TaskPlace& place, uint16_t cost) {
+  std::vector<MeterVerdict> closed;
+  ForEach(place, [&](const ThrottleRule& rule, const MeterKey& key) {
+    MeterVerdict verdict = Judge(rule, key, 0);
+    if (verdict.open()) verdict = Judge(rule, key, cost);
+    if (!verdict.open()) closed.push_back(verdict);
+    return true;
+  });
+  return closed;
+}
+
+std::vector<TaskId> Meters::RunningOf(const MeterKey& key, size_t max) {
+  std::vector<TaskId> tasks;
+  const ThrottleRule* rule = rules_.Find(key.throttle);
+  if (rule == nullptr) return tasks;
+  context_.state.ForEachLease([&](const Lease& lease) {
+    if (tasks.size() == max || !lease.metered) return;
+    const auto rules = rules_.Of(lease.queue, lease.type);
+    if (std::find(rules.begin(), rules.end(), rule) == rules.end()) return;
+    MeterKey counted_by;
+    if (rule->KeyOf(PlaceOf(context_.state, lease), &counted_by) && counted_by == key) tasks.push_back(lease.task);
+  });
+  return tasks;
+}
+
+std::vector<Meters::Pace> Meters::PacesOf(const TaskPlace& place) {
+  std::vector<Pace> paces;
+  ForEachCounting(place, [&](const ThrottleRule& rule, const MeterKey& key) {
+    const Load load = LoadOf(rule.id);
+    const double cost = load.taken == 0 ? 1 : static_cast<double>(load.cost) / static_cast<double>(load.taken);
+    Pace& pace = paces.emplace_back();
+    pace.meter = key;
+    if (rule.max_running > 0) pace.at_once = std::max(rule.max_running / cost, 1.0);
+    pace.interval = static_cast<double>(rule.bucket.interval) * cost / 1'000;
+    pace.of_parts = rule.is_apart();
+    const Meter* meter = Find(key);
+    if (meter == nullptr) return true;
+    pace.running = static_cast<double>(meter->running) / cost;
+    for (const Parked& waiter : meter->waiting) {
+      const Lane* lane = context_.state.FindLane(waiter.lane);
+      if (lane == nullptr && !waiter.lane.empty()) continue;  // it is gone
+      if ((lane == nullptr ? waiter.queue : lane->key.queue) != place.queue) pace.shared = true;
+      if (++pace.waiters == kWaitersLooked) break;
+    }
+    return true;
+  });
+  return paces;
+}
+
+bool Meters::Fits(const TaskPlace& place, uint16_t cost) {
+  const MeterVerdict verdict = Check(place, cost);
+  if (!verdict.open() && cost > 1) At(verdict.key).need = cost;
+  return verdict.open();
+}
+
+// --- waiting ---
+
+void Meters::Wait(const MeterVerdict& closed, const Parked& waiter) {
+  Meter& meter = At(closed.key);
+  if (meter.waiting.empty()) ++meter.load->waiting;
+  meter.waiting.insert(waiter);
+  SetWake(closed.key, meter, closed.opens == 0 ? kNever : closed.opens);
+}
+
+void Meters::Wake() {
+  while (!wakes_.empty() && wakes_.begin()->first <= context_.now.wall) {
+    const MeterKey key = wakes_.begin()->second;
+    Meter& meter = At(key);
+    SetWake(key, meter, kNever);
+    NoteOpening(key, meter);
+  }
+}
+
+bool Meters::Unpark(absl::FunctionRef<void(const Parked&)> visit) {
+  size_t unparked = 0;
+  while (!released_.empty() && unparked < kUnparked) {
+    const Parked waiter = released_.back();
+    released_.pop_back();
+    visit(waiter);
+    ++unparked;
+  }
+  // Those that are closed again after all stay as they are: whoever closed them will open them.
+  const std::vector<MeterKey> opening(opening_.begin(), opening_.end());
+  for (const MeterKey& key : opening) {
+    Meter& meter = At(key);
+    if (const MeterVerdict verdict = JudgeByKey(key, 0); !verdict.open()) {
+      opening_.erase(key);
+      SetWake(key, meter, verdict.opens == 0 ? kNever : verdict.opens);
+      continue;
+    }
+    meter.need = 1;
+    for (size_t i = 0; i < kUnparked && !meter.waiting.empty(); ++i) {
+      auto next = meter.waiting.upper_bound(meter.turn);
+      if (next == meter.waiting.end()) next = meter.waiting.begin();
+      const Parked waiter = *next;
+      meter.waiting.erase(next);
+      meter.turn = waiter;
+      if (meter.waiting.empty()) --meter.load->waiting;
+      visit(waiter);
+      ++unparked;
+    }
+    if (!meter.waiting.empty()) continue;
+    opening_.erase(key);
+    DropIfIdle(key);
+  }
+  return unparked > 0;
+}
+
+// --- counting ---
+
+TaskPlace Meters::PlaceOf(CoreState& state, const Lease& lease) {
+  TaskPlace place{lease.queue, state.BaseType(lease.type), 0, 0};
+  if (lease.fifo) {
+    place.key = lease.lane_name;
+    const Lane* lane = state.FindLane(lease.lane());
+    if (lane != nullptr) place.group = lane->group;
+  } else {
+    place.group = lease.lane_name;
+  }
+  return place;
+}
+
+bool Meters::Take(const TaskPlace& place, uint16_t cost) {
+  bool counted = false;
+  const Time now = context_.now.wall;
+  ForEachCounting(place, [&](const ThrottleRule& rule, const MeterKey& key) {
+    Load& load = loads_[rule.id];
+    ++load.taken;
+    load.cost += cost;
+    if (rule.max_running > 0) {
+      Meter& meter = At(key);
+      meter.running += cost;
+      meter.load->running += cost;
+      counted = true;
+    }
+    if (rule.bucket.interval > 0) {
+      MeterTimes times = context_.state.TimesOf(key);
+      if (times == MeterTimes()) context_.state.PruneTimes(now);
+      times.full = rule.bucket.Take(times.full, now, cost);
+      context_.state.SetTimes(key, times);
+    }
+    return true;
+  });
+  return counted;
+}
+
+void Meters::GiveBack(const TaskPlace& place, uint16_t cost) {
+  ForEachCounting(place, [&](const ThrottleRule& rule, const MeterKey& key) {
+    if (rule.max_running == 0) return true;
+    Meter* meter = Find(key);
+    if (meter == nullptr) return true;
+    const uint64_t less = std::min<uint64_t>(cost, meter->running);
+    meter->running -= less;
+    meter->load->running -= less;
+    NoteOpening(key, *meter);
+    DropIfIdle(key);
+    return true;
+  });
+}
+
+void Meters::Cool(const MeterKey& key, Time until) {
+  MeterTimes times = context_.state.TimesOf(key);
+  if (times.cooled_until >= until) return;
+  if (times == MeterTimes()) context_.state.PruneTimes(context_.now.wall);
+  times.cooled_until = until;
+  context_.state.SetTimes(key, times);
+  cooled_until_ = std::max(cooled_until_, until);
+  left_alone_until_ = std::max(left_alone_until_, until);
+}
+
+void Meters::Pause(const MeterKey& key, Time until) {
+  paused_[key] = until;
+  left_alone_until_ = kNever;
+  if (Meter* meter = Find(key)) NoteOpening(key, *meter);
+}
+
+void Meters::Resume(const MeterKey& key) {
+  if (paused_.erase(key) > 0 && paused_.empty()) left_alone_until_ = cooled_until_;
+  MeterTimes times = context_.state.TimesOf(key);
+  if (std::exchange(times.cooled_until, 0) != 0) context_.state.SetTimes(key, times);
+  if (Meter* meter = Find(key)) NoteOpening(key, *meter);
+}
+
+Time Meters::CooledUntil(const MeterKey& key) const {
+  const Time until = context_.state.TimesOf(key).cooled_until;
+  return until > context_.now.wall ? until : 0;
+}
+
+Time Meters::PausedUntil(const MeterKey& key) const {
+  const auto found = paused_.find(key);
+  return found == paused_.end() ? 0 : found->second;
+}
+
+std::optional<MeterKey> Meters::CoolKey(CoolScope scope, const TaskPlace& place) {
+  MeterKey key;
+  switch (scope) {
+    case CoolScope::kNone:
+      break;
+    case CoolScope::kQueue:
+      key = {kCooledQueue, place.queue.value()};
+      break;
+    case CoolScope::kType:
+      key = {kCooledType, place.type.value()};
+      break;
+    case CoolScope::kGroup:
+      key = {kCooledGroup, place.group};
+      break;
+    case CoolScope::kKey:
+      key = {kCooledKey, place.key};
+      break;
+  }
+  return key.scope == 0 ? std::nullopt : std::optional(key);
+}
+
+MeterKey Meters::PauseKey(QueueId queue, CoolScope scope, uint64_t name) {
+  const ThrottleId what = scope == CoolScope::kType    ? kPausedType
+                          : scope == CoolScope::kGroup ? kPausedGroup
+                                                       : kPausedKey;
+  // Of equal names in two queues the numbers differ: the factor is odd.
+  return {what, name + queue.value() * 0x9E3779B97F4A7C15};
+}
+
+void Meters::Recount(ThrottleId throttle, bool new_rate) {
+  const MeterKey first{throttle, 0};
+  const MeterKey past{ThrottleId(throttle.value() + 1), 0};
+  for (auto it = meters_.lower_bound(first); it != meters_.end() && it->first < past;) {
+    Meter& meter = *it->second;
+    released_.insert(released_.end(), meter.waiting.begin(), meter.waiting.end());
+    SetWake(it->first, meter, kNever);
+    opening_.erase(it->first);
+    it = meters_.erase(it);
+  }
+  loads_.erase(throttle);
+  const ThrottleRule* rule = rules_.Find(throttle);
+  if (new_rate) {
+    std::vector<MeterKey> keys;
+    const auto& times = context_.state.meter_times();
+    for (auto it = times.lower_bound(first); it != times.end() && it->first < past; ++it) keys.push_back(it->first);
+    for (const MeterKey& key : keys) {
+      MeterTimes kept;
+      if (rule != nullptr) kept.cooled_until = context_.state.TimesOf(key).cooled_until;
+      context_.state.SetTimes(key, kept);
+    }
+  }
+  if (rule == nullptr || rule->max_running == 0) return;
+  context_.state.ForEachLease([&](const Lease& lease) {
+    const auto rules = rules_.Of(lease.queue, lease.type);
+    if (std::find(rules.begin(), rules.end(), rule) == rules.end()) return;
+    MeterKey key;
+    if (!rule->KeyOf(PlaceOf(context_.state, lease), &key)) return;
+    Lease* counted = context_.state.FindLease(lease.task);
+    lifecycle_.LoadDetails(counted);
+    counted->metered = true;
+    Meter& meter = At(key);
+    meter.running += counted->cost;
+    meter.load->running += counted->cost;
+  });
+}
+
+void Meters::Restore() {
+  for (const auto& [key, times] : context_.state.meter_times()) {
+    cooled_until_ = std::max(cooled_until_, times.cooled_until);
+  }
+  left_alone_until_ = cooled_until_;
+  for (ThrottleId id : rules_.ids()) Recount(id, false);
+}
+
+// --- views ---
+
+std::string Meters::CooledName(const MeterKey& key) {
+  if (key.throttle == kCooledQueue) {
+    const QueueState* queue = context_.state.FindQueue(QueueId(static_cast<uint32_t>(key.scope)));
+    return queue == nullptr ? "its queue" : "queue " + queue->name;
+  }
+  if (key.throttle == kCooledType) {
+    return fmt::format("type {}", context_.state.TypeName(TypeId(static_cast<uint32_t>(key.scope))));
+  }
+  return key.throttle == kCooledGroup ? "its group" : "its key";
+}
+
+Time Meters::CooledUntil(ThrottlePer per, uint64_t scope) {
+  if (cooled_until_ <= context_.now.wall) return 0;
+  switch (per) {
+    case ThrottlePer::kAll:
+      return 0;
+    case ThrottlePer::kQueue:
+      return context_.state.TimesOf({kCooledQueue, scope}).cooled_until;
+    case ThrottlePer::kType:
+      return context_.state.TimesOf({kCooledType, scope}).cooled_until;
+    case ThrottlePer::kGroup:
+      return context_.state.TimesOf({kCooledGroup, scope}).cooled_until;
+    case ThrottlePer::kKey:
+      return context_.state.TimesOf({kCooledKey, scope}).cooled_until;
+  }
+  std::abort();
+}
+
+std::string Meters::ThrottleOf(const MeterVerdict& closed) const {
+  const ThrottleRule* rule = rules_.Find(closed.key.throttle);
+  return rule == nullptr ? std::string() : rule->name;
+}
+
+std::string Meters::Explain(const MeterVerdict& closed) {
+  const ThrottleRule* rule = rules_.Find(closed.key.throttle);
+  const std::string who = rule == nullptr ? CooledName(closed.key) : "throttle " + rule->name;
+  const std::string opens = penstock::FormatDuration(ToDuration(std::max<Span>(closed.opens - context_.now.wall, 0)));
+  switch (closed.state) {
+    case MeterState::kFull: {
+      const Meter* meter = Find(closed.key);
+      return fmt::format("{} is full: {} of {} run", who, meter == nullptr ? 0 : meter->running, rule->max_running);
+    }
+    case MeterState::kRate:
+      return fmt::format("{} has reached its rate and opens in {}", who, opens);
+    case MeterState::kCooled:
+      return fmt::format("a handler asked to leave {} alone for another {}", who, opens);
+    case MeterState::kOpen:
+      break;
+  }
+  return "";
+}
+
+void Meters::Describe(ThrottleId throttle, size_t max_meters, ThrottleView* view) {
+  const MeterKey first{throttle, 0};
+  const MeterKey past{ThrottleId(throttle.value() + 1), 0};
+  const ThrottleRule* rule = rules_.Find(throttle);
+  if (rule == nullptr) return;
+  // Both what is counted now and what has only a bucket that is not full.
+  absl::btree_set<MeterKey> keys;
+  for (auto it = meters_.lower_bound(first); it != meters_.end() && it->first < past && keys.size() <= max_meters;
+       ++it) {
+    keys.insert(it->first);
+  }
+  const Load load = LoadOf(throttle);
+  view->running = load.running;
+  view->waiting_meters = load.waiting;
+  const auto& times = context_.state.meter_times();
+  for (auto it = times.lower_bound(first); it != times.end() && it->first < past && keys.size() <= max_meters; ++it) {
+    if (!it->second.is_over(context_.now.wall)) keys.insert(it->first);
+  }
+  for (const MeterKey& key : keys) {
+    if (view->meters.size() == max_meters) {
+      view->more_meters = true;
+      break;
+    }
+    MeterView& meter_view = view->meters.emplace_back();
+    meter_view.scope_number = key.scope;
+    if (const Meter* meter = Find(key)) {
+      meter_view.running = meter->running;
+      meter_view.waiting = meter->waiting.size();
+    }
+    const MeterVerdict verdict = Judge(*rule, key, 0);
+    meter_view.state = verdict.state;
+    meter_view.opens = verdict.opens;
+    if (const Time cooled = CooledUntil(rule->per, key.scope); cooled > context_.now.wall) {
+      meter_view.state = MeterState::kCooled;
+      meter_view.opens = cooled;
+    }
+    if (rule->bucket.interval > 0) {
+      meter_view.available = rule->bucket.Available(context_.state.TimesOf(key).full, context_.now.wall);
+    }
+    if (rule->per == ThrottlePer::kQueue) {
+      const QueueState* queue = context_.state.FindQueue(QueueId(static_cast<uint32_t>(key.scope)));
+      if (queue != nullptr) meter_view.scope = queue->name;
+    } else if (rule->per == ThrottlePer::kType) {
+      meter_view.scope = context_.state.TypeName(TypeId(static_cast<uint32_t>(key.scope)));
+    }
+  }
+}
+
+Meters::Load Meters::LoadOf(ThrottleId throttle) const {
+  const auto found = loads_.find(throttle);
+  return found == loads_.end() ? Load() : found->second;
+}
+
+std::vector<ThrottleLoad> Meters::Loads() const {
+  std::vector<ThrottleLoad> loads;
+  for (ThrottleId id : rules_.ids()) loads.push_back({rules_.Find(id)->name, LoadOf(id).waiting});
+  return loads;
+}
+
+uint64_t Meters::CooledWaiting() const {
+  uint64_t waiting = 0;
+  for (ThrottleId id : {kCooledQueue, kCooledType, kCooledGroup, kCooledKey}) waiting += LoadOf(id).waiting;
+  return waiting;
+}
+
+std::string Meters::DebugState() const {
+  std::string out;
+  for (const auto& [key, meter] : meters_) {
+    if (meter->running == 0) continue;
+    out += fmt::format("throttle {} scope={:016x} running={}\n", key.throttle.value(), key.scope, meter->running);
+  }
+  for (const auto& [key, until] : paused_) {
+    out += fmt::format("paused {}/{:016x} until={}\n", key.throttle.value(), key.scope, until);
+  }
+  return out;
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,432 @@
+#include "broker/core/dispatch/ready_index.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <utility>
+
+#include "broker/model/labels.h"
+#include "common/text.h"
+
+namespace penstock::broker {
+namespace {
+
+constexpr int kMostUrgent = kUrgencies - 1;
+// Of a type of which nothing has ended yet.
+constexpr Span kUsualRun = 10 * kMilli;
+// What a task uses at least.
+constexpr Span kShortestRun = 100;
+// How fast the usual run time of a type follows what is measured: one eighth of the difference a task.
+constexpr Span kLearning = 8;
+// A run up to here is short: it may have been longer than its handler by a turn of another thread.
+constexpr Span kShortRun = 10 * kMilli;
+// How fast GroupAccount::short_run follows.
+constexpr Span kShortLearning = 32;
+// From here on what a group owes counts at once.
+constexpr Span kLittle = kMilli;
+
+// What a task that ran for so long is charged with.
+Span UsedBy(GroupAccount* account, Span run) {
+  if (run <= 0) return 0;
+  if (run > kShortRun) return run;
+  account->short_run = static_cast<uint32_t>(account->short_run + (run - account->short_run) / kShortLearning);
+  return std::max<Span>(account->short_run, kShortestRun);
+}
+
+// The account of a class's newcomers since the floor has been there. As with names that collide, a group that happened
+// to have this one would share it, for a while.
+uint64_t NewcomersName(const LaneClass& lane_class, Span floor) {
+  const uint64_t place = uint64_t{lane_class.type.value()} << 4 | static_cast<uint64_t>(lane_class.urgency);
+  // Odd numbers with bits all over (2^64 divided by the golden ratio, and by its square).
+  const uint64_t mixed = static_cast<uint64_t>(floor) * 0x9E3779B97F4A7C15 ^ place * 0x61C8864680B583EB;
+  return mixed >> 16 | 1;  // a small one: of equals newcomers are first
+}
+
+}  // namespace
+
+// --- subscriptions ---
+
+Fit FitOf(const CoreState& state, const Subscription& subscription, const QueueState& queue, TypeId type) {
+  if (!subscription.queues.contains(queue.name) || !subscription.types.contains(ToAbsl(state.TypeName(type)))) {
+    return Fit::kNo;
+  }
+  for (std::string_view label : SplitLabels(state.TypeLabels(type))) {
+    if (!subscription.labels.contains(ToAbsl(label))) return Fit::kLabelsMissing;
+  }
+  return Fit::kYes;
+}
+
+bool ReadyIndex::Matches(const Subscription& subscription, const LaneClass& lane_class) const {
+  const QueueState* queue = state_.FindQueue(lane_class.queue);
+  return queue != nullptr && FitOf(state_, subscription, *queue, lane_class.type) == Fit::kYes;
+}
+
+void ReadyIndex::Join(Subscription* subscription, LaneClass* lane_class) {
+  std::unique_ptr<Share>& share = subscription->shares[{lane_class->queue, lane_class->urgency}];
+  if (share == nullptr) {
+    share = std::make_unique<Share>();
+    share->subscription = subscription;
+    share->queue = lane_class->queue;
+    share->urgency = lane_class->urgency;
+  }
+  lane_class->shares.push_back(share.get());
+  if (!lane_class->rank) return;
+  share->classes.Insert(*lane_class->rank);
+  Publish(share.get());
+}
+
+void ReadyIndex::Add(Subscription* subscription) {
+  subscriptions_[subscription->id] = subscription;
+  for (const auto& [key, lane_class] : classes_) {
+    if (Matches(*subscription, *lane_class)) Join(subscription, lane_class.get());
+  }
+}
+
+void ReadyIndex::Remove(Subscription* subscription) {
+  subscriptions_.erase(subscription->id);
+  for (const auto& [key, lane_class] : classes_) {
+    std::erase_if(lane_class->shares, [&](const Share* share) { return share->subscription == subscription; });
+  }
+}
+
+// --- lanes ---
+
+LaneClass* ReadyIndex::ClassFor(QueueId queue, TypeId type, int urgency) {
+  std::unique_ptr<LaneClass>& lane_class = classes_[{queue, type, urgency}];
+  if (lane_class == nullptr) {
+    lane_class = std::make_unique<LaneClass>();
+    lane_class->queue = queue;
+    lane_class->type = type;
+    lane_class->urgency = urgency;
+    lane_class->blocked = IsBlocked(*state_.FindQueue(queue));
+    for (const auto& [id, subscription] : subscriptions_) {
+      if (Matches(*subscription, *lane_class)) Join(subscription, lane_class.get());
+    }
+  }
+  return lane_class.get();
+}
+
+QueueGroups& ReadyIndex::GroupsOf(QueueId queue) {
+  std::unique_ptr<QueueGroups>& groups = groups_[queue];
+  if (groups == nullptr) {
+    groups = std::make_unique<QueueGroups>();
+    groups->queue = state_.FindQueue(queue);
+  }
+  return *groups;
+}
+
+GroupAccount* ReadyIndex::AccountFor(QueueGroups& groups, uint64_t name, Span used) {
+  if (const auto found = groups.accounts.find(name); found != groups.accounts.end()) return found->get();
+  auto account = std::make_unique<GroupAccount>();
+  account->owner = &groups;
+  account->name = name;
+  account->used = used;
+  account->weight = groups.queue->WeightOf(name);
+  GroupAccount* added = groups.accounts.insert(std::move(account)).first->get();
+  NoteShared(groups);
+  return added;
+}
+
+void ReadyIndex::Arrive(GroupAccount* account) {
+  if (account->active++ > 0) return;
+  QueueGroups& groups = *account->owner;
+  if (!groups.idle.empty()) groups.idle.erase({account->used, account->name});
+  account->used = std::max(account->used, groups.floor);
+}
+
+ReadyGroup* ReadyIndex::GroupFor(LaneClass* lane_class, const Lane& lane) {
+  if (lane.group == 0 && lane_class->nameless != nullptr) return lane_class->nameless;
+  QueueGroups& groups = GroupsOf(lane_class->queue);
+  // All FIFO keys of a group are one group from the start, however many they are.
+  const bool newcomer = lane.group != 0 && !lane.key.fifo && !groups.accounts.contains(lane.group);
+  const uint64_t name = newcomer ? NewcomersName(*lane_class, groups.floor) : lane.group;
+  GroupAccount* account = AccountFor(groups, name, groups.floor);
+  for (ReadyGroup* group = account->ready.get(); name != 0 && group != nullptr; group = group->next.get()) {
+    if (group->owner == lane_class) return group;
+  }
+  auto group = std::make_unique<ReadyGroup>();
+  group->owner = lane_class;
+  group->account = account;
+  group->next = std::move(account->ready);
+  account->ready = std::move(group);
+  if (name == 0) lane_class->nameless = account->ready.get();
+  return account->ready.get();
+}
+
+void ReadyIndex::Put(Lane* lane, TypeId type, uint8_t priority, Time since) {
+  const int urgency = kMostUrgent - priority;
+  ReadyGroup* group = lane->ready;
+  if (group != nullptr && group->owner->type == type && group->owner->urgency == urgency) {
+    if (lane->ready_since == since) return;
+    if (lane->is_ready()) group->lanes.Erase({lane->ready_since, lane->id});
+  } else {
+    Remove(lane);
+    group = GroupFor(ClassFor(lane->key.queue, type, urgency), *lane);
+  }
+  if (group->since == kNever) Arrive(group->account);
+  group->lanes.Insert({since, lane->id});
+  lane->ready = group;
+  lane->ready_since = since;
+  Update(group);
+}
+
+void ReadyIndex::Remove(Lane* lane) {
+  if (!lane->is_ready()) return;
+  ReadyGroup* group = lane->ready;
+  group->lanes.Erase({lane->ready_since, lane->id});
+  lane->ready_since = kNever;
+  if (lane->group != 0) lane->ready = nullptr;  // which may go now
+  Update(group);
+}
+
+void ReadyIndex::Update(ReadyGroup* group) {
+  LaneClass* lane_class = group->owner;
+  GroupAccount* account = group->account;
+  const Time since = group->lanes.empty() ? kNever : group->lanes.first().first;
+  if (since == group->since && (since == kNever || account->used == group->used)) return;
+  const Time before = group->since;
+  group->since = since;
+  group->used = account->used;
+  if (before == kNever) {
+    lane_class->order.Insert(group->rank());
+    lane_class->by_since.Insert({since, group});
+  } else if (since != kNever) {
+    lane_class->order.Change(group->rank());
+    if (before != since) lane_class->by_since.Change({since, group});
+  } else {
+    lane_class->order.Erase(group->place_in_order);
+    lane_class->by_since.Erase(group->place_by_since);
+    --account->active;
+    if (account->name != 0) {  // that of tasks without a group comes and goes with every batch: it stays
+      std::unique_ptr<ReadyGroup>* link = &account->ready;
+      while (link->get() != group) link = &(*link)->next;
+      *link = std::move(group->next);
+      Rest(account);
+    }
+  }
+  Publish(lane_class);
+}
+
+void ReadyIndex::SortFirst(LaneClass* lane_class) {
+  while (!lane_class->order.empty()) {
+    ReadyGroup* group = lane_class->order.first().group;
+    if (group->used == group->account->used) return;
+    group->used = group->account->used;
+    lane_class->order.Change(group->rank());
+  }
+}
+
+void ReadyIndex::Publish(LaneClass* lane_class) {
+  SortFirst(lane_class);
+  std::optional<Share::ClassRank> rank;
+  if (!lane_class->blocked && !lane_class->parked && !lane_class->order.empty()) {
+    const ReadyGroup::Rank& first = lane_class->order.first();
+    rank = {first.used, first.since, lane_class->type, lane_class};
+  }
+  if (rank == lane_class->rank) return;
+  for (Share* share : lane_class->shares) {
+    if (lane_class->rank) share->classes.Erase(*lane_class->rank);
+    if (rank) share->classes.Insert(*rank);
+    Publish(share);
+  }
+  lane_class->rank = rank;
+}
+
+void ReadyIndex::Publish(Share* share) {
+  std::optional<Share::Rank> rank;
+  if (!share->classes.empty()) rank = {share->classes.first().since, share->queue, share};
+  if (rank == share->rank) return;
+  auto& level = share->subscription->levels[static_cast<size_t>(share->urgency)];
+  if (share->rank) level.Erase(*share->rank);
+  if (rank) level.Insert(*rank);
+  share->rank = rank;
+}
+
+void ReadyIndex::SetParked(QueueId queue, TypeId type, int urgency, bool parked) {
+  auto found = classes_.find({queue, type, urgency});
+  if (found == classes_.end()) return;
+  found->second->parked = parked;
+  Publish(found->second.get());
+}
+
+void ReadyIndex::RefreshBlocked(const QueueState& queue) {
+  for (auto it = classes_.lower_bound({queue.id, TypeId(), 0}); it != classes_.end(); ++it) {
+    if (std::get<0>(it->first) != queue.id) break;
+    it->second->blocked = IsBlocked(queue);
+    Publish(it->second.get());
+  }
+}
+
+void ReadyIndex::Forget(QueueId queue) {
+  const auto begin = classes_.lower_bound({queue, TypeId(), 0});
+  const auto end = classes_.lower_bound({QueueId(queue.value() + 1), TypeId(), 0});
+  classes_.erase(begin, end);
+  for (const auto& [id, subscription] : subscriptions_) {
+    const auto first = subscription->shares.lower_bound({queue, 0});
+    const auto last = subscription->shares.lower_bound({QueueId(queue.value() + 1), 0});
+    subscription->shares.erase(first, last);
+  }
+  groups_.erase(queue);
+}
+
+void ReadyIndex::SetWeights(const QueueState& queue) {
+  auto found = groups_.find(queue.id);
+  if (found == groups_.end()) return;
+  for (const auto& account : found->second->accounts) account->weight = queue.WeightOf(account->name);
+}
+
+// --- choosing ---
+
+Lane* ReadyIndex::First(const Subscription& subscription, int urgency, Choose choose) const {
+  Lane* lane = nullptr;
+  subscription.levels[static_cast<size_t>(urgency)].ForEach([&](const Share::Rank& share) {
+    share.share->classes.ForEach([&](const Share::ClassRank& rank) {
+      lane = choose(*rank.lane_class);
+      return lane == nullptr;
+    });
+    return lane == nullptr;
+  });
+  return lane;
+}
+
+bool ReadyIndex::HasLower(const Subscription& subscription, int urgency) {
+  for (int lower = urgency + 1; lower < kUrgencies; ++lower) {
+    if (!subscription.levels[static_cast<size_t>(lower)].empty()) return true;
+  }
+  return false;
+}
+
+// --- groups ---
+
+void ReadyIndex::NoteShared(const QueueGroups& groups) {
+  const auto& accounts = groups.accounts;
+  groups.queue->shared = accounts.size() > 1 || (accounts.size() == 1 && !accounts.contains(uint64_t{0}));
+}
+
+void ReadyIndex::MoveAccount(GroupAccount* account, Span used) {
+  const bool back = used < account->used;
+  account->used = used;
+  // Neither changes the list, since no lane comes or goes.
+  for (ReadyGroup* group = account->ready.get(); group != nullptr; group = group->next.get()) {
+    if (back) {
+      Update(group);
+    } else if (group->since != kNever && group->place_in_order == 0) {
+      Publish(group->owner);
+    }
+  }
+}
+
+void ReadyIndex::LeaveNewcomers(Lane* lane) {
+  const LaneClass& lane_class = *lane->ready->owner;
+  const Time since = lane->ready_since;
+  Remove(lane);
+  Put(lane, lane_class.type, static_cast<uint8_t>(kMostUrgent - lane_class.urgency), since);
+}
+
+Span ReadyIndex::Expected(TypeId type) const {
+  const auto usual = usual_run_.find(state_.BaseType(type));
+  return std::max(usual == usual_run_.end() ? kUsualRun : usual->second, kShortestRun);
+}
+
+void ReadyIndex::Charge(Lane* lane, uint32_t tasks, Span expected) {
+  QueueGroups& groups = GroupsOf(lane->key.queue);
+  const bool newcomer = lane->ready != nullptr && lane->ready->account->name != lane->group;
+  GroupAccount* account = AccountFor(groups, lane->group, newcomer ? lane->ready->account->used : groups.floor);
+  // Its account may rest, from a lane of another type: it is not to be forgotten now.
+  if (newcomer && !groups.idle.empty()) groups.idle.erase({account->used, account->name});
+  RaiseFloor(groups, account->used);
+  account->running += tasks;
+  const Span used = account->used + std::exchange(account->owed, 0) + tasks * expected * 1'000 / account->weight;
+  MoveAccount(account, used);
+  if (newcomer) {
+    LeaveNewcomers(lane);
+    // The floor may have risen while it stood there: it does not begin anew.
+    if (account->used != used) MoveAccount(account, used);
+  }
+}
+
+void ReadyIndex::Settle(QueueId queue, uint64_t name, Span charged, Span used) {
+  auto groups = groups_.find(queue);
+  if (groups == groups_.end()) return;
+  auto found = groups->second->accounts.find(name);
+  if (found == groups->second->accounts.end()) return;
+  GroupAccount* account = found->get();
+  if (account->running > 0) --account->running;
+  used = UsedBy(account, used);
+  account->owed += (used - charged) * 1'000 / account->weight;
+  const bool rests = account->ready == nullptr && account->running == 0;
+  if (account->owed != 0 && (rests || std::abs(account->owed) >= kLittle)) {
+    MoveAccount(account, account->used + std::exchange(account->owed, 0));
+  }
+  Rest(account);
+}
+
+void ReadyIndex::Learn(TypeId type, Span run_duration) {
+  auto [usual, added] = usual_run_.try_emplace(state_.BaseType(type), run_duration);
+  const Span learning = run_duration > kShortRun ? kLearning : kShortLearning;
+  if (!added) usual->second += (run_duration - usual->second) / learning;
+}
+
+void ReadyIndex::Rest(GroupAccount* account) {
+  QueueGroups& groups = *account->owner;
+  if (account->ready != nullptr || account->running > 0) return;
+  if (account->used <= groups.floor) {
+    groups.accounts.erase(account->name);
+    NoteShared(groups);
+  } else {
+    groups.idle.insert({account->used, account->name});
+  }
+}
+
+void ReadyIndex::RaiseFloor(QueueGroups& groups, Span used) {
+  if (used <= groups.floor) return;
+  groups.floor = used;
+  if (groups.idle.empty() || groups.idle.begin()->first > used) return;
+  while (!groups.idle.empty() && groups.idle.begin()->first <= used) {
+    groups.accounts.erase(groups.idle.begin()->second);
+    groups.idle.erase(groups.idle.begin());
+  }
+  NoteShared(groups);
+}
+
+// --- views ---
+
+void ReadyIndex::VisitLanes(const LaneClass& lane_class, absl::FunctionRef<bool(Lane* lane)> visit) const {
+  bool more = true;
+  lane_class.order.ForEach([&](const ReadyGroup::Rank& rank) {
+    rank.group->lanes.ForEach([&](const std::pair<Time, LaneId>& entry) {
+      Lane* lane = state_.FindLane(entry.second);
+      more = lane == nullptr || visit(lane);
+      return more;
+    });
+    return more;
+  });
+}
+
+void ReadyIndex::VisitReady(absl::FunctionRef<bool(const LaneClass& lane_class, const Lane& lane)> visit) const {
+  for (const auto& [key, lane_class] : classes_) {
+    bool more = true;
+    VisitLanes(*lane_class, [&, &of = *lane_class](const Lane* lane) { return more = visit(of, *lane); });
+    if (!more) return;
+  }
+}
+
+std::pair<Time, LaneId> ReadyIndex::Oldest(QueueId queue) const {
+  std::pair<Time, LaneId> oldest{kNever, LaneId()};
+  for (auto it = classes_.lower_bound({queue, TypeId(), 0}); it != classes_.end(); ++it) {
+    if (std::get<0>(it->first) != queue) break;
+    if (!it->second->by_since.empty()) oldest = std::min(oldest, it->second->by_since.first().group->lanes.first());
+  }
+  return oldest;
+}
+
+std::vector<TypeId> ReadyIndex::ReadyTypes(QueueId queue) const {
+  std::vector<TypeId> types;
+  for (auto it = classes_.lower_bound({queue, TypeId(), 0}); it != classes_.end(); ++it) {
+    if (std::get<0>(it->first) != queue) break;
+    if (it->second->order.empty()) continue;
+    if (types.empty() || types.back() != it->second->type) types.push_back(it->second->type);
+  }
+  return types;
+}
+
+}  // namespace penstock::broker

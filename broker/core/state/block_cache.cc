@@ -1,0 +1,156 @@
+#include "broker/core/state/block_cache.h"
+
+#include <algorithm>
+
+#include "broker/storage/envelope.h"
+#include "common/status.h"
+
+namespace penstock::broker {
+namespace {
+
+// What a lane takes from a shelf in one go: little if many lanes have to share the memory.
+constexpr size_t kReadMin = 4 << 10;
+constexpr size_t kReadMax = 64 << 10;
+// A few lanes that are behind the others read a block that has left the cache again; that is cheaper than a shelf.
+constexpr uint32_t kReadsToShelve = 4;
+// Unless its neighbours were worth one.
+constexpr uint32_t kReadsToShelveNext = 2;
+
+}  // namespace
+
+BlockCache::Block BlockCache::Find(uint64_t key) {
+  const auto found = index_.find(key);
+  if (found == index_.end()) return nullptr;
+  Recent& recent = PoolOf(key).recent;
+  recent.splice(recent.begin(), recent, found->second);
+  return recent.front().block;
+}
+
+BlockCache::Block BlockCache::FindUsable(BlockId id) {
+  if (Block block = Find(KeyOf(id))) return block;
+  return Find(KeyOf(id, kRest));
+}
+
+bool BlockCache::IsRemoved(BlockId id) const {
+  return std::any_of(batches_.begin(), batches_.end(), [id](const Batch& batch) { return batch.removed.contains(id); });
+}
+
+absl::StatusOr<std::shared_ptr<const TaskBlock>> BlockCache::Load(BlockId id, bool compacted) {
+  if (Block block = Find(KeyOf(id))) return block;
+  if (IsRemoved(id)) return absl::NotFoundError("the block's last task is finished");
+  // Evicted before its batch was in the store? The newest wins: a block may have been compacted.
+  for (auto batch = batches_.rbegin(); batch != batches_.rend(); ++batch) {
+    for (auto block = batch->added.rbegin(); block != batch->added.rend(); ++block) {
+      if ((*block)->id() == id) return *block;
+    }
+  }
+  ++reads_;
+  const std::string key = compacted ? keys_.CompactedBlock(id) : keys_.Block(id);
+  ASSIGN_OR_RETURN(std::string value, store_.Get(compacted ? Family::kTasks : Family::kBlocks, key));
+  RETURN_IF_ERROR(OpenValue(key, value).status());
+  value.erase(0, kEnvelopeBytes);
+  ASSIGN_OR_RETURN(std::shared_ptr<const TaskBlock> block, TaskBlock::Parse(std::move(value)));
+  Add(KeyOf(id), block);
+  return block;
+}
+
+absl::StatusOr<std::shared_ptr<const TaskBlock>> BlockCache::LoadEntry(BlockId id, uint32_t entry, bool compacted) {
+  if (Block block = FindUsable(id)) return block;
+  // Of a block that was removed no part is looked for: it is on no shelf.
+  if (Block part = shelves_.Has(id) ? LoadShelved(id, entry) : nullptr) return part;
+  return LoadAndShelve(id, compacted);
+}
+
+absl::StatusOr<std::shared_ptr<const TaskBlock>> BlockCache::LoadSlot(BlockId id, uint32_t slot, bool compacted) {
+  if (Block block = FindUsable(id); block != nullptr && block->Knows(slot)) return block;
+  if (const std::optional<uint32_t> entry = shelves_.EntryOf(id, slot)) {
+    if (Block part = LoadShelved(id, *entry); part != nullptr && part->Knows(slot)) return part;
+  }
+  return LoadAndShelve(id, compacted);
+}
+
+BlockCache::Block BlockCache::LoadShelved(BlockId id, uint32_t entry) {
+  // The part of a single task is mostly needed once, so it does not stay.
+  const auto stays = [](const Block& part) { return part->part_slots().size() > 1; };
+  if (Block part = Find(KeyOf(id, entry))) {
+    if (!stays(part)) Erase(KeyOf(id, entry));
+    return part;
+  }
+  ++reads_;
+  const size_t bytes = std::clamp(capacity_ / 2 / std::max<size_t>(state_.lane_count(), 1), kReadMin, kReadMax);
+  const std::vector<Block> parts = shelves_.Read(id, entry, bytes);
+  // The first one last, so that it is the most recent.
+  for (size_t i = parts.size(); i > 0; --i) {
+    const Block& part = parts[i - 1];
+    if (i > 1 || stays(part)) Add(KeyOf(part->id(), part->entry_of(part->part_slots().front())), part);
+  }
+  return parts.empty() ? nullptr : parts.front();
+}
+
+absl::StatusOr<BlockCache::Block> BlockCache::LoadAndShelve(BlockId id, bool compacted) {
+  const uint64_t reads = reads_;
+  ASSIGN_OR_RETURN(Block block, Load(id, compacted));
+  if (reads_ > reads && block->entries().size() > 1 &&
+      ++times_read_[id] >= (shelves_.IsNext(id) ? kReadsToShelveNext : kReadsToShelve)) {
+    shelves_.Fill(block, [this](BlockId other) { return IsRemoved(other); });
+  }
+  return block;
+}
+
+void BlockCache::Insert(std::shared_ptr<const TaskBlock> block) {
+  batches_.back().added.push_back(block);
+  const uint64_t key = KeyOf(block->id());
+  Add(key, std::move(block));
+}
+
+void BlockCache::Keep(uint64_t key, Block block) {
+  Erase(key);
+  Pool& pool = PoolOf(key);
+  pool.bytes += block->memory_bytes();
+  pool.recent.push_front({key, std::move(block)});
+  index_[key] = pool.recent.begin();
+}
+
+void BlockCache::Add(uint64_t key, Block block) {
+  Keep(key, std::move(block));
+  while (wholes_.bytes + parts_.bytes > capacity_ && index_.size() > 1) Evict();
+}
+
+void BlockCache::Evict() {
+  const auto is_left_over = [this](const Item& part) {
+    return KindOf(part.key) != kRest && !shelves_.Has(part.block->id());
+  };
+  const bool of_parts = !parts_.recent.empty() && (parts_.bytes > capacity_ / 2 || wholes_.recent.size() <= 1 ||
+                                                   is_left_over(parts_.recent.back()));
+  const auto [key, block] = (of_parts ? parts_ : wholes_).recent.back();
+  Erase(key);
+  if (KindOf(key) != kWhole && KindOf(key) != kRest) return;
+  const BlockState* state = state_.FindBlock(block->id());
+  if (state == nullptr || 3 * size_t{state->alive} > (of_parts ? block->part_slots().size() : state->total)) return;
+  if (Block rest = block->Rest([state](uint32_t slot) { return state->is_finished(slot); })) {
+    Keep(KeyOf(block->id(), kRest), std::move(rest));
+  }
+}
+
+void BlockCache::Remove(BlockId id) {
+  batches_.back().removed.insert(id);
+  times_read_.erase(id);
+  shelves_.Remove(id);
+  Erase(id);
+}
+
+void BlockCache::Erase(uint64_t key) {
+  const auto found = index_.find(key);
+  if (found == index_.end()) return;
+  Pool& pool = PoolOf(key);
+  pool.bytes -= found->second->block->memory_bytes();
+  pool.recent.erase(found->second);
+  index_.erase(found);
+}
+
+void BlockCache::Erase(BlockId id) {
+  Erase(KeyOf(id));
+  Erase(KeyOf(id, kRest));
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,99 @@
+#ifndef PENSTOCK_BROKER_CORE_STATE_LANE_H_
+#define PENSTOCK_BROKER_CORE_STATE_LANE_H_
+
+// A lane: waiting tasks of one queue in their order. Tasks with a FIFO key share the lane of their key, whatever their
+// type and priority; the others share a lane with those of the same type, priority and group. A queue may have
+// a million lanes: what is here counts by the byte, and what few lanes need stands behind a pointer.
+
+#include <compare>
+#include <cstdint>
+#include <memory>
+#include <utility>
+
+#include "broker/core/state/lane_runs.h"
+#include "broker/model/lane_key.h"
+#include "broker/model/types.h"
+
+namespace penstock::broker {
+
+struct QueueState;
+struct ReadyGroup;  // ready_index.h
+
+// A timer's place in its lane: keys sort by due time, then task.
+struct TimerPosition {
+  Time due = 0;
+  TaskId task;
+
+  friend auto operator<=>(const TimerPosition&, const TimerPosition&) = default;
+};
+
+// A lane's tasks with a timer (scheduled, retryable, given back): they stand in the store under Keys::Timer. Those up
+// to `cursor` have been counted as due.
+struct LaneTimers {
+  uint64_t count = 0;
+  uint64_t due = 0;
+  TimerPosition cursor;
+  Time wake = kNever;  // when the first timer past the cursor is due; kept by timers.h
+  // Timers that are due after this are all young keys: the store need not be asked. Kept by timers.h.
+  Time stored_until = kNever;
+
+  friend bool operator==(const LaneTimers&, const LaneTimers&) = default;
+};
+
+// Who has a FIFO key: until that task is finished, no other of its lane is delivered.
+struct KeyHold {
+  TaskId task;
+  Time due = kNever;  // when it runs again; kNever: it is running, or dead and blocks its key
+
+  friend bool operator==(const KeyHold&, const KeyHold&) = default;
+};
+
+// What few lanes have.
+struct LaneRest {
+  LaneTimers timers;
+  KeyHold hold;  // without a task: none
+  // Of a FIFO key's lane: a task left it out of turn, perhaps the last of the front run, which tells the next task's
+  // type.
+  bool left_out_of_turn = false;
+
+  friend bool operator==(const LaneRest&, const LaneRest&) = default;
+};
+
+// What the dispatcher keeps of a lane between batches; rebuilt on demand, never stored.
+struct LaneHead;
+
+struct Lane {
+  LaneId id;
+  int32_t change = -1;  // its place in Changes::lanes, if it changed in this batch
+  LaneKey key;
+  QueueState* queue = nullptr;
+  uint64_t group = 0;  // NameHash of its tasks' group; of a FIFO key's lane: of the task that opened it
+
+  LaneRuns runs;  // tasks enqueued without delay
+  uint64_t fresh_count = 0;
+  std::unique_ptr<LaneRest> rest;  // null: nothing of it
+  std::unique_ptr<LaneHead> head;  // see LaneHeads
+
+  // Its place in the ready index, or its last one; since kNever: it is not ready.
+  ReadyGroup* ready = nullptr;
+  Time ready_since = kNever;
+
+  Lane();
+  ~Lane();
+  bool is_ready() const { return ready_since != kNever; }
+  uint64_t timed_count() const { return rest == nullptr ? 0 : rest->timers.count; }
+  uint64_t timed_due() const { return rest == nullptr ? 0 : rest->timers.due; }
+  TimerPosition due_cursor() const { return rest == nullptr ? TimerPosition() : rest->timers.cursor; }
+  Time wake() const { return rest == nullptr ? kNever : rest->timers.wake; }
+  // Null: nobody has its key.
+  const KeyHold* hold() const { return rest == nullptr || rest->hold.task.empty() ? nullptr : &rest->hold; }
+  LaneRest& MakeRest();
+  void SetHold(const KeyHold& hold);
+  bool has_waiting() const { return fresh_count > 0 || timed_count() > 0; }
+  // Nothing is left that it is needed for. Runs of which every task left out of turn may remain; with them the lane.
+  bool is_over() const { return !has_waiting() && runs.empty() && wake() == kNever && hold() == nullptr; }
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_CORE_STATE_LANE_H_

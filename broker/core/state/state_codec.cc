@@ -1,0 +1,652 @@
+#include "broker/core/state/state_codec.h"
+
+#include <algorithm>
+#include <climits>
+#include <cmath>
+
+#include "broker/storage/history.h"
+#include "common/coding.h"
+#include "common/status.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+namespace {
+
+enum Section : char {
+  kQueueCounters = 1,
+  kLaneChanged = 2,
+  kLaneRemoved = 3,
+  kBlockTouched = 4,
+  kSlotsGone = 5,
+  kBlockCompacted = 6,
+  kLeases = 7,
+  kLeasesUpdated = 8,
+  kEndings = 9,
+  kLanePurged = 10,
+  kPurgeProgress = 11,
+  kLane = 12,
+  kBlock = 13,
+  kSegmentGarbage = 14,
+  kMeter = 15,
+  kWaitingBytes = 16,
+  kLanesKnown = 17,
+  kRunTimes = 18,
+  kYoungKeys = 19,
+};
+
+enum LeaseFlag : uint8_t { kAsBefore = 1, kExceptional = 2, kStarted = 4, kCancelRequested = 8, kOtherCreateTime = 16 };
+enum EndingFlag : uint8_t { kLeaseRemoved = 1, kSlotFinished = 2, kHasHistory = 4 };
+
+template <class... Numbers>
+void PutVarints(std::string* out, Numbers... numbers) {
+  (PutVarint(out, numbers), ...);
+}
+// The beginning of a section.
+template <class... Numbers>
+void PutSection(std::string* out, Section section, Numbers... numbers) {
+  out->push_back(section);
+  PutVarints(out, numbers...);
+}
+
+void PutNext(std::string* out, const NextNumbers& next) {
+  PutVarints(out, next.block, next.lane, next.queue, next.type, next.session);
+}
+
+uint32_t GetVarint32(Decoder& decoder) { return static_cast<uint32_t>(decoder.Varint()); }
+
+void PutYoungKeys(std::string* out, std::string_view changes) {
+  if (changes.empty()) return;
+  PutSection(out, kYoungKeys, changes.size());
+  *out += changes;
+}
+
+void PutQueue(std::string* out, QueueState& queue) {
+  PutSection(out, kQueueCounters, queue.id.value());
+  for (int i = 0; i < kCounterCount; ++i) PutVarint(out, CounterOf(queue.counters, static_cast<Counter>(i)));
+  if (queue.bytes_noted) PutSection(out, kWaitingBytes, queue.id.value(), queue.waiting_bytes);
+}
+
+// Beside the priority: whether there is a name, and whether it is that of a FIFO key.
+enum LaneFlag : uint8_t { kPriority = 0x0f, kNamed = 0x10, kFifo = 0x20 };
+
+void PutPriority(std::string* out, uint8_t priority, bool fifo, uint64_t name) {
+  out->push_back(static_cast<char>(priority | (name != 0 ? kNamed : 0) | (fifo ? kFifo : 0)));
+  if (name != 0) PutBig64(out, name);
+}
+
+void GetPriority(Decoder& decoder, uint8_t* priority, bool* fifo, uint64_t* name) {
+  const uint8_t byte = decoder.Byte();
+  *priority = byte & kPriority;
+  *fifo = (byte & kFifo) != 0;
+  *name = (byte & kNamed) != 0 ? decoder.Big64() : 0;
+}
+
+void PutLaneKey(std::string* out, const LaneKey& key, uint64_t group) {
+  PutVarints(out, key.queue.value(), key.type.value());
+  PutPriority(out, key.priority, key.fifo, key.name);
+  if (key.fifo) PutBig64(out, group);
+}
+
+LaneKey GetLaneKey(Decoder& decoder, uint64_t* group) {
+  LaneKey key;
+  key.queue = QueueId(GetVarint32(decoder));
+  key.type = TypeId(GetVarint32(decoder));
+  GetPriority(decoder, &key.priority, &key.fifo, &key.name);
+  *group = key.fifo ? decoder.Big64() : key.name;
+  return key;
+}
+
+void PutLaneCounts(std::string* out, const Lane& lane) {
+  PutVarints(out, lane.fresh_count, lane.timed_count(), lane.timed_due());
+  const TimerPosition cursor = lane.due_cursor();
+  PutSigned(out, cursor.due);
+  PutVarints(out, cursor.task.value(), lane.runs.has_front() ? lane.runs.front().position : uint16_t{0});
+  if (!lane.key.fifo) return;
+  const KeyHold hold = lane.hold() == nullptr ? KeyHold{} : *lane.hold();
+  PutVarint(out, hold.task.value());
+  if (!hold.task.empty()) PutVarint(out, hold.due == kNever ? 0 : static_cast<uint64_t>(hold.due) + 1);
+}
+
+void GetLaneCounts(Decoder& decoder, Lane* lane) {
+  lane->fresh_count = decoder.Varint();
+  const LaneTimers timers{decoder.Varint(), decoder.Varint(), {decoder.Signed(), TaskId(decoder.Varint())}};
+  const uint64_t position = decoder.Varint();
+  if (lane->runs.has_front()) lane->runs.front().position = static_cast<uint16_t>(position);
+  if (lane->rest != nullptr || timers != LaneTimers()) lane->MakeRest().timers = timers;
+  if (!lane->key.fifo) return;
+  KeyHold hold{TaskId(decoder.Varint())};
+  const uint64_t due = hold.task.empty() ? 0 : decoder.Varint();
+  if (due != 0) hold.due = static_cast<Time>(due - 1);
+  lane->SetHold(hold);
+}
+
+void PutRuns(std::string* out, const std::vector<FreshRun>& runs, bool fifo) {
+  PutVarint(out, runs.size());
+  for (const FreshRun& run : runs) {
+    PutVarint(out, run.block.value());
+    PutSigned(out, run.since);
+    PutVarints(out, run.entry, run.position);
+    if (fifo) PutVarint(out, run.kind);
+  }
+}
+
+// As a recovery finds it: with the segments that were read, a checkpoint deletes them from the store.
+void PutLane(std::string* out, const Lane& lane) {
+  PutSection(out, kLane, lane.id.value());
+  PutLaneKey(out, lane.key, lane.group);
+  PutVarints(out, lane.runs.segment_begin(), lane.runs.segment_end(), lane.runs.segment_begin());
+  std::vector<FreshRun> first, back;
+  lane.runs.VisitFirst([&](const FreshRun& run) { first.push_back(run); });
+  lane.runs.VisitBack([&](const FreshRun& run) { back.push_back(run); });
+  PutRuns(out, first, lane.key.fifo);
+  PutRuns(out, back, lane.key.fifo);
+  PutLaneCounts(out, lane);
+}
+
+std::vector<FreshRun> GetRuns(Decoder& decoder, bool fifo) {
+  std::vector<FreshRun> runs;
+  const uint64_t count = decoder.Varint();
+  for (uint64_t i = 0; i < count && decoder.ok(); ++i) {
+    FreshRun run{BlockId(decoder.Varint()), decoder.Signed(), static_cast<uint16_t>(decoder.Varint()),
+                 static_cast<uint16_t>(decoder.Varint())};
+    if (fifo) run.kind = GetVarint32(decoder);
+    runs.push_back(run);
+  }
+  return runs;
+}
+
+void PutBits(std::string* out, const std::vector<uint64_t>& words) {
+  PutVarint(out, words.size());
+  for (uint64_t word : words) PutBig64(out, word);
+}
+
+std::vector<uint64_t> GetBits(Decoder& decoder) {
+  std::vector<uint64_t> words;
+  const uint64_t count = decoder.Varint();
+  for (uint64_t i = 0; i < count && decoder.ok(); ++i) words.push_back(decoder.Big64());
+  return words;
+}
+
+// None at all, or a bit for each slot and none beyond.
+bool BitsFit(const std::vector<uint64_t>& words, uint64_t slots) {
+  if (words.empty()) return true;
+  return words.size() == (slots + 63) / 64 && (slots % 64 == 0 || words.back() >> slots % 64 == 0);
+}
+
+// Task ids as differences to the one before: neighbours cost one byte.
+class TaskDifferences {
+ public:
+  void Put(std::string* out, TaskId task) {
+    PutSigned(out, static_cast<int64_t>(task.value() - last_));
+    last_ = task.value();
+  }
+  TaskId Get(Decoder& decoder) {
+    last_ += static_cast<uint64_t>(decoder.Signed());
+    return TaskId(last_);
+  }
+
+ private:
+  uint64_t last_ = 0;
+};
+
+void PutRunTimes(std::string* out, const CoreState& state, TypeId type) {
+  const RunSketch* sketch = state.run_sketches().Find(type);
+  if (sketch == nullptr) return;
+  PutSection(out, kRunTimes, type.value(), static_cast<uint64_t>(sketch->count()),
+             static_cast<uint64_t>(sketch->mean()), static_cast<uint64_t>(std::sqrt(sketch->variance())));
+}
+
+void PutMeter(std::string* out, const MeterKey& key, const MeterTimes& times) {
+  PutSection(out, kMeter, key.throttle.value());
+  PutBig64(out, key.scope);
+  PutSigned(out, times.full);
+  PutSigned(out, times.cooled_until);
+}
+
+int FlagsOf(const Lease& lease) {
+  return (lease.exceptional ? kExceptional : 0) | (lease.started ? kStarted : 0) |
+         (lease.cancel_requested ? kCancelRequested : 0);
+}
+
+// Each lease with what is not as in the one before.
+class LeaseWriter {
+ public:
+  LeaseWriter(std::string* out, size_t count) : out_(out) {
+    if (count > 0) PutSection(out, kLeases, count);
+  }
+  // The lease stays in its place until the next one was put.
+  void Put(const Lease& lease) {
+    const Lease& last = *last_;
+    const bool as_before = last_ != &none_ && lease.session == last.session && lease.queue == last.queue &&
+                           lease.type == last.type && lease.priority == last.priority && lease.fifo == last.fifo &&
+                           lease.lane_name == last.lane_name && lease.attempt == last.attempt &&
+                           lease.start_time == last.start_time;
+    const bool other_create_time = as_before && lease.create_time != last.create_time;
+    tasks_.Put(out_, lease.task);
+    PutSigned(out_, static_cast<int64_t>(lease.token.value() - last.token.value()));
+    out_->push_back(
+        static_cast<char>((as_before ? kAsBefore : 0) | (other_create_time ? kOtherCreateTime : 0) | FlagsOf(lease)));
+    last_ = &lease;
+    if (other_create_time) {
+      PutSigned(out_, static_cast<int64_t>(static_cast<uint64_t>(lease.create_time) -
+                                           static_cast<uint64_t>(last.create_time)));
+    }
+    if (as_before) return;
+    PutVarints(out_, lease.session.value(), lease.queue.value(), lease.type.value());
+    PutPriority(out_, lease.priority, lease.fifo, lease.lane_name);
+    PutVarint(out_, lease.attempt);
+    PutSigned(out_, lease.create_time);
+    PutSigned(out_, lease.start_time);
+  }
+
+ private:
+  std::string* const out_;
+  TaskDifferences tasks_;
+  const Lease none_{};
+  const Lease* last_ = &none_;
+};
+
+void GetLeases(Decoder& decoder, CoreState* state) {
+  const uint64_t count = decoder.Varint();
+  TaskDifferences tasks;
+  Lease lease;
+  for (uint64_t i = 0; i < count && decoder.ok(); ++i) {
+    lease.task = tasks.Get(decoder);
+    lease.token = FencingToken(lease.token.value() + static_cast<uint64_t>(decoder.Signed()));
+    const uint8_t flags = decoder.Byte();
+    lease.exceptional = (flags & kExceptional) != 0;
+    lease.started = (flags & kStarted) != 0;
+    lease.cancel_requested = (flags & kCancelRequested) != 0;
+    if ((flags & kOtherCreateTime) != 0) {
+      // In a broken delta it may wrap around.
+      lease.create_time =
+          static_cast<Time>(static_cast<uint64_t>(lease.create_time) + static_cast<uint64_t>(decoder.Signed()));
+    }
+    if ((flags & kAsBefore) == 0) {
+      lease.session = SessionNumber(decoder.Varint());
+      lease.queue = QueueId(GetVarint32(decoder));
+      lease.type = TypeId(GetVarint32(decoder));
+      GetPriority(decoder, &lease.priority, &lease.fifo, &lease.lane_name);
+      lease.attempt = static_cast<uint16_t>(decoder.Varint());
+      lease.create_time = decoder.Signed();
+      lease.start_time = decoder.Signed();
+    }
+    if (decoder.ok()) state->AddLease(lease);
+  }
+}
+
+absl::Status ReplayRuns(std::string_view operations, Lane* lane, SegmentReader read_segment, CoreState* state) {
+  Decoder decoder(operations);
+  while (decoder.ok() && !decoder.done()) {
+    switch (static_cast<RunOperation>(decoder.Byte())) {
+      case RunOperation::kAppend: {
+        FreshRun run{BlockId(decoder.Varint()), decoder.Signed(), static_cast<uint16_t>(decoder.Varint())};
+        if (lane->key.fifo) run.kind = GetVarint32(decoder);
+        state->AppendRun(lane, run, 0);
+        break;
+      }
+      case RunOperation::kSpill:
+        state->SpillBack(lane);
+        break;
+      case RunOperation::kPop:
+        if (!lane->runs.has_front()) return absl::DataLossError("a delta pops a run that is not there");
+        state->PopRun(lane);
+        break;
+      case RunOperation::kLoadSegment: {
+        if (lane->runs.has_front() || lane->runs.segment_begin() == lane->runs.segment_end()) {
+          return absl::DataLossError("a delta reads a segment that is not there");
+        }
+        ASSIGN_OR_RETURN(const std::vector<FreshRun> runs,
+                         read_segment(lane->id, lane->runs.segment_begin(), lane->key.fifo));
+        state->LoadSegment(lane, runs);
+        break;
+      }
+      default:
+        return absl::DataLossError("a delta has an unknown run operation");
+    }
+  }
+  return decoder.ok() ? absl::OkStatus() : absl::DataLossError("a delta's run operations are cut short");
+}
+
+absl::Status ReplayPurge(std::string_view operations, SegmentReader read_segment, CoreState* state) {
+  Decoder decoder(operations);
+  while (decoder.ok() && !decoder.done()) {
+    const LaneId lane(GetVarint32(decoder));
+    const uint8_t operation = decoder.Byte();
+    if (state->purged_lanes().empty() || state->purged_lanes().back().lane != lane) {
+      return absl::DataLossError("a delta purges a lane that is not there");
+    }
+    if (operation == 0) {
+      state->RemovePurgedLane();
+    } else if (operation == static_cast<uint8_t>(RunOperation::kPop)) {
+      if (state->purged_lanes().back().runs.empty())
+        return absl::DataLossError("a delta purges a run that is not there");
+      state->PopPurgedRun();
+    } else {
+      const CoreState::PurgedLane& purged = state->purged_lanes().back();
+      ASSIGN_OR_RETURN(std::vector<FreshRun> runs, read_segment(lane, purged.segment_begin, purged.fifo));
+      state->LoadPurgedSegment(std::move(runs));
+    }
+  }
+  return decoder.ok() ? absl::OkStatus() : absl::DataLossError("a delta's purge is cut short");
+}
+
+void PutPurgedLane(std::string* out, const CoreState::PurgedLane& purged) {
+  PutSection(out, kLanePurged, purged.lane.value(), purged.segment_begin, purged.segment_end, purged.timed_count);
+  out->push_back(purged.fifo);
+  PutRuns(out, purged.runs, purged.fifo);
+}
+
+}  // namespace
+
+std::string EncodeRuns(const std::vector<FreshRun>& runs, bool fifo) {
+  std::string body;
+  PutRuns(&body, runs, fifo);
+  return body;
+}
+
+absl::StatusOr<std::vector<FreshRun>> DecodeRuns(std::string_view body, bool fifo) {
+  Decoder decoder(body);
+  std::vector<FreshRun> runs = GetRuns(decoder, fifo);
+  if (!decoder.ok()) return absl::DataLossError("a segment of a lane is broken");
+  return runs;
+}
+
+std::string EncodeDelta(CoreState& state) {
+  CoreState::Changes& changes = state.changes();
+  std::string out;
+  PutNext(&out, state.next());
+  for (QueueState* queue : changes.queues) PutQueue(&out, *queue);
+  for (const auto& change : changes.lanes) {
+    PutSection(&out, kLaneChanged, change.lane.value());
+    PutLaneKey(&out, change.key, change.group);
+    PutBytes(&out, change.operations);
+    const Lane* lane = state.FindLane(change.lane);
+    out.push_back(lane != nullptr);
+    if (lane != nullptr) PutLaneCounts(&out, *lane);
+  }
+  for (LaneId removed : changes.removed_lanes) PutSection(&out, kLaneRemoved, removed.value());
+  // The janitor rests in a batch that purges, so they are the last.
+  const auto& purged = state.purged_lanes();
+  for (size_t i = purged.size() - changes.purged_lanes; i < purged.size(); ++i) PutPurgedLane(&out, purged[i]);
+  if (!changes.purge_operations.empty()) {
+    PutSection(&out, kPurgeProgress, changes.purge_operations.size());
+    out += changes.purge_operations;
+  }
+  for (const auto& [block, total] : changes.touched_blocks) PutSection(&out, kBlockTouched, block.value(), total);
+  if (!changes.gone.empty()) {
+    PutSection(&out, kSlotsGone, changes.gone.size());
+    TaskDifferences tasks;
+    for (TaskId task : changes.gone) tasks.Put(&out, task);
+  }
+  for (BlockId block : changes.compacted_blocks) PutSection(&out, kBlockCompacted, block.value());
+  // Endings come before leases: a task that was given back may be lent again in the same batch, but tasks are dealt out
+  // last.
+  if (!changes.endings.empty()) {
+    PutSection(&out, kEndings, changes.endings.size());
+    TaskDifferences tasks;
+    for (const auto& [task, ending] : changes.endings) {
+      tasks.Put(&out, task);
+      out.push_back(static_cast<char>((ending.lease_removed ? kLeaseRemoved : 0) |
+                                      (ending.slot_finished ? kSlotFinished : 0) |
+                                      (ending.bucket != 0 ? kHasHistory : 0)));
+      if (ending.bucket != 0) PutVarint(&out, ending.bucket);
+    }
+  }
+  LeaseWriter leases(&out, changes.leased.size());
+  for (uint32_t index : changes.leased) leases.Put(state.LeaseAt(index));
+  std::string updates;
+  uint64_t update_count = 0;
+  TaskDifferences update_tasks;
+  for (TaskId task : changes.updated_leases) {
+    const Lease* lease = state.FindLease(task);
+    if (lease == nullptr) continue;
+    update_tasks.Put(&updates, task);
+    updates.push_back(static_cast<char>(FlagsOf(*lease)));
+    PutSigned(&updates, lease->start_time);
+    ++update_count;
+  }
+  if (update_count > 0) {
+    PutSection(&out, kLeasesUpdated, update_count);
+    out += updates;
+  }
+  for (const MeterKey& key : changes.meters) PutMeter(&out, key, state.TimesOf(key));
+  for (TypeId type : changes.run_sketches) PutRunTimes(&out, state, type);
+  PutYoungKeys(&out, state.young().changes());
+  return out;
+}
+
+std::string EncodeCheckpoint(CoreState& state) {
+  std::string out = EncodePiece(state, /*first=*/true);
+  AddYoungKeys(state, {}, SIZE_MAX, &out);
+  AddLanes(state, LaneId(), 0, SIZE_MAX, &out);
+  return out;
+}
+
+std::string EncodePiece(CoreState& state, bool first) {
+  std::string out;
+  PutNext(&out, state.next());
+  if (!first) return out;
+  for (const auto& [name, queue] : state.queues()) PutQueue(&out, *queue);
+  for (const auto& purged : state.purged_lanes()) PutPurgedLane(&out, purged);
+  for (const auto& [id, block] : state.blocks()) {
+    PutSection(&out, kBlock, id.value(), block->total);
+    out.push_back(block->compacted);
+    PutBits(&out, block->finished);
+    PutBits(&out, block->gone);
+    PutBytes(&out, EncodeAddresses(block->finishes));
+  }
+  LeaseWriter leases(&out, state.lease_count());
+  state.ForEachLease([&](const Lease& lease) { leases.Put(lease); });
+  for (const auto& [key, times] : state.meter_times()) PutMeter(&out, key, times);
+  for (const auto& [type, texts] : state.types()) PutRunTimes(&out, state, type);
+  return out;
+}
+
+std::string AddYoungKeys(const CoreState& state, const std::string& first, size_t piece_bytes, std::string* piece) {
+  std::string changes;
+  std::string rest = state.young().AddAll(first, piece_bytes, &changes);
+  PutYoungKeys(piece, changes);
+  return rest;
+}
+
+LaneId AddLanes(CoreState& state, LaneId first, uint64_t sequence, size_t piece_bytes, std::string* piece) {
+  auto lane = state.lanes().lower_bound(first);
+  for (; lane != state.lanes().end() && piece->size() < piece_bytes; ++lane) {
+    if (!lane->second->is_over()) PutLane(piece, *lane->second);
+  }
+  const LaneId end = lane == state.lanes().end() ? kPastLanes : lane->first;
+  for (const auto& garbage : state.segment_garbage()) {
+    if (garbage.lane < first || garbage.lane >= end) continue;
+    PutSection(piece, kSegmentGarbage, garbage.lane.value(), garbage.begin, garbage.end);
+  }
+  PutSection(piece, kLanesKnown, end.value(), sequence);
+  return end;
+}
+
+bool KnownLanes::IsKnown(LaneId lane, uint64_t sequence) const {
+  if (ranges_.empty() || sequence > ranges_.back().sequence) return false;
+  const auto found =
+      std::partition_point(ranges_.begin(), ranges_.end(), [&](const Range& range) { return range.end <= lane; });
+  return found != ranges_.end() && sequence <= found->sequence;
+}
+
+absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader read_segment, KnownLanes* known,
+                        CoreState* state) {
+  Decoder decoder(body);
+  state->next() = {decoder.Varint(), GetVarint32(decoder), GetVarint32(decoder), GetVarint32(decoder),
+                   decoder.Varint()};
+  while (decoder.ok() && !decoder.done()) {
+    switch (decoder.Byte()) {
+      case kQueueCounters: {
+        QueueCounters counters;
+        QueueState* queue = state->FindQueue(QueueId(GetVarint32(decoder)));
+        for (int i = 0; i < kCounterCount; ++i) CounterOf(counters, static_cast<Counter>(i)) = decoder.Varint();
+        if (queue != nullptr) queue->counters = counters;  // else it was deleted later
+        break;
+      }
+      case kWaitingBytes: {
+        QueueState* queue = state->FindQueue(QueueId(GetVarint32(decoder)));
+        const uint64_t bytes = decoder.Varint();
+        if (queue != nullptr) state->SetBytes(queue, bytes);
+        break;
+      }
+      case kLaneChanged: {
+        const LaneId id(GetVarint32(decoder));
+        uint64_t group = 0;
+        const LaneKey key = GetLaneKey(decoder, &group);
+        const std::string_view operations = decoder.Bytes();
+        const bool alive = decoder.Byte() != 0;
+        if (!decoder.ok()) break;
+        if (known->IsKnown(id, sequence)) {
+          Lane skipped;
+          skipped.key = key;
+          if (alive) GetLaneCounts(decoder, &skipped);
+          break;
+        }
+        Lane* lane = state->FindLane(id);
+        if (lane == nullptr) lane = state->RestoreLane(id, key, group);
+        RETURN_IF_ERROR(ReplayRuns(operations, lane, read_segment, state));
+        if (alive) GetLaneCounts(decoder, lane);
+        break;
+      }
+      case kLaneRemoved:
+        if (Lane* lane = state->FindLane(LaneId(GetVarint32(decoder)))) state->RemoveLane(lane);
+        break;
+      case kBlockTouched: {
+        const BlockId id(decoder.Varint());
+        const uint64_t total = decoder.Varint();
+        if (total > TaskId::kSlotsMax) return absl::DataLossError("a delta names a block with too many slots");
+        if (decoder.ok()) state->TouchBlock(id, static_cast<uint32_t>(total));
+        break;
+      }
+      case kSlotsGone: {
+        const uint64_t count = decoder.Varint();
+        TaskDifferences tasks;
+        for (uint64_t i = 0; i < count && decoder.ok(); ++i) {
+          const TaskId task = tasks.Get(decoder);
+          BlockState* block = state->FindBlock(BlockId(task.block()));
+          if (block == nullptr || task.slot() >= block->total)
+            return absl::DataLossError("a delta names an unknown slot");
+          state->MarkGone(block, task.slot());
+        }
+        break;
+      }
+      case kBlockCompacted:
+        if (BlockState* block = state->FindBlock(BlockId(decoder.Varint()))) state->MarkCompacted(block);
+        break;
+      case kLeases:
+        GetLeases(decoder, state);
+        break;
+      case kLeasesUpdated: {
+        const uint64_t count = decoder.Varint();
+        TaskDifferences tasks;
+        for (uint64_t i = 0; i < count && decoder.ok(); ++i) {
+          Lease* lease = state->FindLease(tasks.Get(decoder));
+          const uint8_t flags = decoder.Byte();
+          const Time start = decoder.Signed();
+          if (lease == nullptr) return absl::DataLossError("a delta updates a lease that is not there");
+          if (flags & kStarted) state->Start(lease, start);
+          if (flags & kCancelRequested) state->RequestCancel(lease);
+          if (flags & kExceptional) state->MakeExceptional(lease);
+        }
+        break;
+      }
+      case kEndings: {
+        const uint64_t count = decoder.Varint();
+        TaskDifferences tasks;
+        for (uint64_t i = 0; i < count && decoder.ok(); ++i) {
+          const TaskId task = tasks.Get(decoder);
+          const uint8_t flags = decoder.Byte();
+          const Ending ending{(flags & kLeaseRemoved) != 0, (flags & kSlotFinished) != 0,
+                              (flags & kHasHistory) != 0 ? GetVarint32(decoder) : 0};
+          BlockState* block = state->FindBlock(BlockId(task.block()));
+          if (block != nullptr && task.slot() >= block->total)
+            return absl::DataLossError("a delta ends an unknown slot");
+          state->End(task, ending, block, sequence);
+          if (block != nullptr && block->alive == 0) state->RemoveBlock(block);
+        }
+        break;
+      }
+      case kLanePurged: {
+        CoreState::PurgedLane purged{LaneId(GetVarint32(decoder)),
+                                     decoder.Varint(),
+                                     decoder.Varint(),
+                                     decoder.Varint(),
+                                     decoder.Byte() != 0,
+                                     {}};
+        purged.runs = GetRuns(decoder, purged.fifo);
+        state->RestorePurgedLane(std::move(purged));
+        break;
+      }
+      case kPurgeProgress:
+        RETURN_IF_ERROR(ReplayPurge(decoder.Bytes(), read_segment, state));
+        break;
+      case kLane: {
+        const LaneId id(GetVarint32(decoder));
+        uint64_t group = 0;
+        const LaneKey key = GetLaneKey(decoder, &group);
+        if (state->FindLane(id) != nullptr) return absl::DataLossError("a checkpoint names a lane twice");
+        Lane* lane = state->RestoreLane(id, key, group);
+        const uint64_t segment_begin = decoder.Varint();
+        const uint64_t segment_end = decoder.Varint();
+        const uint64_t segment_deleted = decoder.Varint();
+        const std::vector<FreshRun> first = GetRuns(decoder, key.fifo);
+        lane->runs.Restore(first, segment_begin, segment_end, segment_deleted, GetRuns(decoder, key.fifo));
+        GetLaneCounts(decoder, lane);
+        break;
+      }
+      case kBlock: {
+        const BlockId id(decoder.Varint());
+        const uint64_t total = decoder.Varint();
+        if (total > TaskId::kSlotsMax) return absl::DataLossError("a checkpoint names a block with too many slots");
+        if (state->FindBlock(id) != nullptr) return absl::DataLossError("a checkpoint names a block twice");
+        BlockState* block = state->TouchBlock(id, static_cast<uint32_t>(total));
+        block->compacted = decoder.Byte() != 0;
+        block->finished = GetBits(decoder);
+        block->gone = GetBits(decoder);
+        if (!BitsFit(block->finished, total) || !BitsFit(block->gone, total)) {
+          return absl::DataLossError("a checkpoint's block has bits of slots that it does not have");
+        }
+        for (uint64_t word : block->finished) block->alive -= static_cast<uint32_t>(__builtin_popcountll(word));
+        ASSIGN_OR_RETURN(block->finishes, DecodeAddresses(decoder.Bytes()));
+        break;
+      }
+      case kSegmentGarbage: {
+        const LaneId lane(GetVarint32(decoder));
+        const uint64_t begin = decoder.Varint();
+        state->segment_garbage().push_back({lane, begin, decoder.Varint()});
+        break;
+      }
+      case kMeter: {
+        const MeterKey key{ThrottleId(decoder.Varint()), decoder.Big64()};
+        const MeterTimes times{decoder.Signed(), decoder.Signed()};
+        if (decoder.ok()) state->SetTimes(key, times);
+        break;
+      }
+      case kLanesKnown: {
+        const LaneId end(GetVarint32(decoder));
+        known->Add(end, decoder.Varint());
+        break;
+      }
+      case kRunTimes: {
+        const TypeId type(GetVarint32(decoder));
+        const auto count = static_cast<int>(std::min<uint64_t>(decoder.Varint(), INT_MAX));
+        const auto mean = static_cast<double>(decoder.Varint());
+        const auto deviation = static_cast<double>(decoder.Varint());
+        if (decoder.ok()) state->RestoreRuns(type, RunSketch(count, mean, deviation));
+        break;
+      }
+      case kYoungKeys:
+        RETURN_IF_ERROR(state->young().Apply(decoder.Bytes()));
+        break;
+      default:
+        return absl::DataLossError("a delta has an unknown section; a newer Penstock wrote it");
+    }
+  }
+  state->ClearChanges();
+  if (!decoder.ok()) return absl::DataLossError("a delta is cut short");
+  return absl::OkStatus();
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,114 @@
+#ifndef PENSTOCK_BROKER_CORE_STATE_STATE_CODEC_H_
+#define PENSTOCK_BROKER_CORE_STATE_STATE_CODEC_H_
+
+// Deltas and checkpoints: CoreState as bytes. A delta holds what one batch changed, a checkpoint everything.
+//
+//   delta   = next section*
+//   next    = varint(block) varint(lane) varint(queue) varint(type) varint(session)      the next numbers
+//   section = tag:1 content:
+//     1  queue counters   varint(queue) 10 x varint(counter)
+//     2  lane changed     varint(lane) lane-key bytes(run operations) alive:1 [counts]
+//                         counts: varint(fresh) varint(timed) varint(due) signed(cursor due) varint(cursor task)
+//                         varint(front position), of a FIFO key: varint(task that holds it, or 0)
+//                         [varint(0: it runs or blocks; else 1 + when it is due)]
+//     3  lane removed     varint(lane)
+//     4  block touched    varint(block) varint(slots)
+//     5  slots gone       varint(n) n x signed(task - task before)
+//     6  block compacted  varint(block)
+//     7  leases           varint(n) n x (signed(task - before) signed(token - before) flags:1 [details])
+//                         flags: 1 details as before, 2 exceptional, 4 started, 8 cancel requested,
+//                         16 (with 1) signed(create - before) follows
+//                         details: varint(session) varint(queue) varint(type) priority varint(attempt) signed(create)
+//                         signed(start)
+//     8  leases updated   varint(n) n x (signed(task - before) flags:1 signed(start))
+//     9  endings          varint(n) n x (signed(task - before) flags:1 [varint(bucket)])
+//                         flags: 1 lease removed, 2 slot finished, 4 has history in bucket
+//    10  lane purged      varint(lane) varint(first segment) varint(end segment) varint(timed) fifo:1 runs
+//    11  purge progress   bytes(varint(lane) operation:1 ...)
+//    15  meter            varint(throttle) scope:8 signed(when its bucket is full, in ns since 1970) signed(cooled
+//                         until); both 0: it is forgotten
+//    16  waiting bytes    varint(queue) varint(bytes of TaskSpecs that wait); behind the counters of queues that count
+//                         or counted them
+//    18  run times        varint(type) varint(runs) varint(mean) varint(deviation)
+//    19  young keys       bytes(changes, see young_keys.h)
+//   and in checkpoints only:
+//    12  lane             varint(lane) lane-key varint(first segment) varint(end segment)
+//                         varint(deleted segments) runs(first) runs(back) counts
+//    13  block            varint(block) varint(slots) compacted:1 bits(finished) bits(gone) bytes(finishes)
+//    14  segment garbage  varint(lane) varint(first) varint(end)
+//    17  lanes known      varint(lane) varint(commit): of the lanes from where the section 17 before it ended (from 1
+//                         on) up to before this one, the checkpoint has what there was after that commit
+//   lane-key = varint(queue) varint(type) priority [group:8 of a FIFO key]
+//   priority = byte:1 [name:8]      byte: priority, 0x10 a name follows, 0x20 it is that of a FIFO key, else of a group
+//   runs = varint(n) n x (varint(block) signed(since) varint(entry) varint(position) [varint(kind), of a FIFO key])
+//   bits = varint(words) words x 8 bytes
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "broker/core/state/core_state.h"
+#include "broker/storage/envelope.h"
+#include "broker/storage/keys.h"
+#include "common/status.h"
+
+namespace penstock::broker {
+
+std::string EncodeDelta(CoreState& state);
+
+// A checkpoint consists of pieces, each a delta of its own. The first has all that is no lane; lanes may follow in any
+// of them, later ones in later commits (checkpoint.h). This is all of it in one piece.
+std::string EncodeCheckpoint(CoreState& state);
+// A piece without lanes yet.
+std::string EncodePiece(CoreState& state, bool first);
+// Adds young keys from `first` on to a piece, about `piece_bytes` of them. Returns where to go on; empty: that is all.
+std::string AddYoungKeys(const CoreState& state, const std::string& first, size_t piece_bytes, std::string* piece);
+// Adds lanes from `first` on to a piece of commit `sequence`, until it has `piece_bytes`. Returns the next lane;
+// kPastLanes: there is none, the checkpoint is complete.
+inline constexpr LaneId kPastLanes{UINT32_MAX};
+LaneId AddLanes(CoreState& state, LaneId first, uint64_t sequence, size_t piece_bytes, std::string* piece);
+
+// Of which lanes a checkpoint knows more than the deltas of its first commits: it was written while they went on.
+class KnownLanes {
+ public:
+  void Add(LaneId end, uint64_t sequence) { ranges_.push_back({end, sequence}); }
+  bool complete() const { return !ranges_.empty() && ranges_.back().end == kPastLanes; }
+  bool IsKnown(LaneId lane, uint64_t sequence) const;
+
+ private:
+  struct Range {
+    LaneId end;
+    uint64_t sequence = 0;
+  };
+  std::vector<Range> ranges_;
+};
+
+// A stored segment of a lane: `runs` as above.
+std::string EncodeRuns(const std::vector<FreshRun>& runs, bool fifo);
+absl::StatusOr<std::vector<FreshRun>> DecodeRuns(std::string_view body, bool fifo);
+// `reader`: a StoreReader or a CommitBuilder.
+template <class Reader>
+absl::StatusOr<std::vector<FreshRun>> ReadSegment(const Reader& reader, const Keys& keys, LaneId lane, uint64_t segment,
+                                                  bool fifo) {
+  const std::string key = keys.Segment(lane, segment);
+  ASSIGN_OR_RETURN(const std::string value, reader.Get(Family::kIndex, key));
+  ASSIGN_OR_RETURN(const std::string_view body, OpenValue(key, value));
+  return DecodeRuns(body, fifo);
+}
+
+// Reads the segment of a lane; for replays of lanes with segments.
+using SegmentReader =
+    absl::FunctionRef<absl::StatusOr<std::vector<FreshRun>>(LaneId lane, uint64_t segment, bool fifo)>;
+
+// Applies a delta, or to an empty state the pieces of a checkpoint, which fill `known`. `sequence` is the commit's.
+// DataLoss if it is broken or does not fit.
+absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader read_segment, KnownLanes* known,
+                        CoreState* state);
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_CORE_STATE_STATE_CODEC_H_

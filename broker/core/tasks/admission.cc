@@ -1,0 +1,315 @@
+#include "broker/core/tasks/admission.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "absl/container/flat_hash_set.h"
+#include "broker/core/dispatch/dispatcher.h"
+#include "broker/model/labels.h"
+#include "common/name_hash.h"
+#include "common/status.h"
+#include "common/status_details.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+namespace {
+
+// Given up beyond what an enqueue brings, where a limit was lowered: so it comes down in bounded steps.
+constexpr uint64_t kDropsMax = 1'000;
+constexpr uint64_t kDropBytesMax = 16 << 20;
+// When a full queue, or the broker, may have room again.
+constexpr absl::Duration kFullRetry = absl::Seconds(1);
+
+// How much is too much, if so much is added to what is there.
+uint64_t Excess(uint64_t there, uint64_t added, uint64_t limit) {
+  if (limit == 0 || added == 0 || there + added <= limit) return 0;
+  return there + added - limit;
+}
+
+absl::Status CheckTakesTasks(const QueueState& queue) {
+  if (!queue.draining) return absl::OkStatus();
+  return absl::FailedPreconditionError(fmt::format(
+      "queue {} is draining and takes no tasks; end that with `penstock queue resume {}`", queue.name, queue.name));
+}
+
+}  // namespace
+
+// --- places ---
+
+absl::StatusOr<QueueState*> Admission::QueueFor(std::string_view name) {
+  if (QueueState* queue = context_.state.FindQueue(name)) return queue;
+  if (context_.state.queues().size() >= context_.options.max_queues) {
+    return LimitReached("limits.queues", fmt::format("there are {} queues already; delete some, or raise limits.queues",
+                                                     context_.options.max_queues));
+  }
+  QueueState* queue = context_.state.AddQueue(QueueId(context_.state.next().queue++), std::string(name));
+  queue->settings = context_.options.queue_defaults;
+  queue->create_time = context_.now.wall;
+  context_.Fact(LogFact::Kind::kQueueCreated, fmt::format("queue={}", name));
+  context_.state.Count(queue, Counter::kEnqueuedTotal, 0);
+  PutQueueRecord(context_, *queue);
+  return queue;
+}
+
+absl::StatusOr<TypeId> Admission::TypeFor(std::string_view name, std::string_view labels) {
+  TypeId type = context_.state.FindType(name, labels);
+  if (!type.empty()) return type;
+  if (context_.state.type_count() >= context_.options.max_types) {
+    return LimitReached("limits.types",
+                        fmt::format("there are {} task types already, each with a set of worker labels counted; raise "
+                                    "limits.types, or put what varies into the payload instead of the type",
+                                    context_.options.max_types));
+  }
+  type = TypeId(context_.state.next().type++);
+  context_.state.AddType(type, std::string(name), std::string(labels));
+  records::TypeRecord record;
+  record.set_name(std::string(name));
+  SetLabels(labels, record.mutable_labels());
+  context_.Put(Family::kMeta, context_.keys.Type(type), record);
+  return type;
+}
+
+absl::StatusOr<Place> Admission::FindPlace(const NewTask& task) {
+  if (last_.queue == nullptr || task.queue != last_queue_ || task.type != last_type_ || task.labels != last_labels_) {
+    last_.queue = nullptr;
+    ASSIGN_OR_RETURN(QueueState * queue, QueueFor(task.queue));
+    ASSIGN_OR_RETURN(last_.type, TypeFor(task.type, task.labels));
+    last_.queue = queue;
+    last_queue_ = task.queue;
+    last_type_ = task.type;
+    last_labels_ = task.labels;
+  }
+  Place place = last_;
+  place.group = task.group.empty() ? 0 : NameHash(task.group);
+  place.lane = task.key.empty() ? LaneKey{place.queue->id, place.type, task.priority, false, place.group}
+                                : LaneKey::Fifo(place.queue->id, NameHash(task.key));
+  return place;
+}
+
+// --- one look at each task ---
+
+// Queues and types that were made for a command that is refused later stay, empty: names cost little, a half-made
+// enqueue would cost the promise.
+absl::Status Admission::Admit(const std::vector<NewTask>& tasks, TaskId ending) {
+  candidates_.clear();
+  needs_.clear();
+  keys_.clear();
+  holders_may_change_ = !ending.empty();
+  candidates_.reserve(tasks.size());
+  for (const NewTask& task : tasks) {
+    ASSIGN_OR_RETURN(const Place place, FindPlace(task));
+    RETURN_IF_ERROR(CheckTakesTasks(*place.queue));
+    Candidate& candidate = candidates_.emplace_back();
+    candidate.place = place;
+    candidate.bytes = task.spec.size();
+    if (!task.unique_key.empty()) RETURN_IF_ERROR(LookAtKey(task, ending, &candidate));
+    if (!place.queue->limited()) continue;
+    Need* need = NeedOf(place.queue);
+    if (need == nullptr) need = &needs_.emplace_back(place.queue);
+    ++need->tasks;
+    need->bytes += candidate.bytes;
+  }
+  RETURN_IF_ERROR(CheckLanes());
+  return CheckRoom(ending);
+}
+
+absl::Status Admission::LookAtKey(const NewTask& task, TaskId ending, Candidate* candidate) {
+  candidate->unique_key = context_.keys.Unique(candidate->place.queue->id, task.unique_key);
+  candidate->key_repeats = !keys_.insert(candidate->unique_key).second;
+  candidate->keeps_holder = task.unique_conflict == UniqueConflict::kKeep;
+  auto record = FindRecord(candidate->unique_key, ending);
+  if (record.ok()) {
+    candidate->holder = TaskId(record->task_id());
+    candidate->held_for_a_time = record->until() != 0;
+  } else if (!absl::IsNotFound(record.status())) {
+    // A key whose record is damaged may be taken: it must not be given away again.
+    return Annotate(record.status(), fmt::format("the unique key {} of queue {}", task.unique_key, task.queue));
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<records::UniqueRecord> Admission::FindRecord(const std::string& unique_key, TaskId ending) const {
+  ASSIGN_OR_RETURN(records::UniqueRecord record,
+                   GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex, unique_key));
+  const TaskId holder(record.task_id());
+  const bool held = record.until() == 0 ? holder != ending : record.until() > context_.now.wall;
+  if (!held || lifecycle_.WasPurged(holder)) return absl::NotFoundError("its holder has given it up");
+  return record;
+}
+
+std::optional<TaskId> Admission::HolderOf(const Candidate& candidate) const {
+  if (!candidate.key_repeats && !holders_may_change_) return candidate.holder;
+  const auto record = FindRecord(candidate.unique_key, TaskId());
+  return record.ok() ? std::optional(TaskId(record->task_id())) : std::nullopt;
+}
+
+// --- lanes ---
+
+absl::Status Admission::CheckLanes() const {
+  const size_t there = context_.state.lane_count();
+  if (there + candidates_.size() <= context_.options.max_lanes) return absl::OkStatus();
+  absl::flat_hash_set<LaneKey> added;
+  for (const Candidate& candidate : candidates_) {
+    const bool is_duplicate = candidate.holder && candidate.keeps_holder;
+    if (!is_duplicate && context_.state.FindLane(candidate.place.lane) == nullptr) added.insert(candidate.place.lane);
+  }
+  if (added.empty() || there + added.size() <= context_.options.max_lanes) return absl::OkStatus();
+  return LimitReached(
+      "limits.lanes",
+      fmt::format("there are {} lanes, and {} more are over limits.lanes ({}): each FIFO key with tasks "
+                  "has one, and each group of a type; try later, add workers, or raise the limit",
+                  there, added.size(), context_.options.max_lanes),
+      kFullRetry);
+}
+
+// --- queues with a limit ---
+
+Admission::Need* Admission::NeedOf(const QueueState* queue) {
+  const auto found = std::find_if(needs_.begin(), needs_.end(), [&](const Need& need) { return need.queue == queue; });
+  return found == needs_.end() ? nullptr : &*found;
+}
+
+bool Admission::Need::full() const {
+  return Excess(waiting, tasks, queue->settings.max_waiting) > 0 ||
+         Excess(waiting_bytes, bytes, queue->settings.max_waiting_bytes) > 0;
+}
+
+absl::Status Admission::CheckRoom(TaskId ending) {
+  if (std::none_of(needs_.begin(), needs_.end(), [](const Need& need) { return need.full(); })) return absl::OkStatus();
+  block_.Close();  // its tasks are in no lane yet
+  MeasureExactly(ending);
+  for (Need& need : needs_) RETURN_IF_ERROR(Judge(&need, /*may_drop=*/true));
+  return absl::OkStatus();
+}
+
+void Admission::MeasureExactly(TaskId ending) {
+  for (Need& need : needs_) need = Need(need.queue);
+  held_.clear();
+  if (!ending.empty() && context_.state.FindLease(ending) == nullptr) {
+    const auto stored = lifecycle_.Load(ending);
+    for (Need& need : needs_) {
+      if (!stored.ok() || stored->block == nullptr || need.queue->id != stored->lane.queue) continue;
+      --need.waiting;
+      if (need.queue->counts_bytes_of(ending)) need.waiting_bytes -= stored->spec().size();
+    }
+  }
+  for (const Candidate& candidate : candidates_) {
+    Need* need = NeedOf(candidate.place.queue);
+    if (need == nullptr) continue;
+    if (!candidate.holder && !candidate.key_repeats) {
+      ++need->tasks;
+      need->bytes += candidate.bytes;
+      continue;
+    }
+    uint64_t more = candidate.keeps_holder ? 0 : candidate.bytes;
+    const bool known = candidate.holder && !candidate.key_repeats;
+    if (more > 0 && known) {
+      const auto stored = lifecycle_.Load(*candidate.holder);
+      const bool replaced = stored.ok() && lifecycle_.MayBeReplaced(*stored);
+      const bool counted = replaced && need->queue->counts_bytes_of(*candidate.holder);
+      more -= counted ? std::min<uint64_t>(more, stored->spec().size()) : more;
+    }
+    need->bytes += more;
+    // A holder that is given up to make room leaves the candidate without a place.
+    if (known && !candidate.held_for_a_time && lifecycle_.Unfinished(*candidate.holder) &&
+        context_.state.FindLease(*candidate.holder) == nullptr) {
+      ++need->held_tasks;
+      need->held_bytes += candidate.bytes - more;
+      held_[*candidate.holder] = candidate.bytes - more;
+    }
+  }
+}
+
+absl::Status Admission::Judge(Need* need, bool may_drop) {
+  if (!need->full()) return absl::OkStatus();
+  const QueueState& queue = *need->queue;
+  const QueueSettings& settings = queue.settings;
+  const bool drops = may_drop && settings.drop_oldest;
+  const uint64_t tasks_over = Excess(need->waiting, need->tasks, settings.max_waiting);
+  const uint64_t bytes_over = Excess(need->waiting_bytes, need->bytes, settings.max_waiting_bytes);
+  const auto refuse = [&](std::string_view remedy, absl::Duration retry) {
+    need->queue->times.refused += std::max<uint64_t>(need->tasks, 1);
+    if (tasks_over > 0) {
+      return LimitReached("max_waiting",
+                          fmt::format("queue {} is full: {} waiting and {} new are more than its max_waiting of {}; {}",
+                                      queue.name, queue.waiting(), need->tasks, settings.max_waiting, remedy),
+                          retry);
+    }
+    return LimitReached(
+        "max_waiting_bytes",
+        fmt::format("queue {} is full: {} waiting bytes and {} new are more than its max_waiting_bytes of {}; {}",
+                    queue.name, queue.waiting_bytes, need->bytes, settings.max_waiting_bytes, remedy),
+        retry);
+  };
+  // What is given up may have had the unique keys of these.
+  const uint64_t tasks_most = need->tasks + (drops ? need->held_tasks : 0);
+  const uint64_t bytes_most = need->bytes + (drops ? need->held_bytes : 0);
+  if ((settings.max_waiting != 0 && tasks_most > settings.max_waiting) ||
+      (settings.max_waiting_bytes != 0 && bytes_most > settings.max_waiting_bytes)) {
+    return refuse("enqueue fewer at once, or raise the limit", absl::ZeroDuration());
+  }
+  if (!drops) return refuse("try later, add workers, or raise the limit", kFullRetry);
+  need->drop_tasks = std::min(tasks_over, need->tasks + kDropsMax);
+  need->drop_bytes = std::min(bytes_over, need->bytes + kDropBytesMax);
+  // With room for those whose unique keys may be freed by it; and what leaves of itself cannot be given up.
+  const uint64_t held_tasks = (settings.max_waiting == 0 ? 0 : need->held_tasks) + queue.waiting() - need->waiting;
+  const uint64_t held_bytes =
+      (settings.max_waiting_bytes == 0 ? 0 : need->held_bytes) + queue.waiting_bytes - need->waiting_bytes;
+  if (dispatcher_.CanDrop(queue, need->drop_tasks + held_tasks, need->drop_bytes + held_bytes)) return absl::OkStatus();
+  return refuse("those that wait are scheduled or of FIFO keys, which are not dropped: try later, or raise the limit",
+                kFullRetry);
+}
+
+const std::vector<Admission::Candidate>& Admission::MakeRoom() {
+  for (Need& need : needs_) {
+    QueueState& queue = *need.queue;
+    // What leaves of itself.
+    const uint64_t leaving = queue.waiting() - need.waiting;
+    const uint64_t leaving_bytes = queue.waiting_bytes - need.waiting_bytes;
+    uint64_t tasks = need.drop_tasks;
+    uint64_t bytes = need.drop_bytes;
+    while (tasks + bytes > 0) {
+      holders_may_change_ = true;
+      const std::vector<TaskId> dropped = dispatcher_.DropOldest(&queue, tasks, bytes);
+      // A new task whose unique key one of them had needs room of its own now; there may be some.
+      tasks = 0;
+      bytes = 0;
+      for (TaskId task : dropped) {
+        const auto held = held_.find(task);
+        if (held == held_.end()) continue;
+        ++tasks;
+        bytes += held->second;
+      }
+      need.tasks += tasks;
+      need.bytes += bytes;
+      tasks = std::min(tasks, Excess(queue.waiting() - leaving, need.tasks, queue.settings.max_waiting));
+      bytes =
+          std::min(bytes, Excess(queue.waiting_bytes - leaving_bytes, need.bytes, queue.settings.max_waiting_bytes));
+    }
+  }
+  return candidates_;
+}
+
+// --- a task that becomes another ---
+
+absl::StatusOr<Place> Admission::AdmitChange(const Lifecycle::StoredTask& stored, const NewTask& task) {
+  ASSIGN_OR_RETURN(const Place place, FindPlace(task));
+  const QueueState& queue = *place.queue;
+  const bool moves = queue.id != stored.lane.queue;
+  if (moves) RETURN_IF_ERROR(CheckTakesTasks(queue));
+  RETURN_IF_ERROR(lifecycle_.CheckKeyIsFree(stored, queue));
+  Need need(place.queue);
+  need.tasks = moves ? 1 : 0;
+  if (queue.counts_bytes_of(stored.id)) {
+    const uint64_t before = moves ? 0 : stored.spec().size();
+    need.bytes = task.spec.size() - std::min<uint64_t>(task.spec.size(), before);
+  }
+  RETURN_IF_ERROR(Judge(&need, /*may_drop=*/false));
+  candidates_.clear();
+  candidates_.emplace_back().place = place;
+  RETURN_IF_ERROR(CheckLanes());
+  return place;
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,205 @@
+#include "broker/core/tasks/enqueuer.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/status.h"
+#include "common/status_details.h"
+#include "common/units.h"
+#include "fmt/format.h"
+#include "penstock/v1/task.pb.h"
+
+namespace penstock::broker {
+namespace {
+
+// What a task is that becomes another in its place: it keeps its unique key, and when it runs if that is to stay.
+std::string SpecInPlace(std::string_view before, std::string_view replacing, bool keeps_start) {
+  v1::TaskSpec old, spec;
+  if (!old.ParseFromArray(before.data(), static_cast<int>(before.size())) ||
+      !spec.ParseFromArray(replacing.data(), static_cast<int>(replacing.size()))) {
+    return std::string(replacing);  // not the edge's
+  }
+  spec.mutable_unique_key()->Swap(old.mutable_unique_key());
+  if (keeps_start) {
+    spec.clear_start();
+    if (old.has_run_time()) spec.mutable_run_time()->Swap(old.mutable_run_time());
+    if (old.has_delay()) spec.mutable_delay()->Swap(old.mutable_delay());
+  }
+  return spec.SerializeAsString();
+}
+
+// When a task that waits may run.
+Time StartOf(const Lifecycle::StoredTask& stored) {
+  return stored.record ? stored.record->run_time() : stored.extras().run_time;
+}
+
+// Of a task that waits for so long still and expires before: it could only die.
+absl::Status ExpiresTooEarly(std::string_view field, Span wait) {
+  return InvalidField(field, fmt::format("must be after the task may first run, which is in {}",
+                                         penstock::FormatDuration(ToDuration(wait))));
+}
+
+void AddRuns(const std::vector<EnqueueResult>& results, records::RequestRecord* record) {
+  records::RequestRecord::Run* run = nullptr;
+  for (const EnqueueResult& result : results) {
+    if (run == nullptr || run->duplicate() != result.duplicate || run->replaced() != result.replaced ||
+        run->first_task_id() + run->count() != result.task.value()) {
+      run = record->add_runs();
+      run->set_first_task_id(result.task.value());
+      run->set_duplicate(result.duplicate);
+      run->set_replaced(result.replaced);
+    }
+    run->set_count(run->count() + 1);
+  }
+}
+
+}  // namespace
+
+absl::Status Enqueuer::CheckDelays(const std::vector<NewTask>& tasks, std::string_view field) const {
+  for (size_t i = 0; i < tasks.size(); ++i) {
+    const NewTask& task = tasks[i];
+    if (task.delay == 0 || task.expire_time > context_.now.wall + task.delay) continue;
+    return ExpiresTooEarly(field.empty() ? "task.expire_time" : fmt::format("{}[{}].expire_time", field, i),
+                           task.delay);
+  }
+  return absl::OkStatus();
+}
+
+void Enqueuer::Enqueue(const EnqueueCommand& command) {
+  std::string request_key;
+  if (!command.request_id.empty()) {
+    request_key = context_.keys.Request(command.request_id.high, command.request_id.low);
+    auto record = GetRecord<records::RequestRecord>(context_.commit, Family::kIndex, request_key);
+    if (record.ok() && record->until() > context_.now.wall) {
+      if (record->content_hash() != 0 && record->content_hash() != command.content_hash) {
+        context_.ReplyTo(command.ticket, InvalidField("request_id",
+                                                      "was used for another request less than 10 minutes "
+                                                      "ago; repeat that one, or draw a new id"));
+        return;
+      }
+      EnqueueReply reply;
+      for (const auto& run : record->runs()) {
+        for (uint32_t i = 0; i < run.count(); ++i) {
+          reply.results.push_back({TaskId(run.first_task_id() + i), run.duplicate(), run.replaced()});
+        }
+      }
+      // The first enqueue may be in a batch that is still being synced, or in one that was promised less.
+      context_.effects.needs_sync = true;
+      context_.ReplyTo(command.ticket, std::move(reply));
+      return;
+    }
+    if (!record.ok() && !absl::IsNotFound(record.status())) {
+      context_.ReplyTo(command.ticket, record.status());
+      return;
+    }
+  }
+  absl::Status status = CheckDelays(command.tasks, command.single ? "" : "tasks");
+  if (status.ok()) status = admission_.Admit(command.tasks, TaskId());
+  if (!status.ok()) {
+    context_.ReplyTo(command.ticket, std::move(status));
+    return;
+  }
+  EnqueueReply reply;
+  reply.results = Add(command.tasks);
+  if (!request_key.empty()) {
+    records::RequestRecord record;
+    record.set_until(context_.now.wall + context_.options.request_window);
+    record.set_content_hash(command.content_hash);
+    AddRuns(reply.results, &record);
+    context_.Put(Family::kIndex, request_key, record);
+    context_.forgotten[BucketOf(record.until())].push_back(request_key);
+  }
+  context_.ReplyTo(command.ticket, std::move(reply));
+}
+
+std::vector<EnqueueResult> Enqueuer::Add(const std::vector<NewTask>& tasks) {
+  std::vector<EnqueueResult> results;
+  results.reserve(tasks.size());
+  const std::vector<Admission::Candidate>& candidates = admission_.MakeRoom();
+  for (size_t i = 0; i < tasks.size(); ++i) results.push_back(Add(tasks[i], candidates[i]));
+  return results;
+}
+
+EnqueueResult Enqueuer::Add(const NewTask& task, const Admission::Candidate& candidate) {
+  QueueState* queue = candidate.place.queue;
+  context_.Promise(*queue);
+  if (!candidate.unique_key.empty()) {
+    if (const std::optional<TaskId> holder = admission_.HolderOf(candidate)) {
+      return {*holder, true, !candidate.keeps_holder && Replace(*holder, task, candidate.place)};
+    }
+  }
+  const TaskId id = block_.Add(task, candidate.place);
+  context_.state.Count(queue, Counter::kEnqueuedTotal, 1);
+  if (queue->limited()) {
+    ++queue->entering;
+    context_.state.CountBytes(queue, id, static_cast<int64_t>(task.spec.size()));
+  }
+  if (!candidate.unique_key.empty()) {
+    records::UniqueRecord record;
+    record.set_task_id(id.value());
+    if (task.unique_window > 0) {
+      record.set_until(context_.now.wall + task.unique_window);
+      context_.forgotten[BucketOf(record.until())].push_back(candidate.unique_key);
+    }
+    context_.Put(Family::kIndex, candidate.unique_key, record);
+  }
+  return {id, false};
+}
+
+bool Enqueuer::Replace(TaskId holder, const NewTask& task, const Place& place) {
+  block_.Close();  // it may be in there
+  const auto stored = lifecycle_.Load(holder);
+  if (!stored.ok() || !lifecycle_.MayBeReplaced(*stored)) return false;
+  const bool keeps_start = task.unique_conflict == UniqueConflict::kReplace;
+  const Time run_time = task.delay > 0 ? context_.now.wall + task.delay : task.run_time;
+  // It could only die.
+  if (task.expire_time <= std::max(context_.now.wall, keeps_start ? StartOf(*stored) : run_time)) return false;
+  const std::string spec = SpecInPlace(stored->spec(), task.spec, keeps_start);
+  NewTask changed = task;
+  changed.spec = spec;
+  Lifecycle::TaskChange change;
+  change.task = &changed;
+  change.place = place;
+  if (!keeps_start) change.run_time = run_time;
+  return lifecycle_.Change(*stored, change).ok();
+}
+
+void Enqueuer::Update(const UpdateTaskCommand& command) {
+  auto changed = Change(command);
+  if (!changed.ok()) {
+    context_.ReplyTo(command.ticket, changed.status());
+    return;
+  }
+  context_.effects.needs_sync = true;
+  context_.ReplyTo(command.ticket, *changed);
+}
+
+absl::StatusOr<UpdateReply> Enqueuer::Change(const UpdateTaskCommand& command) {
+  const NewTask& task = command.changed;
+  if (context_.state.FindLease(command.task) != nullptr) {
+    return absl::FailedPreconditionError("the task is running, and cannot be changed any more");
+  }
+  ASSIGN_OR_RETURN(const Lifecycle::StoredTask stored, lifecycle_.LoadUnfinished(command.task));
+  if (stored.record && IsFinal(static_cast<State>(stored.record->state()))) {
+    return absl::FailedPreconditionError("the task is finished");
+  }
+  if (stored.block == nullptr) return absl::DataLossError("the task's block is gone");
+  const uint32_t revision = stored.record ? stored.record->revision() : 0;
+  if (revision != command.revision) {
+    return absl::AbortedError(
+        fmt::format("the task is at revision {}, not {}: it was changed meanwhile", revision, command.revision));
+  }
+  Lifecycle::TaskChange change;
+  change.task = &task;
+  const Time now = context_.now.wall;
+  if (!command.keep_start) change.run_time = task.delay > 0 ? now + task.delay : task.run_time;
+  const Time start = change.run_time ? *change.run_time : StartOf(stored);
+  if (start > now && task.expire_time <= start && Lifecycle::MayExpire(stored.record ? &*stored.record : nullptr)) {
+    return ExpiresTooEarly("spec.expire_time", start - now);
+  }
+  // Last of all what may make a queue: a name that was misspelt in a wrong request leaves none behind.
+  ASSIGN_OR_RETURN(change.place, admission_.AdmitChange(stored, task));
+  return lifecycle_.Change(stored, change);
+}
+
+}  // namespace penstock::broker

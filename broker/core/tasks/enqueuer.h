@@ -1,0 +1,56 @@
+#ifndef PENSTOCK_BROKER_CORE_TASKS_ENQUEUER_H_
+#define PENSTOCK_BROKER_CORE_TASKS_ENQUEUER_H_
+
+#include <string_view>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "broker/core/state/core_context.h"
+#include "broker/core/tasks/admission.h"
+#include "broker/core/tasks/lifecycle.h"
+#include "broker/core/tasks/open_block.h"
+#include "broker/core/tasks/timers.h"
+
+namespace penstock::broker {
+
+// Takes tasks in: repeated requests and duplicates are recognised, the rest goes into the batch's block.
+class Enqueuer {
+ public:
+  Enqueuer(CoreContext& context, Timers& timers, Lifecycle& lifecycle, Dispatcher& dispatcher)
+      : context_(context),
+        lifecycle_(lifecycle),
+        block_(context, timers, lifecycle),
+        admission_(context, lifecycle, dispatcher, block_) {}
+
+  void Enqueue(const EnqueueCommand& command);
+  void Update(const UpdateTaskCommand& command);
+
+  // Tasks that come in the place of another, in two steps: see Admission::Admit. Nothing but the end of `ending` may
+  // happen between them.
+  absl::Status Admit(const std::vector<NewTask>& tasks, TaskId ending) { return admission_.Admit(tasks, ending); }
+  std::vector<EnqueueResult> Add(const std::vector<NewTask>& tasks);
+
+  // Called before anything else looks at lanes.
+  void CloseBlock() { block_.Close(); }
+  // The queue, made if need be. ResourceExhausted: too many queues.
+  absl::StatusOr<QueueState*> QueueFor(std::string_view name) { return admission_.QueueFor(name); }
+  // The queue is going away.
+  void Forget(std::string_view queue) { admission_.Forget(queue); }
+
+ private:
+  // None expires before its delay is over. `field` names them in the request; empty: there is one, "task".
+  absl::Status CheckDelays(const std::vector<NewTask>& tasks, std::string_view field) const;
+  EnqueueResult Add(const NewTask& task, const Admission::Candidate& candidate);
+  // The task that has the unique key becomes what the new one is, if no worker has had it.
+  bool Replace(TaskId holder, const NewTask& task, const Place& place);
+  absl::StatusOr<UpdateReply> Change(const UpdateTaskCommand& command);
+
+  CoreContext& context_;
+  Lifecycle& lifecycle_;
+  OpenBlock block_;
+  Admission admission_;
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_CORE_TASKS_ENQUEUER_H_

@@ -1,0 +1,341 @@
+// What ends an attempt, and what a running task leaves behind on the way.
+
+#include <algorithm>
+
+#include "broker/core/state/lane_head.h"
+#include "broker/core/tasks/backoff.h"
+#include "broker/core/tasks/lifecycle.h"
+#include "fmt/format.h"
+#include "penstock/v1/task.pb.h"
+
+namespace penstock::broker {
+namespace {
+
+// Bytes of a part beside its one spec.
+constexpr size_t kUsualPartHead = 64;
+
+}  // namespace
+
+void Lifecycle::Complete(Lease* lease, std::string_view worker, std::string_view result,
+                         std::string_view content_type) {
+  QueueState* queue = context_.state.FindQueue(lease->queue);
+  context_.Promise(*queue);
+  LoadDetails(lease);
+  if (lease->has_unique_key) ReleaseUniqueKeyOf(lease);
+  if (!lease->exceptional && !lease->keep_input.value_or(queue->settings.keep_input)) {
+    return EndInHistory(lease, queue, worker, result, content_type, nullptr);
+  }
+  const TaskId task = lease->task;
+  records::TaskRecord record = TakeRecord(*lease);
+  record.set_attempt(lease->attempt);
+  record.set_last_token(lease->token.value());
+  AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_COMPLETED, {}, &record);
+  if (FitsHistory(record)) {
+    KeepInput(*lease, queue, &record);
+    DropCheckpoint(task, &record);
+    if (lease->exceptional) context_.commit.Delete(Family::kTasks, context_.keys.TaskRecord(task));
+    if (record.revision() != 0) context_.commit.Delete(Family::kTasks, context_.keys.Spec(task));
+    return EndInHistory(lease, queue, worker, result, content_type, &record);
+  }
+  record.set_result_content_type(std::string(content_type));
+  record.set_has_result(true);
+  records::ResultRecord stored;
+  stored.set_result(std::string(result));
+  stored.set_content_type(std::string(content_type));
+  context_.Put(Family::kTasks, context_.keys.Result(task), stored);
+  EndWithRecord(lease, std::move(record), State::kCompleted, DeadReason::kNone, result, content_type);
+}
+
+void Lifecycle::KeepInput(const StoredTask& task, QueueState* queue, records::TaskRecord* record) {
+  if (task.block == nullptr || !task.extras().keep_input.value_or(queue->settings.keep_input)) return;
+  record->set_input(std::string(task.spec()));
+  if (!std::exchange(queue->kept_input, true)) PutQueueRecord(context_, *queue);
+}
+
+void Lifecycle::KeepInput(const Lease& lease, QueueState* queue, records::TaskRecord* record) {
+  if (!lease.keep_input.value_or(queue->settings.keep_input)) return;
+  const auto stored = LoadRunning(lease, *record);
+  if (!stored.ok()) return context_.Unreadable(stored.status(), "the input of task " + lease.task.ToString());
+  KeepInput(*stored, queue, record);
+}
+
+void Lifecycle::EndInHistory(Lease* lease, QueueState* queue, std::string_view worker, std::string_view result,
+                             std::string_view content_type, records::TaskRecord* record) {
+  const Span retention = lease->result_retention >= 0 ? lease->result_retention : queue->settings.result_retention;
+  const uint32_t bucket = retention > 0 ? BucketOf(context_.now.wall + retention) : 0;
+  if (bucket != 0) {
+    std::string past;
+    if (record != nullptr) {
+      record->clear_slot();
+      record->set_state(static_cast<uint32_t>(State::kCompleted));
+      record->set_end_time(context_.now.wall);
+      record->set_forget_time(EndOfBucket(bucket));
+      past = record->SerializeAsString();
+    }
+    context_.history[bucket].Add({lease->task, lease->queue, lease->type, lease->priority, lease->token, worker,
+                                  lease->create_time, lease->start_time, context_.now.wall, content_type, result, past},
+                                 context_.now.wall);
+  }
+  Finish(lease->task, queue,
+         {.state = State::kCompleted,
+          .type = lease->type,
+          .lane = lease->lane(),
+          .attempt = lease->attempt,
+          .lease = lease,
+          .result = result,
+          .content_type = content_type,
+          .bucket = bucket});
+}
+
+void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& error, std::optional<Span> retry_after,
+                     bool reject) {
+  const TaskId task = lease->task;
+  const uint32_t attempt = lease->attempt;
+  QueueState* queue = context_.state.FindQueue(lease->queue);
+  context_.Promise(*queue);
+  records::TaskRecord record = TakeRecord(*lease);
+  record.set_attempt(attempt);
+  record.set_last_token(lease->token.value());
+  AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_FAILED, error, &record);
+  context_.state.Count(queue, Counter::kFailedTotal, 1);
+  if (lease->cancel_requested) {
+    return EndWithRecord(lease, std::move(record), State::kCancelled, DeadReason::kNone);
+  }
+  const auto stored = LoadRunning(*lease, record);
+  const RetryPolicy policy = stored.ok() ? PolicyOf(*queue, *stored) : queue->settings.retry_policy;
+  const uint32_t counted = attempt - record.attempt_base();
+  if (reject || counted >= policy.max_attempts) {
+    return EndWithRecord(lease, std::move(record), State::kDead,
+                         reject ? DeadReason::kRejected : DeadReason::kAttemptsUsedUp);
+  }
+  const Span wait = retry_after.value_or(BackoffAfter(policy, task, counted));
+  Return(lease, stored.ok() ? &*stored : nullptr, std::move(record), context_.now.wall + wait, TimerKind::kRetryable);
+}
+
+void Lifecycle::Snooze(Lease* lease, std::string_view worker, Span delay) {
+  if (lease->cancel_requested) return FinishCancelled(lease, worker, true);
+  context_.Promise(*context_.state.FindQueue(lease->queue));
+  records::TaskRecord record = RecordOf(*lease);
+  record.set_attempt(lease->attempt - 1u);
+  record.set_last_token(lease->token.value());
+  AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_SNOOZED, {}, &record);
+  const auto stored = LoadRunning(*lease, record);
+  Return(lease, stored.ok() ? &*stored : nullptr, std::move(record), context_.now.wall + delay, TimerKind::kRetryable);
+}
+
+void Lifecycle::Release(Lease* lease, std::string_view worker, bool reported) {
+  if (lease->cancel_requested) return FinishCancelled(lease, worker, reported);
+  context_.Promise(*context_.state.FindQueue(lease->queue));
+  records::TaskRecord record = RecordOf(*lease);
+  record.set_attempt(lease->attempt - 1u);
+  if (lease->started) AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_RELEASED, {}, &record);
+  if (reported) record.set_last_token(lease->token.value());
+  Time since = record.run_time();
+  const auto stored = LoadRunning(*lease, record);
+  // It waits again where it stood: a scheduled task since it was due.
+  // (A record that was made while it ran says only when it was enqueued.)
+  if (stored.ok() && stored->block != nullptr && since == lease->create_time && record.revision() == 0) {
+    since = std::max(since, stored->extras().run_time);
+  }
+  Return(lease, stored.ok() ? &*stored : nullptr, std::move(record), since, TimerKind::kReturned);
+}
+
+void Lifecycle::Lose(Lease* lease, std::string_view worker) {
+  if (!lease->started) return Release(lease, worker, false);
+  QueueState* queue = context_.state.FindQueue(lease->queue);
+  context_.Promise(*queue);
+  records::TaskRecord record = RecordOf(*lease);
+  record.set_attempt(lease->attempt);
+  AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_LOST,
+             {"worker lost", "the worker's connection broke or its lease ran out before the attempt ended", ""},
+             &record);
+  context_.state.Count(queue, Counter::kFailedTotal, 1);
+  ++queue->times.attempts_lost;
+  const auto stored = LoadRunning(*lease, record);
+  const RetryPolicy policy = stored.ok() ? PolicyOf(*queue, *stored) : queue->settings.retry_policy;
+  if (lease->cancel_requested) {
+    EndWithRecord(lease, std::move(record), State::kCancelled, DeadReason::kNone);
+  } else if (lease->attempt - record.attempt_base() >= policy.max_attempts) {
+    EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kAttemptsUsedUp);
+  } else {
+    Return(lease, stored.ok() ? &*stored : nullptr, std::move(record), context_.now.wall, TimerKind::kReturned);
+  }
+}
+
+void Lifecycle::FinishCancelled(Lease* lease, std::string_view worker, bool reported) {
+  const uint32_t attempt = lease->attempt;
+  context_.Promise(*context_.state.FindQueue(lease->queue));
+  records::TaskRecord record = RecordOf(*lease);
+  record.set_attempt(lease->started ? attempt : attempt - 1u);
+  if (reported) record.set_last_token(lease->token.value());
+  const std::string reason = record.cancel_reason();
+  AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_CANCELLED,
+             {"cancelled", reason.empty() ? "its cancellation was asked for" : std::string_view(reason), ""}, &record);
+  EndWithRecord(lease, std::move(record), State::kCancelled, DeadReason::kNone);
+}
+
+void Lifecycle::MakeExceptional(Lease* lease, records::TaskRecord* record) {
+  context_.state.DropRecord(lease->task);  // it is about to be written
+  if (lease->exceptional) return;
+  // From now on the task has a record; while it runs, the lease holds over its state.
+  record->set_state(static_cast<uint32_t>(State::kAvailable));
+  record->set_attempt(lease->attempt - 1u);
+  context_.state.MakeExceptional(lease);
+}
+
+void Lifecycle::RequestCancel(Lease* lease, std::string_view reason) {
+  context_.state.RequestCancel(lease);
+  if (reason.empty()) return;
+  records::TaskRecord record = RecordOf(*lease);
+  MakeExceptional(lease, &record);
+  record.set_cancel_reason(std::string(reason));
+  PutRecord(lease->task, record);
+}
+
+void Lifecycle::AddLog(Lease* lease, const LogReport& report) {
+  records::TaskRecord record = RecordOf(*lease);
+  MakeExceptional(lease, &record);
+  records::LogRecord log;
+  log.set_attempt(lease->attempt);
+  for (const LogText& line : report.lines) {
+    const uint64_t cost = line.text.size() + 16;
+    if (record.log_bytes() + cost > context_.options.max_log_bytes_per_task) {
+      record.set_log_truncated(true);
+      break;
+    }
+    record.set_log_bytes(record.log_bytes() + cost);
+    auto* stored = log.add_lines();
+    stored->set_time(line.time != 0 ? line.time : context_.WallNow());
+    stored->set_text(std::string(line.text));
+  }
+  if (log.lines_size() > 0) {
+    context_.Put(Family::kTasks, context_.keys.Log(lease->task, record.log_records()), log);
+    record.set_log_records(record.log_records() + 1);
+  }
+  PutRecord(lease->task, record);
+}
+
+void Lifecycle::SaveCheckpoint(Lease* lease, std::string_view checkpoint) {
+  context_.Promise(*context_.state.FindQueue(lease->queue));
+  records::TaskRecord record = RecordOf(*lease);
+  const bool known = lease->exceptional && record.has_checkpoint();
+  MakeExceptional(lease, &record);
+  record.set_has_checkpoint(true);
+  records::CheckpointRecord saved;
+  saved.set_checkpoint(std::string(checkpoint));
+  context_.Put(Family::kTasks, context_.keys.Checkpoint(lease->task), saved);
+  if (!known) PutRecord(lease->task, record);
+}
+
+std::optional<std::string> Lifecycle::LoadCheckpoint(TaskId task, const records::TaskRecord& record) {
+  if (!record.has_checkpoint()) return std::nullopt;
+  auto saved = GetRecord<records::CheckpointRecord>(context_.commit, Family::kTasks, context_.keys.Checkpoint(task));
+  if (saved.ok()) return std::move(*saved->mutable_checkpoint());
+  context_.Unreadable(saved.status(), fmt::format("the checkpoint of task {}, which begins anew", task.ToString()));
+  return std::nullopt;
+}
+
+void Lifecycle::DropCheckpoint(TaskId task, records::TaskRecord* record) {
+  if (!record->has_checkpoint()) return;
+  context_.commit.Delete(Family::kTasks, context_.keys.Checkpoint(task));
+  record->clear_has_checkpoint();
+}
+
+void Lifecycle::NoteDeadline(TaskId task, Time deadline) {
+  if (deadline == kNever) return;
+  context_.commit.Put(Family::kIndex, context_.keys.Expiry(deadline, BlockId(task.block())), "");
+  context_.expiry_added = std::min(context_.expiry_added, deadline);
+}
+
+void Lifecycle::BeginLife(const StoredTask& task, records::TaskRecord* record) {
+  if (task.block == nullptr || task.extras().life_timeout == 0) return;
+  record->set_life_end(context_.now.wall + task.extras().life_timeout);
+  NoteDeadline(task.id, record->life_end());
+}
+
+void Lifecycle::Return(Lease* lease, const StoredTask* stored, records::TaskRecord&& record, Time due, TimerKind kind) {
+  const TaskId task = lease->task;
+  const uint32_t attempt = record.attempt();
+  if (stored != nullptr && stored->block != nullptr) {
+    const Time create_time = stored->block->create_time();
+    if (std::max(due, context_.now.wall) >= LifeEnd(stored->extras(), create_time, &record)) {
+      return EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kTimedOut);
+    }
+    NoteDeadline(task, DeadlineOf(stored->extras(), create_time, &record).time);
+  }
+  // A lane of a FIFO key is not made anew here: its hold keeps it, and purging it, too, while its task runs.
+  Lane* lane = LaneFor(lease->lane(), lease->fifo ? 0 : lease->lane_name);
+  if (lane->hold() != nullptr && lane->hold()->task == task) context_.state.SetHold(lane, KeyHold{task, due});
+  context_.state.Count(lane->queue, Counter::kRunning, -1);
+  record.set_state(static_cast<uint32_t>(kind == TimerKind::kRetryable ? State::kRetryable : State::kAvailable));
+  record.set_lane_id(lane->id.value());
+  record.set_run_time(due);
+  record.set_handed_out(true);
+  if (stored != nullptr && stored->block != nullptr && record.slot().empty() && record.revision() == 0 &&
+      stored->spec().size() < kSlotInRecord) {
+    const auto slot = static_cast<uint16_t>(task.slot());
+    record.mutable_slot()->reserve(stored->spec().size() + kUsualPartHead);
+    stored->block->AppendPart(stored->block->entry_of(slot), {&slot, 1}, record.mutable_slot());
+  }
+  if (watchers_.Watched(task)) {
+    PutRecord(task, record);  // those who watch read it from the store
+  } else {
+    context_.PutUntil(due, Family::kTasks, context_.keys.TaskRecord(task), record.SerializeAsString(),
+                      /*is_new=*/!lease->exceptional);
+  }
+  timers_.Add(lane, due, task, 1, kind);
+  if (lane->queue->counts_bytes_of(task)) {
+    if (auto returned = Load(task); returned.ok()) CountStored(lane->queue, *returned);
+  }
+  if (lease->is_settled_at_end()) context_.settle(*lease);
+  context_.state.End(task, {true, false, 0}, nullptr, context_.sequence);
+  NotifyWatchers(task, kind == TimerKind::kRetryable ? State::kRetryable : State::kAvailable, attempt);
+}
+
+void Lifecycle::PutFinalRecord(TaskId task, QueueState* queue, State state, DeadReason reason, Span own_retention,
+                               records::TaskRecord* record) {
+  const QueueSettings& settings = queue->settings;
+  Span retention = own_retention >= 0 ? own_retention : settings.result_retention;
+  if (state == State::kDead) retention = settings.dead_retention;
+  if (state == State::kCancelled) retention = settings.cancelled_retention.value_or(retention);
+  // What a redrive would go on from stays with a dead task.
+  if (state != State::kDead) DropCheckpoint(task, record);
+  record->clear_slot();
+  record->set_state(static_cast<uint32_t>(state));
+  record->set_dead_reason(static_cast<uint32_t>(reason));
+  record->set_end_time(context_.now.wall);
+  record->set_forget_time(context_.now.wall + retention);
+  PutRecord(task, *record);
+  // Only a dead task keeps what it is.
+  if (record->revision() != 0 && state != State::kDead) {
+    context_.commit.Delete(Family::kTasks, context_.keys.Spec(task));
+  }
+  context_.commit.Put(Family::kIndex, context_.keys.Done(queue->id, state, context_.now.wall, task), "");
+  context_.commit.Put(Family::kIndex, context_.keys.Retention(record->forget_time(), task), "");
+  context_.retention_added = std::min(context_.retention_added, Time{record->forget_time()});
+  if (state != State::kDead) return;
+  context_.Fact(LogFact::Kind::kTaskDead,
+                fmt::format("queue={} type={} task={} attempts={} reason={}", queue->name,
+                            context_.state.TypeName(TypeId(record->type_id())), task.ToString(), record->attempt(),
+                            v1::DeadReason_Name(static_cast<v1::DeadReason>(reason))));
+}
+
+void Lifecycle::EndWithRecord(Lease* lease, records::TaskRecord record, State state, DeadReason reason,
+                              std::string_view result, std::string_view content_type) {
+  QueueState* queue = context_.state.FindQueue(lease->queue);
+  LoadDetails(lease);
+  if (lease->has_unique_key) ReleaseUniqueKeyOf(lease);
+  if (state != State::kDead) KeepInput(*lease, queue, &record);
+  PutFinalRecord(lease->task, queue, state, reason, lease->result_retention, &record);
+  Finish(lease->task, queue,
+         {.state = state,
+          .reason = reason,
+          .type = lease->type,
+          .lane = lease->lane(),
+          .attempt = record.attempt(),
+          .lease = lease,
+          .result = result,
+          .content_type = content_type});
+}
+
+}  // namespace penstock::broker

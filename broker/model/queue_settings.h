@@ -1,0 +1,62 @@
+#ifndef PENSTOCK_BROKER_MODEL_QUEUE_SETTINGS_H_
+#define PENSTOCK_BROKER_MODEL_QUEUE_SETTINGS_H_
+
+#include <compare>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "broker/model/retry_policy.h"
+#include "broker/model/types.h"
+
+namespace penstock::broker {
+
+struct QueueSettings {
+  bool relaxed = false;  // durability
+  RetryPolicy retry_policy;
+  Span result_retention = 24 * 3'600 * kSecond;
+  Span dead_retention = 30 * 24 * 3'600 * kSecond;
+  Span run_timeout = 30 * kMinute;
+  bool dead_blocks_key = false;  // a dead task keeps its FIFO key until it is redriven or deleted
+  // What groups get of the queue's worker time, in proportion; a group that is not named has 1. 0.001 to 1,000.
+  std::map<std::string, double> group_weights;
+  uint64_t max_waiting = 0;                 // tasks; 0: no limit
+  uint64_t max_waiting_bytes = 0;           // of TaskSpec; 0: no limit
+  bool drop_oldest = false;                 // for a new task when it is full; otherwise that is refused
+  std::optional<Span> cancelled_retention;  // absent: result_retention
+  bool keep_input = false;                  // of completed and cancelled tasks
+
+  friend bool operator==(const QueueSettings&, const QueueSettings&) = default;
+};
+
+// A change of some settings; absent ones stay.
+struct QueueSettingsChange {
+  std::optional<bool> relaxed;
+  std::optional<RetryPolicy> retry_policy;
+  std::optional<Span> result_retention;
+  std::optional<Span> dead_retention;
+  std::optional<Span> run_timeout;
+  std::optional<bool> dead_blocks_key;
+  std::optional<std::map<std::string, double>> group_weights;  // in place of all
+  std::optional<uint64_t> max_waiting;
+  std::optional<uint64_t> max_waiting_bytes;
+  std::optional<bool> drop_oldest;
+  std::optional<std::optional<Span>> cancelled_retention;
+  std::optional<bool> keep_input;
+};
+
+// What is left alone for a while; the numbers equal penstock.v1.CoolScope.
+enum class CoolScope : uint8_t { kNone = 0, kQueue = 1, kType = 2, kGroup = 3, kKey = 4 };
+
+// A queue, or those of its tasks that are of one type, group or FIFO key.
+struct QueuePart {
+  CoolScope scope = CoolScope::kQueue;
+  std::string name;  // empty: the queue
+
+  friend auto operator<=>(const QueuePart&, const QueuePart&) = default;
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_MODEL_QUEUE_SETTINGS_H_

@@ -1,0 +1,35 @@
+#include "broker/model/throttle.h"
+
+#include "common/status_details.h"
+#include "common/units.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+namespace {
+
+constexpr Span kFillMax = 365 * 24 * kHour;
+
+}  // namespace
+
+absl::Status Validate(const ThrottleDefinition& definition, std::string_view at) {
+  const auto invalid = [at](std::string_view field, std::string_view problem) {
+    return InvalidField(fmt::format("{}{}", at, field), problem);
+  };
+  if (definition.max_running == 0 && definition.rate.tasks == 0) {
+    return invalid("max_running", "must be at least 1 without a rate: a throttle has to limit something");
+  }
+  if ((definition.per == ThrottlePer::kKey || definition.keys.size() == 1) && definition.max_running != 0) {
+    return invalid(
+        "max_running",
+        "says nothing per key: of a FIFO key one task runs at a time anyway; give a rate, or count per group");
+  }
+  const Bucket bucket = MakeBucket(definition.rate);
+  if (bucket.interval > 0 && bucket.interval / 1'000 > kFillMax / bucket.burst) {
+    return invalid("rate.burst",
+                   fmt::format("would take more than 365 days to fill: {} units, one every {}", bucket.burst,
+                               penstock::FormatDuration(ToDuration(bucket.interval / 1'000))));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,4 @@
+penstock_library(penstock_broker_options
+  SOURCES option_declarations.cc options.cc
+  DEPENDS penstock_config
+  PRIVATE_DEPENDS penstock_http)

@@ -1,0 +1,201 @@
+#include "broker/options/options.h"
+
+#include <algorithm>
+#include <fstream>
+
+#include "broker/http/listen_address.h"
+#include "common/config/render.h"
+#include "common/config/value_text.h"
+#include "common/text.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+namespace {
+
+// Of a message, what is not payload, result or headers: names, keys, ids and framing of one task.
+constexpr uint64_t kMessageOverhead = 64 << 10;
+// Sections, and an option, that `penstock limits` shows.
+constexpr std::string_view kLimits[] = {"sessions", "retry", "run_timeout", "retention", "limits", "disk"};
+
+// Collects problems under the options' names.
+class Validator {
+ public:
+  explicit Validator(const BrokerOptions& options) : options_(options) {}
+
+  ConfigErrors Run() {
+    if (options_.data_dir.empty()) Add("data_dir", "is empty; name the folder that keeps the tasks");
+    Listening();
+    Tls();
+    const absl::Status log = ValidateLogLevel(options_.log.level);
+    if (!log.ok()) Add("log.level", "{}", ToStd(log.message()));
+    Durations();
+    Sizes();
+    if (options_.backup.keep_logs > absl::ZeroDuration() && options_.backup.dir.empty()) {
+      Add("backup.keep_logs", "has no effect without backup.dir; set that as well");
+    }
+    if (!options_.backup.dir.empty() && options_.backup.dir == options_.data_dir) {
+      Add("backup.dir", "is data_dir too; name a folder on another disk");
+    }
+    return std::move(errors_);
+  }
+
+ private:
+  template <class... Args>
+  void Add(std::string option, fmt::format_string<Args...> problem, Args&&... args) {
+    errors_.Add({"", std::move(option), fmt::format(problem, std::forward<Args>(args)...)});
+  }
+
+  void Listening() {
+    const std::string& grpc_address = options_.grpc.address;
+    const std::string& http_address = options_.http.address;
+    const absl::StatusOr<ListenAddress> grpc = ParseListenAddress(grpc_address);
+    if (!grpc.ok()) Add("grpc.address", "{}", ToStd(grpc.status().message()));
+    if (grpc.ok() && !grpc->IsLoopback() && !options_.UsesTls() && !options_.insecure_allow_plaintext) {
+      Add("grpc.address",
+          "{} can be reached from other machines, and TLS is not set up: anybody there could read and run tasks. Set "
+          "tls.cert and tls.key, or listen on 127.0.0.1, or, if the network is trusted, pass "
+          "--insecure-allow-plaintext",
+          grpc_address);
+    }
+    if (http_address.empty()) return;
+    const absl::StatusOr<ListenAddress> http = ParseListenAddress(http_address);
+    if (!http.ok()) {
+      return Add("http.address", "{}; or nothing (\"\") for no HTTP server", ToStd(http.status().message()));
+    }
+    if (!http->IsLoopback() && !options_.insecure_allow_plaintext) {
+      Add("http.address",
+          "{} can be reached from other machines, and metrics and health are served without TLS or a login. Listen on "
+          "127.0.0.1, or, if the network is trusted, pass --insecure-allow-plaintext",
+          http_address);
+    }
+    if (grpc.ok() && grpc->port == http->port && grpc->port != 0 && grpc->host == http->host) {
+      Add("http.address", "{} is grpc.address too; choose another port", http_address);
+    }
+  }
+
+  void Tls() {
+    const std::string& cert = options_.tls.certificate_file;
+    const std::string& key = options_.tls.key_file;
+    if (cert.empty() && !key.empty()) Add("tls.cert", "is missing, while tls.key is set; TLS needs both");
+    if (key.empty() && !cert.empty()) Add("tls.key", "is missing, while tls.cert is set; TLS needs both");
+    if (!options_.tls.client_ca_file.empty() && cert.empty()) {
+      Add("tls.client_ca", "has no effect without tls.cert and tls.key; set those as well");
+    }
+    Readable("tls.cert", cert);
+    Readable("tls.key", key);
+    Readable("tls.client_ca", options_.tls.client_ca_file);
+  }
+
+  void Readable(std::string option, const std::string& path) {
+    std::ifstream file(path);
+    if (!path.empty() && (!file.is_open() || file.peek() == std::ifstream::traits_type::eof())) {
+      Add(std::move(option), "'{}' cannot be read, or is empty", path);
+    }
+  }
+
+  void Durations() {
+    const RetryPolicy& retry = options_.core.queue_defaults.retry_policy;
+    AtMost("sessions.lease_default", options_.core.lease, "sessions.lease_max", options_.api.lease_max);
+    // A longer grace would never end: the lease lapses first.
+    AtMost("sessions.grace", options_.core.session_grace, "sessions.lease_default", options_.core.lease);
+    AtMost("retry.initial_backoff", retry.initial_backoff, "retry.max_backoff", retry.max_backoff);
+    if (retry.backoff != Backoff::kExponential && retry.multiplier != RetryPolicy().multiplier) {
+      Add("retry.multiplier", "counts with retry.backoff=exponential only; leave it out, or choose that");
+    }
+  }
+
+  void AtMost(std::string option, Span value, std::string_view other, Span other_value) {
+    if (value <= other_value) return;
+    Add(std::move(option), "{} is longer than {} ({}); shorten it, or raise {}", ExactDuration(ToDuration(value)),
+        other, ExactDuration(ToDuration(other_value)), other);
+  }
+
+  void Sizes() {
+    const uint64_t message = options_.grpc.receive_message_bytes_max;
+    const uint64_t memory = options_.grpc.memory_max;
+    const BrokerOptions::Storage& storage = options_.storage;
+    const uint64_t mailbox = options_.mailbox.bytes;
+    const uint64_t log = options_.core.max_log_bytes_per_task;
+    Fits("limits.payload", options_.api.payload);
+    Fits("limits.result", options_.api.result);
+    Fits("limits.checkpoint", options_.api.checkpoint);
+    if (mailbox < message) {
+      Add("limits.mailbox", "{} cannot hold one message of limits.message ({}); raise it", ExactSize(mailbox),
+          ExactSize(message));
+    }
+    if (log < options_.api.log_line) {
+      Add("limits.log_bytes_per_task", "{} cannot hold one line of limits.log_line ({}); raise it", ExactSize(log),
+          ExactSize(options_.api.log_line));
+    }
+    // Memtables are charged to the block cache.
+    if (memory / 2 < mailbox + storage.block_cache) {
+      Add("limits.memory",
+          "half of {} is less than limits.mailbox and storage.block_cache together ({}); raise it, or lower those",
+          ExactSize(memory), ExactSize(mailbox + storage.block_cache));
+    }
+    if (storage.memtables > storage.block_cache) {
+      Add("storage.memtables",
+          "{} is more than storage.block_cache ({}), to which memtables are charged; lower it, or raise the cache",
+          ExactSize(storage.memtables), ExactSize(storage.block_cache));
+    }
+  }
+
+  // A task with the largest payload (a report of the largest result) and full headers has to fit into one message.
+  void Fits(std::string_view option, uint64_t bytes) {
+    const uint64_t needed = bytes + options_.api.headers + kMessageOverhead;
+    if (options_.grpc.receive_message_bytes_max >= needed) return;
+    Add("limits.message", "{} is too small for {} ({}) with its headers; set it to at least {}, or lower {}",
+        ExactSize(options_.grpc.receive_message_bytes_max), option, ExactSize(bytes), ExactSize(needed), option);
+  }
+
+  const BrokerOptions& options_;
+  ConfigErrors errors_;
+};
+
+}  // namespace
+
+ConfigErrors BrokerOptions::Validate() const { return Validator(*this).Run(); }
+
+bool BrokerOptions::ServesReflection() const {
+  if (grpc_reflection) return *grpc_reflection;
+  const absl::StatusOr<ListenAddress> address = ParseListenAddress(grpc.address);
+  return address.ok() && address->IsLoopback();
+}
+
+uint64_t BrokerOptions::DiskWatermark(uint64_t disk_bytes) const {
+  return disk.watermark.value_or(std::max<uint64_t>(1'000'000'000, disk_bytes / 20));
+}
+
+uint64_t BrokerOptions::DiskBallast() const {
+  // To open the database anew, as much is written as the memtables hold; then tasks are finished in the rest.
+  return disk.ballast.value_or(storage.memtables + (uint64_t{32} << 20));
+}
+
+std::vector<LimitInfo> ListLimits(const BrokerOptions& options) {
+  BrokerOptions shown;
+  OptionSet set;
+  DeclareOptions(&shown, &set);
+  shown = options;  // the set has noted the defaults
+  std::vector<LimitInfo> limits;
+  for (const Option& option : set.options()) {
+    const OptionText& about = option.about();
+    const std::string section = about.path.substr(0, about.path.find('.'));
+    if (std::find(std::begin(kLimits), std::end(kLimits), section) == std::end(kLimits)) continue;
+    limits.push_back({about.path, option.Text(), option.default_text(), about.what + " " + about.why});
+  }
+  return limits;
+}
+
+std::string CommentedBrokerConfig() {
+  BrokerOptions defaults;
+  OptionSet set;
+  DeclareOptions(&defaults, &set);
+  return RenderCommented(
+      set,
+      "The options of penstock-broker, each at its default: delete what you do not change.\n"
+      "Start with: penstock-broker --config FILE. Check with: penstock-broker --config FILE --check-config.\n"
+      "A flag (--limits.payload) wins over the environment (PENSTOCK_LIMITS__PAYLOAD), that over this file.\n"
+      "Durations: 250ms, 30s, 5m, 1h30m, 7d. Sizes: 4096, 64 KiB, 1 MiB, 1 GB.");
+}
+
+}  // namespace penstock::broker

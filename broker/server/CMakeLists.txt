@@ -1,0 +1,15 @@
+penstock_library(penstock_server
+  SOURCES
+    backup_keeper.cc
+    broker_metrics.cc
+    certificate_watch.cc
+    disk_guard.cc
+    engine_slot.cc
+    memory_broker.cc
+    partition.cc
+    process_usage.cc
+    queue_series.cc
+    scrubber.cc
+    self_probe.cc
+    server.cc
+  DEPENDS penstock_broker_options penstock_engine penstock_http penstock_rocksdb_store penstock_rpc prometheus-cpp::core)

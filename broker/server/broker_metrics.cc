@@ -1,0 +1,260 @@
+#include "broker/server/broker_metrics.h"
+
+#include <algorithm>
+#include <limits>
+#include <sstream>
+#include <utility>
+
+#include "prometheus/metric_type.h"
+#include "prometheus/text_serializer.h"
+
+namespace penstock::broker {
+namespace {
+
+using prometheus::ClientMetric;
+using prometheus::MetricFamily;
+using prometheus::MetricType;
+using Labels = std::vector<ClientMetric::Label>;
+
+// Collects the families in order. One whose name ends with _total is a counter.
+class Families {
+ public:
+  void Start(std::string name, std::string help) {
+    const MetricType type = name.ends_with("_total") ? MetricType::Counter : MetricType::Gauge;
+    families_.push_back({std::move(name), std::move(help), type, {}});
+  }
+  // A series of the family that was started last.
+  template <class Number>
+  void Add(Labels labels, Number value) {
+    ClientMetric& metric = families_.back().metric.emplace_back();
+    metric.label = std::move(labels);
+    // Which of them counts is the family's to say.
+    metric.counter.value = metric.gauge.value = static_cast<double>(value);
+  }
+  // A family of one series.
+  template <class Number>
+  void Set(std::string name, std::string help, Number value) {
+    Start(std::move(name), std::move(help));
+    Add({}, value);
+  }
+
+  // A series of a histogram, in microseconds. The last of `counts` has no bound.
+  template <class Bounds, class Counts>
+  void AddTimes(Labels labels, const Bounds& bounds, const Counts& counts, uint64_t sum) {
+    families_.back().type = MetricType::Histogram;
+    ClientMetric& metric = families_.back().metric.emplace_back();
+    metric.label = std::move(labels);
+    ClientMetric::Histogram& histogram = metric.histogram;
+    for (size_t i = 0; i < counts.size(); ++i) {
+      histogram.sample_count += counts[i];
+      histogram.bucket.push_back({histogram.sample_count, i < bounds.size() ? static_cast<double>(bounds[i]) / 1e6
+                                                                            : std::numeric_limits<double>::infinity()});
+    }
+    histogram.sample_sum = static_cast<double>(sum) / 1e6;
+  }
+  std::vector<MetricFamily> Take() { return std::move(families_); }
+
+ private:
+  std::vector<MetricFamily> families_;
+};
+
+void AddQueues(const std::vector<QueueView>& queues, Time now, Families* out) {
+  const auto family = [&](std::string name, std::string help, auto value) {
+    out->Start(std::move(name), std::move(help));
+    for (const QueueView& queue : queues) out->Add({{"queue", queue.name}}, value(queue));
+  };
+  using Counter = uint64_t QueueCounters::*;
+  const auto divided = [&](std::string name, std::string help, const char* label,
+                           const std::vector<std::pair<const char*, Counter>>& counters) {
+    out->Start(std::move(name), std::move(help));
+    for (const QueueView& queue : queues) {
+      for (const auto& [word, counter] : counters) {
+        out->Add({{"queue", queue.name}, {label, word}}, queue.counters.*counter);
+      }
+    }
+  };
+  const auto times = [&](std::string name, std::string help, TimeCounts QueueTimes::*which) {
+    out->Start(std::move(name), std::move(help));
+    for (const QueueView& queue : queues) {
+      const TimeCounts& counts = queue.times.*which;
+      out->AddTimes({{"queue", queue.name}}, kTimeBounds, counts.counts, static_cast<uint64_t>(counts.sum));
+    }
+  };
+  family("penstock_tasks_enqueued_total", "Tasks enqueued.", [](auto& queue) { return queue.counters.enqueued_total; });
+  divided("penstock_tasks_finished_total", "Tasks finished, by outcome.", "outcome",
+          {{"completed", &QueueCounters::completed_total},
+           {"cancelled", &QueueCounters::cancelled_total},
+           {"dead", &QueueCounters::dead_total}});
+  family("penstock_attempts_failed_total", "Attempts that failed.",
+         [](auto& queue) { return queue.counters.failed_total; });
+  family("penstock_attempts_lost_total",
+         "Attempts that ended because their worker was gone, since start; failed ones, too.",
+         [](auto& queue) { return queue.times.attempts_lost; });
+  family("penstock_tasks_refused_total", "Tasks that were refused because their queue was full, since start.",
+         [](auto& queue) { return queue.times.refused; });
+  family("penstock_tasks_dropped_total",
+         "Tasks that a full queue gave up for new ones, since start; they are dead ones, too.",
+         [](auto& queue) { return queue.times.dropped; });
+  divided("penstock_queue_tasks", "Tasks that a queue has, by state.", "state",
+          {{"scheduled", &QueueCounters::scheduled},
+           {"available", &QueueCounters::available},
+           {"running", &QueueCounters::running},
+           {"retryable", &QueueCounters::retryable},
+           {"dead", &QueueCounters::dead}});
+  family("penstock_queue_oldest_age_seconds", "Age of the task that has been available for longest.",
+         [now](auto& queue) { return static_cast<double>(std::max<Span>(now - queue.oldest_available, 0)) / 1e6; });
+  family("penstock_queue_unhandled_types", "Types with waiting tasks that no connected worker handles.",
+         [](auto& queue) { return queue.unhandled_types.size(); });
+  times("penstock_task_wait_seconds", "From available to started.", &QueueTimes::wait);
+  times("penstock_task_run_seconds", "Run time of attempts, as workers measured it.", &QueueTimes::run);
+}
+
+void AddThrottles(const StatusReply& status, Families* out) {
+  out->Start("penstock_throttle_waiting", "Queues, types, groups or keys that a throttle keeps waiting now.");
+  std::map<std::string, uint64_t> throttles;
+  for (const ThrottleLoad& throttle : status.throttles) throttles[throttle.name] = throttle.waiting;
+  size_t left = BrokerMetrics::kThrottlesMax;
+  std::optional<uint64_t> other;
+  for (const auto& [name, waiting] : throttles) {
+    if (left == 0 || name == kOther) {
+      other = other.value_or(0) + waiting;
+      continue;
+    }
+    --left;
+    out->Add({{"throttle", name}}, waiting);
+  }
+  if (other) out->Add({{"throttle", kOther}}, *other);
+  out->Set("penstock_cooled_waiting",
+           "Queues, types, groups and keys that handlers asked to leave alone, and that have tasks waiting now.",
+           status.cooled_waiting);
+}
+
+void AddBulk(const BulkJobs::Figures& bulk, Families* out) {
+  out->Set("penstock_bulk_jobs_running", "Bulk jobs that run now.", bulk.running);
+  out->Start("penstock_bulk_jobs_ended_total", "Bulk jobs that ended since start, by outcome.");
+  out->Add({{"outcome", "done"}}, bulk.done);
+  out->Add({{"outcome", "failed"}}, bulk.failed);
+  out->Add({{"outcome", "stopped"}}, bulk.stopped);
+  out->Start("penstock_bulk_tasks_total", "Tasks that bulk jobs changed, or could not change any more, since start.");
+  // All that there may be, so that a first one is a change from 0.
+  for (const auto& [action, word] :
+       {std::pair(v1::BULK_ACTION_CANCEL, "cancel"), std::pair(v1::BULK_ACTION_DELETE, "delete"),
+        std::pair(v1::BULK_ACTION_RERUN, "rerun"), std::pair(v1::BULK_ACTION_RETRY, "retry")}) {
+    const auto found = bulk.tasks.find(action);
+    const BulkJobs::Figures::Tasks tasks = found == bulk.tasks.end() ? BulkJobs::Figures::Tasks() : found->second;
+    out->Add({{"action", word}, {"outcome", "changed"}}, tasks.changed);
+    out->Add({{"action", word}, {"outcome", "skipped"}}, tasks.skipped);
+  }
+}
+
+void AddBackup(const BackupFigures& backup, absl::Duration now, Families* out) {
+  if (backup.last_success != -absl::InfiniteDuration()) {
+    out->Set("penstock_backup_age_seconds", "Since the last backup that succeeded.",
+             absl::ToDoubleSeconds(now - backup.last_success));
+    out->Set("penstock_backup_bytes", "Size of that backup.", backup.last_bytes);
+  }
+  out->Set("penstock_backup_duration_seconds", "How long the last backup since start took.",
+           absl::ToDoubleSeconds(backup.last_duration));
+  out->Start("penstock_backups_total", "Backups since start, by outcome.");
+  out->Add({{"outcome", "succeeded"}}, backup.succeeded);
+  out->Add({{"outcome", "failed"}}, backup.failed);
+  out->Set("penstock_backup_failed", "1 if the last backup failed, or none can be made.", !backup.problem.empty());
+  out->Set("penstock_backup_running", "1 while a backup is being made.", backup.running);
+}
+
+void AddScrub(const ScrubFigures& scrub, absl::Duration now, Families* out) {
+  if (scrub.scrubs > 0) {
+    out->Set("penstock_scrub_age_seconds", "Since the last reading of all stored files ended.",
+             absl::ToDoubleSeconds(now - scrub.last_end));
+    out->Set("penstock_scrub_duration_seconds", "How long that took.", absl::ToDoubleSeconds(scrub.last_duration));
+    out->Set("penstock_scrub_bytes", "What it read.", scrub.last_bytes);
+    out->Set("penstock_scrub_damaged_files", "Stored files that it found damaged.", scrub.damage.size());
+  }
+  out->Set("penstock_scrubs_total", "Readings of all stored files since start.", scrub.scrubs);
+  out->Set("penstock_scrub_running", "1 while all stored files are being read.", scrub.running);
+}
+
+void AddConnections(const ListenerFigures& connections, Families* out) {
+  out->Set("penstock_connections", "gRPC connections that are open.", connections.open);
+  out->Set("penstock_connections_accepted_total", "gRPC connections accepted since start.", connections.accepted);
+  out->Start("penstock_connections_refused_total", "gRPC connections closed at once, by the limit that was reached.");
+  for (const auto& [reason, count] : connections.refused) out->Add({{"reason", reason}}, count);
+  out->Set("penstock_connections_shut_total",
+           "gRPC connections closed since start because their clients began and reset too many calls.",
+           connections.shut);
+}
+
+void AddProbe(const SelfProbeFigures& probe, Families* out) {
+  out->Set("penstock_self_probe_failing", "1 while the broker does not answer on its own port.",
+           !probe.failure.empty());
+  out->Start("penstock_self_probes_total", "How often the broker asked itself for an answer since start, by outcome.");
+  out->Add({{"outcome", "succeeded"}}, probe.probes - probe.failed);
+  out->Add({{"outcome", "failed"}}, probe.failed);
+}
+
+void AddProcess(const ProcessUsage& process, Families* out) {
+  out->Set("process_cpu_seconds_total", "User and system time since the process began.",
+           absl::ToDoubleSeconds(process.cpu));
+  out->Set("process_resident_memory_bytes", "Resident memory.", process.resident_bytes);
+  out->Set("process_written_bytes_total", "Bytes written to disks since the process began: log, table files, all.",
+           process.written_bytes);
+  out->Set("process_open_fds", "Open file descriptors.", process.open_fds);
+  out->Set("process_max_fds", "File descriptors that the process may open.", process.max_fds);
+}
+
+}  // namespace
+
+std::vector<MetricFamily> BrokerMetrics::Collect(const MetricsSnapshot& snapshot) {
+  const BrokerFigures& broker = snapshot.broker;
+  const StatusReply& status = *snapshot.status;
+  Families out;
+  out.Start("penstock_build_info", "Always 1; the version stands in the label.");
+  out.Add({{"version", broker.version}}, 1);
+  out.Set("penstock_epoch", "Grows with every start of the data folder.", snapshot.epoch);
+  out.Set("penstock_uptime_seconds", "Since the broker started.", absl::ToDoubleSeconds(broker.uptime));
+  out.Set("penstock_queues", "Queues that exist.", status.queues.size());
+  AddQueues(series_.Take(status.queues), snapshot.wall, &out);
+  AddThrottles(status, &out);
+  AddBulk(snapshot.bulk, &out);
+  out.Start("penstock_rejects_total", "Calls that were refused, by reason.");
+  for (const auto& [reason, count] : snapshot.rejects) out.Add({{"reason", reason}}, count);
+  out.Set("penstock_commits_total", "Commits since start.", snapshot.commits.commits);
+  out.Set("penstock_syncs_total", "Commits that waited for fsync, since start.", snapshot.commits.syncs);
+  out.Start("penstock_commit_seconds", "Write and fsync of a commit.");
+  out.AddTimes({}, kCommitLatencyBounds, snapshot.commits.latency_counts, snapshot.commits.latency_micros_sum);
+  out.Set("penstock_commit_bytes_total", "Written by commits, since start.", snapshot.commits.bytes);
+  out.Set("penstock_mailbox_bytes", "Commands waiting in the mailbox.", broker.mailbox_bytes);
+  out.Set("penstock_lanes", "FIFO keys, and types with their priorities and groups, that have tasks.",
+          status.lane_count);
+  out.Set("penstock_sessions", "Workers connected, or within their grace.", status.workers.size());
+  out.Set("penstock_disk_free_bytes", "Free on the data folder's disk.", broker.disk_free_bytes);
+  out.Set("penstock_disk_watermark_bytes", "Enqueues are refused while less is free.", broker.disk_watermark_bytes);
+  out.Set("penstock_disk_ballast_bytes", "Kept in reserve for a full disk; 0: given up, or there is none.",
+          broker.disk_ballast_bytes);
+  out.Set("penstock_data_bytes", "Size of the data folder.", broker.data_bytes);
+  out.Set("penstock_enqueues_refused", "1 while enqueues are refused: the disk is below its watermark, or full.",
+          broker.enqueues_refused);
+  out.Set("penstock_clock_set_total", "How often the machine's clock was set while the broker ran.",
+          snapshot.clock_set);
+  AddConnections(snapshot.connections, &out);
+  if (snapshot.certificate_left) {
+    out.Set("penstock_tls_certificate_left_seconds", "Until the broker's certificate expires; negative: it has.",
+            absl::ToDoubleSeconds(*snapshot.certificate_left));
+  }
+  if (snapshot.probe) AddProbe(*snapshot.probe, &out);
+  if (snapshot.backup) AddBackup(*snapshot.backup, snapshot.elapsed, &out);
+  if (snapshot.scrub) AddScrub(*snapshot.scrub, snapshot.elapsed, &out);
+  AddProcess(snapshot.process, &out);
+  std::vector<MetricFamily> families = out.Take();
+  // A family without series would be a heading over nothing.
+  std::erase_if(families, [](const MetricFamily& family) { return family.metric.empty(); });
+  return families;
+}
+
+std::string BrokerMetrics::Text(const MetricsSnapshot& snapshot) {
+  std::ostringstream text;
+  prometheus::TextSerializer().Serialize(text, Collect(snapshot));
+  return text.str();
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,68 @@
+#ifndef PENSTOCK_BROKER_SERVER_BROKER_METRICS_H_
+#define PENSTOCK_BROKER_SERVER_BROKER_METRICS_H_
+
+// The broker's state as Prometheus metrics. Counting costs the hot path nothing here: whoever counts keeps plain
+// numbers, and hands out a copy when somebody scrapes.
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/time/time.h"
+#include "broker/api/api.h"
+#include "broker/api/bulk_jobs.h"
+#include "broker/core/effects.h"
+#include "broker/engine/commit_pipeline.h"
+#include "broker/rpc/guard/listener.h"
+#include "broker/server/backup_keeper.h"
+#include "broker/server/process_usage.h"
+#include "broker/server/queue_series.h"
+#include "broker/server/scrubber.h"
+#include "broker/server/self_probe.h"
+#include "prometheus/metric_family.h"
+
+namespace penstock::broker {
+
+// What the broker's parts count, at about one moment.
+struct MetricsSnapshot {
+  absl::Duration elapsed;  // now, by ElapsedNow
+  Time wall = 0;           // now, as the core counts
+  BrokerFigures broker;
+  // The core's; empty: it did not answer in time.
+  std::shared_ptr<const StatusReply> status = std::make_shared<StatusReply>();
+  uint64_t epoch = 0;
+  CommitStats commits;
+  uint64_t clock_set = 0;
+  std::map<std::string, uint64_t> rejects;  // by reason: the limit, or a status code
+  BulkJobs::Figures bulk;
+  ListenerFigures connections;
+  ProcessUsage process;
+  // Absent: the broker has no such part.
+  std::optional<absl::Duration> certificate_left;
+  std::optional<SelfProbeFigures> probe;
+  std::optional<BackupFigures> backup;
+  std::optional<ScrubFigures> scrub;
+};
+
+// Makes metrics of snapshots, each newer than the one before. From one thread.
+class BrokerMetrics {
+ public:
+  // Throttles with series of their own: the first by name. The rest is summed as throttle="_other".
+  static constexpr size_t kThrottlesMax = 200;
+  // Queues with series of their own.
+  static constexpr size_t kQueuesMax = 200;
+
+  std::vector<prometheus::MetricFamily> Collect(const MetricsSnapshot& snapshot);
+  // In Prometheus's format.
+  std::string Text(const MetricsSnapshot& snapshot);
+
+ private:
+  QueueSeries series_{kQueuesMax};
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_SERVER_BROKER_METRICS_H_

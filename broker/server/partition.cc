@@ -1,0 +1,137 @@
+#include "broker/server/partition.h"
+
+#include <utility>
+
+#include "broker/core/broker_core.h"
+#include "broker/core/state/clock_note.h"
+#include "broker/core/state/commit_builder.h"
+#include "broker/storage/applied.h"
+#include "broker/storage/disk/rocksdb_store.h"
+#include "broker/storage/disk/storage_files.h"
+#include "common/logging.h"
+#include "common/status.h"
+#include "common/text.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+namespace {
+
+// Unavailable is what an address that is taken is called.
+absl::Status NotOfAnAddress(const absl::Status& status) {
+  return absl::IsUnavailable(status) ? absl::InternalError(status.message()) : status;
+}
+
+}  // namespace
+
+Partition::Partition(const BrokerOptions& options, EffectReceiver& receiver,
+                     std::function<void(absl::Status)> on_failure)
+    : options_(options), receiver_(receiver), on_failure_(std::move(on_failure)) {}
+
+Partition::~Partition() { Close(); }
+
+absl::Status Partition::OpenFolder() {
+  auto folder = DataDir::Open(options_.data_dir);
+  if (absl::IsUnavailable(folder.status())) {
+    // The folder cannot be made or written there: for a person to mend, and no address that is taken.
+    return absl::FailedPreconditionError(folder.status().message());
+  }
+  ASSIGN_OR_RETURN(folder_, std::move(folder));
+  return absl::OkStatus();
+}
+
+absl::Status Partition::OpenStore() {
+  RocksDbStoreOptions store_options;
+  store_options.path = folder_->db_path();
+  store_options.block_cache_bytes = options_.storage.block_cache;
+  store_options.memtable_bytes = options_.storage.memtables;
+  store_options.keep_logs_seconds = static_cast<uint64_t>(absl::ToInt64Seconds(options_.backup.keep_logs));
+  if (const auto space = GetDiskSpace(options_.data_dir); space.ok()) {
+    store_options.scratch_spares = 2 * options_.DiskWatermark(space->total);
+  }
+  OpenReport report;
+  auto opened = OpenRocksDbStore(store_options, &report);
+  if (!opened.ok()) return NotOfAnAddress(opened.status());
+  own_store_ = *std::move(opened);
+  if (report.dropped_bytes > 0) {
+    LogFor("storage").warn("dropped unacknowledged bytes={} from={}", report.dropped_bytes, report.dropped_from);
+  }
+  SetStore(own_store_.get());
+  return absl::OkStatus();
+}
+
+absl::Status Partition::OpenPausedFork() {
+  ASSIGN_OR_RETURN(folder_, DataDir::OpenReadOnly(options_.data_dir));
+  ASSIGN_OR_RETURN(own_store_, OpenReadOnlyStore(folder_->db_path(), /*damaged_too=*/false));
+  CoreOptions core_options;
+  core_options.paused = true;
+  ASSIGN_OR_RETURN(const Applied applied, ReadApplied(*own_store_, core_options.partition));
+  ASSIGN_OR_RETURN(const ClockNote stored_clock, ReadClockNote(*own_store_, core_options.partition));
+  ASSIGN_OR_RETURN(const auto core, BrokerCore::Recover(core_options, *own_store_, {applied.time_micros, 0}));
+  own_store_ = WithYoungKeys(std::move(own_store_), core->young());
+  SetStore(own_store_.get());
+  const absl::Time then = ToTime(applied.time_micros + stored_clock.offset);
+  still_clock_ = std::make_unique<ManualClock>(then);
+  machine_clock_ = still_clock_.get();
+  paused_ = absl::FailedPreconditionError(
+      fmt::format("this broker is a paused fork: it shows {} as it was at {} and changes nothing", folder_->path(),
+                  ToStd(absl::FormatTime(absl::RFC3339_sec, then, absl::UTCTimeZone()))));
+  slot_.RefuseChanges(paused_);
+  return absl::OkStatus();
+}
+
+void Partition::Use(Store& store, const Clock& clock) {
+  machine_clock_ = &clock;
+  SetStore(&store);
+}
+
+void Partition::SetStore(Store* store) {
+  store_ = store;
+  for (const auto& user : store_users_) user(store);
+}
+
+void Partition::AddStoreUser(std::function<void(Store*)> user) {
+  user(store_);
+  store_users_.push_back(std::move(user));
+}
+
+absl::Status Partition::Lead() {
+  if (store_ == nullptr) RETURN_IF_ERROR(OpenStore());
+  if (clock_ == nullptr) {
+    clock_ = std::make_unique<PartitionClock>(*machine_clock_, machine_clock_ == &SystemClock() ? ReadBoot() : 0);
+  }
+  EngineOptions engine_options{.core = options_.core, .mailbox = options_.mailbox};
+  engine_options.core.young_bytes = std::min<size_t>(options_.core.young_bytes, options_.grpc.memory_max / 8);
+  engine_options.core.paused = !paused_.ok();
+  auto engine = std::make_shared<Engine>(engine_options, *store_, receiver_, *clock_, on_failure_);
+  if (const absl::Status status = engine->Start(); !status.ok()) return NotOfAnAddress(status);
+  slot_.Set(std::move(engine), absl::OkStatus());
+  return absl::OkStatus();
+}
+
+std::shared_ptr<Engine> Partition::Refuse(absl::Status reason) {
+  std::shared_ptr<Engine> engine = slot_.Get();
+  slot_.Set(nullptr, std::move(reason));
+  return engine;
+}
+
+void Partition::Leave(std::shared_ptr<Engine> engine, const std::function<void()>& leave) {
+  engine->Stop();
+  leave();
+  engine.reset();
+  if (own_store_ == nullptr) return;
+  SetStore(nullptr);
+  own_store_.reset();
+}
+
+void Partition::StopEngine() {
+  const std::shared_ptr<Engine> engine = Refuse(absl::UnavailableError("the broker is stopping"));
+  if (engine != nullptr) engine->Stop();
+}
+
+void Partition::Close() {
+  StopEngine();
+  own_store_.reset();
+  folder_.reset();
+}
+
+}  // namespace penstock::broker

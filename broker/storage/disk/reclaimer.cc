@@ -1,0 +1,142 @@
+#include "broker/storage/disk/reclaimer.h"
+
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "broker/storage/disk/rocksdb_options.h"
+#include "common/logging.h"
+#include "rocksdb/db.h"
+#include "rocksdb/metadata.h"
+#include "rocksdb/table_properties.h"
+#include "rocksdb/transaction_log.h"
+
+namespace penstock::broker {
+namespace {
+
+// Those of which ranges are deleted, from the beginning on (docs/storage_format.md).
+bool IsDeletedInRanges(size_t family) {
+  return family == static_cast<size_t>(Family::kDeltas) || family == static_cast<size_t>(Family::kHistory);
+}
+
+}  // namespace
+
+void Reclaimer::Work(absl::Duration now, const DiskState& disk) {
+  if (stopped_.load()) return;
+  if (!std::exchange(begun_, true)) {
+    for (FamilyState& family : families_) family.waits_since = now;
+  }
+  (void)dead_bytes();
+  Files files = LookAtAll(disk);
+  if (FlushIfTime(files, now, disk)) files = LookAtAll(disk);
+  bool changed = false;
+  for (size_t family = 0; family < files.size() && !stopped_.load(); ++family) {
+    changed = RewriteIfWorthIt(family, files[family], now, disk) || changed;
+  }
+  if (changed) LookAtAll(disk);
+}
+
+Reclaimer::Files Reclaimer::LookAtAll(const DiskState& disk) {
+  Files files;
+  uint64_t dead = 0;
+  for (size_t family = 0; family < files.size(); ++family) {
+    files[family] = Look(family);
+    dead += DeadBytes(files[family], disk);
+  }
+  dead_bytes_.store(dead);
+  return files;
+}
+
+FamilyFiles Reclaimer::Look(size_t family) {
+  rocksdb::ColumnFamilyHandle* const handle = store_.families[family];
+  FamilyFiles found;
+  rocksdb::ColumnFamilyMetaData meta;
+  store_.db->GetColumnFamilyMetaData(handle, &meta);
+  std::map<std::string, Counts>& counts = families_[family].counts;
+  std::map<std::string, Counts> live;
+  // The metadata have these counts of some files only.
+  std::vector<rocksdb::Range> unknown;
+  for (const rocksdb::LevelMetaData& level : meta.levels) {
+    for (const rocksdb::SstFileMetaData& file : level.files) {
+      const Counts& known = live[file.name] = counts[file.name];
+      if (known.entries == 0) unknown.emplace_back(file.smallestkey, file.largestkey);
+    }
+  }
+  rocksdb::TablePropertiesCollection properties;
+  if (!unknown.empty() &&
+      store_.db->GetPropertiesOfTablesInRange(handle, unknown.data(), unknown.size(), &properties).ok()) {
+    for (const auto& [path, table] : properties) {
+      const auto file = live.find(path.substr(path.rfind('/')));
+      if (file != live.end()) file->second = {table->num_entries, table->num_deletions};
+    }
+  }
+  counts = std::move(live);
+  for (const rocksdb::LevelMetaData& level : meta.levels) {
+    for (const rocksdb::SstFileMetaData& file : level.files) {
+      const Counts& count = counts[file.name];
+      found.files.push_back({level.level, file.size, count.entries, count.deletions, file.smallestkey, file.largestkey,
+                             file.being_compacted});
+    }
+  }
+  if (!IsDeletedInRanges(family) || found.files.empty()) return found;
+  const std::unique_ptr<rocksdb::Iterator> it(store_.db->NewIterator(rocksdb::ReadOptions(), handle));
+  it->SeekToFirst();
+  if (!it->status().ok()) return FamilyFiles();  // nothing is known then
+  found.first_living = it->Valid() ? it->key().ToString() : "";
+  return found;
+}
+
+bool Reclaimer::FlushIfTime(const Files& files, absl::Duration now, const DiskState& disk) {
+  BufferedData buffered;
+  rocksdb::VectorLogPtr logs;
+  if (!store_.db->GetSortedWalFiles(logs).ok()) return false;
+  uint64_t oldest = 0;
+  for (const auto& log : logs) {
+    if (log->Type() != rocksdb::kAliveLogFile) continue;
+    if (oldest == 0) oldest = log->LogNumber();
+    buffered.frees += log->SizeFileBytes();
+  }
+  if (oldest != std::exchange(oldest_log_, oldest)) oldest_log_since_ = now;
+  buffered.waited = now - oldest_log_since_;
+  std::array<uint64_t, kFamilyCount> deletions;
+  for (size_t family = 0; family < files.size(); ++family) {
+    deletions[family] = (*store_.deletions)[family].load();
+    const uint64_t fresh = deletions[family] - flushed_deletions_[family];
+    buffered.deletions += fresh;
+    if (fresh > 0) buffered.frees += BytesDeletedBy(files[family], fresh);
+  }
+  store_.db->GetAggregatedIntProperty(rocksdb::DB::Properties::kCurSizeAllMemTables, &buffered.memory_bytes);
+  if (!IsTimeToFlush(buffered, disk)) return false;
+  const rocksdb::Status status = store_.db->Flush(rocksdb::FlushOptions(), store_.families);
+  // Also when it failed: not again and again.
+  oldest_log_since_ = now;
+  if (!status.ok()) return false;
+  flushed_deletions_ = deletions;
+  return true;
+}
+
+bool Reclaimer::RewriteIfWorthIt(size_t family, const FamilyFiles& files, absl::Duration now, const DiskState& disk) {
+  FamilyState& state = families_[family];
+  const absl::Duration waited = now - state.waits_since;
+  std::optional<Rewrite> rewrite = FindDeadData(files, disk);
+  if (!rewrite || !IsWorthIt(*rewrite, waited, disk)) {
+    const bool dead = rewrite.has_value();
+    rewrite = FindSmallNeighbours(files);
+    if (!rewrite && !dead) state.waits_since = now;
+    if (!rewrite || !IsWorthIt(*rewrite, waited, disk)) return false;
+  }
+  state.waits_since = now;
+  rocksdb::CompactRangeOptions options;
+  options.canceled = &stopped_;
+  if (rewrite->merges) options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForce;
+  const rocksdb::Slice begin = ToSlice(rewrite->begin);
+  const rocksdb::Slice end = ToSlice(rewrite->end);
+  const rocksdb::Status status = store_.db->CompactRange(options, store_.families[family], &begin, &end);
+  if (!status.ok()) return false;
+  LogFor("store").debug("files written anew family={} read={} dead={} merged={}", kFamilyNames[family],
+                        rewrite->reads_bytes, rewrite->frees_bytes, rewrite->merges);
+  return true;
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,45 @@
+#ifndef PENSTOCK_BROKER_STORAGE_TASK_RECORDS_H_
+#define PENSTOCK_BROKER_STORAGE_TASK_RECORDS_H_
+
+// What stands in records of its own beside a task's block: its attempts, and what it is since it was changed.
+
+#include <cstdint>
+#include <string_view>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "broker/storage/keys.h"
+#include "broker/storage/records.h"
+#include "broker/storage/store.h"
+#include "broker/storage/task_block.h"
+
+namespace penstock::broker {
+
+void WriteRetryPolicy(const RetryPolicy& policy, records::RetryPolicyRecord* out);
+RetryPolicy ReadRetryPolicy(const records::RetryPolicyRecord& record);
+
+// The attempts of a task, the oldest first, until `visit` returns false: those with a record of their own, then those
+// within the task's record. DataLoss if one is broken.
+absl::Status VisitAttempts(const StoreReader& store, const Keys& keys, TaskId task, const records::TaskRecord& record,
+                           absl::FunctionRef<bool(const records::AttemptRecord&)> visit);
+
+inline bool HasAttempts(const records::TaskRecord& record) {
+  return record.attempt_records() > 0 || record.attempts_size() > 0;
+}
+
+// What a task that was changed after its enqueue is now, in place of what its slot says. Immutable; shared with
+// deliveries on their way out.
+struct ChangedTask {
+  explicit ChangedTask(records::SpecRecord stored);
+  ChangedTask(const ChangedTask&) = delete;
+  ChangedTask& operator=(const ChangedTask&) = delete;
+
+  const records::SpecRecord record;
+  const SlotExtras extras;  // views of the record; run_time is the task record's
+};
+
+records::SpecRecord MakeSpecRecord(const SlotExtras& extras, std::string_view spec, uint64_t group);
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_STORAGE_TASK_RECORDS_H_

@@ -1,0 +1,64 @@
+#ifndef PENSTOCK_CLIENT_CLI_TASK_FIELDS_H_
+#define PENSTOCK_CLIENT_CLI_TASK_FIELDS_H_
+
+// The options that say what a task is, described once for all commands that have them.
+
+#include <optional>
+#include <string>
+
+#include "CLI/CLI.hpp"
+#include "absl/status/status.h"
+#include "absl/time/time.h"
+#include "client/cli/context.h"
+#include "google/protobuf/util/field_mask_util.h"
+#include "penstock/v1/task.pb.h"
+
+namespace penstock::cli {
+
+// The most that any broker takes of a task's payload, and the end of an error about more.
+inline constexpr size_t kPayloadMax = 16 << 20;
+inline constexpr char kOverPayloadMax[] = ", the most that limits.payload can allow";
+
+struct TaskArguments {
+  v1::TaskSpec spec;
+  google::protobuf::FieldMask given;  // the fields of `spec` that options have set
+  std::string file;                   // instead of the payload
+
+  bool Has(const char* field) const { return google::protobuf::util::FieldMaskUtil::IsPathInFieldMask(field, given); }
+};
+
+// Whose fields the options set: help says what counts without them, or what 0 means.
+enum class FieldsOf { kNewTask, kTask, kQueue };
+
+// The payload: an argument of a new task, otherwise an option; or a file.
+void AddPayloadFields(CLI::App& command, FieldsOf of, TaskArguments* out);
+// When it runs, and until when. `expire_in`: of --expire-in, or null.
+void AddTimeFields(CLI::App& command, FieldsOf of, TaskArguments* out, std::optional<absl::Duration>* expire_in);
+absl::Status CheckStart(const TaskArguments& arguments);
+// All others but queue and type, which each command has in its own way.
+void AddTaskFields(CLI::App& command, FieldsOf of, TaskArguments* out);
+// Those of them that are about retries, for a message with a `retry_policy`.
+void AddRetryFields(CLI::App& command, FieldsOf of, google::protobuf::Message* message,
+                    google::protobuf::FieldMask* given);
+
+// Puts what a file has, or standard input (-), into `payload`; nothing without a name.
+absl::Status ReadPayload(CommandContext& context, const std::string& file, std::string* payload);
+
+// For what the API replaces as a whole: sets the `given` fields of `from`, a TaskSpec or a queue's settings, in `out`,
+// and leaves the others.
+template <class Message>
+void Overlay(const Message& from, const google::protobuf::FieldMask& given, Message* out) {
+  // It counted with an exponential backoff.
+  if (from.retry_policy().backoff() > v1::BACKOFF_EXPONENTIAL) out->mutable_retry_policy()->clear_multiplier();
+  google::protobuf::util::FieldMaskUtil::MergeOptions replace;
+  replace.set_replace_message_fields(true);
+  replace.set_replace_repeated_fields(true);
+  google::protobuf::util::FieldMaskUtil::MergeMessageTo(from, given, replace, out);
+}
+// The fields that are given at least in part, each once: with the prefix "settings.", "settings.retry_policy" for
+// "retry_policy.jitter".
+google::protobuf::FieldMask WholeFields(const google::protobuf::FieldMask& given, const std::string& prefix = "");
+
+}  // namespace penstock::cli
+
+#endif  // PENSTOCK_CLIENT_CLI_TASK_FIELDS_H_

@@ -1,0 +1,100 @@
+package penstock
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+)
+
+// A batchCall brings the tasks of a batch through the middleware and to the handler. Each goes through the middleware on
+// a goroutine of its own, as if it were alone, and waits at the bottom until all have come there or ended before.
+type batchCall struct {
+	handler *handler
+	mu      sync.Mutex
+	coming  int           // that have neither come nor ended
+	members []*member     // in the order of their tasks; nil: has not come
+	done    chan struct{} // the handler has returned
+}
+
+// A member is a task that has come to the bottom.
+type member struct {
+	ctx    context.Context
+	task   *Task
+	input  any
+	result Payload
+	err    error
+}
+
+func newBatchCall(handler *handler, tasks int) *batchCall {
+	return &batchCall{handler: handler, coming: tasks, members: make([]*member, tasks), done: make(chan struct{})}
+}
+
+// bottom is what the middleware's `next` comes to, for one of the tasks.
+func (b *batchCall) bottom(place int) (run Handler, ended func()) {
+	var once sync.Once
+	run = func(ctx context.Context, task *Task) (Payload, error) {
+		input, err := b.handler.prepare(task.Payload)
+		if err != nil {
+			return Payload{}, Reject(fmt.Errorf("the payload %w", err))
+		}
+		self := &member{ctx: ctx, task: task, input: input, err: errGoexit} // unless it returns
+		joined := false
+		once.Do(func() {
+			joined = true
+			b.come(place, self)
+		})
+		if !joined { // a middleware that calls `next` once more runs its task alone
+			b.handler.batch(ctx, []*member{self})
+			return self.result, self.err
+		}
+		<-b.done
+		return self.result, self.err
+	}
+	return run, func() { once.Do(func() { b.come(place, nil) }) }
+}
+
+// come counts a task that has come to the bottom, or has ended before (nil). The last one runs the batch.
+func (b *batchCall) come(place int, one *member) {
+	b.mu.Lock()
+	b.members[place] = one
+	b.coming--
+	last := b.coming == 0
+	b.mu.Unlock()
+	if !last {
+		return
+	}
+	defer close(b.done)
+	members := slices.DeleteFunc(b.members, func(one *member) bool { return one == nil })
+	if len(members) == 0 {
+		return
+	}
+	ctx, cancel := contextOfAll(members)
+	defer cancel()
+	b.handler.batch(ctx, members)
+}
+
+// contextOfAll ends when those of all members have. It has the values of the first.
+func contextOfAll(members []*member) (context.Context, func()) {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(members[0].ctx))
+	var mu sync.Mutex
+	left := len(members)
+	stops := make([]func() bool, len(members))
+	for i, member := range members {
+		stops[i] = context.AfterFunc(member.ctx, func() {
+			mu.Lock()
+			left--
+			last := left == 0
+			mu.Unlock()
+			if last {
+				cancel(context.Cause(member.ctx))
+			}
+		})
+	}
+	return ctx, func() {
+		for _, stop := range stops {
+			stop()
+		}
+		cancel(nil)
+	}
+}

@@ -1,0 +1,111 @@
+package penstock
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"iter"
+	"time"
+
+	"google.golang.org/grpc/status"
+
+	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/shape"
+)
+
+// A BulkAction is what a bulk job does to each task that fits.
+type BulkAction string
+
+// The actions.
+const (
+	BulkCancel BulkAction = "cancel" // tasks that wait or run
+	BulkRetry  BulkAction = "retry"  // scheduled and retryable ones run now, dead ones run again
+	BulkDelete BulkAction = "delete" // tasks that wait, are dead or are cancelled
+	BulkRerun  BulkAction = "rerun"  // finished ones that kept their input
+)
+
+// A BulkSpec says what a bulk job is to do.
+type BulkSpec struct {
+	Action BulkAction
+	Filter TaskFilter
+	Rate   float64 // tasks a second; 0: as fast as the broker's other work allows
+	Limit  int     // done when so many have fitted; 0: all
+	Reason string  // kept with the tasks that it cancels
+	DryRun bool    // only count what fits
+}
+
+// A BulkJob changes all tasks that a filter names. It runs in the broker, also over restarts.
+type BulkJob struct {
+	ID         string `api:"job_id"`
+	Spec       BulkSpec
+	State      string // running, done, stopped or failed
+	CreateTime time.Time
+	EndTime    time.Time
+	Seen       int // tasks that it looked at
+	Matched    int // of those, that fitted
+	Changed    int // of those, that were changed
+	Skipped    int // of those, that could not be
+	Error      string
+}
+
+// Ended says whether the job is done, stopped or failed.
+func (j *BulkJob) Ended() bool { return j.State != "running" }
+
+// Bulk begins and shows bulk jobs; see Client.Bulk.
+type Bulk struct{ client *Client }
+
+// Bulk has the calls that change many tasks.
+func (c *Client) Bulk() Bulk { return Bulk{c} }
+
+func jobOf(job *pb.BulkJob, err error) (*BulkJob, error) {
+	if err != nil {
+		return nil, err
+	}
+	made := &BulkJob{}
+	shape.Read(job, made)
+	return made, nil
+}
+
+// Start begins a job, which goes on by itself.
+func (b Bulk) Start(ctx context.Context, spec BulkSpec) (*BulkJob, error) {
+	request := &pb.StartBulkJobRequest{Spec: &pb.BulkJobSpec{}, RequestId: rand.Text()}
+	if err := shape.Write(spec, request.Spec); err != nil {
+		return nil, invalid("spec", "%v", err)
+	}
+	response, err := ask[pb.StartBulkJobResponse](ctx, b.client, "BulkService/StartBulkJob", request)
+	return jobOf(response.GetJob(), err)
+}
+
+// Get shows how far a job is. ErrNotFound: there is none, or it ended long ago.
+func (b Bulk) Get(ctx context.Context, id string) (*BulkJob, error) {
+	response, err := ask[pb.GetBulkJobResponse](ctx, b.client, "BulkService/GetBulkJob", &pb.GetBulkJobRequest{JobId: id})
+	return jobOf(response.GetJob(), err)
+}
+
+// List shows the jobs that run, and those that ended in the last 24 h; the newest first. An error is the last that is told.
+func (b Bulk) List(ctx context.Context) iter.Seq2[*BulkJob, error] {
+	return all[BulkJob](func(string) ([]*pb.BulkJob, string, error) {
+		response, err := ask[pb.ListBulkJobsResponse](ctx, b.client, "BulkService/ListBulkJobs", &pb.ListBulkJobsRequest{})
+		return response.GetJobs(), "", err
+	})
+}
+
+// Stop ends a job where it is. What it did stays done.
+func (b Bulk) Stop(ctx context.Context, id string) (*BulkJob, error) {
+	response, err := ask[pb.StopBulkJobResponse](ctx, b.client, "BulkService/StopBulkJob", &pb.StopBulkJobRequest{JobId: id})
+	return jobOf(response.GetJob(), err)
+}
+
+// Wait returns when the job has ended, however it did.
+func (b Bulk) Wait(ctx context.Context, id string) (*BulkJob, error) {
+	for wait := 10 * time.Millisecond; ; wait = min(2*wait, time.Second) {
+		job, err := b.Get(ctx, id)
+		if err != nil || job.Ended() {
+			return job, err
+		}
+		pause(ctx, wait)
+		if ctx.Err() != nil {
+			return nil, fromStatus(status.Error(status.FromContextError(ctx.Err()).Code(), fmt.Sprintf("bulk job %s has not ended in time", id)))
+		}
+	}
+}

@@ -1,0 +1,102 @@
+package penstock
+
+import (
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"penstock.internal/penstock/internal/pb"
+)
+
+const (
+	month = 30 * 24 * time.Hour
+	year  = 365 * 24 * time.Hour
+)
+
+// checkSpec says what the broker would refuse of a task whatever its settings are. It is for tasks that travel with a
+// completion: a mistake in one would fail the attempt when the work is done. All others the broker checks.
+func checkSpec(spec *pb.TaskSpec) error {
+	checks := []error{
+		checkName("queue", spec.Queue, 256),
+		checkName("type", spec.Type, 256),
+		checkSize("content_type", spec.ContentType, 0, 128),
+		checkSize("key", spec.Key, 0, 256),
+		checkSize("group", spec.Group, 0, 256),
+		checkSpan("delay", spec.GetDelay(), 0, 100*year),
+		checkSpan("start_within", spec.StartWithin, time.Millisecond, year),
+		checkSpan("life_timeout", spec.LifeTimeout, time.Millisecond, year),
+		checkSpan("run_timeout", spec.RunTimeout, time.Millisecond, month),
+		checkSpan("result_retention", spec.ResultRetention, 0, year),
+		checkPolicy(spec.RetryPolicy),
+	}
+	if spec.Priority != nil && (*spec.Priority < 0 || *spec.Priority > 9) {
+		checks = append(checks, invalid("priority", "must be 0 to 9, is %d", *spec.Priority))
+	}
+	if spec.Cost != nil && (*spec.Cost < 1 || *spec.Cost > 1000) {
+		checks = append(checks, invalid("cost", "must be 1 to 1,000, is %d", *spec.Cost))
+	}
+	if spec.ExpireTime != nil && spec.StartWithin != nil {
+		checks = append(checks, invalid("start_within", "give StartWithin or ExpireAt, not both"))
+	}
+	if unique := spec.UniqueKey; unique != nil {
+		checks = append(checks, checkSize("unique_key", unique.Key, 1, 256), checkSpan("unique_key.window", unique.Window, 0, year))
+		if unique.Window != nil && unique.Scope != 0 {
+			checks = append(checks, invalid("unique_key.scope", "is for keys without a window"))
+		}
+	}
+	if len(spec.Tags) > 16 {
+		checks = append(checks, invalid("tags", "must be at most 16, are %d", len(spec.Tags)))
+	}
+	for _, tag := range spec.Tags {
+		checks = append(checks, checkSize("tags", tag, 1, 128))
+	}
+	if len(spec.WorkerLabels) > 8 {
+		checks = append(checks, invalid("worker_labels", "must be at most 8, are %d", len(spec.WorkerLabels)))
+	}
+	for key, value := range spec.WorkerLabels {
+		checks = append(checks, checkName("worker_labels", key, 64), checkName("worker_labels", value, 64))
+	}
+	for name := range spec.Headers {
+		checks = append(checks, checkSize("headers", name, 1, 256))
+	}
+	for _, err := range checks {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func checkPolicy(policy *pb.RetryPolicy) error {
+	if policy == nil {
+		return nil
+	}
+	if policy.MaxAttempts < 0 || policy.MaxAttempts > 1000 {
+		return invalid("retry_policy.max_attempts", "must be 1 to 1,000, is %d", policy.MaxAttempts)
+	}
+	if policy.Multiplier != 0 && !(policy.Multiplier >= 1 && policy.Multiplier <= 100) {
+		return invalid("retry_policy.multiplier", "must be 1 to 100, is %v", policy.Multiplier)
+	}
+	if policy.Jitter != nil && !(*policy.Jitter >= 0 && *policy.Jitter <= 1) {
+		return invalid("retry_policy.jitter", "must be 0 to 1, is %v", *policy.Jitter)
+	}
+	if err := checkSpan("retry_policy.initial_backoff", policy.InitialBackoff, time.Millisecond, month); err != nil {
+		return err
+	}
+	return checkSpan("retry_policy.max_backoff", policy.MaxBackoff, time.Millisecond, year)
+}
+
+func checkSize(field, text string, least, most int) error {
+	if len(text) < least || len(text) > most {
+		return invalid(field, "must have %d to %d bytes, has %d", least, most, len(text))
+	}
+	return nil
+}
+
+// checkSpan looks at a time that may be absent.
+func checkSpan(field string, span *durationpb.Duration, least, most time.Duration) error {
+	if span != nil && (span.AsDuration() < least || span.AsDuration() > most) {
+		return invalid(field, "must be %v to %v, is %v", least, most, span.AsDuration())
+	}
+	return nil
+}

@@ -1,0 +1,424 @@
+package penstock
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"iter"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/fieldmaskpb"
+
+	"penstock.internal/penstock/internal/enqueue"
+	"penstock.internal/penstock/internal/hook"
+	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/rpc"
+	"penstock.internal/penstock/internal/shape"
+)
+
+// ClientOptions of a client. The zero value suits a service beside its broker.
+type ClientOptions struct {
+	// Endpoint is the broker's host:port. Default: what PENSTOCK_ENDPOINT says, else 127.0.0.1:7420.
+	Endpoint string
+	// TLS is how to talk TLS with the broker; LoadTLS makes it of PEM files. Default: plain text.
+	TLS *tls.Config
+	// Timeout is how long a call may take whose context has no earlier deadline. Default: 30 s.
+	Timeout time.Duration
+	// FailFast fails calls at once with ErrUnavailable while there is no broker. Default: they wait for it.
+	FailFast bool
+	// InFlightBytes of tasks may be on their way to the broker; further enqueues wait for room. Default: 16 MiB.
+	InFlightBytes int
+}
+
+// A Client is how a service hands over tasks and learns what became of them. Any goroutine may use it; concurrent
+// enqueues travel together. One client is enough for a process.
+//
+// Calls wait for a broker that is away, and are made again when the broker went away under them. An enqueue is stored
+// once, however often its answer got lost.
+type Client struct {
+	options rpc.Options
+	caller  *rpc.Caller
+	stream  *enqueue.Stream
+	waits   waits
+	closing context.Context // ends with Close
+	close   context.CancelFunc
+	closed  sync.Once
+}
+
+// NewClient makes a client, which connects in the background: no broker need be there yet.
+func NewClient(options ClientOptions) (*Client, error) {
+	connection, err := connectionOf(options.Endpoint, options.TLS)
+	if err != nil {
+		return nil, err
+	}
+	if options.Timeout < 0 {
+		return nil, invalid("Timeout", "must not be negative")
+	}
+	connection.Timeout = options.Timeout
+	if connection.Timeout == 0 {
+		connection.Timeout = 30 * time.Second
+	}
+	connection.FailFast = options.FailFast
+	if options.InFlightBytes == 0 {
+		options.InFlightBytes = 16 << 20
+	}
+	conn, err := rpc.Dial(connection)
+	if err != nil {
+		return nil, invalid("Endpoint", "%v", err)
+	}
+	closing, end := context.WithCancel(context.Background())
+	return &Client{
+		closing: closing,
+		close:   end,
+		options: connection,
+		caller:  rpc.NewCaller(connection, conn),
+		stream:  enqueue.NewStream(conn, connection, options.InFlightBytes),
+		waits:   waits{options: connection, connections: []*waitConnection{{conn: conn}}},
+	}, nil
+}
+
+// connectionOf is what a client and a worker have in common.
+func connectionOf(endpoint string, config *tls.Config) (rpc.Options, error) {
+	if endpoint == "" {
+		endpoint = os.Getenv("PENSTOCK_ENDPOINT")
+	}
+	if endpoint == "" {
+		endpoint = "127.0.0.1:7420"
+	}
+	if !strings.Contains(endpoint, ":") {
+		return rpc.Options{}, invalid("Endpoint", "write host:port, for instance 127.0.0.1:7420; is %q", endpoint)
+	}
+	return rpc.Options{Endpoint: endpoint, TLS: config, PauseMin: 50 * time.Millisecond, PauseMax: 5 * time.Second}, nil
+}
+
+// LoadTLS reads PEM files: the authority that vouches for the broker (empty: the system's), and a certificate to show
+// with its key (empty: none).
+func LoadTLS(authority, certificate, key string) (*tls.Config, error) {
+	config := &tls.Config{MinVersion: tls.VersionTLS12}
+	if authority != "" {
+		text, err := os.ReadFile(authority)
+		if err != nil {
+			return nil, fmt.Errorf("penstock: the authority: %w", err)
+		}
+		config.RootCAs = x509.NewCertPool()
+		if !config.RootCAs.AppendCertsFromPEM(text) {
+			return nil, fmt.Errorf("penstock: the authority: %s has no PEM certificate", authority)
+		}
+	}
+	if certificate != "" || key != "" {
+		pair, err := tls.LoadX509KeyPair(certificate, key)
+		if err != nil {
+			return nil, fmt.Errorf("penstock: the certificate and its key: %w", err)
+		}
+		config.Certificates = []tls.Certificate{pair}
+	}
+	return config, nil
+}
+
+// Close ends the client. Calls that are under way fail with ErrClosed.
+func (c *Client) Close() error {
+	var err error
+	c.closed.Do(func() {
+		c.close()
+		c.stream.Stop()
+		err = c.waits.close()
+	})
+	return err
+}
+
+// --- enqueueing ---
+
+// Enqueue stores a task and returns its id. When it returns, the task is safe on the broker's disk. A payload is sent as
+// JSON, a proto.Message as Protobuf, and a []byte as it is.
+//
+//	id, err := client.Enqueue(ctx, "mail", "mail.welcome", Welcome{To: "ada@example.org"}, penstock.Delay(time.Minute))
+//
+// With a unique key that another task has, the id is that task's; EnqueueTask tells the difference.
+func (c *Client) Enqueue(ctx context.Context, queue, taskType string, payload any, options ...TaskOption) (string, error) {
+	enqueued, err := c.EnqueueTask(ctx, NewTask{queue, taskType, payload, options})
+	return enqueued.ID, err
+}
+
+// EnqueueTask is Enqueue for a task that is a value, and says whether it is a duplicate.
+func (c *Client) EnqueueTask(ctx context.Context, task NewTask) (Enqueued, error) {
+	spec, err := task.spec()
+	if err != nil {
+		return Enqueued{}, err
+	}
+	results, err := c.enqueue(ctx, []*pb.TaskSpec{spec})
+	if err != nil {
+		return Enqueued{}, ofOneTask(err)
+	}
+	return results[0], nil
+}
+
+// EnqueueMany stores 1 to 10,000 tasks, all or none. An error names the task: tasks[3].queue.
+func (c *Client) EnqueueMany(ctx context.Context, tasks []NewTask) ([]Enqueued, error) {
+	if len(tasks) == 0 || len(tasks) > 10_000 {
+		return nil, invalid("tasks", "must be 1 to 10,000, are %d", len(tasks))
+	}
+	specs := make([]*pb.TaskSpec, len(tasks))
+	for i, task := range tasks {
+		spec, err := task.spec()
+		if err != nil {
+			return nil, ofTask(err, i)
+		}
+		specs[i] = spec
+	}
+	return c.enqueue(ctx, specs)
+}
+
+func (c *Client) enqueue(ctx context.Context, specs []*pb.TaskSpec) (enqueued []Enqueued, err error) {
+	if hook.Enqueue != nil {
+		headers, end := hook.Enqueue(ctx, hook.Message{Queue: specs[0].Queue, Type: specs[0].Type, Count: len(specs)})
+		addHeaders(specs, headers)
+		defer func() {
+			id := ""
+			if len(enqueued) == 1 {
+				id = enqueued[0].ID
+			}
+			end(id, err)
+		}()
+	}
+	bytes, err := encodeTasks(specs)
+	if err != nil {
+		return nil, err
+	}
+	results, err := c.stream.Enqueue(ctx, len(specs), bytes, c.options.Timeout)
+	if err != nil {
+		return nil, c.errorOf(err)
+	}
+	enqueued = make([]Enqueued, len(results))
+	for i, result := range results {
+		enqueued[i] = Enqueued{ID: result.TaskId, Duplicate: result.Duplicate, Replaced: result.Replaced}
+	}
+	return enqueued, nil
+}
+
+// addHeaders adds a trace's headers to tasks. Those that the caller has set stay.
+func addHeaders(specs []*pb.TaskSpec, headers map[string]string) {
+	for _, spec := range specs {
+		for name, value := range headers {
+			if _, set := spec.Headers[name]; !set {
+				if spec.Headers == nil {
+					spec.Headers = make(map[string]string, len(headers))
+				}
+				spec.Headers[name] = value
+			}
+		}
+	}
+}
+
+// encodeTasks makes the field `tasks` of an EnqueueStreamRequest.
+func encodeTasks(specs []*pb.TaskSpec) ([]byte, error) {
+	sizes := make([]int, len(specs))
+	size := 0
+	for i, spec := range specs {
+		sizes[i] = proto.Size(spec)
+		size += 1 + protowire.SizeBytes(sizes[i])
+	}
+	bytes := make([]byte, 0, size)
+	for i, spec := range specs {
+		bytes = protowire.AppendTag(bytes, 3, protowire.BytesType)
+		bytes = protowire.AppendVarint(bytes, uint64(sizes[i]))
+		var err error
+		if bytes, err = (proto.MarshalOptions{UseCachedSize: true}).MarshalAppend(bytes, spec); err != nil {
+			return nil, notUTF8(spec, i)
+		}
+	}
+	return bytes, nil
+}
+
+// --- calls ---
+
+// scope is a call's context, which also ends when the client is closed.
+func (c *Client) scope(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(c.closing, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+	}
+}
+
+// errorOf makes this package's error of gRPC's.
+func (c *Client) errorOf(err error) error {
+	if err != nil && c.closing.Err() != nil {
+		return &Error{Message: ErrClosed.Error() + "; the outcome of the call is unknown", code: codes.Canceled, kind: ErrClosed}
+	}
+	return fromStatus(err)
+}
+
+// ask makes a call, and repeats it when the broker goes away under it.
+func ask[Response any, P interface {
+	*Response
+	proto.Message
+}](ctx context.Context, c *Client, method string, request proto.Message) (P, error) {
+	return askUnless[Response, P](ctx, c, method, request, false)
+}
+
+// askUnless does not repeat it then if it must not be made twice.
+func askUnless[Response any, P interface {
+	*Response
+	proto.Message
+}](ctx context.Context, c *Client, method string, request proto.Message, once rpc.Once) (P, error) {
+	ctx, cancel := c.scope(ctx)
+	defer cancel()
+	response := P(new(Response))
+	return response, c.errorOf(c.caller.Call(ctx, method, request, response, once))
+}
+
+func taskInfo(task *pb.Task) *TaskInfo {
+	info := &TaskInfo{}
+	shape.Read(task, info)
+	return info
+}
+
+// Get tells all about a task but its payload and checkpoint. ErrNotFound: there is no such task, or it is forgotten.
+func (c *Client) Get(ctx context.Context, id string) (*TaskInfo, error) {
+	return c.get(ctx, &pb.GetTaskRequest{TaskId: id})
+}
+
+// GetWithPayload is Get with the payload and the checkpoint, as long as they are kept.
+func (c *Client) GetWithPayload(ctx context.Context, id string) (*TaskInfo, error) {
+	return c.get(ctx, &pb.GetTaskRequest{TaskId: id, IncludePayload: true})
+}
+
+func (c *Client) get(ctx context.Context, request *pb.GetTaskRequest) (*TaskInfo, error) {
+	response, err := ask[pb.GetTaskResponse](ctx, c, "TaskService/GetTask", request)
+	if err != nil {
+		return nil, err
+	}
+	return taskInfo(response.Task), nil
+}
+
+// Cancel cancels a task with a reason, which may be empty. True: it waited, and never starts. False: it runs and was
+// asked to stop.
+func (c *Client) Cancel(ctx context.Context, id, reason string) (bool, error) {
+	response, err := ask[pb.CancelTaskResponse](ctx, c, "TaskService/CancelTask", &pb.CancelTaskRequest{TaskId: id, Reason: reason})
+	return err == nil && response.State == pb.TaskState_TASK_STATE_CANCELLED, err
+}
+
+// Retry lets a scheduled or retryable task run now, and a dead one run again.
+func (c *Client) Retry(ctx context.Context, id string) error {
+	_, err := ask[pb.RetryTaskResponse](ctx, c, "TaskService/RetryTask", &pb.RetryTaskRequest{TaskId: id})
+	return err
+}
+
+// Rerun enqueues the input of a finished task once more, and returns the new task's id. ErrState: its input was not
+// kept; see KeepInput.
+func (c *Client) Rerun(ctx context.Context, id string) (string, error) {
+	response, err := ask[pb.RerunTaskResponse](ctx, c, "TaskService/RerunTask", &pb.RerunTaskRequest{TaskId: id, RequestId: rand.Text()})
+	if err != nil {
+		return "", err
+	}
+	return response.TaskId, nil
+}
+
+// Update changes a task that waits: what the options name. Headers, tags, labels and the retry policy are replaced as a
+// whole. It returns the task's new revision.
+//
+//	_, err := client.Update(ctx, id, penstock.Priority(9), penstock.Delay(0))
+//
+// ErrState: it runs or is finished. ErrChanged: it is not the revision of IfRevision.
+func (c *Client) Update(ctx context.Context, id string, changes ...TaskOption) (int, error) {
+	request := &pb.UpdateTaskRequest{TaskId: id, Spec: &pb.TaskSpec{}, UpdateMask: &fieldmaskpb.FieldMask{}}
+	for _, change := range changes {
+		if change.revision != nil {
+			request.Revision = change.revision
+			continue
+		}
+		if change.set == nil {
+			return 0, invalid("changes", "an empty TaskOption")
+		}
+		if err := change.set(request.Spec); err != nil {
+			return 0, invalid(change.field, "%v", err)
+		}
+		request.UpdateMask.Paths = append(request.UpdateMask.Paths, change.field)
+		if change.field == "payload" && request.Spec.ContentType != "" {
+			request.UpdateMask.Paths = append(request.UpdateMask.Paths, "content_type")
+		}
+	}
+	response, err := ask[pb.UpdateTaskResponse](ctx, c, "TaskService/UpdateTask", request)
+	if err != nil {
+		return 0, err
+	}
+	return int(response.Revision), nil
+}
+
+// Tasks tells all tasks that a filter names, without payloads, results and attempts. Tasks that change their state
+// meanwhile may be missed or come twice. An error is the last that is told.
+//
+//	for task, err := range client.Tasks(ctx, penstock.TaskFilter{Queue: "mail", States: []penstock.State{penstock.Dead}}) {
+func (c *Client) Tasks(ctx context.Context, filter TaskFilter) iter.Seq2[*TaskInfo, error] {
+	return func(yield func(*TaskInfo, error) bool) {
+		for token := ""; ; {
+			page, err := c.TaskPage(ctx, filter, pageMax, token)
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for i := range page.Tasks {
+				if !yield(&page.Tasks[i], nil) {
+					return
+				}
+			}
+			if token = page.NextPageToken; token == "" {
+				return
+			}
+		}
+	}
+}
+
+// TaskPage is a part of what Tasks tells: at most `size` tasks, 1 to 1,000, from a token on that the page before had. A
+// page may be short, even empty, and not the last.
+func (c *Client) TaskPage(ctx context.Context, filter TaskFilter, size int, token string) (*TaskPage, error) {
+	request := &pb.ListTasksRequest{Filter: &pb.TaskFilter{}, PageSize: int32(min(max(size, -1), 1<<30)), PageToken: token}
+	if err := shape.Write(filter, request.Filter); err != nil {
+		return nil, invalid("filter", "%v", err)
+	}
+	response, err := ask[pb.ListTasksResponse](ctx, c, "TaskService/ListTasks", request)
+	if err != nil {
+		return nil, err
+	}
+	page := &TaskPage{}
+	shape.Read(response, page)
+	return page, nil
+}
+
+// Delete deletes a task that waits, is dead or is cancelled, with all that is kept of it.
+func (c *Client) Delete(ctx context.Context, id string) error {
+	_, err := ask[pb.DeleteTaskResponse](ctx, c, "TaskService/DeleteTask", &pb.DeleteTaskRequest{TaskId: id})
+	return err
+}
+
+// Explain says why a task does not run, what runs before it, and when it may start.
+func (c *Client) Explain(ctx context.Context, id string) (*Explanation, error) {
+	response, err := ask[pb.ExplainTaskResponse](ctx, c, "TaskService/ExplainTask", &pb.ExplainTaskRequest{TaskId: id})
+	if err != nil {
+		return nil, err
+	}
+	explanation := &Explanation{}
+	shape.Read(response, explanation)
+	return explanation, nil
+}
+
+// Log returns what the task's handlers logged after a position: 0, or TaskLog.LastPosition.
+func (c *Client) Log(ctx context.Context, id string, after uint64) (*TaskLog, error) {
+	request := &pb.ListTaskLogLinesRequest{TaskId: id, AfterPosition: after}
+	response, err := ask[pb.ListTaskLogLinesResponse](ctx, c, "TaskService/ListTaskLogLines", request)
+	if err != nil {
+		return nil, err
+	}
+	log := &TaskLog{}
+	shape.Read(response, log)
+	return log, nil
+}

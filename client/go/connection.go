@@ -1,0 +1,243 @@
+package penstock
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/rpc"
+	"penstock.internal/penstock/internal/session"
+)
+
+// How long a worker waits for a welcome. A connection that lives says nothing of who is behind it.
+const welcomeTime = 30 * time.Second
+
+// The longest pause before a worker with tasks connects again: the broker keeps them for its session grace (3 s) only.
+const pauseWithTasks = 500 * time.Millisecond
+
+// keep does what is due by time, also while there is no connection.
+func (w *Worker) keep(closing context.Context) {
+	defer w.parts.Done()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-closing.Done():
+			return
+		case <-w.keeper:
+		case <-timer.C:
+		}
+		w.mu.Lock()
+		now := w.now()
+		cancels := w.core.OnTime(now)
+		for _, one := range cancels {
+			w.options.Logger.Warn("penstock: an attempt timed out; its handler keeps its slot until it returns", "task", one.Run.Delivery.TaskId, "type", one.Run.Delivery.Spec.Type)
+		}
+		w.cancel(cancels)
+		w.begin(now)
+		if w.core.WantsFrame(now) {
+			w.signal()
+		}
+		w.wakesAt = min(w.core.NextDeadline(), now+time.Minute)
+		timer.Reset(max(w.wakesAt-now, time.Millisecond))
+		w.mu.Unlock()
+	}
+}
+
+// connect keeps the worker connected until it closes, or the broker refuses it for good.
+func (w *Worker) connect(closing context.Context) {
+	defer w.parts.Done()
+	log, told := w.options.Logger, ""
+	sessionID := ""
+	for failures := 1; closing.Err() == nil; failures++ {
+		welcomed, err := w.session(closing, &sessionID)
+		w.mu.Lock()
+		w.connected = false
+		w.core.OnDisconnected()
+		if status.Code(err) == codes.NotFound && sessionID != "" {
+			// The session has ended: what we hold was given to others. A new one begins with the next hello.
+			sessionID = ""
+			cancels := w.core.OnSessionLost()
+			w.cancel(cancels)
+			log.Warn("penstock: the session is lost; beginning a new one", "broker", w.connection.Endpoint, "running", len(cancels))
+		}
+		if !welcomed && isForGood(err) {
+			w.refused = fmt.Errorf("penstock: the broker at %s refuses this worker: %w", w.connection.Endpoint, fromStatus(err))
+			log.Error(w.refused.Error()) // nobody may be waiting for a worker in the background
+		}
+		w.notify()
+		over := w.refused != nil || w.asked && w.core.Idle()
+		gone, idle := w.gone, w.core.Idle()
+		w.mu.Unlock()
+		if gone {
+			return
+		}
+		if over {
+			go w.Stop()
+			return
+		}
+		if welcomed {
+			failures, told = 1, ""
+		}
+		if why := w.connection.Cause(status.Convert(err).Message()); err != nil && why != told && closing.Err() == nil { // once, not at every attempt
+			told = why
+			log.Warn("penstock: no connection to the broker; trying again", "broker", w.connection.Endpoint, "reason", why)
+		}
+		again := w.connection
+		if !idle {
+			again.PauseMax = pauseWithTasks
+		}
+		pause(closing, again.Pause(failures))
+	}
+}
+
+// isForGood says that connecting again would be answered in the same way.
+func isForGood(err error) bool {
+	switch status.Code(err) {
+	case codes.InvalidArgument, codes.Unauthenticated, codes.PermissionDenied, codes.Unimplemented:
+		return true
+	}
+	return false
+}
+
+// session talks to the broker over one stream until that ends, and says whether the broker let us in.
+func (w *Worker) session(closing context.Context, sessionID *string) (welcomed bool, err error) {
+	ctx, cancel := context.WithCancelCause(closing)
+	defer cancel(nil)
+	// A connection for each attempt: no pause of gRPC's is added to ours.
+	conn, err := rpc.Dial(w.connection)
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = conn.Close() }()
+	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, rpc.Method("WorkerService/Work"))
+	if err != nil {
+		return false, rpc.CallError(closing, err)
+	}
+	w.mu.Lock()
+	hello := w.hello(*sessionID)
+	w.mu.Unlock()
+	if err := stream.SendMsg(&pb.WorkRequest{Hello: hello}); err != nil {
+		return false, rpc.CallError(closing, stream.RecvMsg(&pb.WorkResponse{}))
+	}
+	silence := time.AfterFunc(welcomeTime, func() { cancel(status.Error(codes.DeadlineExceeded, "the broker does not answer")) })
+	defer silence.Stop()
+	response := &pb.WorkResponse{}
+	if err := stream.RecvMsg(response); err != nil {
+		if cause := context.Cause(ctx); cause != nil && closing.Err() == nil {
+			return false, cause
+		}
+		return false, rpc.CallError(closing, err)
+	}
+	silence.Stop()
+	*sessionID = response.Welcome.GetSessionId()
+	w.take(response)
+	end := make(chan error, 1)
+	go func() {
+		for {
+			response := &pb.WorkResponse{}
+			if err := stream.RecvMsg(response); err != nil {
+				end <- rpc.CallError(closing, err)
+				return
+			}
+			w.take(response)
+		}
+	}()
+	return true, w.write(stream, end)
+}
+
+// write tells the broker what there is to tell, until the stream ends, and returns why it did.
+func (w *Worker) write(stream grpc.ClientStream, end <-chan error) error {
+	for {
+		w.mu.Lock()
+		var request *pb.WorkRequest
+		if now := w.now(); w.core.WantsFrame(now) {
+			request = w.core.Frame(now)
+		} else if w.goodbye {
+			w.goodbye, w.gone = false, true
+			request = &pb.WorkRequest{Goodbye: true}
+		}
+		w.mu.Unlock()
+		if request == nil {
+			select {
+			case err := <-end:
+				return err
+			case <-w.wake:
+			}
+			continue
+		}
+		if err := stream.SendMsg(request); err != nil {
+			return <-end // which knows why
+		}
+	}
+}
+
+func (w *Worker) hello(sessionID string) *pb.Hello {
+	host, _ := os.Hostname() // for operators; none is none
+	hello := &pb.Hello{
+		WorkerName: shorten(w.options.Name), Queues: w.options.Queues, Concurrency: int32(w.options.Concurrency),
+		Lease: durationpb.New(w.options.Lease), Host: shorten(host), Pid: int32(os.Getpid()),
+		Version: shorten(orDefault(w.options.Version, "penstock-go "+Version)), LateAcknowledgements: true, Labels: w.options.Labels,
+	}
+	for _, name := range w.types() {
+		hello.Types = append(hello.Types, &pb.HandledType{Type: name, MaxConcurrency: int32(w.handlers[name].options.MaxConcurrency)})
+	}
+	if sessionID != "" {
+		hello.SessionId, hello.HeldTasks = sessionID, w.core.Held()
+	}
+	return hello
+}
+
+// shorten makes a text one that a hello may have.
+func shorten(text string) string {
+	return strings.ToValidUTF8(text[:min(len(text), 256)], "?")
+}
+
+// take does what the broker says.
+func (w *Worker) take(response *pb.WorkResponse) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now := w.now()
+	var cancels []session.Cancel
+	if welcome := response.Welcome; welcome != nil {
+		cancels = w.core.OnWelcome(welcome, now)
+		w.connected = true
+		w.options.Logger.Info("penstock: connected", "broker", w.connection.Endpoint, "resumed", welcome.Resumed, "lost", len(cancels))
+	}
+	for _, delivery := range response.Deliveries {
+		_, cancels = w.core.OnDelivery(delivery, now, cancels)
+	}
+	if response.AcknowledgedFrame != 0 {
+		w.core.OnAcknowledged(response.AcknowledgedFrame)
+	}
+	for _, refusal := range response.Refusals {
+		switch refusal.Reason {
+		case pb.Refusal_REASON_INVALID:
+			w.options.Logger.Error("penstock: the broker refused a report", "task", refusal.TaskId, "problem", refusal.Message)
+		case pb.Refusal_REASON_STALE_LEASE:
+			cancels = w.core.OnStale(refusal.TaskId, refusal.FencingToken, cancels)
+		}
+	}
+	for _, id := range response.CancelledTaskIds {
+		cancels = w.core.OnCancelled(id, cancels)
+	}
+	if response.Drain && !w.asked {
+		w.asked = true
+		w.options.Logger.Info("penstock: asked to drain", "running", w.core.Running())
+		w.core.Drain()
+	}
+	w.cancel(cancels)
+	w.begin(now)
+	w.after(now)
+	if w.asked && w.core.Idle() && !w.stopping {
+		go w.Stop()
+	}
+}

@@ -1,0 +1,18 @@
+// Package penstock hands tasks to a Penstock broker, and runs them.
+//
+// A service makes a [Client], and enqueues tasks with payloads of its own types:
+//
+//	client, err := penstock.NewClient(penstock.ClientOptions{})
+//	id, err := client.Enqueue(ctx, "mail", "mail.welcome", Welcome{To: "ada@example.org"}, penstock.Delay(time.Minute))
+//	receipt, err := penstock.Result[Receipt](ctx, client, id)
+//
+// A [Worker] runs them with functions of the same types:
+//
+//	worker := penstock.NewWorker(penstock.WorkerOptions{Queues: []string{"mail"}})
+//	penstock.Handle(worker, "mail.welcome", func(ctx context.Context, task *penstock.Task, in Welcome) (Receipt, error) {
+//		...
+//	})
+//	err := worker.Run(ctx) // until SIGTERM
+//
+// README.md has more examples; package penstocktest has a broker for tests.
+package penstock

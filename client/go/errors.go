@@ -1,0 +1,133 @@
+package penstock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// What a call may fail with; errors.Is finds them in an *Error. A call whose time was up is a
+// context.DeadlineExceeded, and one whose context was cancelled a context.Canceled; what it asked for may have happened
+// all the same.
+var (
+	// ErrInvalid: a field is wrong; Error.Field names it.
+	ErrInvalid = errors.New("a field is wrong")
+	// ErrNotFound: there is no such task, queue, schedule or throttle.
+	ErrNotFound = errors.New("not found")
+	// ErrExists: there is one of that name already.
+	ErrExists = errors.New("exists already")
+	// ErrState: the task or queue is in a state that does not allow it, for instance finished or draining.
+	ErrState = errors.New("not possible in this state")
+	// ErrChanged: somebody else has changed the task. Look at it again.
+	ErrChanged = errors.New("changed meanwhile")
+	// ErrLimit: a limit of the broker is reached; Error.Limit names it.
+	ErrLimit = errors.New("a limit is reached")
+	// ErrUnavailable: there is no broker, and the client is to fail fast.
+	ErrUnavailable = errors.New("the broker is away")
+	// ErrDenied: the broker does not let this client in.
+	ErrDenied = errors.New("not allowed")
+	// ErrClosed: the client was closed while it made the call, or before.
+	ErrClosed = errors.New("the client is closed")
+)
+
+var kinds = map[codes.Code]error{
+	codes.InvalidArgument:    ErrInvalid,
+	codes.NotFound:           ErrNotFound,
+	codes.AlreadyExists:      ErrExists,
+	codes.FailedPrecondition: ErrState,
+	codes.Aborted:            ErrChanged,
+	codes.ResourceExhausted:  ErrLimit,
+	codes.Unavailable:        ErrUnavailable,
+	codes.PermissionDenied:   ErrDenied,
+	codes.Unauthenticated:    ErrDenied,
+	codes.DeadlineExceeded:   context.DeadlineExceeded,
+	codes.Canceled:           context.Canceled,
+}
+
+// An Error says why a call failed. Find it with errors.As to learn the field or limit.
+type Error struct {
+	// Message says what is wrong and, where somebody can, what to do about it.
+	Message string
+	// Field is the field that is wrong, as the API names it: "priority", "tasks[3].queue". Empty: no field is.
+	Field string
+	// Limit is the broker's option that was reached, for instance "limits.payload". Empty: none was.
+	Limit string
+	// RetryAfter says when the call may work. Zero: nobody knows, or never.
+	RetryAfter time.Duration
+
+	code codes.Code
+	kind error
+}
+
+func (e *Error) Error() string { return "penstock: " + e.Message }
+
+// Is says whether the error is one of this package's Err..., or of package context's.
+func (e *Error) Is(target error) bool { return target == e.kind }
+
+// GRPCStatus lets google.golang.org/grpc/status read the error's code.
+func (e *Error) GRPCStatus() *status.Status { return status.New(e.code, e.Message) }
+
+func invalid(field, format string, args ...any) *Error {
+	return &Error{Message: field + ": " + fmt.Sprintf(format, args...), Field: field, code: codes.InvalidArgument, kind: ErrInvalid}
+}
+
+// checkName says what is wrong with the name of a queue, type or label.
+func checkName(field, name string, most int) error {
+	for _, letter := range name {
+		switch {
+		case letter >= 'a' && letter <= 'z', letter >= 'A' && letter <= 'Z', letter >= '0' && letter <= '9', strings.ContainsRune("._:-/", letter):
+		default:
+			return invalid(field, "a name may have A-Z a-z 0-9 . _ : - / only, is %q", name)
+		}
+	}
+	if name == "" || len(name) > most {
+		return invalid(field, "a name must have 1 to %d characters, has %d", most, len(name))
+	}
+	return nil
+}
+
+func overLimit(format string, args ...any) *Error {
+	return &Error{Message: fmt.Sprintf(format, args...), code: codes.ResourceExhausted, kind: ErrLimit}
+}
+
+// fromStatus makes an *Error of what gRPC or the broker said.
+func fromStatus(err error) error {
+	if err == nil {
+		return nil
+	}
+	said := status.Convert(err)
+	e := &Error{Message: said.Message(), code: said.Code(), kind: kinds[said.Code()]}
+	for _, detail := range said.Details() {
+		switch detail := detail.(type) {
+		case *errdetails.BadRequest:
+			if len(detail.FieldViolations) > 0 {
+				e.Field = detail.FieldViolations[0].Field
+			}
+		case *errdetails.ErrorInfo:
+			e.Limit = detail.Metadata["limit"]
+		case *errdetails.RetryInfo:
+			e.RetryAfter = detail.RetryDelay.AsDuration()
+		}
+	}
+	return e
+}
+
+// ofOneTask renames the field of a call for one task, which travels as the first of several: for its caller it is
+// "payload", not "tasks[0].payload".
+func ofOneTask(err error) error {
+	const prefix = "tasks[0]."
+	var e *Error
+	if !errors.As(err, &e) || !strings.HasPrefix(e.Field, prefix) {
+		return err
+	}
+	renamed := *e
+	renamed.Field = strings.TrimPrefix(e.Field, prefix)
+	renamed.Message = strings.Replace(e.Message, e.Field, renamed.Field, 1)
+	return &renamed
+}

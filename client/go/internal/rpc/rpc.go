@@ -1,0 +1,230 @@
+// Package rpc makes calls to a broker, and makes them again while it is away or busy. It speaks gRPC's errors.
+package rpc
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+)
+
+// Options of a connection.
+type Options struct {
+	Endpoint string
+	TLS      *tls.Config // nil: plain text
+	Timeout  time.Duration
+	FailFast bool
+	// The pause before a new attempt is drawn from 0 to a bound that doubles from the first to the second.
+	PauseMin, PauseMax time.Duration
+}
+
+const (
+	receivedMax  = 64 << 20 // the largest message that a broker may send: many deliveries, say
+	streamWindow = 1 << 20  // what may be on its way to us without being read
+	bufferSize   = 128 << 10
+)
+
+// Dial makes a connection, which comes about in the background.
+func Dial(options Options) (*grpc.ClientConn, error) {
+	secrets := insecure.NewCredentials()
+	if options.TLS != nil {
+		secrets = credentials.NewTLS(options.TLS)
+	}
+	return grpc.NewClient(options.Endpoint,
+		grpc.WithTransportCredentials(secrets),
+		// A broker is reached directly, also where http_proxy is set for other programs.
+		grpc.WithNoProxy(),
+		grpc.WithDisableServiceConfig(),
+		// Windows of a fixed size: otherwise gRPC measures the way with a ping for nearly every message.
+		grpc.WithInitialWindowSize(streamWindow),
+		grpc.WithInitialConnWindowSize(4*streamWindow),
+		grpc.WithReadBufferSize(bufferSize),
+		grpc.WithWriteBufferSize(bufferSize),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 10 * time.Second, PermitWithoutStream: true}),
+		grpc.WithConnectParams(grpc.ConnectParams{
+			Backoff:           backoff.Config{BaseDelay: options.PauseMin, Multiplier: 2, Jitter: 0.5, MaxDelay: options.PauseMax},
+			MinConnectTimeout: 10 * time.Second,
+		}),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(receivedMax), grpc.MaxCallSendMsgSize(1<<31-1)),
+	)
+}
+
+// Pause is how long to wait after so many failures in a row, 1 or more. Full jitter: many clients of one broker must not
+// come back at once.
+func (o Options) Pause(failures int) time.Duration {
+	bound := min(o.PauseMax, o.PauseMin<<min(max(failures-1, 0), 20))
+	return time.Duration(rand.Int64N(int64(bound) + 1))
+}
+
+// A Caller makes calls of one client.
+type Caller struct {
+	Options
+	Conn   *grpc.ClientConn
+	mu     sync.Mutex
+	budget Budget
+}
+
+// NewCaller makes one for a connection.
+func NewCaller(options Options, conn *grpc.ClientConn) *Caller {
+	return &Caller{Options: options, Conn: conn, budget: NewBudget()}
+}
+
+// Method is a method's name on the wire, of "TaskService/GetTask".
+func Method(name string) string { return "/penstock.v1." + name }
+
+// Once is for calls that must not be made again when the broker went away under them.
+type Once bool
+
+// Call makes a call until it is answered or its time is up: the context's, and at most the client's.
+func (c *Caller) Call(ctx context.Context, method string, request, response proto.Message, once Once) error {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	c.mu.Lock()
+	c.budget.OnCall()
+	c.mu.Unlock()
+	refused := false
+	var last error
+	for failures := 1; ; failures++ {
+		err := CallError(ctx, c.Conn.Invoke(ctx, Method(method), request, response, grpc.WaitForReady(!c.FailFast)))
+		wasRefused := refused
+		_, refused = RetryAfter(err)
+		if wasRefused && !refused {
+			c.mu.Lock()
+			c.budget.OnTaken()
+			c.mu.Unlock()
+		}
+		away := status.Code(err) == codes.Unavailable
+		if err == nil || c.FailFast || !refused && !away || away && bool(once) {
+			return c.explain(err, last)
+		}
+		last = err
+		// Nothing was done when it was refused, so it may be made again whatever it is; but not too often.
+		if err := c.wait(ctx, failures, err, refused); err != nil {
+			return c.explain(err, last)
+		}
+	}
+}
+
+// wait pauses before a repetition, as the broker asked and the budget allows.
+func (c *Caller) wait(ctx context.Context, failures int, err error, refused bool) error {
+	asked, _ := RetryAfter(err)
+	pause := asked + c.Pause(failures)
+	for {
+		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < pause && refused {
+			return err // its answer is better than none
+		}
+		timer := time.NewTimer(pause)
+		select {
+		case <-ctx.Done():
+			timer.Stop()
+			return status.FromContextError(ctx.Err()).Err()
+		case <-timer.C:
+		}
+		if !refused {
+			return nil
+		}
+		c.mu.Lock()
+		ok := c.budget.Take(time.Now())
+		pause = c.budget.UntilNext()
+		c.mu.Unlock()
+		if ok {
+			return nil
+		}
+	}
+}
+
+// explain puts into an error where the broker was looked for, and why it was not found.
+func (c *Caller) explain(err, last error) error {
+	if err == nil {
+		return nil
+	}
+	return Explain(c.Options, err, last)
+}
+
+// Explain says of an error that the broker did not answer with, where it was looked for and what came of it. `last` is
+// the error before it, which may know more; nil: there is none.
+func Explain(options Options, err, last error) error {
+	said := status.Convert(err)
+	switch said.Code() {
+	case codes.Unavailable, codes.DeadlineExceeded:
+		why := options.Cause(said.Message())
+		if last != nil && (why == "" || why == context.DeadlineExceeded.Error()) {
+			why = options.Cause(status.Convert(last).Message())
+		}
+		text := fmt.Sprintf("the broker at %s does not answer", options.Endpoint)
+		if why != "" && why != context.DeadlineExceeded.Error() {
+			text += ": " + why
+		}
+		return status.Error(said.Code(), text)
+	}
+	return err
+}
+
+// Cause takes the words of use out of gRPC's, and says what TLS may have to do with them.
+func (o Options) Cause(message string) string {
+	for _, before := range []string{"latest balancer error: ", "connection error: desc = ", "transport: ", "Error while dialing: "} {
+		if _, after, found := strings.Cut(message, before); found {
+			message = after
+		}
+	}
+	message = strings.Trim(message, `"`)
+	hungUp := false
+	for _, words := range []string{"error reading server preface", "broken pipe", "connection reset by peer"} {
+		hungUp = hungUp || strings.Contains(message, words)
+	}
+	switch {
+	case hungUp && o.TLS == nil:
+		message += " (a broker with TLS ends connections without it)"
+	case hungUp && len(o.TLS.Certificates) == 0 && o.TLS.GetClientCertificate == nil:
+		message += " (the broker may want a certificate of its clients)"
+	}
+	return message
+}
+
+// CallError is the error of a call. Two that gRPC's server gives by itself mean a broker that
+// is away for the moment: one that stops cancels what it has no time to answer; and where its connections have nearly used
+// up their memory, it resets calls before it has looked at them.
+func CallError(ctx context.Context, err error) error {
+	if err == nil {
+		return nil
+	}
+	if errors.Is(err, io.EOF) {
+		return status.Error(codes.Unavailable, "the broker ended the stream")
+	}
+	said := status.Convert(err)
+	if said.Code() == codes.Canceled && ctx.Err() == nil {
+		return status.Error(codes.Unavailable, "the broker cancelled the call, as one that stops does: "+said.Message())
+	}
+	if said.Code() == codes.ResourceExhausted && strings.Contains(said.Message(), "ENHANCE_YOUR_CALM") {
+		return status.Error(codes.Unavailable, "the broker has no memory for the call just now: "+said.Message())
+	}
+	return said.Err()
+}
+
+// RetryAfter is when a broker that refuses for now wants to be asked again. False: it does not refuse, or not for now.
+func RetryAfter(err error) (time.Duration, bool) {
+	if status.Code(err) != codes.ResourceExhausted {
+		return 0, false
+	}
+	for _, detail := range status.Convert(err).Details() {
+		if retry, ok := detail.(*errdetails.RetryInfo); ok {
+			return max(retry.RetryDelay.AsDuration(), 0), true
+		}
+	}
+	return 0, false
+}

@@ -1,0 +1,157 @@
+package session
+
+import (
+	"container/heap"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"penstock.internal/penstock/internal/pb"
+)
+
+// A Reason is why a handler is asked to end.
+type Reason int
+
+const (
+	NotCancelled Reason = iota
+	Cancelled           // somebody cancelled the task
+	TimedOut            // its run timeout has passed
+	LeaseLost           // the task was given to others: whatever this handler still does, it does beside another
+	Shutdown            // the worker ends
+)
+
+type state int
+
+const (
+	waiting state = iota // for a slot, or for company
+	running
+	givenUp // its outcome is decided, but its handler has not returned
+	gone
+)
+
+// A Run is one delivery of a task, from its coming until its handler has returned. All but Delivery and Value belongs to
+// the core.
+type Run struct {
+	Delivery *pb.Delivery
+	Value    any // the runtime's
+
+	state    state
+	arrived  time.Duration
+	started  time.Duration
+	deadline time.Duration // of the run, then of its end
+	index    int           // in deadlines; -1: none
+	reason   Reason        // why it was asked to end
+	stuck    bool          // given up for its time was over
+	logBytes int
+	report   *pb.ProgressReport // as told last; nil: nothing was
+}
+
+// A Cancel is a handler to be asked to end.
+type Cancel struct {
+	Run    *Run
+	Reason Reason
+}
+
+// deadlines is a heap of runs, the next deadline first.
+type deadlines []*Run
+
+func (d deadlines) Len() int           { return len(d) }
+func (d deadlines) Less(i, j int) bool { return d[i].deadline < d[j].deadline }
+func (d deadlines) Swap(i, j int) {
+	d[i], d[j] = d[j], d[i]
+	d[i].index, d[j].index = i, j
+}
+func (d *deadlines) Push(run any) {
+	run.(*Run).index = len(*d)
+	*d = append(*d, run.(*Run))
+}
+func (d *deadlines) Pop() any {
+	last := (*d)[len(*d)-1]
+	last.index = -1
+	(*d)[len(*d)-1] = nil
+	*d = (*d)[:len(*d)-1]
+	return last
+}
+
+func (d *deadlines) add(run *Run, deadline time.Duration) {
+	run.deadline = deadline
+	heap.Push(d, run)
+}
+
+func (d *deadlines) remove(run *Run) {
+	if run.index >= 0 {
+		heap.Remove(d, run.index)
+	}
+}
+
+// prefetch is how many tasks to hold beyond those that run: at least `least`, and for short tasks as many as this worker
+// finishes in 10 ms, at most `most`. So slots never wait for the broker, whose answer takes about that long on a bad day,
+// and a task that waits here would hardly start sooner elsewhere.
+type prefetch struct {
+	least, most, value int
+	since              time.Duration
+	finished           int
+}
+
+func (p *prefetch) onFinish(now time.Duration) {
+	const ahead = 10 * time.Millisecond
+	p.finished++
+	passed := now - p.since
+	if passed < ahead {
+		return
+	}
+	p.value = min(max(int(time.Duration(p.finished)*ahead/passed), p.least), p.most)
+	p.since, p.finished = now, 0
+}
+
+// An outcome is one on its way to the broker.
+type outcome struct {
+	message *pb.TaskOutcome
+	size    int
+	started bool
+	// What the next attempt has to receive: told again should the connection break before the outcome is acknowledged.
+	checkpoint []byte
+}
+
+// sizeOf is about what an outcome takes in a frame.
+func sizeOf(message *pb.TaskOutcome) int {
+	size := partBytes
+	if completed := message.GetCompleted(); completed != nil {
+		size += len(completed.Result)
+		for _, task := range completed.Enqueue {
+			size += proto.Size(task)
+		}
+	}
+	if failure := message.GetFailed().GetError(); failure != nil {
+		size += len(failure.Type) + len(failure.Message) + len(failure.Detail)
+	}
+	return size
+}
+
+func failed(kind, message, detail string) *pb.TaskOutcome {
+	return &pb.TaskOutcome{Outcome: &pb.TaskOutcome_Failed_{Failed: &pb.TaskOutcome_Failed{
+		Error: &pb.TaskError{Type: kind, Message: message, Detail: detail},
+	}}}
+}
+
+func released() *pb.TaskOutcome {
+	return &pb.TaskOutcome{Outcome: &pb.TaskOutcome_Released_{Released: &pb.TaskOutcome_Released{}}}
+}
+
+func cancelled() *pb.TaskOutcome {
+	return &pb.TaskOutcome{Outcome: &pb.TaskOutcome_Cancelled_{Cancelled: &pb.TaskOutcome_Cancelled{}}}
+}
+
+func timedOut(run *Run) *pb.TaskOutcome {
+	return failed("timeout", "the attempt did not end within its run timeout of "+run.Delivery.RunTimeout.AsDuration().String(), "")
+}
+
+func isCompleted(message *pb.TaskOutcome) bool { return message.GetCompleted() != nil }
+
+func setDuration(message *pb.TaskOutcome, run *Run, now time.Duration) {
+	message.TaskId, message.FencingToken = run.Delivery.TaskId, run.Delivery.FencingToken
+	if run.state == running {
+		message.RunDuration = durationpb.New(max(now-run.started, time.Microsecond))
+	}
+}

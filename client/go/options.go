@@ -1,0 +1,242 @@
+package penstock
+
+import (
+	"fmt"
+	"maps"
+	"time"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/shape"
+)
+
+// A TaskOption says how a task is to run, where its queue's settings do not suit. The broker has the defaults and
+// limits; an option beyond its limit fails the call with ErrInvalid.
+type TaskOption struct {
+	field    string // of TaskSpec, for Client.Update
+	set      func(*pb.TaskSpec) error
+	revision *uint32 // of IfRevision alone
+}
+
+func option(field string, set func(*pb.TaskSpec)) TaskOption {
+	return checked(field, func(spec *pb.TaskSpec) error { set(spec); return nil })
+}
+
+func checked(field string, set func(*pb.TaskSpec) error) TaskOption {
+	return TaskOption{field: field, set: set}
+}
+
+// Delay starts the task no sooner than this long from now.
+func Delay(delay time.Duration) TaskOption {
+	return option("delay", func(spec *pb.TaskSpec) { spec.Start = &pb.TaskSpec_Delay{Delay: durationpb.New(delay)} })
+}
+
+// RunAt starts the task no sooner than at this time. A time that has passed means now.
+func RunAt(start time.Time) TaskOption {
+	return option("run_time", func(spec *pb.TaskSpec) { spec.Start = &pb.TaskSpec_RunTime{RunTime: timestamppb.New(start)} })
+}
+
+// StartWithin gives the task up (it is dead) if it was not started this long after it was due.
+func StartWithin(limit time.Duration) TaskOption {
+	return option("start_within", func(spec *pb.TaskSpec) { spec.StartWithin = durationpb.New(limit) })
+}
+
+// ExpireAt gives the task up (it is dead) if it was not started by then.
+func ExpireAt(end time.Time) TaskOption {
+	return option("expire_time", func(spec *pb.TaskSpec) { spec.ExpireTime = timestamppb.New(end) })
+}
+
+// RunTimeout is the longest run of one attempt.
+func RunTimeout(limit time.Duration) TaskOption {
+	return option("run_timeout", func(spec *pb.TaskSpec) { spec.RunTimeout = durationpb.New(limit) })
+}
+
+// LifeTimeout is the longest life of the task from when it is due: all attempts and the waits between them.
+func LifeTimeout(limit time.Duration) TaskOption {
+	return option("life_timeout", func(spec *pb.TaskSpec) { spec.LifeTimeout = durationpb.New(limit) })
+}
+
+// MaxAttempts is how often the task runs at most, the first time included.
+func MaxAttempts(attempts int) TaskOption {
+	return option("retry_policy", func(spec *pb.TaskSpec) {
+		if spec.RetryPolicy == nil {
+			spec.RetryPolicy = &pb.RetryPolicy{}
+		}
+		spec.RetryPolicy.MaxAttempts = int32(min(max(attempts, -1<<31), 1<<31-1))
+	})
+}
+
+// Retry says how failed attempts are repeated. What the policy leaves out is the queue's.
+func Retry(policy RetryPolicy) TaskOption {
+	return checked("retry_policy", func(spec *pb.TaskSpec) error {
+		attempts := spec.RetryPolicy.GetMaxAttempts() // of MaxAttempts, given before
+		spec.RetryPolicy = &pb.RetryPolicy{}
+		err := shape.Write(policy, spec.RetryPolicy)
+		if spec.RetryPolicy.MaxAttempts == 0 {
+			spec.RetryPolicy.MaxAttempts = attempts
+		}
+		return err
+	})
+}
+
+// Priority is 0 to 9; 9 is most urgent.
+func Priority(priority int) TaskOption {
+	value := int32(min(max(priority, -1<<31), 1<<31-1))
+	return option("priority", func(spec *pb.TaskSpec) { spec.Priority = &value })
+}
+
+// Key is a FIFO key: tasks of a queue with the same key run in order, one at a time.
+func Key(key string) TaskOption {
+	return option("key", func(spec *pb.TaskSpec) { spec.Key = key })
+}
+
+// Group is the tenant or customer that the task belongs to. Groups share the worker time of a queue.
+func Group(group string) TaskOption {
+	return option("group", func(spec *pb.TaskSpec) { spec.Group = group })
+}
+
+// Cost is what the task counts for in throttles.
+func Cost(cost int) TaskOption {
+	value := uint32(min(max(cost, 0), 1<<32-1))
+	return option("cost", func(spec *pb.TaskSpec) { spec.Cost = &value })
+}
+
+// Unique refuses a second task with this key in the queue while the first one is not finished. The enqueue then
+// answers the first one's id.
+func Unique(key string) TaskOption { return UniqueAs(UniqueKey{Key: key}) }
+
+// UniqueAs is Unique with another end, or another effect of the second task.
+func UniqueAs(key UniqueKey) TaskOption {
+	return checked("unique_key", func(spec *pb.TaskSpec) error {
+		spec.UniqueKey = &pb.UniqueKey{}
+		return shape.Write(key, spec.UniqueKey)
+	})
+}
+
+// Retention is how long the completed task and its result are kept. Zero: not at all; a Wait under way still gets the
+// result.
+func Retention(retention time.Duration) TaskOption {
+	return option("result_retention", func(spec *pb.TaskSpec) { spec.ResultRetention = durationpb.New(retention) })
+}
+
+// KeepInput says whether the finished task keeps its payload and options; false is for a password, for instance.
+func KeepInput(keep bool) TaskOption {
+	return option("keep_input", func(spec *pb.TaskSpec) { spec.KeepInput = &keep })
+}
+
+// Header adds a text for the handler.
+func Header(name, value string) TaskOption {
+	return option("headers", func(spec *pb.TaskSpec) {
+		if spec.Headers == nil {
+			spec.Headers = map[string]string{}
+		}
+		spec.Headers[name] = value
+	})
+}
+
+// Headers gives the handler these texts, in place of all others.
+func Headers(headers map[string]string) TaskOption {
+	return option("headers", func(spec *pb.TaskSpec) { spec.Headers = maps.Clone(headers) })
+}
+
+// Tags are words to find the task by.
+func Tags(tags ...string) TaskOption {
+	return option("tags", func(spec *pb.TaskSpec) { spec.Tags = tags })
+}
+
+// WorkerLabels lets only a worker run the task that has all of these labels. None: any worker.
+func WorkerLabels(labels map[string]string) TaskOption {
+	return option("worker_labels", func(spec *pb.TaskSpec) { spec.WorkerLabels = maps.Clone(labels) })
+}
+
+// ContentType says what the payload is, where the library does not know.
+func ContentType(contentType string) TaskOption {
+	return option("content_type", func(spec *pb.TaskSpec) { spec.ContentType = contentType })
+}
+
+// ToQueue moves a task to another queue. It is for Client.Update alone.
+func ToQueue(queue string) TaskOption {
+	return option("queue", func(spec *pb.TaskSpec) { spec.Queue = queue })
+}
+
+// NewPayload replaces the payload of a task. It is for Client.Update alone.
+func NewPayload(payload any) TaskOption {
+	return checked("payload", func(spec *pb.TaskSpec) error { return setPayload(spec, payload) })
+}
+
+// IfRevision changes a task only if it has this revision (TaskInfo.Revision). It is for Client.Update alone.
+func IfRevision(revision int) TaskOption {
+	wanted := uint32(min(max(revision, 0), 1<<32-1))
+	return TaskOption{field: "revision", revision: &wanted}
+}
+
+// A NewTask is a task to be enqueued.
+type NewTask struct {
+	Queue   string
+	Type    string
+	Payload any
+	Options []TaskOption
+}
+
+func setPayload(spec *pb.TaskSpec, value any) error {
+	payload, err := encode(value)
+	if err != nil {
+		return invalid("payload", "%v", err)
+	}
+	spec.Payload, spec.ContentType = payload.Bytes, payload.ContentType
+	return nil
+}
+
+func makeSpec(queue, taskType string, payload any, options []TaskOption) (*pb.TaskSpec, error) {
+	spec := &pb.TaskSpec{Queue: queue, Type: taskType}
+	if err := setPayload(spec, payload); err != nil {
+		return nil, err
+	}
+	for _, option := range options {
+		if option.field == "queue" || option.field == "payload" || option.field == "revision" {
+			return nil, invalid(option.field, "ToQueue, NewPayload and IfRevision are for Client.Update")
+		}
+		if option.set == nil {
+			return nil, invalid("options", "an empty TaskOption")
+		}
+		if err := option.set(spec); err != nil {
+			return nil, invalid(option.field, "%v", err)
+		}
+	}
+	return spec, nil
+}
+
+func (t NewTask) spec() (*pb.TaskSpec, error) { return makeSpec(t.Queue, t.Type, t.Payload, t.Options) }
+
+// ofTask says of an error which of several tasks it is about.
+func ofTask(err error, i int) error {
+	if e, ok := err.(*Error); ok {
+		return invalid(fmt.Sprintf("tasks[%d].%s", i, e.Field), "%s", e.Message[len(e.Field)+2:])
+	}
+	return err
+}
+
+// notUTF8 names the text of a task that cannot be sent.
+func notUTF8(spec *pb.TaskSpec, i int) error {
+	texts := []struct{ field, text string }{
+		{"queue", spec.Queue}, {"type", spec.Type}, {"content_type", spec.ContentType}, {"key", spec.Key},
+		{"group", spec.Group}, {"unique_key", spec.UniqueKey.GetKey()},
+	}
+	for name, value := range spec.Headers {
+		texts = append(texts, struct{ field, text string }{"headers", name + value})
+	}
+	for _, tag := range spec.Tags {
+		texts = append(texts, struct{ field, text string }{"tags", tag})
+	}
+	field := "worker_labels"
+	for _, text := range texts {
+		if !utf8.ValidString(text.text) {
+			field = text.field
+			break
+		}
+	}
+	return invalid(fmt.Sprintf("tasks[%d].%s", i, field), "must be UTF-8; bytes of another kind belong into the payload")
+}

@@ -1,0 +1,138 @@
+package penstock
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"penstock.internal/penstock/internal/pb"
+)
+
+// What a handler returns decides what becomes of its task. No error: it is completed. An error: the task runs again after
+// its backoff, or is dead after its last attempt. Reject, RetryAfter, Snooze and Release make errors that say otherwise,
+// also when they are wrapped.
+
+// A Cool is what else is left alone until the delay of a RetryAfter or Snooze has passed, in all workers: what shares it
+// with the task.
+type Cool int
+
+// The scopes of cooling.
+const (
+	CoolQueue Cool = iota + 1 // all tasks of its queue
+	CoolType                  // all tasks of its type
+	CoolGroup                 // all tasks of its group
+	CoolKey                   // all tasks of its FIFO key
+)
+
+const (
+	delayMax = 365 * 24 * time.Hour
+	coolMax  = time.Hour // with a scope
+)
+
+type decision struct {
+	err     error // nil: there is none to tell
+	kind    decisionKind
+	delay   time.Duration
+	cooling Cool
+}
+
+type decisionKind int
+
+const (
+	reject decisionKind = iota
+	retryAfter
+	snooze
+	release
+)
+
+func (d *decision) Error() string {
+	if d.err != nil {
+		return d.err.Error()
+	}
+	switch d.kind {
+	case snooze:
+		return fmt.Sprintf("snoozed for %v", d.delay)
+	case release:
+		return "released"
+	}
+	return "failed"
+}
+
+func (d *decision) Unwrap() error { return d.err }
+
+// Reject makes the task dead at once: running it again is of no use.
+func Reject(err error) error { return &decision{err: err, kind: reject} }
+
+// RetryAfter lets the task run again after this delay instead of its backoff. With a scope, other tasks wait as long; then
+// the delay is at most an hour.
+//
+//	return none, penstock.RetryAfter(answer.RetryAfter, err, penstock.CoolType)
+func RetryAfter(delay time.Duration, err error, cool ...Cool) error {
+	return &decision{err: err, kind: retryAfter, delay: delay, cooling: last(cool)}
+}
+
+// Snooze lets the task run again after this delay. The attempt does not count.
+func Snooze(delay time.Duration, cool ...Cool) error {
+	return &decision{kind: snooze, delay: delay, cooling: last(cool)}
+}
+
+// Release gives the task to any worker at once. The attempt does not count.
+func Release() error { return &decision{kind: release} }
+
+func last(cool []Cool) Cool {
+	if len(cool) == 0 {
+		return 0
+	}
+	return cool[len(cool)-1]
+}
+
+// outcomeOf makes the API's outcome of what a handler returned.
+func outcomeOf(result Payload, err error) *pb.TaskOutcome {
+	if err == nil {
+		return &pb.TaskOutcome{Outcome: &pb.TaskOutcome_Completed_{Completed: &pb.TaskOutcome_Completed{
+			Result: result.Bytes, ContentType: result.ContentType,
+		}}}
+	}
+	failed := &pb.TaskOutcome_Failed{Error: &pb.TaskError{Type: typeOf(err), Message: err.Error()}}
+	var panicked *panicError
+	if errors.As(err, &panicked) {
+		failed.Error.Detail = panicked.stack
+	}
+	var decided *decision
+	if errors.As(err, &decided) {
+		delay, cool := durationpb.New(min(max(decided.delay, 0), delayMax)), pb.CoolScope(decided.cooling)
+		if decided.cooling != 0 {
+			delay = durationpb.New(min(delay.AsDuration(), coolMax))
+		}
+		if decided.delay <= 0 {
+			cool = 0 // nothing for no time is nothing
+		}
+		switch decided.kind {
+		case reject:
+			failed.Reject = true
+		case retryAfter:
+			failed.RetryAfter, failed.Cool = delay, cool
+		case snooze:
+			return &pb.TaskOutcome{Outcome: &pb.TaskOutcome_Snoozed_{Snoozed: &pb.TaskOutcome_Snoozed{Delay: delay, Cool: cool}}}
+		case release:
+			return &pb.TaskOutcome{Outcome: &pb.TaskOutcome_Released_{Released: &pb.TaskOutcome_Released{}}}
+		}
+	}
+	return &pb.TaskOutcome{Outcome: &pb.TaskOutcome_Failed_{Failed: failed}}
+}
+
+// typeOf names the kind of an error: the type of the first in its chain that has one of its own.
+func typeOf(err error) string {
+	for ; err != nil; err = errors.Unwrap(err) {
+		switch name := fmt.Sprintf("%T", err); name {
+		case "*errors.errorString", "*fmt.wrapError", "*fmt.wrapErrors", "*errors.joinError", "*penstock.decision":
+		case "*penstock.panicError":
+			return "panic"
+		default:
+			return name
+		}
+	}
+	return "error"
+}

@@ -1,0 +1,94 @@
+package penstock
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+)
+
+const (
+	jsonType     = "application/json"
+	protobufType = "application/x-protobuf"
+	bytesType    = "application/octet-stream"
+)
+
+// None is the payload of a task that needs none, and the result of a handler that has none: no bytes at all.
+type None = struct{}
+
+// A Payload is what travels: bytes, and what they are. Handlers that want them as they came take a Payload, and a
+// payload or result that is a Payload is sent as it is.
+type Payload struct {
+	Bytes []byte
+	// ContentType says what the bytes are, for instance "image/png". Empty: nobody has said.
+	ContentType string
+}
+
+// encode makes the bytes of a payload or result: those of a []byte or Payload as they are, Protobuf of a message, and
+// JSON of all else.
+func encode(value any) (Payload, error) {
+	switch value := value.(type) {
+	case nil, None:
+		return Payload{}, nil
+	case []byte:
+		return Payload{value, bytesType}, nil
+	case Payload:
+		return value, nil
+	case proto.Message:
+		bytes, err := proto.Marshal(value)
+		return Payload{bytes, protobufType}, err
+	}
+	bytes, err := json.Marshal(value)
+	return Payload{bytes, jsonType}, err
+}
+
+// decode is the other direction.
+func decode[T any](payload Payload) (T, error) {
+	var value T
+	if message, ok := any(value).(proto.Message); ok {
+		// A pointer to a generated struct, which knows its type although it is nil.
+		made := message.ProtoReflect().Type().New().Interface()
+		return made.(T), decodeInto(payload, made)
+	}
+	return value, decodeInto(payload, &value)
+}
+
+// decodeInto fills what a pointer points to. Its errors go on after "the payload".
+func decodeInto(payload Payload, into any) error {
+	switch into := into.(type) {
+	case *None:
+		return nil
+	case *[]byte:
+		*into = payload.Bytes
+		return nil
+	case *Payload:
+		*into = payload
+		return nil
+	case proto.Message:
+		if err := proto.Unmarshal(payload.Bytes, into); err != nil {
+			return fmt.Errorf("is no %s: %w%s", into.ProtoReflect().Descriptor().FullName(), err, whatItIs(payload, protobufType))
+		}
+		return nil
+	}
+	if len(payload.Bytes) == 0 {
+		if into, ok := into.(*any); ok {
+			*into = nil // as it was sent
+			return nil
+		}
+		return fmt.Errorf("is empty, and no JSON for %v", reflect.TypeOf(into).Elem())
+	}
+	if err := json.Unmarshal(payload.Bytes, into); err != nil {
+		return fmt.Errorf("is no JSON for %v: %w%s", reflect.TypeOf(into).Elem(), err, whatItIs(payload, jsonType))
+	}
+	return nil
+}
+
+// whatItIs adds to an error that the payload never claimed to be what was wanted.
+func whatItIs(payload Payload, wanted string) string {
+	if payload.ContentType == "" || strings.HasPrefix(payload.ContentType, wanted) {
+		return ""
+	}
+	return fmt.Sprintf(" (it is %s)", payload.ContentType)
+}

@@ -1,0 +1,183 @@
+// Package penstocktest gives tests a broker of their own, which keeps all in memory and whose clock they move: a year of
+// schedules and retries takes a second.
+package penstocktest
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"penstock.internal/penstock"
+	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/rpc"
+)
+
+// Options of a broker.
+type Options struct {
+	// Program is the penstock-broker to start. Default: what PENSTOCK_BROKER_PROGRAM says, else the one in PATH.
+	Program string
+	// Arguments for it beside --dev, as `penstock-broker --help` names them: "--still-clock", for instance.
+	Arguments []string
+	// Log gets what the broker logs. Default: the test's output, or nobody.
+	Log io.Writer
+}
+
+// A Broker runs until its test ends, or until Close.
+type Broker struct {
+	// Endpoint is for penstock.ClientOptions and penstock.WorkerOptions.
+	Endpoint string
+
+	tb      testing.TB // nil: there is none
+	command *exec.Cmd
+	input   io.Closer // the broker ends with it, and so with this process
+	control *grpc.ClientConn
+	close   sync.Once
+	ended   error
+}
+
+// Start starts a broker for a test, and ends it with the test.
+//
+//	broker := penstocktest.Start(t)
+//	client := broker.Client()
+//	worker := penstock.NewWorker(penstock.WorkerOptions{Endpoint: broker.Endpoint, Queues: []string{"mail"}})
+func Start(tb testing.TB, options ...Options) *Broker {
+	tb.Helper()
+	var chosen Options
+	if len(options) > 0 {
+		chosen = options[0]
+	}
+	if chosen.Log == nil {
+		chosen.Log = tb.Output()
+	}
+	broker, err := Launch(chosen)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	broker.tb = tb
+	tb.Cleanup(func() {
+		if err := broker.Close(); err != nil {
+			tb.Error(err)
+		}
+	})
+	return broker
+}
+
+// Launch starts a broker outside of a test, in TestMain for instance. Close ends it.
+func Launch(options Options) (*Broker, error) {
+	program := options.Program
+	if program == "" {
+		program = os.Getenv("PENSTOCK_BROKER_PROGRAM")
+	}
+	if program == "" {
+		program = "penstock-broker"
+	}
+	path, err := exec.LookPath(program)
+	if err != nil {
+		return nil, fmt.Errorf("penstocktest: no broker to start: %w; set PENSTOCK_BROKER_PROGRAM to a penstock-broker, or put it into PATH", err)
+	}
+	command := exec.Command(path, append([]string{"--dev", "--until-input-ends"}, options.Arguments...)...)
+	command.Stderr = options.Log
+	input, err := command.StdinPipe()
+	if err != nil {
+		return nil, fmt.Errorf("penstocktest: %w", err)
+	}
+	output, err := command.StdoutPipe()
+	if err != nil {
+		return nil, fmt.Errorf("penstocktest: %w", err)
+	}
+	if err := command.Start(); err != nil {
+		return nil, fmt.Errorf("penstocktest: %w", err)
+	}
+	broker := &Broker{command: command, input: input}
+	said := map[string]string{}
+	for lines := bufio.NewScanner(output); len(said) < 2 && lines.Scan(); {
+		name, value, _ := strings.Cut(lines.Text(), "=")
+		said[name] = value
+	}
+	broker.Endpoint = said["PENSTOCK_ENDPOINT"]
+	if said["PENSTOCK_DEV_ENDPOINT"] == "" {
+		return nil, errors.Join(fmt.Errorf("penstocktest: %s did not start; its log says why", path), broker.Close())
+	}
+	broker.control, err = rpc.Dial(rpc.Options{Endpoint: said["PENSTOCK_DEV_ENDPOINT"], PauseMin: time.Millisecond, PauseMax: time.Second})
+	if err != nil {
+		return nil, errors.Join(err, broker.Close())
+	}
+	return broker, nil
+}
+
+// Close ends the broker.
+func (b *Broker) Close() error {
+	b.close.Do(func() {
+		if b.control != nil {
+			b.ended = b.control.Close()
+		}
+		b.ended = errors.Join(b.ended, b.input.Close(), b.command.Wait())
+	})
+	return b.ended
+}
+
+// Client makes a client of the broker, which is closed with the test. It panics outside of a test.
+func (b *Broker) Client() *penstock.Client {
+	b.tb.Helper()
+	client, err := penstock.NewClient(penstock.ClientOptions{Endpoint: b.Endpoint})
+	if err != nil {
+		b.tb.Fatal(err)
+	}
+	b.tb.Cleanup(func() { _ = client.Close() })
+	return client
+}
+
+// Work starts a worker, and stops it with the test.
+func (b *Broker) Work(worker *penstock.Worker) {
+	b.tb.Helper()
+	if err := worker.Start(context.Background()); err != nil {
+		b.tb.Fatal(err)
+	}
+	b.tb.Cleanup(worker.Stop)
+}
+
+// Advance moves the broker's clock, and returns its time: delayed tasks and retries become due, schedules tick, tasks
+// expire. Leases, run timeouts and the deadlines of calls go on counting real time.
+func (b *Broker) Advance(by time.Duration) time.Time {
+	response := &pb.AdvanceClockResponse{}
+	b.steer("AdvanceClock", &pb.AdvanceClockRequest{By: durationpb.New(by)}, response)
+	return response.Time.AsTime()
+}
+
+// Now is the broker's time.
+func (b *Broker) Now() time.Time { return b.Advance(0) }
+
+// Stop takes the broker away as if its machine had been switched off; what it acknowledged is kept.
+func (b *Broker) Stop() { b.steer("StopBroker", &pb.StopBrokerRequest{}, &pb.StopBrokerResponse{}) }
+
+// Restart brings it back on the same address.
+func (b *Broker) Restart() {
+	b.steer("StartBroker", &pb.StartBrokerRequest{}, &pb.StartBrokerResponse{})
+}
+
+func (b *Broker) steer(method string, request, response proto.Message) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	err := b.control.Invoke(ctx, rpc.Method("DevService/"+method), request, response, grpc.WaitForReady(true))
+	if err == nil {
+		return
+	}
+	err = fmt.Errorf("penstocktest: %s: %w", method, err)
+	if b.tb == nil {
+		panic(err)
+	}
+	b.tb.Helper()
+	b.tb.Fatal(err)
+}

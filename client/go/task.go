@@ -1,0 +1,182 @@
+package penstock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/session"
+)
+
+// Why a handler's context is cancelled, as context.Cause tells. What the handler then returns counts only if it is no
+// error; a task that is done is done.
+var (
+	// ErrTaskCancelled: somebody cancelled the task.
+	ErrTaskCancelled = errors.New("penstock: the task was cancelled")
+	// ErrRunTimeout: the attempt has failed, for its run timeout has passed.
+	ErrRunTimeout = errors.New("penstock: the task's run timeout has passed")
+	// ErrLeaseLost: the task was given to others. Whatever this handler still does, it does beside another.
+	ErrLeaseLost = errors.New("penstock: the task was given to another worker")
+	// ErrWorkerStops: the worker stops, and its drain grace is over. The task goes to another worker.
+	ErrWorkerStops = errors.New("penstock: the worker stops")
+)
+
+var causes = map[session.Reason]error{
+	session.Cancelled: ErrTaskCancelled,
+	session.TimedOut:  ErrRunTimeout,
+	session.LeaseLost: ErrLeaseLost,
+	session.Shutdown:  ErrWorkerStops,
+}
+
+// A Task is what a handler runs. Its methods may be called from all goroutines of the handler until that returns.
+type Task struct {
+	ID          string
+	Queue       string
+	Type        string
+	Attempt     int // from 1
+	MaxAttempts int
+	// FencingToken grows with each delivery. Store it with what the handler writes to other systems, and let them refuse
+	// smaller ones.
+	FencingToken uint64
+	CreateTime   time.Time
+	Headers      map[string]string
+	Tags         []string
+	Key          string // its FIFO key
+	Group        string
+	Payload      Payload
+	// Checkpoint is what an attempt before this one saved last; LoadCheckpoint reads it.
+	Checkpoint []byte
+
+	worker *Worker
+	run    *session.Run
+	mu     sync.Mutex
+	next   []*pb.TaskSpec // enqueued with the completion
+	bytes  int            // of those
+}
+
+func newTask(worker *Worker, run *session.Run) *Task {
+	delivery, spec := run.Delivery, run.Delivery.Spec
+	return &Task{
+		ID: delivery.TaskId, Queue: spec.Queue, Type: spec.Type,
+		Attempt: int(delivery.Attempt), MaxAttempts: int(delivery.MaxAttempts), FencingToken: delivery.FencingToken,
+		CreateTime: delivery.CreateTime.AsTime(), Headers: spec.Headers, Tags: spec.Tags, Key: spec.Key, Group: spec.Group,
+		Payload: Payload{spec.Payload, spec.ContentType}, Checkpoint: delivery.Checkpoint,
+		worker: worker, run: run,
+	}
+}
+
+// Progress tells operators and watching callers how far the task is, from 0 to 100. Only the newest counts.
+func (t *Task) Progress(percent float64, text string) {
+	t.worker.tell(func(core *session.Core) { core.OnProgress(t.run, percent, text) })
+}
+
+// Log keeps a line with the task. Text of several lines becomes several.
+func (t *Task) Log(text string) {
+	now := time.Now()
+	t.worker.tell(func(core *session.Core) {
+		for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
+			core.OnLog(t.run, now, strings.TrimSuffix(line, "\r"))
+		}
+	})
+}
+
+// Logger keeps what is logged with the task, where `penstock task log` shows it.
+func (t *Task) Logger() *slog.Logger {
+	options := &slog.HandlerOptions{ReplaceAttr: func(groups []string, attr slog.Attr) slog.Attr {
+		if len(groups) == 0 && attr.Key == slog.TimeKey {
+			return slog.Attr{} // the line has its own
+		}
+		return attr
+	}}
+	return slog.New(slog.NewTextHandler(logWriter{t}, options))
+}
+
+type logWriter struct{ task *Task }
+
+var _ io.Writer = logWriter{}
+
+func (w logWriter) Write(line []byte) (int, error) {
+	w.task.Log(string(line))
+	return len(line), nil
+}
+
+// SaveCheckpoint keeps how far the task is for its next attempt, should there be one, whatever ends this one. It replaces
+// what was saved before. A []byte is kept as it is, and all else as a payload would be.
+func (t *Task) SaveCheckpoint(value any) error {
+	saved, err := encode(value)
+	if err != nil {
+		return invalid("checkpoint", "%v", err)
+	}
+	t.worker.tell(func(core *session.Core) { err = core.OnCheckpoint(t.run, saved.Bytes) })
+	if err != nil {
+		return invalid("checkpoint", "%v", err)
+	}
+	return nil
+}
+
+// LoadCheckpoint reads what an attempt before this one saved into a variable of the same type. False: there is nothing.
+func (t *Task) LoadCheckpoint(into any) (bool, error) {
+	if len(t.Checkpoint) == 0 {
+		return false, nil
+	}
+	if err := decodeInto(Payload{Bytes: t.Checkpoint}, into); err != nil {
+		return false, fmt.Errorf("penstock: the checkpoint %w", err)
+	}
+	return true, nil
+}
+
+const (
+	// What one completion may enqueue: as much as fits into a message with a result.
+	nextTasksMax = 1000
+	nextBytesMax = 2 << 20
+)
+
+// Enqueue enqueues a task together with the completion of this one: both happen, or neither. It counts only if the handler
+// returns no error.
+func (t *Task) Enqueue(queue, taskType string, payload any, options ...TaskOption) error {
+	spec, err := makeSpec(queue, taskType, payload, options)
+	if err != nil {
+		return err
+	}
+	if err := checkSpec(spec); err != nil {
+		return err
+	}
+	if _, err := encodeTasks([]*pb.TaskSpec{spec}); err != nil { // texts that are no UTF-8
+		return ofOneTask(err)
+	}
+	for _, name := range traceHeaders { // what follows belongs to the same trace
+		if value, ok := t.Headers[name]; ok {
+			addHeaders([]*pb.TaskSpec{spec}, map[string]string{name: value})
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	size := proto.Size(spec)
+	if len(t.next) == nextTasksMax {
+		return overLimit("a completion enqueues at most %d tasks; let one of them enqueue the rest, or use a Client", nextTasksMax)
+	}
+	if t.bytes+size > nextBytesMax {
+		return overLimit("a completion enqueues at most %d bytes of tasks; store large data elsewhere and enqueue where, or use a Client", nextBytesMax)
+	}
+	t.next = append(t.next, spec)
+	t.bytes += size
+	return nil
+}
+
+var traceHeaders = []string{"traceparent", "tracestate", "baggage"}
+
+type taskKey struct{}
+
+// TaskFrom returns the task that a handler runs, for functions that get only its context; nil: no handler runs.
+func TaskFrom(ctx context.Context) *Task {
+	task, _ := ctx.Value(taskKey{}).(*Task)
+	return task
+}

@@ -1,0 +1,285 @@
+package penstock
+
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
+// A State is where a task is in its life.
+type State string
+
+// The states of a task.
+const (
+	Scheduled State = "scheduled" // due later
+	Blocked   State = "blocked"   // reserved
+	Available State = "available" // waits for a worker
+	Running   State = "running"
+	Retryable State = "retryable" // waits for its next attempt
+	Completed State = "completed"
+	Cancelled State = "cancelled"
+	Dead      State = "dead" // will not run again by itself
+)
+
+// Finished says whether the task is completed, cancelled or dead.
+func (s State) Finished() bool { return s == Completed || s == Cancelled || s == Dead }
+
+// A BackoffKind is how the wait after a failed attempt grows.
+type BackoffKind string
+
+// The kinds of backoff. Without one it is exponential.
+const (
+	Exponential BackoffKind = "exponential"
+	Linear      BackoffKind = "linear"
+	Fixed       BackoffKind = "fixed"
+)
+
+// A RetryPolicy says how failed attempts are repeated. What it leaves out is the queue's or the broker's.
+type RetryPolicy struct {
+	MaxAttempts    int           // runs in all
+	InitialBackoff time.Duration // wait before the second attempt
+	Multiplier     float64       // of an exponential backoff, from attempt to attempt
+	MaxBackoff     time.Duration // longest wait
+	Jitter         *float64      // the part of the wait that is random, 0 to 1
+	Backoff        BackoffKind
+}
+
+// A UniqueScope is until when a unique key refuses equals.
+type UniqueScope string
+
+// A UniqueConflict is what becomes of a new task whose unique key another one has.
+type UniqueConflict string
+
+// The scopes and conflicts of unique keys.
+const (
+	UntilFinished UniqueScope = "unfinished" // the default
+	WhileWaiting  UniqueScope = "waiting"    // until a worker gets it
+
+	Keep     UniqueConflict = "keep"     // the new one is not enqueued; the default
+	Replace  UniqueConflict = "replace"  // the first one becomes what the new one is, if it still waits
+	Debounce UniqueConflict = "debounce" // the same, and it runs when the new one was to run
+)
+
+// A UniqueKey refuses a second task with the same key in the same queue.
+type UniqueKey struct {
+	Key      string
+	Window   time.Duration // refuses equals for so long, whether finished or not; excludes Scope
+	Scope    UniqueScope
+	Conflict UniqueConflict
+}
+
+// A TaskSpec is a task as it was asked for.
+type TaskSpec struct {
+	Queue           string
+	Type            string
+	Payload         []byte
+	ContentType     string
+	Headers         map[string]string
+	Priority        *int
+	RunTime         time.Time
+	Delay           time.Duration
+	ExpireTime      time.Time
+	StartWithin     time.Duration
+	RunTimeout      time.Duration
+	LifeTimeout     time.Duration
+	RetryPolicy     *RetryPolicy
+	UniqueKey       *UniqueKey
+	ResultRetention *time.Duration
+	KeepInput       *bool
+	Tags            []string
+	Key             string
+	Group           string
+	Cost            int
+	WorkerLabels    map[string]string
+}
+
+// A TaskFailure is why an attempt failed.
+type TaskFailure struct {
+	Type    string // a short name, for instance "*fs.PathError"
+	Message string
+	Detail  string // a stack, for instance
+}
+
+func (f TaskFailure) String() string {
+	if f.Type == "" || f.Message == "" {
+		return f.Type + f.Message
+	}
+	return f.Type + ": " + f.Message
+}
+
+// An Attempt is one run of a task.
+type Attempt struct {
+	Number    int
+	Worker    string
+	StartTime time.Time
+	EndTime   time.Time    // zero: it runs
+	Outcome   string       // completed, failed, snoozed, released, lost or cancelled; empty while it runs
+	Error     *TaskFailure // nil: it did not fail
+}
+
+// Progress is how far a running task is, in its handler's words.
+type Progress struct {
+	Percent    float64
+	Text       string
+	UpdateTime time.Time
+	Remaining  time.Duration // of the run, if it goes on as it went; zero: nobody can tell
+}
+
+// TaskInfo is the whole story of a task. Of a completed or cancelled one the broker forgets payload and options, unless
+// InputKept says otherwise.
+type TaskInfo struct {
+	ID                string `api:"task_id"`
+	State             State
+	Spec              TaskSpec
+	CreateTime        time.Time
+	RunTime           time.Time // when it, or its next attempt, is or was due
+	EndTime           time.Time
+	ForgetTime        time.Time
+	Attempt           int // begun so far
+	MaxAttempts       int
+	Attempts          []Attempt
+	Progress          *Progress
+	Worker            string
+	Result            []byte
+	ResultContentType string
+	DeadReason        string // attempts_used_up, rejected, expired, dropped or timed_out
+	CancelRequested   bool
+	CancelReason      string
+	WaitingReason     string // why nobody runs it, if there is an outward reason
+	Stuck             bool   // its attempt was given up, but the handler still holds a slot
+	Priority          int
+	RunTimeout        time.Duration
+	Checkpoint        []byte
+	Revision          int
+	InputKept         bool
+}
+
+// LastError is why the last attempt that failed did so; nil: none has.
+func (t *TaskInfo) LastError() *TaskFailure {
+	for i := len(t.Attempts) - 1; i >= 0; i-- {
+		if t.Attempts[i].Error != nil {
+			return t.Attempts[i].Error
+		}
+	}
+	return nil
+}
+
+// An EndedError says that a task has ended without a result: it is dead or was cancelled.
+type EndedError struct {
+	Task *TaskInfo
+}
+
+// ErrDead and ErrCancelled are what errors.Is finds in an EndedError.
+var (
+	ErrDead      = errors.New("the task is dead")
+	ErrCancelled = errors.New("the task was cancelled")
+)
+
+func (e *EndedError) Error() string {
+	text := fmt.Sprintf("penstock: task %s is %s", e.Task.ID, e.Task.State)
+	if e.Task.State == Dead {
+		text += " (" + e.Task.DeadReason + ")"
+		if failure := e.Task.LastError(); failure != nil {
+			text += ": " + failure.String()
+		}
+	} else if e.Task.CancelReason != "" {
+		text += ": " + e.Task.CancelReason
+	}
+	return text
+}
+
+// Is tells ErrDead from ErrCancelled.
+func (e *EndedError) Is(target error) bool {
+	return target == ErrDead && e.Task.State == Dead || target == ErrCancelled && e.Task.State == Cancelled
+}
+
+// Enqueued is what became of a new task.
+type Enqueued struct {
+	ID        string `api:"task_id"` // of the new task, or of the one that has the same unique key
+	Duplicate bool   // nothing was enqueued: ID has the same unique key
+	Replaced  bool   // and has become what this task was to be
+}
+
+// A LogLine is a line that a handler logged.
+type LogLine struct {
+	Time    time.Time // by the worker's clock
+	Attempt int
+	Text    string
+}
+
+// TaskLog is what the handlers of a task logged.
+type TaskLog struct {
+	Lines        []LogLine // oldest first
+	LastPosition uint64    // Client.Log with it answers what came later
+	Truncated    bool      // lines were dropped, for there were too many
+}
+
+// A TaskFilter names tasks: those that everything that is set fits.
+type TaskFilter struct {
+	Queue           string // required
+	States          []State
+	Type            string
+	Tag             string
+	Key             string
+	Group           string
+	StartCreateTime time.Time // accepted by the broker at this time or later
+	EndCreateTime   time.Time // accepted before this time
+	Error           string    // a text in the type or message of the last attempt's error
+	Where           string    // a condition on JSON payloads: payload.customer == 42
+}
+
+// A TaskPage is a part of a list.
+type TaskPage struct {
+	Tasks         []TaskInfo // without payloads, results and attempts
+	NextPageToken string     // empty: these were the last
+}
+
+// A TimeEstimate is a time from now that is not known exactly.
+type TimeEstimate struct {
+	Expected time.Duration
+	Low      time.Duration
+	High     time.Duration
+}
+
+// A QueuePosition is how many tasks run before another.
+type QueuePosition struct {
+	Expected uint64
+	Low      uint64
+	High     uint64
+}
+
+// A WaitReason is one thing that keeps a task from running.
+type WaitReason struct {
+	Code     string   // for programs, for instance "throttled"; new ones may come
+	Text     string   // the same in a sentence
+	TaskIDs  []string // in its way
+	Throttle string
+	EndTime  time.Time // when it ends by itself
+}
+
+// An Explanation is why a task does not run.
+type Explanation struct {
+	State    State
+	Reasons  []WaitReason   // what to do about it first; none: it is handed out as soon as its turn comes
+	Position *QueuePosition // while it waits
+	StartsIn *TimeEstimate  // nil: nobody can tell
+}
+
+// A FinishedTask is what Client.Subscribe tells of a task that has finished.
+type FinishedTask struct {
+	ID         string `api:"task_id"`
+	State      State
+	Type       string
+	Attempt    int
+	Time       time.Time
+	DeadReason string
+}
+
+// An Update has tasks that finished since the one before.
+type Update struct {
+	Tasks []FinishedTask `api:"events"`
+	// Missed is how many more finished and are not told, for this reader was too slow.
+	Missed uint64
+	// Gap says that the connection was lost before these: what finished meanwhile is not told.
+	Gap bool `api:"-"`
+}

@@ -1,0 +1,271 @@
+package penstock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"penstock.internal/penstock/internal/enqueue"
+	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/rpc"
+	"penstock.internal/penstock/internal/shape"
+)
+
+const (
+	// One call lasts at most this long; then it is made again.
+	waitPiece = 10 * time.Minute
+	// Half of what a broker takes on a connection, so that there is room for all other calls.
+	waitsPerConnection = 500
+)
+
+// waits spreads waiting calls over connections.
+type waits struct {
+	options     rpc.Options
+	mu          sync.Mutex
+	connections []*waitConnection
+	closed      bool
+}
+
+type waitConnection struct {
+	conn  *grpc.ClientConn
+	waits int
+}
+
+func (w *waits) take() (*waitConnection, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, connection := range w.connections {
+		if connection.waits < waitsPerConnection {
+			connection.waits++
+			return connection, nil
+		}
+	}
+	if w.closed {
+		return nil, enqueue.ErrStopped
+	}
+	conn, err := rpc.Dial(w.options)
+	if err != nil {
+		return nil, err
+	}
+	w.connections = append(w.connections, &waitConnection{conn, 1})
+	return w.connections[len(w.connections)-1], nil
+}
+
+func (w *waits) give(connection *waitConnection) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	connection.waits--
+}
+
+// close ends all connections, the client's first one too.
+func (w *waits) close() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.closed = true
+	var errs []error
+	for _, connection := range w.connections {
+		errs = append(errs, connection.conn.Close())
+	}
+	return errors.Join(errs...)
+}
+
+// Wait returns the task once it is finished, however it ended, with its result. It waits as long as the context allows,
+// also over restarts of the broker. Thousands of goroutines may wait.
+func (c *Client) Wait(ctx context.Context, id string) (*TaskInfo, error) {
+	connection, err := c.waits.take()
+	if err != nil {
+		return nil, c.errorOf(err)
+	}
+	defer c.waits.give(connection)
+	ctx, cancel := c.scope(ctx)
+	defer cancel()
+	var last error
+	for failures := 0; ; {
+		request := &pb.WaitTaskRequest{TaskId: id, Timeout: durationpb.New(waitPiece)}
+		response := &pb.WaitTaskResponse{}
+		piece, cancel := context.WithTimeout(ctx, waitPiece+2*time.Second)
+		err := rpc.CallError(ctx, connection.conn.Invoke(piece, rpc.Method("TaskService/WaitTask"), request, response))
+		cancel()
+		if err == nil && response.Finished {
+			return taskInfo(response.Task), nil
+		}
+		if err == nil {
+			failures = 0
+			continue
+		}
+		if ctx.Err() != nil {
+			text := fmt.Sprintf("task %s has not finished in time", id)
+			if last != nil {
+				text += ": " + status.Convert(rpc.Explain(c.options, last, nil)).Message()
+			}
+			return nil, c.errorOf(status.Error(status.FromContextError(ctx.Err()).Code(), text))
+		}
+		// The broker restarts, the way to it is broken, or it says when to come back.
+		asked, refused := rpc.RetryAfter(err)
+		code := status.Code(err)
+		if !refused && code != codes.Unavailable && code != codes.DeadlineExceeded || c.options.FailFast {
+			return nil, c.errorOf(rpc.Explain(c.options, err, nil))
+		}
+		last = err
+		failures++
+		pause(ctx, asked+c.options.Pause(failures))
+	}
+}
+
+func pause(ctx context.Context, time_ time.Duration) {
+	timer := time.NewTimer(time_)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	}
+}
+
+// Result waits for a task and returns what its handler returned. An EndedError says that it is dead or cancelled.
+//
+//	report, err := penstock.Result[Report](ctx, client, id)
+func Result[T any](ctx context.Context, client *Client, id string) (T, error) {
+	var none T
+	task, err := client.Wait(ctx, id)
+	if err != nil {
+		return none, err
+	}
+	if task.State != Completed {
+		return none, &EndedError{task}
+	}
+	result, err := decode[T](Payload{task.Result, task.ResultContentType})
+	if err != nil {
+		return none, fmt.Errorf("penstock: the result of task %s %w", id, err)
+	}
+	return result, nil
+}
+
+// Watch tells the task as it is and after every change, until it is finished or the loop ends. An error is the last that
+// is told. When the broker was away, the task is told as it is then.
+//
+//	for task, err := range client.Watch(ctx, id) {
+func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*TaskInfo, error] {
+	return func(yield func(*TaskInfo, error) bool) {
+		for response, err := range repeat[pb.WatchTaskResponse](ctx, c, "TaskService/WatchTask", &pb.WatchTaskRequest{TaskId: id}) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			if task := taskInfo(response.message.Task); !yield(task, nil) || task.State.Finished() {
+				return
+			}
+		}
+	}
+}
+
+// SubscribeOptions choose what Client.Subscribe tells.
+type SubscribeOptions struct {
+	Type   string  // only tasks of this type
+	States []State // of completed, cancelled and dead; none: all three
+}
+
+// Subscribe tells the tasks of a queue as they finish, until the loop ends. The first update has no tasks: it says that
+// from now on none is missed. An error is the last that is told. ErrNotFound: there is no such queue.
+func (c *Client) Subscribe(ctx context.Context, queue string, options SubscribeOptions) iter.Seq2[*Update, error] {
+	return func(yield func(*Update, error) bool) {
+		request := &pb.SubscribeTasksRequest{Queue: queue, Type: options.Type}
+		for _, state := range options.States {
+			number, err := shape.EnumNumber(pb.TaskState(0).Descriptor(), string(state))
+			if err != nil {
+				yield(nil, invalid("states", "%v", err))
+				return
+			}
+			request.States = append(request.States, pb.TaskState(number))
+		}
+		for response, err := range repeat[pb.SubscribeTasksResponse](ctx, c, "TaskService/SubscribeTasks", request) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			update := &Update{Gap: response.again}
+			shape.Read(response.message, update)
+			if !yield(update, nil) {
+				return
+			}
+		}
+	}
+}
+
+// A told message is one of a stream. It is `again` the first after the connection was lost.
+type told[P any] struct {
+	message P
+	again   bool
+}
+
+// repeat reads what a broker streams, and opens the stream anew when the broker was away.
+func repeat[Response any, P interface {
+	*Response
+	proto.Message
+}](ctx context.Context, c *Client, method string, request proto.Message) iter.Seq2[told[P], error] {
+	return func(yield func(told[P], error) bool) {
+		ctx, cancel := c.scope(ctx)
+		defer cancel()
+		heardBefore := false
+		for failures := 1; ; failures++ {
+			heard, goOn, err := read(ctx, c, method, request, func(message P, first bool) bool {
+				return yield(told[P]{message, first && heardBefore}, nil)
+			})
+			if !goOn {
+				return
+			}
+			if heard {
+				heardBefore, failures = true, 1
+			}
+			if err == nil {
+				err = status.Error(codes.Unavailable, "the broker stopped")
+			}
+			if ctx.Err() != nil {
+				err = status.FromContextError(ctx.Err()).Err()
+			}
+			if status.Code(err) != codes.Unavailable || !heardBefore && c.options.FailFast {
+				yield(told[P]{}, c.errorOf(rpc.Explain(c.options, err, nil)))
+				return
+			}
+			pause(ctx, c.options.Pause(failures))
+		}
+	}
+}
+
+// read reads one stream to its end. It says whether there was an answer, and whether its reader wants more.
+func read[Response any, P interface {
+	*Response
+	proto.Message
+}](ctx context.Context, c *Client, method string, request proto.Message, yield func(message P, first bool) bool) (heard, goOn bool, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := c.caller.Conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, rpc.Method(method))
+	if err != nil {
+		return false, true, rpc.CallError(ctx, err)
+	}
+	if err := stream.SendMsg(request); err == nil {
+		_ = stream.CloseSend() // RecvMsg tells what is wrong
+	}
+	for {
+		message := P(new(Response))
+		if err := stream.RecvMsg(message); err != nil {
+			if errors.Is(err, io.EOF) {
+				err = nil
+			}
+			return heard, true, rpc.CallError(ctx, err)
+		}
+		if !yield(message, !heard) {
+			return true, false, nil
+		}
+		heard = true
+	}
+}

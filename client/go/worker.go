@@ -1,0 +1,368 @@
+package penstock
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"penstock.internal/penstock/internal/rpc"
+	"penstock.internal/penstock/internal/session"
+)
+
+// WorkerOptions of a worker. Only Queues is required.
+type WorkerOptions struct {
+	// Queues that tasks are taken from. They need not exist.
+	Queues []string
+	// Concurrency is how many tasks run at once. Default: 100.
+	Concurrency int
+	// Endpoint and TLS are as in ClientOptions.
+	Endpoint string
+	TLS      *tls.Config
+	// Name is shown to operators. Default: the program's name @ the machine's.
+	Name string
+	// Version of the program, shown to operators.
+	Version string
+	// Labels are what this worker is or has, for instance "gpu": "yes". Tasks may ask for them; see WorkerLabels.
+	Labels map[string]string
+	// Prefetch is how many tasks the worker takes beyond its free slots, so that a slot need not wait for the broker.
+	// Default: as many as slots, at most 64, and more while tasks are short. NoPrefetch is for long tasks that another
+	// worker might start sooner.
+	Prefetch int
+	// Lease is how long the broker waits for a silent worker before others get its tasks. Default: 30 s. The worker
+	// renews it by itself, however long handlers run.
+	Lease time.Duration
+	// DrainGrace is how long running handlers may take to end when the worker stops. Then their contexts are cancelled,
+	// and after another second their tasks are handed back. Default: 25 s.
+	DrainGrace time.Duration
+	// Logger is told of connections, and of errors and panics of handlers. Default: slog.Default().
+	Logger *slog.Logger
+}
+
+// NoPrefetch for WorkerOptions.Prefetch takes a task only when a slot is free.
+const NoPrefetch = -1
+
+// A Worker takes tasks from queues and runs their handlers. Register those with Handle, then call Run, or Start and Stop.
+//
+// It outlives cuts and restarts of the broker: handlers go on, and their outcomes are told when the broker is back.
+type Worker struct {
+	options    WorkerOptions
+	connection rpc.Options
+	handlers   map[string]*handler
+	middleware []Middleware
+	mistake    error // of a registration; Start tells it
+	start      time.Time
+	base       context.Context // of all handlers
+
+	wake   chan struct{} // there may be something to tell
+	keeper chan struct{} // something is due earlier than the keeper thinks
+
+	mu        sync.Mutex
+	core      *session.Core // nil: not started
+	wakesAt   time.Duration // when the keeper looks again
+	changed   chan struct{} // closed when somebody who waits is to look again; nil: nobody waits
+	connected bool
+	goodbye   bool // is to be said
+	gone      bool // was said
+	asked     bool // to drain, by an operator
+	refused   error
+	stopping  bool
+	closing   context.CancelFunc // ends the connection
+	calling   bool               // a goroutine was called to work and has not come yet
+	idle      []chan struct{}    // goroutines that wait to be called, the last one first
+	over      bool               // they are not called any more
+	ended     chan struct{}      // the worker has stopped
+	parts     sync.WaitGroup     // keeper and connection
+}
+
+// NewWorker makes a worker. What is wrong with its options Start and Run tell.
+func NewWorker(options WorkerOptions) *Worker {
+	return &Worker{
+		options: options, handlers: map[string]*handler{}, start: time.Now(),
+		wake: make(chan struct{}, 1), keeper: make(chan struct{}, 1), ended: make(chan struct{}),
+	}
+}
+
+// Use wraps all handlers in middleware, the first one outermost. It panics once the worker has started.
+func (w *Worker) Use(middleware ...Middleware) {
+	w.mustNotHaveStarted("Use")
+	w.middleware = append(w.middleware, middleware...)
+}
+
+func (w *Worker) register(taskType string, made *handler) {
+	w.mustNotHaveStarted("Handle")
+	if w.handlers[taskType] != nil && w.mistake == nil {
+		w.mistake = invalid("types", "%s has two handlers", taskType)
+	}
+	w.handlers[taskType] = made
+}
+
+func (w *Worker) mustNotHaveStarted(call string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.core != nil {
+		panic("penstock: " + call + " was called after the worker had started")
+	}
+}
+
+func orDefault[T comparable](value, otherwise T) T {
+	var zero T
+	if value == zero {
+		return otherwise
+	}
+	return value
+}
+
+// prepare checks the options and fills in what they leave out.
+func (w *Worker) prepare() (session.Options, error) {
+	o := &w.options
+	o.Concurrency = orDefault(o.Concurrency, 100)
+	o.Lease = orDefault(o.Lease, 30*time.Second)
+	o.DrainGrace = orDefault(o.DrainGrace, 25*time.Second)
+	o.Logger = orDefault(o.Logger, slog.Default())
+	if o.Name == "" {
+		host, _ := os.Hostname() // a machine without a name is one all the same
+		o.Name = filepath.Base(os.Args[0]) + "@" + host
+	}
+	switch {
+	case w.mistake != nil:
+		return session.Options{}, w.mistake
+	case len(o.Queues) == 0:
+		return session.Options{}, invalid("Queues", "name at least one queue to take tasks from")
+	case len(w.handlers) == 0:
+		return session.Options{}, invalid("types", "the worker has no handler; register one with penstock.Handle")
+	case o.Concurrency < 1 || o.Concurrency > 10_000:
+		return session.Options{}, invalid("Concurrency", "must be 1 to 10,000, is %d", o.Concurrency)
+	case o.Prefetch < NoPrefetch || o.Prefetch > 64:
+		return session.Options{}, invalid("Prefetch", "must be NoPrefetch or 1 to 64, is %d", o.Prefetch)
+	case o.DrainGrace < 0:
+		return session.Options{}, invalid("DrainGrace", "must not be negative")
+	}
+	for _, name := range o.Queues {
+		if err := checkName("Queues", name, 256); err != nil {
+			return session.Options{}, err
+		}
+	}
+	for key, value := range o.Labels {
+		if err := errors.Join(checkName("Labels", key, 64), checkName("Labels", value, 64)); err != nil {
+			return session.Options{}, err
+		}
+	}
+	types := map[string]session.TypeOptions{}
+	largest := 0
+	for name, handler := range w.handlers {
+		if err := checkName("type", name, 256); err != nil {
+			return session.Options{}, err
+		}
+		options := handler.options
+		atOnce := orDefault(options.MaxConcurrency, o.Concurrency)
+		if options.MaxConcurrency < 0 || options.MaxConcurrency > o.Concurrency {
+			return session.Options{}, invalid("MaxConcurrency", "of %s must be 1 to the worker's %d, is %d", name, o.Concurrency, options.MaxConcurrency)
+		}
+		if handler.batch != nil {
+			options.BatchSize = orDefault(options.BatchSize, atOnce)
+			options.BatchWait = orDefault(options.BatchWait, 10*time.Millisecond)
+			if options.BatchSize < 1 || options.BatchSize > atOnce {
+				return session.Options{}, invalid("MaxSize", "of %s must be 1 to the %d tasks that run at once, is %d", name, atOnce, options.BatchSize)
+			}
+			if options.BatchWait < 0 || options.BatchWait > 10*time.Second {
+				return session.Options{}, invalid("MaxWait", "of %s must be at most 10 s, is %v", name, options.BatchWait)
+			}
+			largest = max(largest, options.BatchSize)
+		}
+		types[name] = options
+	}
+	prefetch, most := o.Prefetch, o.Prefetch
+	switch o.Prefetch {
+	case 0:
+		prefetch = max(min(o.Concurrency, 64), largest)
+		most = max(prefetch, 1000-o.Concurrency)
+	case NoPrefetch:
+		prefetch, most = 0, 0
+	}
+	return session.Options{Concurrency: o.Concurrency, Prefetch: prefetch, PrefetchMax: most, Lease: o.Lease, Types: types}, nil
+}
+
+// Run runs tasks until the context ends, or until SIGTERM or SIGINT. Then it takes no more, waits for the handlers that
+// run (DrainGrace), and returns. A second signal ends the process at once. An error says that the worker cannot work: an
+// option is wrong, or the broker refuses it.
+func (w *Worker) Run(ctx context.Context) error {
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	defer signal.Stop(signals)
+	if err := w.Start(ctx); err != nil {
+		return err
+	}
+	select {
+	case <-ctx.Done():
+	case <-w.ended:
+		return w.Wait()
+	case got := <-signals:
+		w.options.Logger.Info("penstock: draining; a second signal ends the process", "signal", got.String(), "running", w.Running())
+	}
+	go func() {
+		select {
+		case got := <-signals:
+			number, _ := got.(syscall.Signal)
+			os.Exit(128 + int(number)) // as a shell tells it
+		case <-w.ended:
+		}
+	}()
+	w.Stop()
+	return w.Wait()
+}
+
+// Start begins to work, in the background. The context gives handlers its values; its end does not stop the worker. An
+// error says that an option is wrong.
+func (w *Worker) Start(ctx context.Context) error {
+	options, err := w.prepare()
+	if err != nil {
+		return err
+	}
+	connection, err := connectionOf(w.options.Endpoint, w.options.TLS)
+	if err != nil {
+		return err
+	}
+	connection.PauseMin, connection.PauseMax = 100*time.Millisecond, 10*time.Second
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.core != nil {
+		return fmt.Errorf("penstock: the worker was started before; make a new one")
+	}
+	w.connection = connection
+	w.base = context.WithoutCancel(ctx)
+	w.core = session.New(options)
+	closing, cancel := context.WithCancel(context.Background())
+	w.closing = cancel
+	w.parts.Add(2)
+	go w.keep(closing)
+	go w.connect(closing)
+	return nil
+}
+
+// Wait returns when the worker has stopped: after Stop, after an operator drained it, or with the reason why the broker
+// refuses it.
+func (w *Worker) Wait() error {
+	<-w.ended
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.refused
+}
+
+// Running is the number of handlers that run.
+func (w *Worker) Running() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.core == nil {
+		return 0
+	}
+	return w.core.Running()
+}
+
+// Drain takes no more tasks, and returns at once. Those that run are finished.
+func (w *Worker) Drain() {
+	w.tell(func(core *session.Core) { core.Drain() })
+}
+
+const (
+	// Handlers that were cancelled get this long before their tasks are handed back.
+	afterCancel = time.Second
+	// At the end: for the last outcomes to be acknowledged (the broker may be away), and for the goodbye to be answered.
+	flushTime   = 5 * time.Second
+	goodbyeTime = 2 * time.Second
+)
+
+// Stop takes no more tasks, waits for the handlers that run, at most for DrainGrace, and returns when the broker has all
+// outcomes. Calling it again waits for the same.
+func (w *Worker) Stop() {
+	w.mu.Lock()
+	if w.core == nil {
+		w.mu.Unlock()
+		return
+	}
+	if w.stopping {
+		w.mu.Unlock()
+		<-w.ended
+		return
+	}
+	w.stopping = true
+	w.core.Drain()
+	w.signal()
+	log := w.options.Logger
+	if !w.waitUntil(w.options.DrainGrace, func() bool { return w.core.Running() == 0 }) {
+		cancels := w.core.CancelRunning()
+		log.Warn("penstock: the drain grace is over; cancelling handlers", "running", len(cancels))
+		w.cancel(cancels)
+		w.waitUntil(afterCancel, func() bool { return w.core.Running() == 0 })
+		w.core.HandBackRunning()
+		w.signal()
+	}
+	// The broker may be away: its restart is no reason to run again what is done.
+	if !w.waitUntil(flushTime, func() bool { return w.core.Unconfirmed() == 0 || w.refused != nil }) {
+		log.Warn("penstock: the broker did not confirm the last outcomes; their tasks may run again", "outcomes", w.core.Unconfirmed())
+	}
+	if w.connected {
+		w.goodbye = true
+		w.signal()
+		w.waitUntil(goodbyeTime, func() bool { return !w.connected })
+	}
+	w.over = true
+	for _, idle := range w.idle {
+		close(idle)
+	}
+	w.idle = nil
+	w.mu.Unlock()
+	w.closing()
+	w.parts.Wait()
+	close(w.ended)
+}
+
+// waitUntil waits for a condition, under the lock, which it gives away meanwhile.
+func (w *Worker) waitUntil(most time.Duration, done func() bool) bool {
+	timer := time.NewTimer(most)
+	defer timer.Stop()
+	for !done() {
+		if w.changed == nil {
+			w.changed = make(chan struct{})
+		}
+		changed := w.changed
+		w.mu.Unlock()
+		over := false
+		select {
+		case <-changed:
+		case <-timer.C:
+			over = true
+		}
+		w.mu.Lock()
+		if over {
+			return done()
+		}
+	}
+	return true
+}
+
+// notify lets those look again who wait. Under the lock.
+func (w *Worker) notify() {
+	if w.changed != nil {
+		close(w.changed)
+		w.changed = nil
+	}
+}
+
+func (w *Worker) types() []string { return slices.Sorted(maps.Keys(w.handlers)) }
+
+// Draining says that the worker takes no more tasks.
+func (w *Worker) Draining() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.core != nil && w.core.Draining()
+}

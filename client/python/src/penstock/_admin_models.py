@@ -1,0 +1,207 @@
+"""Queues, schedules, throttles and bulk jobs. Fields have the names and meanings of proto/penstock/v1/*_service.proto."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Literal, TypedDict
+
+from penstock._models import TaskState, TimeEstimate
+from penstock._times import Seconds
+
+Backoff = Literal["exponential", "linear", "fixed"]
+CatchUp = Literal["none", "one", "all"]
+Overlap = Literal["allow", "skip", "cancel_previous"]
+ThrottlePer = Literal["all", "queue", "type", "group", "key"]
+BulkAction = Literal["cancel", "retry", "delete", "rerun"]
+BulkJobState = Literal["running", "done", "stopped", "failed"]
+
+
+class RetryPolicy(TypedDict, total=False):
+    """How failed attempts are repeated: docs/retries.md."""
+
+    max_attempts: int
+    initial_backoff: Seconds
+    multiplier: float
+    max_backoff: Seconds
+    jitter: float
+    backoff: Backoff
+
+
+class QueueSettings(TypedDict, total=False):
+    """What a queue does where its tasks say nothing else, and when it is full: docs/queues.md."""
+
+    durability: Literal["sync", "relaxed"]
+    retry_policy: RetryPolicy
+    result_retention: Seconds
+    cancelled_retention: Seconds
+    dead_retention: Seconds
+    run_timeout: Seconds
+    dead_key_policy: Literal["release", "block"]
+    group_weights: Mapping[str, float]
+    max_waiting: int
+    max_waiting_bytes: int
+    overflow_policy: Literal["reject", "drop_oldest"]
+    keep_input: bool
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class QueuePause:
+    """A queue, or a part of it, of which no task is handed out."""
+
+    type: str
+    group: str
+    key: str
+    end_time: datetime | None
+    cooled: bool
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class QueueStats:
+    """How many tasks a queue has, and had since it was created."""
+
+    scheduled: int
+    available: int
+    running: int
+    retryable: int
+    dead: int
+    enqueued_total: int
+    completed_total: int
+    failed_total: int
+    cancelled_total: int
+    dead_total: int
+    oldest_age: timedelta | None
+    enqueue_rate: float
+    finish_rate: float
+    unhandled_types: list[str]
+    waiting_bytes: int
+    drained_in: TimeEstimate | None
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Queue:
+    """A queue with its settings in force."""
+
+    name: str
+    settings: QueueSettings
+    paused: bool
+    draining: bool
+    create_time: datetime | None
+    stats: QueueStats
+    pauses: list[QueuePause]
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class HeldKey:
+    """A FIFO key that a task holds, which the key's other tasks wait for."""
+
+    key: str
+    task_id: str
+    state: TaskState
+    run_time: datetime | None
+    waiting: int
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class ScheduleTimes:
+    """When a schedule has ticks: by `cron` or by `interval`."""
+
+    cron: str
+    interval: timedelta | None
+    time_zone: str
+    start_time: datetime | None
+    end_time: datetime | None
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Schedule:
+    """When which task is made, and what came of it: docs/schedules.md."""
+
+    name: str
+    times: ScheduleTimes
+    catch_up: CatchUp | None
+    overlap: Overlap | None
+    start_within: timedelta | None
+    note: str
+    paused: bool
+    create_time: datetime | None
+    update_time: datetime | None
+    next_times: list[datetime]
+    last_tick_time: datetime | None
+    last_task_id: str
+    fired_total: int
+    skipped_total: int
+    missed_total: int
+    failed_total: int
+    error: str
+    error_time: datetime | None
+
+
+class ThrottleRate(TypedDict, total=False):
+    """So many units start in a period, and after a rest `burst` of them at once."""
+
+    tasks: int
+    period: Seconds
+    burst: int
+
+
+class ThrottleSettings(TypedDict, total=False):
+    """What a throttle counts, and how much of it may run: docs/throttles.md."""
+
+    queues: Iterable[str] | None
+    types: Iterable[str] | None
+    groups: Iterable[str] | None
+    keys: Iterable[str] | None
+    per: ThrottlePer
+    max_running: int | None
+    rate: ThrottleRate | None
+    note: str
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class ThrottleMeter:
+    """What a throttle counts apart."""
+
+    scope: str
+    running: int
+    available: int
+    state: Literal["open", "full", "rate", "cooled"]
+    open_time: datetime | None
+    waiting: int
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Throttle:
+    """A throttle and what it counts now."""
+
+    name: str
+    queues: list[str]
+    types: list[str]
+    groups: list[str]
+    keys: list[str]
+    per: ThrottlePer | None
+    max_running: int | None
+    rate: ThrottleRate | None
+    note: str
+    create_time: datetime | None
+    update_time: datetime | None
+    running: int
+    waiting_meters: int
+    meters: list[ThrottleMeter]
+    more_meters: bool
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class BulkJob:
+    """A job that changes many tasks, and how far it is: docs/bulk.md."""
+
+    job_id: str
+    state: BulkJobState
+    create_time: datetime | None
+    end_time: datetime | None
+    seen: int
+    matched: int
+    changed: int
+    skipped: int
+    error: str

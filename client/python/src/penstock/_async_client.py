@@ -1,0 +1,170 @@
+"""The client for event loops. It has the calls of `Client`, to be awaited."""
+
+from __future__ import annotations
+
+import asyncio
+import uuid
+from collections.abc import AsyncIterator, Iterable
+from typing import Any, Unpack
+
+from penstock import _models as models
+from penstock import _operations as operations
+from penstock._admin_async import AsyncBulk, AsyncQueues, AsyncSchedules, AsyncThrottles
+from penstock._async_stream import AsyncStream
+from penstock._connection import Tls
+from penstock._core import Core, NewTask
+from penstock._loop import waiter
+from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
+from penstock._options import EnqueueOptions
+from penstock._proto import task_service_pb2 as pb
+from penstock._task_id import AsyncTaskId, make_id
+from penstock._times import Seconds
+from penstock._waits import result_of
+from penstock.errors import DeadlineExceeded
+
+
+class AsyncClient:
+    """`Client` for code on an event loop. One serves all loops of a process. Options as there."""
+
+    def __init__(
+        self,
+        endpoint: str | None = None,
+        *,
+        tls: Tls | None = None,
+        timeout: Seconds = 30.0,
+        fail_fast: bool = False,
+        in_flight_bytes: int = 16 << 20,
+    ) -> None:
+        self._set(Core(endpoint, tls, timeout, fail_fast, in_flight_bytes))
+
+    def _set(self, core: Core) -> None:
+        self._core = core
+        self.queues = AsyncQueues(self._do)
+        self.schedules = AsyncSchedules(self._do)
+        self.throttles = AsyncThrottles(self._do)
+        self.bulk = AsyncBulk(self._do)
+
+    @classmethod
+    def _of(cls, core: Core) -> AsyncClient:
+        made = cls.__new__(cls)
+        made._set(core)
+        return made
+
+    async def close(self, *, wait: bool = True) -> None:
+        """Waits for enqueues that are under way, and ends the connection. Other calls fail with `errors.Cancelled`."""
+        if wait:
+            await asyncio.to_thread(self._core.enqueuer.flush, self._core.timeout)
+        self._core.close()
+
+    async def __aenter__(self) -> AsyncClient:
+        return self
+
+    async def __aexit__(self, *error: object) -> None:
+        await self.close()
+
+    async def enqueue(
+        self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]
+    ) -> AsyncTaskId[Any]:
+        """Enqueues a task. When it returns, the task is on the broker's disk."""
+        return await self._enqueue(queue, type, payload, options, Any)
+
+    async def _enqueue(
+        self, queue: str, type: str, payload: Any, options: EnqueueOptions, result: Any
+    ) -> AsyncTaskId[Any]:
+        future, done = waiter()
+        self._core.watch_exit()  # a loop may end before its tasks have their answers
+        self._core.enqueuer.add(self._core.part(queue, type, payload, options, done))
+        return make_id(AsyncTaskId, (await future)[0], self, result)
+
+    async def enqueue_many(self, tasks: Iterable[NewTask], *, timeout: Seconds | None = None) -> list[AsyncTaskId[Any]]:
+        """Enqueues 1 to 10,000 tasks: all or none."""
+        future, done = waiter()
+        self._core.enqueuer.add(self._core.part_of_many(tasks, timeout, done))
+        return [make_id(AsyncTaskId, enqueued, self, Any) for enqueued in await future]
+
+    async def wait(self, task: str, timeout: Seconds = 30.0, *, type: Any = Any) -> Any:
+        """The task's result, once it is completed. Errors as `Client.wait`."""
+        info = await self.wait_task(task, timeout)
+        if not info.finished:
+            raise DeadlineExceeded(f"task {task} ({info.type}) is still {info.state} after {timeout} s")
+        return result_of(info, type)
+
+    async def wait_task(self, task: str, timeout: Seconds = 30.0) -> models.TaskInfo:
+        """The task when it is finished, however it ended, or when the time has passed."""
+        future, done = waiter()
+        wait = self._core.waits.start(task, self._core.deadline(timeout), done)
+        try:
+            info: models.TaskInfo = await future
+        except asyncio.CancelledError:
+            wait.cancel()
+            raise
+        return info
+
+    async def get(self, task: str, *, include_payload: bool = False) -> models.TaskInfo:
+        """The task as it is."""
+        return await self._do(operations.get(task, include_payload))
+
+    async def log(self, task: str, *, after: int = 0) -> models.TaskLog:
+        """What its handlers logged, after a position that an earlier call gave."""
+        return await self._do(operations.log(task, after))
+
+    async def explain(self, task: str) -> models.Explanation:
+        """Why the task is not running."""
+        return await self._do(operations.explain(task))
+
+    async def list(self, queue: str, **filter: Unpack[TaskFilter]) -> AsyncIterator[models.TaskInfo]:
+        """Tasks of a queue, fetched as you iterate. Without payloads, results and attempts."""
+        token = ""
+        while True:
+            page = await self.list_page(queue, page_token=token, **filter)
+            for task in page.items:
+                yield task
+            token = page.next_token
+            if not token:
+                return
+
+    async def list_page(
+        self, queue: str, *, page_size: int = 100, page_token: str = "", **filter: Unpack[TaskFilter]
+    ) -> models.Page[models.TaskInfo]:
+        """One page of `list`. It may be short, even empty, and not the last."""
+        return await self._do(operations.list_page(queue, filter, page_size, page_token))
+
+    def watch(self, task: str) -> AsyncStream[models.TaskInfo]:
+        """The task as it is and after every change, until it is finished."""
+        return AsyncStream(operations.watch(self._core, task))
+
+    def subscribe(
+        self, queue: str, *, type: str = "", states: Iterable[FinishedState] = FINISHED
+    ) -> AsyncStream[models.Update]:
+        """Tasks of a queue as they finish. The first update has none: from then on none is missed."""
+        return AsyncStream(operations.subscribe(self._core, queue, type, states))
+
+    async def cancel(self, task: str, reason: str = "") -> bool:
+        """True: the task waited and is cancelled. False: it runs, and its handler was asked to stop."""
+        return await self._do(operations.cancel(task, reason))
+
+    async def retry(self, task: str) -> None:
+        """Runs a scheduled or retryable task now, and a dead one again."""
+        await self._do(operations.retry(task))
+
+    async def rerun(self, task: str) -> AsyncTaskId[Any]:
+        """Enqueues the input of a finished task once more, if it was kept (`keep_input`)."""
+        made = await self._do(operations.rerun(task, uuid.uuid4().hex))
+        return make_id(AsyncTaskId, pb.EnqueueResult(task_id=made), self, Any)
+
+    async def update(self, task: str, *, revision: int | None = None, **changes: Unpack[TaskChange]) -> models.Changed:
+        """Changes a task that waits; what is not named stays, and None takes away what it had."""
+        return await self._do(operations.update(task, revision, changes))
+
+    async def delete(self, task: str) -> None:
+        """Deletes a task that waits, is dead or is cancelled."""
+        await self._do(operations.delete(task))
+
+    async def _do(self, operation: Operation[T], timeout: Seconds | None = None) -> T:
+        future, done = waiter()
+        call = self._core.calls.start(operation.method, operation.request, self._core.deadline(timeout), done)
+        try:
+            return operation.read(await future)
+        except asyncio.CancelledError:
+            call.cancel()
+            raise

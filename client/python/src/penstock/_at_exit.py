@@ -1,0 +1,58 @@
+"""Keeps a process that ends from losing tasks that it enqueued without waiting for the answer.
+
+Functions of atexit come too late for that: from Python 3.12 on no thread can be started then, and children of
+multiprocessing do not call them. But the interpreter waits for threads that are no daemons, and so this one waits for the
+main thread, and then for the answers.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import threading
+import weakref
+from typing import Protocol
+
+_log = logging.getLogger("penstock")
+# An enqueue has its own deadline; this is for those that have a longer one.
+_LONGEST = 30.0
+
+
+class Flushed(Protocol):
+    def flush(self, timeout: float) -> int:
+        """Returns how many were not answered in time."""
+
+
+_lock = threading.Lock()
+_watched: weakref.WeakSet[Flushed] = weakref.WeakSet()
+_thread: threading.Thread | None = None
+
+
+def wait_for(flushed: Flushed) -> None:
+    global _thread
+    if _thread is not None and flushed in _watched:
+        return
+    with _lock:
+        _watched.add(flushed)
+        if _thread is None:
+            _thread = threading.Thread(target=_wait, name="penstock-exit", daemon=False)
+            _thread.start()
+
+
+def _wait() -> None:
+    threading.main_thread().join()
+    for flushed in list(_watched):
+        lost = flushed.flush(_LONGEST)
+        if lost:
+            _log.error("the process ends, and the broker has not confirmed the last %d enqueues", lost)
+
+
+def _after_fork() -> None:
+    global _thread, _lock
+    _lock = threading.Lock()
+    _thread = None
+    _watched.clear()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)

@@ -1,0 +1,254 @@
+"""Calls to the broker, which are made again while it is away or busy.
+
+A thread that waits for its answer makes its call itself: no other thread has to be woken for that. Calls of event loops
+answer to a callback.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+import time
+from collections.abc import Callable
+from typing import Any, Generic, TypeVar
+
+import grpc
+
+from penstock import _backoff, _timer
+from penstock._connection import Connection
+from penstock._status import error_of, is_refused_for_now
+from penstock.errors import Cancelled, DeadlineExceeded, Error, Unavailable
+
+Response = TypeVar("Response")
+
+_log = logging.getLogger("penstock")
+
+# What a callback gets: a response, or an error.
+Done = Callable[[Any], None]
+# Says of a refusal that would pass whether to take it for an answer.
+GivesUp = Callable[[Error], bool]
+
+
+class Method(Generic[Response]):
+    """A method of the API. `once`: it must not be made again when its answer was lost."""
+
+    __slots__ = ("once", "parse", "path")
+
+    def __init__(self, path: str, response: type[Response], *, once: bool = False) -> None:
+        self.path = path
+        self.parse: Callable[[bytes], Response] = response.FromString  # type: ignore[attr-defined]
+        self.once = once
+
+
+class Calls:
+    """What calls of one client share."""
+
+    def __init__(self, connection: Connection, *, fail_fast: bool) -> None:
+        self.connection = connection
+        self.fail_fast = fail_fast
+        self.lock = threading.Lock()
+        self.budget = _backoff.RetryBudget()
+
+    def ask(
+        self, method: Method[Response], request: bytes, deadline: float, gives_up: GivesUp | None = None
+    ) -> Response:
+        """Makes a call on this thread. `deadline` is of time.monotonic."""
+        connection = self.connection
+        attempts: Attempts | None = None
+        made: Any = None
+        while True:
+            while not connection.begin():
+                connection.wait_for_fork()
+            try:
+                generation = connection.generation
+                made = connection.method("unary_unary", method.path)
+                response = made(request, timeout=max(deadline - time.monotonic(), 0.001))
+            except grpc.RpcError as failure:
+                error = error_of(failure, connection.endpoint)
+                del failure
+            except ValueError:  # the channel was closed in this moment, and nothing was sent
+                if connection.closed:
+                    raise Cancelled("the client was closed") from None
+                continue
+            else:
+                if attempts is not None:
+                    attempts.on_taken()
+                connection.is_away = False
+                return method.parse(response)
+            finally:
+                made = None  # nothing of gRPC's may be left when the process is forked
+                connection.end()
+            if connection.closed:
+                raise Cancelled("the client was closed; the outcome is unknown")
+            if isinstance(error, Cancelled) and connection.generation != generation:
+                connection.wait_for_fork()
+                if method.once:
+                    raise Unavailable("the process was forked during the call; the outcome is unknown")
+                continue
+            if attempts is None:
+                attempts = Attempts(self, method, deadline, gives_up)
+            again = attempts.after(error)
+            while True:
+                if connection.closing.wait(again - time.monotonic()):
+                    raise Cancelled("the client was closed; the outcome is unknown")
+                wait = attempts.may_repeat()
+                if wait == 0:
+                    break
+                again = time.monotonic() + wait
+
+    def start(
+        self, method: Method[Any], request: bytes, deadline: float, done: Done, gives_up: GivesUp | None = None
+    ) -> Call:
+        """`done` is called once, with the response or an Error, on a thread that must not be blocked."""
+        call = Call(self, method, request, deadline, done, gives_up)
+        call.send()
+        return call
+
+
+class Attempts:
+    """Whether and when a call is made again."""
+
+    __slots__ = ("_calls", "_deadline", "_failures", "_gives_up", "_method", "_refusal")
+
+    def __init__(self, calls: Calls, method: Method[Any], deadline: float, gives_up: GivesUp | None) -> None:
+        self._calls = calls
+        self._method = method
+        self._deadline = deadline
+        self._gives_up = gives_up
+        self._failures = 0
+        self._refusal: Error | None = None  # the last answer, if the broker was busy
+        with calls.lock:
+            calls.budget.on_call()
+
+    def after(self, error: Error) -> float:
+        """When to call again, by time.monotonic. Raises what the call ends with."""
+        if isinstance(error, Cancelled):  # not by us: a broker that stops cancels what it has no time to answer
+            error = Unavailable(f"the broker cancelled the call, as one that stops does: {error.message}")
+        if isinstance(error, DeadlineExceeded) and self._refusal is not None:
+            error = self._refusal  # says more, and nothing was done
+        refused = is_refused_for_now(error)
+        away = isinstance(error, Unavailable) and not self._method.once
+        if self._calls.fail_fast or not (refused or away):
+            raise error
+        if refused and self._gives_up is not None and self._gives_up(error):
+            raise error
+        self._refusal = error if refused else None
+        self._failures += 1
+        connection = self._calls.connection
+        if away and not connection.is_away:  # once, not at each attempt
+            connection.is_away = True
+            _log.warning("%s; trying again until the deadline of the call", error)
+        again = time.monotonic() + (error.retry_after or 0.0) + _backoff.pause(self._failures)
+        if again >= self._deadline:
+            raise error if refused else DeadlineExceeded(error.message)
+        return again
+
+    def may_repeat(self) -> float:
+        """0: now. Otherwise after how many seconds to ask again. Raises the refusal if that is too late."""
+        if self._refusal is None:
+            return 0.0
+        now = time.monotonic()
+        with self._calls.lock:
+            wait = self._calls.budget.take(now)
+        if wait > 0 and now + wait >= self._deadline:
+            raise self._refusal
+        return wait
+
+    def on_taken(self) -> None:
+        if self._refusal is not None:
+            with self._calls.lock:
+                self._calls.budget.on_taken()
+
+
+class Call:
+    """One call that answers to a callback, with its repetitions."""
+
+    __slots__ = (
+        "_attempts",
+        "_calls",
+        "_cancelled",
+        "_deadline",
+        "_done",
+        "_future",
+        "_generation",
+        "_method",
+        "_request",
+    )
+
+    def __init__(
+        self,
+        calls: Calls,
+        method: Method[Any],
+        request: bytes,
+        deadline: float,
+        done: Done,
+        gives_up: GivesUp | None,
+    ) -> None:
+        self._calls = calls
+        self._method = method
+        self._request = request
+        self._deadline = deadline
+        self._done = done
+        self._attempts = Attempts(calls, method, deadline, gives_up)
+        self._cancelled = False
+        self._future: Any = None
+        self._generation = 0
+
+    def cancel(self) -> None:
+        """The callback gets Cancelled, unless it has got something already."""
+        self._cancelled = True
+        future = self._future
+        if future is not None:
+            future.cancel()
+
+    def send(self) -> None:
+        connection = self._calls.connection
+        if self._cancelled or connection.closed:
+            return self._done(Cancelled("the client was closed; the outcome is unknown"))
+        if not connection.begin():
+            return connection.run(self.send)
+        try:
+            self._generation = connection.generation
+            method = connection.method("unary_unary", self._method.path)
+            future = method.future(self._request, timeout=max(self._deadline - time.monotonic(), 0.001))
+        except (ValueError, Cancelled):  # the channel was closed in this moment
+            connection.end()
+            return connection.run(self.send)
+        self._future = future
+        future.add_done_callback(self._answered)
+        return None
+
+    def _answered(self, future: Any) -> None:
+        connection = self._calls.connection
+        self._future = None
+        if future.code() is grpc.StatusCode.OK:
+            response = future.result()
+            del future
+            connection.end()
+            connection.is_away = False
+            self._attempts.on_taken()
+            return self._done(self._method.parse(response))
+        error = error_of(future, connection.endpoint)
+        del future
+        closed_for_fork = isinstance(error, Cancelled) and connection.generation != self._generation
+        connection.end()
+        if closed_for_fork and not connection.closed and not self._cancelled:
+            if not self._method.once:
+                return connection.run(self.send)
+            error = Unavailable("the process was forked during the call; the outcome is unknown")
+        if isinstance(error, Cancelled) and (connection.closed or self._cancelled):
+            return self._done(error)
+        try:
+            again = self._attempts.after(error)
+        except Error as final:
+            return self._done(final)
+        return _timer.call_at(again, self._repeat)
+
+    def _repeat(self) -> None:
+        try:
+            wait = self._attempts.may_repeat()
+        except Error as final:
+            return self._done(final)
+        if wait > 0:
+            return _timer.call_at(time.monotonic() + wait, self._repeat)
+        return self._calls.connection.run(self.send)

@@ -1,0 +1,194 @@
+"""The client for threads."""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Iterable, Iterator
+from concurrent.futures import Future
+from typing import Any, Unpack
+
+from penstock import _models as models
+from penstock import _operations as operations
+from penstock._admin_client import Bulk, Queues, Schedules, Throttles
+from penstock._async_client import AsyncClient
+from penstock._connection import Tls
+from penstock._core import Core, NewTask
+from penstock._enqueue import Waiter
+from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
+from penstock._options import EnqueueOptions
+from penstock._proto import task_service_pb2 as pb
+from penstock._streams import Stream
+from penstock._submitted import Submitted
+from penstock._task_id import TaskId, make_id
+from penstock._times import Seconds
+from penstock._waits import result_of
+from penstock.errors import DeadlineExceeded
+
+
+class Client:
+    """Enqueues tasks and looks after them. One client serves all threads of a process, and its children after a fork.
+
+    It connects when it is used first. Without `endpoint` it takes PENSTOCK_ENDPOINT, or else 127.0.0.1:7420.
+
+    `timeout`: how long a call may take. While the broker is away, calls wait for it; with `fail_fast` they raise
+    `errors.Unavailable` at once. `in_flight_bytes`: `submit` blocks while so much is on its way.
+    """
+
+    def __init__(
+        self,
+        endpoint: str | None = None,
+        *,
+        tls: Tls | None = None,
+        timeout: Seconds = 30.0,
+        fail_fast: bool = False,
+        in_flight_bytes: int = 16 << 20,
+    ) -> None:
+        self._core = Core(endpoint, tls, timeout, fail_fast, in_flight_bytes)
+        self._async: AsyncClient | None = None
+        self.queues = Queues(self._do)
+        self.schedules = Schedules(self._do)
+        self.throttles = Throttles(self._do)
+        self.bulk = Bulk(self._do)
+
+    def as_async(self) -> AsyncClient:
+        """The same client for code on an event loop. Both share their connection."""
+        if self._async is None:
+            self._async = AsyncClient._of(self._core)
+        return self._async
+
+    def close(self, *, wait: bool = True) -> None:
+        """Waits for enqueues that are under way, and ends the connection. Other calls fail with `errors.Cancelled`."""
+        if wait:
+            self._core.enqueuer.flush(self._core.timeout)
+        self._core.close()
+
+    def __enter__(self) -> Client:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.close()
+
+    # Enqueueing.
+
+    def enqueue(self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]) -> TaskId[Any]:
+        """Enqueues a task. When it returns, the task is on the broker's disk.
+
+        `payload`: bytes, a Protobuf message, or what JSON can hold, dataclasses and dates included.
+        """
+        return self._enqueue(queue, type, payload, options, Any)
+
+    def _enqueue(self, queue: str, type: str, payload: Any, options: EnqueueOptions, result: Any) -> TaskId[Any]:
+        waiter = Waiter()
+        results = self._core.enqueuer.ask(self._core.part(queue, type, payload, options, waiter), waiter)
+        return make_id(TaskId, results[0], self, result)
+
+    def enqueue_many(self, tasks: Iterable[NewTask], *, timeout: Seconds | None = None) -> list[TaskId[Any]]:
+        """Enqueues 1 to 10,000 tasks: all or none."""
+        waiter = Waiter()
+        results = self._core.enqueuer.ask(self._core.part_of_many(tasks, timeout, waiter), waiter)
+        return [make_id(TaskId, enqueued, self, Any) for enqueued in results]
+
+    def submit(
+        self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]
+    ) -> Future[TaskId[Any]]:
+        """As `enqueue`, without waiting for the broker. The process does not end before it has the answer.
+
+        An error that nobody asks the future for is logged. Its callbacks run on a thread that they must not block.
+        """
+        return self._submit(queue, type, payload, options, Any)
+
+    def _submit(self, queue: str, type: str, payload: Any, options: EnqueueOptions, result: Any) -> Future[TaskId[Any]]:
+        future: Future[TaskId[Any]] = Submitted()
+        future.set_running_or_notify_cancel()  # it cannot be called back
+
+        def done(answer: Any) -> None:
+            if isinstance(answer, Exception):
+                future.set_exception(answer)
+            else:
+                future.set_result(make_id(TaskId, answer[0], self, result))
+
+        self._core.watch_exit()
+        self._core.enqueuer.add(self._core.part(queue, type, payload, options, done), wait_for_room=True)
+        return future
+
+    # Waiting and looking.
+
+    def wait(self, task: str, timeout: Seconds = 30.0, *, type: Any = Any) -> Any:
+        """The task's result, once it is completed; of `type`, if one is given.
+
+        Raises `errors.TaskDead`, `errors.TaskCancelled`, `errors.NotFound`, and `errors.DeadlineExceeded` if it is not
+        finished in time: then wait again.
+        """
+        info = self.wait_task(task, timeout)
+        if not info.finished:
+            raise DeadlineExceeded(f"task {task} ({info.type}) is still {info.state} after {timeout} s")
+        return result_of(info, type)
+
+    def wait_task(self, task: str, timeout: Seconds = 30.0) -> models.TaskInfo:
+        """The task when it is finished, however it ended, or when the time has passed."""
+        return self._core.waits.ask(task, self._core.deadline(timeout))
+
+    def get(self, task: str, *, include_payload: bool = False) -> models.TaskInfo:
+        """The task as it is."""
+        return self._do(operations.get(task, include_payload))
+
+    def log(self, task: str, *, after: int = 0) -> models.TaskLog:
+        """What its handlers logged, after a position that an earlier call gave."""
+        return self._do(operations.log(task, after))
+
+    def explain(self, task: str) -> models.Explanation:
+        """Why the task is not running."""
+        return self._do(operations.explain(task))
+
+    def list(self, queue: str, **filter: Unpack[TaskFilter]) -> Iterator[models.TaskInfo]:
+        """Tasks of a queue, fetched as you iterate. Without payloads, results and attempts."""
+        token = ""
+        while True:
+            page = self.list_page(queue, page_token=token, **filter)
+            yield from page.items
+            token = page.next_token
+            if not token:
+                return
+
+    def list_page(
+        self, queue: str, *, page_size: int = 100, page_token: str = "", **filter: Unpack[TaskFilter]
+    ) -> models.Page[models.TaskInfo]:
+        """One page of `list`. It may be short, even empty, and not the last."""
+        return self._do(operations.list_page(queue, filter, page_size, page_token))
+
+    def watch(self, task: str) -> Stream[models.TaskInfo]:
+        """The task as it is and after every change, until it is finished."""
+        return operations.watch(self._core, task)
+
+    def subscribe(
+        self, queue: str, *, type: str = "", states: Iterable[FinishedState] = FINISHED
+    ) -> Stream[models.Update]:
+        """Tasks of a queue as they finish. The first update has none: from then on none is missed."""
+        return operations.subscribe(self._core, queue, type, states)
+
+    # Changing.
+
+    def cancel(self, task: str, reason: str = "") -> bool:
+        """True: the task waited and is cancelled. False: it runs, and its handler was asked to stop."""
+        return self._do(operations.cancel(task, reason))
+
+    def retry(self, task: str) -> None:
+        """Runs a scheduled or retryable task now, and a dead one again."""
+        self._do(operations.retry(task))
+
+    def rerun(self, task: str) -> TaskId[Any]:
+        """Enqueues the input of a finished task once more, if it was kept (`keep_input`)."""
+        made = self._do(operations.rerun(task, uuid.uuid4().hex))
+        return make_id(TaskId, pb.EnqueueResult(task_id=made), self, Any)
+
+    def update(self, task: str, *, revision: int | None = None, **changes: Unpack[TaskChange]) -> models.Changed:
+        """Changes a task that waits; what is not named stays, and None takes away what it had."""
+        return self._do(operations.update(task, revision, changes))
+
+    def delete(self, task: str) -> None:
+        """Deletes a task that waits, is dead or is cancelled."""
+        self._do(operations.delete(task))
+
+    def _do(self, operation: Operation[T], timeout: Seconds | None = None) -> T:
+        deadline = self._core.deadline(timeout)
+        return operation.read(self._core.calls.ask(operation.method, operation.request, deadline))

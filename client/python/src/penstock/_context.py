@@ -1,0 +1,216 @@
+"""What a handler may ask and tell while it runs."""
+
+from __future__ import annotations
+
+import datetime
+import logging
+import threading
+import time
+from collections.abc import Callable, Mapping
+from typing import Any, Protocol, Unpack
+
+from penstock import _payload
+from penstock._options import EnqueueOptions, write_task
+from penstock._outcome import Cancelled
+from penstock._times import Seconds, to_datetime, to_seconds
+from penstock._worker_core import CancelReason
+from penstock.errors import ResourceExhausted
+
+_log = logging.getLogger("penstock.worker")
+# What a completion may enqueue.
+_TASKS_MAX = 1_000
+_TASK_BYTES_MAX = 2 << 20
+
+
+class Reporter(Protocol):
+    """Where a handler's words go: to the worker's session, or to the process that has it."""
+
+    def progress(self, run: Any, percent: float, text: str) -> None: ...
+    def log(self, run: Any, line: str) -> None: ...
+    def checkpoint(self, run: Any, data: bytes) -> None: ...
+
+
+class Context:
+    """A task as its handler sees it. All threads of the handler may use it until the handler returns."""
+
+    __slots__ = (
+        "_began",
+        "_callbacks",
+        "_delivery",
+        "_reason",
+        "_reporter",
+        "_run",
+        "_stop",
+        "_task_bytes",
+        "_tasks",
+        "payload",
+    )
+
+    def __init__(self, delivery: Any, reporter: Reporter, run: Any = None) -> None:
+        self._delivery = delivery
+        self._reporter = reporter
+        self._run = run
+        self._began = time.monotonic()
+        self._reason: CancelReason | None = None
+        self._stop: threading.Event | None = None
+        self._callbacks: list[Callable[[], None]] = []
+        self._tasks: list[bytes] | None = None
+        self._task_bytes = 0
+        self.payload: bytes = delivery.spec.payload
+        """The task's payload as it came. A middleware may put another in its place, for instance decrypted."""
+
+    def __repr__(self) -> str:
+        return f"<penstock.Context task={self.id} type={self.type} attempt={self.attempt}>"
+
+    @property
+    def id(self) -> str:
+        return str(self._delivery.task_id)
+
+    @property
+    def queue(self) -> str:
+        return str(self._delivery.spec.queue)
+
+    @property
+    def type(self) -> str:
+        return str(self._delivery.spec.type)
+
+    @property
+    def attempt(self) -> int:
+        """Which run this is, from 1."""
+        return int(self._delivery.attempt)
+
+    @property
+    def max_attempts(self) -> int:
+        return int(self._delivery.max_attempts)
+
+    @property
+    def fencing_token(self) -> int:
+        """Grows with every delivery. Other systems can refuse writes with a smaller one than they have seen."""
+        return int(self._delivery.fencing_token)
+
+    @property
+    def key(self) -> str:
+        return str(self._delivery.spec.key)
+
+    @property
+    def group(self) -> str:
+        return str(self._delivery.spec.group)
+
+    @property
+    def headers(self) -> Mapping[str, str]:
+        return dict(self._delivery.spec.headers)
+
+    @property
+    def tags(self) -> list[str]:
+        return list(self._delivery.spec.tags)
+
+    @property
+    def content_type(self) -> str:
+        return str(self._delivery.spec.content_type)
+
+    @property
+    def create_time(self) -> datetime.datetime:
+        return to_datetime(self._delivery.create_time)
+
+    @property
+    def time_left(self) -> float:
+        """Seconds until the attempt fails by its run timeout."""
+        timeout = self._delivery.run_timeout
+        limit: float = timeout.seconds + timeout.nanos / 1e9
+        return self._began + limit - time.monotonic() if limit > 0 else float("inf")
+
+    # Ending early.
+
+    @property
+    def cancelled(self) -> bool:
+        """The handler should end soon. What it returns then still counts if it is done, and nobody else has the task."""
+        return self._reason is not None
+
+    @property
+    def cancel_reason(self) -> CancelReason | None:
+        """`cancelled` by somebody, `lease_lost`: others have the task, `timeout`, or `shutdown` of the worker."""
+        return self._reason
+
+    def check(self) -> None:
+        """Raises `penstock.Cancelled` if the handler should end."""
+        if self._reason is not None:
+            raise Cancelled(self._reason)
+
+    def sleep(self, seconds: Seconds) -> bool:
+        """Waits; less if the handler should end. Returns `cancelled`."""
+        if self._stop is None:
+            self._stop = threading.Event()
+            if self._reason is not None:
+                self._stop.set()
+        return self._stop.wait(to_seconds(seconds, "seconds"))
+
+    def _cancel(self, reason: CancelReason) -> bool:
+        """False: it was told before, and this changes nothing."""
+        if self._reason is not None and reason not in ("lease_lost", "timeout"):
+            return False
+        self._reason = reason
+        if self._stop is not None:
+            self._stop.set()
+        callbacks, self._callbacks = self._callbacks, []
+        for callback in callbacks:
+            try:
+                callback()
+            except Exception:
+                _log.exception("a callback of on_cancel failed task=%s", self.id)
+        return True
+
+    def on_cancel(self, callback: Callable[[], None]) -> None:
+        """Calls it, on another thread, when the handler should end: to close a connection that the handler waits for."""
+        self._callbacks.append(callback)
+        if self._reason is not None and callback in self._callbacks:
+            self._callbacks.remove(callback)
+            callback()
+
+    # Telling.
+
+    def progress(self, percent: float, text: str = "") -> None:
+        """Shown to operators and watchers; only the newest counts."""
+        self._reporter.progress(self._run, percent, text)
+
+    def log(self, line: str) -> None:
+        """Kept with the task: 4 KiB a line, 64 KiB in all."""
+        self._reporter.log(self._run, line)
+
+    @property
+    def checkpoint(self) -> bytes:
+        """What an attempt before this one saved last. Empty: nothing."""
+        return bytes(self._delivery.checkpoint)
+
+    def read_checkpoint(self, type: Any = Any, default: Any = None) -> Any:
+        """The same as the value that was saved, or the default if there is none."""
+        data = self.checkpoint
+        return _payload.decode(data, _payload.JSON, type, "checkpoint") if data else default
+
+    def save_checkpoint(self, value: Any) -> None:
+        """Keeps how far the task is for its next attempt, whatever ends this one: bytes, or what JSON can hold.
+
+        At most 64 KiB. Saving often is cheap: only the newest travels.
+        """
+        self._reporter.checkpoint(self._run, _payload.encode(value, "checkpoint")[0])
+
+    def enqueue(self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]) -> None:
+        """Enqueues a task in the commit that completes this one: both happen, or neither.
+
+        It counts only if the handler returns. At most 1,000 tasks and 2 MiB.
+        """
+        self._add(write_task(queue, type, payload, options))
+
+    def _add(self, spec: bytes) -> None:
+        if self._tasks is None:
+            self._tasks = []
+        if len(self._tasks) >= _TASKS_MAX:
+            raise ResourceExhausted(
+                f"a completion enqueues at most {_TASKS_MAX:,} tasks; let one of them enqueue the rest, or use a client"
+            )
+        if self._task_bytes + len(spec) > _TASK_BYTES_MAX:
+            raise ResourceExhausted(
+                f"a completion enqueues at most {_TASK_BYTES_MAX:,} bytes of tasks; store large data elsewhere, or use a "
+                "client"
+            )
+        self._task_bytes += len(spec)
+        self._tasks.append(spec)

@@ -1,0 +1,158 @@
+"""Which enqueues travel together. Pure: no thread, no network.
+
+A message costs far more than a task in it. So the first enqueue goes at once, and what comes while some messages are
+under way travels together in the next one: nobody waits for company longer than a message takes.
+
+A message is all or nothing at the broker. If one that carries several calls is refused, each call is sent again in a
+message of its own, for only some are to blame.
+"""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Callable
+from typing import Any
+
+from penstock.errors import DeadlineExceeded, Error
+
+# A message is full at this size; a larger call travels alone.
+_BYTES = 1 << 20
+_TASKS = 1_000
+# One of this size is worth a message of its own.
+_LARGE = 64 << 10
+# So many messages are under way at most.
+_UNDER_WAY = 3
+
+
+class Part:
+    """One call: tasks that are stored together or not at all."""
+
+    __slots__ = ("count", "data", "deadline", "done")
+
+    def __init__(self, data: bytes, count: int, deadline: float, done: Callable[[Any], None]) -> None:
+        self.data = data  # the field `tasks` of EnqueueManyRequest, on the wire
+        self.count = count
+        self.deadline = deadline
+        self.done = done  # gets the results, or an Error
+
+
+class Frame:
+    """One message."""
+
+    __slots__ = ("count", "last", "parts", "request", "size")
+
+    def __init__(self) -> None:
+        self.parts: list[Part] = []
+        self.size = 0
+        self.count = 0
+        self.request: bytes | None = None  # as it was sent: a repetition is the same, byte for byte
+        self.last = 0.0  # when it may be sent for the last time
+
+    @property
+    def deadline(self) -> float:
+        return min(part.deadline for part in self.parts)
+
+
+Answers = list[tuple[Callable[[Any], None], Any]]
+
+
+class Frames:
+    def __init__(self) -> None:
+        self._filling = Frame()
+        self._full: list[Frame] = []
+        self._under_way = 0
+        self._last_count = 0  # tasks in the last message
+        self.bytes = 0
+        """Of calls that are not answered yet."""
+
+    def add(self, part: Part) -> Frame | None:
+        """The message to send now, if there is one."""
+        size = len(part.data)
+        self.bytes += size
+        filling = self._filling
+        if filling.parts and (filling.size + size > _BYTES or filling.count + part.count > _TASKS):
+            self._full.append(filling)
+            filling = self._filling = Frame()
+        filling.parts.append(part)
+        filling.size += size
+        filling.count += part.count
+        return self.next() if self._under_way < _UNDER_WAY else None
+
+    def next(self) -> Frame | None:
+        """The next message, which is under way then."""
+        if self._under_way >= _UNDER_WAY:
+            return None
+        if self._full:
+            frame = self._full.pop(0)
+        elif self._filling.parts and (
+            self._under_way == 0 or 2 * self._filling.count > self._last_count or self._filling.size >= _LARGE
+        ):
+            # With others under way, one that is much smaller waits for company.
+            frame, self._filling = self._filling, Frame()
+        else:
+            return None
+        self._under_way += 1
+        self._last_count = frame.count
+        return frame
+
+    def answered(self, frame: Frame, results: list[Any]) -> Answers:
+        """The tasks were stored. Returns whom to tell what."""
+        self._under_way -= 1
+        self.bytes -= frame.size
+        parts = frame.parts
+        if len(parts) == len(results):
+            return [(part.done, (result,)) for part, result in zip(parts, results, strict=True)]
+        answers: Answers = []
+        start = 0
+        for part in parts:
+            answers.append((part.done, results[start : start + part.count]))
+            start += part.count
+        return answers
+
+    def refused(self, frame: Frame, error: Error) -> Answers:
+        """Nothing was stored, or nobody knows."""
+        self._under_way -= 1
+        if error.limit == "limits.message":
+            error.field = "payload" if frame.count == 1 else "tasks"
+        if frame.count == 1:
+            _of_one_task(error)
+        if len(frame.parts) == 1 or isinstance(error, DeadlineExceeded) or error.code in ("CANCELLED", "UNAVAILABLE"):
+            self.bytes -= frame.size
+            # One for each: whoever raises it adds his own trace.
+            return [(part.done, copy.copy(error)) for part in frame.parts]
+        for part in frame.parts:
+            if part.done is nobody:
+                self.bytes -= len(part.data)
+                continue
+            alone = Frame()
+            alone.parts, alone.size, alone.count = [part], len(part.data), part.count
+            self._full.append(alone)
+        return []
+
+    def overdue(self, frame: Frame, now: float, error: Error) -> Answers:
+        """Takes those out whose time was up by then. Their tasks stay in the message, whose id stands for all of them."""
+        late = [part for part in frame.parts if part.deadline <= now]
+        answers: Answers = [(part.done, error) for part in late]
+        for part in late:
+            part.done = nobody
+            part.deadline = float("inf")
+        return answers
+
+    def take_waiting(self) -> list[Part]:
+        """What was not sent will not be."""
+        parts = [part for frame in [*self._full, self._filling] for part in frame.parts]
+        self._full, self._filling = [], Frame()
+        self.bytes -= sum(len(part.data) for part in parts)
+        return parts
+
+
+def _of_one_task(error: Error) -> None:
+    """For its caller the field is "payload", not "tasks[0].payload"."""
+    if error.field and error.field.startswith("tasks[0]."):
+        error.field = error.field.removeprefix("tasks[0].")
+        error.message = error.message.removeprefix("tasks[0].")
+        error.args = (error.message,)
+
+
+def nobody(answer: Any) -> None:
+    """The caller was told already."""

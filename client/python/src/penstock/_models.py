@@ -1,0 +1,207 @@
+"""What the broker tells of tasks. Fields have the names and meanings of proto/penstock/v1/task.proto."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Any, Generic, Literal, TypeVar
+
+from penstock import _payload
+
+TaskState = Literal["scheduled", "blocked", "available", "running", "retryable", "completed", "cancelled", "dead"]
+DeadReason = Literal["attempts_used_up", "rejected", "expired", "dropped", "timed_out"]
+AttemptOutcome = Literal["completed", "failed", "snoozed", "released", "lost", "cancelled"]
+
+T = TypeVar("T")
+
+
+def _at(source: str) -> Any:
+    """A field that has another place in the API's message."""
+    return field(metadata={"source": source})
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class TaskError:
+    """Why an attempt failed."""
+
+    type: str
+    message: str
+    detail: str
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Attempt:
+    """One run of a task."""
+
+    number: int
+    worker: str
+    start_time: datetime | None
+    end_time: datetime | None
+    outcome: AttemptOutcome | None
+    """None while it runs."""
+    error: TaskError | None
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Progress:
+    """How far a running task is."""
+
+    percent: float
+    text: str
+    update_time: datetime | None
+    remaining: timedelta | None
+    """How long the rest will take if it goes on as it went."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class TaskInfo:
+    """A task's whole story."""
+
+    id: str = _at("task_id")
+    state: TaskState
+    queue: str = _at("spec.queue")
+    type: str = _at("spec.type")
+    payload: bytes = _at("spec.payload")
+    """Only if it was asked for and is still kept. As in an enqueue, of a finished task it is kept only with keep_input."""
+    content_type: str = _at("spec.content_type")
+    headers: dict[str, str] = _at("spec.headers")
+    tags: list[str] = _at("spec.tags")
+    key: str = _at("spec.key")
+    group: str = _at("spec.group")
+    priority: int | None
+    create_time: datetime | None
+    run_time: datetime | None
+    """When it, or its next attempt, is or was due."""
+    end_time: datetime | None
+    forget_time: datetime | None
+    """When the broker forgets it; once finished."""
+    attempt: int
+    """Attempts begun so far."""
+    max_attempts: int
+    attempts: list[Attempt]
+    """Oldest first."""
+    run_timeout: timedelta | None
+    progress: Progress | None
+    checkpoint: bytes
+    worker: str
+    result: bytes
+    """What its handler returned, as bytes; `value()` reads them."""
+    result_content_type: str
+    dead_reason: DeadReason | None
+    cancel_requested: bool
+    cancel_reason: str
+    waiting_reason: str
+    stuck: bool
+    revision: int
+    input_kept: bool
+
+    @property
+    def finished(self) -> bool:
+        return self.state in ("completed", "cancelled", "dead")
+
+    @property
+    def error(self) -> TaskError | None:
+        """Of the last attempt that has one."""
+        return next((attempt.error for attempt in reversed(self.attempts) if attempt.error is not None), None)
+
+    def value(self, type: Any = Any) -> Any:
+        """The result as the handler returned it, or as a type says."""
+        return _payload.decode(self.result, self.result_content_type, type, "result")
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class FinishedTask:
+    """What a subscription tells of a task."""
+
+    id: str = _at("task_id")
+    state: TaskState
+    type: str
+    attempt: int
+    time: datetime | None
+    dead_reason: DeadReason | None
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Update:
+    """What a subscription tells at a time."""
+
+    tasks: list[FinishedTask]
+    missed: int
+    """Tasks that were dropped because the reader was too slow."""
+    gap: bool
+    """The broker was away: tasks that finished meanwhile are missing."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Changed:
+    """What became of a task that was updated."""
+
+    revision: int
+    run_time: datetime | None
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class LogLine:
+    """A line that a handler logged."""
+
+    time: datetime | None
+    attempt: int
+    text: str
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class TaskLog:
+    """Oldest first."""
+
+    lines: list[LogLine]
+    last_position: int
+    """`client.log(task, after=last_position)` has what came later."""
+    truncated: bool
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class TimeEstimate:
+    """Most likely `expected`, and in eight to nine cases of ten from `low` to `high`."""
+
+    expected: timedelta
+    low: timedelta
+    high: timedelta
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class QueuePosition:
+    """Tasks that run before it."""
+
+    expected: int
+    low: int
+    high: int
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class WaitReason:
+    """One thing that keeps a task from running."""
+
+    code: str
+    text: str
+    task_ids: list[str]
+    throttle: str
+    end_time: datetime | None
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Explanation:
+    """Why a task does not run. No reasons: it runs, is finished, or is handed out as soon as its turn comes."""
+
+    state: TaskState
+    reasons: list[WaitReason]
+    position: QueuePosition | None
+    starts_in: TimeEstimate | None
+
+
+@dataclass(frozen=True, slots=True)
+class Page(Generic[T]):
+    """A part of a list."""
+
+    items: list[T]
+    next_token: str
+    """Names the next page. Empty: this is the last."""

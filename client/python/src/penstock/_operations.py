@@ -1,0 +1,179 @@
+"""The calls about tasks: what is sent, and what is made of the answer. Both clients have them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Generic, Literal, TypedDict, TypeVar
+
+from penstock import _models as models
+from penstock import _payload
+from penstock._calls import Method
+from penstock._convert import assign, read
+from penstock._core import Core
+from penstock._options import EnqueueOptions, fill_spec
+from penstock._proto import task_pb2 as task_pb
+from penstock._proto import task_service_pb2 as pb
+from penstock._streams import Stream
+from penstock._times import to_datetime
+
+T = TypeVar("T")
+
+
+class Operation(Generic[T]):
+    """One call and the value that it gives."""
+
+    __slots__ = ("method", "read", "request")
+
+    def __init__(self, method: Method[Any], request: Any, read: Callable[[Any], T]) -> None:
+        self.method = method
+        self.request: bytes = request.SerializeToString()
+        self.read = read
+
+
+def nothing(response: Any) -> None:
+    return None
+
+
+class TaskChange(EnqueueOptions, total=False):
+    """What can be changed of a task that waits. Not its key and unique key."""
+
+    queue: str
+    payload: Any
+
+
+class TaskFilter(TypedDict, total=False):
+    """Which tasks of a queue: those that everything that is set fits."""
+
+    states: Iterable[models.TaskState]
+    type: str
+    tag: str
+    key: str
+    group: str
+    start_create_time: Any
+    """A datetime: tasks that the broker accepted at or after this time."""
+    end_create_time: Any
+    """A datetime: tasks that the broker accepted before this time."""
+    error: str
+    """Tasks whose last attempt failed with an error that has this text."""
+    where: str
+    """A condition on payloads that are JSON: `payload.customer == 42`. docs/bulk.md has the language."""
+
+
+def fill_filter(message: Any, queue: str, filter: Mapping[str, Any]) -> None:
+    assign(message, "queue", queue)
+    for name, value in filter.items():
+        if name not in message.DESCRIPTOR.fields_by_name:
+            raise TypeError(f"there is no filter {name!r}; there are {', '.join(TaskFilter.__annotations__)}")
+        if value is not None:
+            assign(message, name, value)
+
+
+_GET = Method("TaskService/GetTask", pb.GetTaskResponse)
+_LIST = Method("TaskService/ListTasks", pb.ListTasksResponse)
+_LOG = Method("TaskService/ListTaskLogLines", pb.ListTaskLogLinesResponse)
+_EXPLAIN = Method("TaskService/ExplainTask", pb.ExplainTaskResponse)
+_CANCEL = Method("TaskService/CancelTask", pb.CancelTaskResponse)
+_RETRY = Method("TaskService/RetryTask", pb.RetryTaskResponse)
+_RERUN = Method("TaskService/RerunTask", pb.RerunTaskResponse)
+_UPDATE = Method("TaskService/UpdateTask", pb.UpdateTaskResponse)
+_DELETE = Method("TaskService/DeleteTask", pb.DeleteTaskResponse)
+
+
+def get(task: str, include_payload: bool) -> Operation[models.TaskInfo]:
+    request = pb.GetTaskRequest(task_id=task, include_payload=include_payload)
+    return Operation(_GET, request, lambda response: read(models.TaskInfo, response.task))
+
+
+def list_page(
+    queue: str, filter: Mapping[str, Any], page_size: int, page_token: str
+) -> Operation[models.Page[models.TaskInfo]]:
+    request = pb.ListTasksRequest(page_token=page_token)
+    assign(request, "page_size", page_size)
+    fill_filter(request.filter, queue, filter)
+    return Operation(
+        _LIST,
+        request,
+        lambda response: models.Page(
+            [read(models.TaskInfo, task) for task in response.tasks], response.next_page_token
+        ),
+    )
+
+
+def log(task: str, after: int) -> Operation[models.TaskLog]:
+    request = pb.ListTaskLogLinesRequest(task_id=task, after_position=after)
+    return Operation(_LOG, request, lambda response: read(models.TaskLog, response))
+
+
+def explain(task: str) -> Operation[models.Explanation]:
+    return Operation(_EXPLAIN, pb.ExplainTaskRequest(task_id=task), lambda response: read(models.Explanation, response))
+
+
+def cancel(task: str, reason: str) -> Operation[bool]:
+    request = pb.CancelTaskRequest(task_id=task, reason=reason)
+    return Operation(_CANCEL, request, lambda response: bool(response.state == task_pb.TASK_STATE_CANCELLED))
+
+
+def retry(task: str) -> Operation[None]:
+    return Operation(_RETRY, pb.RetryTaskRequest(task_id=task), nothing)
+
+
+def rerun(task: str, request_id: str) -> Operation[str]:
+    request = pb.RerunTaskRequest(task_id=task, request_id=request_id)
+    return Operation(_RERUN, request, lambda response: str(response.task_id))
+
+
+def update(task: str, revision: int | None, options: Mapping[str, Any]) -> Operation[models.Changed]:
+    request = pb.UpdateTaskRequest(task_id=task, revision=revision)
+    changes = dict(options)
+    mask = request.update_mask.paths
+    if "payload" in changes:
+        request.spec.payload, request.spec.content_type = _payload.encode(changes.pop("payload"))
+        mask.extend(["payload", "content_type"])
+    if "queue" in changes:
+        assign(request.spec, "queue", changes.pop("queue"))
+        mask.append("queue")
+    fill_spec(request.spec, changes)
+    # None, and an empty value, take away what the task had.
+    mask.extend(sorted({_FIELDS.get(name, name) for name in changes} - {"timeout"} - set(mask)))
+    return Operation(
+        _UPDATE,
+        request,
+        lambda response: models.Changed(revision=response.revision, run_time=to_datetime(response.run_time)),
+    )
+
+
+_FIELDS = dict.fromkeys(
+    ["max_attempts", "backoff", "initial_backoff", "backoff_multiplier", "max_backoff", "backoff_jitter"],
+    "retry_policy",
+)
+
+
+def delete(task: str) -> Operation[None]:
+    return Operation(_DELETE, pb.DeleteTaskRequest(task_id=task), nothing)
+
+
+FinishedState = Literal["completed", "cancelled", "dead"]
+FINISHED: tuple[FinishedState, ...] = ("completed", "cancelled", "dead")
+
+
+def watch(core: Core, task: str) -> Stream[models.TaskInfo]:
+    def read_task(message: bytes, after_gap: bool) -> tuple[models.TaskInfo, bool]:
+        info = read(models.TaskInfo, pb.WatchTaskResponse.FromString(message).task)
+        return info, info.finished
+
+    request = pb.WatchTaskRequest(task_id=task).SerializeToString()
+    return Stream(core.connection, "TaskService/WatchTask", request, read_task, core.fail_fast)
+
+
+def subscribe(core: Core, queue: str, type: str, states: Iterable[FinishedState]) -> Stream[models.Update]:
+    def read_update(message: bytes, after_gap: bool) -> tuple[models.Update, bool]:
+        response = pb.SubscribeTasksResponse.FromString(message)
+        tasks = [read(models.FinishedTask, event) for event in response.events]
+        return models.Update(tasks=tasks, missed=response.missed, gap=after_gap), False
+
+    request = pb.SubscribeTasksRequest(type=type)
+    assign(request, "queue", queue)
+    assign(request, "states", states)
+    return Stream(
+        core.connection, "TaskService/SubscribeTasks", request.SerializeToString(), read_update, core.fail_fast
+    )

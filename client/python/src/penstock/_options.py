@@ -1,0 +1,171 @@
+"""What an enqueue may ask for, and how a task is written for the broker."""
+
+from __future__ import annotations
+
+import datetime
+import difflib
+import functools
+import re
+from collections.abc import Iterable, Mapping
+from typing import Any, Literal, TypedDict
+
+from penstock import _payload
+from penstock._convert import assign
+from penstock._proto import task_pb2 as task_pb
+from penstock._times import Seconds
+from penstock.errors import InvalidArgument
+
+
+class EnqueueOptions(TypedDict, total=False):
+    """Everything about a task but its queue, type and payload. What is left out, or None, is the queue's or the
+    broker's default."""
+
+    delay: Seconds | None
+    """Not before this long from now."""
+    run_time: datetime.datetime | None
+    """Not before this time; instead of delay."""
+    priority: int | None
+    """0 to 9, 9 most urgent. Default 5."""
+    key: str | None
+    """Tasks of a queue with the same key run one at a time and in order."""
+    group: str | None
+    """Groups share the queue's worker time."""
+    cost: int | None
+    """What the task counts for in throttles. Default 1."""
+    worker_labels: Mapping[str, str] | None
+    """Only a worker with all of these labels runs the task."""
+    run_timeout: Seconds | None
+    """Longest run of one attempt. Default: the queue's, 30 minutes."""
+    life_timeout: Seconds | None
+    """Longest life: all attempts and the waits between them."""
+    start_within: Seconds | None
+    """The task is dead if it was not started this long after it was first due."""
+    expire_time: datetime.datetime | None
+    """The task is dead if it was not started by then."""
+    max_attempts: int | None
+    """Runs in all. Default: the queue's, 20."""
+    backoff: Literal["exponential", "linear", "fixed"] | None
+    """How the wait after a failed attempt grows."""
+    initial_backoff: Seconds | None
+    """The wait after the first failure."""
+    backoff_multiplier: float | None
+    """Growth of an exponential backoff."""
+    max_backoff: Seconds | None
+    """The longest wait."""
+    backoff_jitter: float | None
+    """The part of the wait that is random, 0 to 1."""
+    unique_key: str | None
+    """The queue takes no second task with this key until the first is finished."""
+    unique_window: Seconds | None
+    """The key is held for this long, finished or not."""
+    unique_while_waiting: bool | None
+    """The key is held until a worker gets the task."""
+    unique_conflict: Literal["keep", "replace", "debounce"] | None
+    """What a second task with the key does to the first."""
+    result_retention: Seconds | None
+    """How long the finished task and its result are kept. Default: the queue's, 24 hours."""
+    keep_input: bool | None
+    """Whether the finished task keeps its payload, for `rerun`."""
+    headers: Mapping[str, str] | None
+    """Texts for the handler."""
+    tags: Iterable[str] | None
+    """Words to find the task by."""
+    content_type: str | None
+    """What the payload is. Default: as the library wrote it."""
+    timeout: Seconds | None
+    """Of this call. Default: the client's."""
+
+
+# Where an option stands in a TaskSpec, if not in a field of its name.
+_PLACES = {
+    "max_attempts": ("retry_policy", "max_attempts"),
+    "backoff": ("retry_policy", "backoff"),
+    "initial_backoff": ("retry_policy", "initial_backoff"),
+    "backoff_multiplier": ("retry_policy", "multiplier"),
+    "max_backoff": ("retry_policy", "max_backoff"),
+    "backoff_jitter": ("retry_policy", "jitter"),
+    "unique_key": ("unique_key", "key"),
+    "unique_window": ("unique_key", "window"),
+    "unique_conflict": ("unique_key", "conflict"),
+}
+# Checked here too, for a handler learns of tasks that it enqueues with its completion only at the next attempt.
+_RANGES = {
+    "priority": (0, 9),
+    "cost": (1, 1_000),
+    "max_attempts": (1, 1_000),
+    "backoff_multiplier": (1, 100),
+    "backoff_jitter": (0, 1),
+}
+_NAMES = frozenset(EnqueueOptions.__annotations__)
+
+
+def fill_spec(spec: task_pb.TaskSpec, options: Mapping[str, Any]) -> None:
+    for name, value in options.items():
+        if name not in _NAMES:
+            near = difflib.get_close_matches(name, _NAMES, 1)
+            raise TypeError(f"there is no option {name!r}" + (f"; did you mean {near[0]!r}?" if near else ""))
+        if value is None or name == "timeout":
+            continue
+        if name in _RANGES and isinstance(value, int | float):
+            low, high = _RANGES[name]
+            if not low <= value <= high:
+                raise InvalidArgument(f"{name}: must be {low} to {high:,}, is {value}", field=name)
+        if name == "unique_while_waiting":
+            if value:
+                spec.unique_key.scope = task_pb.UNIQUE_SCOPE_WAITING
+        elif name in _PLACES:
+            part, own_name = _PLACES[name]
+            assign(getattr(spec, part), own_name, value, name)
+        else:
+            assign(spec, name, value)
+
+
+_NAME = re.compile(r"[A-Za-z0-9._:/-]{1,256}")
+
+
+def check_name(name: Any, field: str) -> str:
+    """Of a queue or a type."""
+    if not isinstance(name, str) or not _NAME.fullmatch(name):
+        raise InvalidArgument(f"{field}: must be 1 to 256 of A-Z a-z 0-9 . _ : - /, is {name!r:.80}", field=field)
+    return name
+
+
+@functools.lru_cache(1024)
+def _common_head(queue: str, type_: str, content_type: str) -> bytes:
+    """Most tasks have no options, and there are few types."""
+    return _head(queue, type_, content_type, {})
+
+
+def _head(queue: str, type_: str, content_type: str, options: Mapping[str, Any]) -> bytes:
+    spec = task_pb.TaskSpec()
+    spec.queue = check_name(queue, "queue")
+    spec.type = check_name(type_, "type")
+    spec.content_type = content_type
+    fill_spec(spec, options)
+    return spec.SerializeToString()
+
+
+def write_task(queue: str, type_: str, payload: Any, options: Mapping[str, Any]) -> bytes:
+    """A TaskSpec on the wire. Its fields may come in any order, so that all but the payload is written once for many."""
+    data, content_type = _payload.encode(payload)
+    if options:
+        head = _head(queue, type_, content_type, options)
+    else:
+        try:
+            head = _common_head(queue, type_, content_type)
+        except TypeError:  # one of them has no hash, and is no text
+            head = _head(queue, type_, content_type, options)
+    return head + b"\x1a" + varint(len(data)) + data if data else head
+
+
+def varint(value: int) -> bytes:
+    if value < 0x80:
+        return value.to_bytes(1, "little")
+    if value < 0x4000:
+        return (value & 0x7F | 0x80 | (value >> 7) << 8).to_bytes(2, "little")
+    parts = bytearray()
+    while value >= 0x80:
+        parts.append(value & 0x7F | 0x80)
+        value >>= 7
+    parts.append(value)
+    return bytes(parts)

@@ -1,0 +1,139 @@
+"""What a handler decided about its task."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Literal
+
+from penstock._times import Seconds, to_seconds
+
+CoolScope = Literal["queue", "type", "group", "key"]
+
+Kind = Literal["done", "retry", "reject", "snooze", "release", "cancelled"]
+
+# The longest that a task may be put off, and that a handler can keep others waiting.
+SNOOZE_MAX = 365 * 86_400.0
+COOL_MAX = 3_600.0
+
+
+@dataclass(slots=True)
+class Limits:
+    """What the broker keeps of what handlers say, in bytes."""
+
+    result: int = 1 << 20
+    error_text: int = 16 << 10
+    log_line: int = 4 << 10
+    log: int = 64 << 10
+    checkpoint: int = 64 << 10
+
+
+class Outcome:
+    """As the worker reports it."""
+
+    __slots__ = (
+        "content_type",
+        "cool",
+        "delay",
+        "detail",
+        "error_type",
+        "kind",
+        "message",
+        "result",
+        "surprise",
+        "tasks",
+    )
+
+    def __init__(
+        self,
+        kind: Kind,
+        *,
+        result: bytes = b"",
+        content_type: str = "",
+        tasks: list[bytes] | None = None,
+        error_type: str = "",
+        message: str = "",
+        detail: str = "",
+        delay: float | None = None,
+        cool: CoolScope | None = None,
+        surprise: bool = False,
+    ) -> None:
+        self.kind = kind
+        self.result = result
+        self.content_type = content_type
+        self.tasks = tasks  # to enqueue with the completion
+        self.error_type = error_type
+        self.message = message
+        self.detail = detail
+        self.delay = delay
+        self.cool = cool
+        self.surprise = surprise  # a failure that the handler did not decide on
+
+
+class Result:
+    """A handler's result as bytes of a content type. Other results need no such thing: return the value."""
+
+    __slots__ = ("content_type", "data")
+
+    def __init__(self, data: bytes, content_type: str) -> None:
+        self.data = data
+        self.content_type = content_type
+
+
+class Decision(Exception):
+    """What a handler raises to decide about its task."""
+
+
+class Retry(Decision):
+    """The attempt failed; another follows after the task's backoff, or after `delay`, if it has one left.
+
+    `cool`: other tasks of its queue, type, group or key wait as long, in all workers; at most 1 hour.
+    """
+
+    def __init__(self, message: str = "", *, delay: Seconds | None = None, cool: CoolScope | None = None) -> None:
+        super().__init__(message)
+        self.delay = None if delay is None else to_seconds(delay, "delay")
+        self.cool = cool
+
+
+class Snooze(Decision):
+    """It was too early: the task runs again after `delay`. The attempt does not count. `cool`: as in `Retry`."""
+
+    def __init__(self, delay: Seconds, *, cool: CoolScope | None = None) -> None:
+        super().__init__(f"snoozed for {delay}")
+        self.delay = to_seconds(delay, "delay")
+        self.cool = cool
+
+
+class Reject(Decision):
+    """Running the task again is of no use: it is dead at once."""
+
+
+class Release(Decision):
+    """The task goes to any worker at once. The attempt does not count."""
+
+
+class Cancelled(Decision):
+    """The task ends as cancelled, if its cancellation was asked for; otherwise as `Release`.
+
+    `Context.check` raises it when the handler should stop.
+    """
+
+
+def clean(text: str, size_max: int) -> str:
+    """At most so many bytes of UTF-8."""
+    data = text.encode(errors="replace")
+    if len(data) <= size_max:
+        return data.decode()
+    return data[:size_max].decode(errors="ignore")
+
+
+def clean_middle(text: str, size_max: int) -> str:
+    """The same, cut in the middle: an error's beginning and end say most."""
+    data = text.encode(errors="replace")
+    if len(data) <= size_max:
+        return data.decode()
+    if size_max < 64:
+        return clean(text, size_max)
+    gap = b"\n[...]\n"
+    keep = max(size_max - len(gap), 0) // 2
+    return data[:keep].decode(errors="ignore") + gap.decode() + data[len(data) - keep :].decode(errors="ignore")

@@ -1,0 +1,40 @@
+"""Makes classes of the API's messages, in a descriptor pool of the library's own.
+
+In Protobuf's global pool they would collide with the stubs that a user generated from the same files. Made at run time
+they also fit every version of the Protobuf runtime.
+"""
+
+from importlib.resources import files
+from typing import Any
+
+from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
+from google.protobuf.internal import enum_type_wrapper
+
+
+def _open_pool() -> descriptor_pool.DescriptorPool:
+    data = files("penstock._proto").joinpath("api.binpb").read_bytes()
+    pool = descriptor_pool.DescriptorPool()
+    for file in descriptor_pb2.FileDescriptorSet.FromString(data).file:
+        pool.AddSerializedFile(file.SerializeToString())
+    return pool
+
+
+_pool = _open_pool()
+
+
+def load(file: str) -> dict[str, Any]:
+    """What a generated module of this file would have: messages, enumerations and their values."""
+    names: dict[str, Any] = {}
+    descriptor = _pool.FindFileByName(file)
+    for name, message in descriptor.message_types_by_name.items():
+        names[name] = _class_of(message)
+    for name, enum in descriptor.enum_types_by_name.items():
+        names[name] = enum_type_wrapper.EnumTypeWrapper(enum)
+        names.update({value.name: value.number for value in enum.values})
+    return names
+
+
+def _class_of(message: Any) -> Any:
+    if hasattr(message_factory, "GetMessageClass"):
+        return message_factory.GetMessageClass(message)
+    return message_factory.MessageFactory(_pool).GetPrototype(message)  # type: ignore[attr-defined]  # before 4.22

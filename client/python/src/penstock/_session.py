@@ -1,0 +1,388 @@
+"""A worker's connection to the broker. It outlives cuts and restarts of the broker, and so do the tasks it holds.
+
+It has threads of its own, so that no handler, and no event loop that a handler blocks, keeps it from renewing its lease.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import socket
+import threading
+import time
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+import grpc
+
+from penstock import _timer
+from penstock._connection import Connection
+from penstock._executor import Executor
+from penstock._outcome import clean
+from penstock._proto import worker_service_pb2 as pb
+from penstock._status import error_of
+from penstock._times import to_timedelta
+from penstock._version import __version__
+from penstock._worker_core import Cancel, Run, WorkerCore
+from penstock.errors import (
+    Error,
+    InvalidArgument,
+    NotFound,
+    PermissionDenied,
+    Unauthenticated,
+    Unavailable,
+    Unimplemented,
+)
+
+_log = logging.getLogger("penstock.worker")
+# Handlers that were cancelled get this long before their tasks are handed back.
+_AFTER_CANCEL = 1.0
+# At the end: for the last outcomes to be acknowledged (the broker may be away), and for the goodbye to be answered.
+_FLUSH = 5.0
+_GOODBYE = 2.0
+# How long it waits for a welcome. A connection that lives says nothing of who is behind it.
+_WELCOME = 30.0
+# Connecting again would be answered in the same way.
+_FOR_GOOD = (InvalidArgument, PermissionDenied, Unauthenticated, Unimplemented)
+
+
+@dataclass(frozen=True)
+class SessionOptions:
+    name: str
+    queues: list[str]
+    types: dict[str, int]  # with the most that run at once; 0: no limit of its own
+    concurrency: int
+    lease: float
+    labels: Mapping[str, str] = field(default_factory=dict)
+
+
+class _Requests:
+    """What gRPC sends: it asks for the next message when the last is on its way."""
+
+    def __init__(self, session: Session, hello: bytes) -> None:
+        self._session = session
+        self._hello: bytes | None = hello
+        self.ended = False
+
+    def __iter__(self) -> _Requests:
+        return self
+
+    def __next__(self) -> bytes:
+        hello, self._hello = self._hello, None
+        return hello if hello is not None else self._session.next_request(self)
+
+
+class Session:
+    def __init__(self, connection: Connection, options: SessionOptions, core: WorkerCore) -> None:
+        self._connection = connection
+        self._options = options
+        self.core = core
+        self.lock = threading.Lock()
+        self._writer = threading.Condition(self.lock)
+        self._changed = threading.Condition(self.lock)
+        self._writer_waits = False
+        self._requests: _Requests | None = None
+        self._call: Any = None
+        self._id = ""
+        self._welcomed = False
+        self._away_reason = ""
+        self._wakes_at = float("inf")  # the timer's next look
+        self._stop_connecting = threading.Event()
+        self._goodbye = False
+        self._closing = False
+        self._asked_to_drain = False
+        self._stopping = False
+        self.refused: Error | None = None
+        self.executor: Executor
+        self._thread = threading.Thread(target=self._serve, name="penstock-session", daemon=True)
+
+    def start(self, executor: Executor) -> None:
+        self.executor = executor
+        self._thread.start()
+
+    # The stream.
+
+    def _serve(self) -> None:
+        while not self._closing and self.refused is None:
+            while not self._connection.begin():
+                self._connection.wait_for_fork()
+            generation = self._connection.generation
+            try:
+                error = self._talk()
+            except Exception as failure:  # a bug here must not look like a worker that has nothing to do
+                _log.exception("the session failed")
+                error = Error(f"{type(failure).__name__}: {failure}")
+            finally:
+                self._connection.end()
+            pause = self._on_end(error, forked=generation != self._connection.generation)
+            if not self._closing and self.refused is None:
+                self._stop_connecting.wait(pause)
+        with self.lock:
+            self._changed.notify_all()
+
+    def _talk(self) -> Error | None:
+        """One stream, from hello to its end."""
+        with self.lock:
+            requests = self._requests = _Requests(self, self._hello())
+        try:
+            call = self._connection.method("stream_stream", "WorkerService/Work")(requests)
+            with self.lock:
+                self._call = call
+                if self._closing:
+                    call.cancel()
+            _timer.call_at(time.monotonic() + _WELCOME, lambda: self._give_up_hello(requests))
+            for message in call:
+                self._on_response(pb.WorkResponse.FromString(message))
+            return None
+        except grpc.RpcError as failure:
+            return error_of(failure, self._connection.endpoint)
+        except ValueError:  # the channel was closed in this moment, for a fork
+            return Unavailable("the connection was closed")
+        finally:
+            with self.lock:
+                requests.ended = True
+                self._requests = self._call = None
+                self._writer.notify_all()
+
+    def _give_up_hello(self, requests: _Requests) -> None:
+        with self.lock:
+            call = self._call if self._requests is requests and not self._welcomed else None
+        if call is not None:
+            call.cancel()
+
+    def _hello(self) -> bytes:
+        options = self._options
+        hello = pb.Hello(
+            worker_name=clean(options.name, 256),
+            queues=options.queues,
+            types=[pb.HandledType(type=type_, max_concurrency=limit) for type_, limit in options.types.items()],
+            concurrency=options.concurrency,
+            host=clean(socket.gethostname(), 256),
+            pid=os.getpid(),
+            version=f"penstock {__version__} python",
+            late_acknowledgements=True,
+            labels=options.labels,
+        )
+        hello.lease.seconds, hello.lease.nanos = int(options.lease), int(options.lease % 1 * 1e9)
+        if self._id:
+            hello.session_id = self._id
+            for task, token, started in self.core.held():
+                hello.held_tasks.add(task_id=task, fencing_token=token, started=started)
+        return pb.WorkRequest(hello=hello).SerializeToString()
+
+    def next_request(self, requests: _Requests) -> bytes:
+        """Waits until there is something to say. Called by gRPC's thread."""
+        with self.lock:
+            self.executor.on_sent()  # the message before
+            while not requests.ended:
+                now = time.monotonic()
+                if self._welcomed and self.core.wants_frame(now):
+                    frame = self.core.build_frame(now)
+                    self.executor.on_sending()
+                    self._plan(now)
+                    return frame
+                if self._goodbye:
+                    self._goodbye = False
+                    return pb.WorkRequest(goodbye=True).SerializeToString()
+                self._writer_waits = True
+                self._writer.wait()
+                self._writer_waits = False
+        raise StopIteration
+
+    def _on_response(self, response: pb.WorkResponse) -> None:
+        cancels: list[Cancel] = []
+        runs = [Run(delivery) for delivery in response.deliveries]
+        with self.lock:
+            now = time.monotonic()
+            if response.HasField("welcome"):
+                cancels += self._on_welcome(response.welcome, now)
+            for run in runs:
+                wanted, taken = self.core.on_delivery(run, now)
+                cancels += taken
+                if wanted:
+                    self.executor.queue.add(run, now)
+            if response.acknowledged_frame:
+                self.core.on_acknowledged(response.acknowledged_frame)
+            for refusal in response.refusals:
+                if refusal.reason == pb.Refusal.REASON_INVALID:
+                    _log.error("report refused task=%s problem=%r", refusal.task_id, refusal.message)
+                elif refusal.reason == pb.Refusal.REASON_STALE_LEASE:
+                    cancels += self.core.on_stale(refusal.task_id, refusal.fencing_token)
+            for task in response.cancelled_task_ids:
+                cancels += self.core.on_cancelled(task)
+            if response.drain and not self._asked_to_drain:
+                self._asked_to_drain = True
+                _log.info("asked to drain running=%d", self.core.running)
+                self._drain()
+            if runs:
+                self.executor.assign(now)
+            self.told(now)
+        self._cancel(cancels)
+
+    def _on_welcome(self, welcome: pb.Welcome, now: float) -> list[Cancel]:
+        self._id = welcome.session_id
+        limits = self.core.limits
+        limits.result = welcome.max_result_bytes or limits.result
+        limits.error_text = welcome.max_error_bytes or limits.error_text
+        limits.log_line = welcome.max_log_line_bytes or limits.log_line
+        limits.checkpoint = welcome.max_checkpoint_bytes or limits.checkpoint
+        if welcome.HasField("max_log_bytes"):
+            limits.log = welcome.max_log_bytes
+        lost = list(welcome.lost_task_ids)
+        # Others of them are finished: only their acknowledgement has not come.
+        count = sum(task in self.core.tasks for task in lost)
+        cancels = self.core.on_welcome(
+            welcome.resumed, to_timedelta(welcome.lease).total_seconds(), lost, list(welcome.cancelled_task_ids), now
+        )
+        self._welcomed = True
+        self._away_reason = ""
+        _log.info("connected broker=%s resumed=%s lost=%d", self._connection.endpoint, welcome.resumed, count)
+        return cancels
+
+    def _on_end(self, error: Error | None, forked: bool) -> float:
+        """The stream is over, `forked`: because a handler forks. Returns how long to wait before the next."""
+        cancels: list[Cancel] = []
+        with self.lock:
+            was_welcomed, self._welcomed = self._welcomed, False
+            if not was_welcomed and isinstance(error, _FOR_GOOD):
+                error.args = (f"the broker at {self._connection.endpoint} refuses this worker: {error.message}",)
+                _log.error("%s", error)  # nobody may be waiting for a worker in the background
+                self.refused = error
+            self.core.on_disconnected()
+            self.executor.on_disconnected()
+            if isinstance(error, NotFound) and self._id:
+                # What we hold was given to others. A new session begins with the next hello.
+                self._id = ""
+                cancels = self.core.on_session_lost()
+                _log.warning("session lost running=%d; beginning a new one", len(cancels))
+            pause = 0.0 if forked else self.core.next_pause(time.monotonic())
+            reason = str(error or "the broker ended the stream")
+            if not (forked or self._closing or self.refused) and reason != self._away_reason:  # once, not each time
+                self._away_reason = reason
+                _log.warning("disconnected broker=%s reason=%r; connecting again", self._connection.endpoint, reason)
+            self._changed.notify_all()
+        self._cancel(cancels)
+        return pause
+
+    def _cancel(self, cancels: list[Cancel]) -> None:
+        for run, reason in cancels:
+            self.executor.cancel(run, reason)
+
+    # What is due by time.
+
+    def told(self, now: float) -> None:
+        """With the lock: something has changed that there may be a message for, or a time to look at."""
+        if self._writer_waits and self._welcomed and self.core.wants_frame(now):
+            self._writer_waits = False
+            self._writer.notify()
+        self._plan(now)
+        if self.core.draining:
+            self._changed.notify_all()
+
+    def _plan(self, now: float) -> None:
+        moment = min(self.core.next_time(now), self.executor.queue.next_due(now))
+        if moment < self._wakes_at:
+            self._wakes_at = moment
+            _timer.call_at(moment, lambda: self._on_time(moment))
+
+    def _on_time(self, moment: float) -> None:
+        with self.lock:
+            if self._closing or moment != self._wakes_at:  # another look was planned since
+                return
+            now = time.monotonic()
+            self._wakes_at = float("inf")
+            cancels = self.core.on_time(now)
+            self.executor.assign(now)
+            self.told(now)
+        for run, _ in cancels:
+            _log.warning("attempt timed out task=%s; its handler keeps its slot until it returns", run.id)
+        self._cancel(cancels)
+
+    # The handlers' side.
+
+    def progress(self, run: Run, percent: float, text: str) -> None:
+        with self.lock:
+            self.core.on_progress(run, percent, text)
+            self.told(time.monotonic())
+
+    def log(self, run: Run, line: str) -> None:
+        with self.lock:
+            self.core.on_log(run, time.time(), line)
+            self.told(time.monotonic())
+
+    def checkpoint(self, run: Run, data: bytes) -> None:
+        if len(data) > self.core.limits.checkpoint:
+            raise InvalidArgument(
+                f"checkpoint: must be at most {self.core.limits.checkpoint:,} bytes (the broker's limits.checkpoint), has "
+                f"{len(data):,}; store it elsewhere and save where",
+                field="checkpoint",
+                limit="limits.checkpoint",
+            )
+        with self.lock:
+            self.core.on_checkpoint(run, data)
+            self.told(time.monotonic())
+
+    # The end.
+
+    def _drain(self) -> None:
+        self.core.drain()
+        self.executor.queue.clear()
+        self.told(time.monotonic())
+
+    def drain(self) -> None:
+        with self.lock:
+            self._drain()
+
+    def wait(self) -> bool:
+        """Until the worker ends. True: an operator has drained it. Raises if the broker refuses it for good."""
+        with self.lock:
+            self._wait_until(None, lambda: self._stopping or self.refused is not None or self._drained())
+            if self.refused is not None:
+                raise self.refused
+            return not self._stopping
+
+    def _drained(self) -> bool:
+        return self._asked_to_drain and self.core.idle
+
+    def _wait_until(self, timeout: float | None, true: Callable[[], bool]) -> bool:
+        limit = None if timeout is None else time.monotonic() + timeout
+        while not true():
+            left = None if limit is None else limit - time.monotonic()
+            if left is not None and left <= 0:
+                return False
+            self._changed.wait(left)
+        return True
+
+    def stop(self, grace: float) -> None:
+        """Finishes what runs, hands back what does not end in time, and says goodbye."""
+        core = self.core
+        with self.lock:
+            self._stopping = True
+            self._drain()
+            cancels: list[Cancel] = []
+            if not self._wait_until(grace, lambda: core.running == 0):
+                cancels = core.running_tasks()
+                _log.warning("drain grace is over running=%d; cancelling them", core.running)
+        self._cancel(cancels)
+        with self.lock:
+            if cancels:
+                self._wait_until(_AFTER_CANCEL, lambda: core.running == 0)
+                core.hand_back_running()
+                self.told(time.monotonic())
+            if not self._wait_until(_FLUSH, lambda: not core.unconfirmed or self.refused is not None):
+                # It may have taken them all the same.
+                _log.warning(
+                    "the broker did not confirm the last outcomes=%d; their tasks may run again", core.unconfirmed
+                )
+            self._closing = True
+            self._stop_connecting.set()
+            if self._welcomed:
+                self._goodbye = True
+                self._writer.notify_all()
+                self._wait_until(_GOODBYE, lambda: self._call is None)
+            if self._call is not None:
+                self._call.cancel()
+            self.executor.stop()
+        self._thread.join(5)
+        self._connection.close()

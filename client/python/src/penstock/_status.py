@@ -1,0 +1,84 @@
+"""Makes exceptions of what gRPC and the broker say about an error."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import Any
+
+import grpc
+
+from penstock import errors
+from penstock._proto import error_details_pb2 as details_pb
+
+_CLASSES: dict[int, type[errors.Error]] = {
+    1: errors.Cancelled,
+    3: errors.InvalidArgument,
+    4: errors.DeadlineExceeded,
+    5: errors.NotFound,
+    6: errors.AlreadyExists,
+    7: errors.PermissionDenied,
+    8: errors.ResourceExhausted,
+    9: errors.FailedPrecondition,
+    10: errors.Aborted,
+    11: errors.InvalidArgument,
+    12: errors.Unimplemented,
+    14: errors.Unavailable,
+    15: errors.DataLoss,
+    16: errors.Unauthenticated,
+}
+
+
+def make_error(code: int, message: str, details: Iterable[Any] = ()) -> errors.Error:
+    """`details` are google.protobuf.Any of any pool."""
+    field = limit = retry_after = None
+    for detail in details:
+        kind = detail.type_url.rpartition("/")[2]
+        if kind == "google.rpc.BadRequest":
+            violations = details_pb.BadRequest.FromString(detail.value).field_violations
+            if violations:
+                field = violations[0].field
+        elif kind == "google.rpc.ErrorInfo":
+            limit = details_pb.ErrorInfo.FromString(detail.value).metadata.get("limit")
+        elif kind == "google.rpc.RetryInfo":
+            delay = details_pb.RetryInfo.FromString(detail.value).retry_delay
+            retry_after = delay.seconds + delay.nanos / 1e9
+    made = _CLASSES.get(code, errors.Error)
+    return made(message, field=field, limit=limit, retry_after=retry_after)
+
+
+# What gRPC says of a message that it refuses itself.
+_TOO_LARGE = re.compile(r"larger than max \((\d+) vs\. (\d+)\)")
+
+
+def error_of(call: Any, endpoint: str) -> errors.Error:
+    """The error of a finished gRPC call, or of a grpc.RpcError, which is one."""
+    code: grpc.StatusCode = call.code()
+    message = call.details() or code.name.lower().replace("_", " ")
+    for key, value in call.trailing_metadata() or ():
+        if key == "grpc-status-details-bin":
+            status = details_pb.Status.FromString(value)
+            return make_error(code.value[0], message, status.details)
+    if code is grpc.StatusCode.DEADLINE_EXCEEDED:
+        message = f"no answer from the broker at {endpoint} in time"
+    if code is grpc.StatusCode.RESOURCE_EXHAUSTED and (sizes := _TOO_LARGE.search(message)):
+        size, most = (int(number) for number in sizes.groups())
+        return errors.InvalidArgument(
+            f"the call is a message of {size:,} bytes, and the broker takes at most {most:,} (its limits.message)",
+            limit="limits.message",
+        )
+    if code is grpc.StatusCode.UNAVAILABLE:
+        message = f"broker at {endpoint}: {_plain(message)}"
+    return make_error(code.value[0], message)
+
+
+def _plain(message: str) -> str:
+    """gRPC's words without what only its developers read."""
+    for start in ("failed to connect to all addresses; last error: ", "UNKNOWN: ", "UNAVAILABLE: "):
+        message = message.removeprefix(start)
+    return message
+
+
+def is_refused_for_now(error: errors.Error) -> bool:
+    """The broker is busy, has done nothing, and says when to come again."""
+    return isinstance(error, errors.ResourceExhausted) and error.retry_after is not None

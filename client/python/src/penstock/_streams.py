@@ -1,0 +1,94 @@
+"""What the broker streams, as an iterator that connects again when the broker was away."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterator
+from typing import Any, Generic, TypeVar
+
+import grpc
+
+from penstock import _backoff
+from penstock._connection import Connection
+from penstock._status import error_of
+from penstock.errors import Cancelled, Error, Unavailable
+
+T = TypeVar("T")
+
+
+class Stream(Generic[T]):
+    """Iterate over it, and close it when you have seen enough: it is a context manager too. Any thread may close it."""
+
+    def __init__(
+        self,
+        connection: Connection,
+        path: str,
+        request: bytes,
+        read: Callable[[bytes, bool], tuple[T, bool]],
+        fail_fast: bool,
+    ) -> None:
+        # Takes a message, and whether it is the first after the broker was away. Gives the value, and whether it is the last.
+        self._read = read
+        self._connection = connection
+        self._path = path
+        self._request = request
+        self._fail_fast = fail_fast
+        self._lock = threading.Lock()
+        self._closed = threading.Event()
+        self._call: Any = None
+        self._over = False
+        self._heard_before = False
+
+    def __iter__(self) -> Iterator[T]:
+        return self
+
+    def __next__(self) -> T:
+        failures = 0
+        while not self._over and not self._closed.is_set():
+            new = self._call is None
+            try:
+                message = next(self._open())
+            except StopIteration:  # the broker stops
+                error: Error = Unavailable("the broker ended the call")
+            except grpc.RpcError as failure:
+                error = error_of(failure, self._connection.endpoint)
+            except Cancelled as closed:
+                self._over = True
+                raise closed from None
+            except ValueError:  # the channel was closed in this moment, for a fork
+                self._connection.wait_for_fork()
+                self._call = None
+                continue
+            else:
+                value, self._over = self._read(message, new and self._heard_before)
+                self._heard_before = True
+                return value
+            self._call = None
+            if self._closed.is_set():
+                break
+            lost = isinstance(error, Unavailable) or error.code == "CANCELLED"
+            if not lost or (self._fail_fast and not self._heard_before):
+                self._over = True
+                raise error
+            failures += 1
+            self._closed.wait(_backoff.pause(failures))
+        raise StopIteration
+
+    def _open(self) -> Any:
+        with self._lock:
+            if self._call is None:
+                self._call = self._connection.method("unary_stream", self._path)(self._request)
+            return self._call
+
+    def close(self) -> None:
+        """Ends the iteration, also one that waits."""
+        self._closed.set()
+        with self._lock:
+            if self._call is not None:
+                self._call.cancel()
+
+    def __enter__(self) -> Stream[T]:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.close()

@@ -1,0 +1,59 @@
+"""One thread of the process that calls functions later. It sleeps for as long as nothing is due."""
+
+from __future__ import annotations
+
+import heapq
+import itertools
+import logging
+import os
+import threading
+import time
+from collections.abc import Callable
+
+_log = logging.getLogger("penstock")
+
+
+class Timer:
+    def __init__(self) -> None:
+        self._due = threading.Condition(threading.Lock())
+        self._calls: list[tuple[float, int, Callable[[], None]]] = []
+        self._order = itertools.count()
+        self._thread: threading.Thread | None = None
+
+    def call_at(self, moment: float, function: Callable[[], None]) -> None:
+        """`moment` is of time.monotonic. The function must not block."""
+        with self._due:
+            heapq.heappush(self._calls, (moment, next(self._order), function))
+            if self._thread is None:
+                self._thread = threading.Thread(target=self._run, name="penstock-timer", daemon=True)
+                self._thread.start()
+            elif self._calls[0][2] is function:
+                self._due.notify()
+
+    def _run(self) -> None:
+        while True:
+            with self._due:
+                while not self._calls or self._calls[0][0] > time.monotonic():
+                    self._due.wait(self._calls[0][0] - time.monotonic() if self._calls else None)
+                function = heapq.heappop(self._calls)[2]
+            try:
+                function()
+            except Exception:
+                _log.exception("a timed call of the library failed")
+            del function
+
+
+_timer = Timer()
+
+
+def call_at(moment: float, function: Callable[[], None]) -> None:
+    _timer.call_at(moment, function)
+
+
+def _after_fork() -> None:
+    global _timer
+    _timer = Timer()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)

@@ -1,0 +1,129 @@
+"""Waits for tasks to end, for any number of callers.
+
+A broker takes so many calls on a connection, and the next would wait for one of them to end, be it an enqueue. So waits
+that are many have connections of their own.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable
+from typing import Any
+
+from penstock import _models as models
+from penstock._calls import Call, Calls, Method
+from penstock._connection import Connection
+from penstock._convert import read
+from penstock._proto import task_service_pb2 as pb
+from penstock.errors import Error, TaskCancelled, TaskDead
+
+_WAIT = Method("TaskService/WaitTask", pb.WaitTaskResponse)
+# One call lasts at most this long; then it is made again.
+_PIECE = 600.0
+# What the broker has for its answer when the time is up.
+_ANSWER = 5.0
+_WAITS_PER_CONNECTION = 500
+
+
+class Waits:
+    def __init__(self, calls: Calls, connect: Callable[[], Connection]) -> None:
+        self._calls = [calls]
+        self._connect = connect
+        self._lock = threading.Lock()
+        self._counts = [0]
+
+    def _begin(self) -> int:
+        """The connection to wait on."""
+        with self._lock:
+            index = next(
+                (i for i, count in enumerate(self._counts) if count < _WAITS_PER_CONNECTION), len(self._counts)
+            )
+            if index == len(self._counts):
+                self._calls.append(Calls(self._connect(), fail_fast=self._calls[0].fail_fast))
+                self._counts.append(0)
+            self._counts[index] += 1
+            return index
+
+    def _end(self, index: int) -> None:
+        with self._lock:
+            self._counts[index] -= 1
+
+    def ask(self, task: str, deadline: float) -> models.TaskInfo:
+        """The task when it is finished or the deadline has passed."""
+        index = self._begin()
+        try:
+            while True:
+                request, until = _piece(task, deadline)
+                answer = self._calls[index].ask(_WAIT, request, until)
+                if answer.finished or time.monotonic() >= deadline:
+                    return read(models.TaskInfo, answer.task)
+        finally:
+            self._end(index)
+
+    def start(self, task: str, deadline: float, done: Callable[[Any], None]) -> Wait:
+        """The same for a callback, which may also get an Error."""
+        index = self._begin()
+
+        def ended(answer: Any) -> None:
+            self._end(index)
+            done(answer)
+
+        wait = Wait(self._calls[index], task, deadline, ended)
+        wait.send()
+        return wait
+
+    def close(self) -> None:
+        for calls in self._calls:
+            calls.connection.close()
+
+
+def _piece(task: str, deadline: float) -> tuple[bytes, float]:
+    """The next call of a wait, and its own deadline."""
+    now = time.monotonic()
+    seconds = min(max(deadline - now, 0.0), _PIECE)
+    request = pb.WaitTaskRequest(task_id=task)
+    request.timeout.seconds, request.timeout.nanos = int(seconds), int(seconds % 1 * 1e9)
+    return request.SerializeToString(), now + seconds + _ANSWER
+
+
+class Wait:
+    __slots__ = ("_call", "_calls", "_deadline", "_done", "_task")
+
+    def __init__(self, calls: Calls, task: str, deadline: float, done: Callable[[Any], None]) -> None:
+        self._calls = calls
+        self._task = task
+        self._deadline = deadline
+        self._done = done
+        self._call: Call | None = None
+
+    def send(self) -> None:
+        request, until = _piece(self._task, self._deadline)
+        self._call = self._calls.start(_WAIT, request, until, self._answered)
+
+    def _answered(self, answer: Any) -> None:
+        self._call = None
+        if isinstance(answer, Error):
+            self._done(answer)
+        elif answer.finished or time.monotonic() >= self._deadline:
+            self._done(read(models.TaskInfo, answer.task))
+        else:
+            self.send()
+
+    def cancel(self) -> None:
+        call = self._call
+        if call is not None:
+            call.cancel()
+
+
+def result_of(task: models.TaskInfo, wanted: Any) -> Any:
+    """What a caller gets who waited for the result of a finished task."""
+    if task.state == "completed":
+        return task.value(wanted)
+    if task.state == "dead":
+        error = task.error
+        why = (task.dead_reason or "dead").replace("_", " ")
+        said = f": {error.type}: {error.message}" if error is not None else ""
+        raise TaskDead(f"task {task.id} ({task.type}) is dead, {why}{said}", task)
+    reason = f": {task.cancel_reason}" if task.cancel_reason else ""
+    raise TaskCancelled(f"task {task.id} ({task.type}) was cancelled{reason}", task)

@@ -1,0 +1,75 @@
+"""How outcomes of tasks are written for the broker."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from penstock._convert import enum_number
+from penstock._options import varint
+from penstock._outcome import COOL_MAX, SNOOZE_MAX, Limits, Outcome, clean, clean_middle
+from penstock._proto import worker_service_pb2 as pb
+
+_ERROR_TYPE_MAX = 256
+_COOL: Any = pb.TaskOutcome.DESCRIPTOR.file.enum_types_by_name["CoolScope"]
+
+
+class OutcomeWriter:
+    """Writes a TaskOutcome as the field `outcomes` of WorkRequest. Not thread-safe: most have the same few fields, and
+    are written with one message that is kept for them."""
+
+    def __init__(self) -> None:
+        self._done = pb.TaskOutcome()
+        self._done.completed.SetInParent()
+        self._duration = self._done.run_duration
+
+    def write(self, task: str, token: int, outcome: Outcome, duration: float, limits: Limits) -> bytes:
+        """`duration`: of the run, in seconds. 0: it never began."""
+        if outcome.kind == "done" and not outcome.result and not outcome.tasks and 0 < duration < 1:
+            self._done.task_id = task
+            self._done.fencing_token = token
+            self._duration.nanos = int(duration * 1e9) or 1
+            data = self._done.SerializeToString()
+        else:
+            report = pb.TaskOutcome(task_id=task, fencing_token=token)
+            if duration > 0:
+                report.run_duration.seconds, report.run_duration.nanos = int(duration), int(duration % 1 * 1e9)
+            _fill(report, outcome, limits)
+            data = report.SerializeToString()
+        return b"\x2a" + varint(len(data)) + data
+
+
+def _fill(report: pb.TaskOutcome, outcome: Outcome, limits: Limits) -> None:
+    if outcome.kind == "done" and len(outcome.result) <= limits.result:
+        report.completed.result = outcome.result
+        report.completed.content_type = outcome.content_type if outcome.result else ""
+        for spec in outcome.tasks or ():
+            report.completed.enqueue.add().MergeFromString(spec)
+    elif outcome.kind == "done":
+        report.failed.error.type = "result too large"
+        report.failed.error.message = (
+            f"the result has {len(outcome.result):,} bytes; the broker takes {limits.result:,}: store it elsewhere and "
+            "return where"
+        )
+        report.failed.reject = True
+    elif outcome.kind in ("retry", "reject"):
+        error = report.failed.error
+        error.type = clean(outcome.error_type, _ERROR_TYPE_MAX)
+        error.message = clean_middle(outcome.message, limits.error_text)
+        error.detail = clean_middle(outcome.detail, max(limits.error_text - len(error.message.encode()), 0))
+        report.failed.reject = outcome.kind == "reject"
+        if outcome.delay is not None:
+            _set_delay(report.failed.retry_after, report.failed, outcome)
+    elif outcome.kind == "snooze":
+        _set_delay(report.snoozed.delay, report.snoozed, outcome)
+    elif outcome.kind == "release":
+        report.released.SetInParent()
+    else:
+        report.cancelled.SetInParent()
+
+
+def _set_delay(delay: Any, where: Any, outcome: Outcome) -> None:
+    seconds = min(max(outcome.delay or 0.0, 0.0), COOL_MAX if outcome.cool else SNOOZE_MAX)
+    delay.seconds, delay.nanos = int(seconds), int(seconds % 1 * 1e9)
+    delay.SetInParent()
+    if outcome.cool and seconds > 0:
+        where.cool = enum_number(_COOL, outcome.cool, "cool")

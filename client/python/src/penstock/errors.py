@@ -1,0 +1,156 @@
+"""What calls of Penstock raise. Every error is a `penstock.Error` and says by its class what to do about it.
+
+The classes are the status codes of docs/api.md, which has the rules for repeating a call.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from penstock._models import TaskInfo
+
+__all__ = [
+    "Aborted",
+    "AlreadyExists",
+    "Cancelled",
+    "DataLoss",
+    "DeadlineExceeded",
+    "Error",
+    "FailedPrecondition",
+    "InvalidArgument",
+    "NotFound",
+    "PayloadError",
+    "PermissionDenied",
+    "ResourceExhausted",
+    "TaskCancelled",
+    "TaskDead",
+    "Unauthenticated",
+    "Unavailable",
+    "Unimplemented",
+]
+
+
+class Error(Exception):
+    """Any error of Penstock."""
+
+    code: str = "UNKNOWN"
+
+    def __init__(
+        self,
+        message: str,
+        *,
+        field: str | None = None,
+        limit: str | None = None,
+        retry_after: float | None = None,
+    ) -> None:
+        super().__init__(message)
+        self.message = message
+        self.field = field
+        """The field of the request that is wrong, for instance `priority`."""
+        self.limit = limit
+        """The broker's option that sets the limit that was reached, for instance `limits.payload`."""
+        self.retry_after = retry_after
+        """After so many seconds the broker wants the call repeated."""
+
+
+class InvalidArgument(Error, ValueError):
+    """A value is wrong; `field` names it. The same call will fail again."""
+
+    code = "INVALID_ARGUMENT"
+
+
+class PayloadError(InvalidArgument, TypeError):
+    """A payload or result cannot be written or read; `field` is the place in it, for instance `payload.items[2].price`."""
+
+
+class NotFound(Error, LookupError):
+    """There is no such task, queue, schedule, throttle or job, or no longer."""
+
+    code = "NOT_FOUND"
+
+
+class AlreadyExists(Error):
+    """There is one of that name or unique key."""
+
+    code = "ALREADY_EXISTS"
+
+
+class FailedPrecondition(Error):
+    """The task, queue or schedule is in a state in which this cannot be done."""
+
+    code = "FAILED_PRECONDITION"
+
+
+class Aborted(Error):
+    """Somebody else has changed the task meanwhile: look at it again."""
+
+    code = "ABORTED"
+
+
+class ResourceExhausted(Error):
+    """A limit is reached; `limit` names it. With `retry_after` it passes, otherwise the same call will fail again."""
+
+    code = "RESOURCE_EXHAUSTED"
+
+
+class Unavailable(Error, ConnectionError):
+    """The broker cannot be reached, or is starting or stopping."""
+
+    code = "UNAVAILABLE"
+
+
+class DeadlineExceeded(Error, TimeoutError):
+    """The time of the call is up. What it was to change may have been changed or not."""
+
+    code = "DEADLINE_EXCEEDED"
+
+
+class PermissionDenied(Error):
+    """The broker does not let this client do that."""
+
+    code = "PERMISSION_DENIED"
+
+
+class Unauthenticated(Error):
+    """The broker wants a client certificate that it knows."""
+
+    code = "UNAUTHENTICATED"
+
+
+class Unimplemented(Error):
+    """The broker does not know the call: it is older than this library."""
+
+    code = "UNIMPLEMENTED"
+
+
+class DataLoss(Error):
+    """The broker cannot read a stored record."""
+
+    code = "DATA_LOSS"
+
+
+class Cancelled(Error):
+    """The client was closed while the call was under way."""
+
+    code = "CANCELLED"
+
+
+class TaskDead(Error):
+    """The task that was waited for is dead. `task` has its attempts and errors."""
+
+    code = "ABORTED"
+
+    def __init__(self, message: str, task: TaskInfo) -> None:
+        super().__init__(message)
+        self.task = task
+
+
+class TaskCancelled(Error):
+    """The task that was waited for was cancelled."""
+
+    code = "CANCELLED"
+
+    def __init__(self, message: str, task: TaskInfo) -> None:
+        super().__init__(message)
+        self.task = task

@@ -1,0 +1,22 @@
+"""Fixtures of several tests. Tests connect to nothing but what they have set up themselves."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterator
+
+import pytest
+
+
+@pytest.fixture
+def refusing_endpoint() -> Iterator[str]:
+    """A port of this test's own that refuses connections: it is bound, and nobody listens."""
+    with socket.socket() as held:
+        held.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{held.getsockname()[1]}"
+
+
+@pytest.fixture(autouse=True)
+def _no_default_endpoint(refusing_endpoint: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A client without an endpoint must not find a broker of somebody else on the default port."""
+    monkeypatch.setenv("PENSTOCK_ENDPOINT", refusing_endpoint)

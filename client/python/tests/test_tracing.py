@@ -1,0 +1,62 @@
+"""Trace context travels from the enqueue to the handler."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from penstock import Client, NewTask, Reject, Worker
+from penstock.testing import TestBroker
+
+pytest.importorskip("opentelemetry.sdk")
+
+from opentelemetry import trace
+from opentelemetry.sdk.trace import TracerProvider
+from opentelemetry.sdk.trace.export import SimpleSpanProcessor
+from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+
+
+@pytest.fixture(scope="module")
+def provider() -> InMemorySpanExporter:
+    exporter = InMemorySpanExporter()
+    provider = TracerProvider()
+    provider.add_span_processor(SimpleSpanProcessor(exporter))
+    trace.set_tracer_provider(provider)
+    return exporter
+
+
+def test_a_handler_continues_the_trace_of_the_enqueue(
+    penstock_broker: TestBroker, provider: InMemorySpanExporter
+) -> None:
+    provider.clear()
+    worker = Worker(queues=["mail"])
+    traces: list[int] = []
+
+    def note() -> None:
+        traces.append(trace.get_current_span().get_span_context().trace_id)
+
+    @worker.task("plain")
+    def plain() -> None:
+        note()
+        raise Reject("no")
+
+    @worker.task("coroutine")
+    async def coroutine() -> None:
+        await asyncio.sleep(0)
+        note()
+
+    with worker, Client() as client, trace.get_tracer("test").start_as_current_span("request") as request:
+        tasks = [plain.enqueue(), coroutine.enqueue(), *client.enqueue_many([NewTask("mail", "coroutine", {})])]
+        for task in tasks:
+            client.wait_task(task)
+    assert traces == [request.get_span_context().trace_id] * 3
+    spans = provider.get_finished_spans()
+    enqueue = next(span for span in spans if span.name == "enqueue mail")
+    process = next(
+        span for span in spans if span.name == "process mail" and span.attributes["messaging.message.id"] == tasks[0]
+    )
+    assert process.parent is not None
+    assert process.parent.span_id == enqueue.context.span_id
+    assert (enqueue.kind, process.kind) == (trace.SpanKind.PRODUCER, trace.SpanKind.CONSUMER)
+    assert (process.attributes or {})["error.type"] == "Reject"

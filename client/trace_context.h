@@ -1,0 +1,65 @@
+#ifndef PENSTOCK_CLIENT_TRACE_CONTEXT_H_
+#define PENSTOCK_CLIENT_TRACE_CONTEXT_H_
+
+// Which trace an enqueue belongs to, in the words of W3C Trace Context. It travels as the task's headers traceparent
+// and tracestate, unless the task has a traceparent of its own. Inside a handler that is the trace of its task, without
+// anybody's doing.
+
+#include <functional>
+#include <string>
+
+namespace penstock {
+
+struct TraceContext {
+  std::string traceparent = {};  // "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"; empty: no trace
+  std::string tracestate = {};
+};
+
+// For programs that use a tracing library: `current` tells the context of the thread that calls it. Every enqueue asks
+// it first; when it answers none, or something that is no traceparent, the TraceScope counts. Null ends that. Any
+// thread.
+//
+//   penstock::SetTraceSource([] {
+//     const auto span = opentelemetry::trace::Tracer::GetCurrentSpan()->GetContext();
+//     return penstock::TraceContext{ToTraceparent(span), span.trace_state()->ToHeader()};
+//   });
+void SetTraceSource(std::function<TraceContext()> current);
+
+// Enqueues of this thread belong to `trace` until the scope ends; scopes may stand in one another. Handlers have one;
+// a thread that a handler starts needs one of its own: TraceScope scope(CurrentTrace()), asked before it starts.
+class TraceScope {
+ public:
+  explicit TraceScope(TraceContext trace);
+  ~TraceScope();
+  TraceScope(const TraceScope&) = delete;
+  TraceScope& operator=(const TraceScope&) = delete;
+
+ private:
+  const TraceContext trace_;
+  const TraceContext* const outer_;
+};
+
+// What an enqueue of this thread would take along.
+TraceContext CurrentTrace();
+
+// Adds a trace to the headers of a task that has none: a std::map, or a message's field.
+template <class Headers>
+void AddTrace(const TraceContext& trace, Headers* headers) {
+  if (trace.traceparent.empty() || headers->contains("traceparent")) return;
+  (*headers)["traceparent"] = trace.traceparent;
+  if (!trace.tracestate.empty()) (*headers)["tracestate"] = trace.tracestate;
+}
+
+// The trace that a task's headers name. Empty also when what they say is no traceparent: tracing fails no enqueue.
+TraceContext ToTraceContext(std::string traceparent, std::string tracestate);
+template <class Headers>
+TraceContext TraceOf(const Headers& headers) {
+  const auto traceparent = headers.find("traceparent");
+  if (traceparent == headers.end()) return {};
+  const auto tracestate = headers.find("tracestate");
+  return ToTraceContext(traceparent->second, tracestate == headers.end() ? std::string() : tracestate->second);
+}
+
+}  // namespace penstock
+
+#endif  // PENSTOCK_CLIENT_TRACE_CONTEXT_H_

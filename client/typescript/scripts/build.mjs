@@ -1,0 +1,74 @@
+// Builds dist/: one file in CommonJS, which `import` gets through small modules, so that a process has one copy of the
+// library however it is loaded; and the same as a module, for bundlers, which take that in all cases.
+import { execFileSync } from 'node:child_process';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { build } from 'esbuild';
+import { bundleSession, generate } from './generate.mjs';
+
+const root = join(dirname(fileURLToPath(import.meta.url)), '..');
+const dist = join(root, 'dist');
+const entries = { index: /^(?!TestBroker$)/, testing: /^TestBroker$/ };
+
+/** Penstock's version, which the whole project has from one place. */
+export function readVersion() {
+  const text = readFileSync(join(root, '../../CMakeLists.txt'), 'utf8');
+  const version = /project\(Penstock VERSION ([\d.]+)/.exec(text)?.[1];
+  if (version === undefined) throw new Error('CMakeLists.txt names no version of Penstock');
+  return version;
+}
+
+/** Deletes the declarations that no entry refers to: those of what is generated, for instance. */
+function pruneDeclarations() {
+  const needed = new Set(Object.keys(entries).map((entry) => join(dist, `${entry}.d.ts`)));
+  for (const file of needed) {
+    for (const [, path] of readFileSync(file, 'utf8').matchAll(/(?:from|import\()\s*'(\.[^']*)'/g)) {
+      needed.add(join(dirname(file), `${path}.d.ts`));
+    }
+  }
+  for (const file of readdirSync(dist, { recursive: true, withFileTypes: true })) {
+    const path = join(file.parentPath, file.name);
+    if (file.isFile() && !needed.has(path)) rmSync(path);
+  }
+  const generated = [...needed].filter((file) => file.includes('/gen/'));
+  if (generated.length > 0) throw new Error(`the public types refer to ${generated.join(', ')}`);
+}
+
+export async function buildLibrary() {
+  generate();
+  await bundleSession();
+  rmSync(dist, { recursive: true, force: true });
+  const tsc = join(root, 'node_modules/typescript-7/bin/tsc');
+  execFileSync(process.execPath, [tsc, '-p', join(root, 'tsconfig.build.json')], { stdio: 'inherit' });
+  pruneDeclarations();
+  for (const [format, file] of [
+    ['cjs', 'library.js'],
+    ['esm', 'library.mjs'],
+  ]) {
+    await build({
+      entryPoints: [join(root, 'src/library.ts')],
+      outfile: join(dist, file),
+      bundle: true,
+      platform: 'node',
+      target: 'node20',
+      format,
+      define: { PENSTOCK_VERSION: JSON.stringify(readVersion()) },
+      logLevel: 'warning',
+    });
+  }
+  const names = Object.keys(createRequire(import.meta.url)(join(dist, 'library.js')));
+  for (const [entry, mine] of Object.entries(entries)) {
+    const own = names.filter((name) => mine.test(name)).join(', ');
+    writeFileSync(
+      join(dist, `${entry}.js`),
+      `const { ${own} } = require('./library.js');\nmodule.exports = { ${own} };\n`,
+    );
+    writeFileSync(join(dist, `${entry}.mjs`), `export { ${own} } from './library.js';\n`);
+    writeFileSync(join(dist, `${entry}.bundler.mjs`), `export { ${own} } from './library.mjs';\n`);
+    writeFileSync(join(dist, `${entry}.d.mts`), `export * from './${entry}.js';\n`);
+  }
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url)) await buildLibrary();

@@ -1,0 +1,33 @@
+// Makes build/penstock-queue-VERSION.tgz, which `npm install` takes.
+import { execFileSync } from 'node:child_process';
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { buildLibrary, readVersion } from './build.mjs';
+
+const root = join(dirname(fileURLToPath(import.meta.url)), '..');
+const folder = join(root, 'build/package');
+
+await buildLibrary();
+rmSync(folder, { recursive: true, force: true });
+mkdirSync(folder, { recursive: true });
+const {
+  name,
+  description,
+  license,
+  type,
+  engines,
+  main,
+  types,
+  exports,
+  files,
+  peerDependencies,
+  peerDependenciesMeta,
+} = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+const made = { name, version: readVersion(), description, license, type, engines, main, types, exports, files };
+const text = JSON.stringify({ ...made, peerDependencies, peerDependenciesMeta }, null, 2);
+writeFileSync(join(folder, 'package.json'), `${text}\n`);
+cpSync(join(root, 'dist'), join(folder, 'dist'), { recursive: true });
+cpSync(join(root, 'README.md'), join(folder, 'README.md'));
+cpSync(join(root, '../../LICENSE'), join(folder, 'LICENSE'));
+execFileSync('npm', ['pack', '--silent', '--pack-destination', join(root, 'build')], { cwd: folder, stdio: 'inherit' });

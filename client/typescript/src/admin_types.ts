@@ -1,0 +1,230 @@
+// Queues, schedules, throttles and bulk jobs as people see them. Names, defaults and limits are those of
+// `proto/penstock/v1`. Durations are milliseconds in answers.
+import type { Moment, Span } from './span';
+import type { DeadReason, RetryPolicy, TaskFilter, TaskOptions, TaskSpec, TaskState, TimeEstimate } from './task_types';
+
+export type { DeadReason };
+
+/** What a queue does where its tasks say nothing else, and when it is full. What is left out stays, or has its default. */
+export interface QueueSettings {
+  /** `relaxed`: an enqueue is acknowledged before it is on disk. */
+  durability?: 'sync' | 'relaxed' | undefined;
+  retryPolicy?: RetryPolicy | undefined;
+  /** How long completed and cancelled tasks are kept. */
+  resultRetention?: Span | undefined;
+  deadRetention?: Span | undefined;
+  cancelledRetention?: Span | undefined;
+  runTimeout?: Span | undefined;
+  /** What becomes of a FIFO key when the task that holds it dies. */
+  deadKeyPolicy?: 'release' | 'block' | undefined;
+  /** What groups get of the queue's worker time, in proportion. */
+  groupWeights?: Record<string, number> | undefined;
+  /** How many tasks may wait; 0: no limit. */
+  maxWaiting?: number | undefined;
+  maxWaitingBytes?: number | undefined;
+  overflowPolicy?: 'reject' | 'drop_oldest' | undefined;
+  /** Whether finished tasks keep their input. */
+  keepInput?: boolean | undefined;
+}
+
+/** A part of a queue: tasks of a type, a group or a FIFO key. */
+export interface QueuePart {
+  type?: string | undefined;
+  group?: string | undefined;
+  key?: string | undefined;
+}
+
+export interface QueuePause extends QueuePart {
+  /** When it ends by itself. */
+  endTime?: Date | undefined;
+  /** A handler asked for it. */
+  cooled: boolean;
+}
+
+export interface QueueStats {
+  scheduled: number;
+  available: number;
+  running: number;
+  retryable: number;
+  dead: number;
+  enqueuedTotal: number;
+  completedTotal: number;
+  failedTotal: number;
+  cancelledTotal: number;
+  deadTotal: number;
+  /** Age of the task that has been available for longest. */
+  oldestAge?: number | undefined;
+  /** Tasks a second, averaged over about 10 s. */
+  enqueueRate: number;
+  finishRate: number;
+  /** Types with waiting tasks that no connected worker handles. */
+  unhandledTypes: string[];
+  waitingBytes: number;
+  drainedIn?: TimeEstimate | undefined;
+}
+
+export interface Queue {
+  name: string;
+  /** Those in force. */
+  settings?: QueueSettings | undefined;
+  paused: boolean;
+  draining: boolean;
+  createTime?: Date | undefined;
+  stats?: QueueStats | undefined;
+  pauses: QueuePause[];
+}
+
+/** A FIFO key that a task holds. */
+export interface HeldKey {
+  key: string;
+  taskId: string;
+  state?: TaskState | undefined;
+  runTime?: Date | undefined;
+  /** Tasks behind it. */
+  waiting: number;
+  drainedIn?: TimeEstimate | undefined;
+  pause?: QueuePause | undefined;
+}
+
+/** When a schedule makes a task: by `cron`, or every `interval`. */
+export interface ScheduleTimes {
+  /** Five fields, or six with the second before them; or `@hourly`, `@daily`, `@weekly`, `@monthly`, `@yearly`. */
+  cron?: string | undefined;
+  interval?: Span | undefined;
+  /** Of the cron fields, for instance `Europe/Berlin`. Default UTC. */
+  timeZone?: string | undefined;
+  startTime?: Moment | undefined;
+  endTime?: Moment | undefined;
+}
+
+/** The task of a schedule. */
+export interface ScheduledTask extends Omit<TaskOptions, 'delay' | 'runTime' | 'expireTime'> {
+  queue: string;
+  type: string;
+  payload?: unknown;
+}
+
+export interface ScheduleChange {
+  times?: ScheduleTimes | undefined;
+  /** What each tick enqueues. */
+  task?: ScheduledTask | undefined;
+  /** A task that was not started this long after it was made is dead. */
+  startWithin?: Span | undefined;
+  /** What becomes of ticks that came while the broker was away. */
+  catchUp?: 'none' | 'one' | 'all' | undefined;
+  /** What becomes of a tick while the last task is not finished. */
+  overlap?: 'allow' | 'skip' | 'cancel_previous' | undefined;
+  note?: string | undefined;
+}
+
+export interface NewSchedule extends ScheduleChange {
+  times: ScheduleTimes;
+  task: ScheduledTask;
+  /** It begins paused. */
+  paused?: boolean | undefined;
+}
+
+export interface Schedule {
+  name: string;
+  times?: ScheduleTimes | undefined;
+  task?: TaskSpec | undefined;
+  startWithin?: number | undefined;
+  catchUp?: 'none' | 'one' | 'all' | undefined;
+  overlap?: 'allow' | 'skip' | 'cancel_previous' | undefined;
+  note: string;
+  paused: boolean;
+  createTime?: Date | undefined;
+  updateTime?: Date | undefined;
+  /** The next ticks. */
+  nextTimes: Date[];
+  lastTickTime?: Date | undefined;
+  lastTaskId: string;
+  firedTotal: number;
+  skippedTotal: number;
+  missedTotal: number;
+  failedTotal: number;
+  /** Why the last tick made no task. */
+  error: string;
+  errorTime?: Date | undefined;
+}
+
+export interface ThrottleRate {
+  tasks: number;
+  period?: Span | undefined;
+  /** Tasks that may start at once after a rest. Default: as `tasks`. */
+  burst?: number | undefined;
+}
+
+export interface NewThrottle {
+  /** Whose tasks it counts. Default: all. */
+  queues?: readonly string[] | undefined;
+  types?: readonly string[] | undefined;
+  groups?: readonly string[] | undefined;
+  keys?: readonly string[] | undefined;
+  /** What it counts apart. */
+  per?: 'all' | 'queue' | 'type' | 'group' | 'key' | undefined;
+  /** Tasks that run at once. */
+  maxRunning?: number | undefined;
+  /** Tasks that start in a time. */
+  rate?: ThrottleRate | undefined;
+  note?: string | undefined;
+}
+
+/** What is left out stays; `null` takes a limit or a restriction away. */
+export type ThrottleChange = {
+  [Name in keyof NewThrottle]: Name extends 'per' | 'note' ? NewThrottle[Name] : NewThrottle[Name] | null;
+};
+
+export interface Throttle {
+  name: string;
+  queues: string[];
+  types: string[];
+  groups: string[];
+  keys: string[];
+  per?: 'all' | 'queue' | 'type' | 'group' | 'key' | undefined;
+  maxRunning?: number | undefined;
+  rate?: ThrottleRate | undefined;
+  note: string;
+  createTime?: Date | undefined;
+  updateTime?: Date | undefined;
+  running: number;
+  waitingMeters: number;
+  meters: ThrottleMeter[];
+  moreMeters: boolean;
+}
+
+export interface ThrottleMeter {
+  scope: string;
+  running: number;
+  available: number;
+  state?: 'open' | 'full' | 'rate' | 'cooled' | undefined;
+  openTime?: Date | undefined;
+  waiting: number;
+}
+
+export interface BulkJobSpec {
+  action: 'cancel' | 'retry' | 'delete' | 'rerun';
+  filter: TaskFilter;
+  /** Tasks a second at most. */
+  rate?: number | undefined;
+  /** It is done when so many tasks have fitted. */
+  limit?: number | undefined;
+  /** Kept with the tasks that it cancels. */
+  reason?: string | undefined;
+  /** Only count what fits. */
+  dryRun?: boolean | undefined;
+}
+
+export interface BulkJob {
+  id: string;
+  spec: BulkJobSpec;
+  state: 'running' | 'done' | 'stopped' | 'failed';
+  createTime?: Date | undefined;
+  endTime?: Date | undefined;
+  /** Tasks that it has looked at, that fitted, that were changed, and that could not be. */
+  seen: number;
+  matched: number;
+  changed: number;
+  skipped: number;
+  error: string;
+}

@@ -1,0 +1,298 @@
+// What an EnqueueStream carries and when: pure logic, with time as an argument.
+//
+// Calls that were made while a frame was under way go together in the next one. A frame keeps its number until it is
+// answered: after a cut it is sent again, and the broker, which remembers numbers for 10 minutes, answers with the same
+// tasks. A frame is stored as a whole or not at all; when one of several calls is refused, each is sent again alone.
+import { invalidField, PenstockError } from './errors';
+import type { EnqueueResult, EnqueueStreamResponse } from './gen/messages';
+import { messageWriter, sealMessage } from './rpc/channel';
+import { backoff, RetryBudget, type Bounds } from './rpc/pause';
+import { statusError } from './rpc/status';
+import type { Writer } from './wire';
+
+/** A frame is closed at this size; a larger call travels alone. */
+const frameBytes = 1 << 20;
+const frameTasks = 1000;
+/** With so many frames under way a small one waits for an answer: a message costs far more than a task in it. */
+const framesUnderWay = 3;
+const smallFrameTasks = 64;
+const smallFrameBytes = 64 << 10;
+/** The broker remembers a frame for 10 minutes. After this time it is not sent again. */
+const sendAgain = 9 * 60_000;
+const tasksTag = 26; // EnqueueStreamRequest.tasks
+
+/** Results of a call's tasks are those from `first` on. */
+export type Done = (error: PenstockError | undefined, results: readonly EnqueueResult[], first: number) => void;
+
+export interface Call {
+  tasks: number;
+  start: number;
+  end: number;
+  deadline: number;
+  /** Undefined: answered, or nobody waits any more. */
+  done: Done | undefined;
+}
+
+export interface Frame {
+  number: number;
+  writer: Writer;
+  calls: Call[];
+  tasks: number;
+  /** The earliest deadline of its calls. */
+  due: number;
+  /** The broker asked for patience until then. */
+  notBefore: number;
+  /** The first time that may have brought it to the broker. */
+  firstSent: number;
+  /** The broker's last answer, if that was to come again, and how often it was in a row. */
+  refusal: PenstockError | undefined;
+  refusals: number;
+}
+
+export interface FrameOptions {
+  producerId: Buffer;
+  failFast: boolean;
+  reconnect: Bounds;
+}
+
+export class EnqueueFrames {
+  /** Bytes of calls that are not answered. */
+  bytes = 0;
+  private nextNumber = 1;
+  private filling: Frame | undefined;
+  private waiting: Frame[] = [];
+  private readonly inFlight = new Map<number, Frame>();
+  private readonly budget = new RetryBudget();
+  /** The largest message that the broker takes, once it has refused one. */
+  private messageMax = Infinity;
+  private sizeHint = 1024;
+
+  constructor(private readonly options: FrameOptions) {}
+
+  get idle(): boolean {
+    return this.filling === undefined && this.waiting.length === 0 && this.inFlight.size === 0;
+  }
+
+  /** Adds a call, whose tasks `encode` writes one by one. What that throws, this throws, and nothing was added. */
+  add(tasks: number, encode: (w: Writer, index: number) => void, deadline: number, done: Done): Call {
+    const frame = (this.filling ??= this.newFrame());
+    const { writer } = frame;
+    const start = writer.pos;
+    try {
+      for (let i = 0; i < tasks; i++) {
+        writer.tag(tasksTag);
+        const at = writer.begin();
+        encode(writer, i);
+        writer.end(at);
+      }
+      if (writer.pos - start > this.messageMax) throw tooLarge(tasks, writer.pos - start, this.messageMax);
+    } catch (error) {
+      writer.pos = start;
+      if (frame.calls.length === 0) this.filling = undefined;
+      throw error;
+    }
+    const call: Call = { tasks, start, end: writer.pos, deadline, done };
+    this.bytes += call.end - call.start;
+    this.budget.onCall();
+    const full = writer.pos > Math.min(frameBytes, this.messageMax - 64) || frame.tasks + tasks > frameTasks;
+    if (full && frame.calls.length > 0) {
+      const bytes = Buffer.from(writer.buffer.subarray(start, call.end));
+      writer.pos = start;
+      this.seal();
+      this.append(bytes, call);
+    } else {
+      frame.calls.push(call);
+      frame.tasks += tasks;
+      frame.due = Math.min(frame.due, deadline);
+    }
+    return call;
+  }
+
+  /** The frame to send now, as a message; it is under way then. */
+  next(now: number): Buffer | undefined {
+    let frame = this.waiting.find(
+      (one) => one.notBefore <= now && now < one.firstSent + sendAgain && (one.refusals === 0 || this.budget.take(now)),
+    );
+    if (frame !== undefined) {
+      this.waiting.splice(this.waiting.indexOf(frame), 1);
+    } else {
+      if (this.filling === undefined || this.mayGrow(this.filling)) return undefined;
+      this.seal();
+      frame = this.waiting.pop()!;
+    }
+    frame.firstSent = Math.min(frame.firstSent, now);
+    this.inFlight.set(frame.number, frame);
+    return frame.writer.written();
+  }
+
+  onAnswer(response: EnqueueStreamResponse, now: number): void {
+    const frame = this.inFlight.get(response.frameNumber);
+    if (frame === undefined) return;
+    this.inFlight.delete(frame.number);
+    if (response.errorCode === 0) {
+      if (frame.refusals > 0) this.budget.onTaken();
+      let first = 0;
+      for (const call of frame.calls) {
+        this.settle(call, undefined, response.results, first);
+        first += call.tasks;
+      }
+      return;
+    }
+    const error = statusError(response.errorCode, response.errorMessage, response.errorDetails);
+    const busy = error.code === 'RESOURCE_EXHAUSTED' && response.retryDelay !== undefined;
+    if (error.code !== 'UNAVAILABLE' && !busy) return this.refuseOrSplit(frame, error);
+    // The broker has nothing to remember of one that it was too busy for.
+    if (busy && frame.refusal?.code !== 'UNAVAILABLE') frame.firstSent = Infinity;
+    frame.refusal = error;
+    frame.notBefore = now + (response.retryDelay ?? 0) + backoff(this.options.reconnect, ++frame.refusals);
+    this.putBack([frame]);
+    this.onTime(now, error);
+  }
+
+  /** The stream ended: what was under way is sent again on the next one. */
+  onCut(error: PenstockError, now: number): void {
+    const frames = [...this.inFlight.values()];
+    this.inFlight.clear();
+    // "Received message larger than max (5242932 vs. 4194304)"
+    const max = error.code === 'RESOURCE_EXHAUSTED' ? /larger than max \(\d+ vs\. (\d+)\)/.exec(error.message) : null;
+    this.messageMax = max === null ? Infinity : Number(max[1]);
+    const [tooLong, others] = [
+      frames.filter((frame) => frame.writer.pos - 5 > this.messageMax),
+      frames.filter((frame) => frame.writer.pos - 5 <= this.messageMax),
+    ];
+    for (const frame of tooLong) {
+      this.refuseOrSplit(frame, tooLarge(frame.tasks, frame.writer.pos, this.messageMax));
+    }
+    this.putBack(others);
+    if (this.options.failFast && tooLong.length === 0) this.failAll(unknown('UNAVAILABLE', error.message));
+    else this.onTime(now, error);
+  }
+
+  /** Fails calls whose time is up, and those whose frame would come too late. `why` is what keeps them waiting. */
+  onTime(now: number, why?: PenstockError): void {
+    const overdue = (frame: Frame, sent: boolean): boolean => {
+      const tooOld = !sent && now >= frame.firstSent + sendAgain;
+      const refused = sent ? undefined : frame.refusal;
+      if (now < frame.due && !tooOld && refused === undefined) return false;
+      const maybeStored = frame.firstSent !== Infinity;
+      frame.due = Infinity;
+      for (const call of frame.calls) {
+        if (call.done === undefined) continue;
+        const inVain = refused !== undefined && (this.options.failFast || call.deadline <= frame.notBefore);
+        if (call.deadline > now && !inVain && !tooOld) {
+          frame.due = Math.min(frame.due, call.deadline);
+          continue;
+        }
+        const text = refused?.message ?? why?.message ?? 'no answer from the broker in time';
+        if (refused !== undefined && (this.options.failFast || !maybeStored)) this.settle(call, refused);
+        else if (maybeStored) this.settle(call, unknown('DEADLINE_EXCEEDED', text));
+        else this.settle(call, new PenstockError('DEADLINE_EXCEEDED', `${text}; nothing was sent`));
+      }
+      if (sent || frame.calls.some((call) => call.done !== undefined)) return false;
+      for (const call of frame.calls) this.settle(call, undefined);
+      return true;
+    };
+    for (const frame of this.inFlight.values()) overdue(frame, true);
+    // A frame that nobody waits for any more is not sent again.
+    if (this.waiting.length > 0) this.waiting = this.waiting.filter((frame) => !overdue(frame, false));
+    if (this.filling !== undefined && overdue(this.filling, false)) this.filling = undefined;
+  }
+
+  failAll(error: PenstockError): void {
+    const frames = [...this.inFlight.values(), ...this.waiting, ...(this.filling ? [this.filling] : [])];
+    this.inFlight.clear();
+    this.waiting = [];
+    this.filling = undefined;
+    for (const frame of frames) for (const call of frame.calls) this.settle(call, error);
+  }
+
+  private settle(
+    call: Call,
+    error: PenstockError | undefined,
+    results: readonly EnqueueResult[] = [],
+    first = 0,
+  ): void {
+    const { done } = call;
+    if (call.start < 0) return;
+    this.bytes -= call.end - call.start;
+    call.start = -1;
+    call.done = undefined;
+    done?.(error, results, first);
+  }
+
+  private newFrame(): Frame {
+    const writer = messageWriter(this.sizeHint);
+    return {
+      number: 0,
+      writer,
+      calls: [],
+      tasks: 0,
+      due: Infinity,
+      notBefore: -Infinity,
+      firstSent: Infinity,
+      refusal: undefined,
+      refusals: 0,
+    };
+  }
+
+  private mayGrow(frame: Frame): boolean {
+    return this.inFlight.size >= framesUnderWay && frame.tasks < smallFrameTasks && frame.writer.pos < smallFrameBytes;
+  }
+
+  private seal(): void {
+    const frame = this.filling!;
+    this.filling = undefined;
+    const { writer } = frame;
+    this.sizeHint = Math.min(Math.max(writer.pos * 1.25, 1024), frameBytes * 1.25) | 0;
+    frame.number = this.nextNumber++;
+    writer.tag(10);
+    writer.raw(this.options.producerId);
+    writer.tag(16);
+    writer.long(frame.number, 'frameNumber');
+    sealMessage(writer);
+    this.waiting.push(frame);
+  }
+
+  private append(bytes: Uint8Array, call: Call): void {
+    const frame = (this.filling ??= this.newFrame());
+    const start = frame.writer.pos;
+    frame.writer.need(bytes.length);
+    frame.writer.buffer.set(bytes, start);
+    frame.writer.pos += bytes.length;
+    call.start = start;
+    call.end = frame.writer.pos;
+    frame.calls.push(call);
+    frame.tasks += call.tasks;
+    frame.due = Math.min(frame.due, call.deadline);
+  }
+
+  /** Nothing of it was stored, and only some of its calls are to blame. */
+  private refuseOrSplit(frame: Frame, error: PenstockError): void {
+    if (frame.calls.length === 1) return this.settle(frame.calls[0]!, error);
+    if (this.filling !== undefined) this.seal();
+    for (const call of frame.calls) {
+      if (call.done === undefined) {
+        this.settle(call, error);
+        continue;
+      }
+      this.append(frame.writer.buffer.subarray(call.start, call.end), call);
+      this.seal();
+    }
+  }
+
+  private putBack(frames: readonly Frame[]): void {
+    this.waiting = [...this.waiting, ...frames].sort((a, b) => a.number - b.number);
+  }
+}
+
+function unknown(code: 'DEADLINE_EXCEEDED' | 'UNAVAILABLE', why: string): PenstockError {
+  return new PenstockError(code, `${why}; the outcome is unknown`);
+}
+
+function tooLarge(tasks: number, bytes: number, max: number): PenstockError {
+  return invalidField(
+    tasks === 1 ? 'payload' : 'tasks',
+    `the call is a message of ${bytes} bytes, and the broker takes at most ${max}: its limits.message`,
+    { limit: 'limits.message' },
+  );
+}

@@ -1,0 +1,139 @@
+// Brings enqueues to the broker, many to a message, without anybody having to wait for company.
+import { randomBytes } from 'node:crypto';
+import { EnqueueFrames, type Call, type Done } from './enqueue_frames';
+import type { PenstockError } from './errors';
+import { decodeEnqueueStreamResponse, taskServiceEnqueueStream } from './gen/messages';
+import { gone } from './rpc/calls';
+import type { Channel, Stream } from './rpc/channel';
+import { elapsed } from './rpc/pause';
+import { Reader, type Writer } from './wire';
+
+/** How often calls whose time is up are looked for, and a broker that was away is tried. */
+const keepTime = 100;
+
+export class EnqueueStream {
+  private readonly frames: EnqueueFrames;
+  private stream: Stream | undefined;
+  private connecting = false;
+  private flushing = false;
+  private keeper: NodeJS.Timeout | undefined;
+  /** Calls that wait for room, in their order, from `roomHead` on. */
+  private room: (() => void)[] = [];
+  private roomHead = 0;
+  private closed = false;
+
+  constructor(
+    private readonly channel: Channel,
+    private readonly failFast: boolean,
+    private readonly bytesMax: number,
+  ) {
+    this.frames = new EnqueueFrames({ producerId: randomBytes(16), failFast, reconnect: channel.options.reconnect });
+  }
+
+  /** Whether too much is on its way already. Then a call has to wait for its turn: see `whenRoom`. */
+  get full(): boolean {
+    return this.room.length > 0 || this.frames.bytes >= this.bytesMax;
+  }
+
+  /** `add` is called when there is room, and adds the call at once. */
+  whenRoom(add: () => void): void {
+    this.room.push(add);
+  }
+
+  /** One call: tasks that are stored together or not at all. Throws if one of them cannot be written. */
+  add(tasks: number, encode: (w: Writer, index: number) => void, timeout: number, done: Done): Call {
+    if (this.closed) throw gone();
+    const call = this.frames.add(tasks, encode, elapsed() + timeout, done);
+    if (this.keeper === undefined) {
+      // The process lives until all is answered.
+      this.channel.hold();
+      this.keeper = setInterval(() => this.keep(), keepTime);
+    }
+    if (!this.flushing) {
+      this.flushing = true;
+      process.nextTick(() => this.flush());
+    }
+    return call;
+  }
+
+  close(): void {
+    this.closed = true;
+    this.frames.failAll(gone());
+    this.stream?.cancel(gone());
+    this.settled();
+  }
+
+  private flush(): void {
+    this.flushing = false;
+    if (this.stream === undefined) return this.connect();
+    const now = elapsed();
+    while (!this.stream.full) {
+      const message = this.frames.next(now);
+      if (message === undefined) return;
+      this.stream.send(message);
+    }
+  }
+
+  private connect(): void {
+    if (this.connecting || this.closed || this.frames.idle) return;
+    if (this.channel.connected) return this.open();
+    this.connecting = true;
+    this.channel.ready().then(
+      () => {
+        this.connecting = false;
+        if (!this.closed) this.open();
+      },
+      (reason: unknown) => {
+        const error = reason as PenstockError;
+        this.connecting = false;
+        if (this.failFast) this.frames.failAll(error);
+        else this.frames.onTime(elapsed(), error);
+        this.settled();
+      },
+    );
+  }
+
+  private open(): void {
+    const stream = this.channel.open(taskServiceEnqueueStream.path, {
+      message: (bytes) => {
+        this.frames.onAnswer(decodeEnqueueStreamResponse(new Reader(bytes), bytes.length), elapsed());
+        this.settled();
+        if (this.stream !== undefined) this.flush();
+      },
+      end: (error) => {
+        if (this.stream === stream) this.stream = undefined;
+        if (this.closed) return;
+        this.frames.onCut(error ?? gone(), elapsed());
+        this.settled();
+        this.connect();
+      },
+    });
+    this.stream = stream;
+    stream.onDrain(() => this.flush());
+    this.flush();
+  }
+
+  private keep(): void {
+    // What has arrived while the process was busy is read first.
+    setImmediate(() => {
+      this.frames.onTime(elapsed(), this.channel.failure);
+      this.settled();
+      this.flush();
+    });
+  }
+
+  /** After calls were answered. */
+  private settled(): void {
+    while (this.roomHead < this.room.length && (this.closed || this.frames.bytes < this.bytesMax)) {
+      this.room[this.roomHead++]!();
+    }
+    if (this.roomHead === this.room.length) {
+      this.room = [];
+      this.roomHead = 0;
+    }
+    if (this.keeper === undefined || !this.frames.idle) return;
+    clearInterval(this.keeper);
+    this.keeper = undefined;
+    this.channel.release();
+  }
+}

@@ -1,0 +1,73 @@
+/** What to do about an error: the names of gRPC's status codes. */
+export type ErrorCode =
+  | 'CANCELLED'
+  | 'UNKNOWN'
+  | 'INVALID_ARGUMENT'
+  | 'DEADLINE_EXCEEDED'
+  | 'NOT_FOUND'
+  | 'ALREADY_EXISTS'
+  | 'PERMISSION_DENIED'
+  | 'RESOURCE_EXHAUSTED'
+  | 'FAILED_PRECONDITION'
+  | 'ABORTED'
+  | 'OUT_OF_RANGE'
+  | 'UNIMPLEMENTED'
+  | 'INTERNAL'
+  | 'UNAVAILABLE'
+  | 'DATA_LOSS'
+  | 'UNAUTHENTICATED';
+
+/** What an error knows beside its code and message. */
+export interface ErrorDetails {
+  /** The field that is wrong, for instance `priority` or `tasks[3].queue`. */
+  field?: string | undefined;
+  /** The broker's limit that was reached, for instance `limits.payload`. */
+  limit?: string | undefined;
+  /** Milliseconds after which the call may be repeated. */
+  retryAfter?: number | undefined;
+  cause?: unknown;
+}
+
+/** Every error of this library but those of an AbortSignal, which reject with the signal's own reason. */
+export class PenstockError extends Error {
+  override readonly name: string = 'PenstockError';
+  readonly code: ErrorCode;
+  readonly field: string | undefined;
+  readonly limit: string | undefined;
+  readonly retryAfter: number | undefined;
+
+  constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
+    super(message, details.cause === undefined ? undefined : { cause: details.cause });
+    this.code = code;
+    this.field = details.field;
+    this.limit = details.limit;
+    this.retryAfter = details.retryAfter;
+  }
+}
+
+/** The same error about a field that is called otherwise here. */
+export function withField(error: PenstockError, field: string, message: string): PenstockError {
+  const { code, limit, retryAfter, cause } = error;
+  return new PenstockError(code, message, { field, limit, retryAfter, cause });
+}
+
+/** An error about one field; its message begins with the field's name. */
+export function invalidField(field: string, problem: string, details: ErrorDetails = {}): PenstockError {
+  return new PenstockError('INVALID_ARGUMENT', `${field}: ${problem}`, { ...details, field });
+}
+
+/** Refuses a name that is no option: a default would count instead, such as the address of another broker. */
+export function checkOptions<Options>(options: Options, known: readonly (keyof Options & string)[]): void {
+  if (typeof options !== 'object' || options === null) {
+    throw invalidField('options', `must be an object with some of ${known.join(', ')}; is ${shown(options)}`);
+  }
+  const wrong = Object.keys(options).find((name) => !known.some((each) => each === name));
+  if (wrong !== undefined) throw invalidField(wrong, `is no option; there are ${known.join(', ')}`);
+}
+
+/** A wrong value as it stands in a message: short, and telling its type. */
+export function shown(value: unknown): string {
+  if (typeof value === 'string') return value.length > 40 ? `'${value.slice(0, 40)}...'` : `'${value}'`;
+  if (value === null || typeof value !== 'object') return String(value);
+  return Array.isArray(value) ? 'an array' : `a ${value.constructor?.name ?? 'object'}`;
+}

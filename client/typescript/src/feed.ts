@@ -1,0 +1,108 @@
+// Reads what a broker streams, and opens the stream anew when the broker was away.
+import { PenstockError } from './errors';
+import { gone } from './rpc/calls';
+import { messageWriter, sealMessage, type Channel, type Stream } from './rpc/channel';
+import { backoff } from './rpc/pause';
+import { onAbort, Stops } from './rpc/stops';
+import { Reader, type Method } from './wire';
+
+/** So many messages may wait for the reader; then the broker is told to wait, too. */
+const unreadMax = 16;
+
+export interface Told<Response> {
+  response: Response;
+  /** It is the first after the broker was away. */
+  again: boolean;
+}
+
+export class Feeds {
+  private readonly closing = new AbortController();
+  private readonly stops = new Stops();
+
+  constructor(
+    private readonly channel: Channel,
+    private readonly failFast: boolean,
+  ) {}
+
+  close(): void {
+    this.closing.abort(gone());
+  }
+
+  async *read<Request, Response>(
+    method: Method<Request, Response>,
+    request: Request,
+    signal: AbortSignal | undefined,
+  ): AsyncGenerator<Told<Response>, void, undefined> {
+    const stop = signal === undefined ? this.closing.signal : AbortSignal.any([signal, this.closing.signal]);
+    const writer = messageWriter();
+    method.encode(writer, request);
+    const message = sealMessage(writer);
+    this.channel.hold();
+    try {
+      let heardBefore = false;
+      for (let failures = 1; ; failures++) {
+        stop.throwIfAborted();
+        let heard = false;
+        try {
+          await this.channel.ready();
+          stop.throwIfAborted();
+          for await (const bytes of this.messages(method.path, message, stop)) {
+            yield { response: method.decode(new Reader(bytes), bytes.length), again: heardBefore && !heard };
+            heard = true;
+          }
+        } catch (error) {
+          stop.throwIfAborted();
+          if (!(error instanceof PenstockError) || error.code !== 'UNAVAILABLE') throw error;
+          if (this.failFast && !heard && !heardBefore) throw error;
+        }
+        if (heard) failures = 1;
+        heardBefore ||= heard;
+        const wait = Math.max(this.channel.pauseLeft(), backoff(this.channel.options.reconnect, failures));
+        await this.stops.sleep(wait, stop);
+      }
+    } finally {
+      this.channel.release();
+    }
+  }
+
+  /** The messages of one call, until the broker ends it. */
+  private async *messages(path: string, request: Buffer, stop: AbortSignal): AsyncGenerator<Buffer, void, undefined> {
+    const unread: Buffer[] = [];
+    let ended = false;
+    let failure: PenstockError | undefined;
+    let wake = (): void => undefined;
+    const stream: Stream = this.channel.open(path, {
+      message: (bytes) => {
+        // The message shares its bytes with others, which the reader may keep for long.
+        if (unread.push(Buffer.from(bytes)) >= unreadMax) stream.pause();
+        wake();
+      },
+      end: (error) => {
+        ended = true;
+        failure = error;
+        wake();
+      },
+    });
+    const cancel = (): void => stream.cancel(gone());
+    onAbort(stop, cancel);
+    stream.send(request);
+    stream.halfClose();
+    try {
+      while (true) {
+        const next = unread.shift();
+        if (next !== undefined) {
+          if (unread.length === 0) stream.resume();
+          yield next;
+        } else if (ended) {
+          if (failure !== undefined) throw failure;
+          return;
+        } else {
+          await new Promise<void>((resolve) => (wake = resolve));
+        }
+      }
+    } finally {
+      stop.removeEventListener('abort', cancel);
+      if (!ended) cancel();
+    }
+  }
+}

@@ -1,0 +1,13 @@
+export type { Bulk, Queues, Schedules, Throttles } from './admin';
+export type * from './admin_types';
+export { Client, EnqueuedTask, type ClientOptions } from './client';
+export { PenstockError, type ErrorCode, type ErrorDetails } from './errors';
+export { Pages, type Page, type PageOptions } from './pages';
+export { Raw, type Codec, type Codecs } from './payload';
+export type { TlsOptions } from './rpc/endpoint';
+export type { Moment, Span } from './span';
+export type * from './task_types';
+export type { BatchHandler, BatchOptions, Handler, HandlerOptions, Middleware } from './worker/handlers';
+export { RejectError, Release, RetryError, Snooze, type CancelReason, type CoolScope } from './worker/outcomes';
+export { TaskCancelled, type TaskContext } from './worker/task_context';
+export { Worker, type WorkerOptions } from './worker/worker';

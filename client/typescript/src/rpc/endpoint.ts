@@ -1,0 +1,51 @@
+import { invalidField, PenstockError, shown } from '../errors';
+
+/** PEM texts or their bytes, as `tls.connect` takes them. */
+export interface TlsOptions {
+  /** Authorities that the broker's certificate is checked with. Default: those of Node. */
+  ca?: string | Buffer;
+  /** Our own certificate, for a broker that asks for one; with `key`. */
+  cert?: string | Buffer;
+  key?: string | Buffer;
+  /** The name in the broker's certificate, if it is not the host of the endpoint. */
+  servername?: string;
+}
+
+export interface Endpoint {
+  host: string;
+  port: number;
+  /** As it is shown in messages. */
+  text: string;
+}
+
+export const defaultEndpoint = '127.0.0.1:7420';
+
+/** The broker's address: what was given, `PENSTOCK_ENDPOINT`, or the default. */
+export function toEndpoint(given: string | undefined): Endpoint {
+  const text = given ?? (process.env['PENSTOCK_ENDPOINT'] || defaultEndpoint);
+  const match = typeof text === 'string' ? /^(?:\[([^\]]+)\]|([^:/\s]+)):(\d{1,5})$/.exec(text) : null;
+  const port = Number(match?.[3]);
+  if (match === null || port < 1 || port > 65535) {
+    const field = given === undefined ? 'PENSTOCK_ENDPOINT' : 'endpoint';
+    throw invalidField(field, `must be host:port, for instance ${defaultEndpoint}, is ${shown(text)}`);
+  }
+  return { host: (match[1] ?? match[2])!, port, text };
+}
+
+/** Why there is no connection, in words that say what to do. */
+export function explainFailure(
+  error: NodeJS.ErrnoException | undefined,
+  endpoint: Endpoint,
+  tls: boolean,
+): PenstockError {
+  const code = error?.code ?? '';
+  let why = error?.message || 'it closed the connection';
+  if (code === 'ECONNREFUSED') why = 'nobody listens there';
+  else if (code === 'ENOTFOUND') why = `there is no host ${endpoint.host}`;
+  else if (/WRONG_VERSION_NUMBER|PACKET_LENGTH/.test(code)) why = 'it speaks no TLS, which the option tls asks for';
+  else if (/CERT|SIGNATURE|ISSUER/.test(code)) why = `its certificate is refused: ${why} (the option tls.ca)`;
+  else if (!tls && (error === undefined || /ECONNRESET|ERR_HTTP2|EPROTO/.test(code))) {
+    why = `it closed the connection (${why}); does it ask for TLS, or is it no broker?`;
+  }
+  return new PenstockError('UNAVAILABLE', `no connection to the broker at ${endpoint.text}: ${why}`, { cause: error });
+}

@@ -1,0 +1,75 @@
+// gRPC's statuses and their details as errors.
+import type { IncomingHttpHeaders } from 'node:http2';
+import { PenstockError, type ErrorCode, type ErrorDetails } from '../errors';
+import { decodeBadRequest, decodeErrorInfo, decodeRetryInfo, decodeStatus, type Any } from '../gen/messages';
+import { Reader } from '../wire';
+
+const codes: readonly (ErrorCode | undefined)[] = [
+  undefined,
+  'CANCELLED',
+  'UNKNOWN',
+  'INVALID_ARGUMENT',
+  'DEADLINE_EXCEEDED',
+  'NOT_FOUND',
+  'ALREADY_EXISTS',
+  'PERMISSION_DENIED',
+  'RESOURCE_EXHAUSTED',
+  'FAILED_PRECONDITION',
+  'ABORTED',
+  'OUT_OF_RANGE',
+  'UNIMPLEMENTED',
+  'INTERNAL',
+  'UNAVAILABLE',
+  'DATA_LOSS',
+  'UNAUTHENTICATED',
+];
+
+/** Fields have the names that they have in this library: `runTimeout`, not `run_timeout`. */
+export function fieldName(field: string): string {
+  return field.replace(/_([a-z0-9])/g, (_, letter: string) => letter.toUpperCase());
+}
+
+function readDetails(details: readonly Any[]): ErrorDetails {
+  const found: ErrorDetails = {};
+  for (const { typeUrl, value } of details) {
+    const reader = new Reader(value);
+    if (typeUrl.endsWith('/google.rpc.BadRequest')) {
+      found.field = decodeBadRequest(reader, value.length).fieldViolations[0]?.field;
+    } else if (typeUrl.endsWith('/google.rpc.ErrorInfo')) {
+      found.limit = decodeErrorInfo(reader, value.length).metadata['limit'];
+    } else if (typeUrl.endsWith('/google.rpc.RetryInfo')) {
+      found.retryAfter = decodeRetryInfo(reader, value.length).retryDelay ?? 0;
+    }
+  }
+  return found;
+}
+
+export function statusError(code: number, message: string, details: readonly Any[]): PenstockError {
+  const known = readDetails(details);
+  let text = message;
+  if (known.field !== undefined) {
+    const name = fieldName(known.field);
+    if (text.startsWith(`${known.field}:`)) text = name + text.slice(known.field.length);
+    known.field = name;
+  }
+  return new PenstockError(codes[code] ?? 'UNKNOWN', text, known);
+}
+
+/** What the end of a call says; undefined: all is well. */
+export function trailersError(trailers: IncomingHttpHeaders): PenstockError | undefined {
+  const code = Number(trailers['grpc-status'] ?? 2);
+  if (code === 0) return undefined;
+  let message = String(trailers['grpc-message'] ?? '');
+  try {
+    message = decodeURIComponent(message);
+  } catch {
+    // It has a bare %, and is readable as it is.
+  }
+  const bytes = Buffer.from(String(trailers['grpc-status-details-bin'] ?? ''), 'base64');
+  const error = statusError(code, message, decodeStatus(new Reader(bytes), bytes.length).details);
+  // A broker that stops cancels what it has no time to answer.
+  if (error.code === 'CANCELLED') {
+    return new PenstockError('UNAVAILABLE', `the broker cancelled the call, as one that stops does: ${message}`);
+  }
+  return error;
+}

@@ -1,0 +1,132 @@
+// Between the tasks of users and those of the API.
+import { invalidField, shown } from './errors';
+import { decodeTaskSpec, type Task as TaskMessage, type TaskSpecInit, type UniqueKeyInit } from './gen/messages';
+import { decodeValue, encodeValue, type Codecs } from './payload';
+import type { Task, TaskOptions, UniqueKey } from './task_types';
+import { noBytes, Reader } from './wire';
+
+/** Options that are fields of TaskSpec under the same name, and those that are not. */
+const copied = new Set<string>([
+  'delay',
+  'runTime',
+  'expireTime',
+  'startWithin',
+  'runTimeout',
+  'lifeTimeout',
+  'priority',
+  'key',
+  'group',
+  'cost',
+  'workerLabels',
+  'resultRetention',
+  'keepInput',
+  'headers',
+  'tags',
+  'contentType',
+]);
+const others = new Set<string>([
+  'maxAttempts',
+  'retryPolicy',
+  'uniqueKey',
+  'timeout',
+  'signal',
+  'queue',
+  'type',
+  'payload',
+]);
+
+function toUniqueKey(unique: string | UniqueKey): UniqueKeyInit {
+  return typeof unique === 'string' ? { key: unique } : unique;
+}
+
+export function toSpec(
+  queue: string,
+  type: string,
+  payload: unknown,
+  options: TaskOptions | undefined,
+  codecs: Codecs | undefined,
+): TaskSpecInit {
+  const { bytes, contentType } = encodeValue(payload, codecs?.[type]?.payload, 'payload');
+  const spec: TaskSpecInit = { queue, type, payload: bytes, contentType };
+  if (options !== undefined) addOptions(spec, options);
+  return spec;
+}
+
+/** A field's name in the API: `run_timeout` for `runTimeout`. */
+export function protoName(field: string): string {
+  return field.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+}
+
+/** Fills in what a task asks for. A name that is no option is an error, for it would be forgotten without a word. */
+export function addOptions(spec: TaskSpecInit, options: TaskOptions): void {
+  for (const name in options) {
+    const value = options[name as keyof TaskOptions];
+    if (value === undefined) continue;
+    if (copied.has(name)) (spec as Record<string, unknown>)[name] = value;
+    else if (!others.has(name)) throw invalidField(name, 'is no option of a task');
+  }
+  if (options.retryPolicy !== undefined || options.maxAttempts !== undefined) {
+    spec.retryPolicy = { ...options.retryPolicy };
+    if (options.maxAttempts !== undefined) spec.retryPolicy.maxAttempts = options.maxAttempts;
+  }
+  if (options.uniqueKey !== undefined) spec.uniqueKey = toUniqueKey(options.uniqueKey);
+}
+
+/** Of a task that was forgotten as soon as it was completed. */
+const noSpec = decodeTaskSpec(new Reader(noBytes), 0);
+
+const name = /^[\w.:\-/]{1,256}$/;
+
+export function checkName(value: unknown, field: string): void {
+  if (typeof value === 'string' && name.test(value)) return;
+  throw invalidField(field, `must have 1 to 256 characters of A-Z a-z 0-9 . _ : - /, is ${shown(value)}`);
+}
+
+/**
+ * Refuses what the broker would refuse, as far as it can be told here: for tasks that are enqueued with a completion,
+ * where a refusal fails work that is done already.
+ */
+export function checkSpec(spec: TaskSpecInit, payloadMax: number): void {
+  checkName(spec.queue, 'queue');
+  checkName(spec.type, 'type');
+  const { payload, priority, cost, tags } = spec;
+  const size = typeof payload === 'string' ? Buffer.byteLength(payload) : (payload?.length ?? 0);
+  if (size > payloadMax) throw invalidField('payload', `must be at most ${payloadMax} bytes, has ${size}`);
+  if (priority !== undefined && !(priority >= 0 && priority <= 9)) {
+    throw invalidField('priority', `must be 0 to 9, is ${shown(priority)}`);
+  }
+  if (cost !== undefined && !(cost >= 1 && cost <= 1000))
+    throw invalidField('cost', `must be 1 to 1000, is ${shown(cost)}`);
+  if (tags !== undefined && (tags.length > 16 || tags.includes(''))) {
+    throw invalidField('tags', 'must be at most 16, and none may be empty');
+  }
+}
+
+export function toTask(message: TaskMessage, codecs: Codecs | undefined): Task {
+  const { taskId, spec = noSpec, result, ...rest } = message;
+  const { type } = spec;
+  return {
+    ...rest,
+    id: taskId,
+    state: message.state!,
+    queue: spec.queue,
+    type,
+    payload: valueOf(spec.payload, spec.contentType, codecs?.[type]?.payload),
+    result:
+      message.state === 'completed' ? valueOf(result, message.resultContentType, codecs?.[type]?.result) : undefined,
+    error: message.attempts.findLast((attempt) => attempt.error !== undefined)?.error,
+    spec,
+    resultBytes: result,
+    createTime: message.createTime!,
+  };
+}
+
+/** For looking at: what cannot be decoded is shown as it is. */
+function valueOf(bytes: Buffer, contentType: string, codec: Parameters<typeof decodeValue>[2]): unknown {
+  if (bytes.length === 0) return undefined;
+  try {
+    return decodeValue(bytes, contentType, codec);
+  } catch {
+    return bytes;
+  }
+}

@@ -1,0 +1,324 @@
+import type { ErrorCode } from './errors';
+import type { Moment, Span } from './span';
+
+/**
+ * A map of types of tasks, for a client and a worker that agree on them:
+ *
+ *     interface Tasks {
+ *       'mail.welcome': { payload: { to: string }; result: { sent: boolean } };
+ *     }
+ */
+export type TaskMap<Types> = { [Type in keyof Types]: { payload?: unknown; result?: unknown } };
+
+/** Any type with any payload: what clients and workers know without a map. */
+// eslint-disable-next-line @typescript-eslint/no-explicit-any
+export type AnyTasks = Record<string, { payload: any; result: any }>;
+
+export type PayloadOf<Types, Type extends keyof Types> = Types[Type] extends { payload: infer Payload }
+  ? Payload
+  : undefined;
+export type ResultOf<Types, Type extends keyof Types> = Types[Type] extends { result: infer Result }
+  ? Result
+  : undefined;
+
+/** How long a call may take, and what ends it early. */
+export interface CallSettings {
+  /** Default: the client's. */
+  timeout?: Span | undefined;
+  signal?: AbortSignal | undefined;
+}
+
+export type TaskState =
+  'scheduled' | 'blocked' | 'available' | 'running' | 'retryable' | 'completed' | 'cancelled' | 'dead';
+export type DeadReason = 'attempts_used_up' | 'rejected' | 'expired' | 'dropped' | 'timed_out';
+export type AttemptOutcome = 'completed' | 'failed' | 'snoozed' | 'released' | 'lost' | 'cancelled';
+
+/** How failed attempts are repeated. What is left out is the queue's. */
+export interface RetryPolicy {
+  /** Runs in all, the first included. */
+  maxAttempts?: number | undefined;
+  /** Wait before the second attempt. */
+  initialBackoff?: Span | undefined;
+  /** Growth of the wait from attempt to attempt, if it grows exponentially. */
+  multiplier?: number | undefined;
+  maxBackoff?: Span | undefined;
+  /** The part of the wait that is random, 0 to 1. */
+  jitter?: number | undefined;
+  backoff?: 'exponential' | 'linear' | 'fixed' | undefined;
+}
+
+/** Keeps the queue from taking a second task with the same key. */
+export interface UniqueKey {
+  key: string;
+  /** How long after its enqueue a task keeps its key, finished or not. Default: until it is finished. */
+  window?: Span | undefined;
+  /** `waiting`: only until a worker gets the task. */
+  scope?: 'unfinished' | 'waiting' | undefined;
+  /** What becomes of the task that has the key: it stays, it becomes the new one, or that and it starts when the new one would. */
+  conflict?: 'keep' | 'replace' | 'debounce' | undefined;
+}
+
+/** What a task may ask for. Names, defaults and limits are those of TaskSpec in `proto/penstock/v1/task.proto`. */
+export interface TaskOptions {
+  /** Not before this long from now. */
+  delay?: Span | undefined;
+  /** Not before; instead of `delay`. */
+  runTime?: Moment | undefined;
+  /** Dead if it was not started by then. */
+  expireTime?: Moment | undefined;
+  /** Dead if it was not started this long after it was first due. */
+  startWithin?: Span | undefined;
+  /** Longest run of one attempt. */
+  runTimeout?: Span | undefined;
+  /** Longest life: all attempts, and the waits between them. */
+  lifeTimeout?: Span | undefined;
+  /** Runs in all; short for `retryPolicy: { maxAttempts }`. */
+  maxAttempts?: number | undefined;
+  retryPolicy?: RetryPolicy | undefined;
+  /** 0 to 9, 9 most urgent. Default 5. */
+  priority?: number | undefined;
+  /** Tasks of a queue with the same key run in order, one at a time. */
+  key?: string | undefined;
+  /** Groups share the worker time of a queue. */
+  group?: string | undefined;
+  uniqueKey?: string | UniqueKey | undefined;
+  /** What it counts for in throttles. */
+  cost?: number | undefined;
+  /** Only a worker with all of these labels runs it. */
+  workerLabels?: Readonly<Record<string, string>> | undefined;
+  resultRetention?: Span | undefined;
+  /** Whether the finished task keeps its input. */
+  keepInput?: boolean | undefined;
+  headers?: Readonly<Record<string, string>> | undefined;
+  tags?: readonly string[] | undefined;
+  /** What the payload is. Default: `application/json`, or `application/octet-stream` for a Uint8Array. */
+  contentType?: string | undefined;
+}
+
+export interface EnqueueOptions extends TaskOptions, CallSettings {}
+
+/** A task to enqueue with others. */
+export type NewTask<Types extends TaskMap<Types> = AnyTasks> = {
+  [Type in keyof Types & string]: TaskOptions & { queue: string; type: Type } & (undefined extends PayloadOf<
+      Types,
+      Type
+    >
+      ? { payload?: PayloadOf<Types, Type> }
+      : { payload: PayloadOf<Types, Type> });
+}[keyof Types & string];
+
+/** What to change of a task that waits. What is not named stays; headers, tags, labels and the retry policy are replaced as a whole. */
+export interface TaskChange extends Omit<TaskOptions, 'key' | 'uniqueKey' | 'keepInput'> {
+  /** It moves there. */
+  queue?: string | undefined;
+  payload?: unknown;
+  /** Options that it shall have no more: their defaults are in force again. */
+  clear?: readonly ClearableOption[] | undefined;
+  /** Change it only if this is its revision. */
+  revision?: number | undefined;
+}
+
+export type ClearableOption =
+  | 'expireTime'
+  | 'startWithin'
+  | 'runTimeout'
+  | 'lifeTimeout'
+  | 'retryPolicy'
+  | 'priority'
+  | 'group'
+  | 'cost'
+  | 'workerLabels'
+  | 'resultRetention'
+  | 'headers'
+  | 'tags'
+  | 'contentType'
+  | 'payload';
+
+export interface TaskError {
+  type: string;
+  message: string;
+  detail: string;
+}
+
+export interface Attempt {
+  /** From 1. */
+  number: number;
+  worker: string;
+  startTime?: Date | undefined;
+  endTime?: Date | undefined;
+  /** Undefined while it runs. */
+  outcome?: AttemptOutcome | undefined;
+  error?: TaskError | undefined;
+}
+
+export interface Progress {
+  percent: number;
+  text: string;
+  updateTime?: Date | undefined;
+  /** Milliseconds that the rest will take if it goes on as it went. */
+  remaining?: number | undefined;
+}
+
+/** A task as it was enqueued. Durations are milliseconds. */
+export interface TaskSpec {
+  queue: string;
+  type: string;
+  payload: Buffer;
+  contentType: string;
+  headers: Record<string, string>;
+  tags: string[];
+  key: string;
+  group: string;
+  priority?: number | undefined;
+  runTime?: Date | undefined;
+  delay?: number | undefined;
+  expireTime?: Date | undefined;
+  startWithin?: number | undefined;
+  runTimeout?: number | undefined;
+  lifeTimeout?: number | undefined;
+  retryPolicy?:
+    | {
+        maxAttempts: number;
+        initialBackoff?: number | undefined;
+        multiplier: number;
+        maxBackoff?: number | undefined;
+        jitter?: number | undefined;
+        backoff?: 'exponential' | 'linear' | 'fixed' | undefined;
+      }
+    | undefined;
+  uniqueKey?:
+    | {
+        key: string;
+        window?: number | undefined;
+        scope?: 'unfinished' | 'waiting' | undefined;
+        conflict?: 'keep' | 'replace' | 'debounce' | undefined;
+      }
+    | undefined;
+  cost?: number | undefined;
+  workerLabels: Record<string, string>;
+  resultRetention?: number | undefined;
+  keepInput?: boolean | undefined;
+}
+
+/** The whole story of a task. */
+export interface Task {
+  id: string;
+  state: TaskState;
+  queue: string;
+  type: string;
+  /** What its handler gets, if it was asked for and is still kept. */
+  payload: unknown;
+  /** What its handler returned, once it is completed. */
+  result: unknown;
+  /** Why its last attempt failed, if it did. */
+  error: TaskError | undefined;
+  /** As it was enqueued. Of a completed or cancelled task only queue, type and priority are left, unless `inputKept`. */
+  spec: TaskSpec;
+  resultBytes: Buffer;
+  resultContentType: string;
+  createTime: Date;
+  /** When it, or its next attempt, is or was due. */
+  runTime?: Date | undefined;
+  endTime?: Date | undefined;
+  /** When the broker forgets it. */
+  forgetTime?: Date | undefined;
+  /** Attempts begun so far. */
+  attempt: number;
+  /** Runs it may have in all; 0: not known any more. */
+  maxAttempts: number;
+  attempts: Attempt[];
+  progress?: Progress | undefined;
+  /** The worker that runs it. */
+  worker: string;
+  deadReason?: DeadReason | undefined;
+  /** Why nobody runs it although it is available. */
+  waitingReason: string;
+  cancelRequested: boolean;
+  cancelReason: string;
+  /** Its attempt was given up, but the handler has not ended. */
+  stuck: boolean;
+  priority?: number | undefined;
+  runTimeout?: number | undefined;
+  /** What its handler saved last for the next attempt, if the payload was asked for. */
+  checkpoint: Buffer;
+  /** Grows with every change of the task. */
+  revision: number;
+  inputKept: boolean;
+}
+
+/** Which tasks: those that everything that is set fits. */
+export interface TaskFilter {
+  queue: string;
+  states?: readonly TaskState[] | undefined;
+  type?: string | undefined;
+  tag?: string | undefined;
+  key?: string | undefined;
+  group?: string | undefined;
+  /** Created at or after. */
+  startCreateTime?: Moment | undefined;
+  /** Created before. */
+  endCreateTime?: Moment | undefined;
+  /** A part of the last error's type or message. */
+  error?: string | undefined;
+  /** A condition on payloads that are JSON: `payload.customer == 42`. */
+  where?: string | undefined;
+}
+
+/** A time that is not known exactly, in milliseconds from now. */
+export interface TimeEstimate {
+  expected?: number | undefined;
+  low?: number | undefined;
+  high?: number | undefined;
+}
+
+export interface WaitReason {
+  code?: string | undefined;
+  /** The same in a sentence. */
+  text: string;
+  taskIds: string[];
+  throttle: string;
+  endTime?: Date | undefined;
+}
+
+/** Why a task does not run, and when it may. */
+export interface Explanation {
+  state: TaskState;
+  reasons: WaitReason[];
+  /** How many tasks run before it. */
+  position?: { expected: number; low: number; high: number } | undefined;
+  startsIn?: TimeEstimate | undefined;
+}
+
+export interface LogLine {
+  time?: Date | undefined;
+  attempt: number;
+  text: string;
+}
+
+export interface TaskLog {
+  lines: LogLine[];
+  /** `log` with it tells what came later. */
+  lastPosition: number;
+  /** Lines are missing, for the task has logged more than the broker keeps. */
+  truncated: boolean;
+}
+
+/** A task that has finished, as a subscription tells it. */
+export interface FinishedTask {
+  id: string;
+  state: TaskState;
+  type: string;
+  attempt: number;
+  time?: Date | undefined;
+  deadReason?: DeadReason | undefined;
+}
+
+export interface SubscriptionUpdate {
+  tasks: FinishedTask[];
+  /** Tasks that were left out, for this reader was too slow. */
+  missed: number;
+  /** The broker was away: tasks that finished meanwhile are not told. */
+  gap: boolean;
+}
+
+export type { ErrorCode };

@@ -1,0 +1,77 @@
+// Waits for tasks, thousands at a time. One wait is one call at the broker, made again when it was away.
+import { PenstockError } from './errors';
+import { taskServiceWaitTask, type Task } from './gen/messages';
+import { Calls } from './rpc/calls';
+import { Channel, type ChannelOptions } from './rpc/channel';
+import { backoff, elapsed } from './rpc/pause';
+
+/** One call lasts at most this long; then it is made again. */
+const piece = 10 * 60_000;
+/** What the broker has for its answer when the time is up. */
+const answerTime = 2000;
+/** Half of what a broker takes, so that there is room for all other calls. */
+const waitsPerConnection = 500;
+
+interface Connection {
+  channel: Channel;
+  calls: Calls;
+  waits: number;
+}
+
+export class Waits {
+  private readonly connections: Connection[];
+
+  constructor(
+    channel: Channel,
+    calls: Calls,
+    private readonly options: ChannelOptions,
+    private readonly failFast: boolean,
+  ) {
+    this.connections = [{ channel, calls, waits: 0 }];
+  }
+
+  /** The task once it is finished, or as it is when the time is up. */
+  async wait(taskId: string, timeout: number, signal: AbortSignal | undefined): Promise<Task> {
+    const deadline = elapsed() + timeout;
+    const connection = this.connection();
+    connection.waits++;
+    try {
+      for (let failures = 0; ;) {
+        const time = Math.min(Math.max(deadline - elapsed(), 0), piece);
+        try {
+          const response = await connection.calls.ask(
+            taskServiceWaitTask,
+            { taskId, timeout: time },
+            { timeout: time + answerTime, signal, once: true, waits: true },
+          );
+          if (response.finished || elapsed() >= deadline) return response.task!;
+          failures = 0;
+        } catch (error) {
+          const away = error instanceof PenstockError && /^(UNAVAILABLE|DEADLINE_EXCEEDED)$/.test(error.code);
+          if (!away || this.failFast || elapsed() >= deadline) throw error;
+          const wait = Math.min(backoff(this.options.reconnect, ++failures), deadline - elapsed());
+          await connection.calls.sleep(wait, signal);
+        }
+      }
+    } finally {
+      connection.waits--;
+    }
+  }
+
+  close(): void {
+    for (const { channel, calls } of this.connections) {
+      calls.close();
+      channel.close();
+    }
+  }
+
+  private connection(): Connection {
+    let found = this.connections.find(({ waits }) => waits < waitsPerConnection);
+    if (found === undefined) {
+      const channel = new Channel(this.options);
+      found = { channel, calls: new Calls(channel, this.failFast, this.connections[0]!.calls.gate), waits: 0 };
+      this.connections.push(found);
+    }
+    return found;
+  }
+}

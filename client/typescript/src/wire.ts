@@ -1,0 +1,356 @@
+// Protobuf's wire format. The messages are in gen/messages.ts.
+import { invalidField, shown } from './errors';
+import { toMillis, type Moment, type Span } from './span';
+
+export type { Moment, Span } from './span';
+
+/** A 64-bit number: a bigint from 2^53 on. */
+export type Wide = number | bigint;
+
+export interface Method<Request, Response> {
+  path: string;
+  encode: (w: Writer, message: Request) => void;
+  decode: (r: Reader, end: number) => Response;
+}
+
+export const noBytes: Buffer = Buffer.alloc(0);
+
+const two32 = 0x1_0000_0000;
+const f64 = new Float64Array(1);
+const f64Bytes = new Uint8Array(f64.buffer);
+
+function varintSize(value: number): number {
+  return value < 0x80 ? 1 : value < 0x4000 ? 2 : value < 0x20_0000 ? 3 : value < 0x1000_0000 ? 4 : 5;
+}
+
+/** Writes into one buffer, which grows. Values are checked: what is no number or text would be sent as something else. */
+export class Writer {
+  buffer: Buffer;
+  pos = 0;
+
+  constructor(size = 256) {
+    this.buffer = Buffer.allocUnsafeSlow(size);
+  }
+
+  /** What was written. It shares its bytes with the writer. */
+  written(): Buffer {
+    return this.buffer.subarray(0, this.pos);
+  }
+
+  need(size: number): void {
+    if (this.pos + size <= this.buffer.length) return;
+    const larger = Buffer.allocUnsafeSlow(Math.max(this.buffer.length * 2, this.pos + size));
+    this.buffer.copy(larger, 0, 0, this.pos);
+    this.buffer = larger;
+  }
+
+  tag(tag: number): void {
+    this.varint(tag);
+  }
+
+  varint(value: number): void {
+    if (this.pos + 5 > this.buffer.length) this.need(5);
+    while (value >= 0x80) {
+      this.buffer[this.pos++] = (value & 0x7f) | 0x80;
+      value >>>= 7;
+    }
+    this.buffer[this.pos++] = value;
+  }
+
+  /** Begins a part with its length before it, which `end` writes. */
+  begin(): number {
+    if (this.pos >= this.buffer.length) this.need(1);
+    return this.pos++;
+  }
+
+  end(at: number): void {
+    const size = this.pos - at - 1;
+    if (size < 0x80) {
+      this.buffer[at] = size;
+      return;
+    }
+    const more = varintSize(size) - 1;
+    this.need(more);
+    this.buffer.copyWithin(at + 1 + more, at + 1, this.pos);
+    this.pos = at;
+    this.varint(size);
+    this.pos += size;
+  }
+
+  uint32(value: number, field: string): void {
+    if (!Number.isInteger(value) || value < 0 || value >= two32) {
+      throw invalidField(field, `must be a whole number from 0 on, is ${shown(value)}`);
+    }
+    this.varint(value);
+  }
+
+  int32(value: number, field: string): void {
+    if (!Number.isInteger(value) || value < -two32 / 2 || value >= two32 / 2) {
+      throw invalidField(field, `must be a whole number, is ${shown(value)}`);
+    }
+    if (value < 0) this.big(BigInt(value));
+    else this.varint(value);
+  }
+
+  long(value: Wide, field: string): void {
+    if (typeof value === 'bigint') return this.big(value);
+    if (!Number.isSafeInteger(value)) throw invalidField(field, `must be a whole number, is ${shown(value)}`);
+    if (value < 0) return this.big(BigInt(value));
+    this.need(10);
+    while (value >= two32 / 2) {
+      this.buffer[this.pos++] = (value % 0x80) | 0x80;
+      value = Math.floor(value / 0x80);
+    }
+    this.varint(value);
+  }
+
+  private big(value: bigint): void {
+    this.need(10);
+    let rest = BigInt.asUintN(64, value);
+    for (; rest >= 0x80n; rest >>= 7n) this.buffer[this.pos++] = Number(rest & 0x7fn) | 0x80;
+    this.buffer[this.pos++] = Number(rest);
+  }
+
+  bool(value: boolean, field: string): void {
+    if (typeof value !== 'boolean') throw invalidField(field, `must be true or false, is ${shown(value)}`);
+    this.varint(value ? 1 : 0);
+  }
+
+  double(value: number, field: string): void {
+    if (typeof value !== 'number') throw invalidField(field, `must be a number, is ${shown(value)}`);
+    this.need(8);
+    f64[0] = value;
+    this.buffer.set(f64Bytes, this.pos);
+    this.pos += 8;
+  }
+
+  enum(numbers: Record<string, number>, word: string, field: string): void {
+    const value = Object.hasOwn(numbers, word) ? numbers[word] : undefined;
+    if (value === undefined) {
+      throw invalidField(field, `must be one of ${Object.keys(numbers).join(', ')}, is ${shown(word)}`);
+    }
+    this.varint(value);
+  }
+
+  string(value: string, field: string): void {
+    if (typeof value !== 'string') throw invalidField(field, `must be a text, is ${shown(value)}`);
+    this.text(value);
+  }
+
+  raw(value: Uint8Array): void {
+    this.varint(value.length);
+    this.need(value.length);
+    this.buffer.set(value, this.pos);
+    this.pos += value.length;
+  }
+
+  /** Bytes that are written already. */
+  copy(bytes: Uint8Array, from = 0, to = bytes.length): void {
+    const size = to - from;
+    this.need(size);
+    const { buffer } = this;
+    if (size < 64) {
+      for (let i = from; i < to; i++) buffer[this.pos++] = bytes[i]!;
+      return;
+    }
+    buffer.set(from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to), this.pos);
+    this.pos += size;
+  }
+
+  private text(value: string): void {
+    const length = value.length;
+    this.need(length * 3 + 5);
+    const buffer = this.buffer;
+    if (length < 40) {
+      let pos = this.pos;
+      buffer[pos++] = length;
+      let i = 0;
+      for (; i < length; i++) {
+        const code = value.charCodeAt(i);
+        if (code >= 0x80) break;
+        buffer[pos++] = code;
+      }
+      if (i === length) {
+        this.pos = pos;
+        return;
+      }
+    }
+    // Mostly there are as many bytes as characters.
+    const guess = varintSize(length);
+    const start = this.pos + guess;
+    const size = buffer.write(value, start);
+    const real = varintSize(size);
+    if (real !== guess) buffer.copyWithin(this.pos + real, start, start + size);
+    this.varint(size);
+    this.pos += size;
+  }
+
+  bytes(value: Uint8Array | string, field: string): void {
+    if (typeof value === 'string') return this.text(value);
+    if (!(value instanceof Uint8Array)) throw invalidField(field, `must be a Uint8Array, is ${shown(value)}`);
+    this.raw(value);
+  }
+
+  span(value: Span, field: string): void {
+    const millis = toMillis(value, field);
+    const seconds = Math.trunc(millis / 1000);
+    const nanos = Math.round((millis - seconds * 1000) * 1e6);
+    this.moment(seconds, nanos, field);
+  }
+
+  time(value: Moment, field: string): void {
+    const millis = value instanceof Date ? value.getTime() : typeof value === 'string' ? Date.parse(value) : NaN;
+    if (Number.isNaN(millis)) {
+      throw invalidField(field, `must be a valid Date, or a text such as '2030-01-31T12:00:00Z', is ${shown(value)}`);
+    }
+    const seconds = Math.floor(millis / 1000);
+    // A text may be more exact than a Date.
+    const fraction = typeof value === 'string' ? /\.(\d{1,9})/.exec(value)?.[1] : undefined;
+    const nanos = fraction === undefined ? (millis - seconds * 1000) * 1e6 : Number(fraction.padEnd(9, '0'));
+    this.moment(seconds, nanos, field);
+  }
+
+  private moment(seconds: number, nanos: number, field: string): void {
+    const at = this.begin();
+    if (seconds !== 0) {
+      this.tag(8);
+      this.long(seconds, field);
+    }
+    if (nanos !== 0) {
+      this.tag(16);
+      this.int32(nanos, field);
+    }
+    this.end(at);
+  }
+
+  list<T>(value: readonly T[], field: string): readonly T[] {
+    if (!Array.isArray(value)) throw invalidField(field, `must be an array, is ${shown(value)}`);
+    return value as readonly T[];
+  }
+
+  record<T extends object>(value: T, field: string): T {
+    if (value === null || typeof value !== 'object') {
+      throw invalidField(field, `must be an object, is ${shown(value)}`);
+    }
+    return value;
+  }
+}
+
+/** Reads a message. What it returns as bytes shares them with the message. */
+export class Reader {
+  constructor(
+    readonly buffer: Buffer,
+    public pos = 0,
+  ) {}
+
+  uint32(): number {
+    const buffer = this.buffer;
+    let byte = buffer[this.pos++]!;
+    if (byte < 0x80) return byte;
+    let value = byte & 0x7f;
+    for (let shift = 7; shift < 35; shift += 7) {
+      byte = buffer[this.pos++]!;
+      value |= (byte & 0x7f) << shift;
+      if (byte < 0x80) return value >>> 0;
+    }
+    // The rest of a negative number of 32 bits.
+    while (buffer[this.pos++]! >= 0x80);
+    return value >>> 0;
+  }
+
+  int32(): number {
+    return this.uint32() | 0;
+  }
+
+  bool(): boolean {
+    return this.uint32() !== 0;
+  }
+
+  /** A number of 64 bits that fits into one of JavaScript's. */
+  long(): number {
+    const value = this.wide();
+    return typeof value === 'number' ? value : Number(BigInt.asIntN(64, value));
+  }
+
+  /** A number of 64 bits from 0 on. */
+  wide(): Wide {
+    let value = 0;
+    let factor = 1;
+    for (let i = 0; i < 7; i++) {
+      const byte = this.buffer[this.pos++]!;
+      value += (byte & 0x7f) * factor;
+      if (byte < 0x80) return value;
+      factor *= 0x80;
+    }
+    // The lower 49 bits are read; what is above them comes in three bytes at most.
+    let high = 0;
+    for (let shift = 0; ; shift += 7) {
+      const byte = this.buffer[this.pos++]!;
+      high |= (byte & 0x7f) << shift;
+      if (byte < 0x80) break;
+    }
+    return high < 16 ? value + high * factor : BigInt.asUintN(64, (BigInt(high) << 49n) | BigInt(value));
+  }
+
+  double(): number {
+    for (let i = 0; i < 8; i++) f64Bytes[i] = this.buffer[this.pos++]!;
+    return f64[0]!;
+  }
+
+  string(): string {
+    const size = this.uint32();
+    const start = this.pos;
+    this.pos += size;
+    return size === 0 ? '' : this.buffer.toString('utf8', start, this.pos);
+  }
+
+  bytes(): Buffer {
+    const size = this.uint32();
+    const start = this.pos;
+    this.pos += size;
+    return this.buffer.subarray(start, this.pos);
+  }
+
+  span(): number {
+    const { seconds, nanos } = this.moment();
+    return seconds * 1000 + nanos / 1e6;
+  }
+
+  time(): Date {
+    const { seconds, nanos } = this.moment();
+    return new Date(seconds * 1000 + Math.floor(nanos / 1e6));
+  }
+
+  private moment(): { seconds: number; nanos: number } {
+    let seconds = 0;
+    let nanos = 0;
+    for (const end = this.uint32() + this.pos; this.pos < end;) {
+      const tag = this.uint32();
+      if (tag === 8) seconds = this.long();
+      else if (tag === 16) nanos = this.int32();
+      else this.skip(tag & 7);
+    }
+    return { seconds, nanos };
+  }
+
+  entry<T>(record: Record<string, T>, read: () => T, zero: T): void {
+    let key = '';
+    let value = zero;
+    for (const end = this.uint32() + this.pos; this.pos < end;) {
+      const tag = this.uint32();
+      if (tag === 10) key = this.string();
+      else if (tag >>> 3 === 2) value = read();
+      else this.skip(tag & 7);
+    }
+    // Not by assignment, for a key may be called __proto__.
+    Object.defineProperty(record, key, { value, enumerable: true, writable: true, configurable: true });
+  }
+
+  skip(wireType: number): void {
+    if (wireType === 0) while (this.buffer[this.pos++]! >= 0x80);
+    else if (wireType === 1) this.pos += 8;
+    else if (wireType === 2) this.pos = this.uint32() + this.pos;
+    else if (wireType === 5) this.pos += 4;
+    else throw new Error(`the message has a field of the unknown wire type ${wireType}`);
+  }
+}

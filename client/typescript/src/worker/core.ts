@@ -1,0 +1,516 @@
+// What a worker decides, without threads, clock or network: how many tasks to ask for, what to tell the broker, what has
+// timed out, what to hand back. Session does as it says.
+//
+// A task is ours from its delivery until its outcome is decided. A handler that still runs by then (its time was up, its
+// lease is lost, the worker ends) is given up: it keeps its slot until it ends, and what it returns is nobody's business.
+import { decodeTaskStart, encodeTaskOutcome, type HeldTaskInit } from '../gen/messages';
+import { backoff } from '../rpc/pause';
+import { showMillis } from '../span';
+import { Reader, Writer, type Wide } from '../wire';
+import type { Claims } from './claims';
+import { Outbox, type Lease } from './outbox';
+import type { CancelReason } from './outcomes';
+import { Prefetch } from './prefetch';
+import { defaultLimits, outcomeDone, type CoreOptions, type Limits } from './protocol';
+
+/** That a request may ask for. */
+const creditMax = 10_000;
+/**
+ * After so many short runs in a row the next is expected to be short, too: its start waits for a while, and mostly travels
+ * with its outcome. Not sooner: of a task that ends its worker again and again the broker must know that it has begun.
+ */
+const shortRuns = 16;
+const shortRun = 20;
+const startWait = 100;
+/** A task that waits here for so long may start sooner elsewhere. */
+const waitMax = 1000;
+
+export interface Delivery {
+  id: string;
+  lease: Lease;
+  type: string;
+  runTimeout: number;
+}
+
+/** A delivery, from its coming until the main thread has given its place back. */
+interface Run extends Delivery {
+  index: number;
+  /** Its outcome is not decided. */
+  ours: boolean;
+  start: number | undefined;
+  deadline: number;
+  /** When it could have begun, had there been a slot. */
+  waitingSince: number;
+  logBytes: number;
+  stuck: boolean;
+  percent: number;
+  text: string;
+  checkpoint: Uint8Array | undefined;
+}
+
+/** A handler to be asked to end. */
+export interface Cancel {
+  index: number;
+  reason: CancelReason;
+}
+
+const released = Uint8Array.of(50, 0);
+const cancelled = Uint8Array.of(58, 0);
+
+export class WorkerCore {
+  limits: Limits = defaultLimits;
+  draining = false;
+  /** Tasks in the main thread's queue were taken back since this was last set to false. */
+  tookBack = false;
+  private readonly outbox = new Outbox();
+  private readonly prefetch: Prefetch;
+  private readonly runs: (Run | undefined)[] = [];
+  private readonly freePlaces: number[];
+  private readonly tasks = new Map<string, Run>();
+  private readonly waiting = new Set<Run>();
+  private lease: number;
+  private connected = false;
+  private drainingTold = false;
+  private failures = 0;
+  private lastSent = 0;
+  /** Granted, and not delivered yet. */
+  private outstanding = 0;
+  private readonly outstandingTypes = new Map<string, number>();
+  private readonly heldTypes = new Map<string, number>();
+  /** Started runs, and those of them whose outcome was decided without them. */
+  private started = 0;
+  private givenUp = 0;
+  private stuckChanged = false;
+  private starts: Run[] = [];
+  private startsDue = 0;
+  private shortRunsInRow = 0;
+  private nextDeadline = Infinity;
+  /** The main thread does not begin what it could. */
+  private stalled = false;
+  /** A slot came free that no outcome tells of. */
+  private creditDue = false;
+
+  constructor(
+    private readonly options: CoreOptions,
+    private readonly claims: Claims,
+  ) {
+    this.lease = options.lease;
+    this.prefetch = new Prefetch(options.prefetch, options.prefetchMost);
+    this.freePlaces = Array.from({ length: claims.size }, (_, index) => claims.size - 1 - index);
+  }
+
+  /** Handlers that run, given up or not. */
+  get running(): number {
+    return this.started;
+  }
+
+  /** All outcomes are safe with the broker. */
+  get settled(): boolean {
+    return this.outbox.settled;
+  }
+
+  /** Besides, no task is ours any more. */
+  get idle(): boolean {
+    return this.tasks.size === 0 && this.settled;
+  }
+
+  // --- the connection ---
+
+  /** What a Hello tells of tasks held from before. */
+  held(): HeldTaskInit[] {
+    const held = new Map<string, HeldTaskInit>();
+    // A task whose outcome is not acknowledged counts as held, or the broker would give it to somebody else.
+    for (const { id, lease, duration } of this.outbox.outcomes()) {
+      held.set(id, { taskId: id, fencingToken: tokenOf(lease), started: duration > 0 });
+    }
+    for (const run of this.tasks.values()) {
+      held.set(run.id, { taskId: run.id, fencingToken: tokenOf(run.lease), started: this.hasBegun(run) });
+    }
+    return [...held.values()];
+  }
+
+  onWelcome(
+    resumed: boolean,
+    lease: number,
+    lost: readonly string[],
+    toCancel: readonly string[],
+    now: number,
+  ): Cancel[] {
+    this.connected = true;
+    this.failures = 0;
+    this.lease = lease;
+    this.lastSent = now;
+    this.outstanding = 0;
+    this.outstandingTypes.clear();
+    this.drainingTold = false;
+    this.outbox.repeat();
+    const cancels = resumed ? [] : this.onSessionLost();
+    for (const id of lost) {
+      this.outbox.forget(id, true);
+      this.lose(id, cancels);
+    }
+    this.outbox.repeatCheckpoints();
+    for (const run of this.tasks.values()) {
+      if (run.percent !== 0 || run.text !== '' || run.checkpoint !== undefined) this.tellProgress(run, run.checkpoint);
+    }
+    this.stuckChanged = this.runs.some((run) => run?.stuck);
+    for (const id of toCancel) this.onCancelled(id, cancels);
+    return cancels;
+  }
+
+  onDisconnected(): void {
+    this.connected = false;
+  }
+
+  /** The session has ended without us: everything was given to others. */
+  onSessionLost(): Cancel[] {
+    const cancels: Cancel[] = [];
+    for (const id of [...this.tasks.keys()]) this.lose(id, cancels);
+    this.outbox.clear();
+    this.starts = [];
+    return cancels;
+  }
+
+  reconnectPause(): number {
+    return backoff(this.options.reconnect, ++this.failures);
+  }
+
+  // --- from the broker ---
+
+  /** The place of the task; undefined: it is not wanted, and goes back. */
+  onDelivery(task: Delivery, now: number, cancels: Cancel[]): number | undefined {
+    this.outstanding = Math.max(0, this.outstanding - 1);
+    const limited = this.isLimited(task.type);
+    if (limited) add(this.outstandingTypes, task.type, -1);
+    // Delivered while we believe to hold it: it was taken from us in between.
+    this.lose(task.id, cancels);
+    const index = this.draining ? undefined : this.freePlaces.pop();
+    const run: Run = {
+      id: task.id,
+      lease: task.lease,
+      type: task.type,
+      runTimeout: task.runTimeout,
+      index: index ?? -1,
+      ours: true,
+      start: undefined,
+      deadline: Infinity,
+      waitingSince: now + (this.options.batchWaits[task.type] ?? 0),
+      logBytes: 0,
+      stuck: false,
+      percent: 0,
+      text: '',
+      checkpoint: undefined,
+    };
+    if (index === undefined) {
+      this.report(run, released, 0, released.length, false, 0);
+      return undefined;
+    }
+    if (limited) add(this.heldTypes, task.type, 1);
+    this.runs[index] = run;
+    this.tasks.set(run.id, run);
+    this.waiting.add(run);
+    this.claims.offer(index);
+    return index;
+  }
+
+  onAcknowledged(frame: number): void {
+    this.outbox.acknowledged(frame);
+  }
+
+  onStale(id: string, token: Wide, cancels: Cancel[]): void {
+    const run = this.tasks.get(id);
+    if (run !== undefined && tokenOf(run.lease) === token) this.lose(id, cancels);
+  }
+
+  onCancelled(id: string, cancels: Cancel[]): void {
+    const run = this.tasks.get(id);
+    if (run === undefined) return;
+    if (this.takeBack(run, cancelled)) return;
+    cancels.push({ index: run.index, reason: 'cancelled' });
+  }
+
+  // --- from the main thread ---
+
+  /** Handlers have begun: how many is in Claims. */
+  onStarts(): void {
+    for (const run of this.waiting) this.hasBegun(run);
+    this.stalled = false;
+  }
+
+  onFinish(index: number, kind: number, bytes: Uint8Array, from: number, to: number, now: number): void {
+    const run = this.runs[index]!;
+    this.hasBegun(run);
+    this.prefetch.onFinish(now);
+    this.stalled = false;
+    this.started--;
+    if (run.ours) {
+      const duration = Math.max(now - run.start!, 0.001);
+      this.shortRunsInRow = duration < shortRun ? Math.min(this.shortRunsInRow + 1, shortRuns) : 0;
+      this.claims.wantsStarts = this.shortRunsInRow < shortRuns;
+      this.report(run, bytes, from, to, kind === outcomeDone, duration);
+      this.tasks.delete(run.id);
+    } else {
+      this.givenUp--;
+      this.stuckChanged ||= run.stuck;
+      this.creditDue = true;
+    }
+    this.freePlace(run);
+  }
+
+  /** The main thread has found that a task in its queue was taken back. */
+  onDropped(index: number): void {
+    this.stalled = false;
+    this.creditDue = true;
+    this.freePlace(this.runs[index]!);
+  }
+
+  onProgress(index: number, percent: number, text: string): void {
+    const run = this.runs[index];
+    if (run === undefined || !run.ours) return;
+    run.percent = percent >= 0 ? Math.min(percent, 100) : 0;
+    run.text = text;
+    this.tellProgress(run, undefined);
+  }
+
+  onCheckpoint(index: number, checkpoint: Uint8Array): void {
+    const run = this.runs[index];
+    if (run === undefined || !run.ours) return;
+    run.checkpoint = checkpoint;
+    this.tellProgress(run, checkpoint);
+  }
+
+  onLog(index: number, time: number, line: string): void {
+    const run = this.runs[index];
+    // One line more than is kept, for the broker to see that some are missing.
+    if (run === undefined || !run.ours || run.logBytes > this.limits.log) return;
+    run.logBytes += Buffer.byteLength(line) + 16;
+    this.outbox.addLog(run.id, run.lease, time, line);
+  }
+
+  // --- time ---
+
+  /** Attempts whose time is up fail, though their handlers keep their slots. What has waited for long goes back. */
+  onTime(now: number): Cancel[] {
+    const cancels: Cancel[] = [];
+    this.onStartsByTime();
+    if (now >= this.nextDeadline) {
+      this.nextDeadline = Infinity;
+      for (const run of this.tasks.values()) {
+        if (run.deadline > now) {
+          this.nextDeadline = Math.min(this.nextDeadline, run.deadline);
+          continue;
+        }
+        const w = new Writer();
+        const message = `the attempt did not end within its run timeout of ${showMillis(run.runTimeout)}`;
+        encodeTaskOutcome(w, { failed: { error: { type: 'timeout', message } } });
+        this.report(run, w.buffer, 0, w.pos, false, now - run.start!);
+        this.giveUp(run, true);
+        cancels.push({ index: run.index, reason: 'timeout' });
+      }
+    }
+    let surplus = 0;
+    for (const run of this.waiting) if (now - run.waitingSince >= waitMax) surplus++;
+    if (surplus > 0) {
+      this.prefetch.reset();
+      this.stalled = true;
+      for (const run of [...this.waiting].slice(this.prefetch.least)) this.takeBack(run, released);
+    }
+    return cancels;
+  }
+
+  /** When onTime or a request has something to do by itself. */
+  nextTime(now: number): number {
+    let next = this.connected ? this.lastSent + this.lease / 3 : Infinity;
+    next = Math.min(next, this.nextDeadline);
+    if (this.starts.length > 0 && this.connected) next = Math.min(next, this.startsDue);
+    // The main thread tells of what it begins, but not while runs are short.
+    if (this.waiting.size > 0) next = Math.min(next, now + (this.claims.wantsStarts ? waitMax : startWait));
+    return next;
+  }
+
+  // --- the end ---
+
+  /** Takes no more tasks. What has not begun goes back. */
+  drain(): void {
+    if (this.draining) return;
+    this.draining = true;
+    for (const run of [...this.waiting]) this.takeBack(run, released);
+  }
+
+  runningTasks(): Cancel[] {
+    return [...this.tasks.values()].map(({ index }) => ({ index, reason: 'shutdown' }));
+  }
+
+  /** Running tasks that have not ended go back, as if they had never begun. */
+  handBackRunning(): void {
+    for (const run of [...this.tasks.values()]) {
+      this.report(run, released, 0, released.length, false, 0);
+      this.giveUp(run, false);
+    }
+  }
+
+  // --- requests ---
+
+  wantsRequest(now: number): boolean {
+    if (!this.connected) return false;
+    // Credit alone is worth a message when a fair part has gathered; else it travels with the outcomes that freed it.
+    const credit = this.freeCredit();
+    return (
+      !this.outbox.empty ||
+      (this.starts.length > 0 && now >= this.startsDue) ||
+      this.stuckChanged ||
+      this.draining !== this.drainingTold ||
+      now - this.lastSent >= this.lease / 3 ||
+      (credit > 0 && (this.creditDue || this.outstanding === 0 || credit * 4 >= this.capacity))
+    );
+  }
+
+  /** Writes what there is to tell, about `bytes` of it, as a WorkRequest. */
+  writeRequest(w: Writer, now: number, bytes: number): void {
+    this.lastSent = now;
+    const credit = this.freeCredit();
+    this.outstanding += credit;
+    this.creditDue = false;
+    if (credit > 0) {
+      w.tag(16);
+      w.varint(credit);
+    }
+    if (credit > 0 || !this.draining) this.writeTypeCredits(w);
+    for (const run of this.starts) {
+      // What has ended meanwhile tells its start with its outcome.
+      if (!run.ours) continue;
+      w.tag(34);
+      const at = w.begin();
+      w.copy(run.lease);
+      w.end(at);
+    }
+    this.starts = [];
+    this.outbox.write(w, bytes);
+    if (this.stuckChanged) {
+      for (const run of this.runs) {
+        if (!run?.stuck) continue;
+        w.tag(82);
+        w.string(run.id, 'taskId');
+      }
+      w.tag(88);
+      w.varint(1);
+      this.stuckChanged = false;
+    }
+    if (this.draining) {
+      w.tag(96);
+      w.varint(1);
+    }
+    this.drainingTold = this.draining;
+  }
+
+  private writeTypeCredits(w: Writer): void {
+    if (this.draining || this.stalled) return;
+    for (const [type, limit] of Object.entries(this.options.typeLimits)) {
+      const room = limit - (this.heldTypes.get(type) ?? 0) - (this.outstandingTypes.get(type) ?? 0);
+      if (room <= 0) continue;
+      w.tag(26);
+      const at = w.begin();
+      w.tag(10);
+      w.string(type, 'type');
+      w.tag(16);
+      w.varint(room);
+      w.end(at);
+      add(this.outstandingTypes, type, room);
+    }
+  }
+
+  private get capacity(): number {
+    return this.options.concurrency + this.prefetch.value;
+  }
+
+  private freeCredit(): number {
+    if (this.draining || this.stalled) return 0;
+    const free = this.capacity - this.tasks.size - this.givenUp - this.outstanding;
+    return Math.min(Math.max(free, 0), creditMax, this.freePlaces.length);
+  }
+
+  private isLimited(type: string): boolean {
+    return Object.hasOwn(this.options.typeLimits, type);
+  }
+
+  /** Whether its handler has begun, which the main thread may have said in Claims alone. */
+  private hasBegun(run: Run): boolean {
+    if (run.start !== undefined) return true;
+    const start = this.claims.startOf(run.index);
+    if (start === undefined) return false;
+    this.waiting.delete(run);
+    this.started++;
+    run.start = start;
+    if (run.runTimeout > 0) {
+      run.deadline = start + run.runTimeout;
+      this.nextDeadline = Math.min(this.nextDeadline, run.deadline);
+    }
+    const short = this.shortRunsInRow >= shortRuns;
+    if (this.starts.length === 0) this.startsDue = short ? start + startWait : start;
+    this.starts.push(run);
+    return true;
+  }
+
+  private onStartsByTime(): void {
+    for (const run of this.waiting) this.hasBegun(run);
+  }
+
+  /** Takes a task back that has not begun, and reports it. False: it has begun. */
+  private takeBack(run: Run, outcome: Uint8Array | undefined): boolean {
+    if (this.hasBegun(run) || !this.claims.takeBack(run.index)) {
+      this.hasBegun(run);
+      return false;
+    }
+    this.tookBack = true;
+    this.waiting.delete(run);
+    this.tasks.delete(run.id);
+    if (outcome === undefined) run.ours = false;
+    else this.report(run, outcome, 0, outcome.length, false, 0);
+    return true;
+  }
+
+  private lose(id: string, cancels: Cancel[]): void {
+    const run = this.tasks.get(id);
+    if (run === undefined) return;
+    this.outbox.forget(id, false);
+    if (this.takeBack(run, undefined)) return;
+    this.giveUp(run, false);
+    cancels.push({ index: run.index, reason: 'lease_lost' });
+  }
+
+  /** Ends our holding of a task whose handler goes on. */
+  private giveUp(run: Run, stuck: boolean): void {
+    run.ours = false;
+    run.stuck = stuck;
+    run.deadline = Infinity;
+    this.stuckChanged ||= stuck;
+    this.givenUp++;
+    this.tasks.delete(run.id);
+  }
+
+  private report(run: Run, bytes: Uint8Array, from: number, to: number, done: boolean, duration: number): void {
+    run.ours = false;
+    const checkpoint = done ? undefined : run.checkpoint;
+    this.outbox.addOutcome({ id: run.id, lease: run.lease, bytes, from, to, duration, checkpoint }, done);
+  }
+
+  private tellProgress(run: Run, checkpoint: Uint8Array | undefined): void {
+    this.outbox.setProgress(run.id, run.lease, run.percent, run.text, checkpoint);
+  }
+
+  private freePlace(run: Run): void {
+    if (this.isLimited(run.type)) add(this.heldTypes, run.type, -1);
+    this.runs[run.index] = undefined;
+    this.claims.free(run.index);
+    this.freePlaces.push(run.index);
+  }
+}
+
+function tokenOf(lease: Lease): Wide {
+  const bytes = Buffer.from(lease);
+  return decodeTaskStart(new Reader(bytes), bytes.length).fencingToken;
+}
+
+function add(counts: Map<string, number>, type: string, by: number): void {
+  counts.set(type, Math.max(0, (counts.get(type) ?? 0) + by));
+}

@@ -1,0 +1,89 @@
+// What the main thread and the thread that talks to the broker tell each other.
+import type { ErrorCode } from '../errors';
+import type { HelloInit } from '../gen/messages';
+import type { Bounds } from '../rpc/pause';
+import type { Endpoint, TlsOptions } from '../rpc/endpoint';
+import type { Codecs } from '../payload';
+import type { ClaimsMemory } from './claims';
+import type { CancelReason } from './outcomes';
+
+/** How a handler ended, as far as the session cares. */
+export const outcomeDone = 0;
+export const outcomeOther = 1;
+
+export interface CoreOptions {
+  concurrency: number;
+  /** Tasks to hold beyond those that run: at least, and at most while tasks are short. */
+  prefetch: number;
+  prefetchMost: number;
+  lease: number;
+  reconnect: Bounds;
+  /** Types with a concurrency of their own. */
+  typeLimits: Readonly<Record<string, number>>;
+  /** Types that run in batches: how long a task may wait for company. */
+  batchWaits: Readonly<Record<string, number>>;
+}
+
+export interface SessionOptions {
+  endpoint: Endpoint;
+  tls: TlsOptions | undefined;
+  hello: HelloInit;
+  core: CoreOptions;
+  drainGrace: number;
+  claims: ClaimsMemory;
+}
+
+/** What the broker keeps of what handlers say, in bytes. */
+export interface Limits {
+  result: number;
+  error: number;
+  logLine: number;
+  log: number;
+  checkpoint: number;
+}
+
+export const defaultLimits: Limits = {
+  result: 1 << 20,
+  error: 16 << 10,
+  logLine: 4 << 10,
+  log: 64 << 10,
+  checkpoint: 64 << 10,
+};
+
+export interface PlainError {
+  code: ErrorCode;
+  message: string;
+  field: string | undefined;
+}
+
+export type ToMain =
+  /** Deliveries: the place in Claims, the start and the end in `bytes` of each. */
+  | { kind: 'tasks'; bytes: Uint8Array; at: number[] }
+  /** So many `started` were passed on to the broker, or there is none. */
+  | { kind: 'begin'; count: number }
+  /** Tasks in the main thread's queue were taken back. */
+  | { kind: 'takenBack' }
+  | { kind: 'cancel'; index: number; reason: CancelReason }
+  | { kind: 'connected'; limits: Limits }
+  | { kind: 'disconnected'; reason: string }
+  | { kind: 'notice'; text: string }
+  | { kind: 'draining' }
+  | { kind: 'ended'; error: PlainError | undefined };
+
+export type ToThread =
+  /** Handlers that ended: the place in Claims, the kind, the start and the end in `bytes` of each; and places of tasks that were taken back. */
+  | { kind: 'turn'; ended: number[]; bytes: Uint8Array | undefined; dropped: number[] }
+  /** Handlers are about to begin: see Claims. Each of these is answered by a `begin`. */
+  | { kind: 'started' }
+  | { kind: 'progress'; index: number; percent: number; text: string }
+  | { kind: 'checkpoint'; index: number; checkpoint: Uint8Array }
+  | { kind: 'log'; index: number; time: number; line: string }
+  | { kind: 'drain' }
+  | { kind: 'stop' };
+
+/** What the context of a task needs of its worker. */
+export interface ContextLinks {
+  tell: (message: ToThread) => void;
+  limits: Limits;
+  codecs: Codecs | undefined;
+}

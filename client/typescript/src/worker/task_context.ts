@@ -1,0 +1,212 @@
+import { invalidField, PenstockError } from '../errors';
+import { encodeTaskSpec, type Delivery, type TaskSpecInit } from '../gen/messages';
+import { checkSpec, toSpec } from '../task_spec';
+import type { AnyTasks, PayloadOf, TaskMap, TaskOptions } from '../task_types';
+import { traceHeaders } from '../tracing';
+import { Writer } from '../wire';
+import type { CancelReason } from './outcomes';
+import type { ContextLinks } from './protocol';
+
+/** What a completion may enqueue. */
+const followUpsMax = 1000;
+const followUpBytesMax = 2 << 20;
+const followUpPayloadMax = 1 << 20;
+
+/** Asks a handler to end; the `reason` of its signal. */
+export class TaskCancelled extends PenstockError {
+  override readonly name: string = 'TaskCancelled';
+
+  constructor(readonly reason: CancelReason) {
+    super('CANCELLED', reasons[reason]);
+  }
+}
+
+const reasons: Record<CancelReason, string> = {
+  cancelled: 'the task was cancelled',
+  timeout: 'the run timeout of the attempt has passed',
+  lease_lost: 'another worker has the task',
+  shutdown: 'the worker stops',
+};
+
+/** What a handler knows of its task, and may say. */
+export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
+  readonly #delivery: Delivery;
+  readonly #links: ContextLinks;
+  readonly #index: number;
+  readonly #begin = performance.now();
+  #abort: AbortController | undefined;
+  #cancelled: TaskCancelled | undefined;
+  #followUps: Writer | undefined;
+  #followUpCount = 0;
+  #ended = false;
+
+  /** @internal */
+  constructor(delivery: Delivery, index: number, links: ContextLinks) {
+    this.#delivery = delivery;
+    this.#index = index;
+    this.#links = links;
+  }
+
+  get id(): string {
+    return this.#delivery.taskId;
+  }
+  get queue(): string {
+    return this.#delivery.spec!.queue;
+  }
+  get type(): string {
+    return this.#delivery.spec!.type;
+  }
+  get key(): string {
+    return this.#delivery.spec!.key;
+  }
+  get group(): string {
+    return this.#delivery.spec!.group;
+  }
+  get headers(): Readonly<Record<string, string>> {
+    return this.#delivery.spec!.headers;
+  }
+  get tags(): readonly string[] {
+    return this.#delivery.spec!.tags;
+  }
+  get contentType(): string {
+    return this.#delivery.spec!.contentType;
+  }
+  /** The payload as it came. */
+  get payloadBytes(): Buffer {
+    return this.#delivery.spec!.payload;
+  }
+  /** Which run this is, from 1. */
+  get attempt(): number {
+    return this.#delivery.attempt;
+  }
+  /** Runs it may have in all. */
+  get maxAttempts(): number {
+    return this.#delivery.maxAttempts;
+  }
+  get createTime(): Date {
+    return this.#delivery.createTime!;
+  }
+  /** Larger than that of each delivery before: other systems can refuse what an older run writes. */
+  get fencingToken(): bigint {
+    return BigInt(this.#delivery.fencingToken);
+  }
+  /** What the attempt before saved. */
+  get checkpoint(): Buffer | undefined {
+    const { checkpoint } = this.#delivery;
+    return checkpoint.length === 0 ? undefined : checkpoint;
+  }
+  /** Milliseconds until the attempt fails for taking too long. */
+  get timeLeft(): number {
+    const { runTimeout } = this.#delivery;
+    return runTimeout === undefined ? Infinity : this.#begin + runTimeout - performance.now();
+  }
+
+  /** Is aborted when the handler should end; its reason is a TaskCancelled. Pass it on to `fetch` and the like. */
+  get signal(): AbortSignal {
+    if (this.#abort === undefined) {
+      this.#abort = new AbortController();
+      if (this.#cancelled !== undefined) this.#abort.abort(this.#cancelled);
+    }
+    return this.#abort.signal;
+  }
+
+  /** How far the task is, 0 to 100, for those who watch it. */
+  progress(percent: number, text = ''): void {
+    if (!this.#ended) {
+      this.#links.tell({ kind: 'progress', index: this.#index, percent, text: cut(text, 1024) });
+    }
+  }
+
+  /** A line that is kept with the task. */
+  log(line: string): void {
+    if (this.#ended) return;
+    const text = cut(line, this.#links.limits.logLine);
+    this.#links.tell({ kind: 'log', index: this.#index, time: Date.now(), line: text });
+  }
+
+  /** Keeps something for the next attempt, should there be one: a text, or bytes. */
+  saveCheckpoint(checkpoint: string | Uint8Array): void {
+    const bytes = typeof checkpoint === 'string' ? Buffer.from(checkpoint) : new Uint8Array(checkpoint);
+    const max = this.#links.limits.checkpoint;
+    if (bytes.length > max) {
+      const problem = `must be at most ${max} bytes (the broker's limits.checkpoint), has ${bytes.length}; store it elsewhere and save where`;
+      throw invalidField('checkpoint', problem, { limit: 'limits.checkpoint' });
+    }
+    if (!this.#ended) this.#links.tell({ kind: 'checkpoint', index: this.#index, checkpoint: bytes });
+  }
+
+  /** Enqueues a task if, and only if, this one is completed. */
+  enqueue<Type extends keyof Types & string>(
+    queue: string,
+    type: Type,
+    payload?: PayloadOf<Types, Type>,
+    options?: TaskOptions,
+  ): void {
+    const spec = toSpec(queue, type, payload, options, this.#links.codecs);
+    checkSpec(spec, followUpPayloadMax);
+    const trace = traceHeaders();
+    if (trace !== undefined) spec.headers = { ...trace, ...spec.headers };
+    const w = (this.#followUps ??= new Writer());
+    const start = w.pos;
+    try {
+      writeFollowUp(w, spec);
+      if (this.#followUpCount === followUpsMax || w.pos > followUpBytesMax) {
+        const problem = `a completion enqueues at most ${followUpsMax} tasks of 2 MiB in all; use a client for more`;
+        throw new PenstockError('RESOURCE_EXHAUSTED', problem);
+      }
+    } catch (error) {
+      w.pos = start;
+      throw error;
+    }
+    this.#followUpCount++;
+  }
+
+  /** @internal */
+  get cancelReason(): CancelReason | undefined {
+    return this.#cancelled?.reason;
+  }
+
+  /** @internal */
+  get followUps(): Writer | undefined {
+    return this.#followUps;
+  }
+
+  /** @internal */
+  end(): void {
+    this.#ended = true;
+  }
+
+  /** @internal */
+  cancel(reason: CancelReason): void {
+    this.#cancelled ??= new TaskCancelled(reason);
+    this.#abort?.abort(this.#cancelled);
+  }
+}
+
+function writeFollowUp(w: Writer, spec: TaskSpecInit): void {
+  w.tag(26); // TaskOutcome.Completed.enqueue
+  const at = w.begin();
+  encodeTaskSpec(w, spec);
+  w.end(at);
+}
+
+/** The beginning of a text, at most so many bytes of it. */
+export function cut(text: string, bytesMax: number): string {
+  if (typeof text !== 'string') text = String(text);
+  if (text.length * 3 <= bytesMax || Buffer.byteLength(text) <= bytesMax) return text;
+  const bytes = Buffer.from(text);
+  let end = bytesMax;
+  while ((bytes[end]! & 0xc0) === 0x80) end--;
+  return bytes.toString('utf8', 0, end);
+}
+
+/** Its beginning and its end, for the cause of an error mostly stands in one of them. */
+export function cutMiddle(text: string, bytesMax: number): string {
+  if (text.length * 3 <= bytesMax || Buffer.byteLength(text) <= bytesMax) return text;
+  const gap = '\n[...]\n';
+  const keep = Math.floor((bytesMax - gap.length) / 2);
+  const bytes = Buffer.from(text);
+  let from = bytes.length - keep;
+  while ((bytes[from]! & 0xc0) === 0x80) from++;
+  return cut(text, keep) + gap + bytes.toString('utf8', from);
+}

@@ -1,0 +1,189 @@
+// What the kit asks a client to do.
+import { Client, PenstockError, Raw, type EnqueuedTask, type Task, type TaskOptions } from '../../src/index';
+import { errorToKit, fromKit, toKit, type Json } from './json';
+
+type Send = (message: Json) => void;
+type Request = any;
+
+const clients = new Map<string, Client>();
+const feeds = new Map<number, AbortController>();
+
+export function kitTask(task: Task): unknown {
+  return toKit({ ...task, taskId: task.id, result: task.resultBytes, payload: undefined });
+}
+
+/** A task as this library takes it. */
+export function newTask(task: Request): { queue: string; type: string; payload: unknown } & TaskOptions {
+  const { queue, type, payload, json, contentType, ...options } = fromKit(task) as Request;
+  const bytes = payload === undefined ? undefined : new Raw(payload, contentType ?? '');
+  return { queue, type, payload: json ?? bytes, ...options };
+}
+
+const enqueued = ({ id, duplicate, replaced }: EnqueuedTask): Json => ({ task_id: id, duplicate, replaced });
+
+function follow(id: number, kind: string, send: Send, items: (signal: AbortSignal) => AsyncIterable<Json>): Json {
+  const stop = new AbortController();
+  feeds.set(id, stop);
+  void (async () => {
+    try {
+      for await (const item of items(stop.signal)) {
+        if (stop.signal.aborted) return;
+        send({ ...item, of: id });
+      }
+    } catch (error) {
+      if (!stop.signal.aborted) send({ event: kind, of: id, error: errorToKit(error) });
+    }
+  })();
+  return {};
+}
+
+async function all<Item>(items: AsyncIterable<Item>): Promise<unknown[]> {
+  const list: unknown[] = [];
+  for await (const item of items) list.push(toKit(item));
+  return list;
+}
+
+/** Bulk jobs have their id under another name there. */
+const job = ({ id, ...rest }: { id: string }): unknown => toKit({ jobId: id, ...rest });
+
+export async function clientRequest(request: Request, send: Send): Promise<unknown> {
+  const r = fromKit(request) as Request;
+  if (r.do === 'open') {
+    clients.set(r.client, new Client({ endpoint: r.endpoint, timeout: r.timeout, failFast: r.failFast }));
+    return {};
+  }
+  const client = clients.get(r.client);
+  if (client === undefined) throw new PenstockError('UNIMPLEMENTED', `the driver does not know ${r.do}`);
+  const options = { timeout: r.timeout };
+  const id = String(r.taskId);
+  switch (r.do) {
+    case 'close':
+      clients.delete(r.client);
+      await client.close();
+      return {};
+    case 'enqueue': {
+      const { queue, type, payload, ...rest } = newTask(request.task);
+      return enqueued(await client.enqueue(queue, type, payload, { ...rest, ...options }));
+    }
+    case 'enqueue_many':
+      return (await client.enqueueMany(request.tasks.map(newTask), options)).map(enqueued);
+    case 'wait':
+      return kitTask(await client.wait(id, options));
+    case 'get':
+      return kitTask(await client.get(id, { includePayload: r.includePayload }));
+    case 'cancel':
+      return { cancelled: await client.cancel(id, { reason: r.reason }) };
+    case 'retry':
+      await client.retry(id);
+      return {};
+    case 'delete':
+      await client.delete(id);
+      return {};
+    case 'rerun':
+      return enqueued(await client.rerun(id));
+    case 'update': {
+      const { payload, json, ...change } = r.change;
+      const value = json ?? (payload && new Raw(payload, change.contentType ?? ''));
+      return toKit(await client.update(id, { ...change, payload: value, revision: r.revision }));
+    }
+    case 'explain':
+      return toKit(await client.explain(id));
+    case 'list': {
+      const page = await client.list(r.filter, { pageSize: r.pageSize, pageToken: r.pageToken });
+      return { tasks: page.items.map(kitTask), next_page_token: page.nextPageToken };
+    }
+    case 'log':
+      return toKit(await client.log(id, { afterPosition: r.afterPosition }));
+    case 'watch':
+      return follow(request.id, 'watched', send, async function* (signal) {
+        for await (const task of client.watch(id, { signal })) yield { event: 'watched', task: kitTask(task) };
+      });
+    case 'subscribe':
+      return follow(request.id, 'told', send, async function* (signal) {
+        for await (const update of client.subscribe(r.queue, { type: r.type, states: r.states, signal })) {
+          const tasks = update.tasks.map((task) => toKit({ ...task, taskId: task.id }));
+          yield { event: 'told', tasks, gap: update.gap, missed: update.missed };
+        }
+      });
+    case 'unwatch':
+      feeds.get(r.of)?.abort();
+      return {};
+    default:
+      return adminRequest(client, r);
+  }
+}
+
+async function adminRequest(client: Client, r: Request): Promise<unknown> {
+  const { queues, schedules, throttles, bulk } = client;
+  switch (r.do) {
+    case 'queue.create':
+      return toKit(await queues.create(r.queue, r.settings));
+    case 'queue.update':
+      return toKit(await queues.update(r.queue, r.settings));
+    case 'queue.get':
+      return toKit(await queues.get(r.queue));
+    case 'queue.list':
+      return { queues: await all(queues.list()) };
+    case 'queue.pause':
+      return queues.pause(r.queue, { ...r.part, duration: r.duration }).then(() => ({}));
+    case 'queue.resume':
+      return queues.resume(r.queue, r.part).then(() => ({}));
+    case 'queue.drain':
+      return queues.drain(r.queue).then(() => ({}));
+    case 'queue.purge':
+      return { purged: await queues.purge(r.queue) };
+    case 'queue.delete':
+      return queues.delete(r.queue, { force: r.force }).then(() => ({}));
+    case 'schedule.create': {
+      const { name, ...schedule } = r.schedule;
+      return toKit(await schedules.create(name, scheduled(schedule)));
+    }
+    case 'schedule.update':
+      return toKit(await schedules.update(r.name, scheduled(r.schedule)));
+    case 'schedule.get':
+      return toKit(await schedules.get(r.name));
+    case 'schedule.pause':
+      return toKit(await schedules.pause(r.name));
+    case 'schedule.resume':
+      return toKit(await schedules.resume(r.name));
+    case 'schedule.delete':
+      return schedules.delete(r.name).then(() => ({}));
+    case 'schedule.list':
+      return { schedules: await all(schedules.list()) };
+    case 'schedule.run':
+      return { task_id: await schedules.run(r.name) };
+    case 'schedule.preview':
+      return { tick_times: toKit(await schedules.preview(r.times, { count: r.count })) };
+    case 'throttle.create': {
+      const { name, ...throttle } = r.throttle;
+      return toKit(await throttles.create(name, throttle));
+    }
+    case 'throttle.update':
+      return toKit(await throttles.update(r.name, r.throttle));
+    case 'throttle.get':
+      return toKit(await throttles.get(r.name));
+    case 'throttle.list':
+      return { throttles: await all(throttles.list()) };
+    case 'throttle.delete':
+      return throttles.delete(r.name).then(() => ({}));
+    case 'bulk.start':
+      return job(await bulk.start(r.spec));
+    case 'bulk.get':
+      return job(await bulk.get(r.jobId));
+    case 'bulk.stop':
+      return job(await bulk.stop(r.jobId));
+    case 'bulk.wait':
+      return job(await bulk.wait(r.jobId, { timeout: r.timeout }));
+    case 'bulk.list':
+      return { jobs: (await bulk.list()).map(job) };
+    default:
+      throw new PenstockError('UNIMPLEMENTED', `the driver does not know ${r.do}`);
+  }
+}
+
+/** The task of a schedule has its payload as bytes there. */
+function scheduled(schedule: Request): Request {
+  if (schedule.task === undefined) return schedule;
+  const { payload, json, contentType, ...task } = schedule.task;
+  return { ...schedule, task: { ...task, payload: json ?? (payload && new Raw(payload, contentType ?? '')) } };
+}

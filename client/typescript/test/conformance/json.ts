@@ -1,0 +1,45 @@
+// Between the JSON of the conformance kit and the values of this library.
+import { PenstockError } from '../../src/index';
+
+export type Json = Record<string, unknown>;
+
+/** Fields that are seconds there and milliseconds here. */
+const durations = new Set(
+  (
+    'delay start_within run_timeout life_timeout initial_backoff max_backoff window result_retention dead_retention ' +
+    'cancelled_retention interval period duration timeout lease drain_grace batch_wait remaining time_left oldest_age ' +
+    'expected low high retry_after'
+  ).split(' '),
+);
+/** Their keys are texts of users. */
+const maps = new Set(['headers', 'worker_labels', 'group_weights', 'labels']);
+const bytes = new Set(['payload', 'result', 'checkpoint']);
+
+export const snake = (name: string): string => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+const camel = (name: string): string => name.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase());
+
+export function fromKit(value: unknown, name = ''): unknown {
+  if (Array.isArray(value)) return value.map((item) => fromKit(item, name));
+  if (typeof value === 'number' && durations.has(name)) return value * 1000;
+  if (typeof value === 'string' && bytes.has(name)) return Buffer.from(value, 'base64');
+  if (value === null || typeof value !== 'object' || maps.has(name) || name === 'json') return value;
+  return Object.fromEntries(Object.entries(value).map(([key, part]) => [camel(key), fromKit(part, key)]));
+}
+
+export function toKit(value: unknown, name = ''): unknown {
+  if (value instanceof Date) return value.toISOString();
+  if (Buffer.isBuffer(value)) return value.toString('base64');
+  if (Array.isArray(value)) return value.map((item) => toKit(item, name));
+  if (typeof value === 'bigint') return value.toString();
+  if (typeof value === 'number' && durations.has(name)) return value / 1000;
+  // A position has numbers of tasks under the names that times have elsewhere.
+  if (value === null || typeof value !== 'object' || maps.has(name) || name === 'position') return value;
+  return Object.fromEntries(Object.entries(value).map(([key, part]) => [snake(key), toKit(part, snake(key))]));
+}
+
+export function errorToKit(error: unknown): Json {
+  if (!(error instanceof PenstockError))
+    return { code: 'UNKNOWN', message: error instanceof Error ? error.stack : String(error) };
+  const { code, message, field, limit, retryAfter } = error;
+  return { code, message, field: field && snake(field), limit, retry_after: retryAfter && retryAfter / 1000 };
+}

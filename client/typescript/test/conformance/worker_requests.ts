@@ -1,0 +1,143 @@
+// What the kit asks a worker and its handlers to do.
+import {
+  PenstockError,
+  Raw,
+  RejectError,
+  RetryError,
+  Snooze,
+  TaskCancelled,
+  Worker,
+  type TaskContext,
+} from '../../src/index';
+import { newTask } from './client_requests';
+import { errorToKit, fromKit, toKit, type Json } from './json';
+
+type Send = (message: Json) => void;
+type Request = any;
+
+interface Run {
+  task: TaskContext;
+  /** Ends the handler with a result, or an error that it throws. */
+  end: (result: unknown, error?: Error) => void;
+}
+
+const workers = new Map<string, Worker>();
+const runs = new Map<number, Run>();
+let lastRun = 0;
+
+function begin(task: TaskContext, send: Send): { run: Json; ended: Promise<unknown> } {
+  const number = ++lastRun;
+  const ended = new Promise((resolve, reject) => {
+    runs.set(number, {
+      task,
+      end: (result, error) => {
+        runs.delete(number);
+        if (error === undefined) resolve(result);
+        else reject(error);
+      },
+    });
+  });
+  task.signal.addEventListener('abort', () => {
+    const { reason } = task.signal as { reason: TaskCancelled };
+    send({ event: 'cancelled', run: number, reason: reason.reason });
+  });
+  const { id, attempt, maxAttempts, fencingToken, checkpoint, timeLeft } = task;
+  const { queue, type, payloadBytes, contentType, headers, tags, key, group } = task;
+  const spec = { queue, type, payload: payloadBytes, contentType, headers, tags, key, group };
+  const run = { run: number, taskId: id, attempt, maxAttempts, fencingToken, spec, checkpoint, timeLeft };
+  return { run: toKit(run) as Json, ended };
+}
+
+function work(request: Request, send: Send): Json {
+  const r = fromKit(request) as Request;
+  const name = r.worker as string;
+  const { endpoint, queues, concurrency, lease, drainGrace, labels } = r;
+  const worker = new Worker({ endpoint, queues, concurrency, lease, drainGrace, labels, name: r.name });
+  for (const { type, maxConcurrency, batch, batchWait } of r.types) {
+    const options = { concurrency: maxConcurrency };
+    if (batch === undefined) {
+      worker.handle(
+        type,
+        (_, task) => {
+          const { run, ended } = begin(task, send);
+          send({ event: 'run', worker: name, ...run });
+          return ended;
+        },
+        options,
+      );
+      continue;
+    }
+    worker.handleBatch(
+      type,
+      async (tasks) => {
+        const begun = tasks.map(({ task }) => begin(task, send));
+        send({ event: 'batch', worker: name, runs: begun.map(({ run }) => run) });
+        const results = await Promise.allSettled(begun.map(({ ended }) => ended));
+        return results.map((result) => (result.status === 'fulfilled' ? result.value : (result.reason as Error)));
+      },
+      { ...options, maxSize: batch, maxWait: batchWait },
+    );
+  }
+  workers.set(name, worker);
+  worker.start();
+  worker.stopped.then(
+    () => {
+      if (workers.get(name) === worker) send({ event: 'stopped', worker: name });
+    },
+    (error: unknown) => send({ event: 'stopped', worker: name, error: errorToKit(error) }),
+  );
+  return {};
+}
+
+function end({ task, end: finish }: Run, request: Request): Json {
+  const r = fromKit(request) as Request;
+  const message: string = r.error?.message ?? 'the kit says so';
+  switch (r.outcome) {
+    case 'done':
+      for (const each of request.enqueue ?? []) {
+        const { queue, type, payload, ...options } = newTask(each);
+        task.enqueue(queue, type, payload, options);
+      }
+      finish(r.json ?? (r.result && new Raw(r.result, r.contentType ?? '')));
+      return {};
+    case 'retry':
+      finish(undefined, new RetryError(message, { delay: r.delay, cool: r.cool }));
+      return {};
+    case 'reject':
+      finish(undefined, new RejectError(message));
+      return {};
+    case 'snooze':
+      finish(undefined, new Snooze(r.delay ?? 0, { cool: r.cool }));
+      return {};
+    case 'raise':
+      finish(undefined, new Error(message));
+      return {};
+    default:
+      throw new PenstockError('UNIMPLEMENTED', `the driver does not know the outcome ${r.outcome}`);
+  }
+}
+
+/** The answer; undefined: it is no request of a worker's. */
+export async function workerRequest(request: Request, send: Send): Promise<unknown> {
+  if (request.do === 'work') return work(request, send);
+  if (request.do === 'drain' || request.do === 'stop') {
+    const worker = workers.get(request.worker);
+    workers.delete(request.worker);
+    const stopped = worker?.stop();
+    if (request.do === 'stop') await stopped?.catch(() => undefined);
+    return {};
+  }
+  if (request.run === undefined) return undefined;
+  const run = runs.get(request.run);
+  if (run === undefined) return {};
+  const { task } = run;
+  const r = fromKit(request) as Request;
+  if (request.do === 'progress') task.progress(r.percent, r.text);
+  else if (request.do === 'log') task.log(r.text);
+  else if (request.do === 'checkpoint') task.saveCheckpoint(r.checkpoint);
+  else if (request.do === 'block') {
+    const until = performance.now() + request.seconds * 1000;
+    while (performance.now() < until);
+  } else return end(run, request);
+  return {};
+}

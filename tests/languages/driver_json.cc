@@ -1,0 +1,635 @@
+#include "tests/languages/driver_json.h"
+
+#include <map>
+#include <optional>
+#include <stdexcept>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_replace.h"
+#include "absl/strings/string_view.h"
+#include "common/clock.h"
+#include "common/status_details.h"
+
+namespace penstock::languages {
+namespace {
+
+// --- words of enumerations, in the order of their values ---
+
+template <class Enum>
+struct Words;
+template <>
+struct Words<TaskState> {
+  static constexpr int kFirst = 0;
+  static constexpr const char* kWords[] = {"unspecified", "scheduled", "blocked",   "available", "running",
+                                           "retryable",   "completed", "cancelled", "dead"};
+};
+template <>
+struct Words<UniqueConflict> {
+  static constexpr int kFirst = 0;
+  static constexpr const char* kWords[] = {"keep", "replace", "debounce"};
+};
+template <>
+struct Words<BackoffKind> {
+  static constexpr int kFirst = 0;
+  static constexpr const char* kWords[] = {"exponential", "linear", "fixed"};
+};
+template <>
+struct Words<Durability> {
+  static constexpr int kFirst = 1;
+  static constexpr const char* kWords[] = {"sync", "relaxed"};
+};
+template <>
+struct Words<OverflowPolicy> {
+  static constexpr int kFirst = 1;
+  static constexpr const char* kWords[] = {"reject", "drop_oldest"};
+};
+template <>
+struct Words<DeadKeyPolicy> {
+  static constexpr int kFirst = 1;
+  static constexpr const char* kWords[] = {"release", "block"};
+};
+template <>
+struct Words<CatchUp> {
+  static constexpr int kFirst = 1;
+  static constexpr const char* kWords[] = {"none", "one", "all"};
+};
+template <>
+struct Words<Overlap> {
+  static constexpr int kFirst = 1;
+  static constexpr const char* kWords[] = {"allow", "skip", "cancel_previous"};
+};
+template <>
+struct Words<ThrottlePer> {
+  static constexpr int kFirst = 1;
+  static constexpr const char* kWords[] = {"all", "queue", "type", "group", "key"};
+};
+template <>
+struct Words<BulkAction> {
+  static constexpr int kFirst = 1;
+  static constexpr const char* kWords[] = {"cancel", "retry", "delete", "rerun"};
+};
+template <>
+struct Words<BulkJobState> {
+  static constexpr int kFirst = 0;
+  static constexpr const char* kWords[] = {"unspecified", "running", "done", "stopped", "failed"};
+};
+template <>
+struct Words<WaitReason::Code> {
+  static constexpr int kFirst = 0;
+  static constexpr const char* kWords[] = {
+      "unspecified",     "not_due",   "queue_paused",          "key_held",         "key_turn",     "throttled",
+      "cooling",         "no_worker", "no_worker_with_labels", "workers_draining", "workers_busy", "turn",
+      "broker_stopping", "reclaim"};
+};
+
+// --- from JSON ---
+
+void Take(const Json& from, std::string* to) { *to = from.get<std::string>(); }
+void Take(const Json& from, bool* to) { *to = from.get<bool>(); }
+void Take(const Json& from, int* to) { *to = from.get<int>(); }
+void Take(const Json& from, uint32_t* to) { *to = from.get<uint32_t>(); }
+void Take(const Json& from, uint64_t* to) { *to = from.get<uint64_t>(); }
+void Take(const Json& from, double* to) { *to = from.get<double>(); }
+void Take(const Json& from, absl::Duration* to) { *to = absl::Seconds(from.get<double>()); }
+void Take(const Json& from, absl::Time* to) {
+  std::string problem;
+  if (!absl::ParseTime(absl::RFC3339_full, from.get<std::string>(), to, &problem)) {
+    throw std::invalid_argument(problem);
+  }
+}
+template <class Enum, class = std::enable_if_t<std::is_enum_v<Enum>>>
+void Take(const Json& from, Enum* to) {
+  int value = Words<Enum>::kFirst;
+  for (const char* word : Words<Enum>::kWords) {
+    if (from == word) {
+      *to = static_cast<Enum>(value);
+      return;
+    }
+    ++value;
+  }
+  throw std::invalid_argument("no such word: " + from.dump());
+}
+template <class Item>
+void Take(const Json& from, std::vector<Item>* to) {
+  to->clear();
+  for (const Json& item : from) Take(item, &to->emplace_back());
+}
+template <class Item>
+void Take(const Json& from, std::map<std::string, Item>* to) {
+  to->clear();
+  for (const auto& [key, item] : from.items()) Take(item, &(*to)[key]);
+}
+void Take(const Json& from, TaskRetryPolicy* to);
+void Take(const Json& from, ThrottleRate* to);
+void Take(const Json& from, NewTask* to) { *to = ToNewTask(from); }
+void Take(const Json& from, ScheduleTimes* to) { *to = ToScheduleTimes(from); }
+template <class Item>
+void Take(const Json& from, std::optional<Item>* to) {
+  Take(from, &to->emplace());
+}
+
+// A field, if it is there.
+template <class Item>
+void Take(const Json& from, const char* field, Item* to) {
+  if (const auto found = from.find(field); found != from.end()) Take(*found, to);
+}
+
+void Take(const Json& from, TaskRetryPolicy* to) {
+  Take(from, "max_attempts", &to->max_attempts);
+  Take(from, "backoff", &to->backoff);
+  Take(from, "initial_backoff", &to->initial_backoff);
+  Take(from, "multiplier", &to->backoff_multiplier);
+  Take(from, "max_backoff", &to->max_backoff);
+  Take(from, "jitter", &to->backoff_jitter);
+}
+
+void Take(const Json& from, ThrottleRate* to) {
+  Take(from, "tasks", &to->tasks);
+  Take(from, "period", &to->period);
+  Take(from, "burst", &to->burst);
+}
+
+void TakeUniqueKey(const Json& from, EnqueueOptions* to) {
+  Take(from, "key", &to->unique_key);
+  Take(from, "window", &to->unique_window);
+  to->unique_while_waiting = from.value("scope", "") == "waiting";
+  Take(from, "conflict", &to->unique_conflict);
+}
+
+// --- to JSON; what is empty is left out ---
+
+Json Show(const std::string& value) { return value; }
+Json Show(bool value) { return value; }
+Json Show(int value) { return value; }
+Json Show(uint32_t value) { return value; }
+Json Show(uint64_t value) { return value; }
+Json Show(double value) { return value; }
+Json Show(absl::Duration value) { return absl::ToDoubleSeconds(value); }
+Json Show(absl::Time value) { return ToJson(value); }
+Json Show(TaskId value) { return value.ToString(); }
+Json Show(const NewTask& task);
+Json Show(const TaskRetryPolicy& policy);
+Json Show(const QueuePause& pause);
+template <class Enum, class = std::enable_if_t<std::is_enum_v<Enum>>>
+Json Show(Enum value) {
+  return Words<Enum>::kWords[static_cast<int>(value) - Words<Enum>::kFirst];
+}
+template <class Item>
+Json Show(const std::vector<Item>& items) {
+  Json list = Json::array();
+  for (const Item& item : items) list.push_back(Show(item));
+  return list;
+}
+template <class Item>
+Json Show(const std::map<std::string, Item>& items) {
+  Json object = Json::object();
+  for (const auto& [key, item] : items) object[key] = Show(item);
+  return object;
+}
+template <class Item>
+void Put(const char* field, const Item& value, Json* to) {
+  Json shown = Show(value);
+  if (shown.empty() || shown == "" || shown == 0 || shown == false) return;
+  (*to)[field] = std::move(shown);
+}
+template <class Item>
+void Put(const char* field, const std::optional<Item>& value, Json* to) {
+  if (value) (*to)[field] = Show(*value);
+}
+void PutBytes(const char* field, const std::string& bytes, Json* to) {
+  if (!bytes.empty()) (*to)[field] = absl::Base64Escape(bytes);
+}
+
+// "attempts used up" as the API says it.
+std::string Word(const std::string& words) { return absl::StrReplaceAll(words, {{" ", "_"}}); }
+
+Json Show(const TaskRetryPolicy& policy) {
+  Json json = Json::object();
+  Put("max_attempts", policy.max_attempts, &json);
+  Put("backoff", policy.backoff, &json);
+  Put("initial_backoff", policy.initial_backoff, &json);
+  Put("multiplier", policy.backoff_multiplier, &json);
+  Put("max_backoff", policy.max_backoff, &json);
+  Put("jitter", policy.backoff_jitter, &json);
+  return json;
+}
+
+Json Show(const NewTask& task) {
+  Json json = {{"queue", task.queue}, {"type", task.type}};
+  PutBytes("payload", task.payload, &json);
+  Put("content_type", task.options.content_type, &json);
+  Put("headers", task.options.headers, &json);
+  Put("priority", task.options.priority, &json);
+  Put("tags", task.options.tags, &json);
+  Put("key", task.options.key, &json);
+  Put("group", task.options.group, &json);
+  return json;
+}
+
+Json Show(const QueueSettings& settings) {
+  Json json = Json::object();
+  Put("durability", settings.durability, &json);
+  Put("retry_policy", settings.retry_policy, &json);
+  Put("run_timeout", settings.run_timeout, &json);
+  Put("result_retention", settings.result_retention, &json);
+  Put("cancelled_retention", settings.cancelled_retention, &json);
+  Put("dead_retention", settings.dead_retention, &json);
+  Put("max_waiting", settings.max_waiting, &json);
+  Put("max_waiting_bytes", settings.max_waiting_bytes, &json);
+  Put("overflow_policy", settings.overflow_policy, &json);
+  Put("dead_key_policy", settings.dead_key_policy, &json);
+  Put("group_weights", settings.group_weights, &json);
+  Put("keep_input", settings.keep_input, &json);
+  return json;
+}
+
+Json Show(const QueuePause& pause) {
+  Json json = Json::object();
+  Put("type", pause.part.type, &json);
+  Put("group", pause.part.group, &json);
+  Put("key", pause.part.key, &json);
+  Put("end_time", pause.end_time, &json);
+  Put("cooled", pause.cooled, &json);
+  return json;
+}
+
+}  // namespace
+
+std::string ToBytes(const Json& from, const char* field) {
+  std::string bytes;
+  if (!absl::Base64Unescape(from.value(field, ""), &bytes)) {
+    throw std::invalid_argument(std::string(field) + " is no base64");
+  }
+  return bytes;
+}
+
+bool ToContent(const Json& from, const char* field, std::string* bytes, std::string* content_type) {
+  if (from.contains("json")) {
+    *bytes = from.at("json").dump();
+    *content_type = "application/json";
+  } else if (from.contains(field)) {
+    *bytes = ToBytes(from, field);
+  } else {
+    return false;
+  }
+  return true;
+}
+
+absl::Duration ToDuration(const Json& request, const char* field, absl::Duration otherwise) {
+  Take(request, field, &otherwise);
+  return otherwise;
+}
+
+NewTask ToNewTask(const Json& spec) {
+  NewTask task;
+  EnqueueOptions& options = task.options;
+  Take(spec, "queue", &task.queue);
+  Take(spec, "type", &task.type);
+  ToContent(spec, "payload", &task.payload, &options.content_type);
+  Take(spec, "content_type", &options.content_type);
+  if (spec.contains("unique_key")) TakeUniqueKey(spec.at("unique_key"), &options);
+  if (spec.contains("retry_policy")) {
+    TaskRetryPolicy policy;
+    Take(spec.at("retry_policy"), &policy);
+    options.max_attempts = policy.max_attempts;
+    options.backoff = policy.backoff;
+    options.initial_backoff = policy.initial_backoff;
+    options.backoff_multiplier = policy.backoff_multiplier;
+    options.max_backoff = policy.max_backoff;
+    options.backoff_jitter = policy.backoff_jitter;
+  }
+  Take(spec, "key", &options.key);
+  Take(spec, "group", &options.group);
+  Take(spec, "cost", &options.cost);
+  Take(spec, "priority", &options.priority);
+  Take(spec, "delay", &options.delay);
+  Take(spec, "run_time", &options.run_time);
+  Take(spec, "expire_time", &options.expire_time);
+  Take(spec, "start_within", &options.start_within);
+  Take(spec, "life_timeout", &options.life_timeout);
+  Take(spec, "run_timeout", &options.run_timeout);
+  Take(spec, "result_retention", &options.result_retention);
+  Take(spec, "keep_input", &options.keep_input);
+  Take(spec, "headers", &options.headers);
+  Take(spec, "tags", &options.tags);
+  Take(spec, "worker_labels", &options.worker_labels);
+  return task;
+}
+
+std::vector<NewTask> ToNewTasks(const Json& specs) {
+  std::vector<NewTask> tasks;
+  for (const Json& spec : specs) tasks.push_back(ToNewTask(spec));
+  return tasks;
+}
+
+TaskChange ToTaskChange(const Json& change) {
+  TaskChange out;
+  Take(change, "queue", &out.queue);
+  std::string payload;
+  std::string content_type;
+  if (ToContent(change, "payload", &payload, &content_type)) out.payload = payload;
+  if (!content_type.empty()) out.content_type = content_type;
+  Take(change, "content_type", &out.content_type);
+  Take(change, "headers", &out.headers);
+  Take(change, "tags", &out.tags);
+  Take(change, "priority", &out.priority);
+  Take(change, "run_time", &out.run_time);
+  Take(change, "delay", &out.delay);
+  Take(change, "expire_time", &out.expire_time);
+  Take(change, "start_within", &out.start_within);
+  Take(change, "life_timeout", &out.life_timeout);
+  Take(change, "run_timeout", &out.run_timeout);
+  Take(change, "retry_policy", &out.retry_policy);
+  Take(change, "result_retention", &out.result_retention);
+  Take(change, "group", &out.group);
+  Take(change, "cost", &out.cost);
+  Take(change, "worker_labels", &out.worker_labels);
+  return out;
+}
+
+TaskFilter ToTaskFilter(const Json& filter) {
+  TaskFilter out;
+  Take(filter, "queue", &out.queue);
+  Take(filter, "states", &out.states);
+  Take(filter, "type", &out.type);
+  Take(filter, "tag", &out.tag);
+  Take(filter, "key", &out.key);
+  Take(filter, "group", &out.group);
+  Take(filter, "start_create_time", &out.start_create_time);
+  Take(filter, "end_create_time", &out.end_create_time);
+  Take(filter, "error", &out.error);
+  Take(filter, "where", &out.where);
+  return out;
+}
+
+SubscribeOptions ToSubscribeOptions(const Json& request) {
+  SubscribeOptions out;
+  Take(request, "type", &out.type);
+  Take(request, "states", &out.states);
+  return out;
+}
+
+QueueSettings ToQueueSettings(const Json& settings) {
+  QueueSettings out;
+  Take(settings, "durability", &out.durability);
+  Take(settings, "retry_policy", &out.retry_policy);
+  Take(settings, "run_timeout", &out.run_timeout);
+  Take(settings, "result_retention", &out.result_retention);
+  Take(settings, "cancelled_retention", &out.cancelled_retention);
+  Take(settings, "dead_retention", &out.dead_retention);
+  Take(settings, "max_waiting", &out.max_waiting);
+  Take(settings, "max_waiting_bytes", &out.max_waiting_bytes);
+  Take(settings, "overflow_policy", &out.overflow_policy);
+  Take(settings, "dead_key_policy", &out.dead_key_policy);
+  Take(settings, "group_weights", &out.group_weights);
+  Take(settings, "keep_input", &out.keep_input);
+  return out;
+}
+
+QueuePart ToQueuePart(const Json& part) {
+  QueuePart out;
+  Take(part, "type", &out.type);
+  Take(part, "group", &out.group);
+  Take(part, "key", &out.key);
+  return out;
+}
+
+ScheduleTimes ToScheduleTimes(const Json& times) {
+  ScheduleTimes out;
+  Take(times, "cron", &out.cron);
+  Take(times, "time_zone", &out.time_zone);
+  Take(times, "interval", &out.interval);
+  Take(times, "start_time", &out.start_time);
+  Take(times, "end_time", &out.end_time);
+  return out;
+}
+
+NewSchedule ToNewSchedule(const Json& schedule) {
+  NewSchedule out;
+  Take(schedule, "name", &out.name);
+  Take(schedule, "times", &out.times);
+  Take(schedule, "task", &out.task);
+  Take(schedule, "start_within", &out.start_within);
+  Take(schedule, "catch_up", &out.catch_up);
+  Take(schedule, "overlap", &out.overlap);
+  Take(schedule, "note", &out.note);
+  Take(schedule, "paused", &out.paused);
+  return out;
+}
+
+ScheduleChange ToScheduleChange(const Json& schedule) {
+  ScheduleChange out;
+  Take(schedule, "times", &out.times);
+  Take(schedule, "task", &out.task);
+  Take(schedule, "start_within", &out.start_within);
+  Take(schedule, "catch_up", &out.catch_up);
+  Take(schedule, "overlap", &out.overlap);
+  Take(schedule, "note", &out.note);
+  return out;
+}
+
+NewThrottle ToNewThrottle(const Json& throttle) {
+  NewThrottle out;
+  Take(throttle, "name", &out.name);
+  Take(throttle, "queues", &out.queues);
+  Take(throttle, "types", &out.types);
+  Take(throttle, "per", &out.per);
+  Take(throttle, "max_running", &out.max_running);
+  Take(throttle, "rate", &out.rate);
+  Take(throttle, "note", &out.note);
+  Take(throttle, "groups", &out.groups);
+  Take(throttle, "keys", &out.keys);
+  return out;
+}
+
+ThrottleChange ToThrottleChange(const Json& throttle) {
+  ThrottleChange out;
+  Take(throttle, "queues", &out.queues);
+  Take(throttle, "types", &out.types);
+  Take(throttle, "per", &out.per);
+  Take(throttle, "max_running", &out.max_running);
+  Take(throttle, "no_max_running", &out.no_max_running);
+  Take(throttle, "rate", &out.rate);
+  Take(throttle, "no_rate", &out.no_rate);
+  Take(throttle, "note", &out.note);
+  Take(throttle, "groups", &out.groups);
+  Take(throttle, "keys", &out.keys);
+  return out;
+}
+
+BulkJobSpec ToBulkJobSpec(const Json& spec) {
+  BulkJobSpec out;
+  Take(spec, "action", &out.action);
+  if (spec.contains("filter")) out.filter = ToTaskFilter(spec.at("filter"));
+  Take(spec, "rate", &out.rate);
+  Take(spec, "limit", &out.limit);
+  Take(spec, "reason", &out.reason);
+  Take(spec, "dry_run", &out.dry_run);
+  return out;
+}
+
+Json ToJson(absl::Time time) { return absl::FormatTime("%Y-%m-%dT%H:%M:%E*SZ", time, absl::UTCTimeZone()); }
+
+Json ToJson(const absl::Status& error) {
+  Json json = {{"code", absl::StatusCodeToString(error.code())}, {"message", std::string(error.message())}};
+  Put("field", FieldOf(error), &json);
+  Put("limit", LimitOf(error), &json);
+  Put("retry_after", RetryAfterOf(error), &json);
+  return json;
+}
+
+Json ToJson(const EnqueueResult& result) {
+  return {{"task_id", result.id.ToString()}, {"duplicate", result.duplicate}, {"replaced", result.replaced}};
+}
+
+Json ToJson(const TaskInfo& task) {
+  Json json = {{"task_id", task.id.ToString()}, {"state", Show(task.state)}};
+  Json spec = {{"queue", task.queue}, {"type", task.type}};
+  PutBytes("payload", task.payload, &spec);
+  Put("content_type", task.content_type, &spec);
+  Put("headers", task.headers, &spec);
+  Put("tags", task.tags, &spec);
+  Put("key", task.key, &spec);
+  Put("group", task.group, &spec);
+  json["spec"] = std::move(spec);
+  json["priority"] = task.priority;
+  Put("attempt", task.attempt, &json);
+  Put("max_attempts", task.max_attempts, &json);
+  Put("revision", task.revision, &json);
+  Put("run_time", task.run_time, &json);
+  PutBytes("checkpoint", task.checkpoint, &json);
+  PutBytes("result", task.result, &json);
+  Put("result_content_type", task.result_content_type, &json);
+  Put("dead_reason", Word(task.dead_reason), &json);
+  Put("cancel_requested", task.cancel_requested, &json);
+  Put("cancel_reason", task.cancel_reason, &json);
+  if (task.progress_percent != 0 || !task.progress_text.empty()) {
+    json["progress"] = {{"percent", task.progress_percent}, {"text", task.progress_text}};
+  }
+  if (!task.attempts.empty() && !(task.attempts.back().error_type + task.attempts.back().error_message).empty()) {
+    json["error"] = {{"type", task.attempts.back().error_type}, {"message", task.attempts.back().error_message}};
+  }
+  return json;
+}
+
+Json ToJson(const TaskLog& log) {
+  Json json = {{"lines", Json::array()}, {"last_position", log.last_position}, {"truncated", log.truncated}};
+  for (const TaskLogLine& line : log.lines) json["lines"].push_back({{"attempt", line.attempt}, {"text", line.text}});
+  return json;
+}
+
+Json ToJson(const TaskPage& page) {
+  Json json = {{"tasks", Json::array()}, {"next_page_token", page.next_page_token}};
+  for (const TaskInfo& task : page.tasks) json["tasks"].push_back(ToJson(task));
+  return json;
+}
+
+Json ToJson(const TaskExplanation& explanation) {
+  Json json = {{"state", Show(explanation.state)}, {"reasons", Json::array()}};
+  for (const WaitReason& reason : explanation.reasons) {
+    Json shown = {{"code", Show(reason.code)}, {"text", reason.text}};
+    Put("task_ids", reason.tasks, &shown);
+    Put("throttle", reason.throttle, &shown);
+    Put("end_time", reason.end_time, &shown);
+    json["reasons"].push_back(std::move(shown));
+  }
+  return json;
+}
+
+Json ToJson(const FinishedTask& task) {
+  Json json = {{"task_id", task.id.ToString()}, {"state", Show(task.state)}, {"type", task.type}};
+  Put("attempt", task.attempt, &json);
+  Put("dead_reason", Word(task.dead_reason), &json);
+  return json;
+}
+
+Json ToJson(const QueueInfo& queue) {
+  Json stats = Json::object();
+  Put("scheduled", queue.scheduled, &stats);
+  Put("available", queue.available, &stats);
+  Put("running", queue.running, &stats);
+  Put("retryable", queue.retryable, &stats);
+  Put("dead", queue.dead, &stats);
+  Put("enqueued_total", queue.enqueued_total, &stats);
+  Put("completed_total", queue.completed_total, &stats);
+  Put("cancelled_total", queue.cancelled_total, &stats);
+  Put("dead_total", queue.dead_total, &stats);
+  Put("failed_total", queue.failed_total, &stats);
+  return {{"name", queue.name},         {"settings", Show(queue.settings)}, {"paused", queue.paused},
+          {"draining", queue.draining}, {"pauses", Show(queue.pauses)},     {"stats", std::move(stats)}};
+}
+
+Json ToJson(const ScheduleInfo& schedule) {
+  Json times = Json::object();
+  Put("cron", schedule.times.cron, &times);
+  Put("time_zone", schedule.times.time_zone, &times);
+  Put("interval", schedule.times.interval, &times);
+  Put("start_time", schedule.times.start_time, &times);
+  Put("end_time", schedule.times.end_time, &times);
+  Json json = {{"name", schedule.name}, {"times", std::move(times)}, {"task", Show(schedule.task)}};
+  Put("start_within", schedule.start_within, &json);
+  json["catch_up"] = Show(schedule.catch_up);
+  json["overlap"] = Show(schedule.overlap);
+  Put("note", schedule.note, &json);
+  Put("paused", schedule.paused, &json);
+  Put("next_times", schedule.next_times, &json);
+  Put("last_tick_time", schedule.last_tick_time, &json);
+  Put("last_task_id", schedule.last_task, &json);
+  Put("fired_total", schedule.fired_total, &json);
+  Put("skipped_total", schedule.skipped_total, &json);
+  Put("missed_total", schedule.missed_total, &json);
+  Put("failed_total", schedule.failed_total, &json);
+  Put("error", schedule.error, &json);
+  return json;
+}
+
+Json ToJson(const ThrottleInfo& throttle) {
+  Json json = {{"name", throttle.name}, {"per", Show(throttle.per)}};
+  Put("queues", throttle.queues, &json);
+  Put("types", throttle.types, &json);
+  Put("groups", throttle.groups, &json);
+  Put("keys", throttle.keys, &json);
+  Put("max_running", throttle.max_running, &json);
+  if (throttle.rate) {
+    json["rate"] = {{"tasks", throttle.rate->tasks}, {"period", Show(throttle.rate->period)}};
+    Put("burst", throttle.rate->burst, &json["rate"]);
+  }
+  Put("note", throttle.note, &json);
+  Put("running", throttle.running, &json);
+  Put("waiting_meters", throttle.waiting_meters, &json);
+  return json;
+}
+
+Json ToJson(const BulkJobInfo& job) {
+  Json json = {{"job_id", job.id}, {"state", Show(job.state)}};
+  json["spec"] = {{"action", Show(job.spec.action)}, {"filter", {{"queue", job.spec.filter.queue}}}};
+  Put("seen", job.seen, &json);
+  Put("matched", job.matched, &json);
+  Put("changed", job.changed, &json);
+  Put("skipped", job.skipped, &json);
+  Put("error", job.error, &json);
+  return json;
+}
+
+Json ToJson(const TaskContext& context, std::string_view payload) {
+  Json spec = {{"queue", context.queue()}, {"type", context.type()}};
+  PutBytes("payload", std::string(payload), &spec);
+  Put("content_type", context.content_type(), &spec);
+  Put("headers", context.headers(), &spec);
+  Put("tags", context.tags(), &spec);
+  Put("key", context.key(), &spec);
+  Put("group", context.group(), &spec);
+  Json json = {{"task_id", context.id().ToString()},
+               {"attempt", context.attempt()},
+               {"max_attempts", context.max_attempts()},
+               {"fencing_token", context.fencing_token()},
+               {"spec", std::move(spec)},
+               {"time_left", absl::ToDoubleSeconds(context.deadline() - WallNow())}};
+  PutBytes("checkpoint", context.checkpoint(), &json);
+  return json;
+}
+
+}  // namespace penstock::languages

@@ -1,0 +1,1 @@
+"""Plays the cases of tests/languages/cases with the driver of a library."""

@@ -1,0 +1,80 @@
+"""Reads the cases; tests/languages/README.md describes their form."""
+
+import re
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from kit.problem import BadCase
+from kit.values import TAGS, Tagged
+
+STEPS = {"do", "answer", "event", "none", "broker", "call", "task", "network", "handlers"}
+"""What a step is named by: its first field."""
+
+
+@dataclass
+class Case:
+    """One rule, and how it shows."""
+
+    name: str
+    file: str
+    broker: dict[str, Any]
+    steps: list[dict[str, Any]]
+    slow: bool = False
+
+
+class _Loader(yaml.SafeLoader):
+    """YAML 1.2's idea of what a plain word is: no times, and `on` and `no` are texts."""
+
+
+_Loader.yaml_implicit_resolvers = {
+    first: [(tag, regexp) for tag, regexp in resolvers if not tag.endswith((":timestamp", ":bool", ":merge", ":value"))]
+    for first, resolvers in yaml.SafeLoader.yaml_implicit_resolvers.items()
+}
+_Loader.add_implicit_resolver("tag:yaml.org,2002:bool", re.compile("^(?:true|false)$"), list("tf"))
+
+
+def _construct_tag(loader: Any, tag: str, node: yaml.Node) -> Tagged:
+    if tag not in TAGS:
+        raise BadCase(f"there is no !{tag}")
+    if isinstance(node, yaml.ScalarNode):
+        # As it would be read without the tag; in quotes it is a text.
+        kind = loader.resolve(yaml.ScalarNode, node.value, (node.style is None, node.style is not None))
+        return Tagged(tag, loader.construct_object(yaml.ScalarNode(kind, node.value)))
+    if isinstance(node, yaml.SequenceNode):
+        return Tagged(tag, loader.construct_sequence(node, deep=True))
+    assert isinstance(node, yaml.MappingNode)
+    return Tagged(tag, loader.construct_mapping(node, deep=True))
+
+
+_Loader.add_multi_constructor("!", _construct_tag)
+
+
+def read_cases(folder: Path) -> list[Case]:
+    """All of them. BadCase: one is written wrongly."""
+    cases = []
+    for path in sorted(folder.glob("*.yaml")):
+        try:
+            loader = _Loader(path.read_text())
+            found = loader.get_data()
+        except yaml.YAMLError as error:
+            raise BadCase(f"{path}: {error}") from None
+        cases += [_case(path, raw) for raw in found]
+    names = [case.name for case in cases]
+    for name in names:
+        if names.count(name) > 1:
+            raise BadCase(f"two cases are called: {name}")
+    return cases
+
+
+def _case(path: Path, raw: dict[str, Any]) -> Case:
+    unknown = raw.keys() - {"rule", "slow", "broker", "given", "when", "then"}
+    if unknown or "rule" not in raw or "then" not in raw:
+        raise BadCase(f"{path}: a case has rule, slow, broker, given, when, then; not {', '.join(unknown) or raw}")
+    steps = [step for part in ("given", "when", "then") for step in raw.get(part, [])]
+    for step in steps:
+        if next(iter(step)) not in STEPS:
+            raise BadCase(f"{path}: {raw['rule']}: a step begins with one of {', '.join(sorted(STEPS))}: {step}")
+    return Case(raw["rule"], path.stem, raw.get("broker", {}), steps, raw.get("slow", False))

@@ -1,0 +1,164 @@
+"""Talks to the driver of a library: requests and answers, and events; tests/languages/README.md describes them."""
+
+import contextlib
+import itertools
+import json
+import subprocess
+import threading
+from collections.abc import Callable
+from typing import Any
+
+from kit.problem import LIMIT, Problem
+
+Json = dict[str, Any]
+
+
+class Driver:
+    """A driver that runs, until close() or until it ends by itself."""
+
+    def __init__(self, command: list[str], note: Callable[[str, str], None]) -> None:
+        """`note` is told each line: whose it is, and the line. Any thread may call it."""
+        self._note = note
+        self._numbers = itertools.count(1)
+        self._changed = threading.Condition()
+        self._answers: dict[int, Json] = {}
+        self._events: list[Json] = []
+        self._on_run: Callable[[Json], Json | None] | None = None
+        self._open_runs: set[int] = set()
+        self._old = {"of": 0, "run": 0}  # numbers of requests and runs up to which events are of earlier cases
+        self._last = {"of": 0, "run": 0}
+        self._ended = False
+        self._writing = threading.Lock()
+        self._process = subprocess.Popen(
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, encoding="utf-8"
+        )
+        for read in (self._read, self._read_log):
+            threading.Thread(target=read, daemon=True).start()
+
+    def send(self, request: Json) -> int:
+        """Returns the number of the request."""
+        with self._changed:
+            number = self._last["of"] = next(self._numbers)
+            if request["do"] == "end":
+                self._open_runs.discard(request["run"])
+        line = json.dumps({"id": number, **request}, ensure_ascii=False)
+        self._note(">", line)
+        assert self._process.stdin is not None
+        try:
+            with self._writing:
+                self._process.stdin.write(line + "\n")
+                self._process.stdin.flush()
+        except OSError:
+            raise self._gone() from None
+        return number
+
+    def answer(self, number: int, what: str, limit: float = LIMIT) -> Json:
+        """Waits for the answer to a request."""
+        with self._changed:
+            if not self._changed.wait_for(lambda: number in self._answers or self._ended, limit):
+                raise Problem(f"no answer to {what} after {limit:.0f} s")
+            if number not in self._answers:
+                raise self._gone()
+            return self._answers.pop(number)
+
+    def ask(self, request: Json) -> Json:
+        return self.answer(self.send(request), request["do"])
+
+    def event(self, wanted: Callable[[Json], bool], what: str) -> Json:
+        """Waits for the first event that is wanted, and takes it. Those before it stay."""
+        found: list[Json] = []
+
+        def look() -> bool:
+            found.extend(itertools.islice((event for event in self._events if wanted(event)), 1))
+            return bool(found)
+
+        with self._changed:
+            if not self._changed.wait_for(lambda: look() or self._ended, LIMIT):
+                others = [json.dumps(event, ensure_ascii=False)[:200] for event in self._events[-3:]]
+                raise Problem(f"no event {what} after {LIMIT:.0f} s; there are {', '.join(others) or 'none'}")
+            if not found:
+                raise self._gone()
+            self._events.remove(found[0])
+            return found[0]
+
+    def events(self, wanted: Callable[[Json], bool]) -> list[Json]:
+        """Those that have come so far and that nobody took."""
+        with self._changed:
+            return [event for event in self._events if wanted(event)]
+
+    def on_run(self, answer: Callable[[Json], Json | None] | None) -> None:
+        """`answer` says at once how a handler that begins shall end; None, or no `answer`: somebody else does."""
+        with self._changed:
+            self._on_run = answer
+
+    def open_runs(self) -> list[int]:
+        """Handlers that wait to be told how to end."""
+        with self._changed:
+            return sorted(self._open_runs)
+
+    def forget(self) -> None:
+        """Ends a case: what came and was not taken goes."""
+        with self._changed:
+            self._events.clear()
+            self._answers.clear()
+            self._open_runs.clear()
+            self._old = dict(self._last)
+            self._on_run = None
+
+    def close(self) -> None:
+        """Ends it with its input. Problem: it goes on."""
+        assert self._process.stdin is not None
+        with contextlib.suppress(OSError):  # it has ended
+            self._process.stdin.close()
+        try:
+            code = self._process.wait(LIMIT)
+        except subprocess.TimeoutExpired:
+            self.kill()
+            raise Problem("the driver did not end with its input") from None
+        if code != 0:
+            raise Problem(f"the driver ended with exit code {code}")
+
+    def kill(self) -> None:
+        self._process.kill()
+        self._process.wait()
+
+    def _gone(self) -> Problem:
+        return Problem(f"the driver has ended, with exit code {self._process.wait(LIMIT)}")
+
+    def _read(self) -> None:
+        assert self._process.stdout is not None
+        for line in self._process.stdout:
+            self._note("<", line.rstrip("\n"))
+            try:
+                said = json.loads(line)
+            except ValueError:
+                self._note("!", "the line before is no JSON object")
+                self._process.kill()
+                break
+            self._take(said)
+        with self._changed:
+            self._ended = True
+            self._changed.notify_all()
+
+    def _take(self, said: Json) -> None:
+        with self._changed:
+            if "event" not in said:
+                self._answers[said.get("id", 0)] = said
+                self._changed.notify_all()
+                return
+            if any(said.get(kind, number + 1) <= number for kind, number in self._old.items()):
+                return
+            runs = {"run": [said], "batch": said.get("runs", [])}.get(said["event"], [])
+            self._last["run"] = max([self._last["run"], *(run["run"] for run in runs)])
+            self._open_runs.update(run["run"] for run in runs)
+            self._events.append(said)
+            self._changed.notify_all()
+            on_run = self._on_run
+        if on_run is not None:
+            for order in filter(None, map(on_run, runs)):
+                self.send(order)
+
+    def _read_log(self) -> None:
+        assert self._process.stderr is not None
+        for line in self._process.stderr:
+            self._note("#", line.rstrip("\n"))

@@ -1,0 +1,261 @@
+"""Plays the steps of one case."""
+
+import itertools
+import time
+from collections.abc import Callable
+from typing import Any
+
+from kit.broker import Broker, Refused
+from kit.driver import Driver, Json
+from kit.problem import LIMIT, BadCase, Problem
+from kit.relay import Relay
+from kit.values import Names
+
+_OF_WORKERS = {"work", "drain", "stop"}
+_KIT_FIELDS = {"ok", "fails", "later", "repeat", "as"}
+_MADE_UP = {"types": [{"type": "work"}], "concurrency": 4, "drain_grace": 5}
+"""Of workers."""
+_EVENT_NAMES = ("event", "of", "worker", "run", "task_id")
+"""Which event is meant; its other fields are compared."""
+_LONG_TEXT = "a" + "ß" * 20_000
+"""Longer than any text that the broker takes whole; a cut at an even number of bytes would break a letter."""
+_PAUSE = 0.02
+"""Between two questions about what the broker does not announce."""
+
+
+def _with_tasks(request: Json) -> Json:
+    """The request, with the queue and the type of tasks that do not say theirs."""
+    filled = dict(request)
+    for name in ("tasks", "enqueue"):
+        if name in request:
+            filled[name] = [{"queue": "$queue", "type": "work", **task} for task in request[name]]
+    if "task" in request:
+        filled["task"] = {"queue": "$queue", "type": "work", **request["task"]}
+    if "schedule" in request:
+        filled["schedule"] = _with_tasks(request["schedule"])
+    return filled
+
+
+class Player:
+    """The parts of one case: names, networks, clients and workers. close() ends them."""
+
+    def __init__(self, broker: Broker, driver: Driver, number: int) -> None:
+        self._broker = broker
+        self._driver = driver
+        self._names = Names({"queue": f"case{number}", "name": f"name{number}", "long_text": _LONG_TEXT})
+        self._relays: dict[str, Relay] = {}
+        self._clients: set[str] = set()
+        self._workers: set[str] = set()
+        self._later: dict[str, tuple[list[int], str]] = {}
+        self._steps: dict[str, Callable[[Json], None]] = {
+            "do": self._do,
+            "answer": self._answer,
+            "event": self._event,
+            "none": self._none,
+            "broker": self._steer_broker,
+            "call": self._call,
+            "task": self._task,
+            "network": self._network,
+            "handlers": self._handlers,
+        }
+
+    def play(self, step: Json) -> None:
+        """Problem: it came out otherwise."""
+        self._steps[next(iter(step))](step)
+
+    def close(self) -> None:
+        """Ends everything that the case began. Problem: something does not end, or nothing was lost that should be."""
+        missed = [name for name, relay in self._relays.items() if relay.losses_left()]
+        self._broker.call("DevService.StartBroker", {})
+        for relay in self._relays.values():
+            relay.heal()
+        self._driver.on_run(None)
+        for run in self._driver.open_runs():
+            self._driver.send({"do": "end", "run": run, "outcome": "done"})
+        for worker in sorted(self._workers):
+            self._check_ok({"do": "stop", "worker": worker})
+        for client in sorted(self._clients):
+            self._check_ok({"do": "close", "client": client})
+        self._delete_rules()
+        for relay in self._relays.values():
+            relay.close()
+        self._driver.forget()
+        if missed:
+            raise Problem(f"nothing was lost on the network of {', '.join(missed)}, so the case shows nothing")
+
+    def _delete_rules(self) -> None:
+        """What would go on in other cases."""
+        for kind in ("Schedule", "Throttle"):
+            for rule in self._broker.call(f"{kind}Service.List{kind}s", {}).get(f"{kind.lower()}s", []):
+                self._broker.call(f"{kind}Service.Delete{kind}", {"name": rule["name"]})
+
+    def _check_ok(self, request: Json) -> None:
+        said = self._driver.ask(request)
+        if "error" in said:
+            raise Problem(f"{request['do']} at the end of the case: {said['error']}")
+
+    def _relay(self, name: str) -> Relay:
+        if name not in self._relays:
+            self._relays[name] = Relay(self._broker.endpoint)
+        return self._relays[name]
+
+    # --- the driver ---
+
+    def _do(self, step: Json) -> None:
+        what = step["do"]
+        request = {key: value for key, value in step.items() if key not in _KIT_FIELDS}
+        if what in _OF_WORKERS:
+            request = {"worker": "w", **request}
+        elif "run" not in request:
+            request = {"client": "c", **request}
+        if what == "work":
+            name = "$name" if request["worker"] == "w" else f"$name.{request['worker']}"
+            request = {**_MADE_UP, "name": name, "queues": ["$queue"], **request}
+        request = self._names.fill(_with_tasks(request))
+        self._begin(request)
+        numbers = [self._driver.send(request) for _ in range(step.get("repeat", 1))]
+        if "as" in step:
+            self._names.save(step["as"], numbers[0])
+        if "later" in step:
+            self._later[step["later"]] = (numbers, what)
+        else:
+            self._compare_answers(step, numbers, what)
+
+    def _begin(self, request: Json) -> None:
+        """Says where the broker is; opens a client that the case did not open itself."""
+        what = request["do"]
+        if what == "work":
+            self._workers.add(request["worker"])
+            request.setdefault("endpoint", self._relay(request["worker"]).endpoint)
+        elif what == "open":
+            self._clients.add(request["client"])
+            request.setdefault("endpoint", self._relay(request["client"]).endpoint)
+        elif what == "close":
+            self._clients.discard(request["client"])
+        elif what == "stop":
+            self._workers.discard(request["worker"])
+        elif "client" in request and request["client"] not in self._clients:
+            self._clients.add(request["client"])
+            endpoint = self._relay(request["client"]).endpoint
+            self._check_ok({"do": "open", "client": request["client"], "endpoint": endpoint})
+
+    def _answer(self, step: Json) -> None:
+        numbers, what = self._later.pop(step["answer"])
+        self._compare_answers(step, numbers, what)
+
+    def _compare_answers(self, step: Json, numbers: list[int], what: str) -> None:
+        for number in numbers:
+            said = self._driver.answer(number, what)
+            if what == "work" and "error" in said:
+                self._workers.clear()  # there is none to stop
+            self._compare(step, said.get("ok"), said.get("error"), what)
+
+    def _compare(self, step: Json, ok: Any, error: Any, what: str) -> None:
+        if "fails" in step:
+            if error is None:
+                raise Problem(f"{what}: expected an error, came {ok}")
+            wanted = step["fails"]
+            wanted = {"code": wanted} if isinstance(wanted, str) else wanted
+            self._check(what, wanted, error)
+        elif error is not None:
+            raise Problem(f"{what}: came the error {error}")
+        elif "ok" in step:
+            self._check(what, step["ok"], ok)
+
+    def _check(self, what: str, wanted: Any, came: Any) -> None:
+        self._explain(what, self._names.fill(wanted), came)
+
+    def _explain(self, what: str, wanted: Any, came: Any) -> None:
+        """Problem: it is something else; says of what, and what is different. `wanted` is filled in already."""
+        try:
+            self._names.check(wanted, came)
+        except Problem as problem:
+            raise Problem(f"{what}: {problem}") from None
+
+    def _event(self, step: Json) -> None:
+        step = self._names.fill(step)
+        names = {key: step[key] for key in _EVENT_NAMES if isinstance(step.get(key), str | int)}
+        until = step.pop("until", None)
+        what = " ".join(str(value) for value in names.values())
+        seen: list[Json] = []
+
+        def wanted(event: Json) -> bool:
+            if any(event.get(key) != value for key, value in names.items()):
+                return False
+            seen[:] = [event]
+            return until is None or self._names.fits(until, event)
+
+        try:
+            event = self._driver.event(wanted, what)
+        except Problem as problem:
+            if seen and until is not None:
+                self._explain(what, until, seen[0])
+            raise problem
+        self._explain(what, step, event)
+
+    def _none(self, step: Json) -> None:
+        wanted = self._names.fill(step["none"])
+        if found := self._driver.events(lambda event: self._names.fits(wanted, event)):
+            raise Problem(f"expected no such event, came {found[0]}")
+
+    def _handlers(self, step: Json) -> None:
+        order = self._names.fill(step["handlers"])
+        self._driver.on_run(lambda run: {"do": "end", "run": run["run"], **order})
+
+    # --- the broker ---
+
+    def _steer_broker(self, step: Json) -> None:
+        words = str(step["broker"]).split()
+        if words == ["stop"]:
+            self._broker.call("DevService.StopBroker", {})
+        elif words == ["start"]:
+            self._broker.call("DevService.StartBroker", {})
+        elif words[0] == "advance" and len(words) == 2:
+            self._broker.call("DevService.AdvanceClock", {"by": float(words[1])})
+        else:
+            raise BadCase(f"a broker cannot {step['broker']}")
+
+    def _call(self, step: Json) -> None:
+        name = step["call"]
+        request = self._names.fill(step.get("with", {}))
+        deadline = time.monotonic() + LIMIT
+        for _ in itertools.count():
+            try:
+                ok, error = self._broker.call(name, request), None
+            except Refused as refused:
+                ok, error = None, {"code": refused.code, "message": refused.message}
+            if "until" not in step or self._names.fits(self._names.fill(step["until"]), ok):
+                break
+            if time.monotonic() > deadline:
+                self._check(name, step["until"], ok)
+            time.sleep(_PAUSE)
+        self._compare(step, ok, error, name)
+
+    def _task(self, step: Json) -> None:
+        task_id = self._names.fill(step["task"])
+        what = f"task {task_id} in the broker"
+        if "until" in step:
+            until = self._names.fill(step["until"])
+            last = None
+            try:
+                for last in self._broker.watch(task_id):
+                    if self._names.fits(until, last):
+                        break
+                else:
+                    self._explain(what, until, last)
+            except Refused as refused:
+                if refused.code == "DEADLINE_EXCEEDED":
+                    self._explain(what, until, last)
+                raise Problem(f"{what}: {refused}") from None
+        if "is" in step:
+            try:
+                task = self._broker.call("TaskService.GetTask", {"task_id": task_id, "include_payload": True})["task"]
+            except Refused as refused:
+                raise Problem(f"{what}: {refused}") from None
+            self._check(what, step["is"], task)
+
+    # --- the network ---
+
+    def _network(self, step: Json) -> None:
+        for name, what in step["network"].items():
+            self._relay(name).do(what)

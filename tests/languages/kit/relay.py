@@ -1,0 +1,223 @@
+"""A network between a library and the broker. It can be cut, closed and held back, and can lose what is on its way."""
+
+import contextlib
+import socket
+import struct
+import threading
+
+from kit.problem import LIMIT, BadCase, Problem
+
+_PREFACE = 24  # bytes that a client of HTTP/2 begins with
+_HEADER = 9  # bytes before each frame of HTTP/2: three of length, one of type
+_DATA = 0
+
+
+class Observer:
+    """Sees what passes through a relay, before it goes on. Called from several threads."""
+
+    def passes(self, connection: int, direction: str, data: bytes) -> None:
+        """`direction` is requests or answers."""
+
+    def ended(self, connection: int) -> None:
+        """The connection is broken."""
+
+
+class Frames:
+    """Finds the messages of gRPC in one direction of a connection of HTTP/2."""
+
+    def __init__(self, skip: int) -> None:
+        self._skip = skip
+        self._header = b""
+
+    def find(self, data: bytes, wanted: int) -> tuple[int, int | None]:
+        """How many messages begin in `data`, and where the one numbered `wanted` (from 1) does."""
+        at, found = 0, 0
+        place = None
+        while at < len(data):
+            if self._skip > 0:
+                step = min(self._skip, len(data) - at)
+                self._skip -= step
+                at += step
+                continue
+            take = min(_HEADER - len(self._header), len(data) - at)
+            self._header += data[at : at + take]
+            at += take
+            if len(self._header) < _HEADER:
+                break
+            length = int.from_bytes(self._header[:3], "big")
+            if self._header[3] == _DATA and length > 0:
+                found += 1
+                if found == wanted:
+                    place = max(at - _HEADER, 0)
+            self._skip = length
+            self._header = b""
+        return found, place
+
+
+class Relay:
+    """One address that leads to the broker. Any thread may call it."""
+
+    def __init__(self, target: str, observer: Observer | None = None) -> None:
+        self._observer = observer or Observer()
+        host, _, port = target.rpartition(":")
+        self._target = (host, int(port))
+        # Keeps the port while connections are refused: it is bound to it and does not listen.
+        self._keeper = _bound(0)
+        self._port = int(self._keeper.getsockname()[1])
+        self._changed = threading.Condition()
+        self._links: set[_Link] = set()
+        self._held: set[str] = set()
+        self._lose: dict[str, int] = {}  # of a direction: the how manieth message from now is lost
+        self._closed = False
+        self._listener: socket.socket | None = None
+        self.endpoint = f"127.0.0.1:{self._port}"
+        self._accept()
+
+    def do(self, what: str) -> None:
+        """Does what cases ask for."""
+        words = what.split()
+        if what == "cut":
+            self._cut()
+        elif what == "refuse":
+            self._refuse()
+            self._cut()
+        elif what == "accept":
+            self._accept()
+        elif what in ("hold answers", "hold requests"):
+            with self._changed:
+                self._held.add(words[1])
+        elif what == "flow":
+            with self._changed:
+                self._held.clear()
+                self._changed.notify_all()
+        elif words[0] == "lose" and words[1] in ("answer", "request"):
+            with self._changed:
+                self._lose[words[1] + "s"] = int(words[2]) if len(words) > 2 else 1
+        elif what == "lost":
+            self.wait_lost()
+        else:
+            raise BadCase(f"a network cannot {what}")
+
+    def heal(self) -> None:
+        """From now on all is well."""
+        with self._changed:
+            self._lose.clear()
+        self.do("accept")
+        self.do("flow")
+
+    def wait_lost(self) -> None:
+        """Waits until what was to be lost is."""
+        with self._changed:
+            if not self._changed.wait_for(lambda: not self._lose, LIMIT):
+                raise Problem(f"nothing came that could be lost: {self._lose}")
+
+    def losses_left(self) -> bool:
+        with self._changed:
+            return bool(self._lose)
+
+    def close(self) -> None:
+        with self._changed:
+            self._closed = True
+            self._changed.notify_all()
+        self._refuse()
+        self._cut()
+        self._keeper.close()
+
+    def _accept(self) -> None:
+        if self._listener is not None:
+            return
+        listener = _bound(self._port)
+        listener.listen(64)
+        self._listener = listener
+        threading.Thread(target=self._serve, args=(listener,), daemon=True).start()
+
+    def _refuse(self) -> None:
+        listener, self._listener = self._listener, None
+        if listener is not None:
+            listener.shutdown(socket.SHUT_RDWR)  # ends accept()
+            listener.close()
+
+    def _cut(self) -> None:
+        with self._changed:
+            links = list(self._links)
+        for link in links:
+            link.cut()
+
+    def _serve(self, listener: socket.socket) -> None:
+        while True:
+            try:
+                near, _ = listener.accept()
+            except OSError:
+                return  # connections are refused from now on
+            near.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            try:
+                far = socket.create_connection(self._target)
+            except ConnectionRefusedError:
+                _reset(near)  # the broker is away
+                continue
+            far.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            link = _Link(near, far)
+            with self._changed:
+                self._links.add(link)
+            for direction, source, sink in (("requests", near, far), ("answers", far, near)):
+                pump = threading.Thread(target=self._pump, args=(link, direction, source, sink), daemon=True)
+                pump.start()
+
+    def _pump(self, link: "_Link", direction: str, source: socket.socket, sink: socket.socket) -> None:
+        frames = Frames(_PREFACE if direction == "requests" else 0)
+        try:
+            while data := source.recv(1 << 16):
+                with self._changed:
+                    self._changed.wait_for(lambda: direction not in self._held or self._closed or link.is_cut)
+                    count, place = frames.find(data, self._lose.get(direction, 0))
+                    if place is not None:
+                        del self._lose[direction]
+                        self._changed.notify_all()
+                    elif direction in self._lose:
+                        self._lose[direction] -= count
+                self._observer.passes(id(link), direction, data if place is None else data[:place])
+                sink.sendall(data if place is None else data[:place])
+                if place is not None:
+                    break
+        except OSError:
+            pass  # one of the two has gone, and so goes the other
+        link.cut()
+        with self._changed:
+            last = link in self._links
+            self._links.discard(link)
+            self._changed.notify_all()
+        if last:
+            self._observer.ended(id(link))
+
+
+class _Link:
+    """A connection of the library's, and the one to the broker that belongs to it."""
+
+    def __init__(self, near: socket.socket, far: socket.socket) -> None:
+        self._sockets = (near, far)
+        self._lock = threading.Lock()
+        self.is_cut = False
+
+    def cut(self) -> None:
+        with self._lock:
+            if self.is_cut:
+                return
+            self.is_cut = True
+            for end in self._sockets:
+                with contextlib.suppress(OSError):  # it was broken already
+                    end.shutdown(socket.SHUT_RDWR)  # wakes who reads it
+                _reset(end)
+
+
+def _bound(port: int) -> socket.socket:
+    made = socket.socket()
+    made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+    made.bind(("127.0.0.1", port))
+    return made
+
+
+def _reset(end: socket.socket) -> None:
+    """Closes it so that the other side sees a broken connection."""
+    end.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    end.close()

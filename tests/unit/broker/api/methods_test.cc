@@ -1,0 +1,49 @@
+#include "broker/api/methods.h"
+
+#include <string>
+
+#include "google/protobuf/descriptor.h"
+#include "gtest/gtest.h"
+#include "penstock/v1/admin_service.pb.h"
+#include "penstock/v1/bulk_service.pb.h"
+#include "penstock/v1/schedule_service.pb.h"
+#include "penstock/v1/task_service.pb.h"
+#include "penstock/v1/throttle_service.pb.h"
+#include "penstock/v1/worker_service.pb.h"
+
+namespace penstock::broker {
+namespace {
+
+// A method that is in the contract and not in the table would be answered by nobody, and have no right.
+TEST(MethodsTest, TheTableIsTheContract) {
+  size_t count = 0;
+  for (const auto* file : {v1::EnqueueRequest::descriptor()->file(), v1::WorkRequest::descriptor()->file(),
+                           v1::GetStatusRequest::descriptor()->file(), v1::GetScheduleRequest::descriptor()->file(),
+                           v1::GetThrottleRequest::descriptor()->file(), v1::GetBulkJobRequest::descriptor()->file()}) {
+    ASSERT_EQ(file->service_count(), 1) << file->name();
+    for (int i = 0; i < file->service(0)->method_count(); ++i, ++count) {
+      const google::protobuf::MethodDescriptor& contract = *file->service(0)->method(i);
+      SCOPED_TRACE(contract.full_name());
+      const Method* method = FindMethod(contract.full_name());
+      ASSERT_NE(method, nullptr);
+      const bool streams = contract.client_streaming() || contract.server_streaming();
+      EXPECT_EQ(method->run == nullptr, streams);
+      if (streams) continue;
+      EXPECT_EQ(method->request->GetDescriptor(), contract.input_type());
+      EXPECT_EQ(method->response->GetDescriptor(), contract.output_type());
+    }
+  }
+  EXPECT_EQ(count, Methods().size());
+  EXPECT_EQ(FindMethod("penstock.v1.TaskService.Nothing"), nullptr);
+}
+
+TEST(MethodsTest, WhatOnlyReadsChangesNothing) {
+  for (const Method& method : Methods()) {
+    const std::string name(method.name.substr(method.name.rfind('.') + 1));
+    const bool asks = name.starts_with("Get") || name.starts_with("List") || method.right == Right::kRead;
+    EXPECT_FALSE(asks && method.changes) << name;
+  }
+}
+
+}  // namespace
+}  // namespace penstock::broker

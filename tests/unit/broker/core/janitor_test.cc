@@ -1,0 +1,51 @@
+#include "broker/core/tasks/janitor.h"
+
+#include <string>
+
+#include "broker/storage/memory_store.h"
+#include "gtest/gtest.h"
+
+namespace penstock::broker {
+namespace {
+
+// Blocks that it reads in vain push those out of memory that lanes need.
+TEST(JanitorTest, ReadsNoBlockAgainThatIsTooYoungOrCompacted) {
+  constexpr uint64_t kHalfDead = 5;
+  MemoryStore store;
+  CoreOptions options;
+  options.block_cache_bytes = 1;
+  CoreContext context(options, store);
+  Watchers watchers(context);
+  Timers timers(context);
+  Lifecycle lifecycle(context, timers, watchers);
+  Janitor janitor(context, lifecycle);
+  context.now.wall = 1'000 * kMinute;
+  for (uint64_t id = 1; id <= kHalfDead; ++id) {
+    TaskBlockBuilder builder;
+    const uint32_t entry = builder.AddEntry({LaneId(1), QueueId(1), TypeId(1), 5});
+    for (int i = 0; i < 3; ++i) builder.AddPlain(entry, std::string(5'000, 's'));
+    context.PutBody(Family::kBlocks, context.keys.Block(BlockId(id)),
+                    builder.Finish(BlockId(id), context.now.wall)->body());
+    BlockState* state = context.state.TouchBlock(BlockId(id), 3);
+    for (uint32_t slot = 0; slot < 2; ++slot) context.state.End(TaskId(0, id, slot), {false, true, 0}, state, 1);
+  }
+  const auto reads_within = [&](int seconds) {
+    const uint64_t before = context.blocks.reads();
+    for (int i = 0; i < seconds; ++i) {
+      EXPECT_TRUE(store.Commit(context.commit.Seal(), true).ok());
+      context.commit.Committed();
+      context.blocks.Seal();
+      context.blocks.Committed();
+      context.now.wall += kSecond;
+      janitor.Tick();
+    }
+    return context.blocks.reads() - before;
+  };
+  EXPECT_EQ(reads_within(50), kHalfDead) << "to learn their age";
+  EXPECT_EQ(reads_within(50), kHalfDead) << "to compact them";
+  for (const auto& [id, state] : context.state.blocks()) EXPECT_TRUE(state->compacted);
+  EXPECT_EQ(reads_within(50), 0u);
+}
+
+}  // namespace
+}  // namespace penstock::broker
