@@ -102,7 +102,7 @@ def result_of(worker: subprocess.Popen[bytes]) -> Any:
 def handlers(count: int, pool: str) -> float:
     many(count, count)
     with run_worker(pool) as worker:
-        times = result_of(worker)
+        times: list[int] = result_of(worker)
     skipped = count // 10
     return (count - skipped) / ((times[-1] - times[skipped]) / 1e9)
 

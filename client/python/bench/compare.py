@@ -58,7 +58,7 @@ class Servers:
         }
 
     def run(self, side: str, row: str, count: int, *variant: str) -> Any:
-        command = [sys.executable, HERE / f"{side}_side.py", row, str(count), *[each for each in variant if each]]
+        command = [sys.executable, str(HERE / f"{side}_side.py"), row, str(count), *[each for each in variant if each]]
         ran = subprocess.run(command, env=self.environment, cwd=HERE, stdout=subprocess.PIPE, check=True)
         return json.loads(ran.stdout)
 
