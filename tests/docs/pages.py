@@ -1,66 +1,165 @@
 #!/usr/bin/env python3
-"""pages.py SOURCE_FOLDER BIN_FOLDER [PAGE...]: what the documentation tells its readers to type works.
+"""pages.py SOURCE_FOLDER BIN_FOLDER [PAGE...]: what the documentation tells its readers to type works, and prints what it shows.
 
-The blocks marked `sh` of each page in docs/ are run in their order, by one shell, in an empty folder, with a broker of
-their own and the worker of docs/worker.yaml, as the pages say. A command that fails ends the page and the test. Blocks
-marked `console` show what a terminal looked like, and are not run."""
+Each page in docs/ has a shell of its own in an empty folder. The shell types the first block of the tutorial, which starts a broker
+and a worker, and then the page's blocks in their order. The ports of the manual are replaced by free ones. A command that fails
+fails the page.
+
+    a block marked `sh`              is typed; a line that ends in `# prints TEXT` has to print just that
+    a block marked `console`         has commands after `$ `, and below each what it prints, if that is shown
+    a block marked `console`, no $   shows a part of what the block before it printed
+
+`...` stands for any output. Ids, times and the machine's name may differ (VARYING). NOT_TYPED names all commands that are left out."""
+import concurrent.futures
+import contextlib
+import dataclasses
 import os
 import pathlib
 import re
 import shutil
+import signal
+import socket
 import subprocess
 import sys
 import tempfile
 
+# Only ends a page that hangs.
 SECONDS = 120
+# The pages mostly wait.
+PAGES_AT_ONCE = 3
+PORTS = ("7420", "7421", "7430", "7520")
+
+# For a page, how the commands begin that are left out, and why.
+NOT_TYPED = {
+    "api.md": {"sudo apt install": "needs root; deploy/test installs these packages"},
+    "backups.md": {"sudo ": "needs root and systemd"},
+    "performance.md": {"cmake ": "a build", "tests/bench/": "measurements of many minutes"},
+    "reliability.md": {"ctest ": "starts other tests"},
+    "tutorial.md": {("cp -r client/examples/greetings", "cmake ", "greetings/build/", "kill $!"): "a build; install_consumer_test does it"},
+}
+# A command with one of these programs is left out where that is missing, and the test says so: a fresh Debian has none of them.
+OPTIONAL_PROGRAMS = ("grpcurl", "jq", "curl")
+
+DURATION = r"\b[\d.]+(?:[nuµm]?s|m|h|d)(?: [\d.]+(?:m?s|m|h))*\b"
+VARYING = {
+    r"\b\d[0-9a-z]{12}\b": "TASK",
+    r"\b[0-9a-f]{32}\b": "INSTANCE",
+    r"\d{4}-\d\d-\d\dT[\d:.]+Z": "TIME",
+    rf"\bnow\b|{DURATION}(?: ago)?": "DURATION",
+    r"(?<=penstock-worker@)\S+": "MACHINE",
+}
+
+# The tutorial starts its programs without addresses, and its reader needs a moment before the next command.
+BEFORE_START = """
+export PENSTOCK_ENDPOINT=127.0.0.1:7420 PENSTOCK_BROKER=127.0.0.1:7420
+export PENSTOCK_GRPC__ADDRESS=127.0.0.1:7420 PENSTOCK_HTTP__ADDRESS=127.0.0.1:7421
+"""
+AFTER_START = """
+unset PENSTOCK_GRPC__ADDRESS PENSTOCK_HTTP__ADDRESS
+until [ -n "$(penstock worker list -o name 2> /dev/null)" ]; do kill -0 %1; kill -0 %2; sleep 0.05; done
+"""
 
 
-def blocks_of(page: pathlib.Path) -> str:
-    return "\n".join(re.findall(r"^```sh\n(.*?)^```", page.read_text(), re.M | re.S))
+@dataclasses.dataclass
+class Step:
+    typed: str
+    shown: str = ""
 
 
-def start_broker(bin_folder: pathlib.Path, folder: str) -> tuple[subprocess.Popen, str]:
-    broker = subprocess.Popen(
-        [bin_folder / "penstock-broker", "--data-dir", f"{folder}/data", "--grpc.address", "127.0.0.1:0", "--http.address", "127.0.0.1:0",
-         "--backup.dir", f"{folder}/backups"],
-        stderr=subprocess.PIPE, text=True)
-    assert broker.stderr is not None
-    said = ""
-    for line in broker.stderr:
-        said += line
-        if ready := re.search(r"ready grpc=(\d+)", line):
-            return broker, f"127.0.0.1:{ready.group(1)}"
-    raise RuntimeError(f"the broker did not start:\n{said}")
+def steps_of(page: pathlib.Path) -> list[list[Step]]:
+    """Those of each block."""
+    blocks: list[list[Step]] = []
+    for kind, text in re.findall(r"^```(sh|console)\n(.*?)^```", page.read_text(encoding="utf-8"), re.M | re.S):
+        if kind == "sh":
+            parts = re.split(r"^(.*# prints .*\n)", text, flags=re.M)
+            blocks.append([Step(part, part.partition("# prints ")[2]) for part in parts if part])
+        elif text.startswith("$ "):
+            commands = re.findall(r"^\$ ((?:.*\\\n)*.*\n)((?:(?!\$ ).*\n)*)", text, re.M)
+            blocks.append([Step(typed, shown) for typed, shown in commands])
+        else:
+            blocks[-1][-1].shown = f"... {text} ..."
+    return blocks
 
 
-def run(page: pathlib.Path, source: pathlib.Path, bin_folder: pathlib.Path) -> str:
-    """What went wrong; empty: nothing."""
-    with tempfile.TemporaryDirectory(prefix="penstock docs ") as folder:
-        broker, address = start_broker(bin_folder, folder)
-        work = pathlib.Path(folder, "work")
-        (work / "docs").mkdir(parents=True)
-        shutil.copy(source / "docs/worker.yaml", work / "docs")
-        environment = {**os.environ, "PATH": f"{bin_folder}:{os.environ['PATH']}", "PENSTOCK_ENDPOINT": address, "PENSTOCK_BROKER": address}
-        with open(f"{folder}/worker.log", "w", encoding="utf-8") as log:
-            worker = subprocess.Popen([bin_folder / "penstock-worker", "--config", "docs/worker.yaml"], cwd=work, env=environment, stderr=log)
-        try:
-            done = subprocess.run(["bash", "-eo", "pipefail", "-c", "set -v\n" + blocks_of(page)], cwd=work, env=environment, timeout=SECONDS,
-                                  stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-            return "" if done.returncode == 0 else f"{page.name} ends with {done.returncode}:\n{done.stdout[-3000:]}"
-        except subprocess.TimeoutExpired as late:
-            said = late.stdout.decode(errors="replace") if late.stdout else ""
-            return f"{page.name} takes longer than {SECONDS} s:\n{said[-3000:]}"
-        finally:
-            worker.terminate()
-            worker.wait()
-            broker.terminate()
-            broker.communicate()
+def without_left_out(page: pathlib.Path, steps: list[Step]) -> list[Step]:
+    for beginning in NOT_TYPED.get(page.name, {}):
+        rest = [step for step in steps if not step.typed.startswith(beginning)]
+        if len(rest) == len(steps):
+            raise LookupError(f"{page.name} has no command that begins with {beginning!r}: take it out of NOT_TYPED")
+        steps = rest
+    for program in OPTIONAL_PROGRAMS:
+        rest = [step for step in steps if shutil.which(program) or not re.search(rf"\b{program} ", step.typed)]
+        if len(rest) < len(steps):
+            print(f"{page.name}: {program} is not installed, so its commands are NOT typed")
+        steps = rest
+    return steps
+
+
+def fits(shown: str, printed: str) -> bool:
+    def steady(text: str) -> str:
+        for pattern, name in VARYING.items():
+            text = re.sub(pattern, name, text)
+        return " ".join(text.split())
+
+    pattern = ".*".join(re.escape(steady(part)) for part in shown.split("..."))
+    return re.fullmatch(pattern, steady(printed)) is not None
+
+
+def reserve_port(stack: contextlib.ExitStack) -> str:
+    """The system gives the port to nobody else while this socket is bound. A broker that names it may listen on it all the same."""
+    holder = stack.enter_context(socket.socket())
+    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    holder.bind(("127.0.0.1", 0))
+    return str(holder.getsockname()[1])
+
+
+def run_shell(script: str, work: pathlib.Path) -> str:
+    """What went wrong; empty: nothing. Ends all that the script has started."""
+    environment = {name: value for name, value in os.environ.items() if not re.fullmatch(r"PENSTOCK_.*|.*_proxy", name, re.I)}
+    environment.update(TMPDIR=str(work.parent), LC_ALL="C.UTF-8")
+    log = work.parent / "log"
+    with log.open("wb") as output:
+        shell = subprocess.Popen(["bash", "-eo", "pipefail", "-c", "set -v\n" + script], cwd=work, start_new_session=True,
+                                 env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+    try:
+        problem = f"ends with {shell.returncode}" if shell.wait(SECONDS) != 0 else ""
+    except subprocess.TimeoutExpired:
+        problem = f"takes longer than {SECONDS} s"
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(shell.pid, signal.SIGKILL)
+        shell.wait()
+    return problem and f"{problem}:\n{log.read_text(errors='replace')[-3000:]}"
+
+
+def run(page: pathlib.Path, source: pathlib.Path, bin_folder: pathlib.Path) -> list[str]:
+    """What went wrong."""
+    start = steps_of(source / "docs/tutorial.md")[0]
+    steps = without_left_out(page, [step for block in steps_of(page) if block != start for step in block])
+    if not steps:
+        return []
+    steps = [Step(BEFORE_START), *start, Step(AFTER_START), *steps]
+    with contextlib.ExitStack() as stack:
+        folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="penstock docs ", ignore_cleanup_errors=True)))
+        work = folder / "work"
+        (work / "build/dev").mkdir(parents=True)
+        (work / "build/dev/bin").symlink_to(bin_folder)
+        for name in ("client", "docs", "proto"):
+            (work / name).symlink_to(source / name)
+        ports = {port: reserve_port(stack) for port in PORTS}
+        script = "".join(f"{{ {step.typed}}} > ../{number}.out\n" if step.shown else step.typed for number, step in enumerate(steps))
+        if problem := run_shell(re.sub(rf"(?<=:)({'|'.join(PORTS)})\b", lambda port: ports[port[0]], script), work):
+            return [f"{page.name} {problem}"]
+        printed = {number: (folder / f"{number}.out").read_text(errors="replace") for number, step in enumerate(steps) if step.shown}
+    return [f"{page.name}:\n{steps[number].typed}-- prints:\n{text}\n-- and the page shows:\n{steps[number].shown}"
+            for number, text in printed.items() if not fits(steps[number].shown, text)]
 
 
 def main() -> int:
     source, bin_folder = (pathlib.Path(argument).resolve() for argument in sys.argv[1:3])
     pages = [pathlib.Path(name) for name in sys.argv[3:]] or sorted((source / "docs").glob("*.md"))
-    problems = [problem for page in pages if blocks_of(page) and (problem := run(page, source, bin_folder))]
+    with concurrent.futures.ThreadPoolExecutor(PAGES_AT_ONCE) as pool:
+        problems = [problem for found in pool.map(lambda page: run(page, source, bin_folder), pages) for problem in found]
     print("\n".join(problems) or "what the pages tell to type works")
     return 1 if problems else 0
 
