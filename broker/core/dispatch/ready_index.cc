@@ -19,17 +19,19 @@ constexpr Span kShortestRun = 100;
 constexpr Span kLearning = 8;
 // A run up to here is short: it may have been longer than its handler by a turn of another thread.
 constexpr Span kShortRun = 10 * kMilli;
-// How fast GroupAccount::short_run follows.
+// Short runs change the usual run time more slowly.
 constexpr Span kShortLearning = 32;
+// The most that GroupAccount::prepaid holds: as long as a thread may wait for its turn on a busy machine.
+constexpr Span kPrepaidMax = 30 * kMilli;
 // From here on what a group owes counts at once.
 constexpr Span kLittle = kMilli;
 
 // What a task that ran for so long is charged with.
 Span UsedBy(GroupAccount* account, Span run) {
   if (run <= 0) return 0;
-  if (run > kShortRun) return run;
-  account->short_run = static_cast<uint32_t>(account->short_run + (run - account->short_run) / kShortLearning);
-  return std::max<Span>(account->short_run, kShortestRun);
+  const Span used = std::max(run - account->prepaid, kShortestRun);
+  account->prepaid = static_cast<uint32_t>(std::min(account->prepaid + used - run, kPrepaidMax));
+  return used;
 }
 
 // The account of a class's newcomers since the floor has been there. As with names that collide, a group that happened

@@ -74,7 +74,7 @@ struct GroupAccount {
   Span owed = 0;                      // little that `used` is to be raised by, with the next charge
   uint32_t weight = 1'000;            // in thousandths
   uint32_t running = 0;               // charged tasks whose true time is not known yet
-  uint32_t short_run = 0;             // what its short tasks ran for of late
+  uint32_t prepaid = 0;               // what its shortest tasks were charged beyond the time that they ran
   uint32_t active = 0;                // of `ready`: those with lanes
   std::unique_ptr<ReadyGroup> ready;  // the first of those for each type and priority in which it has ready lanes
 
@@ -209,9 +209,9 @@ Fit FitOf(const CoreState& state, const Subscription& subscription, const QueueS
 // weight; the least is next, and a group that comes back begins where the others are. That gives what a weighted
 // deficit round robin gives (P. Goyal, H. Vin, H. Cheng: Start-time Fair Queueing, SIGCOMM 1996), without rounds, and
 // holds for a backlog that is already there. A task is charged with its type's usual run time when it is delivered, and
-// the difference when it ends. A short task counts as those of its group did of late, and never as less than a least
-// time: what is measured of one is mostly chance, and groups that take turns task by task use the same blocks at the
-// same time. Accounts are in memory only: a restart begins with equal ones.
+// the difference when it ends. No task counts as less than a least time, and what the shortest ones overpay covers
+// later runs that seem longer: what is measured of such tasks is mostly chance, and groups that take turns task by task
+// use the same blocks at the same time. Accounts are in memory only: a restart begins with equal ones.
 class ReadyIndex {
  public:
   explicit ReadyIndex(CoreState& state) : state_(state) {}

@@ -16,6 +16,8 @@ struct Tenant {
   double weight;
   Span run_duration;  // of each of its tasks
   int backlog;
+  int every = 0;  // each so manyth task runs for `seldom` instead
+  Span seldom = 0;
 };
 // Worker time, for each second and tenant.
 using Seconds = std::map<Span, std::map<std::string, Span>>;
@@ -59,6 +61,7 @@ std::map<std::string, double> Share(const std::vector<Tenant>& tenants, uint32_t
   driver.Step(Command(open));
 
   std::map<std::string, Span> used;
+  std::map<const Tenant*, int> delivered;
   std::multimap<Span, TaskOutcome> ends;  // by when they end
   Span now = 0, total = 0;
   auto take = [&](const Effects& effects) {
@@ -67,7 +70,9 @@ std::map<std::string, double> Share(const std::vector<Tenant>& tenants, uint32_t
         TaskOutcome outcome;
         outcome.task = delivery.task;
         outcome.token = delivery.token;
-        outcome.run_duration = owner.at(delivery.task)->run_duration;
+        const Tenant& tenant = *owner.at(delivery.task);
+        const bool is_seldom = tenant.every != 0 && ++delivered[&tenant] % tenant.every == 0;
+        outcome.run_duration = is_seldom ? tenant.seldom : tenant.run_duration;
         ends.emplace(now + outcome.run_duration, outcome);
       }
     }
@@ -82,9 +87,9 @@ std::map<std::string, double> Share(const std::vector<Tenant>& tenants, uint32_t
     take(driver.Advance(end - now));
     now = end;
     const Tenant* tenant = owner.at(outcome.task);
-    used[tenant->name] += tenant->run_duration;
-    if (seconds != nullptr) (*seconds)[now / kSecond][tenant->name] += tenant->run_duration;
-    total += tenant->run_duration;
+    used[tenant->name] += outcome.run_duration;
+    if (seconds != nullptr) (*seconds)[now / kSecond][tenant->name] += outcome.run_duration;
+    total += outcome.run_duration;
     SessionInput input;
     input.stream = stream;
     input.credit = 1;
@@ -116,6 +121,17 @@ TEST(GroupShareTest, ShortTasksAreCounted) {
     const auto run = static_cast<double>(tenant.run_duration);
     EXPECT_NEAR(shares.at(tenant.name) / run, shares.at("a"), 0.02 * shares.at("a")) << tenant.name;
   }
+}
+
+// A handler's thread that had to wait for a processor must not put its group behind the others.
+TEST(GroupShareTest, ShortTasksAreCountedThoughSomeSeemLong) {
+  const auto shares = Share({{"a", 1, 10, 6'000, 200, 15 * kMilli}, {"b", 1, 10, 6'000}}, 1, 200 * kMilli);
+  EXPECT_NEAR(shares.at("a") / shares.at("b"), (199 * 10 + 15 * kMilli) / (200 * 10.0), 0.5);
+}
+
+TEST(GroupShareTest, LongTasksAmongShortOnesAreCharged) {
+  const auto shares = Share({{"a", 1, 10, 3'000, 20, 50 * kMilli}, {"b", 1, 2 * kMilli, 3'000}}, 1, 5 * kSecond);
+  EXPECT_NEAR(shares.at("a"), 0.5, 0.02);
 }
 
 TEST(GroupShareTest, SharesOfAnyTenSecondsAreWithinATenth) {
