@@ -7,6 +7,9 @@ namespace {
 
 enum FinishedFlag : uint8_t { kAsBefore = 1, kNoResult = 2, kHasRecord = 4 };
 
+// The first byte of a list of addresses since format 4.
+constexpr char kDifferences = 0;
+
 // Reads entries one behind the other. What an entry shares with the one before it costs nothing: most tasks of a commit
 // are neighbours, of one type, done by one worker.
 class EntryDecoder {
@@ -124,22 +127,30 @@ absl::Status VisitHistory(std::string_view body, absl::FunctionRef<bool(const Fi
   return decoder.ok() ? absl::OkStatus() : absl::DataLossError("a history record is broken");
 }
 
-std::string EncodeAddresses(const std::vector<HistoryAddress>& addresses) {
-  std::string body;
-  for (const HistoryAddress& address : addresses) {
-    PutVarint(&body, address.bucket);
-    PutVarint(&body, address.sequence);
-  }
-  return body;
+AddressList::AddressList(const std::vector<HistoryAddress>& addresses) {
+  for (const HistoryAddress& address : addresses) Add(address);
 }
 
+void AddressList::Append(const HistoryAddress& address) {
+  if (empty()) body_.push_back(kDifferences);
+  PutSigned(&body_, int64_t{address.bucket} - last_.bucket);
+  PutSigned(&body_, static_cast<int64_t>(address.sequence - last_.sequence));
+  last_ = address;
+}
+
+std::vector<HistoryAddress> AddressList::ToVector() const { return *DecodeAddresses(body_); }
+
 absl::StatusOr<std::vector<HistoryAddress>> DecodeAddresses(std::string_view body) {
+  const bool differences = body.starts_with(kDifferences);
+  Decoder decoder(body.substr(differences ? 1 : 0));
+  const auto next = [&](uint64_t before) {
+    return differences ? before + static_cast<uint64_t>(decoder.Signed()) : decoder.Varint();
+  };
   std::vector<HistoryAddress> addresses;
-  Decoder decoder(body);
+  HistoryAddress address;
   while (decoder.ok() && !decoder.done()) {
-    HistoryAddress address;
-    address.bucket = static_cast<uint32_t>(decoder.Varint());
-    address.sequence = decoder.Varint();
+    address.bucket = static_cast<uint32_t>(next(address.bucket));
+    address.sequence = next(address.sequence);
     addresses.push_back(address);
   }
   if (!decoder.ok()) return absl::DataLossError("a list of history addresses is broken");

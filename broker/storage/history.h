@@ -9,6 +9,11 @@
 //             [bytes(TaskRecord)]
 //   flags:    1 queue, type, priority and worker as before; 2 content type and result are empty; 4 it has a TaskRecord
 //   Before the first: task and token 0, both times the commit time.
+//
+// A block lists the records that have its tasks:
+//
+//   addresses = [0:1 (signed(bucket - before) signed(sequence - before))+]        before the first: both 0
+//   Up to format 3: (varint(bucket) varint(sequence))*, which never begins with 0.
 
 #include <cstdint>
 #include <optional>
@@ -30,6 +35,32 @@ struct HistoryAddress {
 
   friend bool operator==(const HistoryAddress&, const HistoryAddress&) = default;
 };
+
+// Where the history of a block's tasks stands. With many lanes nearly every task adds an address, and with many
+// priorities the blocks of a whole backlog have such a list in memory: so an address takes some two bytes.
+class AddressList {
+ public:
+  AddressList() = default;
+  explicit AddressList(const std::vector<HistoryAddress>& addresses);
+
+  // Does nothing if the address is the last one already.
+  void Add(const HistoryAddress& address) {
+    if (empty() || !(address == last_)) Append(address);
+  }
+  bool empty() const { return body_.empty(); }
+  std::vector<HistoryAddress> ToVector() const;
+  // The list as a Finishes key and a checkpoint store it.
+  const std::string& body() const { return body_; }
+
+ private:
+  void Append(const HistoryAddress& address);
+
+  std::string body_;
+  HistoryAddress last_;
+};
+
+// DataLoss if the list is broken.
+absl::StatusOr<std::vector<HistoryAddress>> DecodeAddresses(std::string_view body);
 
 struct FinishedTask {
   TaskId task;
@@ -67,10 +98,6 @@ class HistoryBuilder {
 
 // Visits the tasks of a record until `visit` returns false; views point into `body`. DataLoss if it is broken.
 absl::Status VisitHistory(std::string_view body, absl::FunctionRef<bool(const FinishedTask&)> visit);
-
-// The value of a Finishes key: where the history of a finished block's tasks stands.
-std::string EncodeAddresses(const std::vector<HistoryAddress>& addresses);
-absl::StatusOr<std::vector<HistoryAddress>> DecodeAddresses(std::string_view body);
 
 }  // namespace penstock::broker
 

@@ -47,7 +47,7 @@ TaskSnapshot Queries::Snapshot(TaskId task) {
   const BlockState* block = context_.state.FindBlock(BlockId(task.block()));
   if (block != nullptr && block->is_finished(task.slot())) {
     snapshot.place = TaskSnapshot::Place::kFinished;
-    snapshot.finishes = block->finishes;
+    snapshot.finishes = block->finishes.ToVector();
     return snapshot;
   }
   auto stored = lifecycle_.Load(task);

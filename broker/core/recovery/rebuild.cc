@@ -493,7 +493,7 @@ class Rebuilder {
     if (state != nullptr) {
       state->compacted = compacted;
       // The living block has its addresses from now on.
-      if (auto history = history_.extract(id)) state->finishes = std::move(history.mapped().addresses);
+      if (auto history = history_.extract(id)) state->finishes = AddressList(history.mapped().addresses);
     }
     RestoreRuns(block, state);
     // What the state notes for a delta is of no use here.
@@ -624,7 +624,7 @@ class Rebuilder {
       uint32_t last = 0;
       for (const HistoryAddress& address : block.addresses) last = std::max(last, address.bucket);
       const std::string key = keys_.Finishes(id);
-      new_.PutBody(Family::kIndex, key, EncodeAddresses(block.addresses));
+      new_.PutBody(Family::kIndex, key, AddressList(block.addresses).body());
       new_.forgotten[last].push_back(key);
       RETURN_IF_ERROR(FlushIfFull());
     }

@@ -355,10 +355,7 @@ void CoreState::End(TaskId task, const Ending& ending, BlockState* block, uint64
     SetBit(block->finished, task.slot(), block->total);
     --block->alive;
   }
-  if (ending.bucket != 0) {
-    const HistoryAddress address{ending.bucket, sequence};
-    if (block->finishes.empty() || !(block->finishes.back() == address)) block->finishes.push_back(address);
-  }
+  if (ending.bucket != 0) block->finishes.Add({ending.bucket, sequence});
 }
 
 // --- meters ---

@@ -31,6 +31,7 @@
 #include "broker/model/queue_times.h"
 #include "broker/model/task_terms.h"
 #include "broker/model/types.h"
+#include "broker/storage/history.h"
 
 namespace penstock::internal::v1 {
 class TaskRecord;
@@ -84,7 +85,7 @@ struct BlockState {
   bool compacted = false;
   std::vector<uint64_t> finished;  // bitmaps over slots
   std::vector<uint64_t> gone;      // left their lane out of turn; empty until one has
-  std::vector<HistoryAddress> finishes;
+  AddressList finishes;
   // What was seen of the block since the core began, so that the janitor need not read it to leave it alone.
   Time create_time = 0;
   uint32_t droppable = UINT32_MAX;  // slots that still have their spec; 0 if the block is too small to be compacted

@@ -434,7 +434,7 @@ std::string EncodePiece(CoreState& state, bool first) {
     out.push_back(block->compacted);
     PutBits(&out, block->finished);
     PutBits(&out, block->gone);
-    PutBytes(&out, EncodeAddresses(block->finishes));
+    PutBytes(&out, block->finishes.body());
   }
   LeaseWriter leases(&out, state.lease_count());
   state.ForEachLease([&](const Lease& lease) { leases.Put(lease); });
@@ -609,7 +609,8 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
           return absl::DataLossError("a checkpoint's block has bits of slots that it does not have");
         }
         for (uint64_t word : block->finished) block->alive -= static_cast<uint32_t>(__builtin_popcountll(word));
-        ASSIGN_OR_RETURN(block->finishes, DecodeAddresses(decoder.Bytes()));
+        ASSIGN_OR_RETURN(const std::vector<HistoryAddress> finishes, DecodeAddresses(decoder.Bytes()));
+        block->finishes = AddressList(finishes);
         break;
       }
       case kSegmentGarbage: {

@@ -112,7 +112,7 @@ std::optional<FencingToken> Lifecycle::FinishedUnder(TaskId task) {
   if (record.ok()) return FencingToken(record->last_token());
   std::vector<HistoryAddress> addresses;
   if (const BlockState* block = context_.state.FindBlock(BlockId(task.block()))) {
-    addresses = block->finishes;
+    addresses = block->finishes.ToVector();
   } else {
     const std::string key = context_.keys.Finishes(BlockId(task.block()));
     auto value = context_.commit.Get(Family::kIndex, key);
@@ -265,7 +265,7 @@ void Lifecycle::NotifyWatchers(TaskId task, State state, uint32_t attempt, std::
     snapshot.result = result;
     snapshot.result_content_type = content_type;
     if (const BlockState* block = context_.state.FindBlock(BlockId(task.block())); block != nullptr) {
-      snapshot.finishes = block->finishes;
+      snapshot.finishes = block->finishes.ToVector();
     }
   }
   watchers_.Notify(snapshot);
@@ -328,9 +328,9 @@ void Lifecycle::FreeSlot(TaskId task, const Ending& ending, BlockState* block) {
   }
   if (!block->finishes.empty()) {
     uint32_t last = 0;
-    for (const HistoryAddress& address : block->finishes) last = std::max(last, address.bucket);
+    for (const HistoryAddress& address : block->finishes.ToVector()) last = std::max(last, address.bucket);
     const std::string key = context_.keys.Finishes(block->id);
-    context_.PutBody(Family::kIndex, key, EncodeAddresses(block->finishes));
+    context_.PutBody(Family::kIndex, key, block->finishes.body());
     context_.forgotten[last].push_back(key);
   }
   context_.blocks.Remove(block->id);

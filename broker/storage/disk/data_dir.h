@@ -16,7 +16,7 @@ namespace penstock::broker {
 // The format that this version writes, in data folders and in the backups of them.
 // 2: slots, timers and sections of deltas of changed tasks, unique scopes and limits of queues, which format 1 has not.
 // 3: checkpoints that are stored over many commits.
-// 4: attempts within a TaskRecord, and TaskRecords within the history.
+// 4: attempts within a TaskRecord, TaskRecords within the history, addresses of the history as differences.
 inline constexpr uint64_t kDataFormat = 4;
 
 // An open data folder. Owned by the server; keeps other brokers out for as long as it lives. Any thread may ask.

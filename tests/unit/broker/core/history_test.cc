@@ -76,10 +76,28 @@ TEST(HistoryTest, BrokenRecordsAreDataLoss) {
 
 TEST(HistoryTest, AddressesComeBack) {
   const std::vector<HistoryAddress> addresses = {{1, 2}, {UINT32_MAX, UINT64_MAX}, {0, 0}};
-  auto decoded = DecodeAddresses(EncodeAddresses(addresses));
+  auto decoded = DecodeAddresses(AddressList(addresses).body());
   ASSERT_TRUE(decoded.ok());
   EXPECT_EQ(*decoded, addresses);
   EXPECT_FALSE(DecodeAddresses("\x01").ok());
+  EXPECT_FALSE(DecodeAddresses(std::string_view("\x00\x02", 2)).ok());
+}
+
+TEST(HistoryTest, AddressesOfFormatThreeAreRead) {
+  const std::vector<HistoryAddress> addresses = {{1, 2}, {128, 3}};
+  EXPECT_EQ(DecodeAddresses("\x01\x02\x80\x01\x03").value(), addresses);
+}
+
+TEST(HistoryTest, AddressOfANearCommitTakesTwoBytesAndARepeatedOneNone) {
+  AddressList list;
+  list.Add({30'000'000, 5'000'000'000});
+  const size_t first = list.body().size();
+  for (uint32_t i = 1; i <= 100; ++i) {
+    for (int task = 0; task < 3; ++task) list.Add({30'000'000 + i / 50, 5'000'000'000 + uint64_t{7} * i});
+  }
+  EXPECT_EQ(list.body().size(), first + 200);
+  EXPECT_EQ(list.ToVector().size(), 101u);
+  EXPECT_EQ(list.ToVector().back(), (HistoryAddress{30'000'002, 5'000'000'700}));
 }
 
 }  // namespace

@@ -165,7 +165,7 @@ class TaskReaderTest : public EdgeFixture {
     const std::string key = keys_.History(address_.bucket, address_.sequence);
     batch->Put(Family::kHistory, key, SealValue(key, history.Finish(now_)));
     const std::string finishes = keys_.Finishes(BlockId(8));
-    batch->Put(Family::kIndex, finishes, SealValue(finishes, EncodeAddresses({address_})));
+    batch->Put(Family::kIndex, finishes, SealValue(finishes, AddressList({address_}).body()));
   }
 
   TaskSnapshot SnapshotOf(TaskId task) {
