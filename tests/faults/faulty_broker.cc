@@ -84,6 +84,8 @@ std::vector<std::string> BrokerWords(const std::string& data_dir, const std::vec
   command.insert(command.end(), {FaultyBroker::BinaryDir() + "/bin/penstock-broker", "--data-dir", data_dir,
                                  "--grpc.address", "127.0.0.1:0", "--http.address", "", "--disk.watermark", "0",
                                  "--sessions.grace", "300ms", "--sessions.reclaim-window", "500ms"});
+  // A blocking gRPC client that makes no call takes 5 s to answer a server's goodbye.
+  command.insert(command.end(), {"--shutdown-grace", "50ms"});
   command.insert(command.end(), flags.begin(), flags.end());
   return command;
 }
