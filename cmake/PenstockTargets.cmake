@@ -87,6 +87,17 @@ function(penstock_jemalloc program)
   endif()
 endfunction()
 
+# penstock_unoptimised(TARGET...): for code of tests whose speed does not matter. Half of the time in which it compiles would go
+# to optimising assertions and command lines. What it tests is optimised.
+function(penstock_unoptimised)
+  foreach(target ${ARGN})
+    target_compile_options(${target} PRIVATE -O0)
+    target_link_libraries(${target} PRIVATE GTest::gmock)
+    set_target_properties(${target} PROPERTIES POSITION_INDEPENDENT_CODE OFF)
+    penstock_precompiled(${target} test)
+  endforeach()
+endfunction()
+
 # penstock_test(NAME SOURCES... DEPENDS... LABELS...): a GoogleTest program. Label "quick" tests also run under sanitizers.
 function(penstock_test name)
   cmake_parse_arguments(ARG "" "TIMEOUT" "SOURCES;DEPENDS;LABELS" ${ARGN})
@@ -96,10 +107,8 @@ function(penstock_test name)
   add_executable(${name} ${ARG_SOURCES})
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
   target_include_directories(${name} PRIVATE ${PROJECT_SOURCE_DIR})
-  # Half of the time in which a test file compiles goes to optimising assertions. What it tests is optimised.
-  target_compile_options(${name} PRIVATE -O0)
-  target_link_libraries(${name} PRIVATE penstock_options ${ARG_DEPENDS} penstock_project_paths GTest::gmock GTest::gtest_main)
-  penstock_precompiled(${name} test)
+  target_link_libraries(${name} PRIVATE penstock_options ${ARG_DEPENDS} penstock_project_paths GTest::gtest_main)
+  penstock_unoptimised(${name})
   add_test(NAME ${name} COMMAND ${name})
   foreach(label quick tsan)
     if(label IN_LIST ARG_LABELS)

@@ -1,9 +1,9 @@
 # Real processes with faults: docs/reliability.md.
 set(support ${PROJECT_SOURCE_DIR}/tests/support)
 
-add_library(penstock_chaos_round STATIC chaos_broker.cc chaos_round.cc recorder.cc ${support}/process.cc ${support}/tcp_relay.cc)
-target_include_directories(penstock_chaos_round PUBLIC ${PROJECT_SOURCE_DIR})
-target_link_libraries(penstock_chaos_round PUBLIC penstock_client penstock_histcheck_rules PRIVATE penstock_options)
+penstock_library(penstock_chaos_round
+  SOURCES chaos_broker.cc chaos_round.cc recorder.cc ${support}/tcp_relay.cc
+  DEPENDS penstock_client penstock_histcheck_rules penstock_test_process)
 
 penstock_program(penstock-chaos-actor
   SOURCES actor_main.cc producer_actor.cc recorder.cc session_tap.cc worker_actor.cc
@@ -13,6 +13,7 @@ target_include_directories(penstock-chaos-actor SYSTEM PRIVATE ${CLI11_INCLUDE_D
 penstock_program(penstock-chaos SOURCES main.cc DEPENDS penstock_chaos_round)
 target_include_directories(penstock-chaos SYSTEM PRIVATE ${CLI11_INCLUDE_DIR})
 add_dependencies(penstock-chaos penstock-broker penstock-chaos-actor penstock-histcheck)
+penstock_unoptimised(penstock_chaos_round penstock-chaos-actor penstock-chaos)
 
 add_test(NAME chaos_60 COMMAND penstock-chaos --count 60)
 set_tests_properties(chaos_60 PROPERTIES LABELS reliability TIMEOUT 1200)

@@ -1,11 +1,9 @@
 # What faults of the storage do: docs/reliability.md.
 set(support ${PROJECT_SOURCE_DIR}/tests/support)
 
-add_library(penstock_faults STATIC ledger.cc power_loss_life.cc workload.cc ${support}/power_loss_fs.cc ${support}/recount.cc)
-target_include_directories(penstock_faults PUBLIC ${PROJECT_SOURCE_DIR})
-target_link_libraries(penstock_faults PUBLIC penstock_engine penstock_rocksdb_store penstock_rpc penstock_records
-                                             RocksDB::rocksdb-shared
-                                      PRIVATE penstock_options)
+penstock_library(penstock_faults
+  SOURCES ledger.cc power_loss_life.cc workload.cc ${support}/power_loss_fs.cc
+  DEPENDS penstock_recount penstock_engine penstock_rocksdb_store penstock_rpc penstock_records RocksDB::rocksdb-shared)
 
 penstock_test(power_loss_test
   SOURCES power_loss_test.cc
@@ -31,9 +29,9 @@ target_link_libraries(penstock_fault_shim PRIVATE ${CMAKE_DL_LIBS})
 set_target_properties(penstock_fault_shim PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 
 # Real brokers in processes of their own, whose files fail.
-add_library(penstock_broker_faults STATIC fault_points.cc fault_scenario.cc faulty_broker.cc flips.cc wire_client.cc
-                                          ${support}/process.cc)
-target_link_libraries(penstock_broker_faults PUBLIC penstock_faults penstock_proto penstock_project_paths PRIVATE penstock_options)
+penstock_library(penstock_broker_faults
+  SOURCES fault_points.cc fault_scenario.cc faulty_broker.cc flips.cc wire_client.cc
+  DEPENDS penstock_faults penstock_proto penstock_project_paths penstock_test_process)
 add_dependencies(penstock_broker_faults penstock_fault_shim penstock-broker)
 
 foreach(test backup_power_test crash_test flip_test io_error_test)
@@ -48,3 +46,4 @@ penstock_program(penstock-faults
   SOURCES faults_main.cc
   DEPENDS penstock_broker_faults)
 target_include_directories(penstock-faults SYSTEM PRIVATE ${CLI11_INCLUDE_DIR})
+penstock_unoptimised(penstock-faults penstock-powerloss)

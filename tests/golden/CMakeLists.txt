@@ -6,6 +6,7 @@ target_link_libraries(penstock_golden PUBLIC penstock_core penstock_rocksdb_stor
 add_executable(make_golden make_golden.cc)
 set_target_properties(make_golden PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 target_link_libraries(make_golden PRIVATE penstock_options penstock_golden)
+penstock_unoptimised(penstock_golden make_golden)
 
 penstock_test(golden_test
   SOURCES golden_test.cc

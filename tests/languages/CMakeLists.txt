@@ -1,6 +1,7 @@
 # The driver of the C++ library, and the cases with it.
 penstock_program(language_driver SOURCES driver.cc driver_json.cc DEPENDS penstock_client penstock_worker)
 target_include_directories(language_driver SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})
+penstock_unoptimised(language_driver)
 
 set(bin ${PROJECT_BINARY_DIR}/bin)
 add_test(NAME languages_kit COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/kit_test.py)

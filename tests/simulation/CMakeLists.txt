@@ -5,6 +5,7 @@ penstock_library(penstock_simulation
 
 penstock_program(penstock-sim SOURCES main.cc DEPENDS penstock_simulation)
 target_include_directories(penstock-sim SYSTEM PRIVATE ${CLI11_INCLUDE_DIR})
+penstock_unoptimised(penstock-sim)
 
 penstock_test(simulation_test
   SOURCES simulation_test.cc ${PROJECT_SOURCE_DIR}/tests/support/tsan_suppressions.cc

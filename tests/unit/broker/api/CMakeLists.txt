@@ -2,6 +2,7 @@ add_library(penstock_fake_door STATIC ${PROJECT_SOURCE_DIR}/tests/support/fake_d
 target_include_directories(penstock_fake_door PUBLIC ${PROJECT_SOURCE_DIR})
 target_link_libraries(penstock_fake_door PUBLIC penstock_common penstock_storage penstock_status_details
                                          PRIVATE penstock_options)
+penstock_unoptimised(penstock_fake_door)
 
 penstock_test(api_convert_test
   SOURCES convert_queue_test.cc convert_test.cc convert_throttle_test.cc convert_update_test.cc convert_worker_test.cc
