@@ -1,10 +1,11 @@
 #include "broker/api/convert_queue.h"
 
 #include <algorithm>
-#include <array>
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "broker/api/convert.h"
 #include "broker/api/fields.h"
@@ -18,93 +19,152 @@ constexpr uint32_t kDeadTasksDefault = 1'000;
 constexpr int32_t kStatusItemsDefault = 20;
 constexpr size_t kGroupWeightsMax = 1'000;
 
-constexpr std::array<std::string_view, 12> kSettings = {
-    "durability",      "retry_policy",  "result_retention", "dead_retention",    "cancelled_retention", "run_timeout",
-    "dead_key_policy", "group_weights", "max_waiting",      "max_waiting_bytes", "overflow_policy",     "keep_input"};
+using google::protobuf::FieldDescriptor;
 
-absl::Status CheckMask(const google::protobuf::FieldMask& mask) {
-  const FieldPath at("update_mask");
-  for (int i = 0; i < mask.paths_size(); ++i) {
-    const std::string_view path = mask.paths(i);
-    const auto names = [path](std::string_view setting) { return path == fmt::format("settings.{}", setting); };
-    if (path == "settings" || std::any_of(kSettings.begin(), kSettings.end(), names)) continue;
-    return BadField(FieldPath(at, "paths", i), fmt::format("'{}' is no setting; valid are settings, settings.{}",
-                                                           CutEnd(path, 128), fmt::join(kSettings, ", settings.")));
+// A setting as a request has it.
+struct GivenSetting {
+  const v1::QueueSettings& all;
+  const FieldDescriptor* field;
+  FieldPath at;
+  const ApiLimits& limits;
+};
+
+// The kinds of settings. Read finds the broker's default in `out`, and Show writes the value into an answer.
+
+// The API has an enum of two words where the core has a bool.
+struct TwoWords {
+  int no;
+  int yes;
+  const char* refusal;
+
+  absl::Status Read(const GivenSetting& given, bool* out) const {
+    const int word = given.all.GetReflection()->GetEnumValue(given.all, given.field);
+    *out = word == yes;
+    if (word == 0 || word == no || word == yes) return absl::OkStatus();
+    return BadField(given.at, fmt::format("{} is {}", word, refusal));
   }
-  return absl::OkStatus();
+  void Show(bool value, const FieldDescriptor* field, v1::QueueSettings* out) const {
+    out->GetReflection()->SetEnumValue(out, field, value ? yes : no);
+  }
+};
+
+struct SpanWithin {
+  Span min;
+  Span ApiLimits::*max;
+
+  template <class Out>
+  absl::Status Read(const GivenSetting& given, Out* out) const {
+    const auto& duration = given.all.GetReflection()->GetMessage(given.all, given.field);
+    return ReadSpan(given.at, IsSet(given.all, given.field->name()),
+                    static_cast<const google::protobuf::Duration&>(duration), min, given.limits.*max, out);
+  }
+  void Show(std::optional<Span> value, const FieldDescriptor* field, v1::QueueSettings* out) const {
+    if (!value) return;
+    SetDuration(*value, static_cast<google::protobuf::Duration*>(out->GetReflection()->MutableMessage(out, field)));
+  }
+};
+
+// Every value is valid.
+template <class Value>
+struct AnyValue {
+  Value (v1::QueueSettings::*get)() const;
+  void (v1::QueueSettings::*set)(Value);
+
+  absl::Status Read(const GivenSetting& given, Value* out) const {
+    *out = (given.all.*get)();
+    return absl::OkStatus();
+  }
+  void Show(Value value, const FieldDescriptor*, v1::QueueSettings* out) const { (out->*set)(value); }
+};
+
+struct Retries {
+  absl::Status Read(const GivenSetting& given, RetryPolicy* out) const {
+    ASSIGN_OR_RETURN(const auto policy, ToRetryPolicyChange(given.at, given.all.retry_policy(), given.limits));
+    *out = policy.On(*out);
+    return absl::OkStatus();
+  }
+  void Show(const RetryPolicy& value, const FieldDescriptor*, v1::QueueSettings* out) const {
+    ToProto(value, out->mutable_retry_policy());
+  }
+};
+
+struct GroupWeights {
+  absl::Status Read(const GivenSetting& given, std::map<std::string, double>* out) const {
+    const auto& weights = given.all.group_weights();
+    RETURN_IF_ERROR(CheckCount(given.at, weights.size(), kGroupWeightsMax));
+    for (const auto& [group, weight] : weights) {
+      RETURN_IF_ERROR(CheckSize(given.at, group, 1, given.limits.key));
+      if (!(weight >= 0.001 && weight <= 1'000)) {
+        return BadField(given.at, fmt::format("must be 0.001 to 1000, that of group {} is {}", group, weight));
+      }
+    }
+    *out = std::map<std::string, double>(weights.begin(), weights.end());
+    return absl::OkStatus();
+  }
+  void Show(const std::map<std::string, double>& value, const FieldDescriptor*, v1::QueueSettings* out) const {
+    out->mutable_group_weights()->insert(value.begin(), value.end());
+  }
+};
+
+// Calls `visit` with each setting of a queue: its name in the API, its place in the settings and in a change of them,
+// and its kind. Masks, requests and answers all go by this list.
+template <class Visit>
+void VisitSettings(Visit visit) {
+  using S = QueueSettings;
+  using C = QueueSettingsChange;
+  using M = v1::QueueSettings;
+  visit("durability", &S::relaxed, &C::relaxed,
+        TwoWords{v1::DURABILITY_SYNC, v1::DURABILITY_RELAXED, "no durability; valid are sync and relaxed"});
+  visit("retry_policy", &S::retry_policy, &C::retry_policy, Retries());
+  visit("result_retention", &S::result_retention, &C::result_retention, SpanWithin{0, &ApiLimits::postpone_max});
+  visit("dead_retention", &S::dead_retention, &C::dead_retention, SpanWithin{0, &ApiLimits::dead_retention_max});
+  visit("cancelled_retention", &S::cancelled_retention, &C::cancelled_retention,
+        SpanWithin{0, &ApiLimits::postpone_max});
+  visit("run_timeout", &S::run_timeout, &C::run_timeout, SpanWithin{kMilli, &ApiLimits::run_timeout_max});
+  visit("dead_key_policy", &S::dead_blocks_key, &C::dead_blocks_key,
+        TwoWords{v1::DEAD_KEY_POLICY_RELEASE, v1::DEAD_KEY_POLICY_BLOCK,
+                 "no policy for dead keys; valid are release and block"});
+  visit("group_weights", &S::group_weights, &C::group_weights, GroupWeights());
+  visit("max_waiting", &S::max_waiting, &C::max_waiting, AnyValue<uint64_t>{&M::max_waiting, &M::set_max_waiting});
+  visit("max_waiting_bytes", &S::max_waiting_bytes, &C::max_waiting_bytes,
+        AnyValue<uint64_t>{&M::max_waiting_bytes, &M::set_max_waiting_bytes});
+  visit("overflow_policy", &S::drop_oldest, &C::drop_oldest,
+        TwoWords{v1::OVERFLOW_POLICY_REJECT, v1::OVERFLOW_POLICY_DROP_OLDEST,
+                 "no overflow policy; valid are reject and drop oldest"});
+  visit("keep_input", &S::keep_input, &C::keep_input, AnyValue<bool>{&M::keep_input, &M::set_keep_input});
 }
 
-absl::StatusOr<std::map<std::string, double>> ToGroupWeights(const FieldPath& field, const v1::QueueSettings& settings,
-                                                             const ApiLimits& limits) {
-  RETURN_IF_ERROR(CheckCount(field, settings.group_weights().size(), kGroupWeightsMax));
-  for (const auto& [group, weight] : settings.group_weights()) {
-    RETURN_IF_ERROR(CheckSize(field, group, 1, limits.key));
-    if (!(weight >= 0.001 && weight <= 1'000)) {
-      return BadField(field, fmt::format("must be 0.001 to 1000, that of group {} is {}", group, weight));
-    }
+const FieldDescriptor* SettingField(const char* name) { return v1::QueueSettings::descriptor()->FindFieldByName(name); }
+
+absl::Status CheckMask(const google::protobuf::FieldMask& mask) {
+  std::vector<std::string> valid = {"settings"};
+  VisitSettings([&](const char* name, auto...) { valid.push_back(std::string("settings.") + name); });
+  for (int i = 0; i < mask.paths_size(); ++i) {
+    if (std::find(valid.begin(), valid.end(), mask.paths(i)) != valid.end()) continue;
+    return BadField(
+        FieldPath(FieldPath("update_mask"), "paths", i),
+        fmt::format("'{}' is no setting; valid are {}", CutEnd(mask.paths(i), 128), fmt::join(valid, ", ")));
   }
-  return std::map<std::string, double>(settings.group_weights().begin(), settings.group_weights().end());
+  return absl::OkStatus();
 }
 
 // The settings that the mask names ("settings": all); without one those that are set. What is absent means the default.
 absl::Status ReadSettings(const v1::QueueSettings& settings, const google::protobuf::FieldMask& mask,
                           const ApiLimits& limits, QueueSettingsChange* change) {
-  const FieldPath queue("queue");
-  const auto at = [parent = FieldPath(queue, "settings")](std::string_view name) { return FieldPath(parent, name); };
   const auto wanted = [&](std::string_view name) {
     if (mask.paths().empty()) return IsSet(settings, name);
     return std::any_of(mask.paths().begin(), mask.paths().end(), [&](std::string_view path) {
       return path == "settings" || path.substr(path.find('.') + 1) == name;
     });
   };
-  const QueueSettings& defaults = limits.queue_defaults;
-  if (wanted("durability")) {
-    RETURN_IF_ERROR(CheckEnum(at("durability"), v1::Durability_IsValid, settings.durability(),
-                              "no durability; valid are sync and relaxed"));
-    change->relaxed = settings.durability() == v1::DURABILITY_RELAXED;
-  }
-  if (wanted("retry_policy")) {
-    ASSIGN_OR_RETURN(const RetryPolicyChange policy,
-                     ToRetryPolicyChange(at("retry_policy"), settings.retry_policy(), limits));
-    change->retry_policy = policy.On(defaults.retry_policy);
-  }
-  if (wanted("result_retention")) {
-    change->result_retention = defaults.result_retention;
-    RETURN_IF_ERROR(ReadSpan(at("result_retention"), settings.has_result_retention(), settings.result_retention(), 0,
-                             limits.postpone_max, &change->result_retention));
-  }
-  if (wanted("dead_retention")) {
-    change->dead_retention = defaults.dead_retention;
-    RETURN_IF_ERROR(ReadSpan(at("dead_retention"), settings.has_dead_retention(), settings.dead_retention(), 0,
-                             limits.dead_retention_max, &change->dead_retention));
-  }
-  if (wanted("cancelled_retention")) {
-    RETURN_IF_ERROR(ReadSpan(at("cancelled_retention"), settings.has_cancelled_retention(),
-                             settings.cancelled_retention(), 0, limits.postpone_max,
-                             &change->cancelled_retention.emplace()));
-  }
-  if (wanted("run_timeout")) {
-    change->run_timeout = defaults.run_timeout;
-    RETURN_IF_ERROR(ReadSpan(at("run_timeout"), settings.has_run_timeout(), settings.run_timeout(), kMilli,
-                             limits.run_timeout_max, &change->run_timeout));
-  }
-  if (wanted("dead_key_policy")) {
-    RETURN_IF_ERROR(CheckEnum(at("dead_key_policy"), v1::DeadKeyPolicy_IsValid, settings.dead_key_policy(),
-                              "no policy for dead keys; valid are release and block"));
-    change->dead_blocks_key = settings.dead_key_policy() == v1::DEAD_KEY_POLICY_BLOCK;
-  }
-  if (wanted("group_weights")) {
-    ASSIGN_OR_RETURN(change->group_weights, ToGroupWeights(at("group_weights"), settings, limits));
-  }
-  if (wanted("max_waiting")) change->max_waiting = settings.max_waiting();
-  if (wanted("max_waiting_bytes")) change->max_waiting_bytes = settings.max_waiting_bytes();
-  if (wanted("overflow_policy")) {
-    RETURN_IF_ERROR(CheckEnum(at("overflow_policy"), v1::OverflowPolicy_IsValid, settings.overflow_policy(),
-                              "no overflow policy; valid are reject and drop oldest"));
-    change->drop_oldest = settings.overflow_policy() == v1::OVERFLOW_POLICY_DROP_OLDEST;
-  }
-  if (wanted("keep_input")) change->keep_input = settings.keep_input();
-  return absl::OkStatus();
+  const FieldPath parent("queue.settings");
+  absl::Status status;
+  VisitSettings([&](const char* name, auto setting, auto changed, const auto& kind) {
+    if (!status.ok() || !wanted(name)) return;
+    status = kind.Read({settings, SettingField(name), FieldPath(parent, name), limits},
+                       &(change->*changed).emplace(limits.queue_defaults.*setting));
+  });
+  return status;
 }
 
 absl::StatusOr<QueueCommand> ToSettingsCommand(QueueVerb verb, const v1::Queue& queue,
@@ -254,23 +314,9 @@ absl::StatusOr<StatusCommand> ToCommand(const v1::ListWorkersRequest& request, c
 
 void ToProto(const QueueView& queue, const Rates& rates, Time now, v1::Queue* out) {
   out->set_name(queue.name);
-  v1::QueueSettings* settings = out->mutable_settings();
-  settings->set_durability(queue.settings.relaxed ? v1::DURABILITY_RELAXED : v1::DURABILITY_SYNC);
-  ToProto(queue.settings.retry_policy, settings->mutable_retry_policy());
-  SetDuration(queue.settings.result_retention, settings->mutable_result_retention());
-  SetDuration(queue.settings.dead_retention, settings->mutable_dead_retention());
-  if (queue.settings.cancelled_retention) {
-    SetDuration(*queue.settings.cancelled_retention, settings->mutable_cancelled_retention());
-  }
-  SetDuration(queue.settings.run_timeout, settings->mutable_run_timeout());
-  settings->set_dead_key_policy(queue.settings.dead_blocks_key ? v1::DEAD_KEY_POLICY_BLOCK
-                                                               : v1::DEAD_KEY_POLICY_RELEASE);
-  for (const auto& [group, weight] : queue.settings.group_weights) (*settings->mutable_group_weights())[group] = weight;
-  settings->set_max_waiting(queue.settings.max_waiting);
-  settings->set_max_waiting_bytes(queue.settings.max_waiting_bytes);
-  settings->set_overflow_policy(queue.settings.drop_oldest ? v1::OVERFLOW_POLICY_DROP_OLDEST
-                                                           : v1::OVERFLOW_POLICY_REJECT);
-  settings->set_keep_input(queue.settings.keep_input);
+  VisitSettings([&](const char* name, auto setting, auto, const auto& kind) {
+    kind.Show(queue.settings.*setting, SettingField(name), out->mutable_settings());
+  });
   out->set_paused(queue.paused);
   for (const PauseView& pause : queue.pauses) ToProto(pause, out->add_pauses());
   out->set_draining(queue.draining);
