@@ -1,11 +1,14 @@
 #include "client/task_spec.h"
 
+#include <type_traits>
 #include <utility>
 
 #include "absl/strings/ascii.h"
 #include "client/proto_time.h"
+#include "common/names.h"
 #include "common/status.h"
 #include "common/status_details.h"
+#include "common/units.h"
 #include "common/utf8.h"
 #include "fmt/format.h"
 
@@ -15,20 +18,17 @@ namespace {
 // The most that a broker can be set to take (limits.payload, limits.headers); it refuses what is over its own.
 constexpr size_t kPayloadMax = 16 << 20;
 constexpr size_t kHeaderBytesMax = 1 << 20;
+constexpr absl::Duration kShortest = absl::Milliseconds(1);
 constexpr absl::Duration kMonth = absl::Hours(24 * 30);
 constexpr absl::Duration kYear = absl::Hours(24 * 365);
+constexpr absl::Duration kCentury = absl::Hours(24 * 365 * 100);
 
 absl::Status CheckName(std::string_view field, const std::string& name, size_t size_max = 256) {
   if (name.empty() || name.size() > size_max) {
     return InvalidField(field, "must have 1 to " + std::to_string(size_max) + " characters");
   }
-  for (char c : name) {
-    if (!absl::ascii_isalnum(static_cast<unsigned char>(c)) && c != '.' && c != '_' && c != ':' && c != '-' &&
-        c != '/') {
-      return InvalidField(field, "may hold A-Z a-z 0-9 . _ : - / only, is '" + name + "'");
-    }
-  }
-  return absl::OkStatus();
+  const std::string problem = ProblemOfName(name, size_max);
+  return problem.empty() ? absl::OkStatus() : InvalidField(field, problem);
 }
 
 // Of a text that may be anything. One wrong byte would make the whole frame unreadable, with the tasks of others.
@@ -44,16 +44,6 @@ absl::Status CheckSpan(std::string_view field, absl::Duration value, absl::Durat
                                  absl::FormatDuration(value));
 }
 
-// A span of which 0 says nothing.
-template <class Message>
-absl::Status FillSpan(std::string_view field, absl::Duration value, absl::Duration most, Message* out,
-                      google::protobuf::Duration* (Message::*span)()) {
-  if (value == absl::ZeroDuration()) return absl::OkStatus();
-  RETURN_IF_ERROR(CheckSpan(field, value, absl::Milliseconds(1), most));
-  SetProto(value, (out->*span)());
-  return absl::OkStatus();
-}
-
 // "TASK_STATE_DEAD" without its prefix, in small letters and words.
 std::string Words(std::string name, size_t prefix) {
   name.erase(0, prefix);
@@ -62,6 +52,21 @@ std::string Words(std::string name, size_t prefix) {
     if (c == '_') c = ' ';
   }
   return name;
+}
+
+v1::Backoff ToProto(BackoffKind backoff) {
+  constexpr v1::Backoff kBackoffs[] = {v1::BACKOFF_EXPONENTIAL, v1::BACKOFF_LINEAR, v1::BACKOFF_FIXED};
+  return kBackoffs[static_cast<size_t>(backoff)];
+}
+
+// In place of the whole policy that `options` has.
+void SetPolicy(const TaskRetryPolicy& policy, EnqueueOptions* options) {
+  options->max_attempts = policy.max_attempts;
+  options->backoff = policy.backoff;
+  options->initial_backoff = policy.initial_backoff;
+  options->backoff_multiplier = policy.backoff_multiplier;
+  options->max_backoff = policy.max_backoff;
+  options->backoff_jitter = policy.backoff_jitter;
 }
 
 bool HasPolicy(const EnqueueOptions& options) {
@@ -74,8 +79,10 @@ absl::Status FillPolicy(const EnqueueOptions& options, v1::RetryPolicy* policy) 
   if (options.max_attempts < 0 || options.max_attempts > 1'000)
     return InvalidField("max_attempts", "must be 1 to 1000");
   policy->set_max_attempts(options.max_attempts);
-  RETURN_IF_ERROR(
-      FillSpan("initial_backoff", options.initial_backoff, kMonth, policy, &v1::RetryPolicy::mutable_initial_backoff));
+  if (options.initial_backoff != absl::ZeroDuration()) {
+    RETURN_IF_ERROR(CheckSpan("initial_backoff", options.initial_backoff, kShortest, kMonth));
+    SetProto(options.initial_backoff, policy->mutable_initial_backoff());
+  }
   if (options.backoff_multiplier != 0 && (options.backoff_multiplier < 1 || options.backoff_multiplier > 100)) {
     return InvalidField("backoff_multiplier", "must be 1 to 100");
   }
@@ -86,7 +93,10 @@ absl::Status FillPolicy(const EnqueueOptions& options, v1::RetryPolicy* policy) 
     policy->set_backoff(ToProto(*options.backoff));
   }
   policy->set_multiplier(options.backoff_multiplier);
-  RETURN_IF_ERROR(FillSpan("max_backoff", options.max_backoff, kYear, policy, &v1::RetryPolicy::mutable_max_backoff));
+  if (options.max_backoff != absl::ZeroDuration()) {
+    RETURN_IF_ERROR(CheckSpan("max_backoff", options.max_backoff, kShortest, kYear));
+    SetProto(options.max_backoff, policy->mutable_max_backoff());
+  }
   if (options.backoff_jitter) {
     if (*options.backoff_jitter < 0 || *options.backoff_jitter > 1)
       return InvalidField("backoff_jitter", "must be 0 to 1");
@@ -95,12 +105,168 @@ absl::Status FillPolicy(const EnqueueOptions& options, v1::RetryPolicy* policy) 
   return absl::OkStatus();
 }
 
-}  // namespace
-
-v1::Backoff ToProto(BackoffKind backoff) {
-  constexpr v1::Backoff kBackoffs[] = {v1::BACKOFF_EXPONENTIAL, v1::BACKOFF_LINEAR, v1::BACKOFF_FIXED};
-  return kBackoffs[static_cast<size_t>(backoff)];
+absl::Status FillUniqueKey(const EnqueueOptions& options, v1::TaskSpec* spec) {
+  const bool has_window = options.unique_window != absl::ZeroDuration();
+  const bool keeps = options.unique_conflict == UniqueConflict::kKeep;
+  if (options.unique_key.empty()) {
+    if (has_window) return InvalidField("unique_window", "needs a unique_key");
+    if (options.unique_while_waiting) return InvalidField("unique_while_waiting", "needs a unique_key");
+    return keeps ? absl::OkStatus() : InvalidField("unique_conflict", "needs a unique_key");
+  }
+  RETURN_IF_ERROR(CheckText("unique_key", options.unique_key, 256));
+  RETURN_IF_ERROR(CheckSpan("unique_window", options.unique_window, absl::ZeroDuration(), kYear));
+  if (options.unique_while_waiting && has_window) {
+    return InvalidField("unique_while_waiting", "is for keys without a unique_window");
+  }
+  v1::UniqueKey* const unique = spec->mutable_unique_key();
+  unique->set_key(options.unique_key);
+  if (has_window) SetProto(options.unique_window, unique->mutable_window());
+  if (options.unique_while_waiting) unique->set_scope(v1::UNIQUE_SCOPE_WAITING);
+  const bool replaces = options.unique_conflict == UniqueConflict::kReplace;
+  if (!keeps) unique->set_conflict(replaces ? v1::UNIQUE_CONFLICT_REPLACE : v1::UNIQUE_CONFLICT_DEBOUNCE);
+  return absl::OkStatus();
 }
+
+void SetUniqueKey(const v1::UniqueKey& unique, EnqueueOptions* options) {
+  options->unique_key = unique.key();
+  options->unique_window = FromProto(unique.window());
+  options->unique_while_waiting = unique.scope() == v1::UNIQUE_SCOPE_WAITING;
+  if (unique.conflict() == v1::UNIQUE_CONFLICT_REPLACE) options->unique_conflict = UniqueConflict::kReplace;
+  if (unique.conflict() == v1::UNIQUE_CONFLICT_DEBOUNCE) options->unique_conflict = UniqueConflict::kDebounce;
+}
+
+// --- the options that are one field each ---
+
+using TextMap = std::map<std::string, std::string>;
+
+// A field of TaskSpec, which takes and gives the library's types.
+struct SpecField {
+  using Spec = v1::TaskSpec;
+
+  const char* name;
+  // A map is reached directly, because reflection would make a message of each entry.
+  google::protobuf::Map<std::string, std::string>* (Spec::*map)() = nullptr;
+
+  void Put(bool value, Spec* spec) const { Spec::GetReflection()->SetBool(spec, field(), value); }
+  void Put(int value, Spec* spec) const { Spec::GetReflection()->SetInt32(spec, field(), value); }
+  void Put(uint32_t value, Spec* spec) const { Spec::GetReflection()->SetUInt32(spec, field(), value); }
+  void Put(std::string value, Spec* spec) const { Spec::GetReflection()->SetString(spec, field(), std::move(value)); }
+  void Put(absl::Duration value, Spec* spec) const { SetProto(value, Part<google::protobuf::Duration>(spec)); }
+  void Put(absl::Time value, Spec* spec) const { SetProto(value, Part<google::protobuf::Timestamp>(spec)); }
+  void Put(std::vector<std::string> texts, Spec* spec) const {
+    for (std::string& text : texts) Spec::GetReflection()->AddString(spec, field(), std::move(text));
+  }
+  void Put(TextMap entries, Spec* spec) const {
+    for (auto& [key, value] : entries) (*(spec->*map)())[key] = std::move(value);
+  }
+
+  bool IsAbsent(const Spec& spec) const {
+    return !field()->is_repeated() && !Spec::GetReflection()->HasField(spec, field());
+  }
+  // REQUIRES: the field is not absent.
+  void Get(Spec* spec, bool* out) const { *out = Spec::GetReflection()->GetBool(*spec, field()); }
+  void Get(Spec* spec, int* out) const { *out = Spec::GetReflection()->GetInt32(*spec, field()); }
+  void Get(Spec* spec, uint32_t* out) const { *out = Spec::GetReflection()->GetUInt32(*spec, field()); }
+  void Get(Spec* spec, std::string* out) const { *out = Spec::GetReflection()->GetString(*spec, field()); }
+  void Get(Spec* spec, absl::Duration* out) const { *out = FromProto(*Part<google::protobuf::Duration>(spec)); }
+  void Get(Spec* spec, absl::Time* out) const { *out = FromProto(*Part<google::protobuf::Timestamp>(spec)); }
+  void Get(Spec* spec, std::vector<std::string>* out) const {
+    for (int i = 0; i < Spec::GetReflection()->FieldSize(*spec, field()); ++i) {
+      out->push_back(Spec::GetReflection()->GetRepeatedString(*spec, field(), i));
+    }
+  }
+  void Get(Spec* spec, TextMap* out) const { out->insert((spec->*map)()->begin(), (spec->*map)()->end()); }
+
+  const google::protobuf::FieldDescriptor* field() const { return Spec::descriptor()->FindFieldByName(name); }
+  template <class Message>
+  Message* Part(Spec* spec) const {
+    return static_cast<Message*>(Spec::GetReflection()->MutableMessage(spec, field()));
+  }
+};
+
+// The value of an option; an optional one is given a value if it has none.
+template <class Value>
+Value& ValueOf(Value& option) {
+  return option;
+}
+template <class Value>
+Value& ValueOf(std::optional<Value>& option) {
+  return option ? *option : option.emplace();
+}
+
+// The checks of VisitOptions: each takes the name of a field and its value.
+constexpr auto kAnyValue = [](std::string_view, const auto&) { return absl::OkStatus(); };
+
+auto TextUpTo(size_t size_max) {
+  return [=](std::string_view field, std::string_view text) { return CheckText(field, text, size_max); };
+}
+
+auto SpanFrom(absl::Duration least, absl::Duration most) {
+  return [=](std::string_view field, absl::Duration value) { return CheckSpan(field, value, least, most); };
+}
+
+auto NumberFrom(int64_t least, int64_t most) {
+  return [=](std::string_view field, int64_t value) {
+    if (value >= least && value <= most) return absl::OkStatus();
+    return InvalidField(field, fmt::format("must be {} to {}", least, FormatCount(static_cast<uint64_t>(most))));
+  };
+}
+
+absl::Status CheckHeaders(std::string_view field, const TextMap& headers) {
+  size_t bytes = 0;
+  for (const auto& [key, value] : headers) {
+    if (key.empty() || key.size() > 256) return InvalidField(field, "keys must have 1 to 256 bytes");
+    RETURN_IF_ERROR(CheckText(field, key, 256));
+    RETURN_IF_ERROR(CheckText(field, value, kHeaderBytesMax));
+    bytes += key.size() + value.size();
+  }
+  return bytes > kHeaderBytesMax ? InvalidField(field, "must be at most 1 MiB together") : absl::OkStatus();
+}
+
+absl::Status CheckLabels(std::string_view field, const TextMap& labels) {
+  if (labels.size() > 8) return InvalidField(field, "must be at most 8");
+  for (const auto& [key, value] : labels) {
+    RETURN_IF_ERROR(CheckName(field, key, 64));
+    RETURN_IF_ERROR(CheckName(field, value, 64));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckTags(std::string_view field, const std::vector<std::string>& tags) {
+  if (tags.size() > 16) return InvalidField(field, "must be at most 16");
+  for (const std::string& tag : tags) {
+    if (tag.empty()) return InvalidField(field, "must have 1 to 128 bytes each");
+    RETURN_IF_ERROR(CheckText(field, tag, 128));
+  }
+  return absl::OkStatus();
+}
+
+// Calls `visit` with each option: its field in the API, its places in EnqueueOptions and in TaskChange (null: it cannot
+// be changed), and its check. Enqueues, updates and the way back all go by this list. Only the retry policy and the
+// unique key stand apart, because each is made of several options.
+template <class Visit>
+void VisitOptions(Visit visit) {
+  using O = EnqueueOptions;
+  using C = TaskChange;
+  visit({"content_type"}, &O::content_type, &C::content_type, TextUpTo(128));
+  visit({"headers", &v1::TaskSpec::mutable_headers}, &O::headers, &C::headers, CheckHeaders);
+  visit({"priority"}, &O::priority, &C::priority, NumberFrom(0, 9));
+  visit({"run_time"}, &O::run_time, &C::run_time, kAnyValue);
+  visit({"delay"}, &O::delay, &C::delay, SpanFrom(absl::ZeroDuration(), kCentury));
+  visit({"expire_time"}, &O::expire_time, &C::expire_time, kAnyValue);
+  visit({"start_within"}, &O::start_within, &C::start_within, SpanFrom(kShortest, kYear));
+  visit({"life_timeout"}, &O::life_timeout, &C::life_timeout, SpanFrom(kShortest, kYear));
+  visit({"run_timeout"}, &O::run_timeout, &C::run_timeout, SpanFrom(kShortest, kMonth));
+  visit({"key"}, &O::key, nullptr, TextUpTo(256));
+  visit({"group"}, &O::group, &C::group, TextUpTo(256));
+  visit({"cost"}, &O::cost, &C::cost, NumberFrom(1, 1'000));
+  visit({"result_retention"}, &O::result_retention, &C::result_retention, SpanFrom(absl::ZeroDuration(), kYear));
+  visit({"keep_input"}, &O::keep_input, &C::keep_input, kAnyValue);
+  visit({"worker_labels", &v1::TaskSpec::mutable_worker_labels}, &O::worker_labels, &C::worker_labels, CheckLabels);
+  visit({"tags"}, &O::tags, &C::tags, CheckTags);
+}
+
+}  // namespace
 
 absl::Status FillRetryPolicy(const TaskRetryPolicy& policy, v1::RetryPolicy* out) {
   EnqueueOptions options;
@@ -121,15 +287,6 @@ TaskRetryPolicy ToRetryPolicy(const v1::RetryPolicy& policy) {
   return out;
 }
 
-void SetPolicy(const TaskRetryPolicy& policy, EnqueueOptions* options) {
-  options->max_attempts = policy.max_attempts;
-  options->backoff = policy.backoff;
-  options->initial_backoff = policy.initial_backoff;
-  options->backoff_multiplier = policy.backoff_multiplier;
-  options->max_backoff = policy.max_backoff;
-  options->backoff_jitter = policy.backoff_jitter;
-}
-
 absl::Status FillTaskSpec(NewTask task, v1::TaskSpec* spec) {
   EnqueueOptions& options = task.options;
   RETURN_IF_ERROR(CheckName("queue", task.queue));
@@ -138,109 +295,31 @@ absl::Status FillTaskSpec(NewTask task, v1::TaskSpec* spec) {
   spec->set_queue(std::move(task.queue));
   spec->set_type(std::move(task.type));
   spec->set_payload(std::move(task.payload));
-  RETURN_IF_ERROR(CheckText("content_type", options.content_type, 128));
-  spec->set_content_type(std::move(options.content_type));
-  size_t header_bytes = 0;
-  for (auto& [key, value] : options.headers) {
-    if (key.empty() || key.size() > 256) return InvalidField("headers", "keys must have 1 to 256 bytes");
-    RETURN_IF_ERROR(CheckText("headers", key, 256));
-    RETURN_IF_ERROR(CheckText("headers", value, kHeaderBytesMax));
-    header_bytes += key.size() + value.size();
-    (*spec->mutable_headers())[key] = std::move(value);
-  }
-  if (header_bytes > kHeaderBytesMax) return InvalidField("headers", "must be at most 1 MiB together");
-  if (options.priority) {
-    if (*options.priority < 0 || *options.priority > 9) return InvalidField("priority", "must be 0 to 9");
-    spec->set_priority(*options.priority);
-  }
-  if (options.run_time && options.delay != absl::ZeroDuration())
+  if (options.run_time && options.delay != absl::ZeroDuration()) {
     return InvalidField("run_time", "set run_time or delay, not both");
-  if (options.run_time) {
-    SetProto(*options.run_time, spec->mutable_run_time());
-  } else if (options.delay != absl::ZeroDuration()) {
-    RETURN_IF_ERROR(CheckSpan("delay", options.delay, absl::ZeroDuration(), 100 * kYear));
-    SetProto(options.delay, spec->mutable_delay());
   }
-  if (options.expire_time) SetProto(*options.expire_time, spec->mutable_expire_time());
   if (options.expire_time && options.start_within != absl::ZeroDuration()) {
     return InvalidField("start_within", "set start_within or expire_time, not both");
   }
-  RETURN_IF_ERROR(FillSpan("start_within", options.start_within, kYear, spec, &v1::TaskSpec::mutable_start_within));
-  RETURN_IF_ERROR(FillSpan("life_timeout", options.life_timeout, kYear, spec, &v1::TaskSpec::mutable_life_timeout));
-  RETURN_IF_ERROR(FillSpan("run_timeout", options.run_timeout, kMonth, spec, &v1::TaskSpec::mutable_run_timeout));
+  const EnqueueOptions defaults;
+  absl::Status status;
+  VisitOptions([&](const SpecField& field, auto option, auto, auto check) {
+    if (options.*option == defaults.*option || !status.ok()) return;
+    status = check(field.name, ValueOf(options.*option));
+    if (status.ok()) field.Put(std::move(ValueOf(options.*option)), spec);
+  });
+  RETURN_IF_ERROR(status);
   if (HasPolicy(options)) RETURN_IF_ERROR(FillPolicy(options, spec->mutable_retry_policy()));
-  if (!options.unique_key.empty()) {
-    RETURN_IF_ERROR(CheckText("unique_key", options.unique_key, 256));
-    RETURN_IF_ERROR(CheckSpan("unique_window", options.unique_window, absl::ZeroDuration(), kYear));
-    spec->mutable_unique_key()->set_key(std::move(options.unique_key));
-    if (options.unique_window != absl::ZeroDuration())
-      SetProto(options.unique_window, spec->mutable_unique_key()->mutable_window());
-    if (options.unique_while_waiting && options.unique_window != absl::ZeroDuration()) {
-      return InvalidField("unique_while_waiting", "is for keys without a unique_window");
-    }
-    if (options.unique_while_waiting) spec->mutable_unique_key()->set_scope(v1::UNIQUE_SCOPE_WAITING);
-    if (options.unique_conflict != UniqueConflict::kKeep) {
-      const bool replaces = options.unique_conflict == UniqueConflict::kReplace;
-      spec->mutable_unique_key()->set_conflict(replaces ? v1::UNIQUE_CONFLICT_REPLACE : v1::UNIQUE_CONFLICT_DEBOUNCE);
-    }
-  } else if (options.unique_window != absl::ZeroDuration()) {
-    return InvalidField("unique_window", "needs a unique_key");
-  } else if (options.unique_while_waiting || options.unique_conflict != UniqueConflict::kKeep) {
-    return InvalidField(options.unique_while_waiting ? "unique_while_waiting" : "unique_conflict",
-                        "needs a unique_key");
-  }
-  RETURN_IF_ERROR(CheckText("key", options.key, 256));
-  spec->set_key(std::move(options.key));
-  RETURN_IF_ERROR(CheckText("group", options.group, 256));
-  spec->set_group(std::move(options.group));
-  if (options.cost < 1 || options.cost > 1'000) return InvalidField("cost", "must be 1 to 1,000");
-  if (options.cost != 1) spec->set_cost(options.cost);
-  if (options.result_retention) {
-    RETURN_IF_ERROR(CheckSpan("result_retention", *options.result_retention, absl::ZeroDuration(), kYear));
-    SetProto(*options.result_retention, spec->mutable_result_retention());
-  }
-  if (options.keep_input) spec->set_keep_input(*options.keep_input);
-  if (options.worker_labels.size() > 8) return InvalidField("worker_labels", "must be at most 8");
-  for (auto& [key, value] : options.worker_labels) {
-    RETURN_IF_ERROR(CheckName("worker_labels", key, 64));
-    RETURN_IF_ERROR(CheckName("worker_labels", value, 64));
-    (*spec->mutable_worker_labels())[key] = std::move(value);
-  }
-  if (options.tags.size() > 16) return InvalidField("tags", "must be at most 16");
-  for (std::string& tag : options.tags) {
-    if (tag.empty()) return InvalidField("tags", "must have 1 to 128 bytes each");
-    RETURN_IF_ERROR(CheckText("tags", tag, 128));
-    spec->add_tags(std::move(tag));
-  }
-  return absl::OkStatus();
+  return FillUniqueKey(options, spec);
 }
 
 NewTask ToNewTask(v1::TaskSpec spec) {
   NewTask task{spec.queue(), spec.type(), std::move(*spec.mutable_payload()), {}};
-  EnqueueOptions& options = task.options;
-  const v1::UniqueKey& unique = spec.unique_key();
-  options.unique_key = unique.key();
-  options.unique_window = FromProto(unique.window());
-  options.unique_while_waiting = unique.scope() == v1::UNIQUE_SCOPE_WAITING;
-  if (unique.conflict() == v1::UNIQUE_CONFLICT_REPLACE) options.unique_conflict = UniqueConflict::kReplace;
-  if (unique.conflict() == v1::UNIQUE_CONFLICT_DEBOUNCE) options.unique_conflict = UniqueConflict::kDebounce;
-  options.key = spec.key();
-  options.group = spec.group();
-  if (spec.cost() != 0) options.cost = static_cast<uint32_t>(spec.cost());
-  if (spec.has_priority()) options.priority = spec.priority();
-  options.delay = FromProto(spec.delay());
-  if (spec.has_run_time()) options.run_time = FromProto(spec.run_time());
-  if (spec.has_expire_time()) options.expire_time = FromProto(spec.expire_time());
-  options.start_within = FromProto(spec.start_within());
-  options.life_timeout = FromProto(spec.life_timeout());
-  options.run_timeout = FromProto(spec.run_timeout());
-  if (spec.has_retry_policy()) SetPolicy(ToRetryPolicy(spec.retry_policy()), &options);
-  if (spec.has_result_retention()) options.result_retention = FromProto(spec.result_retention());
-  if (spec.has_keep_input()) options.keep_input = spec.keep_input();
-  options.headers.insert(spec.headers().begin(), spec.headers().end());
-  options.tags.assign(spec.tags().begin(), spec.tags().end());
-  options.worker_labels.insert(spec.worker_labels().begin(), spec.worker_labels().end());
-  options.content_type = spec.content_type();
+  VisitOptions([&](const SpecField& field, auto option, auto, auto) {
+    if (!field.IsAbsent(spec)) field.Get(&spec, &ValueOf(task.options.*option));
+  });
+  SetPolicy(ToRetryPolicy(spec.retry_policy()), &task.options);
+  SetUniqueKey(spec.unique_key(), &task.options);
   return task;
 }
 
@@ -261,26 +340,14 @@ std::vector<std::string> ApplyChange(const TaskChange& change, NewTask* task) {
   };
   set("queue", change.queue, &task->queue);
   set("payload", change.payload, &task->payload);
-  set("content_type", change.content_type, &options.content_type);
-  set("headers", change.headers, &options.headers);
-  set("tags", change.tags, &options.tags);
-  set("priority", change.priority, &options.priority);
-  set("run_time", change.run_time, &options.run_time);
-  set("delay", change.delay, &options.delay);
-  set("expire_time", change.expire_time, &options.expire_time);
+  VisitOptions([&](const SpecField& field, auto option, auto changed, auto) {
+    if constexpr (!std::is_null_pointer_v<decltype(changed)>) set(field.name, change.*changed, &(options.*option));
+  });
   if (options.expire_time == absl::InfiniteFuture()) options.expire_time.reset();
-  set("start_within", change.start_within, &options.start_within);
-  set("life_timeout", change.life_timeout, &options.life_timeout);
   if (change.retry_policy) {
     fields.emplace_back("retry_policy");
     SetPolicy(*change.retry_policy, &options);
   }
-  set("run_timeout", change.run_timeout, &options.run_timeout);
-  set("result_retention", change.result_retention, &options.result_retention);
-  set("keep_input", change.keep_input, &options.keep_input);
-  set("group", change.group, &options.group);
-  set("cost", change.cost, &options.cost);
-  set("worker_labels", change.worker_labels, &options.worker_labels);
   return fields;
 }
 

@@ -29,12 +29,9 @@ TimeEstimate ToTimeEstimate(const v1::TimeEstimate& estimate);
 FinishedTask ToFinishedTask(const v1::TaskEvent& event);
 TaskExplanation ToExplanation(const v1::ExplainTaskResponse& response);
 
-v1::Backoff ToProto(BackoffKind backoff);
 // InvalidArgument names the field.
 absl::Status FillRetryPolicy(const TaskRetryPolicy& policy, v1::RetryPolicy* out);
 TaskRetryPolicy ToRetryPolicy(const v1::RetryPolicy& policy);
-// In place of the whole policy that `options` has.
-void SetPolicy(const TaskRetryPolicy& policy, EnqueueOptions* options);
 
 // Makes the task what the change says. Returns the API's names of the fields that it names.
 std::vector<std::string> ApplyChange(const TaskChange& change, NewTask* task);

@@ -51,8 +51,13 @@ TEST(TaskSpecTest, WhatWasAskedForComesBack) {
          retry_policy { max_attempts: 3 initial_backoff { seconds: 2 } multiplier: 3 max_backoff { seconds: 4 }
                         jitter: 0 backoff: BACKOFF_EXPONENTIAL }
          unique_key { key: "u" scope: UNIQUE_SCOPE_WAITING conflict: UNIQUE_CONFLICT_DEBOUNCE } tags: "a" tags: "b"
-         key: "k" group: "g" cost: 5 life_timeout { seconds: 70 } worker_labels { key: "gpu" value: "yes" })",
+         key: "k" group: "g" cost: 5 life_timeout { seconds: 70 } worker_labels { key: "gpu" value: "yes" }
+         keep_input: false)",
       &spec));
+  // A new field of the API fails here until it stands above. Only delay and start_within come below.
+  std::vector<const google::protobuf::FieldDescriptor*> given;
+  v1::TaskSpec::GetReflection()->ListFields(spec, &given);
+  EXPECT_EQ(static_cast<int>(given.size()) + 2, v1::TaskSpec::descriptor()->field_count());
   v1::TaskSpec again;
   ASSERT_TRUE(FillTaskSpec(ToNewTask(spec), &again).ok());
   EXPECT_EQ(again.DebugString(), spec.DebugString());
@@ -98,7 +103,7 @@ TEST(TaskSpecTest, AnUpdateNamesWhatItChangesAndNoMore) {
       request.ShortDebugString(),
       "spec { retry_policy { max_attempts: 3 backoff: BACKOFF_LINEAR } start_within { seconds: 5 } worker_labels { "
       "key: \"gpu\" value: \"yes\" } } update_mask { paths: \"headers\" paths: \"start_within\" paths: "
-      "\"life_timeout\" paths: \"retry_policy\" paths: \"worker_labels\" } revision: 2");
+      "\"life_timeout\" paths: \"worker_labels\" paths: \"retry_policy\" } revision: 2");
 }
 
 // An UpdateTask of every field that the API lets change, but for the start and the payload's file of the command line.
