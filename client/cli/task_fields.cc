@@ -1,7 +1,9 @@
 #include "client/cli/task_fields.h"
 
 #include "client/cli/arguments.h"
+#include "client/proto_time.h"
 #include "common/input.h"
+#include "common/units.h"
 #include "fmt/format.h"
 
 namespace penstock::cli {
@@ -18,6 +20,14 @@ struct TaskField {
   double min = 0;
   double max = kAnyNumber;
   const char* of_queue = "";
+  // `task get` shows the field under this label. Null: it shows it in words of its own (task_view.cc), or not at all.
+  const char* label = nullptr;
+
+  constexpr TaskField ShownAs(const char* word) const {
+    TaskField shown = *this;
+    shown.label = word;
+    return shown;
+  }
 };
 constexpr const char* kNewOnly = nullptr;
 constexpr const char* kRepeated = "; may be repeated";
@@ -47,13 +57,15 @@ constexpr TaskField kTaskFields[] = {
      "If one has the key. keep: enqueue nothing; replace: that one, if no worker has had it, becomes this one; "
      "debounce: and runs when this one was to run",
      "", kNewOnly},
-    {"--key KEY", "key", "Tasks of the queue with this key run one at a time and in order", "", kNewOnly},
-    {"--group GROUP", "group", "Groups share the queue's worker time by their weights"},
-    {"--cost NUMBER", "cost", "What the task counts for in throttles", " [1]", "", 1, 1'000},
+    TaskField{"--key KEY", "key", "Tasks of the queue with this key run one at a time and in order", "", kNewOnly}
+        .ShownAs("key"),
+    TaskField{"--group GROUP", "group", "Groups share the queue's worker time by their weights"}.ShownAs("group"),
+    TaskField{"--cost NUMBER", "cost", "What the task counts for in throttles", " [1]", "", 1, 1'000}.ShownAs("cost"),
     {"--retention DURATION", "result_retention", "How long the completed task and its result are kept",
      " [the queue's, 24h]"},
-    {"--keep-input yes|no", "keep_input",
-     "Whether the finished task can be found by its payload and tags, and run again", " [the queue's, no]"},
+    TaskField{"--keep-input yes|no", "keep_input",
+              "Whether the finished task can be found by its payload and tags, and run again", " [the queue's, no]"}
+        .ShownAs("keep"),
     {"--header KEY=VALUE", "headers", "For the handler", kRepeated, kInPlace},
     {"--worker-label KEY=VALUE", "worker_labels", "Only a worker with this label runs the task", kRepeated, kInPlace},
     {"--tag TAG", "tags", "To find it by", kRepeated, kInPlace},
@@ -69,7 +81,32 @@ void Add(CLI::App& command, FieldsOf of, const TaskField& field, google::protobu
   AddField(command, message, field.option, field.field, std::string(field.help) + end, field.min, field.max, given);
 }
 
+// As the option takes it. Empty: the task says nothing of it, or has the least number, as most tasks do.
+std::string ValueText(const v1::TaskSpec& spec, const TaskField& of) {
+  using google::protobuf::FieldDescriptor;
+  const FieldDescriptor* const field = spec.GetDescriptor()->FindFieldByName(of.field);
+  const google::protobuf::Reflection& values = *spec.GetReflection();
+  if (!values.HasField(spec, field)) return "";
+  switch (field->cpp_type()) {
+    case FieldDescriptor::CPPTYPE_BOOL:
+      return values.GetBool(spec, field) ? "yes" : "no";
+    case FieldDescriptor::CPPTYPE_UINT32:
+      return values.GetUInt32(spec, field) > of.min ? std::to_string(values.GetUInt32(spec, field)) : "";
+    case FieldDescriptor::CPPTYPE_MESSAGE:
+      return penstock::FormatDuration(
+          FromProto(dynamic_cast<const google::protobuf::Duration&>(values.GetMessage(spec, field))));
+    default:
+      return Printable(values.GetString(spec, field));
+  }
+}
+
 }  // namespace
+
+void ShowTaskFields(const v1::TaskSpec& spec, Facts* out) {
+  for (const TaskField& field : kTaskFields) {
+    if (field.label != nullptr) out->Add(field.label, ValueText(spec, field));
+  }
+}
 
 void AddPayloadFields(CLI::App& command, FieldsOf of, TaskArguments* out) {
   const bool is_new = of == FieldsOf::kNewTask;

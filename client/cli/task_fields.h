@@ -10,6 +10,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "client/cli/context.h"
+#include "client/cli/output.h"
 #include "google/protobuf/util/field_mask_util.h"
 #include "penstock/v1/task.pb.h"
 
@@ -40,6 +41,9 @@ void AddTaskFields(CLI::App& command, FieldsOf of, TaskArguments* out);
 // Those of them that are about retries, for a message with a `retry_policy`.
 void AddRetryFields(CLI::App& command, FieldsOf of, google::protobuf::Message* message,
                     google::protobuf::FieldMask* given);
+
+// Adds the lines of `task get` for the options that need no words of their own: texts, counts, durations, yes or no.
+void ShowTaskFields(const v1::TaskSpec& spec, Facts* out);
 
 // Puts what a file has, or standard input (-), into `payload`; nothing without a name.
 absl::Status ReadPayload(CommandContext& context, const std::string& file, std::string* payload);

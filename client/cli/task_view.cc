@@ -6,6 +6,7 @@
 #include "absl/strings/str_split.h"
 #include "client/cli/estimate_text.h"
 #include "client/cli/output.h"
+#include "client/cli/task_fields.h"
 #include "client/proto_time.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -36,9 +37,7 @@ class Story : private Facts {
     const std::map<std::string, std::string> headers(spec.headers().begin(), spec.headers().end());
     for (const auto& [key, value] : headers) Add("header", Printable(fmt::format("{}={}", key, value)));
     if (spec.has_unique_key()) Add("unique", UniqueKey());
-    Add("key", Printable(spec.key()));
-    Add("group", Printable(spec.group()));
-    if (spec.cost() > 1) Add("cost", std::to_string(spec.cost()));
+    ShowTaskFields(spec, this);
     const std::map<std::string, std::string> labels(spec.worker_labels().begin(), spec.worker_labels().end());
     Add("labels", Printable(absl::StrJoin(labels, ", ", absl::PairFormatter("="))));
     AddTimes();

@@ -249,6 +249,20 @@ TEST_F(CommandsTest, WhatATaskMayCountsWithTheQueuesSettings) {
                              HasSubstr("\ntimeout   30m an attempt\n")));
 }
 
+TEST_F(CommandsTest, PlainOptionsAreShownIfTheTaskHasThem) {
+  const auto shown_with = [&](uint32_t cost, bool keep_input) {
+    for (v1::Task& task : broker.tasks) {
+      task.mutable_spec()->set_key("ann");
+      task.mutable_spec()->set_group("shop");
+      task.mutable_spec()->set_cost(cost);
+      task.mutable_spec()->set_keep_input(keep_input);
+    }
+    return Run({"task", "get", kRunning}).out;
+  };
+  EXPECT_THAT(shown_with(3, true), HasSubstr("\nkey       ann\ngroup     shop\ncost      3\nkeep      yes\n"));
+  EXPECT_THAT(shown_with(1, false), HasSubstr("\ngroup     shop\nkeep      no\n"));
+}
+
 TEST_F(CommandsTest, SeveralTasksAreSeveralDocumentsOfYaml) {
   const Ran ran = Run({"task", "get", kCompleted, kScheduled, "-o", "yaml"});
   EXPECT_THAT(ran.out, StartsWith("task_id: \"0000000004000\"\n"));
