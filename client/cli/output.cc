@@ -85,16 +85,6 @@ std::string YamlOf(const Json& tree) {
   return out.c_str();
 }
 
-}  // namespace
-
-std::string ToJson(const google::protobuf::Message& message, bool pretty) {
-  return pretty ? Dump(ToTree(message), 2) + "\n" : Dump(ToTree(message), -1);
-}
-
-std::string ToYaml(const google::protobuf::Message& message) { return YamlOf(ToTree(message)) + "\n"; }
-
-namespace {
-
 void Print(CommandContext& context, Format format, const std::function<Json()>& tree, std::string_view name,
            const std::function<std::string()>& table) {
   std::ostream& out = context.console.out;
@@ -174,7 +164,7 @@ void ListPrinter::Add(const google::protobuf::Message& item, const Row& row) {
       out << (any_ ? ",\n    " : "{\n  \"items\": [\n    ") << Indented(Dump(ToTree(item), 2), 4);
       break;
     case Format::kJsonl:
-      out << ToJson(item, false) << "\n";
+      out << Dump(ToTree(item), -1) << "\n";
       break;
     case Format::kYaml:
       out << (any_ ? "  - " : "items:\n  - ") << Indented(YamlOf(ToTree(item)), 4) << "\n";

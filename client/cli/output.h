@@ -20,11 +20,6 @@ class Message;
 
 namespace penstock::cli {
 
-// All fields under their names in the API. `pretty`: over several lines, ending in one.
-std::string ToJson(const google::protobuf::Message& message, bool pretty);
-// The same as YAML.
-std::string ToYaml(const google::protobuf::Message& message);
-
 // What -o name says of an object without a name.
 inline constexpr char kHasNoName[] = "this has no name: use another --output than name";
 

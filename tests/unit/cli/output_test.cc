@@ -8,14 +8,25 @@
 namespace penstock::cli {
 namespace {
 
+std::string Printed(const google::protobuf::Message& message, Format format) {
+  std::ostringstream out;
+  Console console{.out = out, .err = out};
+  CommandContext context(console);
+  context.globals.format = format;
+  EXPECT_TRUE(PrintMessage(context, message, "", nullptr).ok());
+  return out.str();
+}
+
 TEST(JsonTest, HasEveryFieldUnderItsNameInTheApi) {
   v1::UniqueKey key;
   key.set_key("a\"b");
-  EXPECT_EQ(ToJson(key, false),
-            R"({"key":"a\"b","scope":"UNIQUE_SCOPE_UNSPECIFIED","conflict":"UNIQUE_CONFLICT_UNSPECIFIED"})");
+  EXPECT_EQ(Printed(key, Format::kJsonl),
+            R"({"key":"a\"b","scope":"UNIQUE_SCOPE_UNSPECIFIED","conflict":"UNIQUE_CONFLICT_UNSPECIFIED"})"
+            "\n");
   v1::LogLine line;
   line.mutable_time()->set_seconds(1'800'000'000);
-  EXPECT_EQ(ToJson(line, true), "{\n  \"attempt\": 0,\n  \"text\": \"\",\n  \"time\": \"2027-01-15T08:00:00Z\"\n}\n");
+  EXPECT_EQ(Printed(line, Format::kJson),
+            "{\n  \"attempt\": 0,\n  \"text\": \"\",\n  \"time\": \"2027-01-15T08:00:00Z\"\n}\n");
 }
 
 TEST(YamlTest, QuotesWhatWouldNotBeText) {
@@ -26,7 +37,7 @@ TEST(YamlTest, QuotesWhatWouldNotBeText) {
   (*spec.mutable_headers())["k: 1"] = "a\nb";
   spec.add_tags("-x");
   spec.set_priority(3);
-  EXPECT_EQ(ToYaml(spec),
+  EXPECT_EQ(Printed(spec, Format::kYaml),
             "queue: \"yes\"\n"
             "type: mail.send\n"
             "payload: \"\"\n"
@@ -43,7 +54,8 @@ TEST(YamlTest, NumbersStayNumbersForReadersOfYaml11) {
   v1::RetryPolicy policy;
   policy.set_multiplier(1e-5);
   policy.set_jitter(2.5e-7);
-  EXPECT_EQ(ToYaml(policy), "max_attempts: 0\nmultiplier: 1.0e-05\nbackoff: BACKOFF_UNSPECIFIED\njitter: 2.5e-07\n");
+  EXPECT_EQ(Printed(policy, Format::kYaml),
+            "max_attempts: 0\nmultiplier: 1.0e-05\nbackoff: BACKOFF_UNSPECIFIED\njitter: 2.5e-07\n");
 }
 
 class PrintObjectTest : public ::testing::Test {
