@@ -36,24 +36,25 @@ void GetTask(Api& api, const v1::GetTaskRequest& request, v1::GetTaskResponse* r
   });
 }
 
+absl::Status ShowPage(const TaskFilter& filter, TaskPage page, v1::ListTasksResponse* response) {
+  if (page.input_missing) {
+    return BadField(FieldPath("filter.states"),
+                    fmt::format("are those of finished tasks, of which this queue keeps no tag, key, group and "
+                                "payload; `penstock queue update {} --keep-input yes` keeps them from then on",
+                                filter.queue()));
+  }
+  for (v1::Task& task : page.tasks) *response->add_tasks() = std::move(task);
+  if (!page.at_end) response->set_next_page_token(page.next.ToString());
+  return absl::OkStatus();
+}
+
 void ListTasks(Api& api, const v1::ListTasksRequest& request, v1::ListTasksResponse* response, Call& call) {
   const absl::StatusOr<TaskListing> listing = ToListing(request, api.context.limits);
   if (!listing.ok()) return call.End(listing.status());
-  TaskWalk::Start(api.context, listing->filter, listing->from, listing->page_size,
-                  [response, &call, filter = listing->filter](absl::StatusOr<TaskPage> page) {
-                    if (page.ok()) {
-                      for (v1::Task& task : page->tasks) *response->add_tasks() = std::move(task);
-                      if (page->input_missing) {
-                        return call.End(BadField(
-                            FieldPath(FieldPath("filter"), "states"),
-                            fmt::format("are those of finished tasks, of which this queue keeps no tag, key, group and "
-                                        "payload; `penstock queue update {} --keep-input yes` keeps them from then on",
-                                        filter->queue())));
-                      }
-                      if (!page->at_end) response->set_next_page_token(page->next.ToString());
-                    }
-                    call.End(page.status());
-                  });
+  const auto answer = [response, &call, filter = listing->filter](absl::StatusOr<TaskPage> page) {
+    call.End(page.ok() ? ShowPage(*filter, *std::move(page), response) : page.status());
+  };
+  TaskWalk::Start(TaskSourceOf(api.context), listing->filter, listing->from, listing->page_size, answer);
 }
 
 void ListTaskLogLines(Api& api, const v1::ListTaskLogLinesRequest& request, v1::ListTaskLogLinesResponse* response,

@@ -491,11 +491,6 @@ void ReadTaskNow(std::shared_ptr<TaskSource> source, TaskId task, const TaskPart
   });
 }
 
-void TaskWalk::Start(ApiContext& context, std::shared_ptr<const TaskFilter> filter, const PageToken& from,
-                     uint32_t page_size, Done done) {
-  Start(TaskSourceOf(context), std::move(filter), from, page_size, std::move(done));
-}
-
 void TaskWalk::Start(std::shared_ptr<TaskSource> source, std::shared_ptr<const TaskFilter> filter,
                      const PageToken& from, uint32_t page_size, Done done) {
   std::make_shared<Walker>(std::move(source), std::move(filter), from, page_size, std::move(done))->Start();

@@ -69,8 +69,6 @@ struct TaskWalk {
   // not now.
   static void Start(std::shared_ptr<TaskSource> source, std::shared_ptr<const TaskFilter> filter, const PageToken& from,
                     uint32_t page_size, Done done);
-  static void Start(ApiContext& context, std::shared_ptr<const TaskFilter> filter, const PageToken& from,
-                    uint32_t page_size, Done done);
 };
 
 }  // namespace penstock::broker

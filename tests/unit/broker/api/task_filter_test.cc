@@ -55,7 +55,7 @@ class TaskFilterTest : public ::testing::Test {
       std::optional<absl::StatusOr<TaskPage>> page ABSL_GUARDED_BY(mu);
     };
     auto answered = std::make_shared<Answered>();
-    TaskWalk::Start(context_, std::make_shared<const TaskFilter>(std::move(filter)), from, page_size,
+    TaskWalk::Start(TaskSourceOf(context_), std::make_shared<const TaskFilter>(std::move(filter)), from, page_size,
                     [answered](absl::StatusOr<TaskPage> page) {
                       MutexLock lock(answered->mu);
                       answered->page = std::move(page);
