@@ -36,27 +36,24 @@ absl::Status CheckOne(const Request& request) {
 
 void ListBackups(Api& api, const v1::ListBackupsRequest& request, v1::ListBackupsResponse* response, Call& call) {
   if (const absl::Status status = CheckBackupCall(api.backups, request); !status.ok()) return call.End(status);
-  api.backups->List(request.folder(), [response, &call](const absl::StatusOr<std::vector<BackupView>>& backups) {
-    if (backups.ok()) {
-      for (const BackupView& backup : *backups) ToProto(backup, response->add_backups());
-    }
+  api.backups->List(request.folder(), [response, &call](const auto& backups) {
+    if (backups.ok()) *response = *backups;
     call.End(backups.status());
   });
 }
 
 void VerifyBackup(Api& api, const v1::VerifyBackupRequest& request, v1::VerifyBackupResponse* response, Call& call) {
   if (const absl::Status status = CheckBackupCall(api.backups, request); !status.ok()) return call.End(status);
-  api.backups->Verify(request.folder(), request.backup_id(),
-                      [response, &call](const absl::StatusOr<BackupView>& backup) {
-                        if (backup.ok()) ToProto(*backup, response->mutable_backup());
-                        call.End(backup.status());
-                      });
+  api.backups->Verify(request.folder(), request.backup_id(), [response, &call](const auto& backup) {
+    if (backup.ok()) *response->mutable_backup() = *backup;
+    call.End(backup.status());
+  });
 }
 
 void DeleteBackup(Api& api, const v1::DeleteBackupRequest& request, v1::DeleteBackupResponse*, Call& call) {
   if (const absl::Status status = CheckBackupCall(api.backups, request); !status.ok()) return call.End(status);
   api.backups->Delete(request.folder(), request.backup_id(),
-                      [&call](const absl::StatusOr<BackupView>& backup) { call.End(backup.status()); });
+                      [&call](const auto& backup) { call.End(backup.status()); });
 }
 
 }  // namespace
@@ -72,19 +69,6 @@ absl::Status CheckBackupRequest(const v1::ListBackupsRequest& request) { return 
 absl::Status CheckBackupRequest(const v1::VerifyBackupRequest& request) { return CheckOne(request); }
 
 absl::Status CheckBackupRequest(const v1::DeleteBackupRequest& request) { return CheckOne(request); }
-
-void ToProto(const BackupView& backup, v1::Backup* out) {
-  out->set_backup_id(backup.id);
-  SetTimestamp(ToMicros(backup.create_time), out->mutable_create_time());
-  out->set_bytes(backup.bytes);
-  out->set_files(static_cast<int32_t>(backup.files));
-  out->set_label(backup.label);
-  out->set_commit_sequence(backup.commit_sequence);
-  SetTimestamp(backup.commit_time, out->mutable_commit_time());
-  out->set_epoch(backup.epoch);
-  out->set_version(backup.version);
-  out->set_path(backup.path);
-}
 
 std::vector<Method> BackupMethods() {
   return {

@@ -1,7 +1,7 @@
 #ifndef PENSTOCK_BROKER_API_BACKUP_CALLS_H_
 #define PENSTOCK_BROKER_API_BACKUP_CALLS_H_
 
-// What AdminService is asked about backups, checked, and how it shows them.
+// What AdminService is asked about backups, checked.
 
 #include "absl/status/status.h"
 #include "broker/api/backup_door.h"
@@ -21,8 +21,6 @@ absl::Status CheckBackupCall(const BackupDoor* door, const Request& request) {
   return absl::FailedPreconditionError(
       "this broker makes no backups: set its option backup.dir to a folder on another disk, and start it anew");
 }
-
-void ToProto(const BackupView& backup, v1::Backup* out);
 
 }  // namespace penstock::broker
 

@@ -104,18 +104,15 @@ absl::StatusOr<OutStream*> StartBackup(Api& api, const v1::CreateBackupRequest& 
   stream->Begin();
   api.backups->Create(
       request.folder(), request.label(), static_cast<uint32_t>(request.keep()),
-      [stream](const BackupProgressView& progress) {
+      [stream](uint64_t copied_bytes, bool verifying) {
         v1::CreateBackupResponse response;
-        response.mutable_progress()->set_copied_bytes(progress.copied_bytes);
-        response.mutable_progress()->set_verifying(progress.verifying);
+        response.mutable_progress()->set_copied_bytes(copied_bytes);
+        response.mutable_progress()->set_verifying(verifying);
         stream->Say(response);
       },
-      [stream](const absl::StatusOr<BackupMade>& made) {
+      [stream](const absl::StatusOr<v1::CreateBackupResponse>& made) {
         if (!made.ok()) return stream->End(made.status());
-        v1::CreateBackupResponse response;
-        ToProto(made->backup, response.mutable_backup());
-        response.set_deleted(made->deleted);
-        stream->Say(response, /*last=*/true);
+        stream->Say(*made, /*last=*/true);
       });
   return stream.get();
 }

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/api/fields.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/storage/applied.h"
 #include "broker/storage/disk/log_archive.h"
@@ -28,6 +29,21 @@ namespace {
 constexpr size_t kJobsMax = 16;
 constexpr char kDefaultFolder[] = "default";
 constexpr uint8_t kPartition = 0;
+
+v1::Backup ToProto(const BackupSummary& backup, const std::string& path) {
+  v1::Backup out;
+  out.set_backup_id(backup.id);
+  SetTimestamp(ToMicros(backup.create_time), out.mutable_create_time());
+  out.set_bytes(backup.bytes);
+  out.set_files(static_cast<int32_t>(backup.files));
+  out.set_label(backup.note.label);
+  out.set_commit_sequence(backup.note.applied.sequence);
+  SetTimestamp(backup.note.wall_time, out.mutable_commit_time());
+  out.set_epoch(backup.note.applied.epoch);
+  out.set_version(backup.note.version);
+  out.set_path(path);
+  return out;
+}
 
 }  // namespace
 
@@ -129,32 +145,17 @@ absl::StatusOr<std::unique_ptr<BackupRepository>> BackupKeeper::Open(const std::
   return BackupRepository::OpenFor(PathOf(folder), data_.instance(), options_.rate);
 }
 
-BackupView BackupKeeper::ToView(const BackupSummary& backup, const std::string& path) const {
-  BackupView view;
-  view.id = backup.id;
-  view.create_time = backup.create_time;
-  view.bytes = backup.bytes;
-  view.files = backup.files;
-  view.label = backup.note.label;
-  view.commit_sequence = backup.note.applied.sequence;
-  view.commit_time = backup.note.wall_time;
-  view.epoch = backup.note.applied.epoch;
-  view.version = backup.note.version;
-  view.path = path;
-  return view;
-}
-
-void BackupKeeper::Create(std::string folder, std::string label, uint32_t keep,
-                          std::function<void(BackupProgressView)> progress, Done<BackupMade> done) {
-  Answer<BackupMade>(std::move(done), [this, folder = std::move(folder), label = std::move(label), keep,
-                                       progress = std::move(progress)] {
+void BackupKeeper::Create(std::string folder, std::string label, uint32_t keep, Progress progress,
+                          Done<v1::CreateBackupResponse> done) {
+  Answer<v1::CreateBackupResponse>(std::move(done), [this, folder = std::move(folder), label = std::move(label), keep,
+                                                     progress = std::move(progress)] {
     CheckFolder();
     const absl::Duration start = ElapsedNow();
     {
       MutexLock lock(mu_);
       figures_.running = true;
     }
-    absl::StatusOr<BackupMade> made = MakeBackup(folder, label, keep, progress);
+    absl::StatusOr<v1::CreateBackupResponse> made = MakeBackup(folder, label, keep, progress);
     const absl::Duration took = ElapsedNow() - start;
     {
       MutexLock lock(mu_);
@@ -162,7 +163,7 @@ void BackupKeeper::Create(std::string folder, std::string label, uint32_t keep,
       if (made.ok()) {
         ++figures_.succeeded;
         figures_.last_success = ElapsedNow();
-        figures_.last_bytes = made->backup.bytes;
+        figures_.last_bytes = made->backup().bytes();
         figures_.last_duration = took;
         figures_.problem.clear();
       } else {
@@ -171,9 +172,9 @@ void BackupKeeper::Create(std::string folder, std::string label, uint32_t keep,
       }
     }
     if (made.ok()) {
-      LogFor("backup").info("backup made id={} path={} bytes={} commit={} deleted={} took={}", made->backup.id,
-                            made->backup.path, made->backup.bytes, made->backup.commit_sequence, made->deleted,
-                            penstock::FormatDuration(took));
+      LogFor("backup").info("backup made id={} path={} bytes={} commit={} deleted={} took={}",
+                            made->backup().backup_id(), made->backup().path(), made->backup().bytes(),
+                            made->backup().commit_sequence(), made->deleted(), penstock::FormatDuration(took));
     } else {
       LogFor("backup").error("backup failed path={} error=\"{}\"", PathOf(folder), ToStd(made.status().message()));
     }
@@ -190,7 +191,7 @@ void BackupKeeper::SetStore(Store* store) {
 }
 
 absl::StatusOr<BackupSummary> BackupKeeper::Copy(Store& store, const std::string& label, BackupRepository& repository,
-                                                 const std::function<void(BackupProgressView)>& progress) {
+                                                 const Progress& progress) {
   rocksdb::DB* const db = DatabaseOf(store);
   if (db == nullptr) return absl::FailedPreconditionError("this broker keeps its data in memory");
   BackupNote note;
@@ -202,11 +203,11 @@ absl::StatusOr<BackupSummary> BackupKeeper::Copy(Store& store, const std::string
   ASSIGN_OR_RETURN(note.applied, DecodeApplied(key, value));
   ASSIGN_OR_RETURN(const ClockNote clock, ReadClockNote(store, kPartition));
   note.wall_time = note.applied.time_micros + clock.offset;
-  return repository.Create(*db, note, [&](uint64_t copied, bool verifying) { progress({copied, verifying}); });
+  return repository.Create(*db, note, progress);
 }
 
-absl::StatusOr<BackupMade> BackupKeeper::MakeBackup(const std::string& folder, const std::string& label, uint32_t keep,
-                                                    const std::function<void(BackupProgressView)>& progress) {
+absl::StatusOr<v1::CreateBackupResponse> BackupKeeper::MakeBackup(const std::string& folder, const std::string& label,
+                                                                  uint32_t keep, const Progress& progress) {
   ASSIGN_OR_RETURN(const std::unique_ptr<BackupRepository> repository, Open(folder));
   Store* store = nullptr;
   {
@@ -229,8 +230,8 @@ absl::StatusOr<BackupMade> BackupKeeper::MakeBackup(const std::string& folder, c
   }
   changed_.SignalAll();
   RETURN_IF_ERROR(summary.status());
-  BackupMade made;
-  made.backup = ToView(*summary, repository->path());
+  v1::CreateBackupResponse made;
+  *made.mutable_backup() = ToProto(*summary, repository->path());
   // The logs up to the backup, then what is not needed any more: so a failure in between leaves too much, not too
   // little.
   if (options_.keep_logs > absl::ZeroDuration()) {
@@ -238,7 +239,8 @@ absl::StatusOr<BackupMade> BackupKeeper::MakeBackup(const std::string& folder, c
                              "the backup was made, its logs were not copied"));
   }
   if (keep > 0) {
-    ASSIGN_OR_RETURN(made.deleted, repository->KeepNewest(keep));
+    ASSIGN_OR_RETURN(const uint64_t deleted, repository->KeepNewest(keep));
+    made.set_deleted(deleted);
   }
   RETURN_IF_ERROR(KeepLogs(*repository));
   return made;
@@ -250,36 +252,36 @@ absl::Status BackupKeeper::KeepLogs(BackupRepository& repository) {
   return DropLogs(repository.log_path(), oldest);
 }
 
-void BackupKeeper::List(std::string folder, Done<std::vector<BackupView>> done) {
-  using Views = std::vector<BackupView>;
-  Answer<Views>(std::move(done), [this, folder = std::move(folder)]() -> absl::StatusOr<Views> {
+void BackupKeeper::List(std::string folder, Done<v1::ListBackupsResponse> done) {
+  using Response = v1::ListBackupsResponse;
+  Answer<Response>(std::move(done), [this, folder = std::move(folder)]() -> absl::StatusOr<Response> {
     std::error_code error;
-    Views views;
+    Response list;
     // A folder that was never used is not made for a list.
-    if (!std::filesystem::exists(PathOf(folder), error)) return views;
+    if (!std::filesystem::exists(PathOf(folder), error)) return list;
     ASSIGN_OR_RETURN(const auto repository, Open(folder));
-    for (const BackupSummary& backup : repository->List()) views.push_back(ToView(backup, repository->path()));
-    return views;
+    for (const BackupSummary& backup : repository->List()) *list.add_backups() = ToProto(backup, repository->path());
+    return list;
   });
 }
 
-void BackupKeeper::Verify(std::string folder, uint32_t id, Done<BackupView> done) {
-  Answer<BackupView>(std::move(done), [this, folder = std::move(folder), id]() -> absl::StatusOr<BackupView> {
+void BackupKeeper::Verify(std::string folder, uint32_t id, Done<v1::Backup> done) {
+  Answer<v1::Backup>(std::move(done), [this, folder = std::move(folder), id]() -> absl::StatusOr<v1::Backup> {
     ASSIGN_OR_RETURN(const auto repository, Open(folder));
     RETURN_IF_ERROR(repository->Verify(id));
     ASSIGN_OR_RETURN(const BackupSummary backup, repository->Get(id));
-    return ToView(backup, repository->path());
+    return ToProto(backup, repository->path());
   });
 }
 
-void BackupKeeper::Delete(std::string folder, uint32_t id, Done<BackupView> done) {
-  Answer<BackupView>(std::move(done), [this, folder = std::move(folder), id]() -> absl::StatusOr<BackupView> {
+void BackupKeeper::Delete(std::string folder, uint32_t id, Done<v1::Backup> done) {
+  Answer<v1::Backup>(std::move(done), [this, folder = std::move(folder), id]() -> absl::StatusOr<v1::Backup> {
     ASSIGN_OR_RETURN(const auto repository, Open(folder));
     ASSIGN_OR_RETURN(const BackupSummary backup, repository->Get(id));
     RETURN_IF_ERROR(repository->Delete(id));
     RETURN_IF_ERROR(KeepLogs(*repository));
     LogFor("backup").info("backup deleted id={} path={}", id, repository->path());
-    return ToView(backup, repository->path());
+    return ToProto(backup, repository->path());
   });
 }
 

@@ -39,11 +39,11 @@ class BackupKeeper final : public BackupDoor {
   BackupKeeper(BrokerOptions::Backup options, const DataDir& data);
   ~BackupKeeper() override { Stop(); }
 
-  void Create(std::string folder, std::string label, uint32_t keep, std::function<void(BackupProgressView)> progress,
-              Done<BackupMade> done) override;
-  void List(std::string folder, Done<std::vector<BackupView>> done) override;
-  void Verify(std::string folder, uint32_t id, Done<BackupView> done) override;
-  void Delete(std::string folder, uint32_t id, Done<BackupView> done) override;
+  void Create(std::string folder, std::string label, uint32_t keep, Progress progress,
+              Done<v1::CreateBackupResponse> done) override;
+  void List(std::string folder, Done<v1::ListBackupsResponse> done) override;
+  void Verify(std::string folder, uint32_t id, Done<v1::Backup> done) override;
+  void Delete(std::string folder, uint32_t id, Done<v1::Backup> done) override;
 
   BackupFigures figures() const;
 
@@ -73,13 +73,12 @@ class BackupKeeper final : public BackupDoor {
   void CheckFolder();
   // Copies the store's data. REQUIRES: copying_, which is over afterwards.
   absl::StatusOr<BackupSummary> Copy(Store& store, const std::string& label, BackupRepository& repository,
-                                     const std::function<void(BackupProgressView)>& progress);
-  absl::StatusOr<BackupMade> MakeBackup(const std::string& folder, const std::string& label, uint32_t keep,
-                                        const std::function<void(BackupProgressView)>& progress);
+                                     const Progress& progress);
+  absl::StatusOr<v1::CreateBackupResponse> MakeBackup(const std::string& folder, const std::string& label,
+                                                      uint32_t keep, const Progress& progress);
   absl::Status KeepLogs(BackupRepository& repository);
   absl::StatusOr<std::unique_ptr<BackupRepository>> Open(const std::string& folder) const;
   std::string PathOf(const std::string& folder) const;
-  BackupView ToView(const BackupSummary& backup, const std::string& path) const;
 
   const BrokerOptions::Backup options_;
   const DataDir& data_;

@@ -5,6 +5,7 @@
 
 #include "broker/api/backup_door.h"
 #include "gmock/gmock.h"
+#include "google/protobuf/text_format.h"
 #include "penstock/v1/admin_service.grpc.pb.h"
 #include "tests/unit/broker/rpc/edge_fixture.h"
 
@@ -18,40 +19,54 @@ using ::testing::IsEmpty;
 // Answers at once, with what the test has put in.
 class FakeBackupDoor final : public BackupDoor {
  public:
-  void Create(std::string folder, std::string label, uint32_t keep, std::function<void(BackupProgressView)> progress,
-              Done<BackupMade> done) override {
+  FakeBackupDoor() {
+    EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(
+        R"(backup_id: 7 create_time { seconds: 1800000000 } bytes: 4096 files: 3 label: "nightly" commit_sequence: 99
+           commit_time { seconds: 1799999999 } epoch: 123 version: "1.2.3" path: "/b/default")",
+        &view));
+  }
+
+  void Create(std::string folder, std::string label, uint32_t keep, Progress progress,
+              Done<v1::CreateBackupResponse> done) override {
     calls.push_back(fmt::format("create {} {} {}", folder, label, keep));
-    for (uint64_t bytes : {1, 2, 3}) progress({bytes, bytes == 3});
+    for (uint64_t bytes : {1, 2, 3}) progress(bytes, bytes == 3);
     if (hold) {
       held = std::move(done);
       return;
     }
     if (!status.ok()) return done(status);
-    done(BackupMade{view, 2});
+    done(Made(2));
   }
-  void List(std::string folder, Done<std::vector<BackupView>> done) override {
+  void List(std::string folder, Done<v1::ListBackupsResponse> done) override {
     calls.push_back("list " + folder);
     if (!status.ok()) return done(status);
-    done(std::vector<BackupView>{view, view});
+    v1::ListBackupsResponse list;
+    for (int i = 0; i < 2; ++i) *list.add_backups() = view;
+    done(list);
   }
-  void Verify(std::string folder, uint32_t id, Done<BackupView> done) override {
+  void Verify(std::string folder, uint32_t id, Done<v1::Backup> done) override {
     calls.push_back(fmt::format("verify {} {}", folder, id));
     if (!status.ok()) return done(status);
     done(view);
   }
-  void Delete(std::string folder, uint32_t id, Done<BackupView> done) override {
+  void Delete(std::string folder, uint32_t id, Done<v1::Backup> done) override {
     calls.push_back(fmt::format("delete {} {}", folder, id));
     if (!status.ok()) return done(status);
     done(view);
   }
 
+  v1::CreateBackupResponse Made(uint64_t deleted) const {
+    v1::CreateBackupResponse made;
+    *made.mutable_backup() = view;
+    made.set_deleted(deleted);
+    return made;
+  }
+
   std::vector<std::string> calls;
-  BackupView view{
-      7,           absl::FromUnixSeconds(1'800'000'000), 4'096, 3, "nightly", 99, 1'799'999'999 * kSecond, 123, "1.2.3",
-      "/b/default"};
+  v1::Backup view;
   absl::Status status;
   bool hold = false;
-  Done<BackupMade> held;
+  Done<v1::CreateBackupResponse> held;
 };
 
 class BackupCallsTest : public ::testing::Test {
@@ -185,7 +200,7 @@ TEST_F(BackupCallsTest, BackupGoesOnWhenTheCallerLeavesOrTheEdgeStops) {
   ASSERT_TRUE(reader->Read(&response));
   context.TryCancel();
   EXPECT_EQ(reader->Finish().error_code(), grpc::StatusCode::CANCELLED);
-  backups_.held(BackupMade{backups_.view, 0});  // nobody is there any more
+  backups_.held(backups_.Made(0));  // nobody is there any more
   grpc::ClientContext second;
   const auto stopped = stub_->CreateBackup(&second, {});
   ASSERT_TRUE(stopped->Read(&response));
@@ -193,7 +208,7 @@ TEST_F(BackupCallsTest, BackupGoesOnWhenTheCallerLeavesOrTheEdgeStops) {
   while (stopped->Read(&response)) {
   }
   EXPECT_EQ(stopped->Finish().error_code(), grpc::StatusCode::UNAVAILABLE);
-  backups_.held(BackupMade{backups_.view, 0});
+  backups_.held(backups_.Made(0));
 }
 
 TEST_F(BackupCallsTest, BrokerWithoutTheOptionSaysWhatToDo) {
