@@ -13,7 +13,7 @@ Api::Api(ApiOptions options, CommandDoor& door, TicketTable& tickets, const Brok
       held_back(options.limits.held_back),
       context{door, tickets, calls, reads, clock, options.limits, held_back, options.version, options.partition},
       facts(broker_facts),
-      limit_infos(std::move(options.limit_infos)),
+      limits_shown(std::move(options.limits_shown)),
       backups(options.backups),
       status(door, tickets),
       bulk_jobs(context, options.bulk),

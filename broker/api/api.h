@@ -3,52 +3,28 @@
 
 #include <cstdint>
 #include <string>
-#include <vector>
 
 #include "broker/api/api_context.h"
 #include "broker/api/backup_door.h"
 #include "broker/api/bulk_jobs.h"
 #include "broker/api/rate_meter.h"
 #include "broker/api/status_feed.h"
-#include "broker/options/limit_info.h"
+#include "penstock/v1/admin_service.pb.h"
 
 namespace penstock::broker {
 
-// What the server knows of itself beside the core; see penstock.v1.BrokerStatus.
-struct BrokerFigures {
-  std::string version;
-  absl::Time start_time;
-  absl::Duration uptime;
-  std::vector<std::string> problems;  // worst first, each with what to do
-  std::vector<std::string> notices;   // what is worth knowing though nothing is wrong
-  bool enqueues_refused = false;
-  std::string data_dir;
-  uint64_t disk_free_bytes = 0;
-  uint64_t disk_watermark_bytes = 0;
-  uint64_t disk_ballast_bytes = 0;
-  uint64_t data_bytes = 0;
-  uint64_t memory_bytes = 0;
-  absl::Duration cpu_time;
-  uint64_t written_bytes = 0;
-  uint64_t commit_count = 0;
-  uint64_t sync_count = 0;
-  absl::Duration commit_latency_p50;
-  absl::Duration commit_latency_p99;
-  uint64_t mailbox_bytes = 0;
-};
-
-// Implemented by the server.
+// What the server knows of itself beside the core. The API adds what the core and the bulk jobs know.
 class BrokerFacts {
  public:
   virtual ~BrokerFacts() = default;
   // Any thread, the commit thread among them: must not wait for a disk.
-  virtual BrokerFigures Read() const = 0;
+  virtual v1::BrokerStatus Read() const = 0;
 };
 
 struct ApiOptions {
   ApiLimits limits;
-  size_t reads_waiting = 1'000;        // gets and lists that wait for a thread
-  std::vector<LimitInfo> limit_infos;  // what GetLimits shows
+  size_t reads_waiting = 1'000;  // gets and lists that wait for a thread
+  v1::GetLimitsResponse limits_shown;
   std::string version;
   uint8_t partition = 0;
   BackupDoor* backups = nullptr;  // outlives the API; null: this broker makes no backups
@@ -83,7 +59,7 @@ class Api {
   Allowance held_back;
   ApiContext context;
   const BrokerFacts& facts;
-  const std::vector<LimitInfo> limit_infos;
+  const v1::GetLimitsResponse limits_shown;
   BackupDoor* const backups;
   RateMeter rates;
   StatusFeed status;

@@ -15,26 +15,8 @@ namespace penstock::broker {
 namespace {
 
 void FillBroker(const Api& api, const StatusReply& status, v1::BrokerStatus* out) {
-  const BrokerFigures figures = api.facts.Read();
-  out->set_version(figures.version);
-  SetTimestamp(ToMicros(figures.start_time), out->mutable_start_time());
-  SetDuration(ToMicros(figures.uptime), out->mutable_uptime());
-  for (const std::string& problem : figures.problems) out->add_problems(problem);
-  for (const std::string& notice : figures.notices) out->add_notices(notice);
-  out->set_enqueues_refused(figures.enqueues_refused);
-  out->set_data_dir(figures.data_dir);
-  out->set_disk_free_bytes(figures.disk_free_bytes);
-  out->set_disk_watermark_bytes(figures.disk_watermark_bytes);
-  out->set_data_bytes(figures.data_bytes);
-  out->set_memory_bytes(figures.memory_bytes);
-  SetDuration(ToMicros(figures.cpu_time), out->mutable_cpu_time());
-  out->set_written_bytes(figures.written_bytes);
-  out->set_commit_count(figures.commit_count);
-  out->set_sync_count(figures.sync_count);
-  SetDuration(ToMicros(figures.commit_latency_p50), out->mutable_commit_latency_p50());
-  SetDuration(ToMicros(figures.commit_latency_p99), out->mutable_commit_latency_p99());
+  *out = api.facts.Read();
   out->set_epoch(status.epoch);
-  out->set_mailbox_bytes(figures.mailbox_bytes);
   out->set_throttles_waiting(static_cast<uint32_t>(std::count_if(status.throttles.begin(), status.throttles.end(),
                                                                  [](const ThrottleLoad& t) { return t.waiting > 0; })));
   out->set_cooled_waiting(status.cooled_waiting);
@@ -86,13 +68,7 @@ void GetStatus(Api& api, const v1::GetStatusRequest& request, v1::GetStatusRespo
 }
 
 void GetLimits(Api& api, const v1::GetLimitsRequest&, v1::GetLimitsResponse* response, Call& call) {
-  for (const LimitInfo& limit : api.limit_infos) {
-    v1::Limit* out = response->add_limits();
-    out->set_option(limit.option);
-    out->set_value(limit.value);
-    out->set_default_value(limit.default_value);
-    out->set_description(limit.description);
-  }
+  *response = api.limits_shown;
   call.End(absl::OkStatus());
 }
 

@@ -8,6 +8,7 @@
 #include "common/config/value_text.h"
 #include "common/text.h"
 #include "fmt/format.h"
+#include "penstock/v1/admin_service.pb.h"
 
 namespace penstock::broker {
 namespace {
@@ -171,17 +172,21 @@ uint64_t BrokerOptions::DiskBallast() const {
   return disk.ballast.value_or(storage.memtables + (uint64_t{32} << 20));
 }
 
-std::vector<LimitInfo> ListLimits(const BrokerOptions& options) {
+v1::GetLimitsResponse ListLimits(const BrokerOptions& options) {
   BrokerOptions shown;
   OptionSet set;
   DeclareOptions(&shown, &set);
   shown = options;  // the set has noted the defaults
-  std::vector<LimitInfo> limits;
+  v1::GetLimitsResponse limits;
   for (const Option& option : set.options()) {
     const OptionText& about = option.about();
     const std::string section = about.path.substr(0, about.path.find('.'));
     if (std::find(std::begin(kLimits), std::end(kLimits), section) == std::end(kLimits)) continue;
-    limits.push_back({about.path, option.Text(), option.default_text(), about.what + " " + about.why});
+    v1::Limit* const limit = limits.add_limits();
+    limit->set_option(about.path);
+    limit->set_value(option.Text());
+    limit->set_default_value(option.default_text());
+    limit->set_description(about.what + " " + about.why);
   }
   return limits;
 }

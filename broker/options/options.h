@@ -16,10 +16,13 @@
 #include "broker/core/options.h"
 #include "broker/engine/mailbox.h"
 #include "broker/http/http_server.h"
-#include "broker/options/limit_info.h"
 #include "broker/rpc/grpc_server.h"
 #include "common/config/option_set.h"
 #include "common/logging.h"
+
+namespace penstock::v1 {
+class GetLimitsResponse;
+}
 
 namespace penstock::broker {
 
@@ -73,7 +76,7 @@ struct BrokerOptions {
 void DeclareOptions(BrokerOptions* options, OptionSet* set);
 
 // The limits, as AdminService.GetLimits tells them.
-std::vector<LimitInfo> ListLimits(const BrokerOptions& options);
+v1::GetLimitsResponse ListLimits(const BrokerOptions& options);
 
 // deploy/broker.yaml: every option at its default, with what it does.
 std::string CommentedBrokerConfig();

@@ -205,13 +205,14 @@ void AddProcess(const ProcessUsage& process, Families* out) {
 }  // namespace
 
 std::vector<MetricFamily> BrokerMetrics::Collect(const MetricsSnapshot& snapshot) {
-  const BrokerFigures& broker = snapshot.broker;
+  const v1::BrokerStatus& broker = snapshot.broker;
   const StatusReply& status = *snapshot.status;
   Families out;
   out.Start("penstock_build_info", "Always 1; the version stands in the label.");
-  out.Add({{"version", broker.version}}, 1);
+  out.Add({{"version", broker.version()}}, 1);
   out.Set("penstock_epoch", "Grows with every start of the data folder.", snapshot.epoch);
-  out.Set("penstock_uptime_seconds", "Since the broker started.", absl::ToDoubleSeconds(broker.uptime));
+  out.Set("penstock_uptime_seconds", "Since the broker started.",
+          static_cast<double>(broker.uptime().seconds()) + broker.uptime().nanos() / 1e9);
   out.Set("penstock_queues", "Queues that exist.", status.queues.size());
   AddQueues(series_.Take(status.queues), snapshot.wall, &out);
   AddThrottles(status, &out);
@@ -223,17 +224,17 @@ std::vector<MetricFamily> BrokerMetrics::Collect(const MetricsSnapshot& snapshot
   out.Start("penstock_commit_seconds", "Write and fsync of a commit.");
   out.AddTimes({}, kCommitLatencyBounds, snapshot.commits.latency_counts, snapshot.commits.latency_micros_sum);
   out.Set("penstock_commit_bytes_total", "Written by commits, since start.", snapshot.commits.bytes);
-  out.Set("penstock_mailbox_bytes", "Commands waiting in the mailbox.", broker.mailbox_bytes);
+  out.Set("penstock_mailbox_bytes", "Commands waiting in the mailbox.", broker.mailbox_bytes());
   out.Set("penstock_lanes", "FIFO keys, and types with their priorities and groups, that have tasks.",
           status.lane_count);
   out.Set("penstock_sessions", "Workers connected, or within their grace.", status.workers.size());
-  out.Set("penstock_disk_free_bytes", "Free on the data folder's disk.", broker.disk_free_bytes);
-  out.Set("penstock_disk_watermark_bytes", "Enqueues are refused while less is free.", broker.disk_watermark_bytes);
+  out.Set("penstock_disk_free_bytes", "Free on the data folder's disk.", broker.disk_free_bytes());
+  out.Set("penstock_disk_watermark_bytes", "Enqueues are refused while less is free.", broker.disk_watermark_bytes());
   out.Set("penstock_disk_ballast_bytes", "Kept in reserve for a full disk; 0: given up, or there is none.",
-          broker.disk_ballast_bytes);
-  out.Set("penstock_data_bytes", "Size of the data folder.", broker.data_bytes);
+          snapshot.ballast_bytes);
+  out.Set("penstock_data_bytes", "Size of the data folder.", broker.data_bytes());
   out.Set("penstock_enqueues_refused", "1 while enqueues are refused: the disk is below its watermark, or full.",
-          broker.enqueues_refused);
+          broker.enqueues_refused());
   out.Set("penstock_clock_set_total", "How often the machine's clock was set while the broker ran.",
           snapshot.clock_set);
   AddConnections(snapshot.connections, &out);

@@ -30,7 +30,8 @@ namespace penstock::broker {
 struct MetricsSnapshot {
   absl::Duration elapsed;  // now, by ElapsedNow
   Time wall = 0;           // now, as the core counts
-  BrokerFigures broker;
+  v1::BrokerStatus broker;
+  uint64_t ballast_bytes = 0;
   // The core's; empty: it did not answer in time.
   std::shared_ptr<const StatusReply> status = std::make_shared<StatusReply>();
   uint64_t epoch = 0;

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/api/fields.h"
 #include "broker/http/http_server.h"
 #include "broker/rpc/services.h"
 #include "broker/server/backup_keeper.h"
@@ -65,7 +66,7 @@ ApiOptions MakeApiOptions(const BrokerOptions& options) {
   api.limits.held_back = options.mailbox.bytes;
   api.reads_waiting = options.reads;
   api.bulk.running_max = options.bulk_jobs;
-  api.limit_infos = ListLimits(options);
+  api.limits_shown = ListLimits(options);
   api.version = kVersion;
   return api;
 }
@@ -127,7 +128,7 @@ struct Server::Parts : public BrokerFacts {
   // Ends Wait with this status, or that of an earlier call.
   void GiveUp(const absl::Status& status);
 
-  BrokerFigures Read() const override;
+  v1::BrokerStatus Read() const override;
   Health GetHealth() const;
   // Why the broker is no use to anybody, though it runs; empty: it is.
   std::string Deafness() const;
@@ -373,61 +374,60 @@ void Server::Parts::Housekeep() {
 
 // --- what others ask ---
 
-BrokerFigures Server::Parts::Read() const {
-  BrokerFigures figures;
-  figures.version = kVersion;
-  figures.start_time = start_time;
-  figures.uptime = ElapsedNow() - start_elapsed;
-  figures.data_dir = partition.folder() != nullptr ? partition.folder()->path() : "(memory)";
+v1::BrokerStatus Server::Parts::Read() const {
+  v1::BrokerStatus figures;
+  figures.set_version(kVersion);
+  SetTimestamp(ToMicros(start_time), figures.mutable_start_time());
+  SetDuration(ToMicros(ElapsedNow() - start_elapsed), figures.mutable_uptime());
+  figures.set_data_dir(partition.folder() != nullptr ? partition.folder()->path() : "(memory)");
   const ProcessUsage usage = ReadProcessUsage();
-  figures.memory_bytes = usage.resident_bytes;
-  figures.cpu_time = usage.cpu;
-  figures.written_bytes = usage.written_bytes;
+  figures.set_memory_bytes(usage.resident_bytes);
+  SetDuration(ToMicros(usage.cpu), figures.mutable_cpu_time());
+  figures.set_written_bytes(usage.written_bytes);
   if (std::shared_ptr<Engine> engine = partition.door().Get()) {
     const CommitStats stats = engine->commit_stats();
-    figures.commit_count = stats.commits;
-    figures.sync_count = stats.syncs;
-    figures.commit_latency_p50 = stats.latency_p50;
-    figures.commit_latency_p99 = stats.latency_p99;
-    figures.mailbox_bytes = engine->mailbox_bytes();
+    figures.set_commit_count(stats.commits);
+    figures.set_sync_count(stats.syncs);
+    SetDuration(ToMicros(stats.latency_p50), figures.mutable_commit_latency_p50());
+    SetDuration(ToMicros(stats.latency_p99), figures.mutable_commit_latency_p99());
+    figures.set_mailbox_bytes(engine->mailbox_bytes());
     if (const uint64_t unreadable = engine->unreadable_records(); unreadable > 0) {
-      figures.problems.push_back(fmt::format(
+      figures.add_problems(fmt::format(
           "stored data is damaged: {} records cannot be read since the start, and tasks in them do not run; the "
           "broker's log names them (\"record unreadable\")",
           unreadable));
     }
   } else {
-    figures.problems.push_back("the storage refuses writes; see the broker's log");
+    figures.add_problems("the storage refuses writes; see the broker's log");
   }
-  const auto tell = [](std::string text, std::vector<std::string>* to) {
-    if (!text.empty()) to->push_back(std::move(text));
+  const auto tell = [](std::string text, auto* to) {
+    if (!text.empty()) to->Add(std::move(text));
   };
-  tell(Deafness(), &figures.problems);
+  tell(Deafness(), figures.mutable_problems());
   if (certificate != nullptr) {
     const CertificateFigures counts = certificate->figures();
-    tell(counts.problem, &figures.problems);
-    tell(counts.notice, &figures.notices);
+    tell(counts.problem, figures.mutable_problems());
+    tell(counts.notice, figures.mutable_notices());
   }
-  if (scrubber != nullptr) tell(DamageProblem(scrubber->figures().damage), &figures.problems);
+  if (scrubber != nullptr) tell(DamageProblem(scrubber->figures().damage), figures.mutable_problems());
   const std::string backup_problem = backups != nullptr ? backups->figures().problem : "";
   MutexLock lock(mu);
-  figures.disk_free_bytes = disk.free;
-  figures.disk_ballast_bytes = ballast_bytes;
-  figures.disk_watermark_bytes =
-      partition.folder() != nullptr && partition.paused().ok() ? options.DiskWatermark(disk.total) : 0;
-  figures.data_bytes = storage.data_bytes;
-  figures.enqueues_refused = !enqueues_refused.ok();
+  figures.set_disk_free_bytes(disk.free);
+  figures.set_disk_watermark_bytes(
+      partition.folder() != nullptr && partition.paused().ok() ? options.DiskWatermark(disk.total) : 0);
+  figures.set_data_bytes(storage.data_bytes);
+  figures.set_enqueues_refused(!enqueues_refused.ok());
   if (!partition.paused().ok()) {
-    figures.problems.emplace_back(ToStd(partition.paused().message()));
+    figures.add_problems(std::string(partition.paused().message()));
   } else if (!enqueues_refused.ok()) {
-    figures.problems.push_back("enqueues are refused: " + std::string(enqueues_refused.message()));
+    figures.add_problems("enqueues are refused: " + std::string(enqueues_refused.message()));
   }
   if (storage.stalled) {
-    figures.problems.push_back(
+    figures.add_problems(
         "the disk is too slow: writes wait for compaction; move the data folder to a faster disk or enqueue less");
   }
-  tell(backup_problem, &figures.problems);
-  tell(ClockNotice(partition.clock().figures()), &figures.notices);
+  tell(backup_problem, figures.mutable_problems());
+  tell(ClockNotice(partition.clock().figures()), figures.mutable_notices());
   return figures;
 }
 
@@ -470,6 +470,8 @@ MetricsSnapshot Server::Parts::ReadMetrics() const {
   if (probe != nullptr) snapshot.probe = probe->figures();
   if (backups != nullptr) snapshot.backup = backups->figures();
   if (scrubber != nullptr) snapshot.scrub = scrubber->figures();
+  MutexLock lock(mu);
+  snapshot.ballast_bytes = ballast_bytes;
   return snapshot;
 }
 

@@ -12,6 +12,7 @@
 #include "common/config/render.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "penstock/v1/admin_service.pb.h"
 #include "tests/support/project_paths.h"
 
 namespace penstock::broker {
@@ -156,15 +157,15 @@ TEST(BrokerOptionsTest, ReflectionFollowsTheAddressUnlessItIsSet) {
 TEST(BrokerOptionsTest, LimitsAreListedWithValueAndDefault) {
   BrokerOptions options;
   options.api.payload = 2 << 20;
-  const std::vector<LimitInfo> limits = ListLimits(options);
-  EXPECT_GE(limits.size(), 25u);
+  const v1::GetLimitsResponse limits = ListLimits(options);
+  EXPECT_GE(limits.limits_size(), 25);
   bool found = false;
-  for (const LimitInfo& limit : limits) {
-    EXPECT_THAT(limit.description, Not(IsEmpty())) << limit.option;
-    if (limit.option != "limits.payload") continue;
+  for (const v1::Limit& limit : limits.limits()) {
+    EXPECT_THAT(limit.description(), Not(IsEmpty())) << limit.option();
+    if (limit.option() != "limits.payload") continue;
     found = true;
-    EXPECT_EQ(limit.value, "2 MiB");
-    EXPECT_EQ(limit.default_value, "1 MiB");
+    EXPECT_EQ(limit.value(), "2 MiB");
+    EXPECT_EQ(limit.default_value(), "1 MiB");
   }
   EXPECT_TRUE(found);
 }

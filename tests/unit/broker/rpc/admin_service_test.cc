@@ -92,10 +92,10 @@ class AdminServiceTest : public EdgeFixture {
 using Stub = v1::AdminService::Stub;
 
 TEST_F(AdminServiceTest, StatusJoinsCoreAndServer) {
-  facts.figures.version = "1.2.3";
-  facts.figures.problems = {"the disk is nearly full: free some space"};
-  facts.figures.commit_count = 77;
-  facts.figures.commit_latency_p99 = absl::Milliseconds(5);
+  facts.figures.set_version("1.2.3");
+  facts.figures.add_problems("the disk is nearly full: free some space");
+  facts.figures.set_commit_count(77);
+  facts.figures.mutable_commit_latency_p99()->set_nanos(5'000'000);
   v1::GetStatusRequest request;
   request.set_max_queues(2);
   v1::GetStatusResponse response;

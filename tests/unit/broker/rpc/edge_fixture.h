@@ -22,8 +22,8 @@ inline const TaskId kTask(0, 7, 1);
 
 class FixedFacts : public BrokerFacts {
  public:
-  BrokerFigures Read() const override { return figures; }
-  BrokerFigures figures;
+  v1::BrokerStatus Read() const override { return figures; }
+  v1::BrokerStatus figures;
 };
 
 // The API over gRPC on a free port of this machine.
@@ -60,7 +60,11 @@ class EdgeFixture : public ::testing::Test {
  protected:
   EdgeFixture() {
     ApiOptions options;
-    options.limit_infos = {{"limits.payload", "1 MiB", "1 MiB", "Largest payload."}};
+    v1::Limit* const limit = options.limits_shown.add_limits();
+    limit->set_option("limits.payload");
+    limit->set_value("1 MiB");
+    limit->set_default_value("1 MiB");
+    limit->set_description("Largest payload.");
     options.version = "1.2.3";
     edge_ = std::make_unique<ServedApi>(std::move(options), door, tickets, facts, clock);
     channel = edge_->Connect();
