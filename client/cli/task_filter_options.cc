@@ -27,7 +27,7 @@ void AddTaskFilterOptions(CLI::App& command, TaskFilterOptions* out) {
   };
   add("-q,--queue QUEUE", "queue", "Only tasks of this queue");
   add("--type TYPE", "type", "Only tasks of this type");
-  add("--tag TAG", "tag", "Only tasks with this tag (finished ones have lost theirs)");
+  add("--tag TAG", "tag", "Only tasks with this tag (finished ones only with their input kept)");
   add("--key KEY", "key", "Only tasks with this FIFO key");
   add("--group GROUP", "group", "Only tasks of this group");
   AddMoment(command, "--created-after", &out->created_after,
