@@ -103,19 +103,19 @@ TEST_F(WorkerTest, TypedHandlerAnswersMessageWithMessage) {
 
 TEST_F(WorkerTest, ThousandsOfTasksRunOnceEach) {
   std::atomic<int> runs = 0;
+  Gate all_ran;
   Worker worker(Options());
   worker.RegisterRaw("count", [&](TaskContext&, std::string_view) {
-    ++runs;
+    if (++runs == 5'000) all_ran.Open();
     return Outcome::Done();
   });
   ASSERT_TRUE(worker.Start().ok());
   std::vector<NewTask> tasks(5'000, NewTask{"q", "count", "x", {}});
   auto results = client_->EnqueueMany(tasks);
   ASSERT_TRUE(results.ok()) << results.status();
-  for (const EnqueueResult& result : *results) {
-    auto done = client_->Wait<std::string>(result.id, kLong);
-    ASSERT_TRUE(done.ok()) << done.status();
-  }
+  all_ran.Wait();
+  worker.Stop();
+  EXPECT_EQ(client_->Queues().Get("q").value().completed_total, 5'000u);
   EXPECT_EQ(runs, 5'000);
 }
 
@@ -614,16 +614,17 @@ TEST_F(WorkerTest, ThousandsOfTasksInBatchesRunOnceEachBesideOthers) {
   WorkerOptions options = Options();
   options.concurrency = 200;
   std::atomic<int> runs = 0, calls = 0, singles = 0;
+  Gate batches_ran, singles_ran;
   Worker worker(options);
   worker.RegisterRawBatch("many",
                           [&](std::span<const RawBatchTask> tasks) {
                             ++calls;
-                            runs += static_cast<int>(tasks.size());
+                            if ((runs += static_cast<int>(tasks.size())) >= 4'500) batches_ran.Open();
                             return std::vector<Outcome>(tasks.size(), Outcome::Done());
                           },
                           {.max_size = 100});
   worker.RegisterRaw("one", [&](TaskContext&, std::string_view) {
-    ++singles;
+    if (++singles == 500) singles_ran.Open();
     return Outcome::Done();
   });
   ASSERT_TRUE(worker.Start().ok());
@@ -631,7 +632,10 @@ TEST_F(WorkerTest, ThousandsOfTasksInBatchesRunOnceEachBesideOthers) {
   for (int i = 0; i < 5'000; ++i) tasks.push_back({"q", i % 10 == 0 ? "one" : "many", "x", {}});
   auto results = client_->EnqueueMany(tasks);
   ASSERT_TRUE(results.ok()) << results.status();
-  for (const EnqueueResult& result : *results) ASSERT_TRUE(client_->Wait<std::string>(result.id, kLong).ok());
+  batches_ran.Wait();
+  singles_ran.Wait();
+  worker.Stop();
+  EXPECT_EQ(client_->Queues().Get("q").value().completed_total, 5'000u);
   EXPECT_EQ(runs, 4'500);
   EXPECT_EQ(singles, 500);
   EXPECT_LT(calls, 2'000);
