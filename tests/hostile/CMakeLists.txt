@@ -4,7 +4,6 @@ penstock_program(penstock-hostile
           ${PROJECT_SOURCE_DIR}/tests/support/tcp_client.cc
   DEPENDS penstock_chaos_round penstock_client penstock_worker)
 target_include_directories(penstock-hostile SYSTEM PRIVATE ${CLI11_INCLUDE_DIR})
-penstock_unoptimised(penstock-hostile)
 add_dependencies(penstock-hostile penstock-broker)
 
 # Beside the crowd an honest call may wait for a minute on a busy machine: by hand.

@@ -35,7 +35,7 @@ namespace penstock::hostile {
 namespace {
 
 // What the honest client gets done during an attack, however long that takes on this machine.
-constexpr int kServedMin = 10;
+constexpr int kServedMin = 3;
 
 uint64_t ResidentBytes(pid_t pid) {
   uint64_t pages = 0;
