@@ -1,9 +1,11 @@
 # What faults of the storage do: docs/reliability.md.
 set(support ${PROJECT_SOURCE_DIR}/tests/support)
 
-penstock_library(penstock_faults
-  SOURCES ledger.cc power_loss_life.cc workload.cc ${support}/power_loss_fs.cc
-  DEPENDS penstock_recount penstock_engine penstock_rocksdb_store penstock_rpc penstock_records RocksDB::rocksdb-shared)
+add_library(penstock_faults STATIC ledger.cc power_loss_life.cc workload.cc ${support}/power_loss_fs.cc)
+target_link_libraries(penstock_faults PUBLIC penstock_recount penstock_engine penstock_rocksdb_store penstock_rpc penstock_records
+                                             RocksDB::rocksdb-shared
+                                      PRIVATE penstock_options)
+penstock_precompiled(penstock_faults program)
 
 penstock_test(power_loss_test
   SOURCES power_loss_test.cc

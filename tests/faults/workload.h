@@ -110,7 +110,7 @@ class Workload {
   bool OneIn(uint64_t n) { return Below(n) == 0; }
   Ticket NewTicket() { return Ticket(next_ticket_++); }
   Time Wall() const { return ToMicros(clock_.Read().wall); }
-  void Wrong(std::string text) { problems_ += std::move(text) + "\n"; }
+  void Wrong(std::string_view text) { problems_.append(text).push_back('\n'); }
 
   // False: not taken.
   bool Post(Command command);
