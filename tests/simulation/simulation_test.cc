@@ -18,6 +18,7 @@
 #include "tests/scenario/script.h"
 #include "tests/simulation/shrink.h"
 #include "tests/simulation/sim_world.h"
+#include "tests/support/seeds.h"
 
 namespace penstock::broker {
 namespace {
@@ -34,12 +35,6 @@ std::string HistoryText(const SimWorld& world) {
   std::ostringstream text;
   histcheck::Write(world.history(), text);
   return text.str();
-}
-
-// PENSTOCK_SEEDS=N runs so many instead: sanitizers take their time.
-uint64_t Seeds(uint64_t usual) {
-  const char* wanted = std::getenv("PENSTOCK_SEEDS");
-  return wanted != nullptr ? std::strtoull(wanted, nullptr, 10) : usual;
 }
 
 TEST(SimulationTest, ASeedIsAlwaysTheSameWorld) {

@@ -13,6 +13,7 @@
 #include "fmt/format.h"
 #include "gtest/gtest.h"
 #include "tests/support/core_driver.h"
+#include "tests/support/seeds.h"
 
 namespace penstock::broker {
 namespace {
@@ -211,9 +212,12 @@ struct Scores {
   int positions = 0;
 };
 
+// Shares of fewer say too little to be judged.
+constexpr uint32_t kPlants = 40;
+
 Scores Measure(const Shape& shape) {
   Scores scores;
-  for (uint32_t seed = 1; seed <= 40; ++seed) {
+  for (uint32_t seed = 1; seed <= Seeds(kPlants); ++seed) {
     Plant plant(seed, shape);
     plant.Enqueue(200, 4);  // so that it is known how long they run
     plant.Run();
@@ -255,6 +259,7 @@ Scores Measure(const Shape& shape) {
 }
 
 void Report(const char* name, Scores scores, double share_least, double error_most, double position_error_most) {
+  if (Seeds(kPlants) < kPlants) return;
   fmt::print(
       "{:12} position error {:5.1f} %   start: {:3.0f} % within, {:3.0f} % sooner, median error {:4.1f} %   "
       "drain: {:3.0f} % within, {:3.0f} % sooner, median error {:4.1f} %\n",

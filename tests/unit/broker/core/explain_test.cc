@@ -15,6 +15,7 @@
 #include "fmt/format.h"
 #include "gtest/gtest.h"
 #include "tests/support/core_driver.h"
+#include "tests/support/seeds.h"
 
 namespace penstock::broker {
 namespace {
@@ -629,11 +630,6 @@ class World {
   std::map<Code, uint64_t> codes_;
 };
 
-int Seeds() {
-  const char* seeds = std::getenv("PENSTOCK_SEEDS");
-  return seeds == nullptr ? 15 : std::atoi(seeds);
-}
-
 TEST(ExplainTest, TheDispatcherDoesWhatWasSaid) {
   constexpr Code kAll[] = {Code::kNotDue,          Code::kQueuePaused, Code::kKeyHeld,  Code::kKeyTurn,
                            Code::kThrottled,       Code::kCooling,     Code::kNoWorker, Code::kNoWorkerWithLabels,
@@ -646,9 +642,10 @@ TEST(ExplainTest, TheDispatcherDoesWhatWasSaid) {
            std::all_of(std::begin(kAll), std::end(kAll), [&](Code code) { return codes[code] > 5; });
   };
   // Some reasons are rare: a few seeds may pass without one of them.
-  const int last = std::max(Seeds(), 50);
-  int seed = 0;
-  while (!HasFailure() && seed < last && (seed < Seeds() || !all_came_up())) {
+  const uint32_t least = Seeds(15);
+  const uint32_t last = std::max(least, 50u);
+  uint32_t seed = 0;
+  while (!HasFailure() && seed < last && (seed < least || !all_came_up())) {
     ++seed;
     SCOPED_TRACE(fmt::format("seed {}", seed));
     World world(static_cast<uint64_t>(seed));

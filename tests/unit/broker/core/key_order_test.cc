@@ -10,6 +10,7 @@
 
 #include "gtest/gtest.h"
 #include "tests/support/core_driver.h"
+#include "tests/support/seeds.h"
 
 namespace penstock::broker {
 namespace {
@@ -192,7 +193,7 @@ class KeyOrder {
 };
 
 TEST(KeyOrderTest, OneAtATimeAndInOrderWhateverHappens) {
-  for (uint64_t seed = 1; seed <= 20; ++seed) {
+  for (uint64_t seed = 1; seed <= Seeds(20); ++seed) {
     SCOPED_TRACE(seed);
     KeyOrder order(seed);
     for (int i = 0; i < 600; ++i) order.Act();

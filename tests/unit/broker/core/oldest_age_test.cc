@@ -12,6 +12,7 @@
 
 #include "gtest/gtest.h"
 #include "tests/support/core_driver.h"
+#include "tests/support/seeds.h"
 
 namespace penstock::broker {
 namespace {
@@ -327,7 +328,7 @@ class OldestAgeWorld {
 };
 
 TEST(OldestAgeTest, IsThatOfTheTaskThatWaitsWhateverHoldsIt) {
-  for (uint32_t seed = 1; seed <= 25 && !HasFatalFailure(); ++seed) {
+  for (uint32_t seed = 1; seed <= Seeds(25) && !HasFatalFailure(); ++seed) {
     SCOPED_TRACE(seed);
     OldestAgeWorld(seed).Run(300);
   }

@@ -11,6 +11,7 @@
 #include "fmt/format.h"
 #include "gtest/gtest.h"
 #include "tests/support/core_driver.h"
+#include "tests/support/seeds.h"
 
 namespace penstock::broker {
 namespace {
@@ -409,11 +410,9 @@ class RandomWorld {
 };
 
 TEST(RandomCoreTest, RecoveryGivesTheSameStateAndEverythingEnds) {
-  const char* wanted = std::getenv("PENSTOCK_SEEDS");
-  const int seeds = wanted != nullptr ? std::atoi(wanted) : 30;
   const char* only = std::getenv("PENSTOCK_SEED");
-  for (int seed = 1; seed <= seeds; ++seed) {
-    const uint64_t chosen = only != nullptr ? std::strtoull(only, nullptr, 10) : static_cast<uint64_t>(seed);
+  for (uint64_t seed = 1; seed <= Seeds(30); ++seed) {
+    const uint64_t chosen = only != nullptr ? std::strtoull(only, nullptr, 10) : seed;
     SCOPED_TRACE(fmt::format("repeat with PENSTOCK_SEEDS=1 PENSTOCK_SEED={}", chosen));
     RandomWorld(chosen).Run(400);
     if (::testing::Test::HasFailure()) return;

@@ -19,6 +19,7 @@
 #include "fmt/format.h"
 #include "gtest/gtest.h"
 #include "tests/support/core_driver.h"
+#include "tests/support/seeds.h"
 
 namespace penstock::broker {
 namespace {
@@ -794,10 +795,9 @@ class ModelWorld {
 };
 
 TEST(RandomModelTest, WhatWasPromisedHolds) {
-  const char* wanted = std::getenv("PENSTOCK_SEEDS");
   const char* only = std::getenv("PENSTOCK_SEED");
   const uint64_t first = only != nullptr ? std::strtoull(only, nullptr, 10) : 1;
-  const uint64_t last = only != nullptr ? first : wanted != nullptr ? std::strtoull(wanted, nullptr, 10) : 24;
+  const uint64_t last = only != nullptr ? first : Seeds(24);
   for (uint64_t seed = first; seed <= last; ++seed) {
     SCOPED_TRACE(fmt::format("repeat with PENSTOCK_SEED={}", seed));
     ModelWorld(seed).Run(300);

@@ -23,6 +23,7 @@
 #include "penstock/v1/task.pb.h"
 #include "tests/support/core_driver.h"
 #include "tests/support/recount.h"
+#include "tests/support/seeds.h"
 
 namespace penstock::broker {
 namespace {
@@ -326,15 +327,10 @@ std::set<TaskId> Drain(Store& store, Time wall) {
   return delivered;
 }
 
-int Seeds() {
-  const char* wanted = std::getenv("PENSTOCK_SEEDS");
-  return wanted != nullptr ? std::atoi(wanted) : 20;
-}
-
 TEST(RebuildTest, WholeStoreKeepsEveryTask) {
-  for (int seed = 1; seed <= Seeds(); ++seed) {
+  for (uint32_t seed = 1; seed <= Seeds(20); ++seed) {
     SCOPED_TRACE(seed);
-    World world(static_cast<uint64_t>(seed));
+    World world(seed);
     const std::map<TaskId, State> living = LivingTasks(world.store(), world.now());
     MemoryStore to;
     Heard heard;
@@ -360,12 +356,12 @@ TEST(RebuildTest, WholeStoreKeepsEveryTask) {
 }
 
 TEST(RebuildTest, WhateverIsMissingTheRestIsWholeAndNothingIsLostSilently) {
-  for (int seed = 1; seed <= 3 * Seeds(); ++seed) {
+  for (uint32_t seed = 1; seed <= 3 * Seeds(20); ++seed) {
     SCOPED_TRACE(fmt::format("seed {}", seed));
-    World world(static_cast<uint64_t>(seed));
+    World world(seed);
     const std::map<TaskId, State> living = LivingTasks(world.store(), world.now());
     // In turn: a few values anywhere, half of one family, the whole state, the end of the log.
-    const int way = seed % 5;
+    const uint32_t way = seed % 5;
     const auto family = static_cast<Family>(world.Draw(kFamilyCount));
     std::set<uint64_t> dropped_blocks;
     auto damaged = CopyWithout(world.store(), [&](Family in, std::string_view key) {

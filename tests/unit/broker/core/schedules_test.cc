@@ -10,6 +10,7 @@
 #include "gtest/gtest.h"
 #include "penstock/v1/task.pb.h"
 #include "tests/support/core_driver.h"
+#include "tests/support/seeds.h"
 
 namespace penstock::broker {
 namespace {
@@ -55,7 +56,7 @@ std::map<std::pair<std::string, int64_t>, int> TasksOfTicks(const MemoryStore& s
 
 // The broker dies whenever it likes, with as many commits kept as it likes; it looks at its clock when it likes.
 TEST(SchedulesTest, EachTickHasExactlyOneTaskWhateverCrashes) {
-  for (uint32_t seed = 1; seed <= 20; ++seed) {
+  for (uint32_t seed = 1; seed <= Seeds(20); ++seed) {
     std::mt19937 random(seed);
     CoreDriver driver;
     const Time start = driver.now().wall;
@@ -101,7 +102,7 @@ TEST(SchedulesTest, EachTickHasExactlyOneTaskWhateverCrashes) {
 
 // As above, with policies that leave ticks out: none twice, and what was counted is what is there.
 TEST(SchedulesTest, NoTickHasTwoTasksWithAnyPolicy) {
-  for (uint32_t seed = 1; seed <= 20; ++seed) {
+  for (uint32_t seed = 1; seed <= Seeds(20); ++seed) {
     std::mt19937 random(seed);
     CoreDriver driver;
     const Time start = driver.now().wall;

@@ -10,6 +10,7 @@
 
 #include "broker/core/state/core_state.h"
 #include "gtest/gtest.h"
+#include "tests/support/seeds.h"
 
 namespace penstock::broker {
 namespace {
@@ -171,9 +172,7 @@ class Changer {
 };
 
 TEST(StateCodecTest, ReplayedDeltasGiveTheSameStateAndSoDoCheckpoints) {
-  const char* wanted = std::getenv("PENSTOCK_SEEDS");
-  const uint64_t seeds = wanted != nullptr ? std::strtoull(wanted, nullptr, 10) : 20;
-  for (uint64_t seed = 1; seed <= seeds; ++seed) {
+  for (uint64_t seed = 1; seed <= Seeds(20); ++seed) {
     SCOPED_TRACE(seed);
     Changer changer(seed);
     CoreState replayed(0);

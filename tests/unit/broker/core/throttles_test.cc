@@ -15,6 +15,7 @@
 #include "broker/storage/records.h"
 #include "gtest/gtest.h"
 #include "tests/support/core_driver.h"
+#include "tests/support/seeds.h"
 
 namespace penstock::broker {
 namespace {
@@ -289,14 +290,14 @@ class Rig {
 };
 
 TEST(ThrottlesTest, NoneIsOverrunAndNothingWaitsForNothing) {
-  for (uint32_t seed = 1; seed <= 40 && !HasFatalFailure(); ++seed) {
+  for (uint32_t seed = 1; seed <= Seeds(40) && !HasFatalFailure(); ++seed) {
     SCOPED_TRACE(seed);
     Rig(seed, /*with_costs=*/false).Run(300);
   }
 }
 
 TEST(ThrottlesTest, NoneIsOverrunByTasksThatCostMore) {
-  for (uint32_t seed = 1; seed <= 40 && !HasFatalFailure(); ++seed) {
+  for (uint32_t seed = 1; seed <= Seeds(40) && !HasFatalFailure(); ++seed) {
     SCOPED_TRACE(seed);
     Rig(seed, /*with_costs=*/true).Run(300);
   }

@@ -263,21 +263,23 @@ TEST_F(WorkerTest, ErrorThatIsNoTextHarmsNoOtherTask) {
 
 TEST_F(WorkerTest, TasksUnderWayAcrossRestartsOfTheBrokerFinish) {
   std::atomic<int> runs = 0;
+  Gate all_ran;
   Worker worker(Options());
   worker.RegisterRaw("count", [&](TaskContext&, std::string_view) {
-    ++runs;
+    if (++runs == 5'000) all_ran.Open();
     return Outcome::Done();
   });
   ASSERT_TRUE(worker.Start().ok());
   auto results = client_->EnqueueMany(std::vector<NewTask>(5'000, NewTask{"q", "count", "x", {}}));
   ASSERT_TRUE(results.ok()) << results.status();
   for (int i = 0; i < 3; ++i) broker_->Restart();
-  for (const EnqueueResult& result : *results) {
-    auto task = client_->WaitTask(result.id, kLong);
-    ASSERT_TRUE(task.ok()) << task.status();
-    ASSERT_EQ(task->state, TaskState::kCompleted);
-  }
-  EXPECT_EQ(runs, 5'000) << "no restart makes a task run twice while its worker lives";
+  all_ran.Wait();
+  // Outcomes reach the broker in their order, and the worker may have to connect again first.
+  const TaskId last = Enqueue("count", "x");
+  ASSERT_TRUE(client_->WaitTask(last, kLong).ok());
+  worker.Stop();
+  EXPECT_EQ(client_->Queues().Get("q").value().completed_total, 5'001u);
+  EXPECT_EQ(runs, 5'001) << "no restart makes a task run twice while its worker lives";
 }
 
 TEST_F(WorkerTest, ProgressAndLogReachTheBroker) {
