@@ -25,6 +25,7 @@ test_packages=(
   python3-grpcio python3-grpc-tools                               # the Python example
   python3-protobuf python3-yaml                                   # the cases of all languages
   python3-venv                                                    # the Python library and its example
+  curl jq                                                         # examples of the manual
   git                                                             # a project that fetches Penstock
 )
 
@@ -40,6 +41,7 @@ clean_debian_packages=(mmdebstrap systemd-container lintian)
 # shellcheck disable=SC2034  # deploy/demo does not need them.
 check_packages=(
   clang llvm libclang-rt-14-dev clang-format clang-tidy shellcheck  # sanitizers (with names for what they find) and checks
+  procps                                                            # to see that a build in the background has ended
 )
 
 # missing_packages NAME...: those that are not installed, one a line.
