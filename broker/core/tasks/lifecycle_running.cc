@@ -13,8 +13,8 @@ namespace {
 
 // Bytes of a part beside its one spec.
 constexpr size_t kUsualPartHead = 64;
-// Tasks that wait no longer than this run again together with their neighbours, so one read of their block serves all
-// of them. That costs less than a copy of each slot.
+// Tasks that come back for the first time and wait no longer than this run again together with their neighbours, so
+// one read of their block serves all of them. That costs less than a copy of each slot.
 constexpr Span kQuickRetry = 2 * kSecond;
 
 }  // namespace
@@ -273,9 +273,10 @@ void Lifecycle::Return(Lease* lease, const StoredTask* stored, records::TaskReco
   record.set_state(static_cast<uint32_t>(kind == TimerKind::kRetryable ? State::kRetryable : State::kAvailable));
   record.set_lane_id(lane->id.value());
   record.set_run_time(due);
+  const bool with_neighbours = !record.handed_out() && due - context_.now.wall <= kQuickRetry;
   record.set_handed_out(true);
   if (stored != nullptr && stored->block != nullptr && record.slot().empty() && record.revision() == 0 &&
-      stored->spec().size() < kSlotInRecord && due - context_.now.wall > kQuickRetry) {
+      stored->spec().size() < kSlotInRecord && !with_neighbours) {
     const auto slot = static_cast<uint16_t>(task.slot());
     record.mutable_slot()->reserve(stored->spec().size() + kUsualPartHead);
     stored->block->AppendPart(stored->block->entry_of(slot), {&slot, 1}, record.mutable_slot());

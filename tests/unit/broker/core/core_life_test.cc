@@ -2,7 +2,9 @@
 #include <string>
 #include <vector>
 
+#include "broker/core/state/young_keys.h"
 #include "broker/storage/keys.h"
+#include "broker/storage/records.h"
 #include "common/status_details.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -122,6 +124,25 @@ std::vector<TaskId> RunningByPages(CoreDriver& driver, const std::string& queue,
     for (const TaskSnapshot& task : reply.tasks) tasks.push_back(task.task);
   }
   return tasks;
+}
+
+// With each return tasks get further away from the others of their block, which would be read for each of them.
+TEST_F(CoreLifeTest, OnlyAFirstQuickRetryGoesWithoutACopyOfItsSlot) {
+  Enqueue(Plain(), 2);
+  const Ticket stream = Connect(10);
+  const auto copies_slot = [&](size_t delivery, Span delay) {
+    TaskOutcome failed = Outcome(delivered_.at(delivery), OutcomeKind::kFailed);
+    failed.delay = delay;
+    Report(stream, failed);
+    const std::string key = Keys(0).TaskRecord(failed.task);
+    const std::string* young = driver_.core().young().Find(Family::kTasks, key);
+    return !OpenRecord<records::TaskRecord>(key, young != nullptr ? *young : "").value().slot().empty();
+  };
+  EXPECT_FALSE(copies_slot(0, kSecond));
+  EXPECT_TRUE(copies_slot(1, 5 * kSecond));
+  Keep(driver_.Advance(kSecond));
+  EXPECT_EQ(delivered_.at(2).spec, "spec");
+  EXPECT_TRUE(copies_slot(2, kSecond));
 }
 
 TEST_F(CoreLifeTest, RunningTasksAreListedByPagesEachOnceAlsoOverARestart) {
