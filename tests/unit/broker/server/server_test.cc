@@ -253,6 +253,33 @@ v1::BrokerStatus StatusOf(const Server& server) {
   return response.broker();
 }
 
+TEST(ServerTest, ABackupTellsOfTheCommitThatItHas) {
+  testing::TempFolder folder;
+  BrokerOptions options = OnLoopback();
+  options.data_dir = folder / "data";
+  options.backup.dir = folder / "backups";
+  options.disk.watermark = 0;
+  auto server = Server::Start(options).value();
+  const auto client = Connect(*server);
+  for (int i = 0; i < 3; ++i) ASSERT_TRUE(client->Enqueue("q", "t", "x").ok());
+  const v1::BrokerStatus status = StatusOf(*server);
+  EXPECT_GE(status.commit_count(), 3u);
+
+  const auto admin = v1::AdminService::NewStub(
+      grpc::CreateChannel("127.0.0.1:" + std::to_string(server->grpc_port()), grpc::InsecureChannelCredentials()));
+  grpc::ClientContext context;
+  const auto reader = admin->CreateBackup(&context, v1::CreateBackupRequest());
+  v1::Backup backup;
+  for (v1::CreateBackupResponse response; reader->Read(&response);) backup = response.backup();
+  ASSERT_TRUE(reader->Finish().ok());
+  EXPECT_EQ(backup.epoch(), status.epoch());
+  EXPECT_GE(backup.commit_sequence(), status.commit_count());
+  EXPECT_GT(backup.files(), 0);
+  EXPECT_GT(backup.bytes(), static_cast<uint64_t>(backup.files()));
+  EXPECT_GT(backup.commit_time().seconds(), 0);
+  EXPECT_LE(backup.commit_time().seconds(), backup.create_time().seconds());
+}
+
 TEST(ServerTest, DamageThatAScrubFindsIsToldInTheStatusAndTheBrokerGoesOn) {
   testing::TempFolder folder;
   BrokerOptions options = OnLoopback();

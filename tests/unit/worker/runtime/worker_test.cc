@@ -41,6 +41,13 @@ class Gate {
     MutexLock lock(mu_);
     while (!open_) changed_.Wait(mu_);
   }
+  // For the test's own thread, which must not hang. False: the gate stayed shut.
+  bool Opens() {
+    const absl::Time limit = absl::Now() + kLong;
+    MutexLock lock(mu_);
+    while (!open_ && absl::Now() < limit) changed_.WaitFor(mu_, limit - absl::Now());
+    return open_;
+  }
 
  private:
   Mutex mu_;
@@ -113,7 +120,7 @@ TEST_F(WorkerTest, ThousandsOfTasksRunOnceEach) {
   std::vector<NewTask> tasks(5'000, NewTask{"q", "count", "x", {}});
   auto results = client_->EnqueueMany(tasks);
   ASSERT_TRUE(results.ok()) << results.status();
-  all_ran.Wait();
+  ASSERT_TRUE(all_ran.Opens()) << runs << " ran";
   worker.Stop();
   EXPECT_EQ(client_->Queues().Get("q").value().completed_total, 5'000u);
   EXPECT_EQ(runs, 5'000);
@@ -273,7 +280,7 @@ TEST_F(WorkerTest, TasksUnderWayAcrossRestartsOfTheBrokerFinish) {
   auto results = client_->EnqueueMany(std::vector<NewTask>(5'000, NewTask{"q", "count", "x", {}}));
   ASSERT_TRUE(results.ok()) << results.status();
   for (int i = 0; i < 3; ++i) broker_->Restart();
-  all_ran.Wait();
+  ASSERT_TRUE(all_ran.Opens()) << runs << " ran";
   // Outcomes reach the broker in their order, and the worker may have to connect again first.
   const TaskId last = Enqueue("count", "x");
   ASSERT_TRUE(client_->WaitTask(last, kLong).ok());
@@ -634,8 +641,7 @@ TEST_F(WorkerTest, ThousandsOfTasksInBatchesRunOnceEachBesideOthers) {
   for (int i = 0; i < 5'000; ++i) tasks.push_back({"q", i % 10 == 0 ? "one" : "many", "x", {}});
   auto results = client_->EnqueueMany(tasks);
   ASSERT_TRUE(results.ok()) << results.status();
-  batches_ran.Wait();
-  singles_ran.Wait();
+  ASSERT_TRUE(batches_ran.Opens() && singles_ran.Opens()) << runs << " and " << singles << " ran";
   worker.Stop();
   EXPECT_EQ(client_->Queues().Get("q").value().completed_total, 5'000u);
   EXPECT_EQ(runs, 4'500);
