@@ -75,6 +75,7 @@ ahead_group=''  # of the processes of build_ahead
 # nothing: build_preset, after stop_ahead, builds the rest and shows what fails.
 build_ahead() {
   local preset
+  (($(free_memory_gb) >= 2 * jobs)) || return 0  # tests need as much as the compilers beside them
   for preset in "$@"; do configure "$preset" 2>/dev/null || return 0; done
   set -m  # a process group of its own, which can be ended as a whole
   for preset in "$@"; do
@@ -86,8 +87,9 @@ build_ahead() {
 }
 
 stop_ahead() {
-  [[ -n "$ahead_group" ]] || return 0
-  # It may have ended by itself. Its ninja ends the compilers and deletes their unfinished files, which takes a moment.
+  # If it has ended by itself, its number may be another's.
+  [[ -n "$ahead_group" && "$(jobs -pr)" == "$ahead_group" ]] || return 0
+  # Its ninja ends the compilers and deletes their unfinished files, which takes a moment.
   kill -- "-$ahead_group" 2>/dev/null || true
   wait "$ahead_group" 2>/dev/null || true
   while pgrep --pgroup "$ahead_group" --runstates D,R,S >/dev/null; do sleep 0.1; done
