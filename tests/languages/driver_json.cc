@@ -192,6 +192,7 @@ Json Show(const std::map<std::string, Item>& items) {
 template <class Item>
 void Put(const char* field, const Item& value, Json* to) {
   Json shown = Show(value);
+  // NOLINTNEXTLINE(readability-container-size-empty): to the JSON library no text is empty()
   if (shown.empty() || shown == "" || shown == 0 || shown == false) return;
   (*to)[field] = std::move(shown);
 }

@@ -209,7 +209,8 @@ Estimator::Place Estimator::PlaceOf(Lane* lane, const Lifecycle::StoredTask& tas
   const uint64_t others = all - std::min(all, of_lane);
   place.in_queue.low = place.in_lane.low;
   place.in_queue.high = place.in_lane.high + others;
-  place.in_queue.expected = std::clamp(static_cast<uint64_t>(expected + 0.5), place.in_queue.low, place.in_queue.high);
+  place.in_queue.expected =
+      std::clamp(static_cast<uint64_t>(std::round(expected)), place.in_queue.low, place.in_queue.high);
 
   // --- when ---
   if (slots == 0) return place;
