@@ -9,7 +9,7 @@ fails the page.
     a block marked `console`         has commands after `$ `, and below each what it prints, if that is shown
     a block marked `console`, no $   shows a part of what the block before it printed
 
-`...` stands for any output. Ids, times and the machine's name may differ (VARYING). NOT_TYPED names all commands that are left out."""
+`...` stands for any output. Ids, times and the machine's name may differ (VARYING). NOT_TYPED and OPTIONAL_PROGRAMS name what is left out."""
 import concurrent.futures
 import contextlib
 import dataclasses
