@@ -292,7 +292,13 @@ TEST(ServerTest, DamageThatAScrubFindsIsToldInTheStatusAndTheBrokerGoesOn) {
     auto server = Server::Start(options).value();
     ASSERT_TRUE(Connect(*server)->Enqueue("q", "other", payload).ok());
   }
-  // The next start writes the log out to table files.
+  // The next start writes the log out to table files and compacts them. That has a life of its own, so that the
+  // compaction is over before a bit is flipped.
+  {
+    auto server = Server::Start(options).value();
+    server->ScrubNow();
+    EXPECT_THAT(StatusOf(*server).problems(), IsEmpty());
+  }
   auto server = Server::Start(options).value();
   EXPECT_THAT(StatusOf(*server).problems(), IsEmpty());
   std::string flipped;
