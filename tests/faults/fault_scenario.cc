@@ -65,6 +65,7 @@ std::string FaultScenario::Count(uint32_t classes) {
   plan.plan().classes = classes;
   FaultyBroker broker(folder / "data", flags_, &plan, folder / "data");
   if (!broker.WaitReady()) return NotReady(broker);
+  calls_of_start_[classes] = plan.plan().calls;
   WireMemory memory = memory_;
   WireClient client(&memory, broker.port(), HostOf(&broker));
   if (!Run(&client)) return "the row of calls fails without a fault: " + client.problems();

@@ -32,6 +32,8 @@ class FaultScenario {
   bool Run(WireClient* client) const;
   // Calls of these classes in a life without faults, from the start to the end of an orderly stop.
   uint64_t CallsOf(uint32_t classes) const { return calls_.at(classes); }
+  // Those of them that come before the broker is ready. A flush in the background may add dozens to the others.
+  uint64_t CallsOfStart(uint32_t classes) const { return calls_of_start_.at(classes); }
 
  private:
   FaultScenario(std::string name, uint64_t seed) : name_(std::move(name)), memory_(seed) {}
@@ -43,6 +45,7 @@ class FaultScenario {
   penstock::testing::TempFolder folder_;
   WireMemory memory_;
   std::map<uint32_t, uint64_t> calls_;
+  std::map<uint32_t, uint64_t> calls_of_start_;
 };
 
 // What `--verify` says of a folder whose broker has ended in order, a judge of its own: it counts everything anew.

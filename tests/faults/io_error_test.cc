@@ -71,14 +71,13 @@ TEST(IoErrorTest, QuotaIsAFullDisk) {
 TEST(IoErrorTest, BrokerThatSwallowsErrorsIsFoundOut) {
   const auto scenarios = Scenarios({"first"});
   ASSERT_EQ(scenarios.size(), 1u);
-  const uint64_t calls = scenarios[0]->CallsOf(penstock::testing::kChanges);
-  int found = 0;
-  for (int tenth = 5; tenth <= 8; ++tenth) {
+  // The row waits for more than 20 commits, each a write and a sync. So these points lie within it on any machine.
+  for (const uint64_t later : {1, 8, 15, 22}) {
     FaultCounts counts;
-    const uint64_t nth = calls * static_cast<uint64_t>(tenth) / 10;
-    if (!RunPoint({scenarios[0].get(), FindMode("swallow-lasting"), nth, /*seed=*/1, ""}, &counts).empty()) ++found;
+    const uint64_t nth = scenarios[0]->CallsOfStart(penstock::testing::kChanges) + later;
+    const FaultPoint point = {scenarios[0].get(), FindMode("swallow-lasting"), nth, /*seed=*/1, ""};
+    EXPECT_NE(RunPoint(point, &counts), "") << point.Command() << " " << ::testing::PrintToString(counts.by_end);
   }
-  EXPECT_EQ(found, 4);
 }
 
 }  // namespace
