@@ -1,0 +1,68 @@
+// An action is described as data, and shell/action_dialog.tsx shows them all alike: what will happen, to how many
+// tasks, and the line that does the same.
+import { Store } from '../state/store';
+
+export type Values = Record<string, string | undefined>;
+
+export interface Field {
+  /** The option of `penstock` that it stands for, if there is one. */
+  name: string;
+  label: string;
+  hint?: string;
+  initial?: string;
+  required?: boolean;
+  choices?: string[];
+  multiline?: boolean;
+}
+
+export interface Outcome {
+  text: string;
+  link?: { href: string; text: string };
+  /** A text to copy. The dialog stays open to show it. */
+  copy?: string;
+  /** Where to go, since what the page showed is gone. */
+  leaveTo?: string;
+}
+
+export interface Run {
+  values: Values;
+  /** The same for each try of the same values, so that a repeat after a lost answer does nothing twice. */
+  requestId: string;
+  report: (progress: string) => void;
+}
+
+export interface Action {
+  /** Whether the reader may do it, and it makes sense now. Otherwise its button is hidden. */
+  offered: boolean;
+  /** On the buttons. */
+  verb: string;
+  title: string;
+  text: string;
+  /** It destroys or stops something. */
+  danger?: boolean;
+  /** What has to be typed first, where `penstock` asks for it as well. */
+  typed?: string;
+  fields?: Field[];
+  /** How many tasks it concerns, from the broker. Nothing can be confirmed before that is known. */
+  count?: (signal: AbortSignal, report: (soFar: number) => void) => Promise<number>;
+  /** Says that number in a sentence. */
+  concerns?: (count: number, values: Values) => string;
+  line: (values: Values) => string;
+  run: (run: Run) => Promise<Outcome>;
+}
+
+export const openAction = new Store<Action | undefined>(undefined);
+
+/** What the last action did. */
+export const lastOutcome = new Store<Outcome | undefined>(undefined);
+
+/** The values that differ from what their fields had at first. */
+export function changed(fields: Field[], values: Values): Values {
+  const differing = fields.filter(({ name, initial = '' }) => values[name] && values[name] !== initial);
+  return Object.fromEntries(differing.map(({ name }) => [name, values[name]]));
+}
+
+export function requireChange(values: Values): Values {
+  if (Object.keys(values).length === 0) throw new Error('nothing is changed');
+  return values;
+}

@@ -1,0 +1,93 @@
+import { call } from '../api/connect';
+import { enumWords, seconds, toDuration } from '../api/values';
+import type { Queue, QueueSettings } from '../gen/api';
+import { mayChange } from '../state/session';
+import { command } from '../text/command';
+import { exactSpan } from '../text/format';
+import { parseCount, parseSpan } from '../text/parse';
+import { changed, requireChange, type Action, type Field } from './action';
+
+interface Setting extends Field {
+  /** For the update mask, below `settings`. */
+  path: string;
+  write: (text: string) => QueueSettings;
+}
+
+function settingsOf(now: QueueSettings): Setting[] {
+  const shown = (duration: string | undefined) => exactSpan(seconds(duration));
+  const read = (text: string) => toDuration(parseSpan(text));
+  const span = (name: string, label: string, path: 'runTimeout' | 'resultRetention' | 'deadRetention'): Setting => ({
+    ...{ name, label, path },
+    initial: shown(now[path]),
+    write: (text) => ({ [path]: read(text) }),
+  });
+  const backoff = (name: string, label: string, field: 'initialBackoff' | 'maxBackoff'): Setting => ({
+    ...{ name, label, path: 'retryPolicy' },
+    initial: shown(now.retryPolicy?.[field]),
+    write: (text) => ({ retryPolicy: { [field]: read(text) } }),
+  });
+  return [
+    {
+      ...{ name: 'max-attempts', label: 'Max attempts', path: 'retryPolicy' },
+      initial: String(now.retryPolicy?.maxAttempts ?? ''),
+      write: (text) => ({ retryPolicy: { maxAttempts: parseCount(text) } }),
+    },
+    span('run-timeout', 'Run timeout', 'runTimeout'),
+    backoff('initial-backoff', 'Initial backoff', 'initialBackoff'),
+    backoff('max-backoff', 'Max backoff', 'maxBackoff'),
+    span('result-retention', 'Result retention', 'resultRetention'),
+    span('dead-retention', 'Dead retention', 'deadRetention'),
+    {
+      ...{ name: 'max-waiting', label: 'Max waiting (0: no limit)', path: 'maxWaiting' },
+      initial: now.maxWaiting ?? '0',
+      write: (text) => ({ maxWaiting: String(parseCount(text)) }),
+    },
+    {
+      ...{ name: 'overflow-policy', label: 'Overflow policy', path: 'overflowPolicy' },
+      choices: ['reject', 'drop-oldest'],
+      initial: enumWords(now.overflowPolicy, 'OVERFLOW_POLICY').replace(' ', '-') || 'reject',
+      write: (text) => ({
+        overflowPolicy: text === 'reject' ? 'OVERFLOW_POLICY_REJECT' : 'OVERFLOW_POLICY_DROP_OLDEST',
+      }),
+    },
+    {
+      ...{ name: 'dead-key-policy', label: 'Dead key policy', path: 'deadKeyPolicy' },
+      choices: ['release', 'block'],
+      initial: enumWords(now.deadKeyPolicy, 'DEAD_KEY_POLICY') || 'release',
+      write: (text) => ({ deadKeyPolicy: text === 'block' ? 'DEAD_KEY_POLICY_BLOCK' : 'DEAD_KEY_POLICY_RELEASE' }),
+    },
+    {
+      ...{ name: 'keep-input', label: 'Keep input', path: 'keepInput' },
+      choices: ['no', 'yes'],
+      initial: now.keepInput ? 'yes' : 'no',
+      write: (text) => ({ keepInput: text === 'yes' }),
+    },
+  ];
+}
+
+export function changeSettings({ name = '', settings: now = {} }: Queue): Action {
+  const fields = settingsOf(now);
+  return {
+    offered: mayChange('administer', name),
+    verb: 'Change',
+    title: `Change the settings of ${name}`,
+    text: 'They hold for tasks that are enqueued, fail or finish from now on.',
+    fields,
+    line: (values) => command('queue update', [name], changed(fields, values)),
+    async run({ values }) {
+      const changes = requireChange(changed(fields, values));
+      const touched = fields.filter((field) => field.name in changes);
+      // A retry policy is replaced as a whole, and only an exponential one may have a multiplier.
+      const { multiplier, ...policy } = now.retryPolicy ?? {};
+      const exponential = policy.backoff !== 'BACKOFF_LINEAR' && policy.backoff !== 'BACKOFF_FIXED';
+      let settings: QueueSettings = { retryPolicy: exponential ? { ...policy, multiplier } : policy };
+      for (const field of touched) {
+        const part = field.write(changes[field.name] ?? '');
+        settings = { ...settings, ...part, retryPolicy: { ...settings.retryPolicy, ...part.retryPolicy } };
+      }
+      const updateMask = [...new Set(touched.map(({ path }) => `settings.${path}`))].join(',');
+      await call('AdminService/UpdateQueue', { queue: { name, settings }, updateMask });
+      return { text: `Changed the settings of ${name}.` };
+    },
+  };
+}

@@ -1,0 +1,116 @@
+import { isRunning, stopJob } from '../actions/bulk';
+import { call } from '../api/connect';
+import { enumWords, num, stateOf } from '../api/values';
+import type { BulkJob, Queue } from '../gen/api';
+import { Actions, Badge, Bar, Choice, Empty, Heading, type Tone } from '../parts/bits';
+import { Loading } from '../parts/loading';
+import { Table, type Column } from '../parts/table';
+import { Ago } from '../parts/time';
+import { toParams } from '../rules/filter';
+import { useLoad } from '../state/load';
+import { route, setParams, tasksHref } from '../state/route';
+import type { Status } from '../state/status';
+import { count, rate } from '../text/format';
+
+const tones: Record<string, Tone> = { running: 'busy', done: 'good', failed: 'bad' };
+
+/** The broker does not know beforehand how many fit. At most those are left that the queue has in the job's states. */
+function leftAtMost({ spec = {}, changed }: BulkJob, queues: Queue[]): number | undefined {
+  const stats = queues.find(({ name }) => name === spec.filter?.queue)?.stats ?? {};
+  const allowed = spec.limit ? num(spec.limit) - num(changed) : undefined;
+  let left = 0;
+  for (const state of spec.filter?.states?.map(stateOf) ?? []) {
+    if (state === 'completed' || state === 'cancelled') return allowed;
+    left += num(stats[state]);
+  }
+  return spec.action === 'BULK_ACTION_RERUN' ? allowed : Math.min(left, allowed ?? left);
+}
+
+function Progress({ job, queues }: { job: BulkJob; queues: Queue[] }) {
+  const left = isRunning(job) && !job.spec?.dryRun ? leftAtMost(job, queues) : undefined;
+  const done = num(job.changed);
+  return (
+    <>
+      {job.spec?.dryRun ? `${count(job.matched)} fit` : `${count(done)} changed`}
+      {left !== undefined && <Bar value={done} max={done + left} label="Tasks changed" />}
+      <small>
+        {left !== undefined ? `at most ${count(left)} left` : `${count(job.seen)} seen`}
+        {job.skipped && `, ${count(job.skipped)} skipped`}
+      </small>
+    </>
+  );
+}
+
+const columns = (queues: Queue[]): Column<BulkJob>[] => [
+  {
+    title: 'Job',
+    kind: 'text',
+    cell({ jobId, error, spec: { action, filter = {}, dryRun, limit, rate: perSecond } = {} }) {
+      const { queue, ...others } = toParams(filter);
+      const terms = Object.entries({ ...others, limit, rate: perSecond && rate(perSecond) }).filter(
+        ([, value]) => value,
+      );
+      return (
+        <>
+          <a href={tasksHref(toParams(filter))}>
+            {dryRun && 'dry run: '}
+            {enumWords(action, 'BULK_ACTION')} in {queue}
+          </a>
+          <small class="clipped">{[jobId, ...terms.map((term) => term.join(' '))].join(' · ')}</small>
+          {error && <small class="alarm">{error}</small>}
+        </>
+      );
+    },
+  },
+  {
+    title: 'State',
+    cell({ state }) {
+      const word = enumWords(state, 'BULK_JOB_STATE');
+      return <Badge tone={tones[word] ?? 'plain'}>{word}</Badge>;
+    },
+  },
+  { title: 'Progress', cell: (job) => <Progress job={job} queues={queues} /> },
+  { title: 'Begun', cell: ({ createTime }) => <Ago time={createTime} /> },
+  { title: 'Ended', cell: ({ endTime }) => endTime && <Ago time={endTime} /> },
+  { title: 'Actions', kind: 'buttons', cell: (job) => <Actions of={[stopJob(job)]} /> },
+];
+
+export function Bulk({ status }: { status: Status }) {
+  const { dry = '' } = route.value.params;
+  const jobs = useLoad<BulkJob[]>(
+    {
+      load: async ({ signal }) => (await call('BulkService/ListBulkJobs', {}, signal)).jobs ?? [],
+      every: (jobs) => (jobs.some(isRunning) ? 1000 : 5000),
+    },
+    [],
+  );
+  const shown = jobs.data?.filter(({ spec }) => !!dry || !spec?.dryRun) ?? [];
+  return (
+    <>
+      <Heading title="Bulk jobs">
+        <Choice
+          label="Which jobs"
+          options={[
+            ['', 'Changes'],
+            ['yes', 'With dry runs'],
+          ]}
+          value={dry}
+          onChoose={(dry) => setParams({ dry })}
+        />
+      </Heading>
+      <div class="card">
+        <Loading of={jobs}>
+          {() =>
+            shown.length > 0 ? (
+              <Table label="Bulk jobs" columns={columns(status.queues)} rows={shown} id={({ jobId }) => jobId} />
+            ) : (
+              <Empty title="No bulk jobs in the last 24 hours">
+                A job retries, reruns, cancels or deletes all <a href={tasksHref({})}>tasks that fit a filter</a>.
+              </Empty>
+            )
+          }
+        </Loading>
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,137 @@
+import { seconds, waitingOf } from '../api/values';
+import type { BrokerStatus, Queue } from '../gen/api';
+import { Card, Facts, Heading } from '../parts/bits';
+import { Charts, Counts } from '../parts/figures';
+import { NoQueues, QueueTable } from '../parts/queue_table';
+import { Ago } from '../parts/time';
+import { troublesOf, workerTrouble, type Level } from '../rules/troubles';
+import { href, queueHref } from '../state/route';
+import { status, type Status } from '../state/status';
+import { count, duration, sentence, size, some } from '../text/format';
+
+interface Finding {
+  level: Level;
+  subject: string;
+  href?: string;
+  text: string;
+}
+
+const findingsShown = 10;
+const queuesShown = 8;
+
+function queueFinding(queue: Queue): Finding[] {
+  const troubles = troublesOf(queue);
+  const [worst] = troubles;
+  if (!worst) return [];
+  const { name = '' } = queue;
+  const address = worst.kind === 'dead' ? href('dead', '', { queue: name }) : queueHref(name);
+  const told = troubles.slice(0, 4).map(({ text }) => sentence(text));
+  if (troubles.length > told.length) told.push(`And ${count(troubles.length - told.length)} more.`);
+  return [{ level: worst.level, subject: name, href: address, text: told.join(' ') }];
+}
+
+function findingsOf({ broker, queues, workers }: Status): Finding[] {
+  const ofBroker = (level: Level) => (text: string) => ({ level, subject: 'Broker', text: sentence(text) });
+  const findings = [
+    ...(broker.problems ?? []).map(ofBroker('bad')),
+    ...queues.toSorted((a, b) => seconds(b.stats?.oldestAge) - seconds(a.stats?.oldestAge)).flatMap(queueFinding),
+    ...workers.flatMap((worker): Finding[] => {
+      const [text, subject] = [workerTrouble(worker), worker.name ?? ''];
+      return text
+        ? [{ level: 'warn', subject, href: href('workers', '', { find: subject }), text: sentence(text) }]
+        : [];
+    }),
+    ...(broker.notices ?? []).map(ofBroker('warn')),
+  ];
+  return findings.toSorted((a, b) => Number(b.level === 'bad') - Number(a.level === 'bad'));
+}
+
+function Verdict({ of }: { of: Status }) {
+  const { error, overdue, time } = status.value;
+  // Without an answer, "All is well" would be a guess.
+  if (error ?? overdue) {
+    return (
+      <section class="verdict plain" aria-label="Health">
+        <h2>Nobody can tell whether all is well</h2>
+        <p>
+          The broker last answered <Ago time={time} />.
+        </p>
+      </section>
+    );
+  }
+  const findings = findingsOf(of);
+  const level = findings[0]?.level ?? 'good';
+  const things = `${some(findings.length, 'thing')} ${findings.length === 1 ? 'needs' : 'need'}`;
+  return (
+    <section class={`verdict ${level}`} aria-label="Health">
+      <h2>{{ good: 'All is well', warn: `${things} a look`, bad: `${things} attention` }[level]}</h2>
+      {findings.length === 0 ? (
+        <p>
+          {some(of.queues.length, 'queue')}, {some(of.workers.length, 'worker')}. Nothing is late, paused or dead.
+        </p>
+      ) : (
+        <ul class="findings">
+          {findings.slice(0, findingsShown).map(({ level, subject, href, text }, at) => (
+            <li key={at} class={level}>
+              {href ? <a href={href}>{subject}</a> : <b>{subject}</b>}
+              <span>{text}</span>
+            </li>
+          ))}
+        </ul>
+      )}
+      {findings.length > findingsShown && (
+        <p>
+          And {count(findings.length - findingsShown)} more:{' '}
+          <a href={href('queues', '', { troubled: 'yes' })}>see the queues</a>.
+        </p>
+      )}
+    </section>
+  );
+}
+
+function Broker({ broker }: { broker: BrokerStatus }) {
+  const watermark = broker.diskWatermarkBytes ? `; enqueues stop below ${size(broker.diskWatermarkBytes)}` : '';
+  const commits = `${duration(broker.commitLatencyP50)}, 99th percentile ${duration(broker.commitLatencyP99)}`;
+  const { throttlesWaiting, bulkJobsRunning } = broker;
+  return (
+    <Card title="Broker">
+      <div class="columns">
+        <Facts
+          rows={[
+            ['Version', broker.version],
+            ['Up for', duration(broker.uptime)],
+            ['Memory', broker.memoryBytes && size(broker.memoryBytes)],
+            ['A commit takes', seconds(broker.commitLatencyP50) > 0 && commits],
+          ]}
+        />
+        <Facts
+          rows={[
+            ['Data', broker.dataDir && `${size(broker.dataBytes)} in ${broker.dataDir}`],
+            ['Free disk', broker.diskFreeBytes && size(broker.diskFreeBytes) + watermark],
+            ['Holding back', throttlesWaiting && <a href={href('throttles')}>{some(throttlesWaiting, 'throttle')}</a>],
+            ['Running', bulkJobsRunning && <a href={href('bulk')}>{some(bulkJobsRunning, 'bulk job')}</a>],
+          ]}
+        />
+      </div>
+    </Card>
+  );
+}
+
+export function Overview({ status }: { status: Status }) {
+  const { queues, totals } = status;
+  // They are chosen by their backlog and shown by name, so that rows do not trade places with each update.
+  const fullest = new Set(queues.toSorted((a, b) => waitingOf(b.stats) - waitingOf(a.stats)).slice(0, queuesShown));
+  const all = queues.length > queuesShown && <a href={href('queues')}>All {count(queues.length)} queues</a>;
+  return (
+    <>
+      <Heading title="Overview" />
+      <Verdict of={status} />
+      <Counts stats={totals} />
+      <Charts stats={totals} />
+      <Card title={all ? 'Fullest queues' : 'Queues'} tools={all}>
+        {queues.length > 0 ? <QueueTable queues={queues.filter((queue) => fullest.has(queue))} /> : <NoQueues />}
+      </Card>
+      <Broker broker={status.broker} />
+    </>
+  );
+}

@@ -1,0 +1,125 @@
+import { deleteQueue, drainQueue, enqueue, pauseQueue, purgeQueue, resumeQueue } from '../actions/queue';
+import { changeSettings } from '../actions/queue_settings';
+import { enumWords, num, waitingOf } from '../api/values';
+import type { Queue } from '../gen/api';
+import { Actions, Card, Empty, Facts, Heading } from '../parts/bits';
+import { Charts, Counts } from '../parts/figures';
+import { QueueBadges } from '../parts/queue_table';
+import { Ago, When } from '../parts/time';
+import { WorkerTable } from '../parts/worker_table';
+import { troublesOf } from '../rules/troubles';
+import { href, tasksHref } from '../state/route';
+import type { Status } from '../state/status';
+import { count, duration, estimate, sentence, size } from '../text/format';
+import { Lanes } from './queue_lanes';
+
+function Troubles({ queue }: { queue: Queue }) {
+  const troubles = troublesOf(queue);
+  if (!troubles[0]) return null;
+  return (
+    <section class={`verdict ${troubles[0].level}`} aria-label="Troubles">
+      <ul class="findings">
+        {troubles.map(({ level, kind, text, pause }) => (
+          <li key={text} class={level}>
+            <span>
+              {sentence(text)}{' '}
+              {pause?.endTime && (
+                <>
+                  That ends <Ago time={pause.endTime} />.
+                </>
+              )}
+              {kind === 'dead' && <a href={href('dead', '', { queue: queue.name })}>See why</a>}
+            </span>
+            {pause && kind !== 'paused' && <Actions of={[resumeQueue(queue, pause)]} />}
+          </li>
+        ))}
+      </ul>
+    </section>
+  );
+}
+
+function Settings({ queue }: { queue: Queue }) {
+  const { settings = {} } = queue;
+  const { retryPolicy: retry = {}, groupWeights = {} } = settings;
+  const limits = [
+    settings.maxWaiting && `${count(settings.maxWaiting)} tasks`,
+    settings.maxWaitingBytes && size(settings.maxWaitingBytes),
+  ].filter(Boolean);
+  const overflow = enumWords(settings.overflowPolicy, 'OVERFLOW_POLICY') || 'reject';
+  const backoff = enumWords(retry.backoff, 'BACKOFF') || 'exponential';
+  const weights = Object.entries(groupWeights).map((pair) => pair.join('='));
+  return (
+    <Card title="Settings" tools={<Actions of={[changeSettings(queue)]} />}>
+      <Facts
+        rows={[
+          ['Max attempts', retry.maxAttempts],
+          ['Backoff', `${backoff}, from ${duration(retry.initialBackoff)} to ${duration(retry.maxBackoff)}`],
+          ['Run timeout', duration(settings.runTimeout)],
+          ['Max waiting', limits.length > 0 ? `${limits.join(', ')}; then ${overflow}` : 'no limit'],
+          ['Result retention', duration(settings.resultRetention)],
+          ['Cancelled retention', settings.cancelledRetention && duration(settings.cancelledRetention)],
+          ['Dead retention', duration(settings.deadRetention)],
+          ['Dead key policy', enumWords(settings.deadKeyPolicy, 'DEAD_KEY_POLICY')],
+          ['Keep input', settings.keepInput ? 'yes' : 'no'],
+          ['Durability', enumWords(settings.durability, 'DURABILITY')],
+          ['Group weights', weights.sort().join(', ')],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function Totals({ queue: { name, createTime, stats = {} } }: { queue: Queue }) {
+  const drained = stats.drainedIn ? estimate(stats.drainedIn) : 'nobody can tell';
+  return (
+    <Card title="So far" tools={<a href={tasksHref({ queue: name })}>All its tasks</a>}>
+      <Facts
+        rows={[
+          ['Drained in', num(stats.available) > 0 && drained],
+          ['Enqueued', count(stats.enqueuedTotal)],
+          ['Completed', count(stats.completedTotal)],
+          ['Failed attempts', count(stats.failedTotal)],
+          ['Cancelled', count(stats.cancelledTotal)],
+          ['Died', count(stats.deadTotal)],
+          ['Created', createTime && <When time={createTime} />],
+        ]}
+      />
+    </Card>
+  );
+}
+
+export function OneQueue({ name, status }: { name: string; status: Status }) {
+  const queue = status.queues.find((queue) => queue.name === name);
+  const above = { href: href('queues'), text: 'Queues' };
+  if (!queue) {
+    return (
+      <>
+        <Heading title={name} above={above} />
+        <div class="card">
+          <Empty title="No such queue">It has had no task yet, it was deleted, or you may not read it.</Empty>
+        </div>
+      </>
+    );
+  }
+  const { stats = {} } = queue;
+  const workers = status.workers.filter((worker) => worker.queues?.includes(name));
+  return (
+    <>
+      <Heading title={name} above={above} badges={<QueueBadges queue={queue} />}>
+        <Actions main of={[resumeQueue(queue)]} />
+        <Actions of={[enqueue(queue), pauseQueue(queue), drainQueue(queue), purgeQueue(queue), deleteQueue(queue)]} />
+      </Heading>
+      <Troubles queue={queue} />
+      <Counts queue={name} stats={stats} />
+      <Charts queue={name} stats={stats} />
+      <Lanes queue={queue} workers={workers.length} waiting={waitingOf(stats) > 0} />
+      <Card title="Workers">
+        {workers.length > 0 ? <WorkerTable workers={workers} /> : <p class="muted">No worker takes this queue.</p>}
+      </Card>
+      <div class="columns">
+        <Settings queue={queue} />
+        <Totals queue={queue} />
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,36 @@
+import { Choice, Empty, Heading } from '../parts/bits';
+import { NoQueues, QueueTable } from '../parts/queue_table';
+import { found, Search } from '../parts/search';
+import { troublesOf } from '../rules/troubles';
+import { route, setParams } from '../state/route';
+import type { Status } from '../state/status';
+
+export function Queues({ status: { queues } }: { status: Status }) {
+  const { troubled = '' } = route.value.params;
+  const shown = found(queues, ({ name }) => [name]).filter((queue) => !troubled || troublesOf(queue).length > 0);
+  return (
+    <>
+      <Heading title="Queues">
+        <Search label="Find a queue" />
+        <Choice
+          label="Which queues"
+          options={[
+            ['', 'All'],
+            ['yes', 'With troubles'],
+          ]}
+          value={troubled}
+          onChoose={(troubled) => setParams({ troubled })}
+        />
+      </Heading>
+      <div class="card">
+        {queues.length === 0 ? (
+          <NoQueues />
+        ) : shown.length > 0 ? (
+          <QueueTable queues={shown} />
+        ) : (
+          <Empty title="No queue fits" />
+        )}
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,187 @@
+import { deleteSchedule, pauseOrResumeSchedule, runSchedule } from '../actions/schedule';
+import { call } from '../api/connect';
+import { allPages } from '../api/lists';
+import { enumWords } from '../api/values';
+import type { Schedule } from '../gen/api';
+import { Actions, Badge, Card, Empty, Facts, Heading, Note } from '../parts/bits';
+import { Content } from '../parts/content';
+import { Loading } from '../parts/loading';
+import { found, Search } from '../parts/search';
+import { Table, type Column } from '../parts/table';
+import { Ago, When } from '../parts/time';
+import { useLoad } from '../state/load';
+import { href, queueHref, taskHref } from '../state/route';
+import { count, duration, sentence } from '../text/format';
+
+const pollMs = 5000;
+
+const Times = ({ schedule: { times = {} } }: { schedule: Schedule }) =>
+  times.cron ? (
+    <>
+      <code>{times.cron}</code> <span class="muted">{times.timeZone ?? 'UTC'}</span>
+    </>
+  ) : (
+    <>every {duration(times.interval)}</>
+  );
+
+const Badges = ({ schedule: { paused, error, nextTimes } }: { schedule: Schedule }) => (
+  <>
+    {paused && <Badge tone="warn">paused</Badge>}
+    {error && <Badge tone="bad">failing</Badge>}
+    {!paused && !error && !nextTimes && <Badge tone="plain">ended</Badge>}
+  </>
+);
+
+const lastTask = ({ lastTaskId, lastTickTime }: Schedule) =>
+  lastTaskId && <a href={taskHref(lastTaskId)}>{lastTickTime ? <Ago time={lastTickTime} /> : lastTaskId}</a>;
+
+const columns: Column<Schedule>[] = [
+  {
+    title: 'Schedule',
+    kind: 'text',
+    order: ({ name = '' }) => name,
+    cell: (schedule) => (
+      <>
+        <span class="tagged">
+          <a href={href('schedules', schedule.name)}>{schedule.name}</a>
+          <Badges schedule={schedule} />
+        </span>
+        <small class="clipped">
+          {schedule.error ?? `${schedule.task?.type ?? ''} in ${schedule.task?.queue ?? ''}`}
+        </small>
+      </>
+    ),
+  },
+  { title: 'Times', cell: (schedule) => <Times schedule={schedule} /> },
+  {
+    title: 'Next tick',
+    order: ({ nextTimes }) => nextTimes?.[0] ?? 'never',
+    cell: ({ nextTimes }) => nextTimes && <Ago time={nextTimes[0]} />,
+  },
+  { title: 'Last task', cell: lastTask },
+  {
+    title: 'Actions',
+    kind: 'buttons',
+    cell: (schedule) => <Actions of={[runSchedule(schedule), pauseOrResumeSchedule(schedule)]} />,
+  },
+];
+
+export function Schedules() {
+  const schedules = useLoad<Schedule[]>(
+    {
+      load: ({ signal }) =>
+        allPages(async (pageToken) => {
+          const page = await call('ScheduleService/ListSchedules', { pageSize: 1000, pageToken }, signal);
+          return [page.schedules, page.nextPageToken];
+        }),
+      every: pollMs,
+    },
+    [],
+  );
+  const shown = found(schedules.data ?? [], ({ name, task }) => [name, task?.queue, task?.type]);
+  return (
+    <>
+      <Heading title="Schedules">
+        <Search label="Find a schedule" />
+      </Heading>
+      <div class="card">
+        <Loading of={schedules}>
+          {(all) =>
+            all.length === 0 ? (
+              <Empty
+                title="No schedules"
+                line="penstock schedule create nightly reports report.make --cron '30 2 * * *'"
+              >
+                A schedule makes a task at each of its ticks.
+              </Empty>
+            ) : shown.length > 0 ? (
+              <Table label="Schedules" columns={columns} rows={shown} id={({ name }) => name} />
+            ) : (
+              <Empty title="No schedule fits" />
+            )
+          }
+        </Loading>
+      </div>
+    </>
+  );
+}
+
+function Details({ schedule }: { schedule: Schedule }) {
+  const { task = {}, times = {} } = schedule;
+  return (
+    <Card title="Details">
+      <Facts
+        rows={[
+          ['Times', <Times schedule={schedule} />],
+          ['Begins', times.startTime && <When time={times.startTime} />],
+          ['Ends', times.endTime && <When time={times.endTime} />],
+          ['Queue', <a href={queueHref(task.queue)}>{task.queue}</a>],
+          ['Type', task.type],
+          ['Note', schedule.note],
+          ['Catch up', enumWords(schedule.catchUp, 'CATCH_UP')],
+          ['Overlap', enumWords(schedule.overlap, 'OVERLAP')],
+          ['Last task', lastTask(schedule)],
+          ['Tasks made', count(schedule.firedTotal)],
+          ['Ticks skipped', count(schedule.skippedTotal)],
+          ['Ticks missed', count(schedule.missedTotal)],
+          ['Ticks refused', count(schedule.failedTotal)],
+        ]}
+      />
+    </Card>
+  );
+}
+
+export function OneSchedule({ name }: { name: string }) {
+  const loaded = useLoad<Schedule>(
+    {
+      load: async ({ signal }) => (await call('ScheduleService/GetSchedule', { name }, signal)).schedule ?? {},
+      every: pollMs,
+    },
+    [name],
+  );
+  const { data } = loaded;
+  return (
+    <>
+      <Heading
+        title={name}
+        above={{ href: href('schedules'), text: 'Schedules' }}
+        badges={data && <Badges schedule={data} />}
+      >
+        {data && <Actions of={[runSchedule(data), pauseOrResumeSchedule(data), deleteSchedule(data)]} />}
+      </Heading>
+      <Loading of={loaded}>
+        {(schedule) => (
+          <>
+            {schedule.error && <Note tone="bad">{sentence(schedule.error)}</Note>}
+            <div class="columns">
+              <div class="stack">
+                <Card title="Next ticks">
+                  {schedule.nextTimes ? (
+                    <ol class="ticks">
+                      {schedule.nextTimes.map((time) => (
+                        <li key={time}>
+                          <When time={time} />
+                        </li>
+                      ))}
+                    </ol>
+                  ) : (
+                    <p class="muted">None{schedule.paused && ' until it is resumed'}.</p>
+                  )}
+                </Card>
+                {schedule.task?.payload && (
+                  <Content
+                    title="Payload"
+                    base64={schedule.task.payload}
+                    contentType={schedule.task.contentType}
+                    fileName="payload"
+                  />
+                )}
+              </div>
+              <Details schedule={schedule} />
+            </div>
+          </>
+        )}
+      </Loading>
+    </>
+  );
+}

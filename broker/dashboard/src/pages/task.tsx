@@ -1,0 +1,222 @@
+import { taskActions } from '../actions/task';
+import { call } from '../api/connect';
+import { enumWords, isWaiting, stateOf } from '../api/values';
+import type { ExplainTaskResponse, Task } from '../gen/api';
+import { Actions, Badge, Bar, Card, Copyable, Empty, Facts, Heading, Note, StateBadge } from '../parts/bits';
+import { Content } from '../parts/content';
+import { Loading } from '../parts/loading';
+import { Reasons } from '../parts/reasons';
+import { Ago, When } from '../parts/time';
+import { useLoad, type Turn } from '../state/load';
+import { href, queueHref, taskHref, tasksHref } from '../state/route';
+import { may } from '../state/session';
+import { command } from '../text/command';
+import { count, duration, estimate, sentence, some } from '../text/format';
+import { Attempts, Failure } from './task_attempts';
+import { Log } from './task_log';
+
+interface Story {
+  task: Task;
+  why?: ExplainTaskResponse;
+}
+
+// A larger payload is read again only when the task's state, attempt or revision has changed.
+const payloadPolled = 64 * 1024;
+
+async function readStory(taskId: string, { signal, before, fresh }: Turn<Story>): Promise<Story> {
+  const get = async (includePayload: boolean) =>
+    (await call('TaskService/GetTask', { taskId, includePayload }, signal)).task ?? {};
+  const old = before?.task;
+  const small = (old?.spec?.payload?.length ?? 0) < payloadPolled;
+  const whole = !!old && may('read-payloads', old.spec?.queue) && (small || fresh);
+  let task = await get(whole);
+  if (!whole && may('read-payloads', task.spec?.queue)) {
+    const same = old && old.state === task.state && old.attempt === task.attempt && old.revision === task.revision;
+    task = same ? { ...task, spec: old.spec, checkpoint: old.checkpoint } : await get(true);
+  }
+  if (!isWaiting(stateOf(task.state))) return { task };
+  return { task, why: await call('TaskService/ExplainTask', { taskId }, signal) };
+}
+
+function pollFor({ task }: Story): number | undefined {
+  const state = stateOf(task.state);
+  if (state === 'completed' || state === 'cancelled') return undefined;
+  return { running: 1000, dead: 10_000 }[state as string] ?? 2000;
+}
+
+function Waits({ task, why: { reasons = [], position, startsIn } }: Required<Story>) {
+  const exact = position?.low === position?.high;
+  const range = `about ${count(position?.expected)} (${count(position?.low)} to ${count(position?.high)})`;
+  const expected = reasons.every(({ code }) => ['CODE_NOT_DUE', 'CODE_TURN', 'CODE_WORKERS_BUSY'].includes(code ?? ''));
+  return (
+    <section class={`verdict ${expected ? 'plain' : 'warn'}`} aria-label="Why it is not running">
+      <h2>Why it is not running</h2>
+      {reasons.length > 0 ? (
+        <Reasons reasons={reasons} queue={task.spec?.queue ?? ''} />
+      ) : (
+        <p>It is handed out next.</p>
+      )}
+      <Facts
+        rows={[
+          ['Starts in', startsIn ? estimate(startsIn) : 'nobody can tell'],
+          ['Tasks before it', position && (exact ? count(position.expected) : range)],
+        ]}
+      />
+    </section>
+  );
+}
+
+function Runs({ task: { worker, progress, cancelRequested, stuck } }: { task: Task }) {
+  return (
+    <section class={`verdict ${stuck ? 'bad' : 'busy'}`} aria-label="Progress">
+      <h2>
+        It runs on <a href={href('workers', '', { find: worker })}>{worker}</a>
+      </h2>
+      {progress && (
+        <>
+          <Bar value={progress.percent ?? 0} max={100} label="Percent done" />
+          <p>
+            <b>{Math.round(progress.percent ?? 0)}%</b> {progress.text}{' '}
+            <span class="muted">
+              {progress.remaining && `about ${duration(progress.remaining)} left, `}reported{' '}
+              <Ago time={progress.updateTime} />
+            </span>
+          </p>
+        </>
+      )}
+      {cancelRequested && <p>Its handler was asked to stop, and has not ended yet.</p>}
+      {stuck && <p>It is stuck: the attempt was given up, but its handler still holds a slot.</p>}
+    </section>
+  );
+}
+
+function Dead({ task }: { task: Task }) {
+  const error = task.attempts?.at(-1)?.error;
+  return (
+    <section class="verdict bad" aria-label="Why it is dead">
+      <h2>It is dead: {enumWords(task.deadReason, 'DEAD_REASON')}</h2>
+      {error && <Failure error={{ ...error, detail: undefined }} />}
+    </section>
+  );
+}
+
+function Details({ task }: { task: Task }) {
+  const { spec: { queue, type, key, group, tags, headers = {}, workerLabels = {}, ...spec } = {} } = task;
+  const when = (time: string | undefined) => time && <When time={time} />;
+  const among = (name: string, value: string | undefined) =>
+    value && (
+      <a key={value} href={tasksHref({ queue, [name]: value })}>
+        {value}
+      </a>
+    );
+  const pairs = (map: Record<string, string>) =>
+    Object.keys(map).length > 0 && Object.entries(map).map((pair) => <div key={pair[0]}>{pair.join(' = ')}</div>);
+  const { 'penstock-schedule': schedule, 'penstock-rerun-of': rerunOf } = headers;
+  return (
+    <Card title="Details">
+      <Facts
+        rows={[
+          ['Queue', <a href={queueHref(queue)}>{queue}</a>],
+          ['Type', among('type', type)],
+          ['Priority', task.priority],
+          ['FIFO key', among('key', key)],
+          ['Group', among('group', group)],
+          ['Tags', tags && <span class="tagged">{tags.map((tag) => among('tag', tag))}</span>],
+          ['Unique key', spec.uniqueKey?.key],
+          ['Worker labels', pairs(workerLabels)],
+          ['Cost', spec.cost],
+          ['Attempts', `${task.attempt ?? 0}${task.maxAttempts ? ` of ${task.maxAttempts}` : ''}`],
+          ['Run timeout', task.runTimeout && duration(task.runTimeout)],
+          ['Life timeout', spec.lifeTimeout && duration(spec.lifeTimeout)],
+          ['Created', when(task.createTime)],
+          ['Due', !task.endTime && when(task.runTime)],
+          ['Expires', when(spec.expireTime)],
+          ['Ended', when(task.endTime)],
+          ['Forgotten', when(task.forgetTime)],
+          ['Changed', task.revision && some(task.revision, 'time')],
+          ['Schedule', schedule && <a href={href('schedules', schedule)}>{schedule}</a>],
+          ['Rerun of', rerunOf && <a href={taskHref(rerunOf)}>{rerunOf}</a>],
+          ['Headers', pairs(headers)],
+        ]}
+      />
+      <Copyable text={command('task get', [task.taskId])} />
+    </Card>
+  );
+}
+
+function Contents({ task }: { task: Task }) {
+  const { taskId = '', spec = {} } = task;
+  const state = stateOf(task.state);
+  const without = (text: string) => (
+    <Card title="Payload">
+      <p class="muted">{text}</p>
+    </Card>
+  );
+  if (task.withheld) return without('Payload, headers, checkpoint and result need the right read-payloads.');
+  const open = (
+    <a href={`tasks/${encodeURIComponent(taskId)}/result`} target="_blank" rel="noreferrer">
+      Open
+    </a>
+  );
+  return (
+    <>
+      {state === 'completed' && (
+        <Content
+          title="Result"
+          base64={task.result}
+          contentType={task.resultContentType}
+          fileName={`${taskId}.result`}
+          tools={open}
+        />
+      )}
+      {(state === 'completed' || state === 'cancelled') && !task.inputKept ? (
+        without('It was not kept when the task ended. The setting "Keep input" of a queue changes that.')
+      ) : (
+        <Content title="Payload" base64={spec.payload} contentType={spec.contentType} fileName={`${taskId}.payload`} />
+      )}
+      {task.checkpoint && <Content title="Checkpoint" base64={task.checkpoint} fileName={`${taskId}.checkpoint`} />}
+    </>
+  );
+}
+
+export function OneTask({ id }: { id: string }) {
+  const story = useLoad<Story>({ load: (turn) => readStory(id, turn), every: pollFor }, [id]);
+  const task = story.data?.task;
+  const badges = task && (
+    <>
+      <StateBadge state={stateOf(task.state)} />
+      <Badge tone="plain">{task.spec?.type}</Badge>
+    </>
+  );
+  return (
+    <>
+      <Heading title={id} above={{ href: tasksHref({ queue: task?.spec?.queue }), text: 'Tasks' }} badges={badges}>
+        {task && <Actions of={taskActions(task)} />}
+      </Heading>
+      {story.error?.code === 'not_found' ? (
+        <div class="card">
+          <Empty title="No such task">It was deleted, or it is finished and past its retention.</Empty>
+        </div>
+      ) : (
+        <Loading of={story}>
+          {({ task, why }) => (
+            <>
+              {why && <Waits task={task} why={why} />}
+              {task.state === 'TASK_STATE_RUNNING' && <Runs task={task} />}
+              {task.state === 'TASK_STATE_DEAD' && <Dead task={task} />}
+              {task.cancelReason && <Note tone="plain">{sentence(`Reason for cancelling: ${task.cancelReason}`)}</Note>}
+              <div class="columns uneven">
+                <div class="stack">
+                  <Attempts task={task} />
+                  <Contents task={task} />
+                  {!!task.attempt && <Log task={task} />}
+                </div>
+                <Details task={task} />
+              </div>
+            </>
+          )}
+        </Loading>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,67 @@
+import { useLayoutEffect, useRef } from 'preact/hooks';
+import { call } from '../api/connect';
+import type { ListTaskLogLinesResponse, Task } from '../gen/api';
+import { Badge, Card } from '../parts/bits';
+import { Loading } from '../parts/loading';
+import { useLoader } from '../state/load';
+import { zone } from '../state/preferences';
+import { useStore } from '../state/store';
+import { moment } from '../text/format';
+
+/** What a task's handlers logged. The broker keeps at most 64 KiB of it, which bounds this, too. */
+export function Log({ task: { taskId, state, attempt } }: { task: Task }) {
+  const running = state === 'TASK_STATE_RUNNING';
+  const utc = useStore(zone) === 'utc';
+  const loader = useLoader<ListTaskLogLinesResponse>(
+    {
+      async load({ signal, before }) {
+        const afterPosition = before?.lastPosition;
+        const news = await call('TaskService/ListTaskLogLines', { taskId, afterPosition }, signal);
+        return { ...before, ...news, lines: [...(before?.lines ?? []), ...(news.lines ?? [])] };
+      },
+      every: running ? 1000 : undefined,
+    },
+    [taskId],
+  );
+  // An attempt may begin and end between two looks at the task.
+  useLayoutEffect(() => loader.reload(), [state, attempt]);
+
+  // The log follows its end unless the reader has scrolled up.
+  const box = useRef<HTMLPreElement>(null);
+  const follows = useRef(true);
+  useLayoutEffect(() => {
+    if (box.current && follows.current) box.current.scrollTop = box.current.scrollHeight;
+  }, [loader.value.data?.lines?.length]);
+
+  return (
+    <Card title="Log" tools={running && <Badge tone="busy">live</Badge>}>
+      <Loading of={loader.value}>
+        {({ lines = [], truncated }) => (
+          <>
+            {lines.length === 0 ? (
+              <p class="muted">Its handler has logged nothing.</p>
+            ) : (
+              <pre
+                ref={box}
+                tabIndex={0}
+                onScroll={({ currentTarget: { scrollHeight, scrollTop, clientHeight } }) => {
+                  follows.current = scrollHeight - scrollTop - clientHeight < 24;
+                }}
+              >
+                {lines.map(({ time, attempt, text }, at) => (
+                  <span key={at}>
+                    <span class="muted">
+                      {time && moment(Date.parse(time), utc).slice(11)} #{attempt}
+                    </span>
+                    {`  ${text ?? ''}\n`}
+                  </span>
+                ))}
+              </pre>
+            )}
+            {truncated && <small>Further lines were dropped: a task keeps 64 KiB.</small>}
+          </>
+        )}
+      </Loading>
+    </Card>
+  );
+}

@@ -1,0 +1,186 @@
+import { changeThrottle, deleteThrottle } from '../actions/throttle';
+import { call } from '../api/connect';
+import { allPages } from '../api/lists';
+import { enumWords, num } from '../api/values';
+import type { Throttle, ThrottleMeter } from '../gen/api';
+import { Actions, Badge, Card, Empty, Facts, Heading } from '../parts/bits';
+import { Loading } from '../parts/loading';
+import { found, Search } from '../parts/search';
+import { Table, type Column } from '../parts/table';
+import { Ago } from '../parts/time';
+import { useLoad } from '../state/load';
+import { href, tasksHref, type Params } from '../state/route';
+import { count, some, throttleRate } from '../text/format';
+
+const pollMs = 5000;
+// Lists have no meters, so these are asked for one by one, of so many throttles that hold something back.
+const metersAsked = 10;
+const scopesShown = 3;
+
+const perOf = ({ per }: Throttle) => enumWords(per, 'THROTTLE_PER') || 'all';
+
+function countsOf({ queues, types, groups, keys }: Throttle): string {
+  const parts = Object.entries({ queue: queues, type: types, group: groups, key: keys }).flatMap(([kind, names]) =>
+    names ? [`${kind}${names.length > 1 ? 's' : ''} ${names.join(', ')}`] : [],
+  );
+  return parts.join('; ') || 'all tasks';
+}
+
+function limitOf(throttle: Throttle): string {
+  const { maxRunning, rate } = throttle;
+  const limits = [maxRunning && `${count(maxRunning)} at once`, rate && throttleRate(rate)].filter(Boolean);
+  return limits.join(', ') + (perOf(throttle) === 'all' ? '' : ` per ${perOf(throttle)}`);
+}
+
+/** The available tasks that a meter counts, as far as a filter can name them. */
+function Waiters({ throttle, meter: { scope } }: { throttle: Throttle; meter: ThrottleMeter }) {
+  const only = (names: string[] | undefined) => (names?.length === 1 ? names[0] : undefined);
+  const { queues, types, groups, keys } = throttle;
+  const filter: Params = { queue: only(queues), type: only(types), group: only(groups), key: only(keys) };
+  if (scope) filter[perOf(throttle)] = scope;
+  const text = scope ? `${perOf(throttle)} ${scope}` : countsOf(throttle);
+  return <a href={tasksHref({ ...filter, state: 'available' })}>{text}</a>;
+}
+
+const waitingMeters = ({ meters = [] }: Throttle) => meters.filter((meter) => meter.waiting);
+
+const columns: Column<Throttle>[] = [
+  {
+    title: 'Throttle',
+    kind: 'text',
+    cell: (throttle) => (
+      <>
+        <span class="tagged">
+          <a href={href('throttles', throttle.name)}>{throttle.name}</a>
+          {throttle.waitingMeters && <Badge tone="warn">holds back</Badge>}
+        </span>
+        <small class="clipped">{countsOf(throttle)}</small>
+      </>
+    ),
+  },
+  { title: 'Limit', cell: limitOf },
+  { title: 'Running', kind: 'number', cell: ({ running, maxRunning }) => maxRunning && count(running) },
+  {
+    title: 'Who waits',
+    kind: 'text',
+    cell(throttle) {
+      const shown = waitingMeters(throttle).slice(0, scopesShown);
+      const others = num(throttle.waitingMeters) - shown.length;
+      if (!throttle.waitingMeters) return <span class="muted">nobody</span>;
+      return (
+        <span class="tagged">
+          {shown.map((meter, at) => (
+            <Waiters key={at} throttle={throttle} meter={meter} />
+          ))}
+          {others > 0 && (shown.length > 0 ? `and ${count(others)} more` : some(others, 'meter'))}
+        </span>
+      );
+    },
+  },
+  { title: 'Actions', kind: 'buttons', cell: (throttle) => <Actions of={[changeThrottle(throttle)]} /> },
+];
+
+async function readThrottles(signal: AbortSignal): Promise<Throttle[]> {
+  const throttles = await allPages(async (pageToken) => {
+    const page = await call('ThrottleService/ListThrottles', { pageSize: 1000, pageToken }, signal);
+    return [page.throttles, page.nextPageToken];
+  });
+  for (const listed of throttles.filter((throttle) => throttle.waitingMeters).slice(0, metersAsked)) {
+    listed.meters = (await call('ThrottleService/GetThrottle', { name: listed.name }, signal)).throttle?.meters;
+  }
+  return throttles;
+}
+
+export function Throttles() {
+  const throttles = useLoad<Throttle[]>({ load: ({ signal }) => readThrottles(signal), every: pollMs }, []);
+  const shown = found(throttles.data ?? [], (throttle) => [throttle.name, countsOf(throttle)]);
+  return (
+    <>
+      <Heading title="Throttles">
+        <Search label="Find a throttle" />
+      </Heading>
+      <div class="card">
+        <Loading of={throttles}>
+          {(all) =>
+            all.length === 0 ? (
+              <Empty title="No throttles" line="penstock throttle create mail-api --queue mail --rate 100/s">
+                A throttle limits how many tasks run at once, or start in a time.
+              </Empty>
+            ) : shown.length > 0 ? (
+              <Table label="Throttles" columns={columns} rows={shown} id={({ name }) => name} />
+            ) : (
+              <Empty title="No throttle fits" />
+            )
+          }
+        </Loading>
+      </div>
+    </>
+  );
+}
+
+const meterWords: Record<string, string> = { full: 'full', rate: 'rate used up', cooled: 'cooling' };
+
+const meterColumns = (throttle: Throttle): Column<ThrottleMeter>[] => [
+  { title: 'Tasks of', kind: 'text', cell: (meter) => <Waiters throttle={throttle} meter={meter} /> },
+  {
+    title: 'State',
+    cell({ state }) {
+      const closed = meterWords[enumWords(state, 'METER_STATE')];
+      return <Badge tone={closed ? 'warn' : 'good'}>{closed ?? 'open'}</Badge>;
+    },
+  },
+  { title: 'Opens', cell: ({ openTime }) => openTime && <Ago time={openTime} /> },
+  { title: 'Running', kind: 'number', cell: ({ running }) => throttle.maxRunning && count(running) },
+  { title: 'May start', kind: 'number', cell: ({ available }) => throttle.rate && count(available) },
+  { title: 'Waiting lanes', kind: 'number', cell: ({ waiting }) => count(waiting) },
+];
+
+export function OneThrottle({ name }: { name: string }) {
+  const loaded = useLoad<Throttle>(
+    {
+      load: async ({ signal }) => (await call('ThrottleService/GetThrottle', { name }, signal)).throttle ?? {},
+      every: pollMs,
+    },
+    [name],
+  );
+  const { data } = loaded;
+  const meters = data?.meters?.toSorted((a, b) => num(b.waiting) - num(a.waiting)) ?? [];
+  const badge = data?.waitingMeters && <Badge tone="warn">holds back</Badge>;
+  return (
+    <>
+      <Heading title={name} above={{ href: href('throttles'), text: 'Throttles' }} badges={badge}>
+        {data && <Actions of={[changeThrottle(data), deleteThrottle(data)]} />}
+      </Heading>
+      <Loading of={loaded}>
+        {(throttle) => (
+          <>
+            <Card title="Details">
+              <Facts
+                rows={[
+                  ['Counts', countsOf(throttle)],
+                  ['Limit', limitOf(throttle)],
+                  ['Burst', throttle.rate?.burst && count(throttle.rate.burst)],
+                  ['Note', throttle.note],
+                  ['Changed', throttle.updateTime && <Ago time={throttle.updateTime} />],
+                ]}
+              />
+            </Card>
+            <Card title="Meters">
+              {meters.length > 0 ? (
+                <Table
+                  label="Meters"
+                  columns={meterColumns(throttle)}
+                  rows={meters}
+                  id={(meter) => meters.indexOf(meter)}
+                />
+              ) : (
+                <p class="muted">It counts nothing at the moment.</p>
+              )}
+              {throttle.moreMeters && <small>There are more meters than these.</small>}
+            </Card>
+          </>
+        )}
+      </Loading>
+    </>
+  );
+}

@@ -1,0 +1,57 @@
+import { useId } from 'preact/hooks';
+import type { Field } from '../actions/action';
+
+interface Props {
+  field: Field;
+  /** Values that are offered while one types. */
+  offers?: string[];
+  wide?: boolean;
+}
+
+/** A field of a form that keeps its own value, which `valuesOf` reads. */
+export function Input({ field: { name, label, hint, initial, required, choices, multiline }, offers, wide }: Props) {
+  const id = useId();
+  const common = { id, name, required, placeholder: hint, spellcheck: false };
+  return (
+    <div class={multiline || wide ? 'field wide' : 'field'}>
+      <label for={id}>{label}</label>
+      {choices ? (
+        <select id={id} name={name}>
+          {choices.map((choice) => (
+            <option key={choice} ref={(option) => void (option && (option.defaultSelected = choice === initial))}>
+              {choice}
+            </option>
+          ))}
+        </select>
+      ) : multiline ? (
+        <textarea {...common} rows={4} defaultValue={initial} />
+      ) : (
+        <input
+          {...common}
+          list={offers && `${id}-offers`}
+          autocomplete="off"
+          autocapitalize="off"
+          defaultValue={initial ?? ''}
+        />
+      )}
+      {offers && (
+        <datalist id={`${id}-offers`}>
+          {offers.slice(0, 200).map((offer) => (
+            <option key={offer} value={offer} />
+          ))}
+        </datalist>
+      )}
+    </div>
+  );
+}
+
+/** What a form holds. Fields of one name are joined with commas. */
+export function valuesOf(form: HTMLFormElement): Record<string, string> {
+  const values: Record<string, string> = {};
+  for (const [name, value] of new FormData(form)) {
+    // Blanks around a payload belong to it.
+    const text = typeof value !== 'string' ? '' : name === 'payload' ? value : value.trim();
+    values[name] = values[name] ? `${values[name]},${text}` : text;
+  }
+  return values;
+}

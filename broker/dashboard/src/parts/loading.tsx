@@ -1,0 +1,40 @@
+import type { ComponentChildren } from 'preact';
+import { reloadAll, type Loaded } from '../state/load';
+import { status } from '../state/status';
+import { sentence } from '../text/format';
+import { Note } from './bits';
+import { Ago } from './time';
+
+/** Shows what was loaded, or why there is nothing. */
+export function Loading<T>({ of, children }: { of: Loaded<T>; children: (data: T) => ComponentChildren }) {
+  const { data, error, time, overdue } = of;
+  if (data === undefined) {
+    return error ? <Note tone="bad">{sentence(error.message)}</Note> : <p class="waiting">Loading…</p>;
+  }
+  // When the whole broker is away, the banner at the top says so for all.
+  const toldAbove = status.value.error ?? status.value.overdue;
+  return (
+    <>
+      {(error ?? overdue) && !toldAbove && (
+        <Note tone="warn">
+          {error ? sentence(error.message) : 'The answer takes long.'} This was read <Ago time={time} />.
+        </Note>
+      )}
+      {children(data)}
+    </>
+  );
+}
+
+/** For what is not polled: how old it is, and a button to read it again. */
+export const Refresh = ({ of }: { of: Loaded<unknown> }) => (
+  <>
+    {of.time !== undefined && (
+      <span class="muted">
+        read <Ago time={of.time} />
+      </span>
+    )}
+    <button type="button" onClick={reloadAll}>
+      Refresh
+    </button>
+  </>
+);

@@ -1,0 +1,79 @@
+import { num, seconds } from '../api/values';
+import type { Queue, QueueStats } from '../gen/api';
+import { troublesOf } from '../rules/troubles';
+import { href, queueHref, tasksHref } from '../state/route';
+import { duration, rate } from '../text/format';
+import { Badge, Count, Empty } from './bits';
+import { Table, type Column } from './table';
+
+export function QueueBadges({ queue }: { queue: Queue }) {
+  const levels = new Map(troublesOf(queue).map(({ kind, level }) => [kind, level]));
+  // Dead tasks have a figure of their own wherever these badges stand.
+  levels.delete('dead');
+  return [...levels].map(([kind, level]) => (
+    <Badge key={kind} tone={level}>
+      {kind}
+    </Badge>
+  ));
+}
+
+function figure(title: string, order: (stats: QueueStats) => number, cell: Column<Queue>['cell']): Column<Queue> {
+  return {
+    title,
+    kind: 'number',
+    order: ({ stats = {} }) => order(stats),
+    cell: (queue) => (order(queue.stats ?? {}) < 0.005 ? <span class="zero">0</span> : cell(queue)),
+  };
+}
+
+const columns: Column<Queue>[] = [
+  {
+    title: 'Queue',
+    kind: 'text',
+    order: ({ name = '' }) => name,
+    cell: (queue) => (
+      <span class="tagged">
+        <a href={queueHref(queue.name)}>{queue.name}</a>
+        <QueueBadges queue={queue} />
+      </span>
+    ),
+  },
+  ...(['available', 'running', 'scheduled', 'retryable', 'dead'] as const).map((state) =>
+    figure(
+      state.charAt(0).toUpperCase() + state.slice(1),
+      (stats) => num(stats[state]),
+      ({ name: queue, stats }) => (
+        <Count
+          value={stats?.[state]}
+          href={state === 'dead' ? href('dead', '', { queue }) : tasksHref({ queue, state })}
+          bad={state === 'dead'}
+        />
+      ),
+    ),
+  ),
+  figure(
+    'Oldest',
+    (stats) => seconds(stats.oldestAge),
+    ({ stats }) => duration(stats?.oldestAge),
+  ),
+  figure(
+    'Enqueued',
+    (stats) => stats.enqueueRate ?? 0,
+    ({ stats }) => rate(stats?.enqueueRate),
+  ),
+  figure(
+    'Finished',
+    (stats) => stats.finishRate ?? 0,
+    ({ stats }) => rate(stats?.finishRate),
+  ),
+];
+
+export const QueueTable = ({ queues }: { queues: Queue[] }) => (
+  <Table label="Queues" columns={columns} rows={queues} id={(queue) => queue.name} />
+);
+
+export const NoQueues = () => (
+  <Empty title="No queues yet" line={`penstock enqueue mail mail.send '{"to": "ann"}'`}>
+    A queue appears with its first task.
+  </Empty>
+);

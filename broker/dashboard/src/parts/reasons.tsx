@@ -1,0 +1,44 @@
+// The broker's reasons why a task waits, each with the way to what is in the way.
+import type { WaitReason } from '../gen/api';
+import { href, queueHref, taskHref } from '../state/route';
+import { sentence } from '../text/format';
+
+function remedy({ code, throttle }: WaitReason, queue: string): [href: string, text: string] | undefined {
+  switch (code) {
+    case 'CODE_QUEUE_PAUSED':
+    case 'CODE_COOLING':
+      return [queueHref(queue), 'See the queue'];
+    case 'CODE_THROTTLED':
+      return [href('throttles', throttle), 'See the throttle'];
+    case 'CODE_NO_WORKER':
+    case 'CODE_NO_WORKER_WITH_LABELS':
+    case 'CODE_WORKERS_DRAINING':
+    case 'CODE_WORKERS_BUSY':
+      return [href('workers'), 'See the workers'];
+    default:
+      return undefined;
+  }
+}
+
+export const Reasons = ({ reasons, queue }: { reasons: WaitReason[]; queue: string }) => (
+  <ul class="reasons">
+    {reasons.map((reason, at) => {
+      const link = remedy(reason, queue);
+      return (
+        <li key={at}>
+          {sentence(reason.text ?? '')}
+          {link && link[0] !== location.hash && (
+            <a class="spaced" href={link[0]}>
+              {link[1]}
+            </a>
+          )}
+          {reason.taskIds?.slice(0, 3).map((id) => (
+            <a key={id} class="id spaced" href={taskHref(id)}>
+              {id}
+            </a>
+          ))}
+        </li>
+      );
+    })}
+  </ul>
+);

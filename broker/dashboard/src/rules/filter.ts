@@ -1,0 +1,43 @@
+// A filter as the address and the command line have it: the parameters are the options of `penstock task list`.
+import { states, stateOf, toTaskState, type State } from '../api/values';
+import type { TaskFilter } from '../gen/api';
+import type { Params } from '../state/route';
+import { ifGiven, parseTime } from '../text/parse';
+
+export const filterNames = [
+  'queue',
+  'state',
+  'type',
+  'error',
+  'tag',
+  'key',
+  'group',
+  'created-after',
+  'created-before',
+  'where',
+] as const;
+
+export function statesOf(params: Params): State[] {
+  const named = params.state?.split(',') ?? [];
+  return states.filter((state) => named.includes(state));
+}
+
+/** Throws if a state or a time is wrong. A time such as "2h" counts back from `now`. */
+export function toFilter(params: Params, now: number): TaskFilter {
+  const { queue, type, error, tag, key, group, where } = params;
+  const unknown = params.state?.split(',').find((name) => name && !states.some((state) => state === name));
+  if (unknown) throw new Error(`"${unknown}" is no state of a task`);
+  return {
+    ...{ queue, type, error, tag, key, group, where },
+    states: statesOf(params).map(toTaskState),
+    startCreateTime: ifGiven(params['created-after'], (text) => parseTime(text, now)),
+    endCreateTime: ifGiven(params['created-before'], (text) => parseTime(text, now)),
+  };
+}
+
+export function toParams(filter: TaskFilter): Params {
+  const { queue, type, error, tag, key, group, where } = filter;
+  const state = filter.states?.map(stateOf).join(',');
+  const times = { 'created-after': filter.startCreateTime, 'created-before': filter.endCreateTime };
+  return { queue, state, type, error, tag, key, group, ...times, where };
+}

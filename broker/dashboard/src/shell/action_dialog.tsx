@@ -1,0 +1,150 @@
+import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
+import { lastOutcome, openAction, type Action, type Outcome, type Values } from '../actions/action';
+import { asCallError } from '../api/connect';
+import { Copyable, Note } from '../parts/bits';
+import { Input, valuesOf } from '../parts/field';
+import { reloadAll } from '../state/load';
+import { go } from '../state/route';
+import { useStore } from '../state/store';
+import { count, sentence } from '../text/format';
+import { Modal } from './modal';
+
+const close = () => openAction.set(undefined);
+
+// crypto.randomUUID is missing on pages without TLS.
+const newRequestId = () => [...crypto.getRandomValues(new Uint32Array(4))].map((part) => part.toString(36)).join('-');
+
+interface Counted {
+  value: number;
+  done: boolean;
+  failure?: string;
+}
+
+function useCount(action: Action): Counted {
+  const [counted, setCounted] = useState<Counted>({ value: 0, done: !action.count });
+  useLayoutEffect(() => {
+    const counting = new AbortController();
+    action
+      .count?.(counting.signal, (value) => setCounted({ value, done: false }))
+      .then(
+        (value) => setCounted({ value, done: true }),
+        (error: unknown) => setCounted({ value: 0, done: false, failure: asCallError(error).message }),
+      );
+    return () => counting.abort();
+  }, [action]);
+  return counted;
+}
+
+function Asking({ action, onDone }: { action: Action; onDone: (outcome: Outcome) => void }) {
+  const { fields = [], typed, danger } = action;
+  const [values, setValues] = useState<Values>(Object.fromEntries(fields.map(({ name, initial }) => [name, initial])));
+  const [confirmation, setConfirmation] = useState('');
+  const [progress, setProgress] = useState<string>();
+  const [failure, setFailure] = useState<string>();
+  const counted = useCount(action);
+  const requestId = useMemo(newRequestId, [JSON.stringify(values)]);
+  const ready = counted.done && progress === undefined && confirmation === (typed ?? '');
+
+  const run = async () => {
+    setFailure(undefined);
+    setProgress('Working…');
+    try {
+      onDone(await action.run({ values, requestId, report: setProgress }));
+    } catch (thrown) {
+      const error = asCallError(thrown);
+      const text = sentence(error.message) + (error.away ? ' It may have been done all the same.' : '');
+      setFailure(text);
+      setProgress(undefined);
+      if (openAction.value !== action) lastOutcome.set({ text: `${action.title} failed. ${text}` });
+    }
+    reloadAll();
+  };
+
+  return (
+    <form
+      onInput={(event) => {
+        const { confirmation = '', ...given } = valuesOf(event.currentTarget);
+        setConfirmation(confirmation);
+        setValues(given);
+      }}
+      onSubmit={(event) => {
+        event.preventDefault();
+        if (ready) void run();
+      }}
+    >
+      {counted.failure ? (
+        <Note tone="bad">{sentence(`The tasks cannot be counted: ${counted.failure}`)}</Note>
+      ) : (
+        action.concerns && (
+          <p class={`note concerns ${danger ? 'bad' : 'busy'}`} role="status">
+            {counted.done ? action.concerns(counted.value, values) : `Counting… ${count(counted.value)} so far`}
+          </p>
+        )
+      )}
+      <p>{action.text}</p>
+      {(fields.length > 0 || typed) && (
+        <div class="fields">
+          {fields.map((field) => (
+            <Input key={field.name} field={field} />
+          ))}
+          {typed && <Input wide field={{ name: 'confirmation', label: `To confirm, type ${typed}` }} />}
+        </div>
+      )}
+      <div>
+        <small>The same on the command line</small>
+        <Copyable text={action.line(values)} />
+      </div>
+      {failure && (
+        <p class="note bad" role="alert">
+          {failure}
+        </p>
+      )}
+      <div class="buttons">
+        <span class="muted" role="status">
+          {progress}
+        </span>
+        {/* Without a field the focus begins here, so that a stray Enter changes nothing. */}
+        <button type="button" autofocus={fields.length === 0 && !typed} onClick={close}>
+          Close
+        </button>
+        <button class={danger ? 'main danger' : 'main'} disabled={!ready}>
+          {action.verb}
+        </button>
+      </div>
+    </form>
+  );
+}
+
+function Dialog({ action }: { action: Action }) {
+  const [shown, show] = useState<Outcome>();
+  const onDone = (outcome: Outcome) => {
+    if (outcome.copy) return show(outcome);
+    lastOutcome.set(outcome);
+    // The reader may have closed this dialog meanwhile, and gone elsewhere.
+    if (openAction.value !== action) return;
+    close();
+    if (outcome.leaveTo) go(outcome.leaveTo);
+  };
+  return (
+    <Modal title={action.title} onClose={close}>
+      {shown?.copy ? (
+        <div class="stack">
+          <p role="status">{shown.text}</p>
+          <Copyable text={shown.copy} />
+          <div class="buttons">
+            <button type="button" onClick={close}>
+              Close
+            </button>
+          </div>
+        </div>
+      ) : (
+        <Asking action={action} onDone={onDone} />
+      )}
+    </Modal>
+  );
+}
+
+export function ActionDialog() {
+  const action = useStore(openAction);
+  return action ? <Dialog key={action} action={action} /> : null;
+}

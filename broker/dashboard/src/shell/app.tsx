@@ -1,0 +1,95 @@
+import { useErrorBoundary, useLayoutEffect, useRef } from 'preact/hooks';
+import { openAction } from '../actions/action';
+import { Empty, Heading, Note } from '../parts/bits';
+import { Loading } from '../parts/loading';
+import { Ago } from '../parts/time';
+import { route } from '../state/route';
+import { maySomewhere, session } from '../state/session';
+import { status } from '../state/status';
+import { useStore } from '../state/store';
+import { sentence } from '../text/format';
+import { ActionDialog } from './action_dialog';
+import { Keys } from './keys';
+import { Menu } from './menu';
+import { pages } from './pages';
+import { SignIn } from './sign_in';
+import { Toast } from './toast';
+
+function Stale() {
+  const { data, error, overdue, time } = status.value;
+  if (!data || !(error ?? overdue)) return null;
+  return (
+    <div class="banner">
+      <b role="alert">{sentence(error?.message ?? 'the broker is slow to answer')}</b> What you see is stale: it is from{' '}
+      <Ago time={time} />. This page keeps trying.
+    </div>
+  );
+}
+
+function Page() {
+  const { page: path, name } = route.value;
+  const [fault] = useErrorBoundary() as [unknown, unknown];
+  const page = pages.find((page) => page.path === path);
+  const refusal = (title: string, text: string) => (
+    <>
+      <Heading title={page?.title ?? 'Not found'} />
+      <div class="card">
+        <Empty title={title}>{text}</Empty>
+      </div>
+    </>
+  );
+  if (fault) return refusal('This page cannot be shown', fault instanceof Error ? fault.message : '');
+  if (!page) return refusal('No such page', 'The menu has all pages.');
+  if (!maySomewhere('read')) return refusal('Nothing to see', 'The dashboard needs the right read for some queue.');
+  if (page.offered?.() === false) return refusal('Not allowed', 'You lack the right for this page.');
+  return <Loading of={status.value}>{(data) => page.draw(data, name)}</Loading>;
+}
+
+function Dashboard() {
+  const { error, overdue } = useStore(status);
+  const { page, name } = useStore(route);
+  const main = useRef<HTMLElement>(null);
+  const place = `${page}/${name}`;
+  const opened = useRef(place);
+  useLayoutEffect(() => status.start(), []);
+  useLayoutEffect(() => {
+    if (opened.current === place) return;
+    opened.current = place;
+    openAction.set(undefined);
+    scrollTo(0, 0);
+    main.current?.focus({ preventScroll: true });
+  }, [place]);
+  return (
+    <div class="frame">
+      <button type="button" class="skip" onClick={() => main.current?.focus()}>
+        Skip the menu
+      </button>
+      <Menu />
+      <main ref={main} tabIndex={-1}>
+        <Stale />
+        <div class={(error ?? overdue) ? 'page stale' : 'page'}>
+          {session.value.data?.readOnly && <Note tone="plain">Read-only: this port changes nothing.</Note>}
+          <Page key={place} />
+        </div>
+        <Toast />
+      </main>
+      <ActionDialog />
+      <Keys />
+    </div>
+  );
+}
+
+export function App() {
+  const loaded = useStore(session);
+  const { page } = useStore(route);
+  useLayoutEffect(() => session.start(), []);
+  if (loaded.data === undefined) {
+    return (
+      <main class="alone">
+        <h1>Penstock</h1>
+        <Loading of={loaded}>{() => null}</Loading>
+      </main>
+    );
+  }
+  return loaded.data === null || page === 'sign-in' ? <SignIn optional={!!loaded.data} /> : <Dashboard />;
+}

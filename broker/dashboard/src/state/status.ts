@@ -1,0 +1,49 @@
+// The broker, its queues and its workers: one poll that all pages share.
+import { call } from '../api/connect';
+import { allPages } from '../api/lists';
+import { seconds } from '../api/values';
+import type { BrokerStatus, Queue, QueueStats, Worker } from '../gen/api';
+import { byName } from '../text/format';
+import { setBrokerTime } from './clock';
+import { Loader, type Turn } from './load';
+
+export interface Status {
+  broker: BrokerStatus;
+  totals: QueueStats;
+  /** In the order of their names, as the workers. */
+  queues: Queue[];
+  workers: Worker[];
+}
+
+const inOneAnswer = 1000;
+
+async function load({ signal, fresh }: Turn<Status>): Promise<Status> {
+  // With maxAge, all open pages share one look at the core.
+  const answer = await call(
+    'AdminService/GetStatus',
+    { maxQueues: inOneAnswer, maxWorkers: inOneAnswer, maxAge: fresh ? undefined : '1s' },
+    signal,
+  );
+  const { broker = {}, totals = {} } = answer;
+  let { queues = [], workers = [] } = answer;
+  setBrokerTime(Date.parse(broker.startTime ?? '') + seconds(broker.uptime) * 1000);
+  if ((answer.queueCount ?? 0) > inOneAnswer) {
+    queues = await allPages(async (pageToken) => {
+      const page = await call('AdminService/ListQueues', { pageSize: inOneAnswer, pageToken }, signal);
+      return [page.queues, page.nextPageToken];
+    });
+  }
+  if ((answer.workerCount ?? 0) > inOneAnswer) {
+    workers = await allPages(async (pageToken) => {
+      const page = await call('AdminService/ListWorkers', { pageSize: inOneAnswer, pageToken }, signal);
+      return [page.workers, page.nextPageToken];
+    });
+  }
+  return { broker, totals, queues: queues.sort(byName), workers: workers.sort(byName) };
+}
+
+export const status = new Loader<Status>({
+  load,
+  // Lists beyond one answer have no cache in the broker, so they are asked for less often.
+  every: ({ queues, workers }) => (Math.max(queues.length, workers.length) > inOneAnswer ? 10_000 : 2000),
+});

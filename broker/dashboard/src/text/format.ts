@@ -1,0 +1,96 @@
+// Numbers, sizes and times for people, in the forms that `penstock` prints.
+import { seconds } from '../api/values';
+import type { ThrottleRate, TimeEstimate } from '../gen/api';
+
+const grouped = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 });
+const compact = new Intl.NumberFormat('en-US', { notation: 'compact', maximumFractionDigits: 1 });
+const collator = new Intl.Collator('en-US', { numeric: true });
+
+export const compareText = (a: string, b: string): number => collator.compare(a, b);
+export const byName = (a: { name?: string }, b: { name?: string }): number => compareText(a.name ?? '', b.name ?? '');
+
+export const count = (value: string | number | undefined): string => grouped.format(Number(value ?? 0));
+
+export const shortCount = (value: number): string => (value < 10_000 ? count(value) : compact.format(value));
+
+/** "1 task", "2 dead tasks". */
+export const some = (value: number, thing: string): string => `${count(value)} ${thing}${value === 1 ? '' : 's'}`;
+
+export function rate(perSecond = 0): string {
+  if (perSecond < 0.005) return '0/s';
+  return `${perSecond < 10 ? Number(perSecond.toFixed(perSecond < 1 ? 2 : 1)) : shortCount(perSecond)}/s`;
+}
+
+export function size(bytes: string | number | undefined): string {
+  let value = Number(bytes ?? 0);
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
+  while (value >= 1024 && units.length > 1) {
+    value /= 1024;
+    units.shift();
+  }
+  return `${Number(value.toFixed(value < 100 ? 1 : 0))} ${units[0] ?? ''}`;
+}
+
+const spanUnits = [
+  ['d', 86_400],
+  ['h', 3600],
+  ['m', 60],
+  ['s', 1],
+] as const;
+
+/** The two largest units of so many seconds: "1h 5m". */
+export function span(total: number): string {
+  if (total <= 0) return '0s';
+  if (total < 0.9995) return `${Number((total * 1000).toFixed(total < 0.01 ? 1 : 0))}ms`;
+  if (total < 10) return `${Number(total.toFixed(1))}s`;
+  let rest = Math.round(total);
+  const first = spanUnits.findIndex(([, length]) => rest >= length);
+  const parts: string[] = [];
+  for (const [unit, length] of spanUnits.slice(first, first + 2)) {
+    if (rest >= length) parts.push(`${count(Math.floor(rest / length))}${unit}`);
+    rest %= length;
+  }
+  return parts.join(' ');
+}
+
+export const duration = (value: string | undefined): string => span(seconds(value));
+
+/** "5m ago" or "in 5m". What is far away is told roughly, so that it does not flicker. */
+export function relative(milliseconds: number, now: number): string {
+  const distance = Math.abs(milliseconds - now) / 1000;
+  if (distance < 1) return 'now';
+  const text = span(distance < 600 ? Math.round(distance) : Math.round(distance / 60) * 60);
+  return milliseconds < now ? `${text} ago` : `in ${text}`;
+}
+
+/** "2026-11-22 16:04:05", in the browser's time zone or in UTC. */
+export function moment(milliseconds: number, utc: boolean): string {
+  const shift = utc ? 0 : new Date(milliseconds).getTimezoneOffset() * 60_000;
+  return new Date(milliseconds - shift).toISOString().slice(0, 19).replace('T', ' ');
+}
+
+export function zoneOf(milliseconds: number, utc: boolean): string {
+  const minutes = utc ? 0 : -new Date(milliseconds).getTimezoneOffset();
+  if (minutes === 0) return 'UTC';
+  const two = (value: number) => String(Math.floor(value)).padStart(2, '0');
+  return `${minutes < 0 ? '-' : '+'}${two(Math.abs(minutes) / 60)}${two(Math.abs(minutes) % 60)}`;
+}
+
+export function estimate({ expected, low, high }: TimeEstimate): string {
+  const rough = (value: string | undefined) => span(Math.ceil(seconds(value)));
+  return rough(low) === rough(high) ? rough(expected) : `${rough(expected)} (${rough(low)} to ${rough(high)})`;
+}
+
+/** "100/s" or "5/10m", exactly, as `--rate` takes it. */
+export function throttleRate({ tasks = 0, period }: ThrottleRate): string {
+  return `${tasks}/${exactSpan(seconds(period)).replace(/^1(?=\D+$)/, '')}`;
+}
+
+/** A span in one unit and without rounding, for a field that is read again. */
+export function exactSpan(total: number): string {
+  const unit = spanUnits.find(([, length]) => total >= length && total % length === 0);
+  return unit ? `${total / unit[1]}${unit[0]}` : total === 0 ? '0s' : `${Math.round(total * 1000)}ms`;
+}
+
+export const sentence = (text: string): string =>
+  text.charAt(0).toUpperCase() + text.slice(1) + (/[.?!]$/.test(text) ? '' : '.');
