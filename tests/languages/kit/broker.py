@@ -24,6 +24,7 @@ class Broker:
 
     def __init__(self, program: Path, api: Api, arguments: list[str]) -> None:
         self._api = api
+        self._metadata: tuple[tuple[str, str], ...] = ()
         flags = ["--dev", "--until-input-ends", "--log.level", "error"]
         self._process = subprocess.Popen(
             [str(program), *flags, *arguments],
@@ -44,6 +45,10 @@ class Broker:
         limits = [("grpc.max_receive_message_length", 64 << 20), ("grpc.max_send_message_length", 64 << 20)]
         self._channel = grpc.insecure_channel(self.endpoint, options=options + limits)
         self._control = grpc.insecure_channel(said["PENSTOCK_DEV_ENDPOINT"])
+
+    def use_token(self, token: str) -> None:
+        """For all calls from now on."""
+        self._metadata = (("authorization", f"Bearer {token}"),)
 
     def close(self) -> None:
         self._channel.close()
@@ -68,7 +73,7 @@ class Broker:
             response_deserializer=response_type.FromString,
         )
         try:
-            return to_plain(call(message, timeout=LIMIT, wait_for_ready=True))
+            return to_plain(call(message, timeout=LIMIT, metadata=self._metadata, wait_for_ready=True))
         except grpc.RpcError as error:
             raise _refused(error) from None
 
@@ -82,7 +87,7 @@ class Broker:
             request_serializer=lambda out: out.SerializeToString(),
             response_deserializer=response_type.FromString,
         )
-        stream = call(message, timeout=LIMIT, wait_for_ready=True)
+        stream = call(message, timeout=LIMIT, metadata=self._metadata, wait_for_ready=True)
         try:
             for response in stream:
                 yield to_plain(response)["task"]

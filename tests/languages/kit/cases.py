@@ -10,7 +10,7 @@ import yaml
 from kit.problem import BadCase
 from kit.values import TAGS, Tagged
 
-STEPS = {"do", "answer", "event", "none", "broker", "call", "task", "network", "handlers"}
+STEPS = {"do", "answer", "event", "none", "broker", "call", "task", "network", "handlers", "access", "token_file"}
 """What a step is named by: its first field."""
 
 
@@ -23,6 +23,7 @@ class Case:
     broker: dict[str, Any]
     steps: list[dict[str, Any]]
     slow: bool = False
+    access: dict[str, Any] | None = None
 
 
 class _Loader(yaml.SafeLoader):
@@ -70,11 +71,13 @@ def read_cases(folder: Path) -> list[Case]:
 
 
 def _case(path: Path, raw: dict[str, Any]) -> Case:
-    unknown = raw.keys() - {"rule", "slow", "broker", "given", "when", "then"}
+    unknown = raw.keys() - {"rule", "slow", "broker", "access", "given", "when", "then"}
     if unknown or "rule" not in raw or "then" not in raw:
-        raise BadCase(f"{path}: a case has rule, slow, broker, given, when, then; not {', '.join(unknown) or raw}")
+        raise BadCase(
+            f"{path}: a case has rule, slow, broker, access, given, when, then; not {', '.join(unknown) or raw}"
+        )
     steps = [step for part in ("given", "when", "then") for step in raw.get(part, [])]
     for step in steps:
         if next(iter(step)) not in STEPS:
             raise BadCase(f"{path}: {raw['rule']}: a step begins with one of {', '.join(sorted(STEPS))}: {step}")
-    return Case(raw["rule"], path.stem, raw.get("broker", {}), steps, raw.get("slow", False))
+    return Case(raw["rule"], path.stem, raw.get("broker", {}), steps, raw.get("slow", False), raw.get("access"))

@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import json
+import os
 import subprocess
 import threading
 from collections.abc import Callable
@@ -29,8 +30,11 @@ class Driver:
         self._last = {"of": 0, "run": 0}
         self._ended = False
         self._writing = threading.Lock()
+        # A client to which a case gives no token must not find that of the user.
+        environment = {name: value for name, value in os.environ.items() if not name.startswith("PENSTOCK_TOKEN")}
+        pipe = subprocess.PIPE
         self._process = subprocess.Popen(
-            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, encoding="utf-8"
+            command, stdin=pipe, stdout=pipe, stderr=pipe, env=environment, text=True, encoding="utf-8"
         )
         for read in (self._read, self._read_log):
             threading.Thread(target=read, daemon=True).start()

@@ -2,17 +2,20 @@
 
 import argparse
 import collections
+import contextlib
 import queue
 import sys
+import tempfile
 import threading
 import time
 from pathlib import Path
 
+from kit.access import Access
 from kit.broker import Broker
 from kit.cases import Case, read_cases
 from kit.driver import Driver
 from kit.messages import Api
-from kit.player import Player
+from kit.player import Player, names_of_case
 from kit.problem import BadCase, Problem, short
 
 _HERE = Path(__file__).parent.parent
@@ -70,16 +73,27 @@ class Lane:
     def _play(self, case: Case, number: int) -> None:
         if self._driver is None:
             self._driver = Driver(self._command, self._talk.note)
-        player = Player(self._broker(case), self._driver, number)
-        for step in case.steps:
-            self._talk.note("=", str(step))
-            player.play(step)
-        player.close()
-
-    def _broker(self, case: Case) -> Broker:
+        names = names_of_case(number)
         arguments: tuple[str, ...] = ()
         for name, value in case.broker.items():
             arguments += (f"--{name}",) if value is True else (f"--{name}", str(value))
+        with contextlib.ExitStack() as own:
+            if case.access is None:
+                access, broker = None, self._shared_broker(arguments)
+            else:
+                # A broker starts sooner than one that runs notices a new access file.
+                access = Access(Path(own.enter_context(tempfile.TemporaryDirectory())), names)
+                token = access.write(case.access)
+                broker = Broker(self._program, self._api, [*arguments, "--access.file", str(access.file)])
+                own.callback(broker.close)
+                broker.use_token(token)
+            player = Player(broker, self._driver, names, access)
+            for step in case.steps:
+                self._talk.note("=", str(step))
+                player.play(step)
+            player.close()
+
+    def _shared_broker(self, arguments: tuple[str, ...]) -> Broker:
         if arguments not in self._brokers:
             self._brokers[arguments] = Broker(self._program, self._api, list(arguments))
         return self._brokers[arguments]

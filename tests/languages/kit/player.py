@@ -5,6 +5,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from kit.access import Access
 from kit.broker import Broker, Refused
 from kit.driver import Driver, Json
 from kit.problem import LIMIT, BadCase, Problem
@@ -12,7 +13,7 @@ from kit.relay import Relay
 from kit.values import Names
 
 _OF_WORKERS = {"work", "drain", "stop"}
-_KIT_FIELDS = {"ok", "fails", "later", "repeat", "as"}
+_KIT_FIELDS = {"ok", "fails", "later", "repeat", "as", "despite"}
 _MADE_UP = {"types": [{"type": "work"}], "concurrency": 4, "drain_grace": 5}
 """Of workers."""
 _EVENT_NAMES = ("event", "of", "worker", "run", "task_id")
@@ -36,13 +37,19 @@ def _with_tasks(request: Json) -> Json:
     return filled
 
 
+def names_of_case(number: int) -> Names:
+    """Those that a case has before its first step."""
+    return Names({"queue": f"case{number}", "name": f"name{number}", "long_text": _LONG_TEXT})
+
+
 class Player:
     """The parts of one case: names, networks, clients and workers. close() ends them."""
 
-    def __init__(self, broker: Broker, driver: Driver, number: int) -> None:
+    def __init__(self, broker: Broker, driver: Driver, names: Names, access: Access | None) -> None:
         self._broker = broker
         self._driver = driver
-        self._names = Names({"queue": f"case{number}", "name": f"name{number}", "long_text": _LONG_TEXT})
+        self._names = names
+        self._access = access
         self._relays: dict[str, Relay] = {}
         self._clients: set[str] = set()
         self._workers: set[str] = set()
@@ -57,6 +64,8 @@ class Player:
             "task": self._task,
             "network": self._network,
             "handlers": self._handlers,
+            "access": self._change_access,
+            "token_file": self._write_token_file,
         }
 
     def play(self, step: Json) -> None:
@@ -113,6 +122,9 @@ class Player:
             request = {**_MADE_UP, "name": name, "queues": ["$queue"], **request}
         request = self._names.fill(_with_tasks(request))
         self._begin(request)
+        if "despite" in step:
+            self._ask_despite(step, request)
+            return
         numbers = [self._driver.send(request) for _ in range(step.get("repeat", 1))]
         if "as" in step:
             self._names.save(step["as"], numbers[0])
@@ -120,6 +132,17 @@ class Player:
             self._later[step["later"]] = (numbers, what)
         else:
             self._compare_answers(step, numbers, what)
+        if what == "open" and "fails" in step:
+            self._clients.discard(request["client"])  # there is none to close
+
+    def _ask_despite(self, step: Json, request: Json) -> None:
+        """Asks again as long as the answer is an error that the case expects to pass."""
+        deadline = time.monotonic() + LIMIT
+        said = self._driver.ask(request)
+        while said.get("error", {}).get("code") == step["despite"] and time.monotonic() < deadline:
+            time.sleep(_PAUSE)
+            said = self._driver.ask(request)
+        self._compare(step, said.get("ok"), said.get("error"), request["do"])
 
     def _begin(self, request: Json) -> None:
         """Says where the broker is; opens a client that the case did not open itself."""
@@ -253,6 +276,20 @@ class Player:
             except Refused as refused:
                 raise Problem(f"{what}: {refused}") from None
             self._check(what, step["is"], task)
+
+    # --- access ---
+
+    def _files(self) -> Access:
+        if self._access is None:
+            raise BadCase("only a case with `access` has an access file and a token file")
+        return self._access
+
+    def _change_access(self, step: Json) -> None:
+        self._broker.use_token(self._files().write(step["access"]))
+        self._call({"call": "AccessService.GetCaller", "until": {"access_controlled": True}})
+
+    def _write_token_file(self, step: Json) -> None:
+        self._files().write_token_file(step["token_file"])
 
     # --- the network ---
 
