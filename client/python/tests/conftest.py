@@ -20,3 +20,9 @@ def refusing_endpoint() -> Iterator[str]:
 def _no_default_endpoint(refusing_endpoint: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """A client without an endpoint must not find a broker of somebody else on the default port."""
     monkeypatch.setenv("PENSTOCK_ENDPOINT", refusing_endpoint)
+
+
+@pytest.fixture(autouse=True)
+def _no_token_of_the_user(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("PENSTOCK_TOKEN", raising=False)
+    monkeypatch.delenv("PENSTOCK_TOKEN_FILE", raising=False)

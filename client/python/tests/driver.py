@@ -25,6 +25,7 @@ from penstock import Context, NewTask, errors
 
 ASYNC = "async" in sys.argv[1:]
 Json = dict[str, Any]
+_TOKENS = ("token", "token_file")
 
 _output = threading.Lock()
 _loop = asyncio.new_event_loop()
@@ -295,7 +296,7 @@ _workers: dict[str, penstock.Worker] = {}
 
 
 def work(request: Json) -> Json:
-    names = ("endpoint", "queues", "concurrency", "lease", "drain_grace", "labels", "name", "prefetch")
+    names = ("endpoint", "queues", "concurrency", "lease", "drain_grace", "labels", "name", "prefetch", *_TOKENS)
     name = request["worker"]
     worker = penstock.Worker(**{option: request[option] for option in names if option in request})
     for each in request["types"]:
@@ -343,7 +344,7 @@ def now(value: Any) -> Any:
 
 def open_client(request: Json) -> Json:
     made = penstock.AsyncClient if ASYNC else penstock.Client
-    options = {name: request[name] for name in ("endpoint", "timeout", "fail_fast") if name in request}
+    options = {name: request[name] for name in ("endpoint", "timeout", "fail_fast", *_TOKENS) if name in request}
     _clients[request["client"]] = made(**options)
     return {}
 

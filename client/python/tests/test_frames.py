@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from penstock._frames import Frame, Frames, Part
-from penstock.errors import DeadlineExceeded, InvalidArgument, Unavailable
+from penstock.errors import DeadlineExceeded, InvalidArgument, Unauthenticated, Unavailable
 
 
 class Caller:
@@ -77,6 +77,13 @@ def test_of_a_refused_message_each_call_is_sent_alone() -> None:
     assert (str(error), error.field) == ("priority: must be 0 to 9", "priority")
     assert callers[2].answers == [("c",)]
     assert frames.bytes == 0
+
+
+def test_a_message_with_a_bad_token_is_not_sent_again() -> None:
+    frames, frame, callers = together("a", "b")
+    tell(frames.refused(frame, Unauthenticated("the token is unknown")))
+    assert [caller.answers[0].code for caller in callers] == ["UNAUTHENTICATED"] * 2
+    assert frames.next() is None
 
 
 def test_a_message_whose_fate_nobody_knows_is_not_sent_under_another_id() -> None:

@@ -19,6 +19,7 @@ from penstock._options import EnqueueOptions
 from penstock._proto import task_service_pb2 as pb
 from penstock._task_id import AsyncTaskId, make_id
 from penstock._times import Seconds
+from penstock._token import FilePath, Token
 from penstock._waits import result_of
 from penstock.errors import DeadlineExceeded
 
@@ -31,11 +32,13 @@ class AsyncClient:
         endpoint: str | None = None,
         *,
         tls: Tls | None = None,
+        token: str | None = None,
+        token_file: FilePath | None = None,
         timeout: Seconds = 30.0,
         fail_fast: bool = False,
         in_flight_bytes: int = 16 << 20,
     ) -> None:
-        self._set(Core(endpoint, tls, timeout, fail_fast, in_flight_bytes))
+        self._set(Core(endpoint, tls, Token(token, token_file), timeout, fail_fast, in_flight_bytes))
 
     def _set(self, core: Core) -> None:
         self._core = core
@@ -103,6 +106,10 @@ class AsyncClient:
     async def get(self, task: str, *, include_payload: bool = False) -> models.TaskInfo:
         """The task as it is."""
         return await self._do(operations.get(task, include_payload))
+
+    async def result_link(self, task: str, *, lifetime: Seconds | None = None) -> models.ResultLink:
+        """A link at which anybody may read the task's result without a token, by default for 24 h."""
+        return await self._do(operations.result_link(task, lifetime))
 
     async def log(self, task: str, *, after: int = 0) -> models.TaskLog:
         """What its handlers logged, after a position that an earlier call gave."""

@@ -62,7 +62,8 @@ class Calls:
             try:
                 generation = connection.generation
                 made = connection.method("unary_unary", method.path)
-                response = made(request, timeout=max(deadline - time.monotonic(), 0.001))
+                timeout = max(deadline - time.monotonic(), 0.001)
+                response = made(request, timeout=timeout, metadata=connection.token.metadata())
             except grpc.RpcError as failure:
                 error = error_of(failure, connection.endpoint)
                 del failure
@@ -210,7 +211,8 @@ class Call:
         try:
             self._generation = connection.generation
             method = connection.method("unary_unary", self._method.path)
-            future = method.future(self._request, timeout=max(self._deadline - time.monotonic(), 0.001))
+            timeout = max(self._deadline - time.monotonic(), 0.001)
+            future = method.future(self._request, timeout=timeout, metadata=connection.token.metadata())
         except (ValueError, Cancelled):  # the channel was closed in this moment
             connection.end()
             return connection.run(self.send)

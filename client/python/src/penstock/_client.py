@@ -21,6 +21,7 @@ from penstock._streams import Stream
 from penstock._submitted import Submitted
 from penstock._task_id import TaskId, make_id
 from penstock._times import Seconds
+from penstock._token import FilePath, Token
 from penstock._waits import result_of
 from penstock.errors import DeadlineExceeded
 
@@ -29,6 +30,9 @@ class Client:
     """Enqueues tasks and looks after them. One client serves all threads of a process, and its children after a fork.
 
     It connects when it is used first. Without `endpoint` it takes PENSTOCK_ENDPOINT, or else 127.0.0.1:7420.
+
+    `token`, `token_file`: what it shows a broker that has an access file; by default PENSTOCK_TOKEN_FILE, or else
+    PENSTOCK_TOKEN. A file may be replaced while the client runs.
 
     `timeout`: how long a call may take. While the broker is away, calls wait for it; with `fail_fast` they raise
     `errors.Unavailable` at once. `in_flight_bytes`: `submit` blocks while so much is on its way.
@@ -39,11 +43,13 @@ class Client:
         endpoint: str | None = None,
         *,
         tls: Tls | None = None,
+        token: str | None = None,
+        token_file: FilePath | None = None,
         timeout: Seconds = 30.0,
         fail_fast: bool = False,
         in_flight_bytes: int = 16 << 20,
     ) -> None:
-        self._core = Core(endpoint, tls, timeout, fail_fast, in_flight_bytes)
+        self._core = Core(endpoint, tls, Token(token, token_file), timeout, fail_fast, in_flight_bytes)
         self._async: AsyncClient | None = None
         self.queues = Queues(self._do)
         self.schedules = Schedules(self._do)
@@ -131,6 +137,10 @@ class Client:
     def get(self, task: str, *, include_payload: bool = False) -> models.TaskInfo:
         """The task as it is."""
         return self._do(operations.get(task, include_payload))
+
+    def result_link(self, task: str, *, lifetime: Seconds | None = None) -> models.ResultLink:
+        """A link at which anybody may read the task's result without a token, by default for 24 h."""
+        return self._do(operations.result_link(task, lifetime))
 
     def log(self, task: str, *, after: int = 0) -> models.TaskLog:
         """What its handlers logged, after a position that an earlier call gave."""

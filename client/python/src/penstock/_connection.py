@@ -13,6 +13,7 @@ from typing import Any
 import grpc
 
 from penstock import _fork
+from penstock._token import Token
 from penstock.errors import Cancelled, InvalidArgument
 
 DEFAULT_ENDPOINT = "127.0.0.1:7420"
@@ -68,10 +69,11 @@ def _is_this_machine(endpoint: str) -> bool:
 class Connection:
     """One channel. Any thread may use it."""
 
-    def __init__(self, endpoint: str | None, tls: Tls | None) -> None:
+    def __init__(self, endpoint: str | None, tls: Tls | None, token: Token) -> None:
         """Without an endpoint it follows PENSTOCK_ENDPOINT, which may change: each test may have a broker of its own."""
         self._follows = endpoint is None
         self.endpoint = _check_endpoint(endpoint or default_endpoint())
+        self.token = token
         self._tls = tls
         self._credentials = tls.credentials() if tls else None
         self._reset()

@@ -15,6 +15,7 @@ from penstock._enqueue import Enqueuer
 from penstock._frames import Part
 from penstock._options import EnqueueOptions, varint, write_task
 from penstock._times import Seconds, to_seconds
+from penstock._token import Token
 from penstock._waits import Waits
 from penstock.errors import InvalidArgument
 
@@ -33,7 +34,13 @@ class NewTask:
 
 class Core:
     def __init__(
-        self, endpoint: str | None, tls: Tls | None, timeout: Seconds, fail_fast: bool, in_flight_bytes: int
+        self,
+        endpoint: str | None,
+        tls: Tls | None,
+        token: Token,
+        timeout: Seconds,
+        fail_fast: bool,
+        in_flight_bytes: int,
     ) -> None:
         self._endpoint = endpoint
         self.timeout = to_seconds(timeout, "timeout")
@@ -41,6 +48,7 @@ class Core:
             raise InvalidArgument(f"timeout: must be from 1 ms to 24 h, is {timeout}", field="timeout")
         self.fail_fast = fail_fast
         self._tls = tls
+        self._token = token
         self.connection = self.connect()
         self.calls = Calls(self.connection, fail_fast=fail_fast)
         self.enqueuer = Enqueuer(self.calls, in_flight_bytes)
@@ -48,7 +56,7 @@ class Core:
         _cores.add(self)
 
     def connect(self) -> Connection:
-        return Connection(self._endpoint, self._tls)
+        return Connection(self._endpoint, self._tls, self._token)
 
     def deadline(self, timeout: Seconds | None) -> float:
         return time.monotonic() + (self.timeout if timeout is None else to_seconds(timeout, "timeout"))

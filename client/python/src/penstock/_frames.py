@@ -13,7 +13,7 @@ import copy
 from collections.abc import Callable
 from typing import Any
 
-from penstock.errors import DeadlineExceeded, Error
+from penstock.errors import Error
 
 # A message is full at this size; a larger call travels alone.
 _BYTES = 1 << 20
@@ -22,6 +22,8 @@ _TASKS = 1_000
 _LARGE = 64 << 10
 # So many messages are under way at most.
 _UNDER_WAY = 3
+# Errors that no single call of a message is to blame for.
+_OF_ALL = ("CANCELLED", "DEADLINE_EXCEEDED", "UNAUTHENTICATED", "UNAVAILABLE")
 
 
 class Part:
@@ -116,7 +118,7 @@ class Frames:
             error.field = "payload" if frame.count == 1 else "tasks"
         if frame.count == 1:
             _of_one_task(error)
-        if len(frame.parts) == 1 or isinstance(error, DeadlineExceeded) or error.code in ("CANCELLED", "UNAVAILABLE"):
+        if len(frame.parts) == 1 or error.code in _OF_ALL:
             self.bytes -= frame.size
             # One for each: whoever raises it adds his own trace.
             return [(part.done, copy.copy(error)) for part in frame.parts]

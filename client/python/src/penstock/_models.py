@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from typing import Any, Generic, Literal, TypeVar
 
 from penstock import _payload
+from penstock.errors import PermissionDenied
 
 TaskState = Literal["scheduled", "blocked", "available", "running", "retryable", "completed", "cancelled", "dead"]
 DeadReason = Literal["attempts_used_up", "rejected", "expired", "dropped", "timed_out"]
@@ -94,6 +95,8 @@ class TaskInfo:
     stuck: bool
     revision: int
     input_kept: bool
+    withheld: bool
+    """Payload, headers, checkpoint and result are left out, for the client lacks the right read-payloads."""
 
     @property
     def finished(self) -> bool:
@@ -105,8 +108,18 @@ class TaskInfo:
         return next((attempt.error for attempt in reversed(self.attempts) if attempt.error is not None), None)
 
     def value(self, type: Any = Any) -> Any:
-        """The result as the handler returned it, or as a type says."""
+        """The result as the handler returned it, or as a type says. Raises `errors.PermissionDenied` if it is withheld."""
+        if self.withheld:
+            raise PermissionDenied(f"the result of task {self.id} needs the right read-payloads for its queue")
         return _payload.decode(self.result, self.result_content_type, type, "result")
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class ResultLink:
+    """Where anybody may read a result, and until when."""
+
+    url: str
+    expire_time: datetime
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -14,7 +14,7 @@ from penstock._options import EnqueueOptions, fill_spec
 from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
 from penstock._streams import Stream
-from penstock._times import to_datetime
+from penstock._times import Seconds, to_datetime
 
 T = TypeVar("T")
 
@@ -70,6 +70,7 @@ def fill_filter(message: Any, queue: str, filter: Mapping[str, Any]) -> None:
 
 _GET = Method("TaskService/GetTask", pb.GetTaskResponse)
 _LIST = Method("TaskService/ListTasks", pb.ListTasksResponse)
+_LINK = Method("TaskService/CreateResultLink", pb.CreateResultLinkResponse)
 _LOG = Method("TaskService/ListTaskLogLines", pb.ListTaskLogLinesResponse)
 _EXPLAIN = Method("TaskService/ExplainTask", pb.ExplainTaskResponse)
 _CANCEL = Method("TaskService/CancelTask", pb.CancelTaskResponse)
@@ -97,6 +98,13 @@ def list_page(
             [read(models.TaskInfo, task) for task in response.tasks], response.next_page_token
         ),
     )
+
+
+def result_link(task: str, lifetime: Seconds | None) -> Operation[models.ResultLink]:
+    request = pb.CreateResultLinkRequest(task_id=task)
+    if lifetime is not None:
+        assign(request, "lifetime", lifetime)
+    return Operation(_LINK, request, lambda response: read(models.ResultLink, response))
 
 
 def log(task: str, after: int) -> Operation[models.TaskLog]:

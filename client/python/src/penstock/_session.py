@@ -126,7 +126,10 @@ class Session:
         with self.lock:
             requests = self._requests = _Requests(self, self._hello())
         try:
-            call = self._connection.method("stream_stream", "WorkerService/Work")(requests)
+            # The file is read anew, for a token that the broker has withdrawn would end the worker.
+            call = self._connection.method("stream_stream", "WorkerService/Work")(
+                requests, metadata=self._connection.token.metadata(fresh=True)
+            )
             with self.lock:
                 self._call = call
                 if self._closing:

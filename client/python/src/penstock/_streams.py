@@ -77,7 +77,8 @@ class Stream(Generic[T]):
     def _open(self) -> Any:
         with self._lock:
             if self._call is None:
-                self._call = self._connection.method("unary_stream", self._path)(self._request)
+                method = self._connection.method("unary_stream", self._path)
+                self._call = method(self._request, metadata=self._connection.token.metadata())
             return self._call
 
     def close(self) -> None:

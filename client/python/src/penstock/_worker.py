@@ -23,6 +23,7 @@ from penstock._processes import Processes, reference
 from penstock._registry import Handlers
 from penstock._session import Session, SessionOptions
 from penstock._times import Seconds, to_seconds
+from penstock._token import FilePath, Token
 from penstock._worker_core import CoreOptions, WorkerCore
 from penstock.errors import Error, InvalidArgument
 
@@ -38,7 +39,8 @@ class Worker(Handlers):
     the worker has, for tasks that ask for it. `lease`: how long the broker waits for a worker that is silent on an open
     connection; code that keeps Python's interpreter to itself for longer than two thirds of it loses its task, unless it
     runs in a process. `drain_grace`: how long running handlers may take to end when the worker stops.
-    `client`: what enqueues the worker's own tasks; by default one with its `endpoint` and `tls`.
+    `token`, `token_file`: as of a `Client`. `client`: what enqueues the worker's own tasks; by default one with its
+    `endpoint`, `tls` and token.
     """
 
     def __init__(
@@ -49,6 +51,8 @@ class Worker(Handlers):
         prefetch: int | None = None,
         endpoint: str | None = None,
         tls: Tls | None = None,
+        token: str | None = None,
+        token_file: FilePath | None = None,
         name: str = "",
         labels: Mapping[str, str] | None = None,
         lease: Seconds = 300.0,
@@ -58,8 +62,10 @@ class Worker(Handlers):
         if isinstance(queues, str):
             raise InvalidArgument(f"queues: must be a list of names: [{queues!r}]", field="queues")
         self.queues = list(queues)
-        if client is None and (endpoint or tls):
-            client = Client(endpoint, tls=tls)
+        # Without these options the environment counts, as it is when the worker starts.
+        self._token = None if token is None and token_file is None else Token(token, token_file)
+        if client is None and (endpoint or tls or self._token):
+            client = Client(endpoint, tls=tls, token=token, token_file=token_file)
         super().__init__(self.queues[0] if len(self.queues) == 1 else None, client=client)
         self._session: Session | None = None
         for each in include:
@@ -135,7 +141,7 @@ class Worker(Handlers):
             self._take_over(included, {self})
         core_options, session_options = self._options()
         processes = {each.type: each for each in self._handlers.values() if each.where == "process"}
-        connection = Connection(self._endpoint or default_endpoint(), self._tls)
+        connection = Connection(self._endpoint or default_endpoint(), self._tls, self._token or Token())
         core = WorkerCore(core_options)
         session = Session(connection, session_options, core)
         # Its span is around all else.

@@ -107,13 +107,13 @@ class DeadlineExceeded(Error, TimeoutError):
 
 
 class PermissionDenied(Error):
-    """The broker does not let this client do that."""
+    """The client lacks a right, which the message names."""
 
     code = "PERMISSION_DENIED"
 
 
 class Unauthenticated(Error):
-    """The broker wants a client certificate that it knows."""
+    """The broker wants a token or certificate that it knows: there is none, or it is unknown or has ended."""
 
     code = "UNAUTHENTICATED"
 

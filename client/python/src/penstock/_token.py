@@ -1,0 +1,81 @@
+"""The token that a client or worker shows the broker."""
+
+from __future__ import annotations
+
+import codecs
+import contextlib
+import os
+import re
+import string
+import time
+
+from penstock.errors import InvalidArgument
+
+FilePath = str | os.PathLike[str]
+Metadata = tuple[tuple[str, str], ...]
+
+_TOKEN = re.compile(r"[!-~]{1,1024}")
+_RULE = "1 to 1,024 visible ASCII characters"
+# As the broker's own command makes them.
+_USUAL = re.compile(r"\s*pst_[\w-]{43}\s*")
+# A longer file is something else, and is not read to its end.
+_FILE_BYTES = 16 << 10
+# How long a reading of the file counts, in seconds.
+_FRESH = 1.0
+
+
+class Token:
+    """From the options, else from PENSTOCK_TOKEN_FILE, else from PENSTOCK_TOKEN; or none at all.
+
+    Any thread may use it. It has no lock, which a fork could leave locked: at worst two threads read the file.
+    """
+
+    __slots__ = ("_file", "_metadata", "_read_at")
+
+    def __init__(self, token: str | None = None, file: FilePath | None = None) -> None:
+        if token is not None and file is not None:
+            raise InvalidArgument("token: give token or token_file, not both", field="token")
+        token_field, file_field = "token", "token_file"
+        if token is None and file is None:
+            token_field, file_field = "PENSTOCK_TOKEN", "PENSTOCK_TOKEN_FILE"
+            token, file = os.environ.get(token_field) or None, os.environ.get(file_field) or None
+        self._file: str | None = None
+        self._metadata: Metadata | None = None
+        self._read_at = time.monotonic()
+        if file is not None:
+            self._metadata = _read(os.fspath(file), file_field)
+            self._file = os.path.abspath(file)  # the process may change its folder
+        elif token is not None:
+            self._metadata = _metadata_of(token) if isinstance(token, str) else None
+            if self._metadata is None:
+                raise InvalidArgument(f"{token_field}: must be a str of {_RULE}", field=token_field)
+
+    def metadata(self, *, fresh: bool = False) -> Metadata | None:
+        """For a new call. The file is read again if the last reading is old, or with `fresh`."""
+        if self._file is not None and (fresh or time.monotonic() - self._read_at > _FRESH):
+            self._read_at = time.monotonic()
+            # Somebody may be replacing the file just now, and the last token is better than none.
+            with contextlib.suppress(InvalidArgument):
+                self._metadata = _read(self._file, "token_file")
+        return self._metadata
+
+
+def _metadata_of(text: str) -> Metadata | None:
+    """None: it is no token."""
+    token = text.removeprefix("\ufeff").strip(string.whitespace)
+    return (("authorization", f"Bearer {token}"),) if _TOKEN.fullmatch(token) else None
+
+
+def _read(path: str, field: str) -> Metadata:
+    try:
+        with open(path, "rb") as file:
+            data = file.read(_FILE_BYTES + 1)
+    except OSError as error:
+        mixed_up = _USUAL.fullmatch(path)
+        problem = "must name a file, and is a token" if mixed_up else f"cannot read {path}: {error.strerror}"
+        raise InvalidArgument(f"{field}: {problem}", field=field) from None
+    wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    metadata = _metadata_of(data.decode("utf-16" if wide else "utf-8", errors="replace"))
+    if metadata is None or len(data) > _FILE_BYTES:
+        raise InvalidArgument(f"{field}: {path} must hold a token of {_RULE}, and nothing else", field=field)
+    return metadata
