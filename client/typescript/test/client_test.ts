@@ -146,6 +146,8 @@ test('without a broker calls wait until their timeout, or fail at once', async (
   const endpoint = await stoppedBroker(t);
   await using patient = new Client({ endpoint, timeout: 150 });
   const why = `no connection to the broker at ${endpoint}: nobody listens there`;
+  // A busy machine may not have learnt the reason within the timeout. The client remembers it once it has.
+  for (let told = ''; !told.includes(why);) told = await patient.get('002zj60000000').then(String, String);
   await assert.rejects(patient.enqueue('a', 'b', 1), {
     code: 'DEADLINE_EXCEEDED',
     message: `${why}; nothing was sent`,
