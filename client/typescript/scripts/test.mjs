@@ -43,6 +43,6 @@ await build({
 const files = tests.map((file) => join(out, file.replace(/ts$/, 'js')));
 const { status } = spawnSync(process.execPath, ['--enable-source-maps', '--test', '--test-concurrency=2', ...files], {
   stdio: 'inherit',
-  env: { ...process.env, PENSTOCK_BROKER_PROGRAM: broker },
+  env: { ...process.env, PENSTOCK_BROKER_PROGRAM: broker, PENSTOCK_TOKEN: '', PENSTOCK_TOKEN_FILE: '' },
 });
 process.exit(status ?? 1);

@@ -5,6 +5,7 @@ import { Feeds } from './feed';
 import {
   encodeTaskSpec,
   taskServiceCancelTask,
+  taskServiceCreateResultLink,
   taskServiceDeleteTask,
   taskServiceExplainTask,
   taskServiceGetTask,
@@ -25,6 +26,7 @@ import { Calls } from './rpc/calls';
 import { Channel, type ChannelOptions } from './rpc/channel';
 import { toEndpoint, type TlsOptions } from './rpc/endpoint';
 import { onAbort } from './rpc/stops';
+import { findToken, Token, type TokenOptions } from './rpc/token';
 import { toMillis, type Span } from './span';
 import { addOptions, protoName, toSpec, toTask } from './task_spec';
 import type {
@@ -34,6 +36,7 @@ import type {
   Explanation,
   NewTask,
   PayloadOf,
+  ResultLink,
   ResultOf,
   SubscriptionUpdate,
   Task,
@@ -47,7 +50,7 @@ import { traceSend } from './tracing';
 import { Waits } from './waits';
 import { randomUUID } from 'node:crypto';
 
-export interface ClientOptions {
+export interface ClientOptions extends TokenOptions {
   /** The broker's host:port. Default: `PENSTOCK_ENDPOINT`, or else 127.0.0.1:7420. */
   endpoint?: string;
   /** For a broker with TLS; `{}` checks its certificate with the authorities that Node knows. */
@@ -105,13 +108,15 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   private readonly feeds: Feeds;
 
   constructor(options: ClientOptions = {}) {
-    checkOptions(options, ['endpoint', 'tls', 'timeout', 'failFast', 'codecs', 'inFlightBytes']);
+    checkOptions(options, ['endpoint', 'tls', 'token', 'tokenFile', 'timeout', 'failFast', 'codecs', 'inFlightBytes']);
     this.timeout = toMillis(options.timeout ?? 30_000, 'timeout');
     this.codecs = options.codecs;
     const failFast = options.failFast ?? false;
+    const source = findToken(options);
     const connection: ChannelOptions = {
       endpoint: toEndpoint(options.endpoint),
       tls: options.tls,
+      token: source && new Token(source),
       reconnect: { min: 50, max: 5000 },
     };
     const channel = new Channel(connection);
@@ -207,6 +212,13 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     const request = { taskId, includePayload: options.includePayload ?? false };
     const { task } = await this.calls.ask(taskServiceGetTask, request, this.settings(options));
     return toTask(task!, this.codecs);
+  }
+
+  /** A link at which anybody may read the task's result without a token. Default lifetime: 24 h. */
+  async resultLink(taskId: string, options: CallSettings & { lifetime?: Span } = {}): Promise<ResultLink> {
+    const request = { taskId, lifetime: options.lifetime };
+    const { url, expireTime } = await this.calls.ask(taskServiceCreateResultLink, request, this.settings(options));
+    return { url, expireTime: expireTime! };
   }
 
   /** The task as it is, and after every change, until it is finished. */

@@ -3,7 +3,7 @@
 // Calls that were made while a frame was under way go together in the next one. A frame keeps its number until it is
 // answered: after a cut it is sent again, and the broker, which remembers numbers for 10 minutes, answers with the same
 // tasks. A frame is stored as a whole or not at all; when one of several calls is refused, each is sent again alone.
-import { invalidField, PenstockError } from './errors';
+import { invalidField, PenstockError, type ErrorCode } from './errors';
 import type { EnqueueResult, EnqueueStreamResponse } from './gen/messages';
 import { messageWriter, sealMessage } from './rpc/channel';
 import { backoff, RetryBudget, type Bounds } from './rpc/pause';
@@ -47,6 +47,8 @@ export interface Frame {
   /** The broker's last answer, if that was to come again, and how often it was in a row. */
   refusal: PenstockError | undefined;
   refusals: number;
+  /** It was sent, and no answer said what became of it. */
+  inDoubt: boolean;
 }
 
 export interface FrameOptions {
@@ -71,6 +73,11 @@ export class EnqueueFrames {
 
   get idle(): boolean {
     return this.filling === undefined && this.waiting.length === 0 && this.inFlight.size === 0;
+  }
+
+  /** Whether frames were sent on this stream that are not answered yet. */
+  get underWay(): boolean {
+    return this.inFlight.size > 0;
   }
 
   /** Adds a call, whose tasks `encode` writes one by one. What that throws, this throws, and nothing was added. */
@@ -139,6 +146,9 @@ export class EnqueueFrames {
       return;
     }
     const error = statusError(response.errorCode, response.errorMessage, response.errorDetails);
+    // The right may have been taken away after the frame was stored. Under new numbers its calls would be stored twice.
+    if (error.code === 'PERMISSION_DENIED' && frame.inDoubt) return this.deny(frame, error);
+    if (error.code === 'UNAVAILABLE') frame.inDoubt = true;
     const busy = error.code === 'RESOURCE_EXHAUSTED' && response.retryDelay !== undefined;
     if (error.code !== 'UNAVAILABLE' && !busy) return this.refuseOrSplit(frame, error);
     // The broker has nothing to remember of one that it was too busy for.
@@ -151,6 +161,11 @@ export class EnqueueFrames {
 
   /** The stream ended: what was under way is sent again on the next one. */
   onCut(error: PenstockError, now: number): void {
+    if (error.code === 'UNAUTHENTICATED' || error.code === 'PERMISSION_DENIED') {
+      // The next stream would be refused in the same way.
+      for (const frame of this.takeAll()) this.deny(frame, error);
+      return;
+    }
     const frames = [...this.inFlight.values()];
     this.inFlight.clear();
     // "Received message larger than max (5242932 vs. 4194304)"
@@ -163,6 +178,7 @@ export class EnqueueFrames {
     for (const frame of tooLong) {
       this.refuseOrSplit(frame, tooLarge(frame.tasks, frame.writer.pos, this.messageMax));
     }
+    for (const frame of others) frame.inDoubt = true;
     this.putBack(others);
     if (this.options.failFast && tooLong.length === 0) this.failAll(unknown('UNAVAILABLE', error.message));
     else this.onTime(now, error);
@@ -199,11 +215,21 @@ export class EnqueueFrames {
   }
 
   failAll(error: PenstockError): void {
+    for (const frame of this.takeAll()) for (const call of frame.calls) this.settle(call, error);
+  }
+
+  private takeAll(): Frame[] {
     const frames = [...this.inFlight.values(), ...this.waiting, ...(this.filling ? [this.filling] : [])];
     this.inFlight.clear();
     this.waiting = [];
     this.filling = undefined;
-    for (const frame of frames) for (const call of frame.calls) this.settle(call, error);
+    return frames;
+  }
+
+  /** Fails the calls of a frame that this client may not send. */
+  private deny(frame: Frame, error: PenstockError): void {
+    const told = frame.inDoubt ? unknown(error.code, error.message) : error;
+    for (const call of frame.calls) this.settle(call, told);
   }
 
   private settle(
@@ -232,6 +258,7 @@ export class EnqueueFrames {
       firstSent: Infinity,
       refusal: undefined,
       refusals: 0,
+      inDoubt: false,
     };
   }
 
@@ -285,7 +312,7 @@ export class EnqueueFrames {
   }
 }
 
-function unknown(code: 'DEADLINE_EXCEEDED' | 'UNAVAILABLE', why: string): PenstockError {
+function unknown(code: ErrorCode, why: string): PenstockError {
   return new PenstockError(code, `${why}; the outcome is unknown`);
 }
 

@@ -14,6 +14,8 @@ const keepTime = 100;
 export class EnqueueStream {
   private readonly frames: EnqueueFrames;
   private stream: Stream | undefined;
+  /** That the stream was opened with; private to the language, so that `console.log` does not find it. */
+  #token: string | undefined;
   private connecting = false;
   private flushing = false;
   private keeper: NodeJS.Timeout | undefined;
@@ -67,11 +69,20 @@ export class EnqueueStream {
     this.flushing = false;
     if (this.stream === undefined) return this.connect();
     const now = elapsed();
+    if (this.channel.options.token?.current(now) !== this.#token) return this.renew(this.stream);
     while (!this.stream.full) {
       const message = this.frames.next(now);
       if (message === undefined) return;
       this.stream.send(message);
     }
+  }
+
+  /** A stream keeps the rights of its token. So a new token needs a new stream, once the old one has answered all. */
+  private renew(stream: Stream): void {
+    if (this.frames.underWay) return;
+    this.stream = undefined;
+    stream.cancel();
+    this.connect();
   }
 
   private connect(): void {
@@ -94,6 +105,7 @@ export class EnqueueStream {
   }
 
   private open(): void {
+    this.#token = this.channel.options.token?.fresh();
     const stream = this.channel.open(taskServiceEnqueueStream.path, {
       message: (bytes) => {
         this.frames.onAnswer(decodeEnqueueStreamResponse(new Reader(bytes), bytes.length), elapsed());
@@ -101,7 +113,8 @@ export class EnqueueStream {
         if (this.stream !== undefined) this.flush();
       },
       end: (error) => {
-        if (this.stream === stream) this.stream = undefined;
+        if (this.stream !== stream) return;
+        this.stream = undefined;
         if (this.closed) return;
         this.frames.onCut(error ?? gone(), elapsed());
         this.settled();

@@ -5,6 +5,7 @@ export { PenstockError, type ErrorCode, type ErrorDetails } from './errors';
 export { Pages, type Page, type PageOptions } from './pages';
 export { Raw, type Codec, type Codecs } from './payload';
 export type { TlsOptions } from './rpc/endpoint';
+export type { TokenOptions } from './rpc/token';
 export type { Moment, Span } from './span';
 export type * from './task_types';
 export type { BatchHandler, BatchOptions, Handler, HandlerOptions, Middleware } from './worker/handlers';

@@ -1,5 +1,5 @@
 // Between the tasks of users and those of the API.
-import { invalidField, shown } from './errors';
+import { invalidField, PenstockError, shown } from './errors';
 import { decodeTaskSpec, type Task as TaskMessage, type TaskSpecInit, type UniqueKeyInit } from './gen/messages';
 import { decodeValue, encodeValue, type Codecs } from './payload';
 import type { Task, TaskOptions, UniqueKey } from './task_types';
@@ -103,9 +103,9 @@ export function checkSpec(spec: TaskSpecInit, payloadMax: number): void {
 }
 
 export function toTask(message: TaskMessage, codecs: Codecs | undefined): Task {
-  const { taskId, spec = noSpec, result, ...rest } = message;
+  const { taskId, spec = noSpec, result, lastError, ...rest } = message;
   const { type } = spec;
-  return {
+  const task: Task = {
     ...rest,
     id: taskId,
     state: message.state!,
@@ -114,11 +114,20 @@ export function toTask(message: TaskMessage, codecs: Codecs | undefined): Task {
     payload: valueOf(spec.payload, spec.contentType, codecs?.[type]?.payload),
     result:
       message.state === 'completed' ? valueOf(result, message.resultContentType, codecs?.[type]?.result) : undefined,
-    error: message.attempts.findLast((attempt) => attempt.error !== undefined)?.error,
+    error: message.attempts.findLast((attempt) => attempt.error !== undefined)?.error ?? lastError,
     spec,
     resultBytes: result,
     createTime: message.createTime!,
   };
+  if (!task.withheld) return task;
+  // Undefined would look like a handler that returned nothing. It is not enumerable, so the task can be logged and copied.
+  return Object.defineProperty(task, 'result', {
+    enumerable: false,
+    get: () => {
+      const why = `the result of task ${taskId} needs the right read-payloads for its queue`;
+      throw new PenstockError('PERMISSION_DENIED', why);
+    },
+  });
 }
 
 /** For looking at: what cannot be decoded is shown as it is. */

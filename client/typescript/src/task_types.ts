@@ -208,7 +208,7 @@ export interface Task {
   type: string;
   /** What its handler gets, if it was asked for and is still kept. */
   payload: unknown;
-  /** What its handler returned, once it is completed. */
+  /** What its handler returned, once it is completed. Reading it throws `PERMISSION_DENIED` if it is `withheld`. */
   result: unknown;
   /** Why its last attempt failed, if it did. */
   error: TaskError | undefined;
@@ -244,6 +244,14 @@ export interface Task {
   /** Grows with every change of the task. */
   revision: number;
   inputKept: boolean;
+  /** Payload, headers, checkpoint and result are left out, for the client lacks the right read-payloads. */
+  withheld: boolean;
+}
+
+/** Where anybody may read a result, and until when. */
+export interface ResultLink {
+  url: string;
+  expireTime: Date;
 }
 
 /** Which tasks: those that everything that is set fits. */

@@ -66,6 +66,7 @@ export class TestBroker {
     const channel = new Channel({
       endpoint: toEndpoint(variables.get('PENSTOCK_DEV_ENDPOINT')),
       tls: undefined,
+      token: undefined,
       reconnect: { min: 10, max: 1000 },
     });
     return new TestBroker(variables.get('PENSTOCK_ENDPOINT')!, child, channel, new Calls(channel, false));

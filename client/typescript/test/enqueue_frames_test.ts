@@ -103,6 +103,39 @@ test('a frame that the broker may have forgotten is not sent again', () => {
   assert.equal(stream.frames.bytes, 0);
 });
 
+test('a stream that is not let in fails all calls, and says which may be stored', () => {
+  const stream = new Stream();
+  stream.add('a');
+  stream.sent();
+  stream.frames.onCut(cut, 0);
+  stream.add('b');
+  stream.sent();
+  stream.add('c');
+  stream.frames.onCut(new PenstockError('UNAUTHENTICATED', 'who?'), 0);
+  assert.deepEqual(stream.settled, [
+    'a: UNAUTHENTICATED who?; the outcome is unknown',
+    'b: UNAUTHENTICATED who?',
+    'c: UNAUTHENTICATED who?',
+  ]);
+  assert.ok(stream.frames.idle);
+  assert.equal(stream.frames.bytes, 0);
+});
+
+test('a frame that may be stored is not divided when its right is gone', () => {
+  const stream = new Stream();
+  stream.add('a');
+  stream.add('b');
+  stream.sent();
+  stream.frames.onCut(cut, 0);
+  stream.sent();
+  stream.answer(1, { errorCode: 7, errorMessage: 'no' });
+  assert.deepEqual(stream.sent(), []);
+  assert.deepEqual(stream.settled, [
+    'a: PERMISSION_DENIED no; the outcome is unknown',
+    'b: PERMISSION_DENIED no; the outcome is unknown',
+  ]);
+});
+
 test('a refusal of a frame harms only the call that is to blame', () => {
   const stream = new Stream();
   for (const name of ['a', 'b', 'c']) stream.add(name);

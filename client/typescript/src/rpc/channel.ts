@@ -11,6 +11,7 @@ import { Writer } from '../wire';
 import { explainFailure, type Endpoint, type TlsOptions } from './endpoint';
 import { backoff, elapsed, type Bounds } from './pause';
 import { trailersError } from './status';
+import type { Token } from './token';
 
 const prefixBytes = 5;
 const connectTime = 10_000;
@@ -20,6 +21,7 @@ const receivedMax = 64 << 20;
 export interface ChannelOptions {
   endpoint: Endpoint;
   tls: TlsOptions | undefined;
+  token: Token | undefined;
   reconnect: Bounds;
 }
 
@@ -208,6 +210,8 @@ export class Channel {
       te: 'trailers',
       'user-agent': 'penstock-typescript',
     };
+    const token = this.options.token?.current();
+    if (token !== undefined) headers['authorization'] = `Bearer ${token}`;
     if (timeout !== undefined) headers['grpc-timeout'] = `${Math.min(Math.max(1, Math.ceil(timeout)), 99_999_999)}m`;
     return new Stream(this.session!.request(headers, { endStream: false }), events);
   }

@@ -3,6 +3,7 @@ import type { ErrorCode } from '../errors';
 import type { HelloInit } from '../gen/messages';
 import type { Bounds } from '../rpc/pause';
 import type { Endpoint, TlsOptions } from '../rpc/endpoint';
+import type { TokenSource } from '../rpc/token';
 import type { Codecs } from '../payload';
 import type { ClaimsMemory } from './claims';
 import type { CancelReason } from './outcomes';
@@ -27,6 +28,7 @@ export interface CoreOptions {
 export interface SessionOptions {
   endpoint: Endpoint;
   tls: TlsOptions | undefined;
+  token: TokenSource | undefined;
   hello: HelloInit;
   core: CoreOptions;
   drainGrace: number;

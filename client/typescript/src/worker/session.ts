@@ -10,6 +10,7 @@ import {
   type Welcome,
 } from '../gen/messages';
 import { Channel, messageWriter, sealMessage, type Stream } from '../rpc/channel';
+import { Token } from '../rpc/token';
 import { noBytes, Reader } from '../wire';
 import { Claims, now } from './claims';
 import { WorkerCore, type Cancel, type Delivery } from './core';
@@ -53,7 +54,8 @@ class Session {
   ) {
     this.claims = new Claims(options.claims);
     this.core = new WorkerCore(options.core, this.claims);
-    this.channel = new Channel({ endpoint: options.endpoint, tls: options.tls, reconnect: options.core.reconnect });
+    const { endpoint, tls, token, core } = options;
+    this.channel = new Channel({ endpoint, tls, token: token && new Token(token), reconnect: core.reconnect });
     this.channel.hold();
     void this.connect();
   }
@@ -102,6 +104,8 @@ class Session {
       return this.away(error as PenstockError);
     }
     this.welcomed = false;
+    // The file is read anew, for a token that the broker has withdrawn would end the worker.
+    this.channel.options.token?.fresh();
     const stream = this.channel.open(workerServiceWork.path, {
       message: (bytes) => {
         if (this.stream === stream) this.onResponse(bytes);
@@ -136,6 +140,9 @@ class Session {
       this.tell({ kind: 'notice', text: `the session is lost, and with it ${cancels.length} running tasks` });
     }
     if (!wasConnected && error !== undefined && forGood.has(error.code) && !this.stopping) {
+      // A token may be withdrawn while handlers run, and nobody will hear of their outcomes.
+      this.core.drain();
+      this.cancelAll(this.core.runningTasks());
       // Fields of the hello are options of the worker.
       const [message, field] = [error.message, error.field].map((text) => text?.replace(/^hello\./, ''));
       return this.end({ code: error.code, message: `the broker refuses this worker: ${message}`, field });

@@ -5,6 +5,7 @@ import { checkOptions, invalidField, PenstockError, shown } from '../errors';
 import { sessionCode } from '../gen/session_code';
 import type { Codecs } from '../payload';
 import { toEndpoint, type TlsOptions } from '../rpc/endpoint';
+import { findToken, type TokenOptions, type TokenSource } from '../rpc/token';
 import { toMillis, type Span } from '../span';
 import { checkName } from '../task_spec';
 import type { AnyTasks, PayloadOf, ResultOf, TaskMap } from '../task_types';
@@ -26,7 +27,7 @@ import { Runner } from './runner';
 /** Tasks that a worker holds at most, running and waiting, unless its concurrency is higher. */
 const tasksMax = 1000;
 
-export interface WorkerOptions {
+export interface WorkerOptions extends TokenOptions {
   /** The broker's host:port. Default: `PENSTOCK_ENDPOINT`, or else 127.0.0.1:7420. */
   endpoint?: string;
   tls?: TlsOptions;
@@ -57,13 +58,18 @@ export interface WorkerOptions {
 export class Worker<Types extends TaskMap<Types> = AnyTasks> {
   private readonly handlers = new Map<string, Registered>();
   private readonly middleware: Middleware[] = [];
+  private readonly options: WorkerOptions;
+  /** Private to the language, so that `console.log` does not find it. */
+  readonly #token: TokenSource | undefined;
   private thread: Thread | undefined;
   private over: Promise<void> | undefined;
 
-  constructor(private readonly options: WorkerOptions) {
+  constructor(options: WorkerOptions) {
     checkOptions(options, [
       'endpoint',
       'tls',
+      'token',
+      'tokenFile',
       'queues',
       'concurrency',
       'name',
@@ -81,6 +87,8 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
     for (const queue of queues) checkName(queue, 'queues');
     checkCount(options.concurrency, 'concurrency', 10_000);
     toEndpoint(options.endpoint);
+    this.#token = findToken(options);
+    this.options = { ...options, token: undefined };
   }
 
   /** Registers the handler of a type. What it returns is the task's result; what it throws fails the attempt. */
@@ -201,6 +209,7 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
     const workerData: SessionOptions = {
       endpoint: toEndpoint(this.options.endpoint),
       tls: this.options.tls,
+      token: this.#token,
       hello: this.hello(core),
       core,
       drainGrace: toMillis(this.options.drainGrace ?? 25_000, 'drainGrace'),

@@ -49,7 +49,8 @@ const job = ({ id, ...rest }: { id: string }): unknown => toKit({ jobId: id, ...
 export async function clientRequest(request: Request, send: Send): Promise<unknown> {
   const r = fromKit(request) as Request;
   if (r.do === 'open') {
-    clients.set(r.client, new Client({ endpoint: r.endpoint, timeout: r.timeout, failFast: r.failFast }));
+    const { endpoint, timeout, failFast, token, tokenFile } = r;
+    clients.set(r.client, new Client({ endpoint, timeout, failFast, token, tokenFile }));
     return {};
   }
   const client = clients.get(r.client);

@@ -51,8 +51,18 @@ function begin(task: TaskContext, send: Send): { run: Json; ended: Promise<unkno
 function work(request: Request, send: Send): Json {
   const r = fromKit(request) as Request;
   const name = r.worker as string;
-  const { endpoint, queues, concurrency, lease, drainGrace, labels } = r;
-  const worker = new Worker({ endpoint, queues, concurrency, lease, drainGrace, labels, name: r.name });
+  const { endpoint, queues, concurrency, lease, drainGrace, labels, token, tokenFile } = r;
+  const worker = new Worker({
+    endpoint,
+    queues,
+    concurrency,
+    lease,
+    drainGrace,
+    labels,
+    token,
+    tokenFile,
+    name: r.name,
+  });
   for (const { type, maxConcurrency, batch, batchWait } of r.types) {
     const options = { concurrency: maxConcurrency };
     if (batch === undefined) {

@@ -1,0 +1,155 @@
+// Where tokens come from, and what is kept from whom. tests/languages/cases/access.yaml has the calls that are refused.
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { EventEmitter, once } from 'node:events';
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, afterEach, test } from 'node:test';
+import { inspect } from 'node:util';
+import { Client, PenstockError, Worker } from '../src/index';
+import { findToken, Token } from '../src/rpc/token';
+import { TestBroker } from '../src/testing';
+
+const folder = mkdtempSync(join(tmpdir(), 'penstock-access-'));
+const tokenFile = join(folder, 'token');
+const accessFile = join(folder, 'access.yaml');
+const tokens = { ann: `pst_${'a'.repeat(43)}`, rita: `pst_${'r'.repeat(43)}` };
+
+after(() => rmSync(folder, { recursive: true }));
+afterEach(() => {
+  delete process.env['PENSTOCK_TOKEN'];
+  delete process.env['PENSTOCK_TOKEN_FILE'];
+});
+
+/** Ann may do everything with the queue mail, and Rita may read it. Only those who are named have their token. */
+function writeAccess(...holders: (keyof typeof tokens)[]): void {
+  const access = {
+    rules: [
+      { who: ['ann'], queues: ['mail'], rights: ['all'] },
+      { who: ['rita'], queues: ['mail'], rights: ['read'] },
+    ],
+    tokens: holders.map((who) => {
+      return { who, sha256: createHash('sha256').update(tokens[who]).digest('hex'), ends: '2099-01-01T00:00:00Z' };
+    }),
+  };
+  writeFileSync(`${accessFile}.new`, JSON.stringify(access));
+  renameSync(`${accessFile}.new`, accessFile);
+}
+
+function guardedBroker(): Promise<TestBroker> {
+  writeAccess('ann', 'rita');
+  return TestBroker.start({ options: ['--access.file', accessFile] });
+}
+
+const shownInFull = (value: unknown): string => inspect(value, { depth: Infinity, maxStringLength: Infinity });
+
+/** A start that is refused, with an error that does not show a secret. */
+function assertRefused(start: () => unknown, words: string, secret: string): void {
+  assert.throws(start, (error) => {
+    assert.ok(error instanceof PenstockError);
+    assert.equal(error.code, 'INVALID_ARGUMENT');
+    assert.ok(error.message.includes(words), error.message);
+    return !shownInFull(error).includes(secret);
+  });
+}
+
+test('options come before the file variable, and that before the token variable', () => {
+  writeFileSync(tokenFile, 'of-file');
+  Object.assign(process.env, { PENSTOCK_TOKEN: '', PENSTOCK_TOKEN_FILE: '' });
+  assert.equal(findToken({}), undefined);
+  process.env['PENSTOCK_TOKEN'] = ' of-variable\n';
+  assert.equal(findToken({})?.token, 'of-variable');
+  process.env['PENSTOCK_TOKEN_FILE'] = tokenFile;
+  assert.equal(findToken({})?.token, 'of-file');
+  assert.equal(findToken({ token: 'of-option' })?.token, 'of-option');
+});
+
+test('a file may be written as Windows does', () => {
+  const text = `\uFEFF ${tokens.ann}\r\n\r\n`;
+  for (const bytes of [Buffer.from(text), Buffer.from(text, 'utf16le'), Buffer.from(text, 'utf16le').swap16()]) {
+    writeFileSync(tokenFile, bytes);
+    assert.equal(findToken({ tokenFile })?.token, tokens.ann);
+  }
+});
+
+test('a file that holds no token is named, and its content is not', () => {
+  const secret = 'very-secret';
+  const contents = ['', ' \n', `${secret} a`, `${secret}\na`, `${secret}\xff`, secret.repeat(94), '\xfe\xffa'];
+  for (const content of contents) {
+    writeFileSync(tokenFile, content, 'latin1');
+    assertRefused(() => new Client({ tokenFile }), tokenFile, secret);
+  }
+});
+
+test('a token in the wrong place is not shown', () => {
+  assertRefused(() => new Worker({ queues: ['mail'], token: `Bearer ${tokens.ann}` }), 'token: must be', tokens.ann);
+  process.env['PENSTOCK_TOKEN_FILE'] = tokens.ann;
+  assertRefused(() => new Client(), 'PENSTOCK_TOKEN_FILE: must name a file', tokens.ann);
+});
+
+test('a file is read again after a second, and the last token outlives it', () => {
+  writeFileSync(tokenFile, 'first');
+  const token = new Token(findToken({ tokenFile })!, 0);
+  writeFileSync(tokenFile, 'second');
+  assert.equal(token.current(0), 'first');
+  assert.equal(token.current(1500), 'second');
+  writeFileSync(tokenFile, 'third');
+  assert.equal(token.fresh(1500), 'third');
+  writeFileSync(tokenFile, '');
+  assert.equal(token.fresh(1500), 'third');
+  rmSync(tokenFile);
+  assert.equal(token.fresh(1500), 'third');
+});
+
+test('a result that is withheld is an error, and tokens are not shown', async () => {
+  await using broker = await guardedBroker();
+  const { endpoint } = broker;
+  process.env['PENSTOCK_TOKEN'] = tokens.ann;
+  await using ann = new Client({ endpoint });
+  await using worker = new Worker({ endpoint, queues: ['mail'], token: tokens.ann });
+  worker.handle('greet', () => 'hello').start();
+  const { id } = await ann.enqueue('mail', 'greet');
+  assert.equal(await ann.result(id), 'hello');
+  await using rita = new Client({ endpoint, token: tokens.rita });
+  const task = await rita.get(id);
+  assert.equal({ ...task }.withheld, true);
+  assert.throws(() => task.result, { code: 'PERMISSION_DENIED', message: /read-payloads/ });
+  assert.doesNotMatch(shownInFull([ann, rita, worker, task]), /pst_/);
+});
+
+test('handlers are asked to end when the token of their worker is withdrawn', async () => {
+  await using broker = await guardedBroker();
+  const options = { endpoint: broker.endpoint, token: tokens.ann };
+  await using client = new Client(options);
+  await using worker = new Worker({ ...options, queues: ['mail'], log: (): void => undefined });
+  const handler = new EventEmitter();
+  const aborted = once(handler, 'aborted');
+  worker.handle('last', async (_, task) => {
+    writeAccess('rita');
+    await once(task.signal, 'abort');
+    handler.emit('aborted');
+  });
+  await client.enqueue('mail', 'last');
+  worker.start();
+  await assert.rejects(worker.stopped, { code: 'UNAUTHENTICATED' });
+  await aborted;
+});
+
+test('a broker for tests does not mind the token of its user', async () => {
+  process.env['PENSTOCK_TOKEN'] = tokens.ann;
+  await using broker = await TestBroker.start();
+  await using client = new Client({ endpoint: broker.endpoint });
+  await client.enqueue('mail', 'greet');
+  await broker.advance('1s');
+});
+
+test('a link to a result holds as long as was asked for', async () => {
+  await using broker = await TestBroker.start({ options: ['--web.address', '127.0.0.1:0'] });
+  await using client = new Client({ endpoint: broker.endpoint });
+  const { id } = await client.enqueue('mail', 'greet');
+  const usual = await client.resultLink(id);
+  const short = await client.resultLink(id, { lifetime: '1m' });
+  assert.match(usual.url, /^http:\/\/127\.0\.0\.1:/);
+  assert.ok(usual.expireTime.getTime() - short.expireTime.getTime() > 23 * 3_600_000);
+});
