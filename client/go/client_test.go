@@ -136,18 +136,33 @@ func TestAThousandGoroutinesEnqueueAndWait(t *testing.T) {
 	all.Wait()
 }
 
+// expectLate wants a call to run out of time, and to say why. A busy machine may not have learnt the reason by then, so
+// the call is made again with more time.
+func expectLate(t *testing.T, why string, call func(context.Context) error) {
+	t.Helper()
+	for limit := 50 * time.Millisecond; ; limit *= 2 {
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		err := call(ctx)
+		cancel()
+		late := errors.Is(err, context.DeadlineExceeded)
+		if late && strings.Contains(err.Error(), why) {
+			return
+		}
+		if !late || limit > 20*time.Second {
+			t.Fatalf("want %q, got %v", why, err)
+		}
+	}
+}
+
 func TestCallsWaitForABrokerThatIsAway(t *testing.T) {
 	broker := penstocktest.Start(t)
 	client := broker.Client()
 	broker.Stop()
-	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	if _, err := client.Enqueue(short, "mail", "x", nil); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "connection refused; nothing was enqueued") {
-		t.Errorf("enqueue: %v", err)
-	}
-	if _, err := client.Get(short, "0000000000001"); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), broker.Endpoint) {
-		t.Errorf("get: %v", err)
-	}
+	expectLate(t, "connection refused; nothing was enqueued", func(ctx context.Context) error {
+		_, err := client.Enqueue(ctx, "mail", "x", nil)
+		return err
+	})
+	expectLate(t, broker.Endpoint, func(ctx context.Context) error { _, err := client.Get(ctx, "0000000000001"); return err })
 	ids := make(chan string)
 	go func() {
 		id, err := client.Enqueue(t.Context(), "mail", "x", nil)

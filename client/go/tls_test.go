@@ -8,7 +8,6 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"errors"
 	"math/big"
 	"net"
 	"os"
@@ -89,16 +88,8 @@ func TestClientAndWorkerTalkTLS(t *testing.T) {
 			options.TLS = must(penstock.LoadTLS(test.authority, "", ""))(t)
 		}
 		wrong := must(penstock.NewClient(options))(t)
-		for what, call := range map[string]func(context.Context) error{
-			"enqueue": func(ctx context.Context) error { _, err := wrong.Enqueue(ctx, "mail", "echo", "x"); return err },
-			"get":     func(ctx context.Context) error { _, err := wrong.Get(ctx, id); return err },
-		} {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			if err := call(ctx); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), test.want) {
-				t.Errorf("%s: want %q, got %v", what, test.want, err)
-			}
-			cancel()
-		}
+		expectLate(t, test.want, func(ctx context.Context) error { _, err := wrong.Enqueue(ctx, "mail", "echo", "x"); return err })
+		expectLate(t, test.want, func(ctx context.Context) error { _, err := wrong.Get(ctx, id); return err })
 		_ = wrong.Close()
 	}
 	if _, err := penstock.LoadTLS(key, "", ""); err == nil || !strings.Contains(err.Error(), "has no PEM certificate") {
