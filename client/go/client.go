@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	"penstock.internal/penstock/internal/enqueue"
@@ -30,6 +31,10 @@ type ClientOptions struct {
 	Endpoint string
 	// TLS is how to talk TLS with the broker; LoadTLS makes it of PEM files. Default: plain text.
 	TLS *tls.Config
+	// Token is for a broker with an access file. Default: the file that PENSTOCK_TOKEN_FILE names, else PENSTOCK_TOKEN.
+	Token Token
+	// TokenFile holds the token, instead of Token. It may be replaced while the program runs.
+	TokenFile string
 	// Timeout is how long a call may take whose context has no earlier deadline. Default: 30 s.
 	Timeout time.Duration
 	// FailFast fails calls at once with ErrUnavailable while there is no broker. Default: they wait for it.
@@ -57,6 +62,9 @@ type Client struct {
 func NewClient(options ClientOptions) (*Client, error) {
 	connection, err := connectionOf(options.Endpoint, options.TLS)
 	if err != nil {
+		return nil, err
+	}
+	if connection.Token, err = findToken(options.Token, options.TokenFile); err != nil {
 		return nil, err
 	}
 	if options.Timeout < 0 {
@@ -298,6 +306,21 @@ func (c *Client) get(ctx context.Context, request *pb.GetTaskRequest) (*TaskInfo
 		return nil, err
 	}
 	return taskInfo(response.Task), nil
+}
+
+// ResultLink makes a link at which anybody may read the task's result without a token. A lifetime of 0 means 24 h.
+func (c *Client) ResultLink(ctx context.Context, id string, lifetime time.Duration) (*ResultLink, error) {
+	request := &pb.CreateResultLinkRequest{TaskId: id}
+	if lifetime != 0 {
+		request.Lifetime = durationpb.New(lifetime)
+	}
+	response, err := ask[pb.CreateResultLinkResponse](ctx, c, "TaskService/CreateResultLink", request)
+	if err != nil {
+		return nil, err
+	}
+	link := &ResultLink{}
+	shape.Read(response, link)
+	return link, nil
 }
 
 // Cancel cancels a task with a reason, which may be empty. True: it waited, and never starts. False: it runs and was

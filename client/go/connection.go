@@ -118,6 +118,8 @@ func (w *Worker) session(closing context.Context, sessionID *string) (welcomed b
 		return false, err
 	}
 	defer func() { _ = conn.Close() }()
+	// The file is read anew, for a token that the broker has withdrawn would end the worker.
+	w.connection.Token.Fresh()
 	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, rpc.Method("WorkerService/Work"))
 	if err != nil {
 		return false, rpc.CallError(closing, err)

@@ -30,7 +30,9 @@ var (
 	ErrLimit = errors.New("a limit is reached")
 	// ErrUnavailable: there is no broker, and the client is to fail fast.
 	ErrUnavailable = errors.New("the broker is away")
-	// ErrDenied: the broker does not let this client in.
+	// ErrUnauthenticated: the broker wants a token, and there is none, or it is unknown or has ended.
+	ErrUnauthenticated = errors.New("not known to the broker")
+	// ErrDenied: the client lacks a right, which the message names.
 	ErrDenied = errors.New("not allowed")
 	// ErrClosed: the client was closed while it made the call, or before.
 	ErrClosed = errors.New("the client is closed")
@@ -45,7 +47,7 @@ var kinds = map[codes.Code]error{
 	codes.ResourceExhausted:  ErrLimit,
 	codes.Unavailable:        ErrUnavailable,
 	codes.PermissionDenied:   ErrDenied,
-	codes.Unauthenticated:    ErrDenied,
+	codes.Unauthenticated:    ErrUnauthenticated,
 	codes.DeadlineExceeded:   context.DeadlineExceeded,
 	codes.Canceled:           context.Canceled,
 }

@@ -20,7 +20,8 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		message proto.Message
 		without string
 	}{
-		{TaskInfo{}, &pb.Task{}, ""},
+		{TaskInfo{}, &pb.Task{}, "last_error"}, // only in lists that ask for it, which the library does not
+		{ResultLink{}, &pb.CreateResultLinkResponse{}, ""},
 		{TaskSpec{}, &pb.TaskSpec{}, ""},
 		{RetryPolicy{}, &pb.RetryPolicy{}, ""},
 		{UniqueKey{}, &pb.UniqueKey{}, ""},

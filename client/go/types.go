@@ -152,6 +152,7 @@ type TaskInfo struct {
 	Checkpoint        []byte
 	Revision          int
 	InputKept         bool
+	Withheld          bool // payload, headers, checkpoint and result are left out, for the client lacks the right read-payloads
 }
 
 // LastError is why the last attempt that failed did so; nil: none has.
@@ -162,6 +163,12 @@ func (t *TaskInfo) LastError() *TaskFailure {
 		}
 	}
 	return nil
+}
+
+// A ResultLink is where anybody may read a result, and until when.
+type ResultLink struct {
+	URL        string `api:"url"`
+	ExpireTime time.Time
 }
 
 // An EndedError says that a task has ended without a result: it is dead or was cancelled.

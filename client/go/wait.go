@@ -135,17 +135,29 @@ func pause(ctx context.Context, time_ time.Duration) {
 //
 //	report, err := penstock.Result[Report](ctx, client, id)
 func Result[T any](ctx context.Context, client *Client, id string) (T, error) {
-	var none T
 	task, err := client.Wait(ctx, id)
 	if err != nil {
+		var none T
 		return none, err
 	}
-	if task.State != Completed {
+	return ResultOf[T](task)
+}
+
+// ResultOf is Result for a task that Get, Watch or Wait has told. ErrDenied: its result is withheld. ErrState: it is not
+// finished.
+func ResultOf[T any](task *TaskInfo) (T, error) {
+	var none T
+	switch {
+	case task.Withheld:
+		return none, fromStatus(status.Errorf(codes.PermissionDenied, "the result of task %s needs the right read-payloads for its queue", task.ID))
+	case !task.State.Finished():
+		return none, fromStatus(status.Errorf(codes.FailedPrecondition, "task %s has no result yet: it is %s", task.ID, task.State))
+	case task.State != Completed:
 		return none, &EndedError{task}
 	}
 	result, err := decode[T](Payload{task.Result, task.ResultContentType})
 	if err != nil {
-		return none, fmt.Errorf("penstock: the result of task %s %w", id, err)
+		return none, fmt.Errorf("penstock: the result of task %s %w", task.ID, err)
 	}
 	return result, nil
 }

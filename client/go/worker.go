@@ -25,9 +25,11 @@ type WorkerOptions struct {
 	Queues []string
 	// Concurrency is how many tasks run at once. Default: 100.
 	Concurrency int
-	// Endpoint and TLS are as in ClientOptions.
-	Endpoint string
-	TLS      *tls.Config
+	// Endpoint, TLS, Token and TokenFile are as in ClientOptions.
+	Endpoint  string
+	TLS       *tls.Config
+	Token     Token
+	TokenFile string
 	// Name is shown to operators. Default: the program's name @ the machine's.
 	Name string
 	// Version of the program, shown to operators.
@@ -56,6 +58,7 @@ const NoPrefetch = -1
 // It outlives cuts and restarts of the broker: handlers go on, and their outcomes are told when the broker is back.
 type Worker struct {
 	options    WorkerOptions
+	token      func() Token // not in options, where package fmt would print it
 	connection rpc.Options
 	handlers   map[string]*handler
 	middleware []Middleware
@@ -86,8 +89,10 @@ type Worker struct {
 
 // NewWorker makes a worker. What is wrong with its options Start and Run tell.
 func NewWorker(options WorkerOptions) *Worker {
+	token := options.Token
+	options.Token = ""
 	return &Worker{
-		options: options, handlers: map[string]*handler{}, start: time.Now(),
+		options: options, token: func() Token { return token }, handlers: map[string]*handler{}, start: time.Now(),
 		wake: make(chan struct{}, 1), keeper: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 }
@@ -230,6 +235,9 @@ func (w *Worker) Start(ctx context.Context) error {
 	}
 	connection, err := connectionOf(w.options.Endpoint, w.options.TLS)
 	if err != nil {
+		return err
+	}
+	if connection.Token, err = findToken(w.token(), w.options.TokenFile); err != nil {
 		return err
 	}
 	connection.PauseMin, connection.PauseMax = 100*time.Millisecond, 10*time.Second

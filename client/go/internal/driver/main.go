@@ -151,11 +151,15 @@ func (d *driver) do(request object) (any, error) {
 	case "open":
 		client, err := penstock.NewClient(penstock.ClientOptions{
 			Endpoint: get(request, "endpoint", ""), Timeout: get(request, "timeout", time.Duration(0)), FailFast: get(request, "fail_fast", false),
+			Token: get(request, "token", penstock.Token("")), TokenFile: get(request, "token_file", ""),
 		})
+		if err != nil {
+			return nil, err
+		}
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.clients[request["client"].(string)] = client
-		return object{}, err
+		return object{}, nil
 	case "close":
 		return object{}, d.client(request).Close()
 	case "work":

@@ -102,6 +102,14 @@ func (f *frame) fail(err error) {
 	}
 }
 
+// deny fails the calls of a frame that this client may not send.
+func (f *frame) deny(err error) {
+	if f.perhapsStored {
+		err = status.Error(status.Code(err), status.Convert(err).Message()+maybe)
+	}
+	f.fail(err)
+}
+
 // frames decides what to send when, and whom to answer what, without network, clock or threads. Its owner guards it.
 type frames struct {
 	options    rpc.Options
@@ -257,6 +265,12 @@ func (f *frames) onAnswer(response *pb.EnqueueStreamResponse, now time.Duration)
 	said := status.New(code, response.ErrorMessage).Proto()
 	said.Details = response.ErrorDetails
 	err := status.ErrorProto(said)
+	if code == codes.PermissionDenied && answered.perhapsStored {
+		// The right may have been taken away after the frame was stored. Under new numbers its calls would be stored twice.
+		f.bytes -= answered.bytes
+		answered.deny(err)
+		return
+	}
 	if code != codes.Unavailable && (code != codes.ResourceExhausted || response.RetryDelay == nil) {
 		f.refuseOrSplit(answered, err)
 		return
@@ -303,13 +317,27 @@ func (f *frames) refuseOrSplit(refused *frame, err error) {
 
 // onEnd says that the stream has ended, or did not come about.
 func (f *frames) onEnd(err error, now time.Duration) {
-	if status.Code(err) == codes.ResourceExhausted && len(f.inFlight) > 0 {
+	switch code := status.Code(err); {
+	case code == codes.ResourceExhausted && len(f.inFlight) > 0:
 		f.onRefused(err, now)
-	} else {
+	case code == codes.Unauthenticated || code == codes.PermissionDenied:
+		f.onDenied(err)
+	default:
 		f.onCut(err, now)
 	}
 	f.connected = false
 	f.onTime(now)
+}
+
+// onDenied: the broker does not let this client in, and would say the same on the next stream.
+func (f *frames) onDenied(err error) {
+	f.takeBack()
+	for _, frame := range f.waiting {
+		frame.deny(err)
+	}
+	f.failAll(err)
+	// The broker is there, so the next call asks it at once, perhaps with a better token.
+	f.failures, f.connectAt, f.lastError = 0, always, nil
 }
 
 // onRefused: the stream ended because a message was too large, or so it seems.

@@ -115,6 +115,39 @@ func TestAFrameThatTheBrokerMayHaveForgottenIsGivenUp(t *testing.T) {
 	}
 }
 
+func TestAStreamThatIsNotLetInFailsAllCallsAndSaysWhichMayBeStored(t *testing.T) {
+	s := play(t, rpc.Options{})
+	before := s.call(1, 10)
+	s.next()
+	s.frames.onEnd(status.Error(codes.Unavailable, "cut"), s.now)
+	s.next()
+	sent := s.call(1, 10)
+	s.next()
+	unsent := s.call(1, 10)
+	s.frames.onEnd(status.Error(codes.Unauthenticated, "who?"), s.now)
+	s.expect("sent before the cut", said(before), "Unauthenticated: who?"+maybe)
+	s.expect("sent", said(sent), "Unauthenticated: who?")
+	s.expect("not sent", said(unsent), "Unauthenticated: who?")
+	if s.frames.bytes != 0 || !s.frames.idle() {
+		t.Errorf("%d bytes are left", s.frames.bytes)
+	}
+}
+
+func TestAFrameThatMayBeStoredIsNotDividedWhenItsRightIsGone(t *testing.T) {
+	s := play(t, rpc.Options{})
+	a, b := s.call(1, 10), s.call(1, 10)
+	s.next()
+	s.frames.onEnd(status.Error(codes.Unavailable, "cut"), s.now)
+	s.next()
+	s.frames.onAnswer(&pb.EnqueueStreamResponse{FrameNumber: 1, ErrorCode: int32(codes.PermissionDenied), ErrorMessage: "no"}, s.now)
+	s.expect("not sent again", s.next(), "")
+	s.expect("the first", said(a), "PermissionDenied: no"+maybe)
+	s.expect("the second", said(b), "PermissionDenied: no"+maybe)
+	if s.frames.bytes != 0 {
+		t.Errorf("%d bytes are left", s.frames.bytes)
+	}
+}
+
 func TestOneCallThatIsRefusedDoesNoHarmToOthers(t *testing.T) {
 	s := play(t, rpc.Options{})
 	good, bad := s.call(1, 10), s.call(1, 10)

@@ -16,6 +16,7 @@ import (
 
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/rpc"
+	"penstock.internal/penstock/internal/token"
 )
 
 // How often calls whose time is up are looked for.
@@ -24,9 +25,13 @@ const keepEvery = 100 * time.Millisecond
 // ErrStopped is the error of calls that were under way when the stream was stopped, and of later ones.
 var ErrStopped = status.Error(codes.Canceled, "the client was closed; the outcome is unknown")
 
+// errNewToken ends a stream whose token was replaced: it would keep the rights of the old one.
+var errNewToken = errors.New("there is a new token")
+
 // A Stream brings calls to the broker. Any goroutine may use it.
 type Stream struct {
 	conn     *grpc.ClientConn
+	token    *token.Source
 	start    time.Time
 	producer []byte
 	inFlight int // bytes that may be on their way
@@ -50,7 +55,7 @@ func NewStream(conn *grpc.ClientConn, options rpc.Options, inFlightBytes int) *S
 	rand.Read(producer)
 	ctx, cancel := context.WithCancel(context.Background())
 	return &Stream{
-		conn: conn, start: time.Now(), producer: producer, inFlight: inFlightBytes, frames: newFrames(options),
+		conn: conn, token: options.Token, start: time.Now(), producer: producer, inFlight: inFlightBytes, frames: newFrames(options),
 		wake: make(chan struct{}, 1), context: ctx, stop: cancel,
 		calls: sync.Pool{New: func() any { return &Call{Done: make(chan struct{}, 1)} }},
 	}
@@ -179,10 +184,10 @@ func (s *Stream) run() {
 		if !connect {
 			continue // the keeper calls again
 		}
-		err := rpc.CallError(s.context, s.stream())
+		err := s.stream()
 		s.mu.Lock()
-		if !s.stopped {
-			s.frames.onEnd(err, s.now())
+		if !s.stopped && !errors.Is(err, errNewToken) {
+			s.frames.onEnd(rpc.CallError(s.context, err), s.now())
 			s.makeRoom()
 		}
 		s.mu.Unlock()
@@ -218,6 +223,7 @@ func (s *Stream) keep() {
 func (s *Stream) stream() error {
 	ctx, cancel := context.WithCancel(s.context)
 	defer cancel()
+	shown := s.token.Fresh()
 	description := &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
 	stream, err := s.conn.NewStream(ctx, description, rpc.Method("TaskService/EnqueueStream"), grpc.ForceCodecV2(codec{}))
 	if err != nil {
@@ -226,8 +232,14 @@ func (s *Stream) stream() error {
 	end := make(chan error, 1)
 	go func() { end <- s.read(stream) }()
 	for {
-		if err := s.write(stream); err != nil {
-			return <-end // which knows why
+		if s.token.Current() == shown {
+			if err := s.write(stream); err != nil {
+				return <-end // which knows why
+			}
+		} else if s.allAnswered() {
+			cancel()
+			<-end
+			return errNewToken
 		}
 		select {
 		case err := <-end:
@@ -235,6 +247,12 @@ func (s *Stream) stream() error {
 		case <-s.wake:
 		}
 	}
+}
+
+func (s *Stream) allAnswered() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.frames.inFlight) == 0
 }
 
 func (s *Stream) write(stream grpc.ClientStream) error {

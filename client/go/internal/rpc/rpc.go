@@ -21,12 +21,15 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"penstock.internal/penstock/internal/token"
 )
 
 // Options of a connection.
 type Options struct {
 	Endpoint string
-	TLS      *tls.Config // nil: plain text
+	TLS      *tls.Config   // nil: plain text
+	Token    *token.Source // nil: none
 	Timeout  time.Duration
 	FailFast bool
 	// The pause before a new attempt is drawn from 0 to a bound that doubles from the first to the second.
@@ -45,14 +48,14 @@ func Dial(options Options) (*grpc.ClientConn, error) {
 	if options.TLS != nil {
 		secrets = credentials.NewTLS(options.TLS)
 	}
-	return grpc.NewClient(options.Endpoint,
+	settings := []grpc.DialOption{
 		grpc.WithTransportCredentials(secrets),
 		// A broker is reached directly, also where http_proxy is set for other programs.
 		grpc.WithNoProxy(),
 		grpc.WithDisableServiceConfig(),
 		// Windows of a fixed size: otherwise gRPC measures the way with a ping for nearly every message.
 		grpc.WithInitialWindowSize(streamWindow),
-		grpc.WithInitialConnWindowSize(4*streamWindow),
+		grpc.WithInitialConnWindowSize(4 * streamWindow),
 		grpc.WithReadBufferSize(bufferSize),
 		grpc.WithWriteBufferSize(bufferSize),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 10 * time.Second, PermitWithoutStream: true}),
@@ -61,7 +64,11 @@ func Dial(options Options) (*grpc.ClientConn, error) {
 			MinConnectTimeout: 10 * time.Second,
 		}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(receivedMax), grpc.MaxCallSendMsgSize(1<<31-1)),
-	)
+	}
+	if options.Token != nil {
+		settings = append(settings, grpc.WithPerRPCCredentials(options.Token))
+	}
+	return grpc.NewClient(options.Endpoint, settings...)
 }
 
 // Pause is how long to wait after so many failures in a row, 1 or more. Full jitter: many clients of one broker must not

@@ -1,0 +1,133 @@
+// Package token reads the token that a client or worker shows the broker, and follows its file. No error has a token in it.
+package token
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	rule = "1 to 1,024 visible ASCII characters"
+	// A longer file is something else, and is not read to its end.
+	fileBytes = 16 << 10
+	// How long a reading of the file counts.
+	freshTime = time.Second
+)
+
+// As the broker's own command makes them.
+var usual = regexp.MustCompile(`^\s*pst_[\w-]{43}\s*$`)
+
+// A Source has a token. Any goroutine may use it. Nil is a source whose token is empty.
+type Source struct {
+	file string // empty: the token never changes
+	now  func() time.Time
+
+	mu     sync.Mutex
+	token  *string // behind a pointer, which package fmt does not follow
+	readAt time.Time
+}
+
+// OfText is the source of a token that stays.
+func OfText(text string) (*Source, error) {
+	token, ok := parse(text)
+	if !ok {
+		return nil, errors.New("must be " + rule)
+	}
+	return &Source{token: &token}, nil
+}
+
+// OfFile is the source of the token that a file holds, now and later.
+func OfFile(file string) (*Source, error) {
+	token, err := read(file)
+	if err != nil {
+		return nil, err
+	}
+	// The process may change its folder.
+	if file, err = filepath.Abs(file); err != nil {
+		return nil, err
+	}
+	return &Source{file: file, now: time.Now, token: &token, readAt: time.Now()}, nil
+}
+
+// Current is the token for a new call: the file is read again if the last reading is old.
+func (s *Source) Current() string { return s.get(false) }
+
+// Fresh is the token for a stream that lasts: the file is read now.
+func (s *Source) Fresh() string { return s.get(true) }
+
+func (s *Source) get(fresh bool) string {
+	if s == nil {
+		return ""
+	}
+	if s.file == "" {
+		return *s.token
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if now := s.now(); fresh || now.Sub(s.readAt) > freshTime {
+		s.readAt = now
+		// Somebody may be replacing the file just now, and the last token is better than none.
+		if token, err := read(s.file); err == nil {
+			s.token = &token
+		}
+	}
+	return *s.token
+}
+
+// GetRequestMetadata is what gRPC adds to each call.
+func (s *Source) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	return map[string]string{"authorization": "Bearer " + s.Current()}, nil
+}
+
+// RequireTransportSecurity lets gRPC send the token without TLS, too.
+func (*Source) RequireTransportSecurity() bool { return false }
+
+func parse(text string) (token string, ok bool) {
+	token = strings.Trim(strings.TrimPrefix(text, "\ufeff"), " \t\n\v\f\r")
+	invisible := func(letter rune) bool { return letter < '!' || letter > '~' }
+	return token, token != "" && len(token) <= 1024 && !strings.ContainsFunc(token, invisible)
+}
+
+func read(file string) (string, error) {
+	opened, err := os.Open(file)
+	if err != nil && usual.MatchString(file) {
+		return "", errors.New("must name a file, and is a token")
+	}
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = opened.Close() }()
+	data, err := io.ReadAll(io.LimitReader(opened, fileBytes+1))
+	if err != nil {
+		return "", err
+	}
+	token, ok := parse(textOf(data))
+	if !ok || len(data) > fileBytes {
+		return "", fmt.Errorf("%s must hold a token of %s, and nothing else", file, rule)
+	}
+	return token, nil
+}
+
+// textOf also understands UTF-16 with a byte order mark, which PowerShell writes.
+func textOf(data []byte) string {
+	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+		if len(data) < 2 || len(data)%2 != 0 || order.Uint16(data) != 0xfeff {
+			continue
+		}
+		var text strings.Builder
+		for at := 0; at < len(data); at += 2 {
+			text.WriteRune(rune(order.Uint16(data[at:])))
+		}
+		return text.String()
+	}
+	return string(data)
+}
