@@ -40,10 +40,11 @@ export function groupAction(verb: 'retry' | 'delete', group: DeadGroup): Action 
   return {
     ...action,
     verb: label,
+    text: `They are of type ${group.type}, and their errors have "${group.filter.error ?? ''}" in them. ${action.text}`,
     concerns(fitting, values) {
       const more =
         fitting > group.tasks.length
-          ? ` That is more than the ${count(group.tasks.length)} in the list: it takes each of type ${group.type} whose error has "${group.filter?.error ?? ''}" in it.`
+          ? ` That is more than the ${count(group.tasks.length)} in the list: other errors have the same text, or not all were read.`
           : '';
       return `${action.concerns?.(fitting, values) ?? ''}${more}`;
     },

@@ -76,7 +76,8 @@ export function taskActions(task: Task): Action[] {
     },
     {
       offered: operates && (isWaiting(state) || (state === 'running' && !task.cancelRequested)),
-      verb: 'Cancel',
+      // Beside "Close", a bare "Cancel" would look like the way out of the dialog.
+      verb: 'Cancel task',
       title: `Cancel ${taskId}`,
       text: state === 'running' ? 'Its handler is asked to stop.' : 'It will never run.',
       danger: true,

@@ -14,6 +14,12 @@ export async function allPages<T>(page: (token?: string) => Promise<[T[] | undef
   return all;
 }
 
+export const allQueues = (signal: AbortSignal) =>
+  allPages(async (pageToken) => {
+    const page = await call('AdminService/ListQueues', { pageSize: 1000, pageToken }, signal);
+    return [page.queues, page.nextPageToken];
+  });
+
 /** What was read of a list that may be too long to read whole. */
 export interface Part<T, Cursor> {
   items: T[];

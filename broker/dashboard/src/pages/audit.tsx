@@ -13,8 +13,9 @@ import { href, queueHref, route, type Params } from '../state/route';
 import { ifGiven, parseTime } from '../text/parse';
 
 async function readEntries(params: Params, from: string | undefined, signal: AbortSignal) {
-  const { who, queue, text, since } = params;
-  const filter = { who, queue, text, startTime: ifGiven(since, (text) => parseTime(text, brokerNow())) };
+  const { who, queue, text, since, until } = params;
+  const timeOf = (text: string) => parseTime(text, brokerNow());
+  const filter = { who, queue, text, startTime: ifGiven(since, timeOf), endTime: ifGiven(until, timeOf) };
   const part: Part<AuditEntry, string> = { items: [], next: from };
   do {
     const request = { filter, pageSize: rowsAtOnce - part.items.length, pageToken: part.next };
@@ -48,7 +49,7 @@ const columns = (write: (milliseconds: number) => string): Column<AuditEntry>[] 
     cell: ({ who, via, address }) => (
       <>
         {who}
-        <small>
+        <small class="whole">
           {via} {address}
         </small>
       </>
@@ -90,6 +91,7 @@ export function Audit() {
           <Input field={field('queue', 'Queue', 'mail-*')} />
           <Input field={field('text', 'Text', 'purge')} />
           <Input field={field('since', 'Since', '2h')} />
+          <Input field={field('until', 'Until', '1h')} />
           <div class="buttons">
             <button class="main">Find</button>
           </div>

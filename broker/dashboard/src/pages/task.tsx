@@ -1,6 +1,6 @@
 import { taskActions } from '../actions/task';
 import { call } from '../api/connect';
-import { enumWords, isWaiting, stateOf } from '../api/values';
+import { enumWords, isWaiting, seconds, stateOf } from '../api/values';
 import type { ExplainTaskResponse, Task } from '../gen/api';
 import { Actions, Badge, Bar, Card, Copyable, Empty, Facts, Heading, Note, StateBadge } from '../parts/bits';
 import { Content } from '../parts/content';
@@ -78,7 +78,7 @@ function Runs({ task: { worker, progress, cancelRequested, stuck } }: { task: Ta
           <p>
             <b>{Math.round(progress.percent ?? 0)}%</b> {progress.text}{' '}
             <span class="muted">
-              {progress.remaining && `about ${duration(progress.remaining)} left, `}reported{' '}
+              {seconds(progress.remaining) >= 1 && `about ${duration(progress.remaining)} left, `}reported{' '}
               <Ago time={progress.updateTime} />
             </span>
           </p>
@@ -208,8 +208,8 @@ export function OneTask({ id }: { id: string }) {
               <div class="columns uneven">
                 <div class="stack">
                   <Attempts task={task} />
-                  <Contents task={task} />
                   {!!task.attempt && <Log task={task} />}
+                  <Contents task={task} />
                 </div>
                 <Details task={task} />
               </div>

@@ -1,6 +1,6 @@
 import { useMemo } from 'preact/hooks';
 import { bulkAction, bulkVerbs } from '../actions/bulk';
-import { findTasks, type TaskCursor } from '../api/lists';
+import { allQueues, findTasks, type TaskCursor } from '../api/lists';
 import { enumWords, states, stateOf } from '../api/values';
 import type { Task, TaskFilter } from '../gen/api';
 import { Actions, Card, Copyable, Empty, Heading, Note, StateBadge } from '../parts/bits';
@@ -107,11 +107,12 @@ const columns: Column<Task>[] = [
   },
 ];
 
-function Found({ filter, line, status }: { filter: TaskFilter; line: string; status: Status }) {
+function Found({ filter, line }: { filter: TaskFilter; line: string }) {
   const list = useLongList<Task, TaskCursor>(
-    (from, signal) => {
-      const queues = filter.queue ? [filter.queue] : status.queues.map(({ name = '' }) => name);
-      return findTasks(filter, from ?? { queues }, rowsAtOnce, signal);
+    async (from, signal) => {
+      const queues =
+        from?.queues ?? (filter.queue ? [filter.queue] : (await allQueues(signal)).map(({ name = '' }) => name));
+      return findTasks(filter, { ...from, queues }, rowsAtOnce, signal);
     },
     [filter],
   );
@@ -167,7 +168,7 @@ export function Tasks({ status }: { status: Status }) {
       {filter instanceof Error ? (
         <Note tone="bad">{sentence(filter.message)}</Note>
       ) : (
-        <Found key={address} filter={filter} line={command('task list', [], params)} status={status} />
+        <Found key={address} filter={filter} line={command('task list', [], params)} />
       )}
     </>
   );

@@ -8,6 +8,11 @@ interface Props {
   wide?: boolean;
 }
 
+// The property `selected` would be set anew with each drawing, over what the reader has chosen.
+function preselect(option: HTMLOptionElement | null): void {
+  if (option) option.defaultSelected = true;
+}
+
 /** A field of a form that keeps its own value, which `valuesOf` reads. */
 export function Input({ field: { name, label, hint, initial, required, choices, multiline }, offers, wide }: Props) {
   const id = useId();
@@ -18,7 +23,7 @@ export function Input({ field: { name, label, hint, initial, required, choices, 
       {choices ? (
         <select id={id} name={name}>
           {choices.map((choice) => (
-            <option key={choice} ref={(option) => void (option && (option.defaultSelected = choice === initial))}>
+            <option key={choice} ref={choice === initial ? preselect : undefined}>
               {choice}
             </option>
           ))}

@@ -30,7 +30,7 @@ export const Refresh = ({ of }: { of: Loaded<unknown> }) => (
   <>
     {of.time !== undefined && (
       <span class="muted">
-        read <Ago time={of.time} />
+        as of <Ago time={of.time} />
       </span>
     )}
     <button type="button" onClick={reloadAll}>

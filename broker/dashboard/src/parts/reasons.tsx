@@ -32,11 +32,16 @@ export const Reasons = ({ reasons, queue }: { reasons: WaitReason[]; queue: stri
               {link[1]}
             </a>
           )}
-          {reason.taskIds?.slice(0, 3).map((id) => (
-            <a key={id} class="id spaced" href={taskHref(id)}>
-              {id}
-            </a>
-          ))}
+          {reason.taskIds && (
+            <small>
+              In its way:
+              {reason.taskIds.slice(0, 3).map((id) => (
+                <a key={id} class="id spaced" href={taskHref(id)}>
+                  {id}
+                </a>
+              ))}
+            </small>
+          )}
         </li>
       );
     })}

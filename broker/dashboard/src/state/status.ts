@@ -1,7 +1,6 @@
 // The broker, its queues and its workers: one poll that all pages share.
 import { call } from '../api/connect';
-import { allPages } from '../api/lists';
-import { seconds } from '../api/values';
+import { allPages, allQueues } from '../api/lists';
 import type { BrokerStatus, Queue, QueueStats, Worker } from '../gen/api';
 import { byName } from '../text/format';
 import { setBrokerTime } from './clock';
@@ -26,13 +25,8 @@ async function load({ signal, fresh }: Turn<Status>): Promise<Status> {
   );
   const { broker = {}, totals = {} } = answer;
   let { queues = [], workers = [] } = answer;
-  setBrokerTime(Date.parse(broker.startTime ?? '') + seconds(broker.uptime) * 1000);
-  if ((answer.queueCount ?? 0) > inOneAnswer) {
-    queues = await allPages(async (pageToken) => {
-      const page = await call('AdminService/ListQueues', { pageSize: inOneAnswer, pageToken }, signal);
-      return [page.queues, page.nextPageToken];
-    });
-  }
+  if (broker.time) setBrokerTime(Date.parse(broker.time));
+  if ((answer.queueCount ?? 0) > inOneAnswer) queues = await allQueues(signal);
   if ((answer.workerCount ?? 0) > inOneAnswer) {
     workers = await allPages(async (pageToken) => {
       const page = await call('AdminService/ListWorkers', { pageSize: inOneAnswer, pageToken }, signal);

@@ -1,0 +1,279 @@
+// Each action is done twice, on twins: by its button, and by the line that its dialog shows.
+import assert from 'node:assert/strict';
+import { once as event } from 'node:events';
+import { test } from 'node:test';
+import { until, type Broker } from './support/broker';
+import { openTab, startBroker, type Tab } from './support/browser';
+import { failAsTold, once } from './support/scenes';
+
+interface Step {
+  /** The row that has the button. Default: the first button of the page. */
+  row?: string | RegExp;
+  fill?: Record<string, string>;
+  /** What the dialog must say before it can be confirmed. */
+  says?: string | RegExp;
+  /** What must be typed first. */
+  typed?: string;
+}
+
+type Act = (verb: string, step?: Step) => Promise<void>;
+
+function bothWays(name: string, story: (broker: Broker, tab: Tab, act: Act) => Promise<void>): void {
+  for (const way of ['button', 'line']) {
+    test(`${name}, by the ${way}`, async (t) => {
+      const broker = await startBroker(t, { options: ['--backup.dir', 'backups'] });
+      const tab = await openTab(t, broker.url);
+      await story(broker, tab, async (verb, { row, fill = {}, says, typed } = {}) => {
+        await tab.button(verb, row ? tab.row(row) : undefined).click();
+        await tab.fill(fill);
+        if (says) await tab.see(says, tab.dialog);
+        if (typed) {
+          assert.ok(await tab.dialog.locator('button.main').isDisabled());
+          await tab.fill({ 'To confirm': typed });
+        }
+        if (way === 'button') return tab.confirm();
+        const line = (await tab.dialog.locator('code').textContent())!;
+        await tab.button('Close', tab.dialog).click();
+        await broker.paste(line.startsWith('penstock bulk') && fill.Rate ? `${line} --detach` : line);
+        await tab.page.keyboard.press('r');
+      });
+    });
+  }
+}
+
+const awkward = `-it's "$HOME" & more`;
+
+bothWays('a queue is paused, resumed, drained, changed, filled, purged and deleted', async (broker, tab, act) => {
+  const name = '-mail/eu';
+  await broker.enqueueMany(3, () => ({ queue: name, type: 'send' }));
+  const queue = () => broker.queue(name);
+  await tab.open(`queues/${encodeURIComponent(name)}`);
+
+  await act('Pause', { says: '3 waiting tasks' });
+  assert.equal((await queue()).paused, true);
+  await act('Resume');
+  assert.equal((await queue()).paused, undefined);
+  await act('Pause', { fill: { What: 'one group', Which: awkward, 'For how long': '1h30m' } });
+  assert.equal((await queue()).pauses![0]!.group, awkward);
+  await tab.see(/That ends in 1h \d+m/);
+  await act('Resume');
+  assert.equal((await queue()).pauses, undefined);
+
+  await act('Enqueue', { fill: { Type: 'greet', Payload: `${awkward}\n`, Priority: '9', Delay: '1h' } });
+  const { tasks } = await broker.call('TaskService/ListTasks', { filter: { queue: name, type: 'greet' } });
+  const { spec, state } = await broker.task(tasks![0]!.taskId!);
+  assert.deepEqual([atob(spec!.payload!), spec!.priority, state], [`${awkward}\n`, 9, 'TASK_STATE_SCHEDULED']);
+
+  await broker.paste(`penstock queue update --backoff linear --jitter 0.5 --max-waiting 50 -- ${name}`);
+  await tab.see('50 tasks', tab.region('Settings'));
+  const before = (await queue()).settings!;
+  await act('Change', {
+    fill: {
+      'Max attempts': '7',
+      'Max backoff': '2h',
+      'Max waiting': '0',
+      'Dead retention': '7d',
+      'Keep input': 'yes',
+      'Dead key policy': 'block',
+    },
+  });
+  const expected = {
+    ...before,
+    retryPolicy: { ...before.retryPolicy, maxAttempts: 7, maxBackoff: '7200s' },
+    deadRetention: '604800s',
+    keepInput: true,
+    deadKeyPolicy: 'DEAD_KEY_POLICY_BLOCK',
+  };
+  delete expected.maxWaiting;
+  assert.deepEqual((await queue()).settings, expected);
+
+  await act('Purge', { says: 'This deletes 4 waiting tasks', typed: name });
+  await broker.has(name, { available: 0, scheduled: 0 });
+  await broker.enqueue({ queue: name, type: 'send' });
+  await act('Drain', { says: '1 waiting task' });
+  assert.equal((await queue()).draining, true);
+  await act('Delete', { says: 'This deletes 1 waiting or dead task', typed: name });
+  await assert.rejects(queue(), /not_found/);
+});
+
+bothWays(
+  'a task is changed, run, cancelled, rerun, redriven and deleted; a key is released',
+  async (broker, tab, act) => {
+    const id = await broker.enqueue({ queue: 'a', type: 'fail', delay: '9000s', keepInput: true });
+    await tab.open(`tasks/${id}`);
+    await act('Change', { fill: { Priority: '0', Queue: 'b' }, says: '1 task' });
+    const changed = await broker.task(id);
+    assert.deepEqual([changed.priority, changed.spec!.queue], [0, 'b']);
+    await act('Run now');
+    await broker.reaches('available', id);
+    await act('Cancel task', { fill: { Reason: awkward }, says: '1 task' });
+    assert.equal((await broker.task(id)).cancelReason, awkward);
+    await act('Rerun');
+    await broker.has('b', { available: 1 });
+    await act('Delete', { says: '1 task' });
+    await assert.rejects(broker.task(id), /not_found/);
+
+    await broker.paste('penstock queue create c --dead-key-policy block');
+    await broker.worker('w', ['c'], { fail: failAsTold, fine: 'echo fine' });
+    const dead = await broker.enqueue({ queue: 'c', type: 'fail', key: awkward, ...once });
+    const behind = await broker.enqueue({ queue: 'c', type: 'fine', key: awkward });
+    await broker.reaches('dead', dead);
+    await tab.open('queues/c');
+    await act('Release', { says: 'This lets 1 task go on' });
+    await broker.reaches('completed', behind);
+    await tab.open(`tasks/${dead}`);
+    await act('Redrive');
+    await until('a second attempt', async () => (await broker.task(dead)).attempt === 2);
+  },
+);
+
+bothWays(
+  'all tasks of a filter are retried, cancelled, rerun and deleted, and a job is stopped',
+  async (broker, tab, act) => {
+    const where = 'payload.plan == "it\'s"';
+    await broker.enqueueMany(30, (at) => ({
+      queue: 'q',
+      type: 't',
+      delay: '9000s',
+      keepInput: true,
+      payloadJson: { plan: at < 10 ? "it's" : 'free' },
+    }));
+    const jobs = async () =>
+      (await broker.call('BulkService/ListBulkJobs', {})).jobs!.filter(({ spec }) => !spec!.dryRun);
+    const ended = () => until('the job', async () => (await jobs()).every(({ endTime }) => endTime));
+    await tab.open(`tasks?${new URLSearchParams({ queue: 'q', where, 'created-after': '1h' })}`);
+
+    await act('Retry all', {
+      fill: { 'At most': '4' },
+      says: 'This concerns 4 of 10 scheduled, retryable or dead tasks',
+    });
+    await ended();
+    await broker.has('q', { available: 4, scheduled: 26 });
+    await act('Cancel all', { fill: { Reason: awkward }, says: 'This concerns 10 ', typed: 'q' });
+    await ended();
+    await broker.has('q', { cancelledTotal: 10, scheduled: 20 });
+    await act('Rerun all', { says: 'This concerns 10 ', typed: 'q' });
+    await ended();
+    await broker.has('q', { available: 10 });
+    await act('Delete all', { says: 'This concerns 20 ', typed: 'q' });
+    await ended();
+    await broker.has('q', { available: 0, scheduled: 20 });
+
+    await tab.open('tasks?queue=q');
+    await act('Retry all', { fill: { Rate: '1/10m' }, says: 'This concerns 20 ' });
+    await tab.open('bulk');
+    await tab.rows(5);
+    await tab.row('running').getByRole('progressbar').waitFor();
+    await act('Stop', { says: 'so far' });
+    await tab.row('stopped').waitFor();
+  },
+);
+
+bothWays('a group of dead tasks is redriven or deleted, and the others stay', async (broker, tab, act) => {
+  const fail = (error: string) => ({ queue: 'q', type: 'fail', payloadText: error, ...once });
+  await broker.enqueueMany(4, (at) => fail(`can't reach "$HOST" for order ${1000 + at}`));
+  await broker.enqueueMany(3, () => fail('timeout'));
+  await broker.enqueueMany(2, () => fail('timeout of the database'));
+  await broker.worker('w', ['q'], { fail: failAsTold });
+  await broker.has('q', { dead: 9 });
+  await broker.call('AdminService/PauseQueue', { name: 'q' });
+  await broker.enqueueMany(2, () => ({ queue: 'q', type: 'fail', startWithin: '0.001s' }));
+  await broker.has('q', { dead: 11 });
+  await tab.open('dead?queue=q');
+  await tab.rows(4);
+
+  await act('Redrive', { row: 'for order …', says: 'This concerns 4 dead tasks' });
+  await broker.has('q', { dead: 7, available: 4 });
+  await act('Delete', { row: 'expired', says: 'This concerns 2 dead tasks', typed: 'q' });
+  await broker.has('q', { dead: 5 });
+  // The filter goes by text, so the dialog warns that it takes the other group, too.
+  await act('Delete', {
+    row: /^timeout(?! of)/,
+    says: /This concerns 5 dead tasks. That is more than the 3 in the list/,
+    typed: 'q',
+  });
+  await broker.has('q', { dead: 0, available: 4 });
+  await tab.see('No dead tasks');
+});
+
+bothWays('workers, schedules, throttles and backups are steered', async (broker, tab, act) => {
+  const exited = event(await broker.worker('mailer', ['mail'], { send: 'true' }), 'exit');
+  await tab.open('workers');
+  await act('Drain', { says: 'It has 0 tasks now' });
+  await exited;
+
+  await broker.paste('penstock schedule create s q t --every 100d');
+  const schedule = async () => (await broker.call('ScheduleService/GetSchedule', { name: 's' })).schedule!;
+  await tab.open('schedules/s');
+  assert.equal(await tab.region('Next ticks').getByRole('listitem').count(), 5);
+  await act('Run now', { says: '1 task' });
+  await broker.has('q', { available: 1 });
+  await act('Pause');
+  assert.equal((await schedule()).paused, true);
+  await act('Resume');
+  assert.equal((await schedule()).paused, undefined);
+  await act('Delete', { says: 'No task is deleted' });
+  await assert.rejects(schedule(), /not_found/);
+
+  await broker.paste('penstock throttle create t --max-running 2 --rate 10/s --burst 3');
+  const throttle = async () => (await broker.call('ThrottleService/GetThrottle', { name: 't' })).throttle!;
+  await tab.open('throttles/t');
+  await act('Change', { fill: { 'Max running': '', Rate: '5/10m' } });
+  const { maxRunning, rate } = await throttle();
+  assert.deepEqual([maxRunning, rate], [undefined, { tasks: 5, period: '600s', burst: 3 }]);
+  await act('Delete', { says: 'No task is deleted' });
+  await assert.rejects(throttle(), /not_found/);
+
+  const backups = async () => (await broker.call('AdminService/ListBackups', { folder: 'weekly' })).backups;
+  await tab.open('backups?folder=weekly');
+  await act('Back up now', { fill: { Label: awkward } });
+  const { label, backupId } = (await backups())![0]!;
+  assert.equal(label, awkward);
+  await act('Verify');
+  await act('Delete', { typed: String(backupId) });
+  assert.equal(await backups(), undefined);
+});
+
+test('a link to a result is made by the button and by the line', async (t) => {
+  const broker = await startBroker(t);
+  await broker.worker('w', ['q'], { t: 'echo the report' });
+  const id = await broker.enqueue({ queue: 'q', type: 't' });
+  const tab = await openTab(t, broker.url);
+  await tab.open(`tasks/${id}`);
+  await tab.button('Make a link').click();
+  await tab.fill({ 'For how long': '2h' });
+  const printed = await broker.paste((await tab.dialog.locator('code').textContent())!);
+  await tab.button('Make a link', tab.dialog).click();
+  await tab.see('This is the link');
+  for (const link of [/http\S+/.exec(printed)![0], (await tab.dialog.locator('code').textContent())!]) {
+    assert.ok(link.startsWith(broker.url), link);
+    assert.equal(await (await fetch(link)).text(), 'the report\n');
+  }
+});
+
+test('a wrong value or a refusal keeps the dialog open, and closing it changes nothing', async (t) => {
+  const broker = await startBroker(t);
+  await broker.enqueue({ queue: 'q', type: 't' });
+  const tab = await openTab(t, broker.url);
+  await tab.open('queues/q');
+  const refused = async (verb: string, fill: Record<string, string>, text: string | RegExp) => {
+    await tab.button(verb).click();
+    await tab.fill(fill);
+    await tab.dialog.locator('button.main').click();
+    await tab.see(text, tab.dialog.getByRole('alert'));
+    await tab.page.keyboard.press('Escape');
+    await tab.dialog.waitFor({ state: 'detached' });
+  };
+  const { settings } = await broker.queue('q');
+  await refused('Pause', { 'For how long': 'soon' }, '"soon" is no duration');
+  await refused('Pause', { What: 'one type' }, 'name it');
+  await refused('Change', { 'Max attempts': '5000' }, /max_?attempts/i);
+  await tab.button('Purge').click();
+  await tab.see('This deletes 1 waiting task');
+  await tab.fill({ 'To confirm': 'other' });
+  await tab.page.keyboard.press('Enter');
+  await tab.button('Close', tab.dialog).click();
+  const after = await broker.queue('q');
+  assert.deepEqual([after.settings, after.pauses, after.stats!.available], [settings, undefined, '1']);
+  assert.ok(!tab.calls.some(({ method }) => method === 'PurgeQueue'));
+});

@@ -1,0 +1,217 @@
+// The page with much to show, for a long time, and while things around it go wrong.
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { createServer, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { test } from 'node:test';
+import { Broker, until } from './support/broker';
+import { openTab, startBroker } from './support/browser';
+
+test('behind a proxy with a path prefix, the page says when the broker is away, and goes on when it is back', async (t) => {
+  const broker = new Broker();
+  t.after(() => broker.close());
+  let up = true;
+  const proxy = createServer((asked, answer) => {
+    if (!up || !asked.url!.startsWith('/ops/penstock/')) return void answer.writeHead(502).end('<h1>Bad gateway</h1>');
+    const { method, headers, url: path } = asked;
+    const passed = request(broker.url, { method, headers, path, agent: false }, (reply) => {
+      reply.on('error', () => answer.destroy()).pipe(answer.writeHead(reply.statusCode!, reply.headers));
+    });
+    asked.pipe(passed.on('error', () => answer.destroy()));
+  });
+  t.after(() => proxy.close().closeAllConnections());
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}/ops/penstock/`;
+  await broker.start('--web.url', url);
+  await broker.enqueue({ queue: 'mail', type: 't', delay: '9000s' });
+  const tab = await openTab(t, url);
+  await tab.open('');
+  await tab.row('mail').waitFor();
+  await tab.see(/^All is well$/);
+
+  up = false;
+  await broker.kill();
+  await tab.see(/What you see is stale: it is from .* ago/);
+  await tab.see('Nobody can tell whether all is well');
+  assert.equal(await tab.row('mail').count(), 1);
+  await tab.isUsable();
+
+  await broker.start('--web.url', url);
+  up = true;
+  await tab.see(/^All is well$/);
+  await tab.page.locator('.banner').waitFor({ state: 'detached' });
+
+  // A broker that hangs refuses nothing, and its figures are stale all the same.
+  broker.process.kill('SIGSTOP');
+  await tab.see('What you see is stale');
+  broker.process.kill('SIGCONT');
+  await tab.see(/^All is well$/);
+});
+
+test("ages are right when the browser's clock is wrong", async (t) => {
+  const broker = await startBroker(t);
+  const id = await broker.enqueue({ queue: 'q', type: 't', delay: `${50 * 3600 + 1800}s` });
+  const tab = await openTab(t, broker.url, { timezoneId: 'Asia/Kolkata' });
+  await tab.page.clock.setSystemTime('2001-01-01');
+  await tab.open('tasks?queue=q&created-after=1h');
+  await tab.see('in 2d 2h', tab.row(id));
+  await tab.link(id).click();
+  await tab.see('+0530');
+  await tab.page.getByLabel('Times').selectOption('utc');
+  await tab.see(`${(await broker.task(id)).runTime!.slice(0, 19).replace('T', ' ')} UTC`);
+});
+
+test('of thousands of rows a hundred are drawn, and all can be reached', async (t) => {
+  const broker = await startBroker(t);
+  await broker.enqueueMany(2500, (at) => ({ queue: `q${at}`, type: 't' }));
+  await broker.enqueueMany(6000, () => ({ queue: 'q2000', type: 'late', startWithin: '0.001s' }));
+  await broker.has('q2000', { dead: 6000 });
+  const tab = await openTab(t, broker.url);
+  await tab.open('queues');
+  await tab.see('1 to 100 of 2,500');
+  await tab.rows(100);
+  await tab.button('Next').click();
+  await tab.link('q199').waitFor();
+  await tab.button('Dead').click();
+  await tab.see('6,000', tab.page.locator('tbody tr').first());
+  await tab.page.getByLabel('Find a queue').fill('q2499');
+  await tab.rows(1);
+
+  await tab.page.goto(`${broker.url}#/tasks?queue=q2000&state=dead`);
+  const seen = new Set<string>();
+  for (const first of [1, 101, 201]) {
+    await tab.see(new RegExp(`^${first} to ${first + 99} of`));
+    for (const id of await tab.page.locator('tbody .id').allTextContents()) seen.add(id);
+    await tab.button('Next').click();
+  }
+  assert.equal(seen.size, 300);
+
+  await tab.link(/^Dead tasks/).click();
+  await tab.see('groups of 5,000 of 6,000');
+  await tab.button('Read more').click();
+  await tab.see('6,000', tab.row('expired'));
+});
+
+test('open pages ask only for what the broker shares among them, and hidden ones for nothing', async (t) => {
+  const broker = await startBroker(t);
+  await broker.enqueue({ queue: 'q', type: 't' });
+  const tab = await openTab(t, broker.url);
+  await tab.page.clock.install();
+  const statusCalls = () => tab.calls.filter(({ method }) => method === 'GetStatus');
+  for (const [address, text] of Object.entries({
+    '': 'no worker',
+    queues: 'no worker',
+    workers: 'No worker',
+    'queues/q': 'nobody can tell',
+  })) {
+    await tab.open(address);
+    await tab.see(text, address === 'queues/q' ? tab.region('Why tasks wait') : undefined);
+    tab.calls.length = 0;
+    await until('ten polls', async () => {
+      await tab.page.clock.fastForward(2000);
+      return statusCalls().length >= 10;
+    });
+    assert.ok(statusCalls().every(({ request }) => request.maxAge === '1s'));
+    // The queue's page looks at its tasks once more if the queue has become late meanwhile.
+    const others = tab.calls.filter(({ method }) => !['GetStatus', 'GetQueueHistory', 'GetCaller'].includes(method));
+    assert.ok(others.length <= (address === 'queues/q' ? 4 : 0), JSON.stringify(others));
+  }
+
+  await tab.open('workers');
+  const asked = await tab.page.evaluateHandle(() => {
+    const asked = { count: 0 };
+    const real = fetch;
+    window.fetch = (...request) => (asked.count++, real(...request));
+    Object.defineProperty(document, 'hidden', { value: true });
+    return asked;
+  });
+  for (let minute = 0; minute < 10; minute++) await tab.page.clock.fastForward(60_000);
+  assert.equal(await asked.evaluate(({ count }) => count), 0);
+});
+
+// An open page asks for the status every 2 s, and the history has a point every 10 s.
+const weekOfPolls = 302_400;
+const weekOfPoints = 60_480;
+const polls = process.env.PENSTOCK_LONG ? weekOfPolls : 1008;
+
+test("a week's updates leave the page as large as it was", async (t) => {
+  const broker = await startBroker(t);
+  await broker.enqueueMany(5, (at) => ({ queue: `q${at}`, type: 't' }));
+  const status = await broker.call('AdminService/GetStatus', {});
+  const tab = await openTab(t, broker.url);
+  await tab.open('');
+
+  // No broker makes a week's points in minutes, so its answers are made in the page, from a real one. Queues come and go.
+  const play = await tab.page.evaluateHandle(
+    ({ status, pointsEach }) => {
+      let [poll, number] = [0, 0];
+      const real = fetch;
+      const answer = (body: unknown) => Promise.resolve({ ok: true, json: () => Promise.resolve(body) } as Response);
+      window.fetch = (url, init) => {
+        if (String(url).endsWith('GetStatus')) {
+          const queues = status.queues!.map((queue, at) => ({ ...queue, name: `q${Math.floor(poll / 10) + at}` }));
+          return answer({ ...status, queues, totals: { available: String(poll) } });
+        }
+        if (String(url).endsWith('GetCaller')) return answer({ rules: [{ queues: ['*'], rights: ['read'] }] });
+        if (!String(url).endsWith('GetQueueHistory')) return real(url, init);
+        const points = [];
+        while (number < poll * pointsEach) {
+          const time = new Date(++number * 10_000).toISOString();
+          points.push({ number: String(1e10 + number), time, available: number % 500, enqueueRate: number % 7 });
+        }
+        return answer({ points });
+      };
+      const figure = document.querySelector('.counts b')!;
+      const { port1, port2 } = new MessageChannel();
+      return async (last: number) => {
+        while (poll < last) {
+          poll++;
+          // A page polls at once when its tab is shown.
+          do {
+            document.dispatchEvent(new Event('visibilitychange'));
+            await new Promise((resolve) => ((port1.onmessage = resolve), port2.postMessage(0)));
+          } while (figure.textContent!.replaceAll(',', '') !== String(poll));
+        }
+      };
+    },
+    { status, pointsEach: weekOfPoints / polls },
+  );
+  const session = await tab.page.context().newCDPSession(tab.page);
+  const sizeAfter = async (poll: number) => {
+    await play.evaluate((play, last) => play(last), poll);
+    await session.send('HeapProfiler.collectGarbage');
+    const { nodes, jsEventListeners } = await session.send('Memory.getDOMCounters');
+    return { nodes, jsEventListeners, bytes: (await session.send('Runtime.getHeapUsage')).usedSize };
+  };
+  const [day, week] = [await sizeAfter(polls / 7), await sizeAfter(polls)];
+  t.diagnostic(`after a day ${JSON.stringify(day)}, after a week of ${polls} polls ${JSON.stringify(week)}`);
+  // A row that stayed behind for each queue that went would be thousands of nodes, and the week's points 6 MB.
+  assert.ok(week.nodes < day.nodes + 1000 && week.jsEventListeners < day.jsEventListeners + 200);
+  assert.ok(week.bytes < day.bytes + 3e6);
+  await tab.button('3h').click();
+  await tab.page.getByRole('img', { name: /^Available tasks: .* in 1080 points/ }).waitFor();
+});
+
+test(
+  "a week's polls leave the broker as large as it was",
+  { skip: !process.env.PENSTOCK_LONG && 'check --long' },
+  async (t) => {
+    const broker = await startBroker(t);
+    await broker.enqueueMany(5, (at) => ({ queue: `q${at}`, type: 't' }));
+    const residentAfter = async (polls: number) => {
+      for (let poll = 0; poll < polls; poll++) {
+        const [method, body] = poll % 7 < 2 ? ['GetQueueHistory', '{}'] : ['GetStatus', '{"maxAge": "1s"}'];
+        const headers = { 'Content-Type': 'application/json' };
+        await (
+          await fetch(`${broker.url}penstock.v1.AdminService/${method}`, { method: 'POST', headers, body })
+        ).text();
+      }
+      return Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${broker.process.pid}/status`, 'utf8'))![1]);
+    };
+    const callsADay = (1.4 * weekOfPolls) / 7;
+    const [day, week] = [await residentAfter(callsADay), await residentAfter(6 * callsADay)];
+    t.diagnostic(`${day} KiB after a day, ${week} KiB after a week`);
+    assert.ok(week < day + 16_000);
+  },
+);

@@ -1,0 +1,128 @@
+// Makes the pictures of docs/dashboard/: node scripts/run.mjs test/screenshots.ts
+// MINUTES (15): how long the broker works first, so that its charts have a past.
+// ALL=FOLDER: in their place every page wide and narrow, light and dark, empty, busy and in trouble, to look at.
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import type { Page } from 'playwright-core';
+import { Broker } from './support/broker';
+import { launch, settled } from './support/chromium';
+import { lists, makeBusy, makeTrouble } from './support/scenes';
+
+const all = process.env.ALL;
+const folder = all ?? '../../docs/dashboard';
+const seconds = 60 * Number(process.env.MINUTES ?? 15);
+mkdirSync(folder, { recursive: true });
+
+const broker = new Broker({
+  options: ['--backup.dir', 'backups'],
+  rules: ['{who: [ann], queues: ["*"], rights: [all]}'],
+});
+const token = broker.token('ann');
+await broker.start();
+const browser = await launch();
+const page = await browser.newPage({ viewport: { width: 1200, height: 760 } });
+
+async function show(address: string, width = 1200, colorScheme: 'light' | 'dark' = 'light'): Promise<void> {
+  await page.setViewportSize({ width, height: 760 });
+  await page.emulateMedia({ colorScheme });
+  await page.goto(`${broker.url}#/${address}`);
+  await page.reload();
+  await settled(page);
+}
+
+async function save(page: Page, name: string): Promise<void> {
+  // The names of this machine and its folders are nobody's business.
+  await page.evaluate((folder) => {
+    const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
+    for (let text = texts.nextNode(); text; text = texts.nextNode()) {
+      text.nodeValue = text.nodeValue!.replace(folder, '/var/lib/penstock').replace(/ · \S+ · pid/, ' · pid');
+    }
+  }, broker.folder);
+  if (all) return void (await page.screenshot({ path: join(folder, `${name}.png`), fullPage: true }));
+  const session = await page.context().newCDPSession(page);
+  const { data } = await session.send('Page.captureScreenshot', { format: 'webp', quality: 40 });
+  writeFileSync(join(folder, `${name}.webp`), Buffer.from(data, 'base64'));
+}
+
+async function saveAll(scene: string, addresses: Record<string, string>): Promise<void> {
+  for (const [name, address] of Object.entries(addresses)) {
+    for (const [width, colours] of scene === 'trouble'
+      ? ([
+          [1200, 'light'],
+          [360, 'dark'],
+        ] as const)
+      : ([
+          [1200, 'dark'],
+          [360, 'light'],
+        ] as const)) {
+      await show(address, width, colours);
+      await save(page, `${scene}-${width}-${name}`);
+    }
+  }
+}
+
+async function work(seconds: number): Promise<void> {
+  for (let second = 0; second < seconds; second++) {
+    const tasks = Math.round(4 + 2 * Math.sin(second / 50) + Math.random());
+    await broker.enqueueMany(tasks, () => ({ queue: 'mail', type: 'mail.send' }));
+    await setTimeout(1000);
+  }
+}
+
+const listPages = Object.fromEntries(lists.map((list) => [list || 'overview', list]));
+await show('');
+await save(page, 'sign-in');
+await page.getByLabel('Token').fill(token);
+await page.keyboard.press('Enter');
+await page.getByRole('navigation').waitFor();
+if (all) await saveAll('empty', listPages);
+
+const busy = await makeBusy(broker);
+const busyPages = {
+  task: `tasks/${busy.running}`,
+  'task-waiting': `tasks/${busy.waiting}`,
+  schedule: 'schedules/tax-report',
+  throttle: 'throttles/report-servers',
+};
+if (all)
+  await saveAll('busy', {
+    overview: '',
+    queue: 'queues/mail',
+    'task-completed': `tasks/${busy.completed}`,
+    ...busyPages,
+  });
+await work(0.7 * seconds);
+
+const trouble = await makeTrouble(broker);
+await work(0.3 * seconds);
+const troublePages = {
+  ...listPages,
+  tasks: 'tasks?queue=mail&state=dead',
+  queue: 'queues/orders',
+  'task-dead': `tasks/${trouble.dead}`,
+};
+if (all) {
+  await saveAll('trouble', troublePages);
+} else {
+  for (const [name, address] of Object.entries({ ...troublePages, ...busyPages })) {
+    await show(address, 1200, name === 'task' ? 'dark' : 'light');
+    await save(page, name);
+  }
+  await show('', 360, 'dark');
+  await save(page, 'narrow');
+}
+for (const width of all ? [1200, 360] : [1200]) {
+  await show('dead', width);
+  await page.getByRole('button', { name: 'Redrive' }).first().click();
+  await page.getByText('This concerns').waitFor();
+  await save(page, width === 1200 ? 'redrive' : 'redrive-narrow');
+}
+if (all) {
+  await show('');
+  await broker.kill();
+  await page.getByRole('alert').waitFor();
+  await save(page, 'away');
+}
+await browser.close();
+await broker.close();

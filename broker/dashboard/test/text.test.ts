@@ -1,0 +1,126 @@
+// What needs no browser.
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { test } from 'node:test';
+import type { Task } from '../src/gen/api';
+import { groupDead } from '../src/rules/dead_groups';
+import { fits } from '../src/rules/rights';
+import { troublesOf } from '../src/rules/troubles';
+import { command, quote } from '../src/text/command';
+import { indentJson, textOf } from '../src/text/content';
+import { exactSpan, rate, relative, size, span, throttleRate } from '../src/text/format';
+import { parseCount, parseRate, parseSpan, parseTime } from '../src/text/parse';
+
+test('a quoted word reaches the program as it is', () => {
+  const words = [
+    'plain',
+    '',
+    'a b',
+    "it's",
+    '"$HOME" `x` $(y) \\',
+    '*',
+    '~',
+    '=a',
+    '#',
+    '!x',
+    "a\n'b\\",
+    '\x1b[1m',
+    'é\u202e1',
+  ];
+  const printed = execFileSync('bash', ['-c', `printf '%s\\0' ${words.map(quote).join(' ')}`], { encoding: 'utf8' });
+  assert.deepEqual(printed.split('\0').slice(0, -1), words);
+});
+
+test('a value that begins with a dash is not taken for an option', () => {
+  assert.equal(
+    command('queue pause', ['-q'], { key: '-k', for: '', force: true }),
+    'penstock queue pause --key=-k --force -- -q',
+  );
+});
+
+test('figures are written as penstock writes them', () => {
+  assert.deepEqual([0, 0.0004, 0.25, 1.54, 59.7, 3600, 3725, 90_000].map(span), [
+    '0s',
+    '0.4ms',
+    '250ms',
+    '1.5s',
+    '1m',
+    '1h',
+    '1h 2m',
+    '1d 1h',
+  ]);
+  assert.deepEqual([0, 1023, 1536, 2 ** 30].map(size), ['0 B', '1023 B', '1.5 KiB', '1 GiB']);
+  assert.deepEqual([0, 0.1, 2.34, 1234, 350_000].map(rate), ['0/s', '0.1/s', '2.3/s', '1,234/s', '350K/s']);
+  assert.deepEqual(
+    [-90_000, 0, 7_200_000].map((time) => relative(time, 0)),
+    ['1m 30s ago', 'now', 'in 2h'],
+  );
+  assert.deepEqual(
+    ['1s', '600s', '0.1s'].map((period) => throttleRate({ tasks: 5, period })),
+    ['5/s', '5/10m', '5/100ms'],
+  );
+  for (const seconds of [0, 0.25, 90, 3600, 604_800]) assert.equal(parseSpan(exactSpan(seconds)), seconds);
+});
+
+test('values are read as penstock reads them, and wrong ones are refused', () => {
+  assert.deepEqual(['250ms', '5 min', '1h30m', '1.5 h', '7d'].map(parseSpan), [0.25, 300, 5400, 5400, 604_800]);
+  assert.equal(parseCount('1,000,000'), 1e6);
+  assert.deepEqual(parseRate('5/10m'), { tasks: 5, period: 600 });
+  assert.equal(parseTime('2026-11-22 16:04+0100', 0), '2026-11-22T15:04:00.000Z');
+  assert.equal(parseTime('2h', 7_200_000), '1970-01-01T00:00:00.000Z');
+  for (const text of ['', '5', '-1s', '1h x']) assert.throws(() => parseSpan(text), /no duration/);
+  for (const text of ['1.5', '1,5', '-1']) assert.throws(() => parseCount(text), /no whole number/);
+  for (const text of ['5', '0/s', '5/0s', '5/x']) assert.throws(() => parseRate(text), /no rate/);
+  for (const text of ['2026-11-22 16:04', '2026-13-01 00:00Z', '999999999999d'])
+    assert.throws(() => parseTime(text, 0), /no time/);
+});
+
+test('indented JSON keeps its numbers, texts and order', () => {
+  const indented = '{\n  "2": 9007199254740993,\n  "1": [\n    "a, \\"{b}\\": c",\n    {}\n  ]\n}';
+  assert.equal(indentJson('{"2":9007199254740993, "1":["a, \\"{b}\\": c",{ }]}'), indented);
+  assert.equal(indentJson('{"a":'), undefined);
+  assert.equal(textOf(Uint8Array.of(0xff, 0x41)), undefined);
+});
+
+test('dead tasks are grouped by what their errors have in common', () => {
+  const dead = (message?: string): Task => ({
+    spec: { queue: 'mail', type: 'send' },
+    lastError: message === undefined ? undefined : { type: 'exit 1', message },
+    deadReason: message === undefined ? 'DEAD_REASON_EXPIRED' : 'DEAD_REASON_REJECTED',
+  });
+  const messages = [
+    '550 no user a@x.org',
+    '550 no user b@y.org',
+    '551 no user c@x.org',
+    'order 123 is "gone"',
+    'order 45678 is "gone"',
+    '',
+    undefined,
+  ];
+  assert.deepEqual(
+    groupDead(messages.map(dead)).map(({ message, tasks, filter }) => [message, tasks.length, filter?.error]),
+    [
+      ['550 no user …', 2, '550 no user'],
+      ['order … is "gone"', 2, 'is "gone"'],
+      ['551 no user c@x.org', 1, '551 no user c@x.org'],
+      ['', 1, 'exit 1'],
+      ['', 1, undefined],
+    ],
+  );
+  assert.equal(groupDead([dead('é'.repeat(300))])[0]?.filter?.error, 'é'.repeat(128));
+});
+
+test('a queue that is late or full has troubles, and one that works has none', () => {
+  assert.deepEqual(troublesOf({ stats: { available: '9', oldestAge: '59s' } }), []);
+  const troubles = troublesOf({ settings: { maxWaiting: '9' }, stats: { available: '9', oldestAge: '61s' } });
+  assert.deepEqual(
+    troubles.map(({ kind }) => kind),
+    ['full', 'late'],
+  );
+});
+
+test('a star in a pattern stands for any text', () => {
+  for (const pattern of ['*', 'mail-eu', 'mail-*', '*-eu', 'm*l*u']) assert.ok(fits(pattern, 'mail-eu'), pattern);
+  for (const pattern of ['mail', 'mail.*', 'mail-e*eu']) assert.ok(!fits(pattern, 'mail-eu'), pattern);
+  assert.ok(!fits('mail-*', '*'));
+});
