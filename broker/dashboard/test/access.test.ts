@@ -36,7 +36,7 @@ test('a token signs in, is kept nowhere that a script can read, and signs out', 
     [[true, 'Strict']],
   );
 
-  await tab.page.getByRole('button', { name: 'Sign out' }).click();
+  await Promise.all([tab.page.waitForEvent('load'), tab.page.getByRole('button', { name: 'Sign out' }).click()]);
   await tab.signIn(token);
   // A session that ends by itself leads to the form, too.
   await tab.page.context().clearCookies();

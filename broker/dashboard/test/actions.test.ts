@@ -140,7 +140,10 @@ bothWays(
     }));
     const jobs = async () =>
       (await broker.call('BulkService/ListBulkJobs', {})).jobs!.filter(({ spec }) => !spec!.dryRun);
-    const ended = () => until('the job', async () => (await jobs()).every(({ endTime }) => endTime));
+    const ended = async () => {
+      await until('the job', async () => (await jobs()).every(({ endTime }) => endTime));
+      await tab.page.keyboard.press('r');
+    };
     await tab.open(`tasks?${new URLSearchParams({ queue: 'q', where, 'created-after': '1h' })}`);
 
     await act('Retry all', {

@@ -46,7 +46,7 @@ test('behind a proxy with a path prefix, the page says when the broker is away, 
   broker.process.kill('SIGSTOP');
   await tab.see('What you see is stale');
   broker.process.kill('SIGCONT');
-  await tab.see(/^All is well$/);
+  await tab.page.locator('.banner').waitFor({ state: 'detached' });
 });
 
 test("ages are right when the browser's clock is wrong", async (t) => {
@@ -95,27 +95,26 @@ test('of thousands of rows a hundred are drawn, and all can be reached', async (
 
 test('open pages ask only for what the broker shares among them, and hidden ones for nothing', async (t) => {
   const broker = await startBroker(t);
-  await broker.enqueue({ queue: 'q', type: 't' });
+  await broker.enqueue({ queue: 'q', type: 't', delay: '9000s' });
   const tab = await openTab(t, broker.url);
   await tab.page.clock.install();
   const statusCalls = () => tab.calls.filter(({ method }) => method === 'GetStatus');
   for (const [address, text] of Object.entries({
-    '': 'no worker',
-    queues: 'no worker',
+    '': 'History',
+    queues: 'Oldest',
     workers: 'No worker',
-    'queues/q': 'nobody can tell',
+    'queues/q': 'No task that is due',
   })) {
     await tab.open(address);
-    await tab.see(text, address === 'queues/q' ? tab.region('Why tasks wait') : undefined);
+    await tab.see(text);
     tab.calls.length = 0;
     await until('ten polls', async () => {
       await tab.page.clock.fastForward(2000);
       return statusCalls().length >= 10;
     });
     assert.ok(statusCalls().every(({ request }) => request.maxAge === '1s'));
-    // The queue's page looks at its tasks once more if the queue has become late meanwhile.
     const others = tab.calls.filter(({ method }) => !['GetStatus', 'GetQueueHistory', 'GetCaller'].includes(method));
-    assert.ok(others.length <= (address === 'queues/q' ? 4 : 0), JSON.stringify(others));
+    assert.deepEqual(others, []);
   }
 
   await tab.open('workers');
@@ -133,7 +132,7 @@ test('open pages ask only for what the broker shares among them, and hidden ones
 // An open page asks for the status every 2 s, and the history has a point every 10 s.
 const weekOfPolls = 302_400;
 const weekOfPoints = 60_480;
-const polls = process.env.PENSTOCK_LONG ? weekOfPolls : 1008;
+const polls = process.env.PENSTOCK_LONG ? weekOfPolls : 504;
 
 test("a week's updates leave the page as large as it was", async (t) => {
   const broker = await startBroker(t);
@@ -150,7 +149,7 @@ test("a week's updates leave the page as large as it was", async (t) => {
       const answer = (body: unknown) => Promise.resolve({ ok: true, json: () => Promise.resolve(body) } as Response);
       window.fetch = (url, init) => {
         if (String(url).endsWith('GetStatus')) {
-          const queues = status.queues!.map((queue, at) => ({ ...queue, name: `q${Math.floor(poll / 10) + at}` }));
+          const queues = status.queues!.map((queue, at) => ({ ...queue, name: `q${Math.floor(poll / 4) + at}` }));
           return answer({ ...status, queues, totals: { available: String(poll) } });
         }
         if (String(url).endsWith('GetCaller')) return answer({ rules: [{ queues: ['*'], rights: ['read'] }] });

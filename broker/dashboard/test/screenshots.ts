@@ -1,5 +1,5 @@
 // Makes the pictures of docs/dashboard/: node scripts/run.mjs test/screenshots.ts
-// MINUTES (15): how long the broker works first, so that its charts have a past.
+// MINUTES (13): how long the broker works first, so that its charts have a past.
 // ALL=FOLDER: in their place every page wide and narrow, light and dark, empty, busy and in trouble, to look at.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ import { lists, makeBusy, makeTrouble } from './support/scenes';
 
 const all = process.env.ALL;
 const folder = all ?? '../../docs/dashboard';
-const seconds = 60 * Number(process.env.MINUTES ?? 15);
+const seconds = 60 * Number(process.env.MINUTES ?? 13);
 mkdirSync(folder, { recursive: true });
 
 const broker = new Broker({

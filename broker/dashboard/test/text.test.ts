@@ -110,8 +110,9 @@ test('dead tasks are grouped by what their errors have in common', () => {
   assert.equal(groupDead([dead('é'.repeat(300))])[0]?.filter?.error, 'é'.repeat(128));
 });
 
-test('a queue that is late or full has troubles, and one that works has none', () => {
-  assert.deepEqual(troublesOf({ stats: { available: '9', oldestAge: '59s' } }), []);
+test('a queue that is late, full or failing has troubles, and one that works has none', () => {
+  assert.deepEqual(troublesOf({ stats: { available: '9', oldestAge: '59s', retryable: '50', finishRate: 1 } }), []);
+  assert.equal(troublesOf({ stats: { retryable: '50' } })[0]?.kind, 'failing');
   const troubles = troublesOf({ settings: { maxWaiting: '9' }, stats: { available: '9', oldestAge: '61s' } });
   assert.deepEqual(
     troubles.map(({ kind }) => kind),

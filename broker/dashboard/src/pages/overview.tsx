@@ -67,7 +67,8 @@ function Verdict({ of }: { of: Status }) {
       <h2>{{ good: 'All is well', warn: `${things} a look`, bad: `${things} attention` }[level]}</h2>
       {findings.length === 0 ? (
         <p>
-          {some(of.queues.length, 'queue')}, {some(of.workers.length, 'worker')}. Nothing is late, paused or dead.
+          {some(of.queues.length, 'queue')}, {some(of.workers.length, 'worker')}. Nothing is late, failing, paused or
+          dead.
         </p>
       ) : (
         <ul class="findings">

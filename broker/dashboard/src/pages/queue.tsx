@@ -28,6 +28,9 @@ function Troubles({ queue }: { queue: Queue }) {
                   That ends <Ago time={pause.endTime} />.
                 </>
               )}
+              {kind === 'failing' && (
+                <a href={tasksHref({ queue: queue.name, state: 'retryable' })}>See their errors</a>
+              )}
               {kind === 'dead' && <a href={href('dead', '', { queue: queue.name })}>See why</a>}
             </span>
             {pause && kind !== 'paused' && <Actions of={[resumeQueue(queue, pause)]} />}

@@ -8,13 +8,15 @@ export type Level = 'bad' | 'warn';
 
 export interface Trouble {
   level: Level;
-  kind: 'no worker' | 'full' | 'paused' | 'partly paused' | 'cooling' | 'draining' | 'late' | 'dead';
+  kind: 'no worker' | 'full' | 'paused' | 'partly paused' | 'cooling' | 'draining' | 'late' | 'failing' | 'dead';
   text: string;
   pause?: QueuePause;
 }
 
 /** A queue is late when a task has been available for so long. */
 const lateSeconds = 60;
+/** Some retries are normal. A queue is failing from so many on, if they are more than it finishes in a minute. */
+const failingTasks = 10;
 
 export function partOf({ type, group, key }: QueuePause): string | undefined {
   return type ? `type ${type}` : group ? `group ${group}` : key ? `FIFO key ${key}` : undefined;
@@ -48,6 +50,9 @@ export function troublesOf({ stats = {}, settings = {}, pauses = [], paused, dra
   if (seconds(stats.oldestAge) >= lateSeconds) {
     const text = `${count(stats.available)} available, and the oldest has waited for ${duration(stats.oldestAge)}`;
     troubles.push({ level: 'warn', kind: 'late', text });
+  }
+  if (num(stats.retryable) >= Math.max(failingTasks, 60 * (stats.finishRate ?? 0))) {
+    troubles.push({ level: 'warn', kind: 'failing', text: `${count(stats.retryable)} tasks wait for another attempt` });
   }
   if (stats.dead) troubles.push({ level: 'warn', kind: 'dead', text: some(num(stats.dead), 'dead task') });
   return troubles;

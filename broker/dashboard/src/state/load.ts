@@ -29,6 +29,7 @@ export interface Source<T> {
 }
 
 const retryMs = 2000;
+const refusedRetryMs = 10_000;
 const overdueMs = 6000;
 const giveUpMs = 60_000;
 
@@ -92,7 +93,7 @@ export class Loader<T> extends Store<Loaded<T>> {
       const error = asCallError(thrown);
       const passing = error.away || error.code === 'resource_exhausted';
       next = passing ? { data: this.value.data, time: this.value.time, error } : { error };
-      wait = passing ? retryMs : typeof this.source.every === 'number' ? this.source.every : undefined;
+      wait = passing ? retryMs : this.source.every && error.code !== 'not_found' ? refusedRetryMs : undefined;
     }
     if (this.running !== running) return;
 

@@ -19,8 +19,8 @@ export function useLongList<T, Cursor>(
     {
       async load({ signal, before }) {
         const kept = wish.more ? before : undefined;
-        wish.more = false;
         const part = await read(kept?.next, signal);
+        wish.more = false;
         return { items: [...(kept?.items ?? []), ...part.items], next: part.next };
       },
     },

@@ -10,7 +10,7 @@ import { stateOf, type State } from '../../src/api/values';
 import type { Calls, TaskSpec } from '../../src/gen/api';
 
 /** No test depends on this time. It only ends one that hangs. */
-export const hangMs = Number(process.env.HANG_MS ?? 120_000);
+export const hangMs = 120_000;
 
 const bin = resolve(process.env.PENSTOCK_BIN ?? '../../build/dev/bin');
 const run = promisify(execFile);

@@ -77,7 +77,7 @@ export class Tab {
 
   async signIn(token: string): Promise<void> {
     await this.page.getByLabel('Token').fill(token);
-    await this.button('Sign in').click();
+    await Promise.all([this.page.waitForEvent('load'), this.button('Sign in').click()]);
     await this.page.getByRole('button', { name: 'Sign out' }).waitFor();
   }
 
