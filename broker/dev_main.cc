@@ -87,6 +87,7 @@ int RunDev(const DevFlags& flags, const BrokerOptions& options, const sigset_t& 
     LogFor("server").critical("cannot start: {}", ToStd(status.message()));
     return ExitCodeOf(status);
   }
+  const std::string web_url = broker.web_url();
   DevControl control(&broker);
   int control_port = 0;
   grpc::ServerBuilder builder;
@@ -98,7 +99,9 @@ int RunDev(const DevFlags& flags, const BrokerOptions& options, const sigset_t& 
     return kExitUnavailable;
   }
   // As variables, so that a shell and a library read them alike.
-  out << "PENSTOCK_ENDPOINT=" << broker.address() << "\nPENSTOCK_DEV_ENDPOINT=127.0.0.1:" << control_port << std::endl;
+  out << "PENSTOCK_ENDPOINT=" << broker.address() << "\nPENSTOCK_DEV_ENDPOINT=127.0.0.1:" << control_port << "\n";
+  if (!web_url.empty()) out << "PENSTOCK_WEB=" << web_url << "\n";
+  out.flush();
   if (flags.until_input_ends) {
     std::thread([] {
       char ignored[256];

@@ -57,6 +57,10 @@ absl::StatusOr<std::vector<EnqueueResult>> Client::EnqueueMany(std::vector<NewTa
   return EnqueueManyFuture(std::move(tasks)).get();
 }
 
+absl::StatusOr<std::string> Client::ResultLink(TaskId, absl::Duration) {
+  return absl::UnimplementedError("this client makes no links");
+}
+
 absl::StatusOr<TaskId> Client::RerunTask(TaskId) {
   return absl::UnimplementedError("this client does not run tasks again");
 }

@@ -132,6 +132,10 @@ class Client {
   // NotFound. Unimplemented: this client cannot.
   virtual absl::StatusOr<TaskId> RerunTask(TaskId id);
 
+  // A URL at which anybody may read the task's result for `lifetime` (1 s to 30 days), finished or not yet. NotFound.
+  // FailedPrecondition: the broker has no web port. Unimplemented: this client cannot.
+  virtual absl::StatusOr<std::string> ResultLink(TaskId id, absl::Duration lifetime);
+
   // Changes a task that waits; what is not set stays. FailedPrecondition: it runs, is finished, or its new queue
   // drains. NotFound. Aborted: it is not the revision that was asked for. ResourceExhausted: its new queue is full.
   // With kWait it is repeated as CancelTask is: if the first one had been heard and a revision was named, Aborted says

@@ -37,6 +37,10 @@ struct ClientOptions {
   std::string ca_file;
   std::string cert_file;
   std::string key_file;
+  // For a broker with an access file: the token, or a file that holds it and may be replaced at any time. With neither,
+  // PENSTOCK_TOKEN_FILE counts, then PENSTOCK_TOKEN.
+  std::string token = {};
+  std::string token_file = {};
 
   // InvalidArgument names the first field that is wrong.
   absl::Status Validate() const;

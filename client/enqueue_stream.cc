@@ -65,6 +65,11 @@ absl::Status TooLarge(int tasks, size_t bytes, size_t bytes_max) {
       "limits.message");
 }
 
+// A refusal of a frame that an earlier stream may have brought to the broker.
+absl::Status InDoubt(const absl::Status& refusal) {
+  return {refusal.code(), std::string(refusal.message()) + "; it was sent before, so the outcome is unknown"};
+}
+
 }  // namespace
 
 EnqueueStream::EnqueueStream(const ClientOptions& options, const std::shared_ptr<grpc::Channel>& channel,
@@ -184,6 +189,10 @@ bool EnqueueStream::MayGrow() const {
 
 void EnqueueStream::WriteNext() {
   if (!open_ || writing_ != nullptr) return;
+  if (closing_ != Closing::kNo) {
+    if (in_flight_.empty() && std::exchange(closing_, Closing::kDone) == Closing::kWanted) StartWritesDone();
+    return;
+  }
   bool wait = false;
   auto next = NextSealed(&wait);
   if (next == waiting_.end() && !wait && filling_ != nullptr && !MayGrow()) {
@@ -244,6 +253,15 @@ void EnqueueStream::Answered(const std::shared_ptr<Frame>& frame, const v1::Enqu
   }
   absl::Status status(code, response.error_message());
   SetDetails(response.error_details(), &status);
+  if (code == absl::StatusCode::kPermissionDenied && channels_ != nullptr && channels_->Token() != token_) {
+    closing_ = std::max(closing_, Closing::kWanted);
+    frame->written = false;
+    waiting_.emplace(frame->request.frame_number(), frame);
+    return;
+  }
+  // Under new numbers its calls might be stored twice.
+  if (code == absl::StatusCode::kPermissionDenied && frame->perhaps_stored)
+    return FailCalls(*frame, InDoubt(status), answers);
   const bool repeat = code == absl::StatusCode::kUnavailable ||
                       (code == absl::StatusCode::kResourceExhausted && response.has_retry_delay());
   if (!repeat) return RefuseOrSplit(*frame, status, answers);
@@ -289,6 +307,8 @@ void EnqueueStream::FailCalls(Frame& frame, const absl::Status& status, Answers*
 
 void EnqueueStream::Connect() {
   connected_ = false;
+  closing_ = Closing::kNo;
+  if (channels_ != nullptr) token_ = channels_->Token();
   KeepGrpcCallbacks();
   context_ = std::make_unique<grpc::ClientContext>();
   stub_.async()->EnqueueStream(context_.get(), this);
@@ -311,7 +331,9 @@ void EnqueueStream::OnDone(const grpc::Status& result) {
     MutexLock lock(mu_);
     if (absl::IsResourceExhausted(status) && !in_flight_.empty()) {
       OnRefused(status, &answers);
-    } else {
+    } else if (absl::IsUnauthenticated(status) || absl::IsPermissionDenied(status)) {
+      OnDenied(status, &answers);
+    } else if (closing_ != Closing::kDone) {
       OnCut(status, &answers);
     }
     connected_ = false;
@@ -370,6 +392,14 @@ void EnqueueStream::OnRefused(const absl::Status& status, Answers* answers) {
   const bool pause = refused.empty() && ended_alone > 0;
   if (pause) last_error_ = status;
   reconnect_at_ = pause ? ElapsedNow() + Backoff(options_, ended_alone) : -absl::InfiniteDuration();
+}
+
+void EnqueueStream::OnDenied(const absl::Status& status, Answers* answers) {
+  if (filling_ != nullptr) Seal();
+  waiting_.merge(in_flight_);
+  for (const auto& [number, frame] : std::exchange(waiting_, {})) {
+    FailCalls(*frame, frame->perhaps_stored ? InDoubt(status) : status, answers);
+  }
 }
 
 void EnqueueStream::OnCut(const absl::Status& status, Answers* answers) {

@@ -39,6 +39,9 @@ namespace penstock {
 // A broker that is busy refuses frames for a while. They are sent again when it said, plus a pause that grows and is
 // drawn, and within the budget of repetitions.
 //
+// A stream shows the token with which it began. If a frame is denied and there is another token by now, the stream is
+// closed once all its frames are answered, and that frame goes on the next.
+//
 // One mutex for everything. Callbacks run on gRPC's threads or the keeper's, or on that of Add or Stop, without the
 // mutex and in a CallbackScope.
 class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, v1::EnqueueStreamResponse> {
@@ -105,6 +108,8 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // The stream ended because a message was too large, or so it seems.
   void OnRefused(const absl::Status& status, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  // The stream ended because the broker does not let this client in.
+  void OnDenied(const absl::Status& status, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // The stream ended for any other reason.
   void OnCut(const absl::Status& status, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // What becomes of a frame that was refused and is taken out already. A frame of one call: it fails. Otherwise
@@ -144,7 +149,9 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
   std::unique_ptr<grpc::ClientContext> context_ ABSL_GUARDED_BY(mu_);  // of the stream; null: there is none
   bool open_ ABSL_GUARDED_BY(mu_) = false;                             // it takes writes, and is held
   std::shared_ptr<Frame> writing_ ABSL_GUARDED_BY(mu_);
-  bool connected_ ABSL_GUARDED_BY(mu_) = false;  // the stream has answered
+  bool connected_ ABSL_GUARDED_BY(mu_) = false;                                             // the stream has answered
+  std::string token_ ABSL_GUARDED_BY(mu_);                                                  // that it shows
+  enum class Closing { kNo, kWanted, kDone } closing_ ABSL_GUARDED_BY(mu_) = Closing::kNo;  // for another token
   int failures_ ABSL_GUARDED_BY(mu_) = 0;
   absl::Duration reconnect_at_ ABSL_GUARDED_BY(mu_) = -absl::InfiniteDuration();
   RetryBudget budget_ ABSL_GUARDED_BY(mu_);

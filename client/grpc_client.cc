@@ -124,6 +124,14 @@ class GrpcClient : public Client {
 
   absl::Status RetryTask(TaskId id) override { return calls_.Ask(&Stub::RetryTask, id.ToString()).status(); }
 
+  absl::StatusOr<std::string> ResultLink(TaskId id, absl::Duration lifetime) override {
+    v1::CreateResultLinkRequest request;
+    request.set_task_id(id.ToString());
+    SetProto(lifetime, request.mutable_lifetime());
+    ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::CreateResultLink, request));
+    return response.url();
+  }
+
   absl::StatusOr<TaskId> RerunTask(TaskId id) override {
     v1::RerunTaskRequest request;
     request.set_task_id(id.ToString());
@@ -190,6 +198,8 @@ absl::StatusOr<std::unique_ptr<Client>> Client::Connect(const ClientOptions& opt
   connection.tls = {{"ca_file or --tls-ca", options.ca_file},
                     {"cert_file or --tls-cert", options.cert_file},
                     {"key_file or --tls-key", options.key_file}};
+  connection.token = options.token;
+  connection.token_file = options.token_file;
   ASSIGN_OR_RETURN(const std::shared_ptr<ChannelMaker> channels, ChannelMaker::Open(std::move(connection)));
   return std::make_unique<GrpcClient>(options, channels);
 }

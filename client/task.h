@@ -127,6 +127,8 @@ struct TaskInfo {
   bool cancel_requested = false;    // and its handler has not ended yet
   std::string cancel_reason = {};   // what CancelTask gave as its reason
   bool stuck = false;               // its attempt was given up, but the handler still holds a slot
+  // Payload, headers, checkpoint and result are left out, because the caller lacks the right read-payloads.
+  bool withheld = false;
 
   bool finished() const {
     return state == TaskState::kCompleted || state == TaskState::kCancelled || state == TaskState::kDead;

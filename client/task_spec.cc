@@ -436,6 +436,7 @@ TaskInfo ToTaskInfo(v1::Task task) {
   if (task.has_priority()) info.priority = task.priority();
   info.payload = std::move(*spec.mutable_payload());
   info.revision = task.revision();
+  info.withheld = task.withheld();
   info.content_type = spec.content_type();
   info.headers.insert(spec.headers().begin(), spec.headers().end());
   info.tags.assign(spec.tags().begin(), spec.tags().end());

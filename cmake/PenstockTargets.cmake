@@ -79,6 +79,17 @@ function(penstock_program name)
   penstock_precompiled(${name} program)
 endfunction()
 
+# penstock_embed(FUNCTION OUTPUT INPUT DEPENDS...): OUTPUT becomes a source file that holds the file or folder INPUT.
+function(penstock_embed function output input)
+  cmake_parse_arguments(ARG "" "" "DEPENDS" ${ARGN})
+  set(script ${PROJECT_SOURCE_DIR}/cmake/PenstockEmbed.cmake)
+  add_custom_command(
+    OUTPUT ${output}
+    COMMAND ${CMAKE_COMMAND} -DFUNCTION=${function} -DOUTPUT=${output} -DINPUT=${input} -P ${script}
+    DEPENDS ${script} ${ARG_DEPENDS} VERBATIM)
+  set_source_files_properties(${output} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+endfunction()
+
 # penstock_jemalloc(PROGRAM): memory that one thread allocates and another frees, as a task's is, is slow with glibc's
 # allocator and leaves holes in its heaps, which it keeps. Sanitizers bring their own.
 function(penstock_jemalloc program)

@@ -12,10 +12,11 @@ penstock_library(penstock_status_details
   DEPENDS penstock_common penstock_messages)
 
 penstock_library(penstock_grpc
-  SOURCES certificates.cc channel.cc grpc_log.cc grpc_threads.cc grpc_time.cc status_grpc.cc timed_wire.cc tls_problem.cc
+  SOURCES certificates.cc channel.cc grpc_log.cc grpc_threads.cc grpc_time.cc status_grpc.cc timed_wire.cc tls_problem.cc token.cc
   DEPENDS penstock_status_details penstock_proto
   PRIVATE_DEPENDS OpenSSL::SSL)
 
 if(NOT missing_for_broker)
   add_subdirectory(config)
+  add_subdirectory(access)
 endif()

@@ -6,6 +6,7 @@
 #include <string_view>
 #include <system_error>
 #include <utility>
+#include <vector>
 
 #include "common/clock.h"
 #include "common/grpc_threads.h"
@@ -13,8 +14,10 @@
 #include "common/status.h"
 #include "common/text.h"
 #include "fmt/format.h"
+#include "grpcpp/client_context.h"
 #include "grpcpp/create_channel.h"
 #include "grpcpp/support/channel_arguments.h"
+#include "grpcpp/support/client_interceptor.h"
 
 namespace penstock {
 namespace {
@@ -56,6 +59,22 @@ bool IsThisMachine(std::string_view host) {
          (host.size() > kDomain.size() && host.substr(host.size() - kDomain.size()) == kDomain);
 }
 
+// gRPC's own credentials for calls work only with TLS, and a broker on this machine may have none.
+class ShowToken final : public grpc::experimental::ClientInterceptorFactoryInterface {
+ public:
+  explicit ShowToken(std::shared_ptr<TokenSource> token) : token_(std::move(token)) {}
+
+  grpc::experimental::Interceptor* CreateClientInterceptor(grpc::experimental::ClientRpcInfo* call) override {
+    // A stream may begin because the last one was ended for its token.
+    const bool unary = call->type() == grpc::experimental::ClientRpcInfo::Type::UNARY;
+    call->client_context()->AddMetadata("authorization", "Bearer " + token_->Get(absl::Seconds(unary ? 1 : 0)));
+    return nullptr;
+  }
+
+ private:
+  const std::shared_ptr<TokenSource> token_;
+};
+
 }  // namespace
 
 std::string ProxyTo(std::string_view host) {
@@ -67,10 +86,12 @@ absl::StatusOr<std::shared_ptr<ChannelMaker>> ChannelMaker::Open(ChannelOptions 
   for (TlsFile* file : {&options.tls.authorities, &options.tls.certificate, &options.tls.key}) {
     RETURN_IF_ERROR(Read(file));
   }
-  return std::shared_ptr<ChannelMaker>(new ChannelMaker(std::move(options)));
+  ASSIGN_OR_RETURN(std::shared_ptr<TokenSource> token, TokenSource::Open(options.token, options.token_file));
+  return std::shared_ptr<ChannelMaker>(new ChannelMaker(std::move(options), std::move(token)));
 }
 
-ChannelMaker::ChannelMaker(ChannelOptions options) : options_(std::move(options)) {
+ChannelMaker::ChannelMaker(ChannelOptions options, std::shared_ptr<TokenSource> token)
+    : options_(std::move(options)), token_(std::move(token)) {
   // gRPC takes more than host:port, as "dns:///host:port".
   std::string_view address = options_.broker;
   const bool is_socket = address.substr(0, 5) == "unix:";
@@ -102,7 +123,10 @@ std::shared_ptr<grpc::Channel> ChannelMaker::Make() const {
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, proxy_.empty() ? 0 : 1);
   // Otherwise it would take https_proxy and http_proxy, too.
   if (!proxy_.empty()) arguments.SetString(GRPC_ARG_HTTP_PROXY, proxy_);
-  std::shared_ptr<grpc::Channel> channel = grpc::CreateCustomChannel(options_.broker, credentials_, arguments);
+  std::vector<std::unique_ptr<grpc::experimental::ClientInterceptorFactoryInterface>> interceptors;
+  if (token_ != nullptr) interceptors.push_back(std::make_unique<ShowToken>(token_));
+  std::shared_ptr<grpc::Channel> channel = grpc::experimental::CreateCustomChannelWithInterceptors(
+      options_.broker, credentials_, arguments, std::move(interceptors));
   CorrectTimersOf(channel);
   return channel;
 }

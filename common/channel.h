@@ -14,6 +14,7 @@
 #include "absl/time/time.h"
 #include "common/mutex.h"
 #include "common/tls_problem.h"
+#include "common/token.h"
 #include "grpcpp/channel.h"
 #include "grpcpp/security/credentials.h"
 
@@ -32,6 +33,9 @@ struct ChannelOptions {
   absl::Duration reconnect_max = absl::Seconds(5);
   // `text` is read by Open.
   ClientTls tls;
+  // As TokenSource::Open takes them.
+  std::string token;
+  std::string token_file;
   // Only tests ask more often: a broker takes it for a flood.
   absl::Duration ping_after = kPingAfter;
   absl::Duration ping_timeout = absl::Seconds(5);
@@ -57,6 +61,9 @@ class ChannelMaker {
   // Each channel has a connection of its own, made at the first call.
   std::shared_ptr<grpc::Channel> Make() const;
 
+  // The token that a stream would show now. Empty: none.
+  std::string Token() const { return token_ == nullptr ? "" : token_->Get(absl::ZeroDuration()); }
+
   // The status of a call that may have failed for want of a connection, with the cause by name where TLS is to blame.
   // What is not known yet is found out on a thread of its own, mostly in a moment, and then counts for a while; this
   // waits for it for at most `time`. nullopt: it is still not known, and the next call that fails may ask again.
@@ -68,11 +75,12 @@ class ChannelMaker {
     absl::Duration known_until = -absl::InfiniteDuration();
   };
 
-  explicit ChannelMaker(ChannelOptions options);
+  ChannelMaker(ChannelOptions options, std::shared_ptr<TokenSource> token);
   // Begins to find out the cause of gRPC's message, if there is a thread for it.
   void Look(const std::string& message) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
 
   const ChannelOptions options_;
+  const std::shared_ptr<TokenSource> token_;  // null: none is shown
   std::string host_;
   std::string port_;
   std::string proxy_;  // empty: none

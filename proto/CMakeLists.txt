@@ -1,9 +1,10 @@
 # The contract (penstock/v1) and the broker's stored records (penstock/internal/v1), which no client includes.
 set(api_protos penstock/v1/task.proto penstock/v1/task_service.proto penstock/v1/worker_service.proto
                penstock/v1/admin_service.proto penstock/v1/schedule_service.proto penstock/v1/throttle_service.proto
-               penstock/v1/bulk_service.proto penstock/v1/dev_service.proto)
+               penstock/v1/bulk_service.proto penstock/v1/access_service.proto penstock/v1/dev_service.proto)
 set(service_protos penstock/v1/task_service.proto penstock/v1/worker_service.proto penstock/v1/admin_service.proto
-                   penstock/v1/schedule_service.proto penstock/v1/throttle_service.proto penstock/v1/bulk_service.proto penstock/v1/dev_service.proto)
+                   penstock/v1/schedule_service.proto penstock/v1/throttle_service.proto penstock/v1/bulk_service.proto
+                   penstock/v1/access_service.proto penstock/v1/dev_service.proto)
 set(record_protos penstock/internal/v1/records.proto)
 set(error_protos penstock/internal/v1/error_details.proto)
 set(out ${CMAKE_CURRENT_BINARY_DIR})
@@ -33,6 +34,14 @@ penstock_generate(api_sources PROTOS ${api_protos})
 penstock_generate(service_sources GRPC PROTOS ${service_protos})
 penstock_generate(record_sources PROTOS ${record_protos})
 penstock_generate(error_sources PROTOS ${error_protos})
+# The contract with its comments, of which the broker makes its OpenAPI document.
+list(TRANSFORM api_protos PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/ OUTPUT_VARIABLE api_files)
+add_custom_command(
+  OUTPUT ${out}/api.descriptors
+  COMMAND protobuf::protoc -I ${CMAKE_CURRENT_SOURCE_DIR} --include_imports --include_source_info
+          --descriptor_set_out=${out}/api.descriptors ${api_files}
+  DEPENDS ${api_files} VERBATIM)
+add_custom_target(penstock_api_descriptors DEPENDS ${out}/api.descriptors)
 if(PROJECT_IS_TOP_LEVEL)
   # For tools that read the code without building it.
   add_custom_target(generated_sources DEPENDS ${api_sources} ${service_sources} ${record_sources} ${error_sources})

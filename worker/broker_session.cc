@@ -96,6 +96,8 @@ absl::Status BrokerSession::Start(Executor* executor) {
   connection.tls = {{"ca_file or tls.ca", options_.ca_file},
                     {"cert_file or tls.cert", options_.cert_file},
                     {"key_file or tls.key", options_.key_file}};
+  connection.token = options_.token;
+  connection.token_file = options_.token_file;
   ASSIGN_OR_RETURN(channels_, ChannelMaker::Open(std::move(connection)));
   KeepGrpcCallbacks();
   channel_ = channels_->Make();

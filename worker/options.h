@@ -44,6 +44,9 @@ struct WorkerOptions {
   std::string key_file = {};
   // Of the program, shown to operators. At most 256 bytes.
   std::string version = {};
+  // As in ClientOptions.
+  std::string token = {};
+  std::string token_file = {};
 
   // InvalidArgument names the first field that is wrong.
   absl::Status Validate() const;

@@ -1,12 +1,16 @@
 # What callers may ask, in the core's words and back; no transport. The simulation runs a part of it, too.
 penstock_library(penstock_api
   SOURCES
+    access_calls.cc
     api.cc
+    audit_choice.cc
+    audit_log.cc
     backup_calls.cc
     bulk_calls.cc
     bulk_core.cc
     bulk_job.cc
     bulk_jobs.cc
+    claims.cc
     command_poster.cc
     convert.cc
     convert_queue.cc
@@ -15,16 +19,23 @@ penstock_library(penstock_api
     convert_worker.cc
     delivery_wire.cc
     fields.cc
+    gate.cc
+    guard.cc
     methods.cc
     open_calls.cc
+    out_stream.cc
     page_token.cc
     queue_calls.cc
+    queue_history.cc
     rate_meter.cc
     read_pool.cc
     rerun.cc
+    result_links.cc
     schedule_calls.cc
+    signing_key.cc
     status_calls.cc
     status_feed.cc
+    subscribe_tasks.cc
     task_calls.cc
     task_filter.cc
     task_reader.cc
@@ -34,7 +45,9 @@ penstock_library(penstock_api
     ticket_table.cc
     update_task.cc
     wait_task.cc
+    watch_task.cc
     where.cc
-  DEPENDS penstock_common penstock_messages penstock_status_details absl::flat_hash_map absl::flat_hash_set
-  PRIVATE_DEPENDS penstock_storage penstock_records absl::strings fmt::fmt PkgConfig::PENSTOCK_XXHASH)
+    withhold.cc
+  DEPENDS penstock_access penstock_common penstock_messages penstock_status_details absl::flat_hash_map absl::flat_hash_set
+  PRIVATE_DEPENDS penstock_storage penstock_records absl::strings fmt::fmt OpenSSL::Crypto PkgConfig::PENSTOCK_XXHASH)
 target_include_directories(penstock_api SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})

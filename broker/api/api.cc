@@ -15,6 +15,9 @@ Api::Api(ApiOptions options, CommandDoor& door, TicketTable& tickets, const Brok
       facts(broker_facts),
       limits_shown(std::move(options.limits_shown)),
       backups(options.backups),
+      gate(std::move(options.access)),
+      audit(context, options.audit),
+      signing_key(context),
       status(door, tickets),
       bulk_jobs(context, options.bulk),
       queues_(door, tickets, /*with_workers=*/false) {}
@@ -26,10 +29,24 @@ absl::Status ApiContext::Read(std::function<void(std::unique_ptr<TaskReader> rea
   });
 }
 
-void Api::SampleRates() {
+void Api::Housekeep() {
   queues_.Get([this](const StatusFeed::Answer& answer) {
-    if (answer.ok()) rates.Sample(**answer, context.clock.Read());
+    if (!answer.ok()) return;
+    const Now now = context.clock.Read();
+    rates.Sample(**answer, now);
+    history.Sample(**answer, now);
   });
+  audit.Expire();
+}
+
+void Api::CheckOpenCalls(absl::Time now) {
+  if (gate.controlled()) calls.RevokeUnless([&](const Pass& pass) { return gate.StillHolds(pass, now); });
+}
+
+void Api::EnterEngine() {
+  audit.EnterEngine();
+  signing_key.EnterEngine();
+  bulk_jobs.EnterEngine();
 }
 
 void Api::LeaveEngine() {

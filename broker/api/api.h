@@ -5,9 +5,13 @@
 #include <string>
 
 #include "broker/api/api_context.h"
+#include "broker/api/audit_log.h"
 #include "broker/api/backup_door.h"
 #include "broker/api/bulk_jobs.h"
+#include "broker/api/gate.h"
+#include "broker/api/queue_history.h"
 #include "broker/api/rate_meter.h"
+#include "broker/api/signing_key.h"
 #include "broker/api/status_feed.h"
 #include "penstock/v1/admin_service.pb.h"
 
@@ -29,6 +33,8 @@ struct ApiOptions {
   uint8_t partition = 0;
   BackupDoor* backups = nullptr;  // outlives the API; null: this broker makes no backups
   BulkJobs::Options bulk;
+  AuditOptions audit;
+  std::shared_ptr<const AccessPolicy> access;  // null: everybody may do everything
 };
 
 // What the methods work with (methods.h), once for all transports. Owned by the broker's server, which stops it before
@@ -39,11 +45,13 @@ class Api {
   // All references outlive it.
   Api(ApiOptions options, CommandDoor& door, TicketTable& tickets, const BrokerFacts& facts, const Clock& clock);
 
-  // Asks for the status and shows it to the rate meter. The server calls it once a second.
-  void SampleRates();
+  // Shows the status to the rate meter and the history, and expires the audit. The server calls it once a second.
+  void Housekeep();
+  // Ends the streams and waits of callers whose rights have changed or ended. `now` is the machine's time.
+  void CheckOpenCalls(absl::Time now);
 
-  // An engine runs behind the door: bulk jobs go on.
-  void EnterEngine() { bulk_jobs.EnterEngine(); }
+  // An engine runs behind the door: bulk jobs go on, and what the API keeps in the store is read.
+  void EnterEngine();
   // The engine has failed and stopped, and the door takes nothing: ends the calls that are known to that engine only
   // (streams, waits) with UNAVAILABLE, so that their clients connect again, and returns when nothing reads from its
   // store any more. Not from a thread of a transport or the engine.
@@ -61,7 +69,11 @@ class Api {
   const BrokerFacts& facts;
   const v1::GetLimitsResponse limits_shown;
   BackupDoor* const backups;
+  Gate gate;
+  AuditLog audit;
+  SigningKey signing_key;
   RateMeter rates;
+  QueueHistory history;
   StatusFeed status;
   BulkJobs bulk_jobs;
 

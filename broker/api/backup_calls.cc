@@ -56,6 +56,24 @@ void DeleteBackup(Api& api, const v1::DeleteBackupRequest& request, v1::DeleteBa
                       [&call](const auto& backup) { call.End(backup.status()); });
 }
 
+// Progress as fast as the caller reads it, then the backup, which goes on without the caller.
+absl::Status CreateBackup(Api& api, const v1::CreateBackupRequest& request, const std::shared_ptr<OutStream>& stream) {
+  RETURN_IF_ERROR(CheckBackupCall(api.backups, request));
+  api.backups->Create(
+      request.folder(), request.label(), static_cast<uint32_t>(request.keep()),
+      [stream](uint64_t copied_bytes, bool verifying) {
+        auto response = std::make_unique<v1::CreateBackupResponse>();
+        response->mutable_progress()->set_copied_bytes(copied_bytes);
+        response->mutable_progress()->set_verifying(verifying);
+        stream->Say(std::move(response));
+      },
+      [stream](const absl::StatusOr<v1::CreateBackupResponse>& made) {
+        if (!made.ok()) return stream->End(made.status());
+        stream->Say(std::make_unique<v1::CreateBackupResponse>(*made), /*last=*/true);
+      });
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 absl::Status CheckBackupRequest(const v1::CreateBackupRequest& request) {
@@ -72,7 +90,7 @@ absl::Status CheckBackupRequest(const v1::DeleteBackupRequest& request) { return
 
 std::vector<Method> BackupMethods() {
   return {
-      Stream<v1::CreateBackupRequest>(kChanges, Right::kAdminister),
+      Stream<v1::CreateBackupRequest, v1::CreateBackupResponse>(kChanges, Right::kAdminister, CreateBackup),
       Unary<v1::ListBackupsRequest, v1::ListBackupsResponse>(kAsks, Right::kAdminister, ListBackups),
       Unary<v1::VerifyBackupRequest, v1::VerifyBackupResponse>(kAsks, Right::kAdminister, VerifyBackup),
       Unary<v1::DeleteBackupRequest, v1::DeleteBackupResponse>(kChanges, Right::kAdminister, DeleteBackup),

@@ -352,7 +352,7 @@ void BulkCore::Forget(const Now& now, BulkEffects* effects) {
     const std::string id = ended[i]->view.job_id();
     jobs_.erase(id);
     // If that fails, it is forgotten the next time it is read.
-    effects->posts.push_back({PutBulkJobCommand{{}, id, ""}, kSmallCommandBytes,
+    effects->posts.push_back({PutRecordsCommand{{}, ApiRecord::kBulkJob, {{id, ""}}}, kSmallCommandBytes,
                               [](const Now&, const Reply&, BulkEffects*) { return false; }});
   }
 }
@@ -382,8 +382,8 @@ void BulkCore::WaitOrFail(const Job& job, const absl::Status& status) {
 }
 
 void BulkCore::Put(const Job& job, OnPut on_put, BulkEffects* effects) {
-  PutBulkJobCommand command{{}, job->view.job_id(), job->ToRecord().SerializeAsString()};
-  const size_t bytes = kSmallCommandBytes + command.record.size();
+  PutRecordsCommand command{{}, ApiRecord::kBulkJob, {{job->view.job_id(), job->ToRecord().SerializeAsString()}}};
+  const size_t bytes = kSmallCommandBytes + command.records[0].body.size();
   effects->posts.push_back(
       {std::move(command), bytes, [this, job, on_put](const Now& now, const Reply& reply, BulkEffects* more) {
          (this->*on_put)(now, job, reply.status, more);

@@ -28,11 +28,17 @@ std::vector<Method> BackupMethods();
 std::vector<Method> ScheduleMethods();
 std::vector<Method> ThrottleMethods();
 std::vector<Method> BulkMethods();
+std::vector<Method> AccessMethods();
 
 // Calls that have a file of their own.
 void RerunTask(Api& api, const v1::RerunTaskRequest& request, v1::RerunTaskResponse* response, Call& call);
 void UpdateTask(Api& api, const v1::UpdateTaskRequest& request, v1::UpdateTaskResponse* response, Call& call);
 void WaitTask(Api& api, const v1::WaitTaskRequest& request, v1::WaitTaskResponse* response, Call& call);
+void CreateResultLink(Api& api, const v1::CreateResultLinkRequest& request, v1::CreateResultLinkResponse* response,
+                      Call& call);
+absl::Status WatchTask(Api& api, const v1::WatchTaskRequest& request, const std::shared_ptr<OutStream>& stream);
+absl::Status SubscribeTasks(Api& api, const v1::SubscribeTasksRequest& request,
+                            const std::shared_ptr<OutStream>& stream);
 
 // --- rows of a table ---
 
@@ -42,25 +48,40 @@ inline constexpr bool kChanges = true;
 // The name of the method that takes such a request: a service stands in one file with its messages.
 std::string_view MethodOf(const google::protobuf::Descriptor& request);
 
-template <class Request>
-Method Stream(bool changes, Right right) {
-  return {MethodOf(*Request::descriptor()), changes, right};
+template <class Request, class Response>
+Method BothWays(bool changes, Right right) {
+  return {MethodOf(*Request::descriptor()), changes, right, /*audited=*/changes, &Request::default_instance(),
+          &Response::default_instance()};
+}
+
+template <class Request, class Response>
+Method Stream(bool changes, Right right,
+              absl::Status (*open)(Api& api, const Request& request, const std::shared_ptr<OutStream>& stream)) {
+  Method method = BothWays<Request, Response>(changes, right);
+  method.open = [open](Api& api, const google::protobuf::Message& request, const std::shared_ptr<OutStream>& stream) {
+    return open(api, static_cast<const Request&>(request), stream);
+  };
+  return method;
 }
 
 template <class Request, class Response, class Run>
 Method Row(bool changes, Right right, Run run) {
   using google::protobuf::Message;
-  Method method = Stream<Request>(changes, right);
+  Method method = BothWays<Request, Response>(changes, right);
   method.run = [run](Api& api, const Message& request, Message* response, Call& call) {
     run(api, static_cast<const Request&>(request), static_cast<Response*>(response), call);
   };
-  method.request = &Request::default_instance();
-  method.response = &Response::default_instance();
   return method;
 }
 template <class Request, class Response>
 Method Unary(bool changes, Right right, void (*run)(Api& api, const Request& request, Response* response, Call& call)) {
   return Row<Request, Response>(changes, right, run);
+}
+
+// For the way of every task, which is no matter for the audit.
+inline Method Unaudited(Method method) {
+  method.audited = false;
+  return method;
 }
 
 // --- what the core is asked ---
@@ -112,6 +133,30 @@ Method ByCore(bool changes, Right right) {
   });
 }
 
+// --- what the broker asks itself ---
+
+// Runs a method that does not wait, without a check of rights, and calls `done` with its answer.
+template <class Response, class Request>
+void CallWithin(Api& api, Request request, std::function<void(const absl::Status&, const Response&)> done) {
+  struct Within final : Call {
+    Caller caller() const override { return {}; }
+    absl::Duration Patience() const override { return absl::InfiniteDuration(); }
+    bool IsGone() const override { return false; }
+    void WakeAfter(absl::Duration, std::function<void()>) override {}
+    void End(const absl::Status& status) override {
+      const std::unique_ptr<Within> self(this);
+      done(status, response);
+    }
+    Request request;
+    Response response;
+    std::function<void(const absl::Status&, const Response&)> done;
+  };
+  auto* const call = new Within;
+  call->request = std::move(request);
+  call->done = std::move(done);
+  MethodFor(call->request).run(api, call->request, &call->response, *call);
+}
+
 // --- what is read ---
 
 // Calls `read` in the pool with a reader of the store as it then is, and ends the call with what it returns.
@@ -119,7 +164,7 @@ template <class Read>
 void ReadThenEnd(Api& api, Call& call, Read read) {
   const absl::Status status = api.context.Read([&call, read = std::move(read)](std::unique_ptr<TaskReader> reader) {
     // Only a few reads run at a time: none for callers who are gone.
-    if (call.IsGone()) return call.End(absl::CancelledError("the caller is gone"));
+    if (call.IsGone()) return call.End(CallerIsGone());
     call.End(reader == nullptr ? StoppingError() : read(reader.get()));
   });
   if (!status.ok()) call.End(status);

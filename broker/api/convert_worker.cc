@@ -4,6 +4,7 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "broker/api/fields.h"
+#include "broker/api/gate.h"
 #include "common/status.h"
 #include "common/text.h"
 #include "fmt/format.h"
@@ -149,8 +150,8 @@ absl::Status ConvertOutcome(v1::TaskOutcome* from, const ApiLimits& limits, Time
 // Reads the parts of one request; what is wrong with a task's part becomes a refusal.
 class WorkReader {
  public:
-  WorkReader(v1::WorkRequest* request, const ApiLimits& limits, Time now, ConvertedWork* work)
-      : request_(*request), limits_(limits), now_(now), work_(*work) {}
+  WorkReader(v1::WorkRequest* request, const ApiLimits& limits, Time now, const Pass* pass, ConvertedWork* work)
+      : request_(*request), limits_(limits), now_(now), pass_(pass), work_(*work) {}
 
   absl::Status ReadSession() {
     SessionInput& input = work_.input;
@@ -215,7 +216,12 @@ class WorkReader {
 
   void ReadOutcome(TaskId task, v1::TaskOutcome* from) {
     TaskOutcome outcome;
-    const absl::Status status = ConvertOutcome(from, limits_, now_, &outcome);
+    absl::Status status = ConvertOutcome(from, limits_, now_, &outcome);
+    if (pass_ != nullptr) {
+      for (const v1::TaskSpec& next : from->completed().enqueue()) {
+        status.Update(pass_->grant.Check(Right::kEnqueue, next.queue()));
+      }
+    }
     if (!status.ok()) {
       Refuse(*from, status);
       outcome = {};
@@ -270,6 +276,7 @@ class WorkReader {
   v1::WorkRequest& request_;
   const ApiLimits& limits_;
   const Time now_;
+  const Pass* const pass_;
   ConvertedWork& work_;
 };
 
@@ -325,9 +332,9 @@ bool HasInput(const v1::WorkRequest& request) {
 }
 
 absl::StatusOr<ConvertedWork> ToInput(const std::shared_ptr<v1::WorkRequest>& request, size_t request_bytes,
-                                      const ApiLimits& limits, Time now) {
+                                      const ApiLimits& limits, Time now, const Pass* pass) {
   ConvertedWork work;
-  WorkReader reader(request.get(), limits, now, &work);
+  WorkReader reader(request.get(), limits, now, pass, &work);
   RETURN_IF_ERROR(reader.ReadSession());
   reader.ReadTasks();
   work.input.keepalive = request;

@@ -16,6 +16,8 @@
 
 namespace penstock::broker {
 
+struct Pass;
+
 // Stream and, for a new session, session id are the caller's to fill in.
 absl::StatusOr<Sized<OpenSessionCommand>> ToCommand(const v1::Hello& hello, const ApiLimits& limits);
 
@@ -30,9 +32,9 @@ struct ConvertedWork {
 std::shared_ptr<v1::WorkRequest> NewWorkRequest();
 // Everything but the hello. Texts that are too long are cut in place; the views of the input point into the request,
 // which it keeps alive. An error (a field of the session itself is wrong) ends the stream. `request_bytes`: its size on
-// the wire. `now` is wall time.
+// the wire. `now` is wall time. A completion that enqueues where `pass` may not is refused.
 absl::StatusOr<ConvertedWork> ToInput(const std::shared_ptr<v1::WorkRequest>& request, size_t request_bytes,
-                                      const ApiLimits& limits, Time now);
+                                      const ApiLimits& limits, Time now, const Pass* pass = nullptr);
 // The request, its hello aside, says something.
 bool HasInput(const v1::WorkRequest& request);
 

@@ -4,16 +4,15 @@
 #include <vector>
 
 #include "broker/api/calls.h"
-#include "common/logging.h"
 #include "penstock/v1/worker_service.pb.h"
 
 namespace penstock::broker {
 
 absl::Span<const Method> Methods() {
   static const std::vector<Method> methods = [] {
-    std::vector<Method> all = {Stream<v1::WorkRequest>(kChanges, Right::kWork)};
+    std::vector<Method> all = {Unaudited(BothWays<v1::WorkRequest, v1::WorkResponse>(kChanges, Right::kWork))};
     for (const std::vector<Method>& part : {TaskMethods(), StatusMethods(), QueueMethods(), BackupMethods(),
-                                            ScheduleMethods(), ThrottleMethods(), BulkMethods()}) {
+                                            ScheduleMethods(), ThrottleMethods(), BulkMethods(), AccessMethods()}) {
       all.insert(all.end(), part.begin(), part.end());
     }
     return all;
@@ -27,12 +26,10 @@ const Method* FindMethod(std::string_view name) {
   return found == methods.end() ? nullptr : &*found;
 }
 
-void Run(const Method& method, Api& api, const google::protobuf::Message& request, google::protobuf::Message* response,
-         Call& call) {
-  if (method.changes && method.right == Right::kAdminister) {
-    LogFor("api").info("called method={} caller={}", method.name, call.caller().address);
-  }
-  method.run(api, request, response, call);
+const Method& MethodFor(const google::protobuf::Message& request) {
+  const absl::Span<const Method> methods = Methods();
+  return *std::find_if(methods.begin(), methods.end(),
+                       [&](const Method& one) { return one.request->GetDescriptor() == request.GetDescriptor(); });
 }
 
 std::string_view MethodOf(const google::protobuf::Descriptor& request) {

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 #include <string_view>
 
@@ -10,14 +11,11 @@
 #include "absl/time/time.h"
 #include "absl/types/span.h"
 #include "broker/api/api.h"
+#include "broker/api/gate.h"
+#include "broker/api/out_stream.h"
 #include "google/protobuf/message.h"
 
 namespace penstock::broker {
-
-// Who calls, as far as the transport knows.
-struct Caller {
-  std::string address;
-};
 
 // One call of a method, whatever transport has brought it. Its request and response live as long as it
 // does: until End.
@@ -25,47 +23,45 @@ class Call {
  public:
   virtual ~Call() = default;
   virtual Caller caller() const = 0;
+  // As in caller(), which costs more.
+  virtual bool caller_is_read_only() const { return false; }
+  // What the caller was let in with; null: it may do everything.
+  virtual std::shared_ptr<const Pass> pass() const { return nullptr; }
   // Time left until the caller's deadline.
   virtual absl::Duration Patience() const = 0;
   // The caller has left, or its deadline has passed.
   virtual bool IsGone() const = 0;
-  // Calls `wake` after `time` and when the caller is gone: on any thread, up to twice, perhaps after End. Only before
-  // the method has returned, and once.
+  // Calls `wake` after `time` and when the caller is gone: on any thread, up to twice, perhaps after End, never from
+  // within this function. Once, and before End.
   virtual void WakeAfter(absl::Duration time, std::function<void()> wake) = 0;
   // Answers, with the response if `status` is OK. Once, from any thread.
   virtual void End(const absl::Status& status) = 0;
 };
 
-// What a caller needs to be allowed to do.
-enum class Right : uint8_t {
-  kEnqueue,
-  kWork,
-  kRead,
-  kOperate,     // pause, cancel, retry, redrive
-  kAdminister,  // settings, what cannot be undone, schedules, throttles, backups
-};
-
 // One method of the API. Every transport answers what Methods has, and nothing else.
 struct Method {
-  std::string_view name;  // as in "penstock.v1.TaskService.GetTask"
-  bool changes = false;   // something that is stored
-  Right right = Right::kAdminister;
-  // Null: a stream, which its transport answers itself.
+  std::string_view name;             // as in "penstock.v1.TaskService.GetTask"
+  bool changes = false;              // something that is stored
+  Right right = Right::kAdminister;  // claims.cc says for which queues
+  bool audited = false;              // all that changes something, but for the coming and going of tasks
+  // To make messages of.
+  const google::protobuf::Message* request = nullptr;
+  const google::protobuf::Message* response = nullptr;
+  // One of the two, or neither for a stream both ways, which its transport answers itself.
   std::function<void(Api& api, const google::protobuf::Message& request, google::protobuf::Message* response,
                      Call& call)>
       run = nullptr;
-  // To make messages of; null for a stream.
-  const google::protobuf::Message* request = nullptr;
-  const google::protobuf::Message* response = nullptr;
+  // An error refuses the call.
+  std::function<absl::Status(Api& api, const google::protobuf::Message& request,
+                             const std::shared_ptr<OutStream>& stream)>
+      open = nullptr;
 };
 
 absl::Span<const Method> Methods();
 // Null: there is none.
 const Method* FindMethod(std::string_view name);
-
-// Runs a method that is no stream, and logs who administered what.
-void Run(const Method& method, Api& api, const google::protobuf::Message& request, google::protobuf::Message* response,
-         Call& call);
+// The one that takes such a request.
+const Method& MethodFor(const google::protobuf::Message& request);
 
 }  // namespace penstock::broker
 

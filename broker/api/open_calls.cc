@@ -1,14 +1,14 @@
 #include "broker/api/open_calls.h"
 
-#include <vector>
+#include <utility>
 
 namespace penstock::broker {
 
-void OpenCalls::Add(const std::shared_ptr<OpenCall>& call) {
+void OpenCalls::Add(const std::shared_ptr<OpenCall>& call, std::shared_ptr<const Pass> pass) {
   bool stop = false;
   {
     MutexLock lock(mu_);
-    calls_.emplace(call.get(), call);
+    calls_.emplace(call.get(), Entry{call, std::move(pass)});
     stop = stopped_;
   }
   if (stop) call->Stop();
@@ -27,15 +27,25 @@ void OpenCalls::StopAll() {
   StopOpen();
 }
 
+std::vector<OpenCalls::Entry> OpenCalls::All() {
+  std::vector<Entry> all;
+  MutexLock lock(mu_);
+  all.reserve(calls_.size());
+  for (const auto& [pointer, entry] : calls_) all.push_back(entry);
+  return all;
+}
+
 void OpenCalls::StopOpen() {
-  std::vector<std::shared_ptr<OpenCall>> calls;
-  {
-    MutexLock lock(mu_);
-    for (auto& [pointer, weak] : calls_) {
-      if (auto call = weak.lock()) calls.push_back(std::move(call));
-    }
+  for (const Entry& entry : All()) {
+    if (const auto call = entry.call.lock()) call->Stop();
   }
-  for (const auto& call : calls) call->Stop();
+}
+
+void OpenCalls::RevokeUnless(absl::FunctionRef<bool(const Pass& pass)> holds) {
+  for (const Entry& entry : All()) {
+    if (entry.pass == nullptr || holds(*entry.pass)) continue;
+    if (const auto call = entry.call.lock()) call->Revoke();
+  }
 }
 
 }  // namespace penstock::broker

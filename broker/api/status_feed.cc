@@ -19,6 +19,30 @@ void StatusFeed::Get(Done done) {
   AskNow({});
 }
 
+void StatusFeed::GetRecent(absl::Duration max_age, absl::Duration now, Done done) {
+  std::shared_ptr<const StatusReply> recent;
+  {
+    MutexLock lock(mu_);
+    if (now - recent_asked_ <= max_age) recent = recent_;
+    if (recent == nullptr) {
+      wait_for_recent_.push_back(done);
+      if (wait_for_recent_.size() > 1) return;
+      recent_asked_ = now;
+      recent_ = nullptr;
+    }
+  }
+  if (recent != nullptr) return done(recent);
+  Get([this](const Answer& answer) {
+    std::vector<Done> waiting;
+    {
+      MutexLock lock(mu_);
+      if (answer.ok()) recent_ = *answer;
+      waiting = std::exchange(wait_for_recent_, {});
+    }
+    for (const Done& one : waiting) one(answer);
+  });
+}
+
 void StatusFeed::AskNow(StatusCommand command) {
   command.limit = kStatusPart;
   command.with_workers = with_workers_;

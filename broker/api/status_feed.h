@@ -28,6 +28,8 @@ class StatusFeed {
 
   // Calls `done` once, from the commit thread or, if the door refuses, from this one.
   void Get(Done done);
+  // The same, but content with the answer to a question that was asked up to `max_age` before `now` (elapsed time).
+  void GetRecent(absl::Duration max_age, absl::Duration now, Done done);
 
  private:
   void AskNow(StatusCommand command);
@@ -42,6 +44,10 @@ class StatusFeed {
   StatusReply parts_;                               // of the question under way; only its replies touch it
   std::vector<Done> asked_ ABSL_GUARDED_BY(mu_);    // wait for the question under way
   std::vector<Done> waiting_ ABSL_GUARDED_BY(mu_);  // wait for the next
+  // Of GetRecent: its last question, and the answer or those who wait for it.
+  absl::Duration recent_asked_ ABSL_GUARDED_BY(mu_) = -absl::InfiniteDuration();
+  std::shared_ptr<const StatusReply> recent_ ABSL_GUARDED_BY(mu_);
+  std::vector<Done> wait_for_recent_ ABSL_GUARDED_BY(mu_);
 };
 
 }  // namespace penstock::broker

@@ -1,4 +1,4 @@
-// TaskService, but for its streams.
+// TaskService.
 
 #include <utility>
 
@@ -71,25 +71,28 @@ void ListTaskLogLines(Api& api, const v1::ListTaskLogLinesRequest& request, v1::
 
 std::vector<Method> TaskMethods() {
   return {
-      ByCore<v1::EnqueueRequest, v1::EnqueueResponse, EnqueueReply>(kChanges, Right::kEnqueue, ShowResult),
-      ByCore<v1::EnqueueManyRequest, v1::EnqueueManyResponse, EnqueueReply>(kChanges, Right::kEnqueue, ShowResults),
-      Stream<v1::EnqueueStreamRequest>(kChanges, Right::kEnqueue),
+      Unaudited(ByCore<v1::EnqueueRequest, v1::EnqueueResponse, EnqueueReply>(kChanges, Right::kEnqueue, ShowResult)),
+      Unaudited(ByCore<v1::EnqueueManyRequest, v1::EnqueueManyResponse, EnqueueReply>(kChanges, Right::kEnqueue,
+                                                                                      ShowResults)),
+      Unaudited(BothWays<v1::EnqueueStreamRequest, v1::EnqueueStreamResponse>(kChanges, Right::kEnqueue)),
       Unary<v1::GetTaskRequest, v1::GetTaskResponse>(kAsks, Right::kRead, GetTask),
       Unary<v1::ListTasksRequest, v1::ListTasksResponse>(kAsks, Right::kRead, ListTasks),
-      Unary<v1::WaitTaskRequest, v1::WaitTaskResponse>(kAsks, Right::kRead, WaitTask),
-      Stream<v1::WatchTaskRequest>(kAsks, Right::kRead),
+      Unary<v1::WaitTaskRequest, v1::WaitTaskResponse>(kAsks, Right::kReadPayloads, WaitTask),
+      Stream<v1::WatchTaskRequest, v1::WatchTaskResponse>(kAsks, Right::kRead, WatchTask),
       Unary<v1::ListTaskLogLinesRequest, v1::ListTaskLogLinesResponse>(kAsks, Right::kRead, ListTaskLogLines),
       Unary<v1::UpdateTaskRequest, v1::UpdateTaskResponse>(kChanges, Right::kOperate, UpdateTask),
       ByCore<v1::DeleteTaskRequest, v1::DeleteTaskResponse>(kChanges, Right::kOperate),
       ByCore<v1::ExplainTaskRequest, v1::ExplainTaskResponse, ExplainReply>(
           kAsks, Right::kRead, [](auto&, auto& reply, auto* out) { ToProto(reply, out); }),
-      Stream<v1::SubscribeTasksRequest>(kAsks, Right::kRead),
+      Stream<v1::SubscribeTasksRequest, v1::SubscribeTasksResponse>(kAsks, Right::kRead, SubscribeTasks),
       ByCore<v1::CancelTaskRequest, v1::CancelTaskResponse, CancelReply>(
           kChanges, Right::kOperate, [](auto&, auto& reply, auto* out) { out->set_state(ToProto(reply.state)); }),
       ByCore<v1::RetryTaskRequest, v1::RetryTaskResponse, RetryReply>(
           kChanges, Right::kOperate,
           [](auto&, auto& reply, auto* out) { SetTimestamp(reply.run_time, out->mutable_run_time()); }),
       Unary<v1::RerunTaskRequest, v1::RerunTaskResponse>(kChanges, Right::kEnqueue, RerunTask),
+      Unary<v1::CreateResultLinkRequest, v1::CreateResultLinkResponse>(kChanges, Right::kReadPayloads,
+                                                                       CreateResultLink),
   };
 }
 

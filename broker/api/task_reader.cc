@@ -69,6 +69,16 @@ absl::Status TaskReader::ReadParts(const TaskSnapshot& snapshot, const TaskParts
     ASSIGN_OR_RETURN(found, FillFromHistory(task, addresses, parts, out));
   }
   if (!found && !ended && snapshot.place != Place::kRunning) return NoSuchTask(task);
+  if (!found && snapshot.place == Place::kRunning) {
+    // It has been completed since the core answered. It is shown as it was then, with what the history knows of it.
+    v1::Task finished;
+    ASSIGN_OR_RETURN(const std::vector<HistoryAddress> addresses, Finishes(BlockId(task.block())));
+    ASSIGN_OR_RETURN(found, FillFromHistory(task, addresses, {.payload = parts.payload}, &finished));
+    if (found) {
+      out->mutable_spec()->Swap(finished.mutable_spec());
+      *out->mutable_create_time() = finished.create_time();
+    }
+  }
   if (snapshot.place == Place::kRunning) FillRunning(snapshot, parts, out);
   if (ended) FillEnd(snapshot, parts, out);
   if (out->state() == v1::TASK_STATE_AVAILABLE) out->set_waiting_reason(snapshot.waiting_reason);
@@ -316,6 +326,17 @@ absl::StatusOr<std::optional<records::AttemptRecord>> TaskReader::LastAttempt(Ta
   if (absl::IsNotFound(last.status())) return std::nullopt;
   RETURN_IF_ERROR(Annotate(last.status(), "task " + task.ToString()));
   return *std::move(last);
+}
+
+absl::Status TaskReader::ReadLastError(TaskId task, v1::Task* out) const {
+  constexpr size_t kMessageBytes = 1 << 10;
+  if (out->state() == v1::TASK_STATE_COMPLETED) return absl::OkStatus();
+  ASSIGN_OR_RETURN(const std::optional<records::AttemptRecord> last, LastAttempt(task));
+  if (last && (last->outcome() == v1::ATTEMPT_OUTCOME_FAILED || last->outcome() == v1::ATTEMPT_OUTCOME_LOST)) {
+    out->mutable_last_error()->set_type(last->error_type());
+    out->mutable_last_error()->set_message(std::string(CutEnd(last->error_message(), kMessageBytes)));
+  }
+  return absl::OkStatus();
 }
 
 absl::Status TaskReader::ReadLog(TaskId task, uint64_t after_position, v1::ListTaskLogLinesResponse* out) {

@@ -54,6 +54,8 @@ class TaskReader {
 
   // The last of its attempts that have ended; none: none has.
   absl::StatusOr<std::optional<records::AttemptRecord>> LastAttempt(TaskId task) const;
+  // Sets Task.last_error, if that attempt failed or was lost.
+  absl::Status ReadLastError(TaskId task, v1::Task* out) const;
 
   // Log lines after a position. A task without any has none.
   absl::Status ReadLog(TaskId task, uint64_t after_position, v1::ListTaskLogLinesResponse* out);

@@ -437,6 +437,7 @@ class Walker final : public std::enable_shared_from_this<Walker> {
     ASSIGN_OR_RETURN(const bool fits, filter_->Fits(task, reader_.get()));
     if (!fits || !in_page_.insert(id.value()).second) return absl::OkStatus();
     if (task.has_spec()) task.mutable_spec()->clear_payload();
+    if (filter_->shows_last_error()) RETURN_IF_ERROR(reader_->ReadLastError(id, &task));
     bytes_ += task.ByteSizeLong();
     page_.tasks.push_back(std::move(task));
     return absl::OkStatus();
@@ -467,6 +468,7 @@ absl::StatusOr<TaskListing> ToListing(const v1::ListTasksRequest& request, const
     return BadField(FieldPath("filter.states"),
                     "has no state in which such a task can be found: completed tasks have no error");
   }
+  filter.set_shows_last_error(request.include_last_error());
   listing.filter = std::make_shared<const TaskFilter>(std::move(filter));
   ASSIGN_OR_RETURN(listing.page_size, ToPageSize(request.page_size(), limits));
   ASSIGN_OR_RETURN(listing.from, PageToken::Parse(request.page_token()));

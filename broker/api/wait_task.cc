@@ -1,3 +1,4 @@
+#include <optional>
 #include <utility>
 
 #include "broker/api/calls.h"
@@ -20,8 +21,15 @@ class TaskWaiter final : public OpenCall, public TaskWatch::Listener, public std
     call_.WakeAfter(ToDuration(timeout), [weak = weak_from_this()] {
       if (const auto waiting = weak.lock()) waiting->OnWake();
     });
-    context_.calls.Add(shared_from_this());
+    context_.calls.Add(shared_from_this(), call_.pass());
     watch_->Start(task_, true);
+    std::optional<absl::Status> end;
+    {
+      MutexLock lock(mu_);
+      started_ = true;
+      end = std::move(early_end_);
+    }
+    if (end) End(*end);
   }
 
   void OnTask(v1::Task task, bool finished) override {
@@ -39,7 +47,7 @@ class TaskWaiter final : public OpenCall, public TaskWatch::Listener, public std
   // The timeout has passed, or the caller is gone.
   void OnWake() {
     if (!Claim()) return;
-    if (call_.IsGone()) return End(absl::CancelledError("the caller is gone"));
+    if (call_.IsGone()) return End(CallerIsGone());
     ReadTaskNow(TaskSourceOf(context_), task_, {.attempts = true, .result = true},
                 [self = shared_from_this()](absl::StatusOr<v1::Task> task) {
                   if (!task.ok()) return self->End(task.status());
@@ -58,6 +66,13 @@ class TaskWaiter final : public OpenCall, public TaskWatch::Listener, public std
     End(absl::OkStatus());
   }
   void End(const absl::Status& status) {
+    {
+      MutexLock lock(mu_);
+      if (!started_) {
+        early_end_ = status;
+        return;
+      }
+    }
     const auto self = shared_from_this();  // the watch gives it up
     watch_->Leave();
     context_.calls.Remove(this);
@@ -72,6 +87,9 @@ class TaskWaiter final : public OpenCall, public TaskWatch::Listener, public std
 
   Mutex mu_;
   bool claimed_ ABSL_GUARDED_BY(mu_) = false;
+  bool started_ ABSL_GUARDED_BY(mu_) = false;
+  // A watch cannot be left while it starts.
+  std::optional<absl::Status> early_end_ ABSL_GUARDED_BY(mu_);
 };
 
 }  // namespace

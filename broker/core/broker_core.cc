@@ -85,7 +85,7 @@ struct BrokerCore::Parts {
   void Subscribe(const SubscribeCommand& command);
   // Answers what was asked for in this step, just before the dispatcher would do as it is said.
   void Explain();
-  void Put(const PutBulkJobCommand& command);
+  void Put(const PutRecordsCommand& command);
   // Who asks for a task reads its record in the store.
   void ShowRecord(TaskId task);
   // Answers those who go on to read many tasks in the store, once it has what they are to find. False: there are more
@@ -243,7 +243,7 @@ void BrokerCore::Parts::Apply(Command& command) {
                  [&](DeleteTaskCommand& gone) { Delete(gone); },
                  [&](ExplainTaskCommand& explain) { explains.push_back(explain); },
                  [&](SubscribeCommand& subscribe) { Subscribe(subscribe); },
-                 [&](PutBulkJobCommand& put) { Put(put); },
+                 [&](PutRecordsCommand& put) { Put(put); },
                  [&](ListLanesCommand& list) {
                    lists.push_back({context.state.young().next_number(), list});
                  },
@@ -363,12 +363,14 @@ bool BrokerCore::Parts::AnswerLists() {
   return settle(0);
 }
 
-void BrokerCore::Parts::Put(const PutBulkJobCommand& command) {
-  const std::string key = context.keys.BulkJob(command.id);
-  if (command.record.empty()) {
-    context.commit.Delete(Family::kMeta, key);
-  } else {
-    context.PutBody(Family::kMeta, key, command.record);
+void BrokerCore::Parts::Put(const PutRecordsCommand& command) {
+  for (const PutRecordsCommand::Record& record : command.records) {
+    const std::string key = context.keys.OfApi(command.kind, record.id);
+    if (record.body.empty()) {
+      context.commit.Delete(Family::kMeta, key);
+    } else {
+      context.PutBody(Family::kMeta, key, record.body);
+    }
   }
   context.effects.needs_sync = true;
   context.ReplyTo(command.ticket, absl::OkStatus());

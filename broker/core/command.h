@@ -207,11 +207,15 @@ struct SubscribeCommand {
   std::string type;  // empty: all
 };
 
-// Keeps a bulk job's record; an empty one is deleted. See api/bulk_jobs.h.
-struct PutBulkJobCommand {
+// Keeps records of the API's, of which the core knows nothing: bulk jobs, the audit, the signing key.
+struct PutRecordsCommand {
+  struct Record {
+    std::string id;
+    std::string body;  // empty: the record is deleted
+  };
   Ticket ticket;
-  std::string id;
-  std::string record;
+  ApiRecord kind = ApiRecord::kBulkJob;
+  std::vector<Record> records;
 };
 
 // The waiting tasks of a queue, lane by lane; the edge reads their blocks. See LanesReply.
@@ -336,7 +340,7 @@ inline constexpr uint32_t kStatusPart = 256;
 using Command =
     std::variant<EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
                  WatchTaskCommand, UnwatchCommand, CancelTaskCommand, RetryTaskCommand, UpdateTaskCommand,
-                 DeleteTaskCommand, ExplainTaskCommand, SubscribeCommand, PutBulkJobCommand, ListLanesCommand,
+                 DeleteTaskCommand, ExplainTaskCommand, SubscribeCommand, PutRecordsCommand, ListLanesCommand,
                  ListRunningCommand, QueueCommand, DeadTasksCommand, ListKeysCommand, ReleaseKeyCommand, StatusCommand,
                  ScheduleCommand, ListSchedulesCommand, ThrottleCommand, ListThrottlesCommand>;
 

@@ -246,7 +246,8 @@ class HttpServerImpl : public HttpServer {
       return Text(MHD_HTTP_SERVICE_UNAVAILABLE, fmt::format("not {}: {}\n", word, health.reason));
     }
     if (path == "/") {
-      return Text(MHD_HTTP_OK, fmt::format("penstock-broker {}: /metrics /healthz /readyz\n", kVersion));
+      const std::string web = options_.web_url.empty() ? "" : fmt::format("dashboard and JSON: {}\n", options_.web_url);
+      return Text(MHD_HTTP_OK, fmt::format("penstock-broker {}: /metrics /healthz /readyz\n{}", kVersion, web));
     }
     return Text(MHD_HTTP_NOT_FOUND, "404: see /\n");
   }

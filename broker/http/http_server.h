@@ -5,7 +5,7 @@
 //   /metrics  Prometheus text
 //   /healthz  200 while the process does its work (liveness), else 503 and why
 //   /readyz   200 while enqueues are accepted (readiness), else 503 and why
-//   /         one line: the version and these paths
+//   /         the version, these paths, and where the dashboard is
 // GET, HEAD and OPTIONS, which probes use as they use GET.
 //
 // Two threads, however many connect: libmicrohttpd's has all connections and waits for none, the other makes the text
@@ -33,6 +33,7 @@ struct HttpOptions {
   std::string address = "127.0.0.1:7421";       // port 0: any that is free
   size_t connections_max = 64;                  // of one more another gives way
   absl::Duration idle_time = absl::Minutes(1);  // a connection on which nothing moves for so long ends; whole seconds
+  std::string web_url = {};                     // of the dashboard, which the first page names; empty: there is none
 };
 
 class HttpServer {

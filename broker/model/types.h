@@ -70,6 +70,9 @@ enum class DeadReason : uint8_t {
   kTimedOut = 5,
 };
 
+// Records that the API keeps for itself, by the letter of their keys.
+enum class ApiRecord : char { kBulkJob = 'b', kAuditEntry = 'u', kSigningKey = 'g' };
+
 }  // namespace penstock::broker
 
 #endif  // PENSTOCK_BROKER_MODEL_TYPES_H_

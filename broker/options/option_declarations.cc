@@ -38,6 +38,43 @@ void DeclareServing(BrokerOptions* o, OptionSet* set) {
              "Another than a loopback address, for a scraper elsewhere, needs insecure_allow_plaintext."},
             &o->http.address);
 
+  set->Section("web",
+               "The dashboard, the API as JSON over HTTP, and results as web resources; with TLS if gRPC has it.");
+  set->Text({"web.address",
+             "Address of the web port, as host:port; empty: none. auto: 127.0.0.1:7423 if gRPC has port 7420 and "
+             "nothing else listens there, otherwise none.",
+             "Another than a loopback address needs TLS, or insecure_allow_plaintext."},
+            &o->web.address);
+  set->Text({"web.url", "Where people reach the web port, and what links begin with; empty: at its address.",
+             "Set it behind a proxy, with the path under which that serves it."},
+            &o->web.url);
+  set->List({"web.hosts", "Names under which the port answers, beside addresses, localhost and the name in web.url.",
+             "Other names are refused, because any web page could point one at the broker."},
+            &o->web.hosts);
+  set->List({"web.origins", "Origins of other pages that may call the API, such as https://app.example.com.",
+             "Name only pages that you trust with all that their readers may do."},
+            &o->web.origins);
+  set->Bool({"web.read_only", "Refuse every change on the web port.", "For a dashboard that is only to be looked at."},
+            &o->web.read_only);
+  set->Text({"web.dashboard_dir", "Folder with the dashboard's files; empty: those built in.",
+             "For work on the dashboard, and for a broker that was built without it."},
+            &o->web.dashboard_dir);
+
+  set->Section("access", "Who may do what.");
+  set->Text(
+      {"access.file", "Rules and hashes of tokens, read again when they change; empty: everybody may do everything.",
+       "Set it before others than you can reach the broker."},
+      &o->access_file);
+
+  set->Section("audit", "Who changed or destroyed what: penstock audit.");
+  set->Duration(
+      {"audit.retention", "How long entries are kept; 0: none are made, and those that are there are deleted.",
+       "An audited call waits for one more commit."},
+      &o->audit.retention, absl::ZeroDuration(), Days(3'650));
+  set->Integer({"audit.entries", "Entries that are kept at most; the oldest go first.",
+                "Each takes about 200 bytes of disk. Raise it if services cancel or change many tasks."},
+               &o->audit.entries_max, 100, 1'000'000'000);
+
   set->Section("tls", "Encryption of the API. Files are PEM.");
   set->Text(
       {"tls.cert", "The broker's certificate, with its chain.", "Set it and tls.key to let other machines connect."},
@@ -193,6 +230,9 @@ void DeclareLimits(BrokerOptions* o, OptionSet* set) {
         "included; what comes beyond them is closed at once.",
         "A worker or a client has one. Lower it so that no machine can take many; raise it for clients behind one "
         "proxy, or for more workers on a machine.");
+  count("web_connections", &o->web.connections_max, 4, 100'000,
+        "Connections to the web port at a time; what comes beyond them is closed at once.",
+        "A browser opens up to six, and each call that waits needs one.");
   size("mailbox", &o->mailbox.bytes, kMiB, 16 * kGiB, "Commands received and not yet applied.",
        "Larger takes in longer bursts; smaller tells callers sooner to slow down. As much again may wait in enqueue "
        "streams.");

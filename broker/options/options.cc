@@ -4,6 +4,7 @@
 #include <fstream>
 
 #include "broker/http/listen_address.h"
+#include "common/access/access_file.h"
 #include "common/config/render.h"
 #include "common/config/value_text.h"
 #include "common/text.h"
@@ -26,7 +27,9 @@ class Validator {
   ConfigErrors Run() {
     if (options_.data_dir.empty()) Add("data_dir", "is empty; name the folder that keeps the tasks");
     Listening();
+    Web();
     Tls();
+    Access();
     const absl::Status log = ValidateLogLevel(options_.log.level);
     if (!log.ok()) Add("log.level", "{}", ToStd(log.message()));
     Durations();
@@ -72,6 +75,44 @@ class Validator {
     if (grpc.ok() && grpc->port == http->port && grpc->port != 0 && grpc->host == http->host) {
       Add("http.address", "{} is grpc.address too; choose another port", http_address);
     }
+  }
+
+  void Web() {
+    const WebOptions& web = options_.web;
+    if (const auto url = ParseWebUrl(web.url); !web.url.empty() && !url.ok()) {
+      Add("web.url", "{}", ToStd(url.status().message()));
+    }
+    for (const std::string& origin : web.origins) {
+      const absl::StatusOr<WebUrl> url = ParseWebUrl(origin);
+      if (!url.ok() || !url->prefix.empty())
+        Add("web.origins", "'{}' is no origin; valid is https://example.com", origin);
+    }
+    for (const std::string& host : web.hosts) {
+      if (host.find_first_of("/*") != std::string::npos)
+        Add("web.hosts", "'{}' is no name; valid is example.com", host);
+    }
+    if (!web.dashboard_dir.empty()) Readable("web.dashboard_dir", web.dashboard_dir + "/index.html");
+    if (web.address.empty() || web.address == kAutoWebAddress) return;
+    const absl::StatusOr<ListenAddress> address = ParseListenAddress(web.address);
+    if (!address.ok()) {
+      return Add("web.address", "{}; or auto, or nothing (\"\") for no web port", ToStd(address.status().message()));
+    }
+    if (!address->IsLoopback() && !options_.UsesTls() && !options_.insecure_allow_plaintext) {
+      Add("web.address",
+          "{} can be reached from other machines, and TLS is not set up. Set tls.cert and tls.key, or listen on "
+          "127.0.0.1, or, if the network is trusted, pass --insecure-allow-plaintext",
+          web.address);
+    }
+    if (address->port != 0 && (web.address == options_.grpc.address || web.address == options_.http.address)) {
+      Add("web.address", "{} is grpc.address or http.address too; choose another port", web.address);
+    }
+  }
+
+  void Access() {
+    if (options_.access_file.empty()) return;
+    const absl::StatusOr<std::string> text = ReadAccessFile(options_.access_file);
+    const absl::Status status = text.ok() ? ParseAccessFile(*text, options_.access_file).status() : text.status();
+    if (!status.ok()) Add("access.file", "{}", ToStd(status.message()));
   }
 
   void Tls() {
@@ -161,6 +202,15 @@ bool BrokerOptions::ServesReflection() const {
   if (grpc_reflection) return *grpc_reflection;
   const absl::StatusOr<ListenAddress> address = ParseListenAddress(grpc.address);
   return address.ok() && address->IsLoopback();
+}
+
+std::string BrokerOptions::WebAddress() const {
+  if (web.address != kAutoWebAddress) return web.address;
+  const absl::StatusOr<ListenAddress> address = ParseListenAddress(grpc.address);
+  const bool usual = address.ok() && address->port == ParseListenAddress(GrpcServerOptions().address)->port;
+  // One who has given the usual web port to the metrics keeps it for those.
+  const bool taken = http.address.ends_with(kUsualWebAddress.substr(kUsualWebAddress.find(':')));
+  return usual && !taken ? std::string(kUsualWebAddress) : "";
 }
 
 uint64_t BrokerOptions::DiskWatermark(uint64_t disk_bytes) const {

@@ -13,10 +13,12 @@
 
 #include "absl/time/time.h"
 #include "broker/api/api_limits.h"
+#include "broker/api/audit_options.h"
 #include "broker/core/options.h"
 #include "broker/engine/mailbox.h"
 #include "broker/http/http_server.h"
 #include "broker/rpc/grpc_server.h"
+#include "broker/web/web_options.h"
 #include "common/config/option_set.h"
 #include "common/logging.h"
 
@@ -30,6 +32,7 @@ struct BrokerOptions {
   std::string data_dir = "./penstock-data";
   TlsOptions tls;                       // no certificate: plaintext
   std::optional<bool> grpc_reflection;  // absent: on loopback only; see ServesReflection
+  std::string access_file;              // empty: everybody may do everything
   bool insecure_allow_plaintext = false;
   absl::Duration shutdown_grace = absl::Seconds(10);
 
@@ -37,6 +40,8 @@ struct BrokerOptions {
   LogOptions log;
   HttpOptions http;  // no address: no HTTP server
   GrpcServerOptions grpc = {.memory_max = 1 << 30};
+  WebOptions web;
+  AuditOptions audit = {.retention = 90 * 24 * kHour};
   CoreOptions core;
   MailboxLimits mailbox;
   ApiLimits api;
@@ -66,6 +71,8 @@ struct BrokerOptions {
 
   bool UsesTls() const { return !tls.certificate_file.empty(); }
   bool ServesReflection() const;
+  // What web.address stands for. Empty: there is no web port.
+  std::string WebAddress() const;
   // Free bytes below which enqueues are refused, on a disk of that size.
   uint64_t DiskWatermark(uint64_t disk_bytes) const;
   // Bytes that are kept for finishing tasks on a full disk.

@@ -4,8 +4,6 @@ penstock_library(penstock_rpc
     grpc_process.cc
     grpc_server.cc
     services.cc
-    streams.cc
-    subscribe_stream.cc
     work_stream.cc
     work_stream_outbox.cc
     guard/call_counts.cc

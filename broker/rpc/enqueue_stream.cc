@@ -9,6 +9,7 @@
 #include "broker/api/command_poster.h"
 #include "broker/api/convert.h"
 #include "broker/api/fields.h"
+#include "broker/api/guard.h"
 #include "broker/rpc/message_bytes.h"
 #include "broker/rpc/streams.h"
 #include "common/mutex.h"
@@ -39,11 +40,12 @@ class EnqueueStream final : public ByteStream,
                             private CommandPoster::Owner,
                             public std::enable_shared_from_this<EnqueueStream> {
  public:
-  explicit EnqueueStream(ApiContext& context) : context_(context), poster_(context.door, *this, &context.held_back) {}
+  EnqueueStream(ApiContext& context, std::shared_ptr<const Pass> pass)
+      : context_(context), pass_(std::move(pass)), poster_(context.door, *this, &context.held_back) {}
 
   void Begin() {
     self_ = shared_from_this();
-    context_.calls.Add(self_);
+    context_.calls.Add(self_, pass_);
     Pump();
   }
   void OnReadDone(bool ok) override {
@@ -145,6 +147,7 @@ class EnqueueStream final : public ByteStream,
       producer_id_ = request_.producer_id();
     }
     auto sized = ToCommand(request_, producer_id_, context_.limits, context_.WallNow());
+    if (const absl::Status allowed = CheckRequest(pass_.get(), request_); !allowed.ok()) sized = allowed;
     if (!sized.ok()) {
       MutexLock lock(mu_);
       Frame& frame = frames_.emplace_back();
@@ -229,6 +232,7 @@ class EnqueueStream final : public ByteStream,
   }
 
   ApiContext& context_;
+  const std::shared_ptr<const Pass> pass_;
   CommandPoster poster_;
   std::shared_ptr<EnqueueStream> self_;  // from Begin until OnDone
 
@@ -253,8 +257,8 @@ class EnqueueStream final : public ByteStream,
 
 }  // namespace
 
-ByteStream* StartEnqueueStream(ApiContext& context) {
-  const auto stream = std::make_shared<EnqueueStream>(context);
+ByteStream* StartEnqueueStream(ApiContext& context, std::shared_ptr<const Pass> pass) {
+  const auto stream = std::make_shared<EnqueueStream>(context, std::move(pass));
   stream->Begin();
   return stream.get();
 }

@@ -8,15 +8,19 @@
 #include <utility>
 #include <vector>
 
+#include "broker/api/guard.h"
 #include "broker/api/methods.h"
 #include "broker/rpc/message_bytes.h"
 #include "broker/rpc/streams.h"
 #include "common/grpc_time.h"
+#include "common/mutex.h"
+#include "common/peer.h"
 #include "common/status.h"
 #include "common/status_grpc.h"
 #include "fmt/format.h"
 #include "google/protobuf/arena.h"
 #include "google/protobuf/descriptor.h"
+#include "grpc/grpc_security_constants.h"
 #include "grpcpp/alarm.h"
 #include "grpcpp/impl/codegen/server_callback_handlers.h"
 #include "grpcpp/impl/codegen/service_type.h"
@@ -30,36 +34,73 @@ using grpc::CallbackServerContext;
 using grpc::internal::MethodHandler;
 using grpc::internal::RpcMethod;
 
+Caller CallerOf(const CallbackServerContext& context, const Api& api) {
+  const std::string uri = context.peer();
+  const std::optional<Peer> peer = Peer::FromUri(uri);
+  Caller caller = {.address = peer ? peer->HostText() : uri, .via = "grpc"};
+  if (!api.gate.controlled()) return caller;
+  const auto& metadata = context.client_metadata();
+  if (const auto found = metadata.find("authorization"); found != metadata.end()) {
+    caller.credentials.SetAuthorization({found->second.data(), found->second.size()});
+  }
+  if (const std::shared_ptr<const grpc::AuthContext> auth = context.auth_context()) {
+    for (const char* property : {GRPC_X509_SAN_PROPERTY_NAME, GRPC_X509_CN_PROPERTY_NAME}) {
+      for (const grpc::string_ref& name : auth->FindPropertyValues(property)) {
+        caller.credentials.certificate_names.emplace_back(name.data(), name.size());
+      }
+    }
+  }
+  return caller;
+}
+
 // A call of a method that is no stream. Owns itself until OnDone.
 class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
  public:
-  UnaryCall(const Method& method, const CallbackServerContext& context, ByteBuffer* response)
-      : method_(method), context_(context), response_bytes_(*response), response_(method.response->New(&arena_)) {}
+  UnaryCall(const Method& method, Api& api, const CallbackServerContext& context, ByteBuffer* response)
+      : method_(method),
+        api_(api),
+        context_(context),
+        response_bytes_(*response),
+        response_(method.response->New(&arena_)) {}
 
   // An enqueue that would be refused anyway is refused before it is parsed.
-  void Start(Api& api, ByteBuffer request) {
+  void Start(ByteBuffer request) {
     if (method_.right == Right::kEnqueue) {
-      const absl::Status refusal = api.context.door.MayEnqueue(request.Length(), Patience());
-      if (!refusal.ok()) return End(refusal);
+      const absl::Status refusal = api_.context.door.MayEnqueue(request.Length(), Patience());
+      if (!refusal.ok()) {
+        // How the broker is, is nothing that a stranger learns.
+        const absl::Status admitted = api_.gate.Admit(caller().credentials, WallNow()).status();
+        return End(admitted.ok() ? refusal : admitted);
+      }
     }
     Message* message = method_.request->New(&arena_);
     if (const absl::Status parsed = ParseRequest(&request, message); !parsed.ok()) return End(parsed);
-    Run(method_, api, *message, response_, *this);
+    Run(method_, api_, *message, response_, *this);
   }
 
   void OnCancel() override {
-    if (wake_) wake_();
+    std::function<void()> wake;
+    {
+      MutexLock lock(mu_);
+      cancelled_ = true;
+      wake = wake_;
+    }
+    if (wake) wake();
   }
   void OnDone() override { delete this; }
 
  private:
-  Caller caller() const override { return {context_.peer()}; }
+  Caller caller() const override { return CallerOf(context_, api_); }
   absl::Duration Patience() const override { return TimeUntil(context_.raw_deadline()); }
   bool IsGone() const override { return context_.IsCancelled(); }
   void WakeAfter(absl::Duration time, std::function<void()> wake) override {
-    wake_ = std::move(wake);
+    {
+      MutexLock lock(mu_);
+      wake_ = wake;
+      if (cancelled_) time = absl::ZeroDuration();
+    }
     alarm_.emplace();
-    alarm_->Set(GrpcDeadline(time), [wake = wake_](bool fired) {
+    alarm_->Set(GrpcDeadline(time), [wake = std::move(wake)](bool fired) {
       if (fired) wake();
     });
   }
@@ -69,50 +110,81 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
   }
 
   const Method& method_;
+  Api& api_;
   const CallbackServerContext& context_;
   ByteBuffer& response_bytes_;
   google::protobuf::Arena arena_;  // of both messages
   Message* const response_;
-  std::function<void()> wake_;  // constant once the method has returned
   std::optional<grpc::Alarm> alarm_;
+
+  Mutex mu_;
+  std::function<void()> wake_ ABSL_GUARDED_BY(mu_);
+  bool cancelled_ ABSL_GUARDED_BY(mu_) = false;
 };
 
-template <class Request>
-MethodHandler* ServeOut(Api& api, absl::StatusOr<OutStream*> (*start)(Api& api, const Request& request)) {
-  return new grpc::internal::CallbackServerStreamingHandler<ByteBuffer, ByteBuffer>(
-      [&api, start](CallbackServerContext*, const ByteBuffer* bytes) {
-        ByteBuffer slices = *bytes;  // parsing takes them
-        Request request;
-        const absl::Status parsed = ParseRequest(&slices, &request);
-        const absl::StatusOr<OutStream*> stream = parsed.ok() ? start(api, request) : parsed;
-        if (stream.ok()) return *stream;
-        const auto refused = std::make_shared<OutStream>(api.context.calls);
-        refused->End(stream.status());
-        refused->Begin();
-        return refused.get();
-      });
-}
+// A call of a method that answers with a stream. Owns itself until OnDone.
+class StreamCall final : public grpc::ServerWriteReactor<ByteBuffer>, public OutStream {
+ public:
+  using OutStream::OutStream;
 
-MethodHandler* ServeBothWays(Api& api, ByteStream* (*start)(ApiContext& context)) {
+  void Start(const Method& method, Api& api, const CallbackServerContext& context, ByteBuffer bytes) {
+    self_ = shared_from_this();
+    std::shared_ptr<Message> request(method.request->New());
+    if (const absl::Status parsed = ParseRequest(&bytes, request.get()); !parsed.ok()) return End(parsed);
+    Open(method, api, std::move(request), CallerOf(context, api), self_);
+  }
+
+  void OnWriteDone(bool ok) override { Written(ok); }
+  void OnCancel() override { End(CallerIsGone()); }
+  void OnDone() override { self_.reset(); }
+
+ private:
+  void Write(std::unique_ptr<Message> message) override {
+    WriteResponse(*message, &response_);
+    StartWrite(&response_);
+  }
+  void Close(const absl::Status& status) override { Finish(ToGrpc(status)); }
+
+  std::shared_ptr<OutStream> self_;
+  ByteBuffer response_;  // of the write that is under way
+};
+
+// A stream both ways whose caller is not let in.
+class RefusedStream final : public ByteStream {
+ public:
+  explicit RefusedStream(const absl::Status& status) { Finish(ToGrpc(status)); }
+  void OnDone() override { delete this; }
+};
+
+MethodHandler* ServeBothWays(Api& api, const Method& method,
+                             ByteStream* (*start)(ApiContext& context, std::shared_ptr<const Pass> pass)) {
   return new grpc::internal::CallbackBidiHandler<ByteBuffer, ByteBuffer>(
-      [&api, start](CallbackServerContext*) { return start(api.context); });
+      [&api, &method, start](CallbackServerContext* context) -> ByteStream* {
+        absl::StatusOr<std::shared_ptr<const Pass>> pass = Admit(method, api, CallerOf(*context, api));
+        return pass.ok() ? start(api.context, *std::move(pass)) : new RefusedStream(pass.status());
+      });
 }
 
 MethodHandler* Serve(Api& api, const Method& method) {
   if (method.run != nullptr) {
     return new grpc::internal::CallbackUnaryHandler<ByteBuffer, ByteBuffer>(
         [&api, &method](CallbackServerContext* context, const ByteBuffer* request, ByteBuffer* response) {
-          auto* call = new UnaryCall(method, *context, response);
-          call->Start(api, *request);
+          auto* call = new UnaryCall(method, api, *context, response);
+          call->Start(*request);
           return call;
         });
   }
-  if (method.name == "penstock.v1.TaskService.EnqueueStream") return ServeBothWays(api, StartEnqueueStream);
-  if (method.name == "penstock.v1.TaskService.WatchTask") return ServeOut(api, StartWatch);
-  if (method.name == "penstock.v1.TaskService.SubscribeTasks") return ServeOut(api, StartSubscription);
-  if (method.name == "penstock.v1.WorkerService.Work") return ServeBothWays(api, StartWorkStream);
-  if (method.name == "penstock.v1.AdminService.CreateBackup") return ServeOut(api, StartBackup);
-  std::abort();  // there is no other stream
+  if (method.open != nullptr) {
+    return new grpc::internal::CallbackServerStreamingHandler<ByteBuffer, ByteBuffer>(
+        [&api, &method](CallbackServerContext* context, const ByteBuffer* request) {
+          const auto call = std::make_shared<StreamCall>(api.context.calls);
+          call->Start(method, api, *context, *request);
+          return call.get();
+        });
+  }
+  if (method.name == "penstock.v1.TaskService.EnqueueStream") return ServeBothWays(api, method, StartEnqueueStream);
+  if (method.name == "penstock.v1.WorkerService.Work") return ServeBothWays(api, method, StartWorkStream);
+  std::abort();  // there is no other stream both ways
 }
 
 // In place of what protoc would make, which has a function for every method.

@@ -8,6 +8,7 @@
 #include "broker/api/convert_worker.h"
 #include "broker/api/delivery_wire.h"
 #include "broker/api/fields.h"
+#include "broker/api/guard.h"
 #include "broker/rpc/message_bytes.h"
 #include "broker/rpc/streams.h"
 #include "broker/rpc/work_stream_outbox.h"
@@ -36,12 +37,13 @@ class WorkStream final : public ByteStream,
                          private CommandPoster::Owner,
                          public std::enable_shared_from_this<WorkStream> {
  public:
-  explicit WorkStream(ApiContext& context) : context_(context), poster_(context.door, *this) {}
+  WorkStream(ApiContext& context, std::shared_ptr<const Pass> pass)
+      : context_(context), pass_(std::move(pass)), poster_(context.door, *this) {}
 
   void Begin() {
     self_ = shared_from_this();
     ticket_ = context_.tickets.AddLasting(self_);
-    context_.calls.Add(self_);
+    context_.calls.Add(self_, pass_);
     Pump();
   }
 
@@ -119,6 +121,11 @@ class WorkStream final : public ByteStream,
     }
     Pump();
   }
+  // Its grace begins: it gets no more tasks, and keeps those that it has if it is let in again.
+  void Revoke() override {
+    LeaveSession();
+    Stop();
+  }
 
  private:
   // How the core sees this stream.
@@ -170,6 +177,7 @@ class WorkStream final : public ByteStream,
   absl::Status TakeHello() {
     if (!request_->has_hello()) return BadField(FieldPath("hello"), "is required in the first request");
     ASSIGN_OR_RETURN(Sized<OpenSessionCommand> sized, ToCommand(request_->hello(), context_.limits));
+    RETURN_IF_ERROR(CheckRequest(pass_.get(), *request_));
     // Both parts of the first request are checked before either counts.
     if (HasInput(*request_)) RETURN_IF_ERROR(ToInput(request_, request_size_, context_.limits, 0).status());
     sized.command.stream = ticket_;
@@ -186,7 +194,8 @@ class WorkStream final : public ByteStream,
 
   absl::Status TakeInput() {
     const bool sign_of_life = !HasInput(*request_);
-    ASSIGN_OR_RETURN(ConvertedWork work, ToInput(request_, request_size_, context_.limits, context_.WallNow()));
+    ASSIGN_OR_RETURN(ConvertedWork work,
+                     ToInput(request_, request_size_, context_.limits, context_.WallNow(), pass_.get()));
     work.input.stream = ticket_;
     {
       MutexLock lock(mu_);
@@ -297,6 +306,7 @@ class WorkStream final : public ByteStream,
   }
 
   ApiContext& context_;
+  const std::shared_ptr<const Pass> pass_;
   CommandPoster poster_;
   std::shared_ptr<WorkStream> self_;  // from Begin until OnDone
   Ticket ticket_;                     // constant after Begin
@@ -329,8 +339,8 @@ class WorkStream final : public ByteStream,
 
 }  // namespace
 
-ByteStream* StartWorkStream(ApiContext& context) {
-  const auto stream = std::make_shared<WorkStream>(context);
+ByteStream* StartWorkStream(ApiContext& context, std::shared_ptr<const Pass> pass) {
+  const auto stream = std::make_shared<WorkStream>(context, std::move(pass));
   stream->Begin();
   return stream.get();
 }

@@ -1,5 +1,6 @@
 penstock_library(penstock_server
   SOURCES
+    access_watch.cc
     backup_keeper.cc
     broker_metrics.cc
     certificate_watch.cc
@@ -12,4 +13,5 @@ penstock_library(penstock_server
     scrubber.cc
     self_probe.cc
     server.cc
-  DEPENDS penstock_broker_options penstock_engine penstock_http penstock_rocksdb_store penstock_rpc prometheus-cpp::core)
+    web_edge.cc
+  DEPENDS penstock_broker_options penstock_engine penstock_http penstock_rocksdb_store penstock_rpc penstock_web prometheus-cpp::core)

@@ -18,8 +18,11 @@ void MemoryBroker::MovedClock::Advance(absl::Duration by) {
 absl::Status MemoryBroker::Start() {
   if (server_ != nullptr) return absl::OkStatus();
   ASSIGN_OR_RETURN(server_, Server::StartOn(options_, store_, clock_));
-  std::string& address = options_.grpc.address;
-  address = address.substr(0, address.rfind(':') + 1) + std::to_string(server_->grpc_port());
+  const auto with_port = [](const std::string& address, int port) {
+    return address.substr(0, address.rfind(':') + 1) + std::to_string(port);
+  };
+  options_.web.address = server_->web_port() == 0 ? "" : with_port(options_.WebAddress(), server_->web_port());
+  options_.grpc.address = with_port(options_.grpc.address, server_->grpc_port());
   return absl::OkStatus();
 }
 

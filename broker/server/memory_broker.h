@@ -30,6 +30,8 @@ class MemoryBroker {
 
   // host:port
   const std::string& address() const { return options_.grpc.address; }
+  // Empty: it has no web port. REQUIRES: it runs.
+  const std::string& web_url() const { return server_->web_url(); }
 
   absl::Time now() const { return clock_.Read().wall; }
   void Advance(absl::Duration by);

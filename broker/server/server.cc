@@ -10,6 +10,7 @@
 #include "broker/api/fields.h"
 #include "broker/http/http_server.h"
 #include "broker/rpc/services.h"
+#include "broker/server/access_watch.h"
 #include "broker/server/backup_keeper.h"
 #include "broker/server/broker_metrics.h"
 #include "broker/server/certificate_watch.h"
@@ -18,6 +19,7 @@
 #include "broker/server/process_usage.h"
 #include "broker/server/scrubber.h"
 #include "broker/server/self_probe.h"
+#include "broker/server/web_edge.h"
 #include "broker/storage/disk/rocksdb_store.h"
 #include "broker/storage/disk/storage_files.h"
 #include "common/clock.h"
@@ -46,11 +48,17 @@ constexpr std::chrono::seconds kStatusWait(2);
 // The files that the broker opens beside its gRPC connections: the store's, and 128 for HTTP, logs, backups and scrubs.
 const size_t kOtherFiles = static_cast<size_t>(RocksDbStoreOptions().open_files) + 128;
 
-GrpcServerOptions MakeGrpcOptions(const BrokerOptions& options) {
+// Where files are too few for both ports, the web port gets up to a quarter of them.
+size_t WebConnections(const BrokerOptions& options) {
+  const size_t both = ConnectionsThatFit(options.grpc.connections_max + options.web.connections_max, kOtherFiles);
+  return std::min(options.web.connections_max, std::max(both / 4, both - std::min(both, options.grpc.connections_max)));
+}
+
+GrpcServerOptions MakeGrpcOptions(const BrokerOptions& options, size_t web_connections) {
   GrpcServerOptions grpc = options.grpc;
   if (options.UsesTls()) grpc.tls = options.tls;
   grpc.reflection = options.ServesReflection();
-  grpc.connections_max = ConnectionsThatFit(grpc.connections_max, kOtherFiles);
+  grpc.connections_max = ConnectionsThatFit(grpc.connections_max, kOtherFiles + web_connections);
   // Half of what the broker may use: the rest is the mailbox's, the store's and the core's.
   grpc.buffer_bytes_max = grpc.memory_max / 2;
   return grpc;
@@ -66,6 +74,7 @@ ApiOptions MakeApiOptions(const BrokerOptions& options) {
   api.limits.held_back = options.mailbox.bytes;
   api.reads_waiting = options.reads;
   api.bulk.running_max = options.bulk_jobs;
+  api.audit = options.audit;
   api.limits_shown = ListLimits(options);
   api.version = kVersion;
   return api;
@@ -146,7 +155,10 @@ struct Server::Parts : public BrokerFacts {
   std::unique_ptr<BackupKeeper> backups;          // null: this broker makes none
   std::unique_ptr<Scrubber> scrubber;             // null: there are no files of its own
   std::unique_ptr<CertificateWatch> certificate;  // null: no TLS
+  std::unique_ptr<AccessWatch> access;            // null: no access file
   std::unique_ptr<Api> api;
+  std::unique_ptr<WebEdge> web;  // null: no web port
+  std::string web_url;           // constant once a call can come
   std::shared_ptr<GrpcServer> rpc;
   BrokerMetrics metrics;
   std::unique_ptr<HttpServer> http;
@@ -185,12 +197,18 @@ absl::Status Server::Parts::Start() {
   if (disk_guard != nullptr) partition.AddStoreUser([this](Store* store) { disk_guard->SetStore(store); });
   LookAtDisk();
   RETURN_IF_ERROR(partition.Lead());
-  const GrpcServerOptions grpc_options = MakeGrpcOptions(options);
+  ASSIGN_OR_RETURN(web, WebEdge::Open(options, WebConnections(options)));
+  if (web != nullptr) web_url = web->url();
+  const GrpcServerOptions grpc_options = MakeGrpcOptions(options, web != nullptr ? WebConnections(options) : 0);
   if (grpc_options.connections_max < options.grpc.connections_max) {
     LogFor("server").info("too few open files for limits.connections={}: connections={}", options.grpc.connections_max,
                           grpc_options.connections_max);
   }
   ApiOptions api_options = MakeApiOptions(options);
+  if (!options.access_file.empty()) {
+    access = std::make_unique<AccessWatch>(options.access_file);
+    ASSIGN_OR_RETURN(api_options.access, access->Read());
+  }
   api_options.bulk.runs = partition.paused().ok();
   if (partition.folder() != nullptr && !options.backup.dir.empty() && partition.paused().ok()) {
     backups = std::make_unique<BackupKeeper>(options.backup, *partition.folder());
@@ -213,15 +231,20 @@ absl::Status Server::Parts::Start() {
   api = std::make_unique<Api>(std::move(api_options), partition.door(), tickets, *this, partition.clock());
   api->EnterEngine();
   ASSIGN_OR_RETURN(rpc, ServeApi(grpc_options, *api));
+  if (web != nullptr) web->Serve(*api);
   if (!options.http.address.empty()) {
+    HttpOptions http_options = options.http;
+    http_options.web_url = web_url;
     ASSIGN_OR_RETURN(http,
                      HttpServer::Start(
-                         options.http, [this] { return GetHealth(); }, [this] { return metrics.Text(ReadMetrics()); }));
+                         http_options, [this] { return GetHealth(); }, [this] { return metrics.Text(ReadMetrics()); }));
   }
   TellHealth();
   if (probe != nullptr) probe->Start();
   housekeeper = std::thread([this] { Housekeep(); });
-  LogFor("server").info("ready grpc={} http={} version={}", rpc->port(), http ? http->port() : 0, kVersion);
+  if (web != nullptr) LogFor("server").info("dashboard {}", web_url);
+  LogFor("server").info("ready grpc={} http={} web={} version={}", rpc->port(), http ? http->port() : 0,
+                        web ? web->port() : 0, kVersion);
   return absl::OkStatus();
 }
 
@@ -245,11 +268,14 @@ void Server::Parts::Stop() {
   if (disk_guard != nullptr) disk_guard->Stop();
   if (rpc != nullptr) rpc->SetServing(false);
   if (api != nullptr) api->StopCalls();
+  const absl::Duration grace_ends = ElapsedNow() + options.shutdown_grace;
   if (rpc != nullptr) rpc->Stop(options.shutdown_grace);
+  if (web != nullptr) web->Stop(grace_ends - ElapsedNow());
   if (api != nullptr) api->StopReads();
   http.reset();
   partition.StopEngine();
   rpc.reset();
+  web.reset();
   api.reset();
   partition.Close();
   if (started) LogFor("server").info("stopped");
@@ -352,11 +378,15 @@ void Server::Parts::Housekeep() {
       failure = std::exchange(engine_failure, absl::OkStatus());
     }
     if (certificate != nullptr) certificate->Look(SystemClock().Read());
+    if (access != nullptr) {
+      if (std::shared_ptr<const AccessPolicy> changed_policy = access->Look()) api->gate.SetPolicy(changed_policy);
+      api->CheckOpenCalls(WallNow());
+    }
     if (failure.ok()) {
       LookAtDisk();
       TellHealth();
       if (partition.leads()) {
-        api->SampleRates();
+        api->Housekeep();
         continue;
       }
     }
@@ -377,6 +407,7 @@ void Server::Parts::Housekeep() {
 v1::BrokerStatus Server::Parts::Read() const {
   v1::BrokerStatus figures;
   figures.set_version(kVersion);
+  figures.set_web_url(web_url);
   SetTimestamp(ToMicros(start_time), figures.mutable_start_time());
   SetDuration(ToMicros(ElapsedNow() - start_elapsed), figures.mutable_uptime());
   figures.set_data_dir(partition.folder() != nullptr ? partition.folder()->path() : "(memory)");
@@ -408,6 +439,10 @@ v1::BrokerStatus Server::Parts::Read() const {
     const CertificateFigures counts = certificate->figures();
     tell(counts.problem, figures.mutable_problems());
     tell(counts.notice, figures.mutable_notices());
+  }
+  if (access != nullptr) {
+    tell(access->problem(), figures.mutable_problems());
+    tell(AccessWatch::NoticeOf(*api->gate.policy(), WallNow()), figures.mutable_notices());
   }
   if (scrubber != nullptr) tell(DamageProblem(scrubber->figures().damage), figures.mutable_problems());
   const std::string backup_problem = backups != nullptr ? backups->figures().problem : "";
@@ -503,6 +538,10 @@ absl::StatusOr<std::unique_ptr<Server>> Server::StartOn(const BrokerOptions& opt
 int Server::grpc_port() const { return parts_->rpc->port(); }
 
 int Server::http_port() const { return parts_->http ? parts_->http->port() : 0; }
+
+int Server::web_port() const { return parts_->web ? parts_->web->port() : 0; }
+
+const std::string& Server::web_url() const { return parts_->web_url; }
 
 void Server::LookAtClock() {
   if (std::shared_ptr<Engine> engine = parts_->partition.door().Get()) engine->LookAtClock();

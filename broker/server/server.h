@@ -38,6 +38,8 @@ class Server {
 
   int grpc_port() const;
   int http_port() const;  // 0: no HTTP server
+  int web_port() const;   // 0: none
+  const std::string& web_url() const;
 
   // To be called when the clock of StartOn was moved: what is due by it happens now. Any thread.
   void LookAtClock();

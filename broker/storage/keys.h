@@ -19,14 +19,16 @@ class Keys {
 
   uint8_t partition() const { return partition_; }
 
-  // Of kMeta. Formats 1 and 2 also have 'c': a checkpoint, cut into chunks.
+  // Of kMeta, beside "applied" (applied.h). Formats 1 and 2 also have 'c': a checkpoint, cut into chunks.
   std::string Queue(QueueId queue) const { return Make('q', queue.value()); }
   std::string Type(TypeId type) const { return Make('t', type.value()); }
   std::string Session(SessionNumber session) const { return Make('s', session.value()); }
   std::string Schedule(std::string_view name) const { return First('d') + std::string(name); }
   std::string ScheduleProgress(std::string_view name) const { return First('n') + std::string(name); }
   std::string Throttle(std::string_view name) const { return First('l') + std::string(name); }
-  std::string BulkJob(std::string_view id) const { return First('b') + std::string(id); }
+  std::string OfApi(ApiRecord kind, std::string_view id) const {
+    return First(static_cast<char>(kind)) + std::string(id);
+  }
   std::string Clock() const { return First('w'); }
   std::string CheckpointPiece(uint64_t sequence, uint32_t piece) const { return Make('k', sequence, piece); }
   std::string CheckpointInUse() const { return First('p'); }

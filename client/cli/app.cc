@@ -38,6 +38,8 @@ void AddGlobals(CLI::App& root, Globals* out) {
   CLI::Option* key = AddText(root, "--tls-key", &out->tls_key, "FILE", "Its key (PEM)");
   cert->envname("PENSTOCK_TLS_CERT");
   key->envname("PENSTOCK_TLS_KEY");
+  AddText(root, "--token-file", &out->token_file, "FILE", "Show the token in this file; or that in PENSTOCK_TOKEN")
+      ->envname("PENSTOCK_TOKEN_FILE");
 }
 
 absl::Status PrintVersion(CommandContext& context, const std::monostate&) {
@@ -58,6 +60,9 @@ void AddCommands(const CommandGroup& root) {
   AddKeyCommands(root);
   AddWorkerCommands(root);
   AddBackupCommands(root);
+  AddAccessCommands(root);
+  AddAuditCommand(root);
+  AddTlsCommands(root);
   AddLimitsCommand(root);
   AddBenchCommands(root);
   AddCompletionCommand(root);

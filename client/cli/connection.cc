@@ -69,6 +69,7 @@ absl::StatusOr<std::unique_ptr<Connection>> Connection::Open(const ClientOptions
   connection.broker = options.broker;
   connection.reconnect_max = absl::Seconds(1);
   connection.tls = {{"--tls-ca", options.ca_file}, {"--tls-cert", options.cert_file}, {"--tls-key", options.key_file}};
+  connection.token_file = options.token_file;
   ASSIGN_OR_RETURN(std::shared_ptr<ChannelMaker> channels, ChannelMaker::Open(std::move(connection)));
   return std::unique_ptr<Connection>(new Connection(options, std::move(channels)));
 }
@@ -77,7 +78,7 @@ Connection::Connection(const ClientOptions& options, std::shared_ptr<ChannelMake
     : options_(options),
       channels_(std::move(channels)),
       channel_(channels_->Make()),
-      stubs_(channel_, channel_, channel_, channel_, channel_) {}
+      stubs_(channel_, channel_, channel_, channel_, channel_, channel_) {}
 
 absl::Status Connection::Explain(const grpc::Status& status, size_t request_bytes, absl::Duration timeout) const {
   const absl::Status plain = CallStatus(status);
@@ -99,6 +100,8 @@ absl::Status Connection::Explain(const grpc::Status& status, size_t request_byte
       return with(
           fmt::format("the broker at {} did not answer within {}; what it was asked may still happen; raise --timeout",
                       options_.broker, penstock::FormatDuration(timeout)));
+    case absl::StatusCode::kUnauthenticated:
+      return with(message + "; give yours by --token-file, PENSTOCK_TOKEN_FILE or PENSTOCK_TOKEN");
     case absl::StatusCode::kUnimplemented:
       return with(fmt::format("{} does not offer this; is it a Penstock broker of this version? ({})", options_.broker,
                               message));

@@ -13,6 +13,7 @@
 #include "common/grpc_time.h"
 #include "grpcpp/channel.h"
 #include "grpcpp/client_context.h"
+#include "penstock/v1/access_service.grpc.pb.h"
 #include "penstock/v1/admin_service.grpc.pb.h"
 #include "penstock/v1/bulk_service.grpc.pb.h"
 #include "penstock/v1/schedule_service.grpc.pb.h"
@@ -25,6 +26,7 @@ class ChannelMaker;
 
 namespace penstock::cli {
 
+using AccessStub = v1::AccessService::Stub;
 using AdminStub = v1::AdminService::Stub;
 using BulkStub = v1::BulkService::Stub;
 using ScheduleStub = v1::ScheduleService::Stub;
@@ -81,7 +83,7 @@ class Connection {
   const ClientOptions options_;
   const std::shared_ptr<ChannelMaker> channels_;
   const std::shared_ptr<grpc::Channel> channel_;
-  std::tuple<AdminStub, BulkStub, ScheduleStub, ThrottleStub, TaskStub> stubs_;
+  std::tuple<AccessStub, AdminStub, BulkStub, ScheduleStub, ThrottleStub, TaskStub> stubs_;
 };
 
 }  // namespace penstock::cli

@@ -33,6 +33,7 @@ ClientOptions CommandContext::MakeClientOptions() const {
   options.ca_file = globals.tls_ca;
   options.cert_file = globals.tls_cert;
   options.key_file = globals.tls_key;
+  options.token_file = globals.token_file;
   return options;
 }
 

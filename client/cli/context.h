@@ -33,6 +33,7 @@ struct Globals {
   std::string tls_ca;
   std::string tls_cert;
   std::string tls_key;
+  std::string token_file;
 };
 
 // What a command has to work with: the global options, the console, the broker. Lives for one command; one thread.

@@ -121,9 +121,9 @@ absl::Status PrintOne(CommandContext& context, const std::function<Json()>& tree
 std::string NameOf(const google::protobuf::Message& message) {
   const google::protobuf::FieldDescriptor* const name = message.GetDescriptor()->field(0);
   const google::protobuf::Reflection& reflection = *message.GetReflection();
-  return name->cpp_type() == google::protobuf::FieldDescriptor::CPPTYPE_STRING
-             ? reflection.GetString(message, name)
-             : std::to_string(reflection.GetUInt32(message, name));
+  if (name->cpp_type() == google::protobuf::FieldDescriptor::CPPTYPE_STRING) return reflection.GetString(message, name);
+  const bool wide = name->cpp_type() == google::protobuf::FieldDescriptor::CPPTYPE_UINT64;
+  return std::to_string(wide ? reflection.GetUInt64(message, name) : reflection.GetUInt32(message, name));
 }
 
 }  // namespace

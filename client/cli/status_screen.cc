@@ -187,6 +187,7 @@ class Screen {
                      FormatCount(broker.commit_count()), FormatCount(broker.sync_count()),
                      penstock::FormatDuration(FromProto(broker.commit_latency_p50())),
                      penstock::FormatDuration(FromProto(broker.commit_latency_p99()))));
+    if (!broker.web_url().empty()) Line("  web      " + Printable(broker.web_url()));
     if (broker.throttles_waiting() > 0) {
       Line(fmt::format("  held     tasks wait for {}: penstock throttle list",
                        CountOf(broker.throttles_waiting(), "throttle")));

@@ -116,6 +116,7 @@ absl::StatusOr<int> PrintResult(CommandContext& context, const PartArguments& ar
                                             : GetTask(context, arguments.id, false));
   switch (task.state()) {
     case v1::TASK_STATE_COMPLETED:
+      if (task.withheld()) return absl::PermissionDeniedError("a result needs the right read-payloads");
       RETURN_IF_ERROR(PrintPart(context, arguments, task, task.result(), "result", task.result_content_type()));
       return kExitOk;
     case v1::TASK_STATE_DEAD:
@@ -265,6 +266,12 @@ void AddTaskCommands(const CommandGroup& root) {
       "penstock task result 0000000004000 --out report.html\npenstock task result 0000000004000 --wait", PrintResult);
   AddPartArguments(result, &resulted);
   result.add_flag("--wait", resulted.wait, "Wait until it is finished, at most --timeout");
+
+  auto [link, linked] = group.AddForEach(
+      "link", "Makes links at which anybody may read tasks' results, without a token",
+      "penstock task link 0000000004000 --for 7d", "TASK", "One or more ids", &TaskStub::CreateResultLink,
+      [](const auto&, const v1::CreateResultLinkResponse& response) { return response.url(); });
+  AddField(link, &linked, "--for DURATION", "lifetime", "How long they hold, at most 30d; default 24h", 1);
 
   auto [tail, tailed] = group.Add("tail", "Follows a task's log lines and state until it is finished",
                                   "penstock task tail 0000000004000", TailTask);

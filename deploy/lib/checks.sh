@@ -142,6 +142,28 @@ run_library() {
     "$root/tests/docs/readme.py" "$root" "$root/build/dev/bin" "$word" 2>&1 | indent
 }
 
+# run_dashboard: the page that is built into the broker, in Chromium.
+run_dashboard() {
+  local version
+  version=$(node --version 2>/dev/null) || true
+  if ! is_at_least 20 "$version"; then
+    note "needs Node.js 20 or newer; ${version:-none} is here"
+    return 3
+  fi
+  PENSTOCK_BIN="$root/build/dev/bin" "$root/broker/dashboard/check" 2>&1 | indent
+}
+
+# run_connect_suite: Connect's own conformance suite, against the broker's HTTP code.
+run_connect_suite() {
+  local version
+  version=$(go env GOVERSION 2>/dev/null) || true
+  if ! is_at_least 1.25 "${version#go}"; then
+    note "needs Go 1.25 or newer; ${version:-none} is here"
+    return 3
+  fi
+  PENSTOCK_BIN="$root/build/dev/bin" "$root/tests/web/conformance/check" 2>&1 | indent
+}
+
 # git_here ARGUMENT...: git in this project, also when it belongs to another user than the one who tests.
 git_here() { git -c safe.directory='*' -C "$root" "$@"; }
 
@@ -166,7 +188,7 @@ check_format() {
 
 # Each script with all that it sources.
 check_scripts() {
-  (cd -- "$root" && our_files deploy .ci tests client | xargs -0 -r grep -lZE -m 1 '^#!.*(bash|/sh$)' |
+  (cd -- "$root" && our_files deploy .ci tests client broker/dashboard | xargs -0 -r grep -lZE -m 1 '^#!.*(bash|/sh$)' |
     xargs -0 -r shellcheck --external-sources --check-sourced --source-path=SCRIPTDIR)
 }
 

@@ -9,7 +9,7 @@ build_packages=(
   librocksdb-dev libxxhash-dev                                    # storage
   libabsl-dev libspdlog-dev libfmt-dev                            # status, time, logs, text
   libcli11-dev libyaml-cpp-dev nlohmann-json3-dev                 # flags, YAML, JSON
-  libmicrohttpd-dev libssl-dev                                    # HTTP, TLS
+  libmicrohttpd-dev libssl-dev libgnutls28-dev zlib1g-dev         # HTTP, TLS, gzip
   prometheus-cpp-dev                                              # metrics
   libjemalloc-dev                                                 # the programs' memory
   libexpat1-dev                                                   # JUnit XML
@@ -17,6 +17,8 @@ build_packages=(
   tzdata                                                          # time zones of schedules, when it runs
   libgtest-dev libgmock-dev python3 valgrind                      # tests
 )
+# The dashboard. Any Node.js from 18 on builds it, so one that did not come from Debian will do.
+command -v npm >/dev/null || build_packages+=(nodejs npm)
 
 # To run all tests.
 # shellcheck disable=SC2034  # deploy/demo does not need them.
@@ -41,6 +43,7 @@ clean_debian_packages=(mmdebstrap systemd-container lintian)
 # shellcheck disable=SC2034  # deploy/demo does not need them.
 check_packages=(
   clang llvm libclang-rt-14-dev clang-format clang-tidy shellcheck  # sanitizers (with names for what they find) and checks
+  chromium                                                          # the dashboard
   procps                                                            # to see that a build in the background has ended
 )
 

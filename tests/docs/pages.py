@@ -27,7 +27,7 @@ import tempfile
 SECONDS = 120
 # The pages mostly wait.
 PAGES_AT_ONCE = 3
-PORTS = ("7420", "7421", "7430", "7520")
+PORTS = ("7420", "7421", "7423", "7430", "7520")
 
 # For a page, how the commands begin that are left out, and why.
 NOT_TYPED = {
@@ -52,10 +52,10 @@ VARYING = {
 # The tutorial starts its programs without addresses, and its reader needs a moment before the next command.
 BEFORE_START = """
 export PENSTOCK_ENDPOINT=127.0.0.1:7420 PENSTOCK_BROKER=127.0.0.1:7420
-export PENSTOCK_GRPC__ADDRESS=127.0.0.1:7420 PENSTOCK_HTTP__ADDRESS=127.0.0.1:7421
+export PENSTOCK_GRPC__ADDRESS=127.0.0.1:7420 PENSTOCK_HTTP__ADDRESS=127.0.0.1:7421 PENSTOCK_WEB__ADDRESS=127.0.0.1:7423
 """
 AFTER_START = """
-unset PENSTOCK_GRPC__ADDRESS PENSTOCK_HTTP__ADDRESS
+unset PENSTOCK_GRPC__ADDRESS PENSTOCK_HTTP__ADDRESS PENSTOCK_WEB__ADDRESS
 until [ -n "$(penstock worker list -o name 2> /dev/null)" ]; do kill -0 %1; kill -0 %2; sleep 0.05; done
 """
 

@@ -13,6 +13,8 @@
 #include <utility>
 #include <vector>
 
+#include "broker/api/access_calls.h"
+#include "broker/api/audit_choice.h"
 #include "broker/api/backup_calls.h"
 #include "broker/api/bulk_calls.h"
 #include "broker/api/convert.h"
@@ -22,6 +24,7 @@
 #include "broker/api/fields.h"
 #include "broker/api/page_token.h"
 #include "broker/api/rerun.h"
+#include "broker/api/result_links.h"
 #include "broker/api/task_walk.h"
 #include "broker/api/update_task.h"
 #include "broker/model/schedule.h"
@@ -221,6 +224,32 @@ void Send(Owned<v1::StartBulkJobRequest> request, ApiWorld& world) {
 void Send(Owned<v1::GetBulkJobRequest> request, ApiWorld&) { CheckWhetherRefused(CheckJobId(request->job_id())); }
 void Send(Owned<v1::StopBulkJobRequest> request, ApiWorld&) { CheckWhetherRefused(CheckJobId(request->job_id())); }
 
+void Send(Owned<v1::CreateResultLinkRequest> request, ApiWorld&) {
+  (void)TaskOf(*request);
+  CheckWhetherRefused(ToLinkLifetime(*request).status());
+}
+void Send(Owned<v1::GetQueueHistoryRequest> request, ApiWorld&) {
+  CheckWhetherRefused(CheckName(FieldPath("queue"), request->queue(), kLimits.name));
+}
+void Send(Owned<v1::CheckAccessRequest> request, ApiWorld&) {
+  const AccessPolicy policy({{{"ann"}, {"*a*-*"}, Rights::All()}}, {});
+  v1::CheckAccessResponse response;
+  CheckWhetherRefused(FindRules(&policy, *request, &response));
+  FUZZ_CHECK(response.rules().empty() || request->who().empty() || request->who() == "ann");
+}
+void Send(Owned<v1::ListAuditEntriesRequest> request, ApiWorld&) {
+  const absl::StatusOr<AuditListing> listing = ToAuditListing(*request, kLimits, nullptr);
+  if (!listing.ok()) return CheckRefusal(listing.status());
+  FUZZ_CHECK(listing->page_size >= 1 && listing->page_size <= kLimits.page);
+}
+void Send(Owned<v1::FollowAuditRequest> request, ApiWorld&) {
+  const absl::StatusOr<AuditChoice> choice = AuditChoice::Make(request->filter(), nullptr);
+  if (!choice.ok()) return CheckRefusal(choice.status());
+  v1::AuditEntry entry;
+  entry.add_queues("mail");
+  FUZZ_CHECK(!choice->Fits(entry) || request->filter().who().empty());
+}
+
 void Send(Owned<v1::WorkRequest> request, ApiWorld& world) { world.Work(std::move(request)); }
 
 // --- the input ---
@@ -267,7 +296,9 @@ constexpr ApiRequest kRequests[] = {
     Of<v1::GetThrottleRequest>(),      Of<v1::ListThrottlesRequest>(),
     Of<v1::DeleteThrottleRequest>(),   Of<v1::StartBulkJobRequest>(),
     Of<v1::GetBulkJobRequest>(),       Of<v1::StopBulkJobRequest>(),
-    Of<v1::RerunTaskRequest>(),
+    Of<v1::RerunTaskRequest>(),        Of<v1::CreateResultLinkRequest>(),
+    Of<v1::GetQueueHistoryRequest>(),  Of<v1::CheckAccessRequest>(),
+    Of<v1::ListAuditEntriesRequest>(), Of<v1::FollowAuditRequest>(),
 };
 
 // Texts that stand in errors and tokens.

@@ -163,6 +163,15 @@ def write_requests(classes):
             send(classes, "EnqueueManyRequest", {"tasks": [{"queue": "mail", "type": "send"}] * 3}),
             send(classes, "ListTasksRequest", {"filter": {"queue": "mail"}, "page_token": token})]))
     write("api", "text", b"\0" + "mail.send \u00e4\u00f6\u00fc".encode() * 9)
+    for name, text in {
+        "enqueue": '{"tasks": [{"queue": "q", "payloadJson": {"a": [1, "\\"}"]}, "headers": {"h": "v"}}, {"payload_text": "x"}]}',
+        "update": '{"taskId": "t", "spec": {"payload": "eA==", "delay": "1.5s", "runTime": null}, "updateMask": "delay,runTimeout"}',
+        "access": "rules:\n  - {who: [ann], queues: ['a-*'], rights: [read]}\ntokens:\n"
+                  f"- who: ann\n  sha256: {'a' * 64}\n  ends: 2030-01-01\n",
+        "range": "bytes=10-20",
+        "url": "https://example.com:443/a/",
+    }.items():
+        write("web", name, text.encode())
     write("work", "everything", fill(classes["WorkRequest"]()).SerializeToString())
     hello = classes["WorkRequest"]()
     hello.hello.worker_name, hello.hello.concurrency = "w", 2

@@ -184,7 +184,7 @@ void Put(SteppedBroker& broker, const std::string& id, v1::BulkJob job, const st
   record.set_job(job.SerializeAsString());
   for (const TaskId task : pending) record.add_pending_task_ids(task.value());
   record.set_at_end(true);
-  broker.Do(PutBulkJobCommand{Ticket(9), id, record.SerializeAsString()});
+  broker.Do(PutRecordsCommand{Ticket(9), ApiRecord::kBulkJob, {{id, record.SerializeAsString()}}});
 }
 
 // Throttles of each kind, made before what they count.

@@ -226,6 +226,8 @@ class Runs {
 WorkerOptions ToWorkerOptions(const Json& request) {
   WorkerOptions options;
   options.broker = request.at("endpoint");
+  options.token = request.value("token", "");
+  options.token_file = request.value("token_file", "");
   options.name = request.value("name", "");
   options.queues = request.at("queues").get<std::vector<std::string>>();
   options.labels = request.value("labels", std::map<std::string, std::string>());
@@ -525,6 +527,8 @@ class Driver {
   Json Open(const Json& request) {
     ClientOptions options;
     options.broker = request.at("endpoint");
+    options.token = request.value("token", "");
+    options.token_file = request.value("token_file", "");
     options.timeout = ToDuration(request, "timeout", options.timeout);
     if (request.value("fail_fast", false)) options.when_unavailable = WhenUnavailable::kFailFast;
     absl::StatusOr<std::unique_ptr<Client>> client = Client::Connect(options);

@@ -500,6 +500,7 @@ Json ToJson(const TaskInfo& task) {
   Put("attempt", task.attempt, &json);
   Put("max_attempts", task.max_attempts, &json);
   Put("revision", task.revision, &json);
+  json["withheld"] = task.withheld;
   Put("run_time", task.run_time, &json);
   PutBytes("checkpoint", task.checkpoint, &json);
   PutBytes("result", task.result, &json);

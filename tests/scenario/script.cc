@@ -507,12 +507,11 @@ bool Script::Build(const Words& words, std::vector<Command>* commands) {
     if (words.named.contains("group")) command.group = NameHash(named("group"));
     commands->emplace_back(std::move(command));
   } else if (name == "bulk-job") {
-    PutBulkJobCommand command;
+    PutRecordsCommand command;
     command.ticket = NewTicket("bulk-job");
-    command.id = words.plain.at(0);
     records::BulkJobRecord record;
     record.set_job(named("job", ""));
-    command.record = record.SerializeAsString();
+    command.records = {{words.plain.at(0), record.SerializeAsString()}};
     commands->emplace_back(std::move(command));
   } else if (name == "drain-worker") {
     commands->emplace_back(DrainWorkerCommand{NewTicket("drain-worker"), words.plain.at(0)});

@@ -219,6 +219,11 @@ void DeclareOptions(DaemonOptions* options, OptionSet* set) {
                  .what = "How long running tasks may take to end after SIGTERM; the rest is handed back.",
                  .why = "Keep it below the service manager's stop timeout."},
                 &worker.drain_grace, absl::ZeroDuration(), absl::Hours(24));
+  set->Text({.path = "token_file",
+             .what = "File with this worker's token, which may be replaced at any time; empty: the token in "
+                     "PENSTOCK_TOKEN, if there is one.",
+             .why = "Needed when the broker has an access file. Programs that handle tasks get neither."},
+            &worker.token_file);
   set->Section("tls", "Encryption of the connection to the broker. Files are PEM.");
   set->Text({.path = "tls.ca",
              .what = "The authorities that the broker's certificate must come from; empty: no TLS.",

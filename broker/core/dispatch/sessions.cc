@@ -341,7 +341,9 @@ void Sessions::Input(const SessionInput& input) {
   if (input.stuck_changed) {
     session->stuck_tasks = input.stuck_tasks;
     for (TaskId task : input.stuck_tasks) {
-      if (Lease* lease = context_.state.FindLease(task)) lease->stuck = true;
+      // The task may have gone to another worker since.
+      Lease* lease = context_.state.FindLease(task);
+      if (lease != nullptr && lease->session == session->number) lease->stuck = true;
     }
   }
   if (input.draining) session->draining = true;

@@ -590,6 +590,12 @@ class Audit {
     Each(Family::kMeta, 'b', [&](std::string_view key, std::string_view value) {
       Read<records::BulkJobRecord>(key, value, "bulk job " + std::string(key.substr(2)));
     });
+    Each(Family::kMeta, 'u', [&](std::string_view key, std::string_view value) {
+      Read<records::AuditRecord>(key, value, "an entry of the audit");
+    });
+    Each(Family::kMeta, 'g', [&](std::string_view key, std::string_view value) {
+      Read<records::SigningKeyRecord>(key, value, "the signing key");
+    });
   }
 
   void CompareQueues() {

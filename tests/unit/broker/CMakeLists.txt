@@ -1,4 +1,4 @@
-foreach(part storage core engine options api rpc http server)
+foreach(part storage core engine options api rpc http web server)
   add_subdirectory(${part})
 endforeach()
 penstock_test(test_broker_test

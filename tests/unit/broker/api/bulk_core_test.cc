@@ -99,7 +99,7 @@ TEST_F(BulkCoreTest, WhatWasAnsweredAfterARestartIsNotAskedAgainWhenTheMailboxWa
   effects = Step();
   ASSERT_EQ(effects.posts.size(), 1u);
   records::BulkJobRecord record;
-  ASSERT_TRUE(record.ParseFromString(std::get<PutBulkJobCommand>(effects.posts[0].command).record));
+  ASSERT_TRUE(record.ParseFromString(std::get<PutRecordsCommand>(effects.posts[0].command).records[0].body));
   EXPECT_THAT(record.pending_task_ids(), ElementsAre(11)) << "stored before it is changed";
 }
 

@@ -3,7 +3,9 @@
 #include <string>
 
 #include "google/protobuf/descriptor.h"
+#include "google/protobuf/descriptor.pb.h"
 #include "gtest/gtest.h"
+#include "penstock/v1/access_service.pb.h"
 #include "penstock/v1/admin_service.pb.h"
 #include "penstock/v1/bulk_service.pb.h"
 #include "penstock/v1/schedule_service.pb.h"
@@ -19,7 +21,8 @@ TEST(MethodsTest, TheTableIsTheContract) {
   size_t count = 0;
   for (const auto* file : {v1::EnqueueRequest::descriptor()->file(), v1::WorkRequest::descriptor()->file(),
                            v1::GetStatusRequest::descriptor()->file(), v1::GetScheduleRequest::descriptor()->file(),
-                           v1::GetThrottleRequest::descriptor()->file(), v1::GetBulkJobRequest::descriptor()->file()}) {
+                           v1::GetThrottleRequest::descriptor()->file(), v1::GetBulkJobRequest::descriptor()->file(),
+                           v1::GetCallerRequest::descriptor()->file()}) {
     ASSERT_EQ(file->service_count(), 1) << file->name();
     for (int i = 0; i < file->service(0)->method_count(); ++i, ++count) {
       const google::protobuf::MethodDescriptor& contract = *file->service(0)->method(i);
@@ -28,7 +31,10 @@ TEST(MethodsTest, TheTableIsTheContract) {
       ASSERT_NE(method, nullptr);
       const bool streams = contract.client_streaming() || contract.server_streaming();
       EXPECT_EQ(method->run == nullptr, streams);
-      if (streams) continue;
+      EXPECT_EQ(method->open != nullptr, contract.server_streaming() && !contract.client_streaming());
+      // By this option generated clients, and the web port, know what may be asked by GET.
+      const bool by_get = contract.options().idempotency_level() == google::protobuf::MethodOptions::NO_SIDE_EFFECTS;
+      EXPECT_EQ(by_get, !streams && !method->changes);
       EXPECT_EQ(method->request->GetDescriptor(), contract.input_type());
       EXPECT_EQ(method->response->GetDescriptor(), contract.output_type());
     }

@@ -112,13 +112,15 @@ class WaitingTasks {
       reply(cancel->ticket, waits ? absl::OkStatus() : absl::FailedPreconditionError("the task is finished"));
       MutexLock lock(mu_);
       ++cancels_;
-    } else if (const auto* put = std::get_if<PutBulkJobCommand>(&command)) {
+    } else if (const auto* put = std::get_if<PutRecordsCommand>(&command)) {
       CommitBatch batch;
-      const std::string key = keys_.BulkJob(put->id);
-      if (put->record.empty()) {
-        batch.Delete(Family::kMeta, key);
-      } else {
-        batch.Put(Family::kMeta, key, SealValue(key, put->record));
+      for (const auto& [id, body] : put->records) {
+        const std::string key = keys_.OfApi(put->kind, id);
+        if (body.empty()) {
+          batch.Delete(Family::kMeta, key);
+        } else {
+          batch.Put(Family::kMeta, key, SealValue(key, body));
+        }
       }
       Commit(batch);
       reply(put->ticket, absl::OkStatus());

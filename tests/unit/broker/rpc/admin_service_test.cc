@@ -135,10 +135,10 @@ TEST_F(AdminServiceTest, WhatIsWrongIsAmongTheFewThatStatusReturns) {
 }
 
 TEST_F(AdminServiceTest, RatesComeFromSamples) {
-  edge_->api.SampleRates();
+  edge_->api.Housekeep();
   clock.Advance(absl::Seconds(2));
   status_.queues[0].counters.enqueued_total = 100;
-  edge_->api.SampleRates();
+  edge_->api.Housekeep();
   v1::GetQueueRequest request;
   request.set_name("a");
   v1::GetQueueResponse response;

@@ -355,6 +355,17 @@ TEST_F(TaskReaderTest, TaskOfAFinishedBlockIsFoundByItsAddresses) {
   EXPECT_EQ(task.result(), "first");
 }
 
+TEST_F(TaskReaderTest, TaskThatIsCompletedWhileItIsReadKeepsItsNames) {
+  TaskSnapshot running = SnapshotOf(Slot(8));
+  running.task = TaskId(0, 8, 0);
+  v1::Task task;
+  ASSERT_TRUE(TaskReader(store.Snapshot(), 0, now_).Read(running, {.result = true}, &task).ok());
+  EXPECT_EQ(task.state(), v1::TASK_STATE_RUNNING);
+  EXPECT_EQ(task.spec().type(), "mail.send");
+  EXPECT_TRUE(task.has_create_time());
+  EXPECT_EQ(task.result(), "");
+}
+
 TEST_F(TaskReaderTest, RunningTaskShowsItsLease) {
   v1::Task task;
   ASSERT_TRUE(Get(Slot(8), &task).ok());

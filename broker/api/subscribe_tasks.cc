@@ -3,10 +3,10 @@
 #include <utility>
 #include <vector>
 
+#include "broker/api/calls.h"
 #include "broker/api/command_poster.h"
 #include "broker/api/convert.h"
 #include "broker/api/fields.h"
-#include "broker/rpc/streams.h"
 #include "common/status.h"
 
 namespace penstock::broker {
@@ -27,16 +27,19 @@ void ToProto(const TaskEvent& event, v1::TaskEvent* out) {
 // Tasks of a queue as they finish, many to a message. What comes while a message is being written waits here, up to a
 // limit; what comes beyond it is counted and told as missed, so that a slow reader holds no memory and never holds the
 // broker up.
-class SubscribeStream final : public OutStream, public Waiter, private CommandPoster::Owner {
+class Subscription final : public OutStream::Source,
+                           public Waiter,
+                           private CommandPoster::Owner,
+                           public std::enable_shared_from_this<Subscription> {
  public:
-  SubscribeStream(ApiContext& context, const v1::SubscribeTasksRequest& request)
-      : OutStream(context.calls),
+  Subscription(ApiContext& context, const v1::SubscribeTasksRequest& request, std::shared_ptr<OutStream> stream)
+      : stream_(std::move(stream)),
         context_(context),
         poster_(context.door, *this),
         states_(request.states().begin(), request.states().end()) {}
 
   void Subscribe(SubscribeCommand command) {
-    ticket_ = context_.tickets.AddLasting(std::static_pointer_cast<SubscribeStream>(shared_from_this()));
+    ticket_ = context_.tickets.AddLasting(shared_from_this());
     command.ticket = ticket_;
     {
       MutexLock lock(mu_);
@@ -78,25 +81,25 @@ class SubscribeStream final : public OutStream, public Waiter, private CommandPo
       MutexLock lock(mu_);
       known_ = false;
     }
-    End(status);
+    stream_->End(status);
   }
 
   // Says what waits if nothing is being said.
   void SayNext() {
-    v1::SubscribeTasksResponse response;
+    auto response = std::make_unique<v1::SubscribeTasksResponse>();
     {
       MutexLock lock(mu_);
       if (saying_ || (events_.empty() && missed_ == 0 && !greet_)) return;
       saying_ = true;
       greet_ = false;
       for (size_t i = 0; i < kEventsPerMessage && !events_.empty(); ++i) {
-        ToProto(events_.front(), response.add_events());
+        ToProto(events_.front(), response->add_events());
         events_.pop_front();
       }
       // Events that were dropped came after those that still wait: they are told of when these have been.
-      if (events_.empty()) response.set_missed(std::exchange(missed_, 0));
+      if (events_.empty()) response->set_missed(std::exchange(missed_, 0));
     }
-    Say(response);
+    stream_->Say(std::move(response));
   }
   void OnWritten() override {
     {
@@ -117,6 +120,7 @@ class SubscribeStream final : public OutStream, public Waiter, private CommandPo
     if (unwatch) poster_.Post(UnwatchCommand{ticket_}, kSmallCommandBytes, shared_from_this());
   }
 
+  const std::shared_ptr<OutStream> stream_;
   ApiContext& context_;
   CommandPoster poster_;
   const std::vector<int> states_;  // none: all
@@ -132,12 +136,13 @@ class SubscribeStream final : public OutStream, public Waiter, private CommandPo
 
 }  // namespace
 
-absl::StatusOr<OutStream*> StartSubscription(Api& api, const v1::SubscribeTasksRequest& request) {
+absl::Status SubscribeTasks(Api& api, const v1::SubscribeTasksRequest& request,
+                            const std::shared_ptr<OutStream>& stream) {
   ASSIGN_OR_RETURN(SubscribeCommand command, ToCommand(request, api.context.limits));
-  const auto stream = std::make_shared<SubscribeStream>(api.context, request);
-  stream->Begin();
-  stream->Subscribe(std::move(command));
-  return stream.get();
+  const auto subscription = std::make_shared<Subscription>(api.context, request, stream);
+  subscription->Subscribe(std::move(command));
+  stream->Attach(subscription);
+  return absl::OkStatus();
 }
 
 }  // namespace penstock::broker

@@ -1,0 +1,92 @@
+#include "broker/api/out_stream.h"
+
+#include <utility>
+
+#include "broker/api/withhold.h"
+
+namespace penstock::broker {
+
+void OutStream::Begin(std::shared_ptr<const Pass> pass, std::string queue) {
+  queue_ = std::move(queue);
+  pass_ = std::move(pass);
+  calls_.Add(shared_from_this(), pass_);
+  bool finished = false;
+  {
+    MutexLock lock(mu_);
+    finished = finished_;
+  }
+  // The caller may have left while its rights were looked up.
+  if (finished) calls_.Remove(this);
+}
+
+void OutStream::Attach(std::shared_ptr<Source> source) {
+  bool finished = false;
+  bool has_written = false;
+  {
+    MutexLock lock(mu_);
+    finished = finished_;
+    has_written = has_written_;
+    if (!finished) source_ = source;
+  }
+  if (finished) return source->OnEnd();
+  if (has_written) source->OnWritten();
+}
+
+void OutStream::Say(std::unique_ptr<google::protobuf::Message> message, bool last) {
+  if (const absl::Status shown = WithholdPayloads(pass_.get(), queue_, message.get()); !shown.ok()) return End(shown);
+  {
+    MutexLock lock(mu_);
+    if (end_) return;
+    next_ = std::move(message);
+    if (last) end_ = absl::OkStatus();
+  }
+  Go();
+}
+
+void OutStream::End(const absl::Status& status) {
+  {
+    MutexLock lock(mu_);
+    if (!end_) end_ = status;
+  }
+  Go();
+}
+
+void OutStream::Written(bool ok) {
+  std::shared_ptr<Source> source;
+  {
+    MutexLock lock(mu_);
+    writing_ = false;
+    has_written_ = true;
+    if (!ok && (!end_ || end_->ok())) end_ = CallerIsGone();
+    source = source_;
+  }
+  Go();
+  if (source != nullptr) source->OnWritten();
+}
+
+void OutStream::Go() {
+  std::unique_ptr<google::protobuf::Message> message;
+  std::shared_ptr<Source> source;
+  absl::Status end;
+  {
+    MutexLock lock(mu_);
+    if (writing_ || finished_) return;
+    if (next_ != nullptr && (!end_ || end_->ok())) {
+      writing_ = true;
+      message = std::move(next_);
+    } else if (end_) {
+      finished_ = true;
+      end = *end_;
+      source = std::move(source_);
+    } else {
+      return;
+    }
+  }
+  // Nobody else does either before the write is done.
+  if (message != nullptr) return Write(std::move(message));
+  if (source != nullptr) source->OnEnd();
+  calls_.Remove(this);
+  Close(end);
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,72 @@
+#ifndef PENSTOCK_BROKER_API_OUT_STREAM_H_
+#define PENSTOCK_BROKER_API_OUT_STREAM_H_
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "absl/status/status.h"
+#include "broker/api/gate.h"
+#include "broker/api/open_calls.h"
+#include "common/mutex.h"
+#include "google/protobuf/message.h"
+
+namespace penstock::broker {
+
+// One call that is answered by a stream of messages; each transport has a class of it that writes them. What is said
+// while another message is being written waits, and replaces what waited: a slow reader sees the newest. Any thread.
+class OutStream : public OpenCall, public std::enable_shared_from_this<OutStream> {
+ public:
+  // What says the messages. Both are called without a lock held.
+  class Source {
+   public:
+    virtual ~Source() = default;
+    virtual void OnWritten() {}
+    // Nothing is written any more.
+    virtual void OnEnd() {}
+  };
+
+  explicit OutStream(OpenCalls& calls) : calls_(calls) {}
+
+  // The caller was let in; `queue` as for WithholdPayloads. Before anything is said.
+  void Begin(std::shared_ptr<const Pass> pass, std::string queue);
+  const std::shared_ptr<const Pass>& pass() const { return pass_; }
+  // Owns a source that has started, until the end, and tells it what it has missed.
+  void Attach(std::shared_ptr<Source> source);
+
+  // Nothing after an end. `last`: the stream ends with it.
+  void Say(std::unique_ptr<google::protobuf::Message> message, bool last = false);
+  // The first end counts; it comes after what is being written.
+  void End(const absl::Status& status);
+  void Stop() override { End(StoppingError()); }
+
+ protected:
+  // To be called once for each Write. False: the caller is gone.
+  void Written(bool ok);
+
+ private:
+  virtual void Write(std::unique_ptr<google::protobuf::Message> message) = 0;
+  // Once, when nothing is being written.
+  virtual void Close(const absl::Status& status) = 0;
+  // Writes what was said last, if nothing is being written, or ends the call.
+  void Go();
+
+  OpenCalls& calls_;
+  // Constant after Begin.
+  std::shared_ptr<const Pass> pass_;
+  std::string queue_;
+
+  Mutex mu_;
+  std::shared_ptr<Source> source_ ABSL_GUARDED_BY(mu_);
+  std::unique_ptr<google::protobuf::Message> next_ ABSL_GUARDED_BY(mu_);
+  bool writing_ ABSL_GUARDED_BY(mu_) = false;
+  bool has_written_ ABSL_GUARDED_BY(mu_) = false;
+  std::optional<absl::Status> end_ ABSL_GUARDED_BY(mu_);
+  bool finished_ ABSL_GUARDED_BY(mu_) = false;
+};
+
+inline absl::Status CallerIsGone() { return absl::CancelledError("the caller is gone"); }
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_API_OUT_STREAM_H_

@@ -1,0 +1,18 @@
+# HTTP and the Connect protocol, for any methods.
+penstock_library(penstock_web_server
+  SOURCES connect.cc connect_error.cc event_loop.cc gzip.cc json_codec.cc web_connection.cc web_options.cc web_server.cc web_tls.cc
+  DEPENDS penstock_common penstock_messages
+  PRIVATE_DEPENDS penstock_rpc PkgConfig::PENSTOCK_GNUTLS PkgConfig::PENSTOCK_MICROHTTPD PkgConfig::PENSTOCK_ZLIB)
+
+penstock_embed(ApiDescriptorFiles ${CMAKE_CURRENT_BINARY_DIR}/api_descriptors.cc ${PROJECT_BINARY_DIR}/proto/api.descriptors
+  DEPENDS penstock_api_descriptors ${PROJECT_BINARY_DIR}/proto/api.descriptors)
+
+# What the broker serves with them.
+penstock_library(penstock_web
+  SOURCES connect_api.cc dashboard.cc openapi.cc origin_guard.cc resources.cc results.cc sign_in.cc web_site.cc
+          ${CMAKE_CURRENT_BINARY_DIR}/api_descriptors.cc
+  DEPENDS penstock_api penstock_web_server
+  PRIVATE_DEPENDS penstock_dashboard penstock_storage penstock_records PkgConfig::PENSTOCK_XXHASH)
+foreach(target penstock_web_server penstock_web)
+  target_include_directories(${target} SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})
+endforeach()

@@ -1,0 +1,30 @@
+#ifndef PENSTOCK_BROKER_WEB_DASHBOARD_H_
+#define PENSTOCK_BROKER_WEB_DASHBOARD_H_
+
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "broker/web/built_in_files.h"
+#include "broker/web/exchange.h"
+
+namespace penstock::broker {
+
+// The files of the dashboard. They are the same for all, and need no token. Of the web server's thread.
+class Dashboard {
+ public:
+  // `folder` empty: the built-in files.
+  explicit Dashboard(std::string folder) : folder_(std::move(folder)) {}
+
+  // `name` empty: the page. False: there is no such file, and nothing was answered.
+  bool Serve(std::string_view name, Exchange& exchange);
+
+ private:
+  const std::string folder_;
+  const BuiltInFiles built_in_ = DashboardFiles();
+  std::map<std::string, std::string> packed_;  // of the built-in files that were asked for
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_WEB_DASHBOARD_H_

@@ -1,0 +1,215 @@
+#include "common/access/policy.h"
+
+#include <openssl/sha.h>
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_replace.h"
+#include "common/random.h"
+#include "common/text.h"
+#include "fmt/format.h"
+
+namespace penstock {
+namespace {
+
+// In the order of Right.
+constexpr std::string_view kRightNames[] = {"enqueue", "work", "read", "read-payloads", "operate", "administer"};
+
+constexpr std::pair<std::string_view, Right> kActions[] = {
+    {"rerun", Right::kEnqueue},       {"get", Right::kRead},
+    {"list", Right::kRead},           {"explain", Right::kRead},
+    {"wait", Right::kReadPayloads},   {"link", Right::kReadPayloads},
+    {"pause", Right::kOperate},       {"resume", Right::kOperate},
+    {"drain", Right::kOperate},       {"cancel", Right::kOperate},
+    {"retry", Right::kOperate},       {"redrive", Right::kOperate},
+    {"release", Right::kOperate},     {"audit", Right::kOperate},
+    {"purge", Right::kAdminister},    {"settings", Right::kAdminister},
+    {"schedule", Right::kAdminister}, {"throttle", Right::kAdminister},
+    {"backup", Right::kAdminister},   {"access", Right::kAdminister}};
+
+// Of a name that a caller has sent, in a message.
+constexpr size_t kNameShown = 256;
+
+}  // namespace
+
+std::string_view NameOf(Right right) { return kRightNames[static_cast<size_t>(right)]; }
+
+std::optional<Right> ParseRight(std::string_view name) {
+  const std::string plain = absl::StrReplaceAll(absl::AsciiStrToLower(ToAbsl(name)), {{" ", "-"}, {"_", "-"}});
+  const auto* found = std::find(std::begin(kRightNames), std::end(kRightNames), plain);
+  if (found == std::end(kRightNames)) return std::nullopt;
+  return static_cast<Right>(found - std::begin(kRightNames));
+}
+
+absl::StatusOr<Right> RightFor(std::string_view action) {
+  if (const std::optional<Right> right = ParseRight(action)) return *right;
+  std::vector<std::string_view> words(std::begin(kRightNames), std::end(kRightNames));
+  for (const auto& [word, right] : kActions) {
+    if (absl::EqualsIgnoreCase(ToAbsl(word), ToAbsl(action))) return right;
+    words.push_back(word);
+  }
+  return absl::InvalidArgumentError(fmt::format("is no right and no action; valid are {}", fmt::join(words, ", ")));
+}
+
+std::string_view ScopeOf(std::string_view action, std::string_view queue) {
+  const std::string word = absl::AsciiStrToLower(ToAbsl(action));
+  return queue.empty() || word == "throttle" || word == "backup" || word == "access" ? kAllQueues : queue;
+}
+
+bool FitsPattern(std::string_view pattern, std::string_view name) {
+  // Only the last star has to be tried again with more text: whatever an earlier one might take, it can take, too.
+  size_t star = std::string_view::npos;
+  size_t taken = 0;
+  size_t at = 0;
+  for (size_t i = 0; i < name.size();) {
+    if (at < pattern.size() && pattern[at] == '*') {
+      star = at++;
+      taken = i;
+      if (at == pattern.size()) return true;
+    } else if (at < pattern.size() && pattern[at] == name[i]) {
+      ++at;
+      ++i;
+    } else if (star != std::string_view::npos) {
+      at = star + 1;
+      i = ++taken;
+    } else {
+      return false;
+    }
+  }
+  return pattern.find_first_not_of('*', at) == std::string_view::npos;
+}
+
+Rights Rights::All() {
+  Rights all;
+  all.bits_ = (1U << std::size(kRightNames)) - 1;
+  return all;
+}
+
+void Rights::Add(Right right) {
+  bits_ |= 1U << static_cast<int>(right);
+  if (right == Right::kAdminister) Add(Right::kOperate);
+  if (right == Right::kOperate || right == Right::kReadPayloads) Add(Right::kRead);
+}
+
+std::vector<std::string_view> Rights::Names() const {
+  std::vector<std::string_view> names;
+  for (size_t i = 0; i < std::size(kRightNames); ++i) {
+    if (Has(static_cast<Right>(i))) names.push_back(kRightNames[i]);
+  }
+  return names;
+}
+
+bool AccessRule::Allows(Right right, std::string_view queue) const {
+  return rights.Has(right) && std::any_of(queues.begin(), queues.end(),
+                                          [queue](const std::string& pattern) { return FitsPattern(pattern, queue); });
+}
+
+bool AccessRule::IsFor(std::string_view principal) const {
+  return std::any_of(who.begin(), who.end(),
+                     [principal](const std::string& one) { return one == principal || one == kAnonymous; });
+}
+
+std::string NewToken() { return "pst_" + absl::WebSafeBase64Escape(RandomBytes(32)); }
+
+std::string HashOfToken(std::string_view token) {
+  unsigned char hash[SHA256_DIGEST_LENGTH];
+  SHA256(reinterpret_cast<const unsigned char*>(token.data()), token.size(), hash);
+  return absl::BytesToHexString({reinterpret_cast<const char*>(hash), sizeof(hash)});
+}
+
+void Credentials::SetAuthorization(std::string_view value) {
+  constexpr std::string_view kScheme = "bearer ";
+  const bool bearer = absl::StartsWithIgnoreCase(ToAbsl(value), ToAbsl(kScheme));
+  token_hash = bearer ? HashOfToken(ToStd(absl::StripAsciiWhitespace(ToAbsl(value.substr(kScheme.size()))))) : "none";
+}
+
+bool Grant::Allows(Right right, std::string_view queue) const {
+  return std::any_of(rules->begin(), rules->end(), [&](const AccessRule& rule) { return rule.Allows(right, queue); });
+}
+
+bool Grant::AllowsSomewhere(Right right) const {
+  return std::any_of(rules->begin(), rules->end(), [right](const AccessRule& rule) { return rule.rights.Has(right); });
+}
+
+absl::Status Grant::Check(Right right, std::string_view queue) const {
+  if (Allows(right, queue)) return absl::OkStatus();
+  if (queue == kAllQueues) return Lacks(right, "all queues (\"*\")");
+  return Lacks(right, fmt::format("the queue '{}'", absl::CHexEscape(ToAbsl(queue.substr(0, kNameShown)))));
+}
+
+absl::Status Grant::Lacks(Right right, std::string_view what) const {
+  return absl::PermissionDeniedError(fmt::format("{} lacks the right {} for {}", name, NameOf(right), what));
+}
+
+bool Grant::AllowsTheSame(const Grant& other) const {
+  return name == other.name && std::equal(rules->begin(), rules->end(), other.rules->begin(), other.rules->end(),
+                                          [](const AccessRule& a, const AccessRule& b) {
+                                            return a.queues == b.queues && a.rights == b.rights;
+                                          });
+}
+
+AccessPolicy::AccessPolicy(std::vector<AccessRule> rules, std::vector<KnownToken> tokens)
+    : rules_(std::move(rules)), tokens_(std::move(tokens)) {
+  for (size_t i = 0; i < tokens_.size(); ++i) token_by_hash_[tokens_[i].hash] = i;
+  absl::flat_hash_map<std::string, std::vector<AccessRule>> own;
+  std::vector<AccessRule> of_everybody;
+  for (const AccessRule& rule : rules_) {
+    const AccessRule without_who = {{}, rule.queues, rule.rights, rule.line};
+    if (rule.IsFor(kAnonymous)) {
+      of_everybody.push_back(without_who);
+    } else {
+      for (const std::string& who : rule.who) own[who].push_back(without_who);
+    }
+  }
+  own[std::string(kAnonymous)];
+  for (auto& [who, its_rules] : own) {
+    its_rules.insert(its_rules.end(), of_everybody.begin(), of_everybody.end());
+    rules_by_principal_[who] = std::make_shared<const std::vector<AccessRule>>(std::move(its_rules));
+  }
+}
+
+Grant AccessPolicy::GrantOf(std::string name) const {
+  auto found = rules_by_principal_.find(name);
+  if (found == rules_by_principal_.end()) found = rules_by_principal_.find(ToAbsl(kAnonymous));
+  return {.name = std::move(name), .rules = found->second};
+}
+
+std::vector<const AccessRule*> AccessPolicy::RulesThatAllow(std::string_view who, Right right,
+                                                            std::string_view queue) const {
+  std::vector<const AccessRule*> found;
+  for (const AccessRule& rule : rules_) {
+    if ((who.empty() || rule.IsFor(who)) && rule.Allows(right, queue)) found.push_back(&rule);
+  }
+  return found;
+}
+
+absl::StatusOr<Grant> AccessPolicy::Admit(const Credentials& credentials, absl::Time now) const {
+  if (!credentials.token_hash.empty()) {
+    const auto found = token_by_hash_.find(credentials.token_hash);
+    if (found == token_by_hash_.end()) return absl::UnauthenticatedError("this broker does not know the token");
+    const KnownToken& token = tokens_[found->second];
+    if (now >= token.ends) {
+      return absl::UnauthenticatedError("the token ended on " +
+                                        absl::FormatTime("%Y-%m-%d %H:%M UTC", token.ends, absl::UTCTimeZone()));
+    }
+    Grant grant = GrantOf(token.who);
+    grant.ends = token.ends;
+    return grant;
+  }
+  const auto principal = [](const std::string& name) { return std::string(kCertificatePrefix) + name; };
+  const std::vector<std::string>& names = credentials.certificate_names;
+  for (const std::string& name : names) {
+    if (rules_by_principal_.contains(principal(name))) return GrantOf(principal(name));
+  }
+  if (!names.empty()) return GrantOf(principal(names.front()));
+  Grant anonymous = GrantOf(std::string(kAnonymous));
+  if (!anonymous.rules->empty()) return anonymous;
+  return absl::UnauthenticatedError("this broker needs a token, and none was shown");
+}
+
+}  // namespace penstock

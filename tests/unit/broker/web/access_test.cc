@@ -1,0 +1,115 @@
+// Patterns, the access file, tokens as people save them, and what ends with time.
+
+#include <random>
+#include <regex>
+#include <string>
+
+#include "absl/strings/str_replace.h"
+#include "broker/api/claims.h"
+#include "broker/api/gate.h"
+#include "broker/server/access_watch.h"
+#include "common/access/access_file.h"
+#include "common/token.h"
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+
+namespace penstock::broker {
+namespace {
+
+using ::testing::HasSubstr;
+
+constexpr absl::Time kNoon = absl::FromUnixSeconds(1'800'000'000);
+
+std::shared_ptr<const AccessPolicy> PolicyOf(const std::string& rules, absl::Time ends = kNoon + absl::Hours(1)) {
+  const std::string text = WithToken("rules:\n" + rules, "f", {"ann", HashOfToken("t"), ends}).value();
+  return std::make_shared<const AccessPolicy>(ParseAccessFile(text, "f").value());
+}
+
+TEST(AccessTest, EveryMethodHasARule) {
+  for (const Method& method : Methods()) EXPECT_TRUE(ClaimOf(method, *method.request).has_value()) << method.name;
+  EXPECT_FALSE(ClaimOf(Methods().front(), *Methods().front().response).has_value());
+}
+
+TEST(AccessTest, PatternsFitAsRegularExpressionsDo) {
+  std::mt19937 random(19);
+  const auto draw = [&](std::string_view letters) {
+    std::string text(random() % 7, ' ');
+    for (char& c : text) c = letters[random() % letters.size()];
+    return text;
+  };
+  for (int i = 0; i < 300; ++i) {
+    const std::string pattern = draw("ab**");
+    const std::regex expression(absl::StrReplaceAll(pattern, {{"*", ".*"}}));
+    for (int j = 0; j < 10; ++j) {
+      const std::string name = draw("aab*");
+      EXPECT_EQ(FitsPattern(pattern, name), std::regex_match(name, expression)) << pattern << " " << name;
+    }
+  }
+}
+
+TEST(AccessTest, WhatIsWrongInAFileIsNamedWithItsLine) {
+  const std::string hash(64, 'a');
+  for (const auto& [text, cause] : std::vector<std::pair<std::string, std::string>>{
+           {"", "is empty"},
+           {"rule: []", "f:1: 'rule' is no key"},
+           {"rules:\n  who: ann", "f:2: rules must be a list"},
+           {"rules:\n- {who: ann, rights: read}", "f:2: a rule needs 'queues'"},
+           {"rules:\n- {who: ann, rights: read, queues: []}", "one or more"},
+           {"rules:\n- {who: ann, rights: read, queues: 'a?'}", "fits no queue"},
+           {"rules:\n- {who: '*', rights: read, queues: a}", "no name of a principal"},
+           {"tokens:\n- {who: anonymous, sha256: " + hash + ", ends: 2030-01-01}", "choose another name"},
+           {"tokens:\n- {who: ann, sha256: pst_secret, ends: 2030-01-01}", "not the token"},
+           {"tokens:\n- {who: ann, sha256: " + hash + ", ends: infinite-future}", "is no time"},
+           {"tokens:\n- {who: ann, sha256: " + hash + ", ends: 31.12.2030}", "is no time"}}) {
+    const std::string message(ParseAccessFile(text, "f").status().message());
+    EXPECT_THAT(message, HasSubstr(cause)) << text;
+    EXPECT_THAT(message, ::testing::Not(HasSubstr("pst_secret")));
+  }
+}
+
+TEST(AccessTest, ATokenIsAddedHoweverTheFileIsWritten) {
+  const std::string old = "{who: bob, sha256: " + std::string(64, 'b') + ", ends: 2030-01-01}";
+  for (const std::string& text : std::vector<std::string>{
+           "", "rules: []", "tokens: []  # none yet\nrules: []\n", "\xEF\xBB\xBFtokens:\r\n- " + old + "\r\n",
+           "# tokens: below\ntokens:\n\n  # Bob's\n    - " + old + "\nrules:\n"}) {
+    const absl::StatusOr<std::string> longer = WithToken(text, "f", {"@ann", HashOfToken("t"), kNoon});
+    ASSERT_TRUE(longer.ok()) << text << longer.status();
+    EXPECT_EQ(ParseAccessFile(*longer, "f")->Admit({HashOfToken("t"), {}}, kNoon - absl::Seconds(1))->name, "@ann");
+  }
+  EXPECT_FALSE(WithToken("{tokens: [" + old + "]}", "f", {"ann", HashOfToken("t"), kNoon}).ok());
+}
+
+TEST(AccessTest, APassHoldsUntilItsTokenEndsOrItsOwnRightsChange) {
+  const std::string own = "- {who: ann, queues: a, rights: Read Payloads}\n";
+  Gate gate(PolicyOf(own));
+  const std::shared_ptr<const Pass> pass = gate.Admit({HashOfToken("t"), {}}, kNoon).value();
+  EXPECT_TRUE(pass->grant.Allows(Right::kRead, "a"));
+  EXPECT_FALSE(gate.StillHolds(*pass, kNoon + absl::Hours(1)));
+  gate.SetPolicy(PolicyOf("- {who: bob, queues: a, rights: all}\n" + own));
+  EXPECT_TRUE(gate.StillHolds(*pass, kNoon));
+  gate.SetPolicy(PolicyOf(own, kNoon + absl::Minutes(1)));
+  EXPECT_FALSE(gate.StillHolds(*pass, kNoon));
+  gate.SetPolicy(PolicyOf("- {who: ann, queues: a, rights: read}\n"));
+  EXPECT_FALSE(gate.StillHolds(*pass, kNoon));
+}
+
+TEST(AccessTest, ALastTokenThatEndsSoonIsNoticed) {
+  EXPECT_THAT(AccessWatch::NoticeOf(*PolicyOf(""), kNoon), HasSubstr("the last token of ann ends on 2027-01-15"));
+  EXPECT_EQ(AccessWatch::NoticeOf(*PolicyOf(""), kNoon - absl::Hours(7 * 24)), "");
+  EXPECT_EQ(AccessWatch::NoticeOf({{}, {{"ann", "1", kNoon + absl::Hours(1)}, {"ann", "2", kNoon + absl::Hours(999)}}},
+                                  kNoon),
+            "");
+}
+
+TEST(AccessTest, TokensAreReadAsSystemsSaveThem) {
+  using std::string_literals::operator""s;
+  for (const std::string& text :
+       {"ab"s, " ab\r\n"s, "\xEF\xBB\xBF"s + "ab\n", "\xFF\xFE"s + "a\0b\0\r\0\n\0"s, "\xFE\xFF\0a\0b"s}) {
+    EXPECT_EQ(ParseToken(text).value_or("refused"), "ab");
+  }
+  for (const std::string& text : {"\n"s, "a b"s, "a\nb"s, "\xC3\xA4"s, std::string(1'025, 'a')})
+    EXPECT_FALSE(ParseToken(text).ok());
+}
+
+}  // namespace
+}  // namespace penstock::broker

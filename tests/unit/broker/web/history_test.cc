@@ -1,0 +1,107 @@
+// What keeps a hundred open pages cheap: the history, and a status that may be a little old.
+
+#include <string>
+
+#include "broker/api/queue_history.h"
+#include "broker/api/status_feed.h"
+#include "gtest/gtest.h"
+
+namespace penstock::broker {
+namespace {
+
+class HistoryTest : public ::testing::Test {
+ protected:
+  QueueView& AddQueue(const std::string& name) {
+    QueueView& queue = status_.queues.emplace_back();
+    queue.id = QueueId(static_cast<uint32_t>(status_.queues.size()));
+    queue.name = name;
+    return queue;
+  }
+  void Step() {
+    history_.Sample(status_, now_);
+    now_.wall += QueueHistory::kStep;
+    now_.elapsed += QueueHistory::kStep;
+  }
+  v1::GetQueueHistoryResponse Of(const std::string& name, uint64_t after = 0) {
+    v1::GetQueueHistoryResponse out;
+    history_.Show([&](std::string_view queue) { return queue.starts_with(name); }, after, now_, &out);
+    return out;
+  }
+
+  QueueHistory history_;
+  StatusReply status_;
+  Now now_ = ManualClock().Read();
+};
+
+TEST_F(HistoryTest, RatesAreSinceThePointBeforeAndAddUp) {
+  for (const char* name : {"a1", "a2", "b"}) AddQueue(name).counters = {.available = 1, .enqueued_total = 1'000};
+  Step();
+  for (QueueView& queue : status_.queues) queue.counters.enqueued_total += 50;
+  Step();
+  const auto points = Of("a").points();
+  ASSERT_EQ(points.size(), 2);
+  EXPECT_EQ(points[0].enqueue_rate(), 0);
+  EXPECT_EQ(points[1].enqueue_rate(), 10);
+  EXPECT_EQ(points[1].available(), 2);
+  EXPECT_EQ(Of("a", points[0].number()).points_size(), 1);
+}
+
+TEST_F(HistoryTest, ThePastMovesWithAClockThatIsSet) {
+  AddQueue("a").counters.available = 1;
+  Step();
+  now_.wall -= absl::Hours(5);
+  Step();
+  const auto points = Of("a").points();
+  ASSERT_EQ(points.size(), 2);
+  EXPECT_EQ(points[0].time().seconds(), absl::ToUnixSeconds(now_.wall - 2 * QueueHistory::kStep));
+  EXPECT_EQ(points[1].number(), points[0].number() + 1);
+}
+
+TEST_F(HistoryTest, ItKeepsSoManyHoursAndQueues) {
+  AddQueue("old").counters.available = 1;
+  for (uint64_t i = 0; i < 2 * QueueHistory::kSteps; ++i) Step();
+  EXPECT_EQ(Of("old").points_size(), QueueHistory::kSteps);
+  for (size_t i = 1; i < QueueHistory::kQueuesMax; ++i) AddQueue("q" + std::to_string(i)).counters.available = 1;
+  AddQueue("late").counters.available = 1;
+  Step();
+  EXPECT_EQ(Of("late").points_size(), 0);
+  status_.queues.front().counters.available = 0;
+  for (int i = 0; i < 61; ++i) Step();
+  EXPECT_GT(Of("late").points_size(), 0);
+  EXPECT_EQ(Of("old").points_size(), 0);
+}
+
+// Takes questions, and answers them when it is told to.
+class SlowDoor final : public CommandDoor {
+ public:
+  absl::Status Post(Command&& command, size_t, absl::Duration) override {
+    ++questions;
+    open.replies.push_back({std::get<StatusCommand>(command).ticket, absl::OkStatus(), StatusReply()});
+    return absl::OkStatus();
+  }
+  absl::Status MayEnqueue(size_t, absl::Duration) override { return absl::OkStatus(); }
+  void WhenRoom(std::function<void()> room) override { room(); }
+  int EnqueueWindow() const override { return 1; }
+  std::unique_ptr<StoreReader> Snapshot() const override { return nullptr; }
+
+  int questions = 0;
+  Effects open;
+};
+
+TEST(StatusFeedTest, AHundredPagesCostTheCoreWhatOneDoes) {
+  SlowDoor door;
+  TicketTable tickets;
+  StatusFeed feed(door, tickets);
+  int answers = 0;
+  // Each asks once a second, for ten seconds.
+  for (int i = 0; i < 1'000; ++i) {
+    feed.GetRecent(absl::Seconds(1), absl::Milliseconds(10 * i),
+                   [&](const auto& answer) { answers += answer.ok() ? 1 : 0; });
+    if (i % 5 == 4) tickets.Release(std::exchange(door.open, {}));
+  }
+  EXPECT_EQ(answers, 1'000);
+  EXPECT_EQ(door.questions, 10);
+}
+
+}  // namespace
+}  // namespace penstock::broker
