@@ -157,8 +157,8 @@ run_dashboard() {
 run_connect_suite() {
   local version
   version=$(go env GOVERSION 2>/dev/null) || true
-  if ! is_at_least 1.25 "${version#go}"; then
-    note "needs Go 1.25 or newer; ${version:-none} is here"
+  if ! is_at_least 1.26 "${version#go}"; then
+    note "needs Go 1.26 or newer; ${version:-none} is here"
     return 3
   fi
   PENSTOCK_BIN="$root/build/dev/bin" "$root/tests/web/conformance/check" 2>&1 | indent

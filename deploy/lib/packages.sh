@@ -116,3 +116,25 @@ ensure_packages() {
     fi
   fi
 }
+
+# ensure_caches LOG: Varnish and nginx, which tests start by themselves. Debian would start them, now and at each boot, on
+# ports that other machines reach; so their services are masked first, unless they were here before.
+ensure_caches() {
+  local package units=()
+  for package in $(missing_packages nginx varnish); do
+    units+=("$package.service")
+    if [[ $package == varnish ]]; then units+=(varnishncsa.service); fi
+  done
+  if ((${#units[@]} > 0)) && [[ -d /run/systemd/system ]]; then
+    as_root systemctl mask --quiet "${units[@]}" || fail "cannot mask ${units[*]}."
+    note "masked, so that they do not start: ${units[*]}"
+  elif ((${#units[@]} > 0)) && [[ ! -e /usr/sbin/policy-rc.d ]]; then
+    # Without systemd, packages ask this file whether a service may start.
+    printf '#!/bin/sh\nexit 101\n' | as_root install /dev/stdin /usr/sbin/policy-rc.d
+    local status=0
+    (ensure_packages "$1" nginx varnish) || status=$?
+    as_root rm /usr/sbin/policy-rc.d
+    return "$status"
+  fi
+  ensure_packages "$1" nginx varnish
+}

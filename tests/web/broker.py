@@ -73,8 +73,8 @@ class Broker:
     def __init__(self, *options, access=None, dev=False):
         self._folder = tempfile.TemporaryDirectory(prefix="penstock_web_")
         self.folder = Path(self._folder.name)
-        self.options = ["--grpc.address", "127.0.0.1:0", "--http.address", "127.0.0.1:0", "--web.address", "127.0.0.1:0",
-                        "--disk.watermark", "0", "--disk.ballast", "0", "--log.level", "info", *options]  # fmt: skip
+        self.options = [word for port in ("grpc", "http", "web") for word in (f"--{port}.address", "127.0.0.1:0")]
+        self.options += ["--disk.watermark", "0", "--disk.ballast", "0", "--log.level", "info", *options]
         self.options += ["--dev"] if dev else ["--data-dir", str(self.folder / "data")]
         if access is not None:
             self.write_access(access)

@@ -42,7 +42,8 @@ class Commands(Case):
 
     def test_a_token_from_its_making_to_the_audit(self):
         file = self.folder / "access.yaml"
-        text = "# Ours.\r\nrules:\r\n- {who: ann, queues: mail-*, rights: all}\r\n- {who: root, queues: '*', rights: administer}\r\n"
+        text = "# Ours.\r\nrules:\r\n- {who: ann, queues: mail-*, rights: all}\r\n"
+        text += "- {who: root, queues: '*', rights: administer}\r\n"
         file.write_bytes(b"\xef\xbb\xbf" + text.encode())
         file.chmod(0o640)
         ann, root = (

@@ -4,8 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
+from penstock import Client
+from penstock._calls import Attempts
+from penstock._enqueue import _ENQUEUE_MANY
 from penstock._frames import Frame, Frames, Part
-from penstock.errors import DeadlineExceeded, InvalidArgument, Unauthenticated, Unavailable
+from penstock.errors import DeadlineExceeded, InvalidArgument, PermissionDenied, Unauthenticated, Unavailable
 
 
 class Caller:
@@ -60,6 +65,18 @@ def test_a_call_gets_the_results_of_its_own_tasks() -> None:
     tell(frames.answered(frame, ["a", "b", "c", "d"]))
     assert many.answers == [["a", "b", "c"]]
     assert one.answers == [["d"]]
+
+
+def test_a_message_that_is_denied_after_a_lost_answer_is_not_sent_again() -> None:
+    frames, frame, callers = together("one", "two")
+    with Client() as client:
+        attempts = Attempts(client._core.calls, _ENQUEUE_MANY, float("inf"), None)
+        attempts.after(Unavailable("cut"))
+        with pytest.raises(PermissionDenied, match="the outcome is unknown") as denied:
+            attempts.after(PermissionDenied("ann lacks the right enqueue"))
+    tell(frames.refused(frame, denied.value))
+    assert [[type(answer) for answer in caller.answers] for caller in callers] == [[PermissionDenied]] * 2
+    assert frames.next() is None
 
 
 def test_of_a_refused_message_each_call_is_sent_alone() -> None:

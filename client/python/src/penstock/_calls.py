@@ -16,8 +16,8 @@ import grpc
 
 from penstock import _backoff, _timer
 from penstock._connection import Connection
-from penstock._status import error_of, is_refused_for_now
-from penstock.errors import Cancelled, DeadlineExceeded, Error, Unavailable
+from penstock._status import error_of, in_doubt, is_refused_for_now
+from penstock.errors import Cancelled, DeadlineExceeded, Error, PermissionDenied, Unavailable
 
 Response = TypeVar("Response")
 
@@ -109,7 +109,7 @@ class Calls:
 class Attempts:
     """Whether and when a call is made again."""
 
-    __slots__ = ("_calls", "_deadline", "_failures", "_gives_up", "_method", "_refusal")
+    __slots__ = ("_calls", "_deadline", "_failures", "_gives_up", "_in_doubt", "_method", "_refusal")
 
     def __init__(self, calls: Calls, method: Method[Any], deadline: float, gives_up: GivesUp | None) -> None:
         self._calls = calls
@@ -117,6 +117,7 @@ class Attempts:
         self._deadline = deadline
         self._gives_up = gives_up
         self._failures = 0
+        self._in_doubt = False  # an attempt may have reached the broker, and got no answer
         self._refusal: Error | None = None  # the last answer, if the broker was busy
         with calls.lock:
             calls.budget.on_call()
@@ -127,8 +128,11 @@ class Attempts:
             error = Unavailable(f"the broker cancelled the call, as one that stops does: {error.message}")
         if isinstance(error, DeadlineExceeded) and self._refusal is not None:
             error = self._refusal  # says more, and nothing was done
+        if isinstance(error, PermissionDenied) and self._in_doubt:
+            raise in_doubt(error)
         refused = is_refused_for_now(error)
         away = isinstance(error, Unavailable) and not self._method.once
+        self._in_doubt |= away
         if self._calls.fail_fast or not (refused or away):
             raise error
         if refused and self._gives_up is not None and self._gives_up(error):

@@ -17,7 +17,8 @@ from penstock._calls import Calls, Method
 from penstock._frames import Answers, Frame, Frames, Part, nobody
 from penstock._options import varint
 from penstock._proto import task_service_pb2 as pb
-from penstock.errors import Cancelled, DeadlineExceeded, Error
+from penstock._status import in_doubt
+from penstock.errors import Cancelled, DeadlineExceeded, Error, PermissionDenied
 
 _log = logging.getLogger("penstock")
 _ENQUEUE_MANY = Method("TaskService/EnqueueMany", pb.EnqueueManyResponse)
@@ -154,6 +155,7 @@ class Enqueuer:
 
     def _send(self, frame: Frame) -> None:
         """Blocks until the frame is answered, or a caller in it has waited for long enough."""
+        sent_before = frame.request is not None
         if frame.request is None:
             request_id = uuid.uuid4().hex.encode()
             frame.request = b"".join([b"\n", varint(len(request_id)), request_id, *[part.data for part in frame.parts]])
@@ -169,7 +171,7 @@ class Enqueuer:
         except DeadlineExceeded as error:
             answer = DeadlineExceeded(f"{error}; the outcome is unknown")
         except Error as error:
-            answer = error
+            answer = in_doubt(error) if sent_before and isinstance(error, PermissionDenied) else error
         except BaseException:
             # Ctrl-C, or a bug: the others in it have nothing to do with that.
             with self._lock:

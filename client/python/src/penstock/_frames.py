@@ -13,6 +13,7 @@ import copy
 from collections.abc import Callable
 from typing import Any
 
+from penstock._status import is_in_doubt
 from penstock.errors import Error
 
 # A message is full at this size; a larger call travels alone.
@@ -118,7 +119,8 @@ class Frames:
             error.field = "payload" if frame.count == 1 else "tasks"
         if frame.count == 1:
             _of_one_task(error)
-        if len(frame.parts) == 1 or error.code in _OF_ALL:
+        # Under new request ids, what may be stored already would be stored again.
+        if len(frame.parts) == 1 or error.code in _OF_ALL or is_in_doubt(error):
             self.bytes -= frame.size
             # One for each: whoever raises it adds his own trace.
             return [(part.done, copy.copy(error)) for part in frame.parts]

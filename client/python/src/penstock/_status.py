@@ -82,3 +82,15 @@ def _plain(message: str) -> str:
 def is_refused_for_now(error: errors.Error) -> bool:
     """The broker is busy, has done nothing, and says when to come again."""
     return isinstance(error, errors.ResourceExhausted) and error.retry_after is not None
+
+
+_IN_DOUBT = "; it was sent before, so the outcome is unknown"
+
+
+def in_doubt(error: errors.Error) -> errors.Error:
+    """The refusal of a call that an earlier attempt may have brought to the broker while it was still allowed."""
+    return error if is_in_doubt(error) else type(error)(error.message + _IN_DOUBT)
+
+
+def is_in_doubt(error: errors.Error) -> bool:
+    return error.message.endswith(_IN_DOUBT)
