@@ -35,6 +35,50 @@ http:
   # scraper elsewhere, needs insecure_allow_plaintext.
   address: 127.0.0.1:7421
 
+# The dashboard, the API as JSON over HTTP, and results as web resources; with TLS if gRPC has it.
+web:
+  # Address of the web port, as host:port; empty: none. auto: 127.0.0.1:7423 if gRPC has port 7420
+  # and nothing else listens there, otherwise none. Another than a loopback address needs TLS, or
+  # insecure_allow_plaintext.
+  address: auto
+
+  # Where people reach the web port, and what links begin with; empty: at its address. Set it behind
+  # a proxy, with the path under which that serves it.
+  url: ""
+
+  # Names under which the port answers, beside addresses, localhost and the name in web.url. Other
+  # names are refused, because any web page could point one at the broker.
+  hosts: []
+
+  # Origins of other pages that may call the API, such as https://app.example.com. Name only pages
+  # that you trust with all that their readers may do.
+  origins: []
+
+  # Refuse every change on the web port. For a dashboard that is only to be looked at.
+  read_only: false
+
+  # Folder with the dashboard's files; empty: those built in. For work on the dashboard, and for a
+  # broker that was built without it.
+  dashboard_dir: ""
+
+# Who may do what.
+access:
+  # Rules and hashes of tokens, read again when they change; empty: everybody may do everything. Set
+  # it before others than you can reach the broker.
+  file: ""
+
+# Who changed or destroyed what: penstock audit.
+audit:
+  # How long entries are kept; 0: none are made, and those that are there are deleted. An audited
+  # call waits for one more commit.
+  # Valid: 0s to 3650d.
+  retention: 90d
+
+  # Entries that are kept at most; the oldest go first. Each takes about 200 bytes of disk. Raise it
+  # if services cancel or change many tasks.
+  # Valid: 100 to 1000000000.
+  entries: 1000000
+
 # Encryption of the API. Files are PEM.
 tls:
   # The broker's certificate, with its chain. Set it and tls.key to let other machines connect.
@@ -258,6 +302,11 @@ limits:
   # workers on a machine.
   # Valid: 1 to 1000000.
   connections_per_address: 2000
+
+  # Connections to the web port at a time; what comes beyond them is closed at once. A browser opens
+  # up to six, and each call that waits needs one.
+  # Valid: 4 to 100000.
+  web_connections: 1000
 
   # Commands received and not yet applied. Larger takes in longer bursts; smaller tells callers
   # sooner to slow down. As much again may wait in enqueue streams.

@@ -11,6 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import urlsplit
 
+import yaml
+
 from broker import BIN, LIMIT, Case, b64, main, path_of, until
 
 
@@ -60,7 +62,10 @@ class Commands(Case):
         self.assertIn("ann lacks the right enqueue for the queue 'bills'", self.cli("enqueue", "bills", "t", code=4))
         broker.finish("mail-out", {"completed": {"result": b64("report")}}, ann)
         self.assertEqual(
-            broker.http("GET", urlsplit(self.cli("task", "link", task, "--for", "1h").strip()).path).body, b"report"
+            broker.http(
+                "GET", urlsplit(json.loads(self.cli("task", "link", task, "--for", "1h", "-o", "json"))["url"]).path
+            ).body,
+            b"report",
         )
         as_root = {"PENSTOCK_TOKEN_FILE": "", "PENSTOCK_TOKEN": root}
         self.assertIn("read-payloads", self.cli("task", "result", task, code=4, **as_root))
@@ -80,6 +85,15 @@ class Commands(Case):
         self.assertRegex(
             self.cli("audit", "--since", "1h", "--text", "pause"), r"ann +127.0.0.1 \(grpc\) +PauseQueue +mail-out +ok"
         )
+        for form, read in [("json", json.loads), ("jsonl", json.loads), ("yaml", yaml.safe_load)]:
+            for words, field in [
+                (["access", "token", "create", "bob"], "token"),
+                (["access", "check", "ann", "read", "mail-a", "--file", "access.yaml"], "rules"),
+                (["access", "whoami"], "name"),
+                (["audit", "--limit", "1"], "method" if form == "jsonl" else "items"),
+                (["tls", "init", form], "ca"),
+            ]:
+                self.assertIn(field, read(self.cli(*words, "-o", form)))
         command = [BIN / "penstock", "audit", "--follow", "--after", "1", "-o", "jsonl"]
         with subprocess.Popen(command, cwd=self.folder, env=self.environment, stdout=subprocess.PIPE) as follower:
             try:

@@ -95,10 +95,22 @@ bool IsYaml(const std::string& text) {
 TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
   // Commands whose output is no data for programs, and why.
   const std::set<std::string> no_data = {
-      "completion",                                  // prints a script
-      "top",                                         // is a screen
-      "bench enqueue", "bench drain", "bench both",  // load a real broker; their output is tested in bench_test
-      "bench latency", "bench fill",  "bench idle",
+      "completion",  // prints a script
+      "top",         // is a screen
+      "bench enqueue",
+      "bench drain",
+      "bench both",  // load a real broker; their output is tested in bench_test
+      "bench latency",
+      "bench fill",
+      "bench idle",
+      // These need an access file or write keys; web_commands tests their output.
+      "access token",
+      "access token create",
+      "access check",
+      "access whoami",
+      "audit",
+      "task link",
+      "tls init",
   };
   // What else the others need to be called with. Commands that are not here need nothing.
   const std::string job = "b00063f4e1a2b3c";
@@ -355,7 +367,8 @@ TEST_F(UsageTest, ExitCodesFollowTheStatusOfTheBroker) {
        "penstock: too many queues (limit limits.queues; see penstock limits)\n"},
       {InvalidField("queue.name", "is empty"), 2, "penstock: queue.name: is empty\n"},
       {absl::NotFoundError("no such queue"), 3, "penstock: no such queue\n"},
-      {absl::UnauthenticatedError("who are you"), 4, "penstock: who are you\n"},
+      {absl::UnauthenticatedError("who are you"), 4,
+       "penstock: who are you; give yours by --token-file, PENSTOCK_TOKEN_FILE or PENSTOCK_TOKEN\n"},
       {absl::PermissionDeniedError("not you"), 4, "penstock: not you\n"},
       {absl::UnavailableError("stopping"), 5,
        "penstock: the broker at localhost:7420 is not available: stopping; try again\n"},

@@ -28,7 +28,7 @@ _penstock_offer() {
 
 _penstock() {
   local line=() word i cur typed option='' command='' before='' argument=0 endpoint=() options='' arguments=() rest=''
-  local everywhere='-h --help --version -e --endpoint --broker --timeout -o --output --color --no-headers --tls-ca --tls-cert --tls-key'
+  local everywhere='-h --help --version -e --endpoint --broker --timeout -o --output --color --no-headers --tls-ca --tls-cert --tls-key --token-file'
   COMPREPLY=()
   # Bash takes host:port and --option=value apart. Here they are one word again, and `typed` is what bash has of the last
   # one before the part that it replaces.
@@ -51,13 +51,13 @@ _penstock() {
     fi
     before=''
     case "$command|$word" in
-      *'|-h' | *'|--help' | *'|--version' | *'|--no-headers' | ' enqueue|--stdin-lines' | ' enqueue|--all-or-none' | ' enqueue|--wait' | ' enqueue|--unique-while-waiting' | ' task get|--payload' | ' task result|--wait' | ' queue purge|--yes' | ' queue delete|--yes' | ' queue delete|--force' | ' dead redrive|--all' | ' dead purge|--all' | ' dead purge|--yes' | ' bulk cancel|--dry-run' | ' bulk cancel|--wait' | ' bulk cancel|--detach' | ' bulk cancel|--yes' | ' bulk retry|--dry-run' | ' bulk retry|--wait' | ' bulk retry|--detach' | ' bulk delete|--dry-run' | ' bulk delete|--wait' | ' bulk delete|--detach' | ' bulk delete|--yes' | ' bulk rerun|--dry-run' | ' bulk rerun|--wait' | ' bulk rerun|--detach' | ' bulk rerun|--yes' | ' schedule create|--paused' | ' schedule create|--unique-while-waiting' | ' schedule update|--no-end' | ' schedule update|--unique-while-waiting' | ' throttle update|--no-max-running' | ' throttle update|--no-rate' | ' throttle update|--all-queues' | ' throttle update|--all-types' | ' throttle update|--all-groups' | ' throttle update|--all-keys' | ' backup delete|--yes' | ' bench enqueue|--skewed' | ' bench enqueue|--relaxed' | ' bench enqueue|--force' | ' bench drain|--skewed' | ' bench drain|--relaxed' | ' bench drain|--force' | ' bench both|--skewed' | ' bench both|--relaxed' | ' bench both|--force' | ' bench fill|--skewed' | ' bench fill|--relaxed' | ' bench fill|--force' | ' bench idle|--relaxed' | ' bench idle|--force' | ' bench latency|--skewed' | ' bench latency|--relaxed' | ' bench latency|--force') ;;
+      *'|-h' | *'|--help' | *'|--version' | *'|--no-headers' | ' enqueue|--stdin-lines' | ' enqueue|--all-or-none' | ' enqueue|--wait' | ' enqueue|--unique-while-waiting' | ' task get|--payload' | ' task result|--wait' | ' queue purge|--yes' | ' queue delete|--yes' | ' queue delete|--force' | ' dead redrive|--all' | ' dead purge|--all' | ' dead purge|--yes' | ' bulk cancel|--dry-run' | ' bulk cancel|--wait' | ' bulk cancel|--detach' | ' bulk cancel|--yes' | ' bulk retry|--dry-run' | ' bulk retry|--wait' | ' bulk retry|--detach' | ' bulk delete|--dry-run' | ' bulk delete|--wait' | ' bulk delete|--detach' | ' bulk delete|--yes' | ' bulk rerun|--dry-run' | ' bulk rerun|--wait' | ' bulk rerun|--detach' | ' bulk rerun|--yes' | ' schedule create|--paused' | ' schedule create|--unique-while-waiting' | ' schedule update|--no-end' | ' schedule update|--unique-while-waiting' | ' throttle update|--no-max-running' | ' throttle update|--no-rate' | ' throttle update|--all-queues' | ' throttle update|--all-types' | ' throttle update|--all-groups' | ' throttle update|--all-keys' | ' backup delete|--yes' | ' audit|-f' | ' audit|--follow' | ' bench enqueue|--skewed' | ' bench enqueue|--relaxed' | ' bench enqueue|--force' | ' bench drain|--skewed' | ' bench drain|--relaxed' | ' bench drain|--force' | ' bench both|--skewed' | ' bench both|--relaxed' | ' bench both|--force' | ' bench fill|--skewed' | ' bench fill|--relaxed' | ' bench fill|--force' | ' bench idle|--relaxed' | ' bench idle|--force' | ' bench latency|--skewed' | ' bench latency|--relaxed' | ' bench latency|--force') ;;
       *'|--endpoint='* | *'|--broker='*) endpoint=(--endpoint "${word#*=}") ;;
       *'|-'*=*) ;;
       *'|-'?*) before=$word ;;
       *)
         case "$command $word" in
-          ' status' | ' top' | ' enqueue' | ' task' | ' task get' | ' task list' | ' task cancel' | ' task retry' | ' task rerun' | ' task update' | ' task delete' | ' task wait' | ' task result' | ' task tail' | ' task payload' | ' task checkpoint' | ' explain' | ' queue' | ' queue list' | ' queue get' | ' queue watch' | ' queue create' | ' queue update' | ' queue pause' | ' queue resume' | ' queue drain' | ' queue purge' | ' queue delete' | ' dead' | ' dead list' | ' dead show' | ' dead redrive' | ' dead purge' | ' bulk' | ' bulk cancel' | ' bulk retry' | ' bulk delete' | ' bulk rerun' | ' bulk list' | ' bulk get' | ' bulk wait' | ' bulk stop' | ' schedule' | ' schedule list' | ' schedule get' | ' schedule create' | ' schedule update' | ' schedule pause' | ' schedule resume' | ' schedule run' | ' schedule delete' | ' schedule preview' | ' throttle' | ' throttle list' | ' throttle get' | ' throttle create' | ' throttle update' | ' throttle delete' | ' key' | ' key list' | ' key release' | ' worker' | ' worker list' | ' worker drain' | ' backup' | ' backup create' | ' backup list' | ' backup verify' | ' backup delete' | ' limits' | ' bench' | ' bench enqueue' | ' bench drain' | ' bench both' | ' bench fill' | ' bench idle' | ' bench latency' | ' completion' | ' version') command+=" $word" ;;
+          ' status' | ' top' | ' enqueue' | ' task' | ' task get' | ' task list' | ' task cancel' | ' task retry' | ' task rerun' | ' task update' | ' task delete' | ' task wait' | ' task result' | ' task link' | ' task tail' | ' task payload' | ' task checkpoint' | ' explain' | ' queue' | ' queue list' | ' queue get' | ' queue watch' | ' queue create' | ' queue update' | ' queue pause' | ' queue resume' | ' queue drain' | ' queue purge' | ' queue delete' | ' dead' | ' dead list' | ' dead show' | ' dead redrive' | ' dead purge' | ' bulk' | ' bulk cancel' | ' bulk retry' | ' bulk delete' | ' bulk rerun' | ' bulk list' | ' bulk get' | ' bulk wait' | ' bulk stop' | ' schedule' | ' schedule list' | ' schedule get' | ' schedule create' | ' schedule update' | ' schedule pause' | ' schedule resume' | ' schedule run' | ' schedule delete' | ' schedule preview' | ' throttle' | ' throttle list' | ' throttle get' | ' throttle create' | ' throttle update' | ' throttle delete' | ' key' | ' key list' | ' key release' | ' worker' | ' worker list' | ' worker drain' | ' backup' | ' backup create' | ' backup list' | ' backup verify' | ' backup delete' | ' access' | ' access token' | ' access token create' | ' access check' | ' access whoami' | ' audit' | ' tls' | ' tls init' | ' limits' | ' bench' | ' bench enqueue' | ' bench drain' | ' bench both' | ' bench fill' | ' bench idle' | ' bench latency' | ' completion' | ' version') command+=" $word" ;;
           *) ((++argument)) ;;
         esac
         ;;
@@ -69,11 +69,11 @@ _penstock() {
     cur=${cur#*=}
   fi
   case $command in
-    '') rest='=status top enqueue task explain queue dead bulk schedule throttle key worker backup limits bench completion version' ;;
+    '') rest='=status top enqueue task explain queue dead bulk schedule throttle key worker backup access audit tls limits bench completion version' ;;
     ' status') options='--watch --max-queues --max-workers' arguments=() ;;
     ' top') options='--every --sort' arguments=() ;;
     ' enqueue') options='--file --stdin-lines --all-or-none --wait --request-id --delay --run-at --expire-at --expire-in --start-within --priority --run-timeout --life-timeout --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --unique-key --unique-window --unique-while-waiting --on-conflict --key --group --cost --retention --keep-input --header --worker-label --tag --content-type' arguments=('queue' 'type' '') ;;
-    ' task') options='' rest='=get list cancel retry rerun update delete wait result tail payload checkpoint' ;;
+    ' task') options='' rest='=get list cancel retry rerun update delete wait result link tail payload checkpoint' ;;
     ' task get') options='--payload' arguments=('') rest='' ;;
     ' task list') options='--state -q --queue --type --tag --key --group --created-after --created-before --error --where --limit --page-token' arguments=() ;;
     ' task cancel') options='--reason' arguments=('') rest='' ;;
@@ -83,6 +83,7 @@ _penstock() {
     ' task delete') options='' arguments=('') rest='' ;;
     ' task wait') options='' arguments=('') rest='' ;;
     ' task result') options='--out --wait' arguments=('') ;;
+    ' task link') options='--for' arguments=('') rest='' ;;
     ' task tail') options='' arguments=('') ;;
     ' task payload') options='--out' arguments=('') ;;
     ' task checkpoint') options='--out' arguments=('') ;;
@@ -139,6 +140,14 @@ _penstock() {
     ' backup list') options='--folder' arguments=() ;;
     ' backup verify') options='--folder' arguments=('') ;;
     ' backup delete') options='--folder --yes' arguments=('') ;;
+    ' access') options='' rest='=token check whoami' ;;
+    ' access token') options='' rest='=create' ;;
+    ' access token create') options='--file --for' arguments=('') ;;
+    ' access check') options='--file' arguments=('' '' 'queue') ;;
+    ' access whoami') options='' arguments=() ;;
+    ' audit') options='--who --queue --text --since --until --limit --page-token -f --follow --after' arguments=() ;;
+    ' tls') options='' rest='=init' ;;
+    ' tls init') options='--name --client --for' arguments=('') ;;
     ' limits') options='' arguments=() ;;
     ' bench') options='' rest='=enqueue drain both fill idle latency' ;;
     ' bench enqueue') options='--tasks --batch --in-flight --callers --keys --keyed --groups --skewed --priorities --payload --producers --queues --relaxed --retention --queue --force --fsync-dir' arguments=() ;;
@@ -172,8 +181,8 @@ _penstock() {
       ' queue create|--durability' | ' queue update|--durability') _penstock_offer '=sync relaxed' ;;
       *'|-o' | *'|--output') _penstock_offer '=table json jsonl yaml name' ;;
       ' enqueue|--keep-input' | ' task update|--keep-input' | ' queue create|--keep-input' | ' queue update|--keep-input' | ' schedule create|--keep-input' | ' schedule update|--keep-input') _penstock_offer '=yes no' ;;
-      *'|--tls-ca' | *'|--tls-cert' | *'|--tls-key' | ' enqueue|--file' | ' task update|--file' | ' task result|--out' | ' task payload|--out' | ' task checkpoint|--out' | ' schedule create|--file' | ' schedule update|--file') _penstock_offer 'file' ;;
-      ' task list|-q' | ' task list|--queue' | ' task update|--queue' | ' dead list|-q' | ' dead list|--queue' | ' dead redrive|-q' | ' dead redrive|--queue' | ' dead purge|-q' | ' dead purge|--queue' | ' bulk cancel|-q' | ' bulk cancel|--queue' | ' bulk retry|-q' | ' bulk retry|--queue' | ' bulk delete|-q' | ' bulk delete|--queue' | ' bulk rerun|-q' | ' bulk rerun|--queue' | ' schedule update|--queue' | ' throttle create|--queue' | ' throttle update|--queue' | ' bench enqueue|--queue' | ' bench drain|--queue' | ' bench both|--queue' | ' bench fill|--queue' | ' bench idle|--queue' | ' bench latency|--queue') _penstock_offer 'queue' ;;
+      *'|--tls-ca' | *'|--tls-cert' | *'|--tls-key' | *'|--token-file' | ' enqueue|--file' | ' task update|--file' | ' task result|--out' | ' task payload|--out' | ' task checkpoint|--out' | ' schedule create|--file' | ' schedule update|--file' | ' access token create|--file' | ' access check|--file') _penstock_offer 'file' ;;
+      ' task list|-q' | ' task list|--queue' | ' task update|--queue' | ' dead list|-q' | ' dead list|--queue' | ' dead redrive|-q' | ' dead redrive|--queue' | ' dead purge|-q' | ' dead purge|--queue' | ' bulk cancel|-q' | ' bulk cancel|--queue' | ' bulk retry|-q' | ' bulk retry|--queue' | ' bulk delete|-q' | ' bulk delete|--queue' | ' bulk rerun|-q' | ' bulk rerun|--queue' | ' schedule update|--queue' | ' throttle create|--queue' | ' throttle update|--queue' | ' audit|--queue' | ' bench enqueue|--queue' | ' bench drain|--queue' | ' bench both|--queue' | ' bench fill|--queue' | ' bench idle|--queue' | ' bench latency|--queue') _penstock_offer 'queue' ;;
       ' task list|--type' | ' queue watch|--type' | ' queue pause|--type' | ' queue resume|--type' | ' dead list|--type' | ' dead redrive|--type' | ' dead purge|--type' | ' bulk cancel|--type' | ' bulk retry|--type' | ' bulk delete|--type' | ' bulk rerun|--type' | ' schedule update|--type' | ' throttle create|--type' | ' throttle update|--type') _penstock_offer 'type' ;;
     esac
   else
