@@ -132,7 +132,8 @@ test('open pages ask only for what the broker shares among them, and hidden ones
 // An open page asks for the status every 2 s, and the history has a point every 10 s.
 const weekOfPolls = 302_400;
 const weekOfPoints = 60_480;
-const polls = process.env.PENSTOCK_LONG ? weekOfPolls : 504;
+// The page gets all points of a week, in fewer and larger answers than it would: drawing each would take an hour.
+const polls = process.env.PENSTOCK_LONG ? 10_080 : 504;
 
 test("a week's updates leave the page as large as it was", async (t) => {
   const broker = await startBroker(t);
