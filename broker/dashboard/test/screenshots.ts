@@ -41,7 +41,7 @@ async function save(page: Page, name: string): Promise<void> {
   }, broker.folder);
   if (all) return void (await page.screenshot({ path: join(folder, `${name}.png`), fullPage: true }));
   const session = await page.context().newCDPSession(page);
-  const { data } = await session.send('Page.captureScreenshot', { format: 'webp', quality: 40 });
+  const { data } = await session.send('Page.captureScreenshot', { format: 'webp', quality: 25 });
   writeFileSync(join(folder, `${name}.webp`), Buffer.from(data, 'base64'));
 }
 

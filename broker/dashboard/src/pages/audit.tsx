@@ -59,7 +59,9 @@ const columns = (write: (milliseconds: number) => string): Column<AuditEntry>[] 
     title: 'Outcome',
     cell: ({ outcome = '', result }) => (
       <>
-        <Badge tone={outcome === 'ok' ? 'good' : 'bad'}>{outcome.replaceAll('_', ' ')}</Badge>
+        <Badge tone={outcome === 'ok' ? 'good' : outcome === 'started' ? 'plain' : 'bad'}>
+          {outcome.replaceAll('_', ' ')}
+        </Badge>
         {result && <small>{result}</small>}
       </>
     ),
