@@ -61,12 +61,8 @@ class Commands(Case):
         task = self.cli("enqueue", "mail-out", "t", "-o", "name").strip()
         self.assertIn("ann lacks the right enqueue for the queue 'bills'", self.cli("enqueue", "bills", "t", code=4))
         broker.finish("mail-out", {"completed": {"result": b64("report")}}, ann)
-        self.assertEqual(
-            broker.http(
-                "GET", urlsplit(json.loads(self.cli("task", "link", task, "--for", "1h", "-o", "json"))["url"]).path
-            ).body,
-            b"report",
-        )
+        link = json.loads(self.cli("task", "link", task, "--for", "1h", "-o", "json"))["url"]
+        self.assertEqual(broker.http("GET", urlsplit(link).path).body, b"report")
         as_root = {"PENSTOCK_TOKEN_FILE": "", "PENSTOCK_TOKEN": root}
         self.assertIn("read-payloads", self.cli("task", "result", task, code=4, **as_root))
         for where in ([], ["--file", "access.yaml"]):
