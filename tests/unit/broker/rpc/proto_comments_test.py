@@ -8,7 +8,7 @@ import re
 import sys
 
 CODES = ("INVALID_ARGUMENT|NOT_FOUND|ALREADY_EXISTS|PERMISSION_DENIED|RESOURCE_EXHAUSTED|FAILED_PRECONDITION|ABORTED|UNAVAILABLE|DATA_LOSS|"
-         "DEADLINE_EXCEEDED|CANCELLED|Codes as [A-Z]")
+         "DEADLINE_EXCEEDED|CANCELLED|UNAUTHENTICATED|Codes as [A-Z]")
 BLOCK = re.compile(r"(message|enum|service|oneof) (\w+) \{")
 RPC = re.compile(r"rpc (\w+)\(")
 FIELD = re.compile(r"(?P<repeated>repeated )?(?:optional )?(?P<type>map<[^>]+>|[\w.]+) (?P<name>\w+) = \d+;")
