@@ -21,6 +21,7 @@
 
 #include "CLI/CLI.hpp"
 #include "absl/time/clock.h"
+#include "common/clock.h"
 #include "common/lock_checks.h"
 #include "common/logging.h"
 #include "common/text.h"
@@ -34,8 +35,10 @@
 namespace penstock::hostile {
 namespace {
 
-// What the honest client gets done during an attack, however long that takes on this machine.
+// An attack goes on until the honest client has got so much done, but no more than so many times its length: one that
+// keeps the client waiting has shown that by then.
 constexpr int kServedMin = 3;
+constexpr int kLengthsMax = 6;
 
 uint64_t ResidentBytes(pid_t pid) {
   uint64_t pages = 0;
@@ -62,7 +65,7 @@ class Trial {
 
     const Served before = Measure(round_trip, for_a_moment);
     std::thread attacker([this] { Strike(); });
-    std::thread watcher([this] { WatchMemory(); });
+    std::thread watcher([this, seconds] { Watch(ElapsedNow() + absl::Seconds(kLengthsMax * seconds)); });
     Served probes;
     std::thread prober(
         [&] { probes = Measure([this] { return ProbeBroker(); }, [this](const Served&) { return over_.load(); }); });
@@ -108,8 +111,10 @@ class Trial {
     over_ = true;
   }
 
-  void WatchMemory() {
+  // The broker's memory, and the time by which the attack is to stop.
+  void Watch(absl::Duration stop_by) {
     for (; !over_; absl::SleepFor(absl::Milliseconds(20))) {
+      if (ElapsedNow() >= stop_by) stop_ = true;
       const std::shared_lock lock(life_);
       memory_ = std::max(memory_, ResidentBytes(broker_.pid()));
     }

@@ -290,6 +290,7 @@ void Report(const char* name, Scores scores, double share_least, double error_mo
 //   five groups                 6 %     15 %, 92 %  8 %, 95 %
 //   30 FIFO keys, 20 slots      13 %    29 %, 92 %  10 %, 90 %
 //   15 FIFO keys, 20 slots      16 %    27 %, 84 %  14 %, 90 %
+// Statistics over long runs: the preset asan leaves them to dev, and has the same code in the tests around this one.
 TEST(EstimateTest, StartsAndDrainsComeAboutAsEstimated) {
   Report("one type", Measure({}), 0.85, 0.12, 0.001);
   Report("steady", Measure({.steady = true}), 0.75, 0.03, 0.001);
