@@ -32,6 +32,7 @@ penstock_library(penstock_api
     rerun.cc
     result_links.cc
     schedule_calls.cc
+    shared_answers.cc
     signing_key.cc
     status_calls.cc
     status_feed.cc

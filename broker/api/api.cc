@@ -36,6 +36,7 @@ void Api::Housekeep() {
     rates.Sample(**answer, now);
     history.Sample(**answer, now);
   });
+  shared_answers.Forget(ElapsedNow());
   audit.Expire();
 }
 

@@ -11,6 +11,7 @@
 #include "broker/api/gate.h"
 #include "broker/api/queue_history.h"
 #include "broker/api/rate_meter.h"
+#include "broker/api/shared_answers.h"
 #include "broker/api/signing_key.h"
 #include "broker/api/status_feed.h"
 #include "penstock/v1/admin_service.pb.h"
@@ -45,7 +46,8 @@ class Api {
   // All references outlive it.
   Api(ApiOptions options, CommandDoor& door, TicketTable& tickets, const BrokerFacts& facts, const Clock& clock);
 
-  // Shows the status to the rate meter and the history, and expires the audit. The server calls it once a second.
+  // Shows the status to the rate meter and the history, and lets go of what is too old. The server calls it once a
+  // second.
   void Housekeep();
   // Ends the streams and waits of callers whose rights have changed or ended. `now` is the machine's time.
   void CheckOpenCalls(absl::Time now);
@@ -75,6 +77,7 @@ class Api {
   RateMeter rates;
   QueueHistory history;
   StatusFeed status;
+  SharedAnswers shared_answers;
   BulkJobs bulk_jobs;
 
  private:

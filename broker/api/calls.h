@@ -50,7 +50,12 @@ std::string_view MethodOf(const google::protobuf::Descriptor& request);
 
 template <class Request, class Response>
 Method BothWays(bool changes, Right right) {
-  return {MethodOf(*Request::descriptor()), changes, right, /*audited=*/changes, &Request::default_instance(),
+  return {MethodOf(*Request::descriptor()),
+          changes,
+          right,
+          /*audited=*/changes,
+          /*shared=*/false,
+          &Request::default_instance(),
           &Response::default_instance()};
 }
 
@@ -81,6 +86,12 @@ Method Unary(bool changes, Right right, void (*run)(Api& api, const Request& req
 // For the way of every task, which is no matter for the audit.
 inline Method Unaudited(Method method) {
   method.audited = false;
+  return method;
+}
+
+// For one that pages poll, and that neither waits nor looks at its caller (shared_answers.h).
+inline Method Shared(Method method) {
+  method.shared = true;
   return method;
 }
 
@@ -131,30 +142,6 @@ Method ByCore(bool changes, Right right) {
   return Row<Request, Response>(changes, right, [](Api& api, const Request& request, Response*, Call& call) {
     AskCore(api, call, request, [&call](const Reply& reply) { call.End(reply.status); });
   });
-}
-
-// --- what the broker asks itself ---
-
-// Runs a method that does not wait, without a check of rights, and calls `done` with its answer.
-template <class Response, class Request>
-void CallWithin(Api& api, Request request, std::function<void(const absl::Status&, const Response&)> done) {
-  struct Within final : Call {
-    Caller caller() const override { return {}; }
-    absl::Duration Patience() const override { return absl::InfiniteDuration(); }
-    bool IsGone() const override { return false; }
-    void WakeAfter(absl::Duration, std::function<void()>) override {}
-    void End(const absl::Status& status) override {
-      const std::unique_ptr<Within> self(this);
-      done(status, response);
-    }
-    Request request;
-    Response response;
-    std::function<void(const absl::Status&, const Response&)> done;
-  };
-  auto* const call = new Within;
-  call->request = std::move(request);
-  call->done = std::move(done);
-  MethodFor(call->request).run(api, call->request, &call->response, *call);
 }
 
 // --- what is read ---

@@ -181,15 +181,16 @@ class ClaimRules {
 
 using FoundQueues = std::function<void(absl::StatusOr<QueueNames>)>;
 
-template <class Response, class Request>
-void FindBy(Api& api, Request request, QueueNames (*queues_of)(const Response& response), FoundQueues done) {
-  CallWithin<Response>(api, std::move(request),
-                       [queues_of, done = std::move(done)](const absl::Status& status, const Response& response) {
-                         if (!status.ok()) return done(status);
-                         QueueNames queues = queues_of(response);
-                         if (queues.front().empty()) return done(absl::NotFoundError("it is finished and forgotten"));
-                         done(std::move(queues));
-                       });
+template <class Response>
+void FindBy(Api& api, const Message& request, absl::Duration max_age, QueueNames (*queues_of)(const Response& response),
+            FoundQueues done) {
+  CallWithin(api, request, max_age,
+             [queues_of, done = std::move(done)](const absl::Status& status, const auto& response) {
+               if (!status.ok()) return done(status);
+               QueueNames queues = queues_of(static_cast<const Response&>(*response));
+               if (queues.front().empty()) return done(absl::NotFoundError("it is finished and forgotten"));
+               done(std::move(queues));
+             });
 }
 
 // Of all workers that DrainWorker might take the text for.
@@ -235,19 +236,20 @@ absl::Status CheckClaim(const Grant& grant, const Claim& claim, const QueueNames
   return claim.enqueues_into ? grant.Check(Right::kEnqueue, *claim.enqueues_into) : absl::OkStatus();
 }
 
-void FindQueuesOf(Api& api, const Subject& subject, FoundQueues done) {
+void FindQueuesOf(Api& api, const Subject& subject, absl::Duration max_age, FoundQueues done) {
   switch (subject.kind) {
     case SubjectKind::kTask: {
       v1::GetTaskRequest request;
       request.set_task_id(subject.id);
       return FindBy<v1::GetTaskResponse>(
-          api, request, [](auto& found) { return QueueNames{found.task().spec().queue()}; }, std::move(done));
+          api, request, max_age, [](auto& found) { return QueueNames{found.task().spec().queue()}; }, std::move(done));
     }
     case SubjectKind::kSchedule: {
       v1::GetScheduleRequest request;
       request.set_name(subject.id);
       return FindBy<v1::GetScheduleResponse>(
-          api, request, [](auto& found) { return QueueNames{found.schedule().task().queue()}; }, std::move(done));
+          api, request, max_age, [](auto& found) { return QueueNames{found.schedule().task().queue()}; },
+          std::move(done));
     }
     case SubjectKind::kThrottle: {
       v1::GetThrottleRequest request;
@@ -256,13 +258,14 @@ void FindQueuesOf(Api& api, const Subject& subject, FoundQueues done) {
         const auto& queues = found.throttle().queues();
         return queues.empty() ? QueueNames{std::string(kAllQueues)} : QueueNames(queues.begin(), queues.end());
       };
-      return FindBy<v1::GetThrottleResponse>(api, request, queues_of, std::move(done));
+      return FindBy<v1::GetThrottleResponse>(api, request, max_age, queues_of, std::move(done));
     }
     case SubjectKind::kBulkJob: {
       v1::GetBulkJobRequest request;
       request.set_job_id(subject.id);
       return FindBy<v1::GetBulkJobResponse>(
-          api, request, [](auto& found) { return QueueNames{found.job().spec().filter().queue()}; }, std::move(done));
+          api, request, max_age, [](auto& found) { return QueueNames{found.job().spec().filter().queue()}; },
+          std::move(done));
     }
     case SubjectKind::kWorker:
       return FindQueuesOfWorker(api, subject.id, std::move(done));

@@ -39,8 +39,8 @@ std::optional<Claim> ClaimOf(const Method& method, const google::protobuf::Messa
 // that can be told without them.
 absl::Status CheckClaim(const Grant& grant, const Claim& claim, const std::vector<std::string>* of_subject);
 
-// Calls `done` once, from any thread.
-void FindQueuesOf(Api& api, const Subject& subject,
+// As they were up to `max_age` ago. Calls `done` once, from any thread.
+void FindQueuesOf(Api& api, const Subject& subject, absl::Duration max_age,
                   std::function<void(absl::StatusOr<std::vector<std::string>> queues)> done);
 
 }  // namespace penstock::broker

@@ -19,8 +19,9 @@ struct Caller {
   std::string address;
   std::string_view via;  // "grpc" or "web"
   Credentials credentials = {};
-  bool read_only = false;  // the port changes nothing
-  bool by_link = false;    // the transport has checked a signed link to what is asked for
+  bool read_only = false;                         // the port changes nothing
+  absl::Duration max_age = absl::ZeroDuration();  // of an answer that is good enough, where the method has shared ones
+  bool by_link = false;                           // the transport has checked a signed link to what is asked for
 };
 
 // A caller that was let in. Where there is none (null), the broker has no access file, and everything is allowed.

@@ -31,12 +31,13 @@ struct Admission {
     const std::vector<std::string> any = {std::string(kAllQueues)};
     const bool anywhere = pass == nullptr || CheckClaim(pass->grant, claim, &any).ok();
     if (anywhere && !audited()) return done(absl::OkStatus());
-    FindQueuesOf(api, *claim.subject, [this, anywhere, done](absl::StatusOr<std::vector<std::string>> found) {
-      if (found.ok()) of_subject = *std::move(found);
-      // Then only the audit wanted to know, and the method says itself what is wrong.
-      if (anywhere) return done(absl::OkStatus());
-      done(found.ok() ? CheckClaim(pass->grant, claim, &of_subject) : found.status());
-    });
+    FindQueuesOf(api, *claim.subject, max_age(),
+                 [this, anywhere, done](const absl::StatusOr<std::vector<std::string>>& found) {
+                   if (found.ok()) of_subject = *found;
+                   // Then only the audit wanted to know, and the method says itself what is wrong.
+                   if (anywhere) return done(absl::OkStatus());
+                   done(found.ok() ? CheckClaim(pass->grant, claim, &of_subject) : found.status());
+                 });
   }
 
   absl::Status CheckAtOnce(const Message& request) {
@@ -57,6 +58,8 @@ struct Admission {
   }
 
   std::string_view who() const { return pass == nullptr ? kAnonymous : std::string_view(pass->grant.name); }
+  // What changes something is never decided by an old answer.
+  absl::Duration max_age() const { return method.shared ? caller.max_age : absl::ZeroDuration(); }
   std::string queue() const { return of_subject.empty() ? "" : of_subject.front(); }
   bool audited() const { return claim.audited && api.audit.on(); }
 
@@ -109,7 +112,14 @@ class GuardedCall final : public Call {
   }
 
  private:
-  void RunMethod() { admission_.method.run(admission_.api, *request_, &response_, *this); }
+  void RunMethod() {
+    if (admission_.max_age() == absl::ZeroDuration())
+      return admission_.method.run(admission_.api, *request_, &response_, *this);
+    CallWithin(admission_.api, *request_, admission_.max_age(), [this](const absl::Status& status, const auto& shared) {
+      if (status.ok()) response_.CopyFrom(*shared);
+      End(status);
+    });
+  }
 
   // The token of a list of named things is the last name of its page, which may be one that is withheld. So it becomes
   // the last name that is shown. True: none is, and the request is for the next page now.
@@ -147,7 +157,7 @@ class GuardedCall final : public Call {
 
 void Run(const Method& method, Api& api, const Message& request, Message* response, Call& call) {
   // Enqueues and reads of a broker without an access file pay for none of it.
-  const bool plain = !method.changes || (!method.audited && !call.caller_is_read_only());
+  const bool plain = !method.audited && !call.has_conditions();
   if (plain && !api.gate.controlled()) return method.run(api, request, response, call);
   (new GuardedCall(method, api, request, response, call))->Start();
 }

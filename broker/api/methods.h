@@ -23,8 +23,8 @@ class Call {
  public:
   virtual ~Call() = default;
   virtual Caller caller() const = 0;
-  // As in caller(), which costs more.
-  virtual bool caller_is_read_only() const { return false; }
+  // Whether caller(), which costs more, has read_only or max_age.
+  virtual bool has_conditions() const { return false; }
   // What the caller was let in with; null: it may do everything.
   virtual std::shared_ptr<const Pass> pass() const { return nullptr; }
   // Time left until the caller's deadline.
@@ -44,6 +44,7 @@ struct Method {
   bool changes = false;              // something that is stored
   Right right = Right::kAdminister;  // claims.cc says for which queues
   bool audited = false;              // all that changes something, but for the coming and going of tasks
+  bool shared = false;               // its answer is the same for all who may ask, but for what the guard withholds
   // To make messages of.
   const google::protobuf::Message* request = nullptr;
   const google::protobuf::Message* response = nullptr;
@@ -62,6 +63,10 @@ absl::Span<const Method> Methods();
 const Method* FindMethod(std::string_view name);
 // The one that takes such a request.
 const Method& MethodFor(const google::protobuf::Message& request);
+
+// For what the broker asks itself: runs a method that does not wait, without a check of rights, on a copy of `request`.
+// If the method has shared answers, one of up to `max_age` ago will do.
+void CallWithin(Api& api, const google::protobuf::Message& request, absl::Duration max_age, SharedAnswers::Done done);
 
 }  // namespace penstock::broker
 

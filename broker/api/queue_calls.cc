@@ -82,8 +82,8 @@ void ListKeys(Api& api, const v1::ListKeysRequest& request, v1::ListKeysResponse
 std::vector<Method> QueueMethods() {
   return {
       ByCore<v1::CreateQueueRequest, v1::CreateQueueResponse, QueueReply>(kChanges, Right::kAdminister, ShowQueue),
-      ByCore<v1::GetQueueRequest, v1::GetQueueResponse, QueueReply>(kAsks, Right::kRead, ShowQueue),
-      ByCore<v1::ListQueuesRequest, v1::ListQueuesResponse, StatusReply>(kAsks, Right::kRead, ShowQueues),
+      Shared(ByCore<v1::GetQueueRequest, v1::GetQueueResponse, QueueReply>(kAsks, Right::kRead, ShowQueue)),
+      Shared(ByCore<v1::ListQueuesRequest, v1::ListQueuesResponse, StatusReply>(kAsks, Right::kRead, ShowQueues)),
       ByCore<v1::UpdateQueueRequest, v1::UpdateQueueResponse, QueueReply>(kChanges, Right::kAdminister, ShowQueue),
       ByCore<v1::PauseQueueRequest, v1::PauseQueueResponse>(kChanges, Right::kOperate),
       ByCore<v1::ResumeQueueRequest, v1::ResumeQueueResponse>(kChanges, Right::kOperate),
@@ -91,13 +91,13 @@ std::vector<Method> QueueMethods() {
       ByCore<v1::PurgeQueueRequest, v1::PurgeQueueResponse, QueueReply>(
           kChanges, Right::kAdminister, [](auto&, auto& reply, auto* out) { out->set_purged(reply.purged); }),
       ByCore<v1::DeleteQueueRequest, v1::DeleteQueueResponse>(kChanges, Right::kAdminister),
-      ByCore<v1::ListWorkersRequest, v1::ListWorkersResponse, StatusReply>(kAsks, Right::kRead, ShowWorkers),
+      Shared(ByCore<v1::ListWorkersRequest, v1::ListWorkersResponse, StatusReply>(kAsks, Right::kRead, ShowWorkers)),
       ByCore<v1::DrainWorkerRequest, v1::DrainWorkerResponse>(kChanges, Right::kOperate),
       ByCore<v1::RedriveDeadTasksRequest, v1::RedriveDeadTasksResponse, DeadTasksReply>(kChanges, Right::kOperate,
                                                                                         ShowDeadTasks),
       ByCore<v1::PurgeDeadTasksRequest, v1::PurgeDeadTasksResponse, DeadTasksReply>(kChanges, Right::kAdminister,
                                                                                     ShowDeadTasks),
-      Unary<v1::ListKeysRequest, v1::ListKeysResponse>(kAsks, Right::kRead, ListKeys),
+      Shared(Unary<v1::ListKeysRequest, v1::ListKeysResponse>(kAsks, Right::kRead, ListKeys)),
       ByCore<v1::ReleaseKeyRequest, v1::ReleaseKeyResponse>(kChanges, Right::kOperate),
   };
 }

@@ -55,16 +55,15 @@ void CreateResultLink(Api& api, const v1::CreateResultLinkRequest& request, v1::
   }
   v1::GetTaskRequest get;
   get.set_task_id(request.task_id());
-  CallWithin<v1::GetTaskResponse>(
-      api, std::move(get),
-      [&api, task = *task, lifetime = *lifetime, web_url = std::move(web_url), response, &call](
-          const absl::Status& found, const v1::GetTaskResponse& got) {
-        if (!found.ok()) return call.End(found);
-        const ReadingTime time = api.context.ReadingNow();
-        const Time created =
-            google::protobuf::util::TimeUtil::TimestampToMicroseconds(got.task().create_time()) - time.wall_offset;
-        AnswerLink(api, {task, std::max(time.now, created), time.now + lifetime}, web_url, response, call);
-      });
+  const auto answer = [&api, task = *task, lifetime = *lifetime, web_url = std::move(web_url), response, &call](
+                          const absl::Status& found, const auto& got) {
+    if (!found.ok()) return call.End(found);
+    const ReadingTime time = api.context.ReadingNow();
+    const auto& create_time = static_cast<const v1::GetTaskResponse&>(*got).task().create_time();
+    const Time created = google::protobuf::util::TimeUtil::TimestampToMicroseconds(create_time) - time.wall_offset;
+    AnswerLink(api, {task, std::max(time.now, created), time.now + lifetime}, web_url, response, call);
+  };
+  CallWithin(api, get, absl::ZeroDuration(), answer);
 }
 
 }  // namespace penstock::broker

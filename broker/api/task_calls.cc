@@ -75,15 +75,15 @@ std::vector<Method> TaskMethods() {
       Unaudited(ByCore<v1::EnqueueManyRequest, v1::EnqueueManyResponse, EnqueueReply>(kChanges, Right::kEnqueue,
                                                                                       ShowResults)),
       Unaudited(BothWays<v1::EnqueueStreamRequest, v1::EnqueueStreamResponse>(kChanges, Right::kEnqueue)),
-      Unary<v1::GetTaskRequest, v1::GetTaskResponse>(kAsks, Right::kRead, GetTask),
-      Unary<v1::ListTasksRequest, v1::ListTasksResponse>(kAsks, Right::kRead, ListTasks),
+      Shared(Unary<v1::GetTaskRequest, v1::GetTaskResponse>(kAsks, Right::kRead, GetTask)),
+      Shared(Unary<v1::ListTasksRequest, v1::ListTasksResponse>(kAsks, Right::kRead, ListTasks)),
       Unary<v1::WaitTaskRequest, v1::WaitTaskResponse>(kAsks, Right::kReadPayloads, WaitTask),
       Stream<v1::WatchTaskRequest, v1::WatchTaskResponse>(kAsks, Right::kRead, WatchTask),
-      Unary<v1::ListTaskLogLinesRequest, v1::ListTaskLogLinesResponse>(kAsks, Right::kRead, ListTaskLogLines),
+      Shared(Unary<v1::ListTaskLogLinesRequest, v1::ListTaskLogLinesResponse>(kAsks, Right::kRead, ListTaskLogLines)),
       Unary<v1::UpdateTaskRequest, v1::UpdateTaskResponse>(kChanges, Right::kOperate, UpdateTask),
       ByCore<v1::DeleteTaskRequest, v1::DeleteTaskResponse>(kChanges, Right::kOperate),
-      ByCore<v1::ExplainTaskRequest, v1::ExplainTaskResponse, ExplainReply>(
-          kAsks, Right::kRead, [](auto&, auto& reply, auto* out) { ToProto(reply, out); }),
+      Shared(ByCore<v1::ExplainTaskRequest, v1::ExplainTaskResponse, ExplainReply>(
+          kAsks, Right::kRead, [](auto&, auto& reply, auto* out) { ToProto(reply, out); })),
       Stream<v1::SubscribeTasksRequest, v1::SubscribeTasksResponse>(kAsks, Right::kRead, SubscribeTasks),
       ByCore<v1::CancelTaskRequest, v1::CancelTaskResponse, CancelReply>(
           kChanges, Right::kOperate, [](auto&, auto& reply, auto* out) { out->set_state(ToProto(reply.state)); }),

@@ -47,8 +47,9 @@ std::vector<Method> ThrottleMethods() {
   return {
       Unary<v1::CreateThrottleRequest, v1::CreateThrottleResponse>(kChanges, Right::kAdminister, AnswerThrottle),
       Unary<v1::UpdateThrottleRequest, v1::UpdateThrottleResponse>(kChanges, Right::kAdminister, AnswerThrottle),
-      Unary<v1::GetThrottleRequest, v1::GetThrottleResponse>(kAsks, Right::kRead, AnswerThrottle),
-      ByCore<v1::ListThrottlesRequest, v1::ListThrottlesResponse, ThrottlesReply>(kAsks, Right::kRead, ShowThrottles),
+      Shared(Unary<v1::GetThrottleRequest, v1::GetThrottleResponse>(kAsks, Right::kRead, AnswerThrottle)),
+      Shared(ByCore<v1::ListThrottlesRequest, v1::ListThrottlesResponse, ThrottlesReply>(kAsks, Right::kRead,
+                                                                                         ShowThrottles)),
       ByCore<v1::DeleteThrottleRequest, v1::DeleteThrottleResponse>(kChanges, Right::kAdminister),
   };
 }

@@ -1,10 +1,14 @@
 #include "broker/web/connect_api.h"
 
+#include <algorithm>
 #include <memory>
 #include <string>
 #include <utility>
 
+#include "absl/strings/numbers.h"
+#include "absl/strings/strip.h"
 #include "broker/api/guard.h"
+#include "common/text.h"
 
 namespace penstock::broker {
 namespace {
@@ -20,7 +24,7 @@ class UnaryOverConnect final : public Call {
   Message* response() const { return response_.get(); }
 
   Caller caller() const override { return caller_; }
-  bool caller_is_read_only() const override { return caller_.read_only; }
+  bool has_conditions() const override { return caller_.read_only || caller_.max_age > absl::ZeroDuration(); }
   absl::Duration Patience() const override { return call_->Patience(); }
   bool IsGone() const override { return call_->IsGone(); }
   void WakeAfter(absl::Duration time, std::function<void()> wake) override {
@@ -51,8 +55,17 @@ class StreamOverConnect final : public OutStream {
   const std::shared_ptr<ConnectCall> call_;
 };
 
+// Of "Cache-Control: max-age=1".
+absl::Duration MaxAgeOf(const HttpRequest& request) {
+  absl::string_view value = ToAbsl(request.Header("cache-control"));
+  uint32_t seconds = 0;
+  if (!absl::ConsumePrefix(&value, "max-age=") || !absl::SimpleAtoi(value, &seconds)) return absl::ZeroDuration();
+  return std::min(absl::Seconds(seconds), SharedAnswers::kAgeMax);
+}
+
 void ServeOverConnect(const Method& method, Api& api, Caller caller, const std::shared_ptr<ConnectCall>& call) {
   if (method.run != nullptr) {
+    caller.max_age = MaxAgeOf(call->http());
     auto* const unary = new UnaryOverConnect(call, std::move(caller), method);
     return Run(method, api, *call->request(), unary->response(), *unary);
   }

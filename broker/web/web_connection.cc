@@ -52,7 +52,7 @@ class WebConnection::Current final : public Exchange {
   }
   void OnGone(std::function<void()> gone) override {
     if (connection == nullptr) {
-      if (!answered_) Soon(std::move(gone));
+      if (!answered_) Soon(gone);
       return;
     }
     // The library does not look at a connection that waits.
@@ -91,8 +91,8 @@ class WebConnection::Current final : public Exchange {
     loop_->Unwatch(std::exchange(connection, nullptr)->fd_);
     for (const EventLoop::Timer& timer : timers_) loop_->Cancel(timer);
     TellWritten(false);
-    for (std::function<void()>& gone : std::exchange(gone_, {})) {
-      if (!answered) Soon(std::move(gone));
+    for (const std::function<void()>& gone : std::exchange(gone_, {})) {
+      if (!answered) Soon(gone);
     }
     request.body = std::string();
     out = std::string();

@@ -119,6 +119,7 @@ if ! start_debian; then
 fi
 rm -f -- "$folder.log"
 until_true in_debian systemctl is-active penstock-broker penstock-worker@reports
+expect 'app.js' in_debian bash -c 'exec 3<>/dev/tcp/127.0.0.1/7423 && printf "GET / HTTP/1.0\r\n\r\n" >&3 && cat <&3'
 say 'systemd started broker and worker'
 
 in_debian install -D --mode=0644 /dev/stdin /srv/ci/junit.xml <<'XML'

@@ -211,6 +211,22 @@ class Reading(SharedBroker):
             self.b.web("CancelTask", moved, "root")
             self.assertNotIn("z-moved", self.refused("permission_denied", next, stream))
 
+    def test_a_shared_answer_shows_each_only_what_he_may_see(self):
+        task = {"taskId": self.b.enqueue("m-shared", "root", headers={"h": SECRET}, delay="9000s")}
+        self.b.enqueue("z-shared", "root")
+        recent = {"Cache-Control": "max-age=5"}
+        for token in ("root", "ann", "root"):
+            seen = [self.b.web(*call, token, headers=recent) for call in [("GetTask", task), ("ListQueues", {})]]
+            self.assertEqual([word in json.dumps(seen) for word in (SECRET, "z-shared")], [token == "root"] * 2)
+
+        def is_shared():
+            before = self.b.web("GetTask", task, "root", headers=recent)
+            changed = self.b.web("UpdateTask", task | {"spec": {"delay": "9000s"}}, "root")
+            self.assertEqual(self.b.web("GetTask", task, "root")["task"]["revision"], changed["revision"])
+            return self.b.web("GetTask", task, "root", headers=recent) == before
+
+        until(is_shared)
+
     def test_a_stranger_is_refused_before_his_request_is_read(self):
         answer = self.b.http("POST", path_of("Enqueue"), "no JSON", {"Content-Type": "application/json"})
         self.assertEqual((answer.status, answer.headers["WWW-Authenticate"]), (401, "Bearer"))

@@ -117,6 +117,15 @@ test('open pages ask only for what the broker shares among them, and hidden ones
     assert.deepEqual(others, []);
   }
 
+  await tab.open('schedules');
+  await tab.see('No schedule');
+  const shared = new Set<string>();
+  tab.page.on('request', (request) => request.headers()['cache-control'] === 'max-age=1' && shared.add(request.url()));
+  await until('a poll that may be shared', async () => {
+    await tab.page.clock.fastForward(2000);
+    return [...shared].some((url) => url.endsWith('/ListSchedules'));
+  });
+
   await tab.open('workers');
   const asked = await tab.page.evaluateHandle(() => {
     const asked = { count: 0 };

@@ -39,6 +39,9 @@ export async function send(path: string, init: RequestInit): Promise<Response> {
   throw new CallError(response.status >= 500 ? 'unavailable' : 'unknown', `the answer was HTTP ${response.status}`);
 }
 
+/** The signals of loads that only repeat an earlier one. Their calls may share an answer with other open pages. */
+export const repeatedLoads = new WeakSet<AbortSignal>();
+
 export async function call<M extends keyof Calls>(
   method: M,
   request: Calls[M]['request'],
@@ -46,7 +49,11 @@ export async function call<M extends keyof Calls>(
 ): Promise<Calls[M]['response']> {
   const response = await send(`penstock.v1.${method}`, {
     method: 'POST',
-    headers: { 'Content-Type': 'application/json', 'Connect-Protocol-Version': '1' },
+    headers: {
+      'Content-Type': 'application/json',
+      'Connect-Protocol-Version': '1',
+      ...(signal && repeatedLoads.has(signal) && { 'Cache-Control': 'max-age=1' }),
+    },
     body: JSON.stringify(request),
     signal,
   });

@@ -1,7 +1,7 @@
 // Loads what a page shows, and keeps it fresh. Nothing is polled while the tab is hidden, and a load begins only when
 // the one before has ended, so a slow broker is never asked faster than it answers.
 import { useLayoutEffect, useMemo } from 'preact/hooks';
-import { asCallError, type CallError } from '../api/connect';
+import { asCallError, repeatedLoads, type CallError } from '../api/connect';
 import { brokerNow } from './clock';
 import { Store, useStore } from './store';
 
@@ -77,6 +77,7 @@ export class Loader<T> extends Store<Loaded<T>> {
   private async turn(fresh: boolean): Promise<void> {
     this.cancel();
     const running = (this.running = new AbortController());
+    if (!fresh && this.value.data !== undefined) repeatedLoads.add(running.signal);
     this.timer = window.setTimeout(() => {
       this.set({ ...this.value, overdue: true });
       this.timer = window.setTimeout(() => running.abort(), giveUpMs);

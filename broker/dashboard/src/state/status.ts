@@ -38,6 +38,6 @@ async function load({ signal, fresh }: Turn<Status>): Promise<Status> {
 
 export const status = new Loader<Status>({
   load,
-  // Lists beyond one answer have no cache in the broker, so they are asked for less often.
+  // Lists beyond one answer cost more, so they are asked for less often.
   every: ({ queues, workers }) => (Math.max(queues.length, workers.length) > inOneAnswer ? 10_000 : 2000),
 });

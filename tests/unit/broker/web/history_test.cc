@@ -3,6 +3,7 @@
 #include <string>
 
 #include "broker/api/queue_history.h"
+#include "broker/api/shared_answers.h"
 #include "broker/api/status_feed.h"
 #include "gtest/gtest.h"
 
@@ -101,6 +102,43 @@ TEST(StatusFeedTest, AHundredPagesCostTheCoreWhatOneDoes) {
   }
   EXPECT_EQ(answers, 1'000);
   EXPECT_EQ(door.questions, 10);
+}
+
+TEST(SharedAnswersTest, EqualQuestionsShareAnAnswerButNoFailure) {
+  SharedAnswers shared;
+  std::vector<SharedAnswers::Done> open;
+  int questions = 0;
+  int answers = 0;
+  const auto get = [&](const std::string& queue, absl::Duration now) {
+    v1::GetQueueRequest request;
+    request.set_name(queue);
+    const auto ask = [&](SharedAnswers::Done found) {
+      ++questions;
+      open.push_back(std::move(found));
+    };
+    shared.Get(request, absl::Seconds(1), now, ask, [&](const absl::Status&, const auto&) { ++answers; });
+  };
+  const auto answer = [&](const absl::Status& status) {
+    for (const auto& found : std::exchange(open, {})) found(status, std::make_shared<v1::GetQueueResponse>());
+  };
+  for (int i = 0; i < 1'000; ++i) {
+    get("a", absl::Milliseconds(10 * i));
+    if (i % 5 == 4) answer(absl::OkStatus());
+  }
+  EXPECT_EQ(questions, 10);
+  for (int i = 0; i < 2; ++i) {
+    get("b", absl::Seconds(10));
+    answer(absl::NotFoundError("b"));
+  }
+  EXPECT_EQ(questions, 12);
+  // Beyond what is kept, each is asked by itself.
+  for (size_t i = 0; i < 2 * SharedAnswers::kAnswersMax; ++i) get(std::to_string(i), absl::Seconds(10));
+  answer(absl::OkStatus());
+  EXPECT_EQ(answers, 1'002 + 2 * SharedAnswers::kAnswersMax);
+  shared.Forget(absl::Minutes(1));
+  questions = 0;
+  for (int i = 0; i < 2; ++i) get("c", absl::Minutes(1));
+  EXPECT_EQ(questions, 1);
 }
 
 }  // namespace
