@@ -4,10 +4,10 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <sys/pidfd.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -95,7 +95,8 @@ void TakeInChildren(int children, std::set<pid_t>* guards) {
   sigaddset(&child, SIGCHLD);
   const int children = signalfd(-1, &child, SFD_CLOEXEC | SFD_NONBLOCK);
   prctl(PR_SET_CHILD_SUBREAPER, 1);
-  const int end_of_worker = getppid() == worker ? pidfd_open(worker, 0) : -1;
+  // The header of pidfd_open in glibc 2.36 lacks extern "C".
+  const int end_of_worker = getppid() == worker ? static_cast<int>(syscall(SYS_pidfd_open, worker, 0)) : -1;
   std::set<pid_t> guards;
   int files[kFiles];
   while (requests >= 0 || !guards.empty()) {
