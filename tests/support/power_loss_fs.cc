@@ -282,9 +282,19 @@ IOStatus PowerLossFs::NewWritableFile(const std::string& path, const rocksdb::Fi
   return status;
 }
 
-IOStatus PowerLossFs::ReopenWritableFile(const std::string&, const rocksdb::FileOptions&,
-                                         std::unique_ptr<rocksdb::FSWritableFile>*, IODebugContext*) {
-  return IOStatus::NotSupported("not needed by these tests");
+// The caller has synced what the file has so far.
+IOStatus PowerLossFs::ReopenWritableFile(const std::string& path, const rocksdb::FileOptions& options,
+                                         std::unique_ptr<rocksdb::FSWritableFile>* file, IODebugContext* debug) {
+  if (power_is_off()) return PowerIsOff();
+  std::unique_ptr<rocksdb::FSWritableFile> opened;
+  IOStatus status = target()->ReopenWritableFile(path, options, &opened, debug);
+  if (!status.ok()) return status;
+  MutexLock lock(mu_);
+  std::shared_ptr<File>& tracked = files_[path];
+  if (tracked == nullptr) tracked = std::make_shared<File>();
+  tracked->written = tracked->synced = std::filesystem::file_size(path);
+  *file = std::make_unique<TrackedFile>(this, path, tracked, std::move(opened));
+  return status;
 }
 
 IOStatus PowerLossFs::ReuseWritableFile(const std::string&, const std::string&, const rocksdb::FileOptions&,

@@ -1,0 +1,74 @@
+#ifndef PENSTOCK_BROKER_CLUSTER_MESSAGES_H_
+#define PENSTOCK_BROKER_CLUSTER_MESSAGES_H_
+
+// What brokers tell each other and etcd. Any message may be late, lost, repeated, or overtaken by another.
+
+#include <cstdint>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "broker/cluster/entry_log.h"
+#include "common/ids.h"
+
+namespace penstock::broker {
+
+// Belongs to a data folder: a broker with a new disk is a new broker.
+using BrokerId = Id<struct BrokerIdTag>;
+
+// All that etcd knows of a partition.
+struct ClusterRecord {
+  uint64_t epoch = 0;
+  BrokerId leader;
+  uint64_t life = 0;              // a random number of the leader's process
+  uint32_t format = 0;            // of the data that the leader writes
+  CommitId last;                  // the last commit that counts
+  std::vector<BrokerId> holders;  // who has it on disk
+  uint32_t copies = 1;            // how many holders a commit needs
+  uint64_t beat = 0;              // counts the changes of an epoch
+
+  // Grows with every change. etcd's revisions do not, when etcd is restored or replaced.
+  std::pair<uint64_t, uint64_t> version() const { return {epoch, beat}; }
+  friend bool operator==(const ClusterRecord&, const ClusterRecord&) = default;
+};
+
+// etcd's one operation: put `change` if the record's revision is `if_revision`, and tell the record. A request without
+// a change is a transaction too, because a paused member of etcd may answer a read with an old record.
+struct RecordRequest {
+  uint64_t number = 0;  // stays the same when the request is repeated
+  int64_t if_revision = 0;
+  std::optional<ClusterRecord> change;
+};
+
+// The record after the operation. A change has succeeded if the record equals it.
+struct RecordAnswer {
+  uint64_t number = 0;
+  int64_t revision = 0;  // 0: there is no record
+  ClusterRecord record;
+};
+
+// From the leader to a follower.
+struct Entries {
+  BrokerId to;
+  uint64_t epoch = 0;
+  uint64_t round = 0;  // see Progress::missing
+  CommitId before;     // the leader's commit before these entries
+  std::vector<Entry> entries;
+  uint64_t counted = 0;    // commits up to this sequence count
+  bool take_over = false;  // the leader has resigned in favour of this follower
+};
+
+// From a follower to the leader, also as a greeting and as a sign of life.
+struct Progress {
+  BrokerId to;
+  BrokerId from;
+  uint64_t epoch = 0;
+  CommitId synced;
+  CommitId counted;  // the last synced commit of which the follower knows that it counts
+  // Not 0: entries of this round did not fit its log. The leader goes back once for a round, however many did not.
+  uint64_t missing = 0;
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_CLUSTER_MESSAGES_H_

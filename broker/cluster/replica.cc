@@ -1,0 +1,247 @@
+#include "broker/cluster/replica.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace penstock::broker {
+namespace {
+
+// A broker with a newer format lets so many others claim first, since the format cannot go back.
+constexpr int kTurnsOfOlderFormats = 3;
+// Brokers that reach etcd but not each other would take turns at leading for ever, and use up the epochs. Each term
+// without a commit doubles a broker's patience, so many times at most.
+constexpr int kDoublingsMax = 5;
+
+}  // namespace
+
+Replica::Replica(const Options& options, EntryLog& log, uint64_t applied, Span now)
+    : options_(options),
+      log_(log),
+      watch_(options.repeat_after),
+      epoch_(log.last().epoch),
+      counted_(applied),
+      synced_(log.last().sequence),
+      answered_(now),
+      still_since_(now) {}
+
+Replica::Output Replica::Step(Span now, uint64_t least_epoch) {
+  if (term_) {
+    Lead(now);
+  } else if (watch_.state() == RecordWatch::State::kKnown) {
+    const bool may_claim = HasLastCommit() && record().format <= options_.format;  // rule 3
+    if (may_claim && !watch_.changing() && still_for_ >= Patience()) Claim(record(), least_epoch, now);
+    Follow(now);
+  }
+  if (now >= poll_at_) {
+    watch_.Poll(floor(), now);
+    poll_at_ = now + options_.beat_every;
+  }
+  watch_.Send(now, &output_.requests);
+  return std::exchange(output_, {});
+}
+
+void Replica::OnAnswer(const RecordAnswer& answer, Span now) {
+  const RecordWatch::News news = watch_.OnAnswer(answer);
+  if (!news.answered) return;
+  // While etcd was away, the leader could not give a sign of life either.
+  const bool was_away = now - std::exchange(answered_, now) > options_.beat_every + options_.repeat_after;
+  if (news.moved || was_away) still_since_ = now;
+  still_for_ = now - still_since_;
+  if (term_ && (watch_.state() != RecordWatch::State::kKnown || (news.moved && !news.succeeded))) EndTerm(now);
+  if (!news.moved) return;
+  if (log_.Has(record().last)) counted_ = std::max(counted_, record().last.sequence);
+  if (record().epoch > epoch_) {
+    epoch_ = record().epoch;
+    report_at_ = now;
+  }
+  if (!news.succeeded) return;
+  if (!term_) {
+    // The answer may come so late that a later leader has sent entries already.
+    if (record().epoch == epoch_) BeginTerm(now);
+  } else if (term_->wait == Wait::kRecord) {  // rule 1
+    term_->wait = Wait::kNothing;
+    term_->has_committed |= record().last.epoch == epoch_;
+  }
+}
+
+void Replica::OnSynced(const CommitId& last, Span now) {
+  if (!log_.Has(last) || last.sequence <= synced_) return;  // it may have been cut meanwhile
+  synced_ = last.sequence;
+  report_at_ = now;
+}
+
+void Replica::CutAfter(uint64_t sequence) {
+  log_.CutAfter(sequence);
+  synced_ = std::min(synced_, sequence);
+}
+
+Replica::Trouble Replica::trouble(Span now) const {
+  if (now - answered_ >= options_.failover_after) return Trouble::kNoEtcd;
+  if (watch_.state() == RecordWatch::State::kAbsent) return Trouble::kNoRecord;
+  if (watch_.state() == RecordWatch::State::kBehind) return Trouble::kRecordBehind;
+  if (term_) {
+    const bool for_long = term_->wait == Wait::kCopies && now - term_->waits_since >= options_.failover_after;
+    return for_long ? Trouble::kNoCopy : Trouble::kNone;
+  }
+  if (still_for_ < options_.failover_after) return Trouble::kNone;
+  if (record().format > options_.format) return Trouble::kNewerFormat;
+  return HasLastCommit() ? Trouble::kNone : Trouble::kNoLastCommit;
+}
+
+// --- following ---
+
+void Replica::OnEntries(const Entries& message, Span now) {
+  if (message.epoch < epoch_) return;  // rule 4
+  if (watch_.state() == RecordWatch::State::kBehind) return;
+  if (term_) EndTerm(now);
+  epoch_ = message.epoch;
+  gone_epoch_ = 0;
+  if (message.take_over) {
+    invited_by_ = message.epoch;
+    poll_at_ = now;
+  }
+  if (!log_.Has(message.before)) {
+    missing_ = message.round;
+    report_at_ = now;
+    return;
+  }
+  for (const Entry& entry : message.entries) {
+    if (log_.Has(entry.id)) continue;
+    if (entry.id.sequence <= log_.last().sequence) CutAfter(entry.id.sequence - 1);
+    log_.Append(entry);
+    // A leader that waits for this follower to catch up does not change the record.
+    still_since_ = now;
+    still_for_ = 0;
+  }
+  const uint64_t as_the_leader = message.before.sequence + message.entries.size();
+  counted_ = std::max(counted_, std::min(message.counted, as_the_leader));
+}
+
+void Replica::OnGone(BrokerId broker) {
+  if (broker == record().leader) gone_epoch_ = record().epoch;
+}
+
+void Replica::Follow(Span now) {
+  if (now < report_at_ || record().leader == options_.self) return;
+  // The record says who leads an epoch of which only entries have told so far.
+  if (record().epoch < epoch_) return;
+  output_.progress = {record().leader,  options_.self,         epoch_,
+                      log_.At(synced_), log_.At(applicable()), std::exchange(missing_, 0)};
+  report_at_ = now + options_.beat_every;
+}
+
+// --- claiming ---
+
+Span Replica::Patience() const {
+  if (invited_by_ == record().epoch) return 0;
+  const bool has_restarted = record().leader == options_.self && record().life != options_.life;
+  int turn = options_.format > record().format ? kTurnsOfOlderFormats : 0;
+  if (has_restarted && turn == 0) return 0;
+  for (const BrokerId holder : record().holders) {
+    if (holder == options_.self && holder != record().leader) break;
+    turn += holder != record().leader;
+  }
+  const Span first = gone_epoch_ == record().epoch ? options_.failover_if_gone : options_.failover_after;
+  return (first << std::min(idle_terms_, kDoublingsMax)) + turn * options_.claims_apart;
+}
+
+bool Replica::Begin(uint64_t least_epoch, Span now) {
+  if (watch_.state() != RecordWatch::State::kAbsent || watch_.changing() || record().epoch != 0) return false;
+  ClusterRecord first;
+  first.last = log_.At(applicable());
+  first.holders = {options_.self};
+  Claim(std::move(first), least_epoch, now);
+  return true;
+}
+
+void Replica::Claim(ClusterRecord claim, uint64_t least_epoch, Span now) {
+  if (claim.epoch != 0 && claim.epoch < epoch_) return;  // the record has moved on
+  claim.epoch = std::max(epoch_ + 1, least_epoch);
+  claim.leader = options_.self;
+  claim.life = options_.life;
+  claim.format = options_.format;
+  claim.beat = 0;
+  watch_.Change(std::move(claim), floor(), now);
+}
+
+void Replica::BeginTerm(Span now) {
+  CutAfter(record().last.sequence);
+  term_.emplace(Term{Followers(options_.sending, log_, epoch_), record().copies, now + options_.beat_every});
+}
+
+void Replica::EndTerm(Span now) {
+  idle_terms_ = term_->has_committed ? 0 : idle_terms_ + 1;
+  term_.reset();
+  watch_.GiveUpChange();
+  still_since_ = now;
+  still_for_ = 0;
+}
+
+// --- leading ---
+
+void Replica::Commit(const Entry& entry, Span now) {
+  log_.Append(entry);
+  Confirm(now);
+}
+
+void Replica::Confirm(Span now) {
+  term_->wait = Wait::kCopies;
+  term_->waits_since = now;
+}
+
+void Replica::OnProgress(const Progress& progress, Span now) {
+  if (!term_ || progress.epoch != epoch_) return;
+  const Followers::Follower& follower = term_->followers.OnProgress(progress, now);
+  const uint64_t last = record().last.sequence;
+  if (follower.state != Followers::Follower::State::kFollows || follower.synced < last) return;
+  const auto level = static_cast<uint32_t>(1 + term_->followers.HoldersOf(last).size());
+  term_->copies = std::max(term_->copies, std::min(level, options_.copies));
+}
+
+void Replica::GoOnAlone() {
+  if (term_) term_->copies = 1;
+}
+
+std::vector<BrokerId> Replica::Holders() const {
+  std::vector<BrokerId> holders = term_->followers.HoldersOf(log_.last().sequence);
+  holders.insert(holders.begin(), options_.self);
+  return holders;
+}
+
+// No sign of life is given while a commit waits: so others take over from a leader whose disk hangs, or that reaches
+// etcd but no follower.
+void Replica::Lead(Span now) {
+  term_->followers.Send(counted_, now, &output_.entries);
+  if (watch_.changing() || (term_->wait == Wait::kNothing && now < term_->beat_at)) return;
+  ClusterRecord change = record();
+  std::vector<BrokerId> holders = Holders();
+  const bool has_copies = synced_ == log_.last().sequence && holders.size() >= term_->copies;  // rule 2
+  if (has_copies) {
+    change.last = log_.last();
+    change.holders = std::move(holders);
+    change.copies = term_->copies;
+  } else if (log_.last() != change.last) {
+    return;
+  }
+  ++change.beat;
+  watch_.Change(std::move(change), floor(), now);
+  if (term_->wait == Wait::kCopies) term_->wait = Wait::kRecord;
+  term_->beat_at = now + options_.beat_every;
+  poll_at_ = now + 2 * options_.beat_every;  // the answer to the change tells as much
+}
+
+bool Replica::HandOver(BrokerId to, Span now) {
+  const std::vector<BrokerId> level = term_->followers.HoldersOf(record().last.sequence);
+  const auto heard = [&](BrokerId id) { return term_->followers.all().at(id).heard; };
+  BrokerId next;
+  for (const BrokerId id : level) {
+    const bool fits = (to.empty() || id == to) && now - heard(id) < options_.failover_after;
+    if (fits && (next.empty() || heard(id) > heard(next))) next = id;
+  }
+  if (next.empty()) return false;
+  output_.entries.push_back({next, epoch_, 0, record().last, {}, counted_, /*take_over=*/true});
+  EndTerm(now);
+  return true;
+}
+
+}  // namespace penstock::broker

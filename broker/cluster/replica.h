@@ -1,0 +1,145 @@
+#ifndef PENSTOCK_BROKER_CLUSTER_REPLICA_H_
+#define PENSTOCK_BROKER_CLUSTER_REPLICA_H_
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+#include "broker/cluster/entry_log.h"
+#include "broker/cluster/followers.h"
+#include "broker/cluster/messages.h"
+#include "broker/cluster/record_watch.h"
+#include "broker/model/types.h"
+
+namespace penstock::broker {
+
+// The decisions of one broker for one partition: who leads, and which commits count. README.md has the six rules, to
+// which the comments refer. It has no thread, clock or network. Its owner tells it what happened, and calls Step after
+// that and at least every kStepEvery. Then the owner sends the output, syncs the log, and applies the log to the store
+// up to applicable(). Times are elapsed time.
+class Replica {
+ public:
+  static constexpr Span kStepEvery = 50 * kMilli;
+
+  struct Options {
+    BrokerId self;
+    uint64_t life = 0;    // drawn anew by every process (rule 6)
+    uint32_t format = 0;  // of the data that this broker writes; it reads the older ones
+    uint32_t copies = 2;  // of a commit, once there are so many brokers
+    Span beat_every = 250 * kMilli;
+    Span repeat_after = 500 * kMilli;  // a request that etcd has not answered
+    // For how long the record has to stand still before a follower claims, and how long if the leader's port is closed.
+    Span failover_after = 1'500 * kMilli;
+    Span failover_if_gone = 500 * kMilli;
+    Span claims_apart = 300 * kMilli;
+    Followers::Limits sending;
+  };
+  struct Output {
+    std::vector<RecordRequest> requests;
+    std::vector<Entries> entries;
+    std::optional<Progress> progress;
+  };
+  // Why no commit counts now, as far as this broker can tell.
+  enum class Trouble : uint8_t {
+    kNone,
+    kNoEtcd,
+    kNoRecord,      // the cluster was not begun, or etcd lost its data
+    kRecordBehind,  // see RecordWatch::State::kBehind
+    kNoCopy,        // it leads, and too few disks take its commit
+    kNoLastCommit,  // nobody leads, and it lacks the last commit
+    kNewerFormat,   // nobody leads, and it cannot read the data
+  };
+
+  // `applied`: the sequence of the store. REQUIRES: the log has that commit, and is synced.
+  Replica(const Options& options, EntryLog& log, uint64_t applied, Span now);
+
+  // `least_epoch`: a claim takes at least this epoch (core/state/epochs.h).
+  Output Step(Span now, uint64_t least_epoch);
+
+  // --- what happened ---
+  void OnAnswer(const RecordAnswer& answer, Span now);
+  void OnEntries(const Entries& message, Span now);
+  void OnProgress(const Progress& progress, Span now);
+  // A sync has ended that began when this was the log's last commit.
+  void OnSynced(const CommitId& last, Span now);
+  // The connection to this broker was reset, and its port refuses a new one.
+  void OnGone(BrokerId broker);
+
+  // --- of the leader; REQUIRES: led_epoch() != 0 and !waits() ---
+  // The commit counts if waits() becomes false while led_epoch() stays. Otherwise its outcome is unknown.
+  // REQUIRES: it is of this epoch, and follows the log's last.
+  void Commit(const Entry& entry, Span now);
+  // The same without a commit: it shows that this broker still led at some time after the call.
+  void Confirm(Span now);
+  // Resigns in favour of a follower, or of any if `to` is empty. False: no such follower is level, and it leads on.
+  bool HandOver(BrokerId to, Span now);
+
+  // --- of operators ---
+  // Makes the first record, by which this broker's data are the cluster's. False: etcd did not say that there is none.
+  bool Begin(uint64_t least_epoch, Span now);
+  // The leader goes on with one copy, until a follower is level again.
+  void GoOnAlone();
+
+  // 0: it follows.
+  uint64_t led_epoch() const { return term_ ? watch_.record().epoch : 0; }
+  bool waits() const { return term_ && term_->wait != Wait::kNothing; }
+  // Rule 5: commits up to this sequence may go into the store.
+  uint64_t applicable() const { return std::min(counted_, synced_); }
+  Trouble trouble(Span now) const;
+  const ClusterRecord& record() const { return watch_.record(); }
+  // Null: it follows.
+  const Followers* followers() const { return term_ ? &term_->followers : nullptr; }
+
+ private:
+  enum class Wait : uint8_t {
+    kNothing,
+    kCopies,  // or the change before, which was under way already
+    kRecord,
+  };
+  struct Term {
+    Followers followers;
+    uint32_t copies = 1;
+    Span beat_at = 0;
+    Wait wait = Wait::kNothing;
+    Span waits_since = 0;
+    bool has_committed = false;
+  };
+
+  RecordWatch::Floor floor() const { return {epoch_, counted_}; }
+  void Lead(Span now);
+  // The leader and the followers that have its last commit on disk.
+  std::vector<BrokerId> Holders() const;
+  void Follow(Span now);
+  bool HasLastCommit() const { return log_.Has(record().last) && synced_ >= record().last.sequence; }
+  // For how long the record has to stand still before this broker claims.
+  Span Patience() const;
+  void Claim(ClusterRecord claim, uint64_t least_epoch, Span now);
+  void BeginTerm(Span now);
+  void EndTerm(Span now);
+  void CutAfter(uint64_t sequence);
+
+  const Options options_;
+  EntryLog& log_;
+  RecordWatch watch_;
+  uint64_t epoch_;    // the newest that it knows of
+  uint64_t counted_;  // the log's commits up to here count
+  uint64_t synced_;
+  std::optional<Term> term_;
+  Output output_;
+
+  Span answered_;  // when etcd last did
+  Span poll_at_ = 0;
+  Span report_at_ = 0;
+  uint64_t missing_ = 0;  // for the next Progress
+  // From then on the record has not changed, no entry has come, and etcd has answered all the while.
+  Span still_since_;
+  Span still_for_ = 0;       // as of the last answer
+  uint64_t gone_epoch_ = 0;  // the epoch whose leader has closed its port
+  uint64_t invited_by_ = 0;  // the epoch whose leader resigned in this broker's favour
+  int idle_terms_ = 0;       // terms in a row in which no commit of this broker counted
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_CLUSTER_REPLICA_H_

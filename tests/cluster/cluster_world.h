@@ -1,0 +1,147 @@
+#ifndef PENSTOCK_TESTS_CLUSTER_CLUSTER_WORLD_H_
+#define PENSTOCK_TESTS_CLUSTER_CLUSTER_WORLD_H_
+
+#include <array>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/functional/function_ref.h"
+#include "broker/cluster/replica.h"
+#include "tests/cluster/memory_log.h"
+#include "tests/simulation/sim_loop.h"
+
+namespace penstock::broker {
+
+// Three brokers with the real Replica, an etcd, their disks and the network, in virtual time. Whoever leads commits
+// without end. The world judges by what etcd and the disks really hold, not by what a replica believes.
+class ClusterWorld {
+ public:
+  static constexpr int kBrokers = 3;
+  static constexpr int kEtcd = kBrokers;  // as an end of a link
+  static constexpr int kNobody = -1;
+
+  struct Weather {
+    double lost = 0;  // percent of the messages
+    double repeated = 0;
+    double late = 0;  // by up to 4 s
+    Span sync = 300;
+    Span between_commits = 20 * kMilli;
+  };
+
+  // The brokers run, and broker 0 makes the first record.
+  ClusterWorld(uint64_t seed, const Weather& weather);
+
+  void Run(Span time);
+  // False: it was not true within `limit`.
+  bool RunUntil(absl::FunctionRef<bool()> is_true, Span limit = 3 * kMinute);
+  void set_weather(const Weather& weather) { weather_ = weather; }
+
+  // --- faults ---
+  // The process ends, and the others see its port closed.
+  void Kill(int broker);
+  void PowerOff(int broker);
+  // The broker is off, and a new one from its next start on.
+  void LoseDisk(int broker);
+  // Does nothing if it runs.
+  void Start(int broker);
+  void Pause(int broker, Span time);
+  void HangDisk(int broker, Span time);
+  void SetCut(int from, int to, bool cut) { cut_[static_cast<size_t>(from)][static_cast<size_t>(to)] = cut; }
+  // In both directions, from all others.
+  void Isolate(int end, bool cut);
+  // The leader resigns after its next commit, if a follower is level then.
+  void HandOver(int to = kNobody) { hand_over_ = to; }
+  // Takes effect with the broker's next start.
+  void SetFormat(int broker, uint32_t format) { Of(broker).format = format; }
+  // etcd has this record from now on, under a low revision; nullopt: none. Commits that it lacks count all the same.
+  void RestoreEtcd(const std::optional<ClusterRecord>& record);
+
+  // --- what is ---
+  Span now() const { return loop_.now(); }
+  const ClusterRecord& record() const { return record_; }
+  // Who the record names, if that broker runs and leads.
+  int leader() const;
+  // Null: it does not run.
+  Replica* replica(int broker) { return Of(broker).replica.get(); }
+  uint64_t applied(int broker) { return Of(broker).applied; }
+  uint64_t acknowledged() const { return acknowledged_; }
+  size_t terms() const { return leaders_.size(); }
+  // The longest time without an acknowledgement since the last call.
+  Span TakeLongestGap();
+  // Empty, or the first promise that was broken.
+  const std::string& problem() const { return problem_; }
+  // How often something rare happened, by its name.
+  const std::map<std::string, uint64_t>& seen() const { return seen_; }
+
+ private:
+  // What a leader waits for.
+  struct Work {
+    uint64_t epoch = 0;
+    std::optional<CommitId> commit;  // nullopt: a confirmation
+    uint64_t etcd_changes = 0;       // before it was asked for
+  };
+  struct Broker {
+    BrokerId id;
+    uint32_t format = 1;
+    std::unique_ptr<MemoryLog> log;
+    uint64_t applied = 0;
+    std::unique_ptr<Replica> replica;
+    uint64_t life = 0;
+    Span paused_until = 0;
+    Span disk_hangs_until = 0;
+    bool syncing = false;
+    std::optional<Work> work;
+    Span work_at = 0;
+  };
+
+  Broker& Of(int broker) { return brokers_[static_cast<size_t>(broker)]; }
+  int Find(BrokerId id) const;
+  void NewDisk(int broker);
+  void Stop(int broker, uint64_t unsynced_kept);
+  // Lets the broker's process do something at `when`, and take a turn, unless that process has ended. `life` 0: any.
+  void In(int broker, uint64_t life, Span when, std::function<void(Broker&)> action);
+  void Tick(int broker);
+  // What the owner of a replica does after each event.
+  void Turn(int broker);
+  void Acknowledge(Broker& broker);
+  void Apply(Broker& broker);
+  void Lead(Broker& broker);
+  void Sync(int broker);
+  // Calls `arrive` with each time at which a message arrives.
+  void Carry(int from, int to, absl::FunctionRef<void(Span)> arrive);
+  void Send(int from, Replica::Output output);
+  RecordAnswer Transact(const RecordRequest& request);
+  void JudgeChange(const ClusterRecord& change);
+  bool Counts(const CommitId& id) const { return id.sequence < counted_.size() && counted_[id.sequence] == id; }
+  void Expect(bool kept, const char* promise);
+
+  SimLoop loop_;
+  SimRandom random_;
+  Weather weather_;
+  std::array<Broker, kBrokers> brokers_;
+  std::array<std::array<bool, kBrokers + 1>, kBrokers + 1> cut_ = {};
+  std::map<BrokerId, std::unique_ptr<MemoryLog>> lost_disks_;
+  std::optional<int> hand_over_;
+
+  ClusterRecord record_;
+  int64_t revision_ = 0;
+  uint64_t etcd_changes_ = 0;
+  std::map<uint64_t, uint64_t> last_change_;   // of each epoch, as a count of etcd's changes
+  std::vector<CommitId> counted_{CommitId()};  // by sequence
+  std::map<uint64_t, uint64_t> leaders_;       // the life that led each epoch
+
+  uint64_t acknowledged_ = 0;
+  Span acknowledged_at_ = 0;
+  Span longest_gap_ = 0;
+  std::string problem_;
+  std::map<std::string, uint64_t> seen_;
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_TESTS_CLUSTER_CLUSTER_WORLD_H_
