@@ -30,6 +30,7 @@ penstock_library(penstock_core
     state/debug_state.cc
     state/lane_head.cc
     state/lane_runs.cc
+    state/scratch_pages.cc
     state/shelves.cc
     state/state_codec.cc
     state/young_keys.cc

@@ -8,13 +8,11 @@
 namespace penstock::broker {
 namespace {
 
-// What a lane takes from a shelf in one go: little if many lanes have to share the memory.
-constexpr size_t kReadMin = 4 << 10;
-constexpr size_t kReadMax = 64 << 10;
 // A few lanes that are behind the others read a block that has left the cache again; that is cheaper than a shelf.
 constexpr uint32_t kReadsToShelve = 4;
 // Unless its neighbours were worth one.
 constexpr uint32_t kReadsToShelveNext = 2;
+constexpr size_t kSlotsToKeep = 2;
 
 }  // namespace
 
@@ -70,21 +68,12 @@ absl::StatusOr<std::shared_ptr<const TaskBlock>> BlockCache::LoadSlot(BlockId id
 }
 
 BlockCache::Block BlockCache::LoadShelved(BlockId id, uint32_t entry) {
-  // The part of a single task is mostly needed once, so it does not stay.
-  const auto stays = [](const Block& part) { return part->part_slots().size() > 1; };
-  if (Block part = Find(KeyOf(id, entry))) {
-    if (!stays(part)) Erase(KeyOf(id, entry));
-    return part;
-  }
+  if (Block part = Find(KeyOf(id, entry))) return part;
   ++reads_;
-  const size_t bytes = std::clamp(capacity_ / 2 / std::max<size_t>(state_.lane_count(), 1), kReadMin, kReadMax);
-  const std::vector<Block> parts = shelves_.Read(id, entry, bytes);
-  // The first one last, so that it is the most recent.
-  for (size_t i = parts.size(); i > 0; --i) {
-    const Block& part = parts[i - 1];
-    if (i > 1 || stays(part)) Add(KeyOf(part->id(), part->entry_of(part->part_slots().front())), part);
-  }
-  return parts.empty() ? nullptr : parts.front();
+  Block part = shelves_.Read(id, entry);
+  // The part of a few tasks is needed once or twice, and its page is still there then.
+  if (part != nullptr && part->part_slots().size() > kSlotsToKeep) Add(KeyOf(id, entry), part);
+  return part;
 }
 
 absl::StatusOr<BlockCache::Block> BlockCache::LoadAndShelve(BlockId id, bool compacted) {
@@ -113,15 +102,15 @@ void BlockCache::Keep(uint64_t key, Block block) {
 
 void BlockCache::Add(uint64_t key, Block block) {
   Keep(key, std::move(block));
-  while (wholes_.bytes + parts_.bytes > capacity_ && index_.size() > 1) Evict();
+  while (wholes_.bytes + parts_.bytes > room() && index_.size() > 1) Evict();
 }
 
 void BlockCache::Evict() {
   const auto is_left_over = [this](const Item& part) {
     return KindOf(part.key) != kRest && !shelves_.Has(part.block->id());
   };
-  const bool of_parts = !parts_.recent.empty() && (parts_.bytes > capacity_ / 2 || wholes_.recent.size() <= 1 ||
-                                                   is_left_over(parts_.recent.back()));
+  const bool of_parts = !parts_.recent.empty() &&
+                        (parts_.bytes > room() / 2 || wholes_.recent.size() <= 1 || is_left_over(parts_.recent.back()));
   const auto [key, block] = (of_parts ? parts_ : wholes_).recent.back();
   Erase(key);
   if (KindOf(key) != kWhole && KindOf(key) != kRest) return;

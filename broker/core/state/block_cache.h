@@ -25,7 +25,7 @@ namespace penstock::broker {
 class BlockCache {
  public:
   BlockCache(const StoreReader& store, const Keys& keys, CoreState& state, size_t capacity)
-      : store_(store), keys_(keys), state_(state), capacity_(capacity), shelves_(store, keys) {}
+      : store_(store), keys_(keys), state_(state), capacity_(capacity), shelves_(store, keys, capacity / 2) {}
 
   // NotFound: the block's last task is finished. DataLoss: it cannot be read.
   absl::StatusOr<std::shared_ptr<const TaskBlock>> Load(BlockId id, bool compacted);
@@ -63,6 +63,8 @@ class BlockCache {
     Recent recent;  // the most recently used first
     size_t bytes = 0;
   };
+  // Blocks give up half of what the pages of shelves take.
+  size_t room() const { return capacity_ - shelves_.memory_bytes() / 2; }
   Pool& PoolOf(uint64_t key) { return KindOf(key) == kWhole ? wholes_ : parts_; }
   Block Find(uint64_t key);
   // For who needs no finished task.

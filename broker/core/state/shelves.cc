@@ -5,7 +5,6 @@
 #include "broker/storage/envelope.h"
 #include "common/coding.h"
 #include "common/crc32c.h"
-#include "common/random.h"
 
 namespace penstock::broker {
 namespace {
@@ -15,22 +14,22 @@ constexpr size_t kShelfBytes = 4 << 20;
 constexpr size_t kShelfBlocks = 4'096;
 // How many shelves ahead a block counts as next.
 constexpr size_t kNearShelves = 16;
-// In front of each part: its size, and its checksum.
-constexpr size_t kPartHead = 8;
+constexpr size_t kChecksumBytes = 4;
 // In a table: for each entry, and for each slot.
 constexpr size_t kEntryBytes = 8;
 constexpr size_t kSlotBytes = 2;
-constexpr size_t kPageBytes = 1 << 10;
-constexpr size_t kPages = 8'192;
 
+// An entry of a block, as a number that sorts as parts stand on a shelf.
 struct Piece {
-  LaneId lane;
-  uint32_t block = 0;  // its number on the shelf
-  uint32_t entry = 0;
-  uint32_t begin = 0;  // of its part
+  Piece(const TaskBlock::Entry& of, uint32_t block, uint32_t entry)
+      : order(uint64_t{of.fifo ? 0xfu : of.priority} << 60 | uint64_t{of.lane.value()} << 28 | block << 16 | entry) {}
+  uint32_t block() const { return order >> 16 & 0xfff; }  // its number on the shelf
+  uint32_t entry() const { return order & 0xffff; }
+  friend bool operator<(Piece a, Piece b) { return a.order < b.order; }
 
-  uint64_t order() const { return uint64_t{lane.value()} << 32 | block << 16 | entry; }
+  uint64_t order;
 };
+static_assert(kShelfBlocks <= 1 << 12);
 
 }  // namespace
 
@@ -54,7 +53,7 @@ std::vector<Shelves::Block> Shelves::Collect(std::vector<Block> blocks, BlockId 
 }
 
 void Shelves::Fill(const Block& block, absl::FunctionRef<bool(BlockId)> is_removed) {
-  if (scratch_ == nullptr || Has(block->id())) return;
+  if (!file_.exists() || Has(block->id())) return;
   std::vector<Block> blocks;
   if (IsNext(block->id())) blocks = Collect({}, next_, is_removed);
   if (blocks.empty()) blocks = Collect({block}, BlockId(block->id().value() + 1), is_removed);
@@ -66,12 +65,12 @@ void Shelves::Fill(const Block& block, absl::FunctionRef<bool(BlockId)> is_remov
   size_t parts = 0;  // where they begin
   for (uint32_t i = 0; i < blocks.size(); ++i) {
     const auto& entries = blocks[i]->entries();
-    for (uint32_t entry = 0; entry < entries.size(); ++entry) pieces.push_back({entries[entry].lane, i, entry});
+    for (uint32_t entry = 0; entry < entries.size(); ++entry) pieces.emplace_back(entries[entry], i, entry);
     slots.push_back(blocks[i]->IndexSlots());
     tables.push_back(static_cast<uint32_t>(parts));
-    parts += kEntryBytes * (entries.size() + (kSlotBytes * blocks[i]->slot_count() + kEntryBytes - 1) / kEntryBytes);
+    parts += kEntryBytes * entries.size() + kSlotBytes * blocks[i]->slot_count();
   }
-  std::sort(pieces.begin(), pieces.end(), [](const Piece& a, const Piece& b) { return a.order() < b.order(); });
+  std::sort(pieces.begin(), pieces.end());
   buffer_.assign(parts, '\0');
   const auto put = [this](size_t at, uint64_t number, int bytes) { WriteBigEndian(&buffer_[at], number, bytes); };
   for (uint32_t i = 0; i < blocks.size(); ++i) {
@@ -80,30 +79,16 @@ void Shelves::Fill(const Block& block, absl::FunctionRef<bool(BlockId)> is_remov
       put(begin + kSlotBytes * slot, blocks[i]->entry_of(slot), kSlotBytes);
     }
   }
-  for (Piece& piece : pieces) {
+  for (const Piece piece : pieces) {
     const size_t begin = buffer_.size();
-    piece.begin = static_cast<uint32_t>(begin);
-    buffer_.append(kPartHead, '\0');
-    blocks[piece.block]->AppendPart(piece.entry, slots[piece.block].Of(piece.entry), &buffer_);
-    const std::string_view part = std::string_view(buffer_).substr(begin + kPartHead);
-    put(begin, static_cast<uint32_t>(part.size()), 4);
-    put(begin + 4, Crc32c(part), 4);
+    buffer_.append(kChecksumBytes, '\0');
+    blocks[piece.block()]->AppendPart(piece.entry(), slots[piece.block()].Of(piece.entry()), &buffer_);
+    put(begin, Crc32c(std::string_view(buffer_).substr(begin + kChecksumBytes)), kChecksumBytes);
+    put(tables[piece.block()] + kEntryBytes * piece.entry(), begin << 32 | (buffer_.size() - begin), kEntryBytes);
   }
-  size_t lane_end = buffer_.size();
-  for (size_t i = pieces.size(); i-- > 0;) {
-    const Piece& piece = pieces[i];
-    const size_t at = tables[piece.block] + kEntryBytes * piece.entry;
-    put(at, piece.begin, 4);
-    put(at + 4, lane_end - piece.begin, 4);
-    if (i > 0 && pieces[i - 1].lane != piece.lane) lane_end = piece.begin;
-  }
+  buffer_.resize((buffer_.size() + ScratchPages::kPageBytes - 1) / ScratchPages::kPageBytes * ScratchPages::kPageBytes);
   const uint64_t place = shelves_.empty() ? 0 : shelves_.rbegin()->first + shelves_.rbegin()->second.size;
-  if (!scratch_->Write(place, buffer_)) return Clear();
-  pages_.resize(kPages);
-  // Other shelves may have stood here.
-  for (Page& page : pages_) {
-    if (page.place >= place) page.place = UINT64_MAX;
-  }
+  if (!file_.Write(place, buffer_)) return Clear();
   shelves_[place] = {buffer_.size(), static_cast<uint32_t>(blocks.size())};
   for (uint32_t i = 0; i < blocks.size(); ++i) {
     blocks_[blocks[i]->id()] = {place, tables[i], static_cast<uint32_t>(blocks[i]->entries().size()),
@@ -111,56 +96,31 @@ void Shelves::Fill(const Block& block, absl::FunctionRef<bool(BlockId)> is_remov
   }
 }
 
-Decoder Shelves::ReadTable(const Place& place, size_t offset) {
-  offset += place.table;
-  const size_t begin = offset - offset % kPageBytes;
-  Page& page = pages_[(MixBits(place.shelf) + begin / kPageBytes) % kPages];
-  if (page.place != place.shelf + begin) {
-    page.place = UINT64_MAX;
-    page.bytes.resize(std::min<uint64_t>(kPageBytes, shelves_.at(place.shelf).size - begin));
-    if (!scratch_->Read(place.shelf + begin, page.bytes.size(), page.bytes.data())) return Decoder("");
-    page.place = place.shelf + begin;
-  }
-  return Decoder(std::string_view(page.bytes).substr(offset - begin));
-}
-
-std::vector<Shelves::Block> Shelves::Read(BlockId block, uint32_t entry, size_t bytes) {
-  const Place place = blocks_.at(block);
-  std::vector<Block> parts;
-  if (entry >= place.entries) return parts;
-  Decoder table = ReadTable(place, kEntryBytes * entry);
-  const uint64_t at = place.shelf + table.Big32();
-  const size_t reach = table.Big32();
-  if (reach < kPartHead) return Clear(), parts;
-  buffer_.resize(std::min(bytes, reach));
-  if (!scratch_->Read(at, buffer_.size(), buffer_.data())) return Clear(), parts;
-  const auto number = [this](size_t from) { return Decoder(std::string_view(buffer_).substr(from)).Big32(); };
-  for (size_t from = 0; from + kPartHead <= buffer_.size();) {
-    const size_t size = number(from);
-    if (from + kPartHead + size > buffer_.size()) {
-      if (!parts.empty()) break;  // half of the next one
-      if (kPartHead + size > reach) return Clear(), parts;
-      buffer_.resize(kPartHead + size);
-      if (!scratch_->Read(at, buffer_.size(), buffer_.data())) return Clear(), parts;
+Shelves::Block Shelves::Read(BlockId block, uint32_t entry) {
+  const auto found = blocks_.find(block);
+  if (found == blocks_.end() || entry >= found->second.entries) return nullptr;
+  const Place& place = found->second;
+  Decoder table(file_.Read(place.shelf + place.table + kEntryBytes * entry, kEntryBytes));
+  const uint64_t offset = table.Big32();
+  const uint64_t size = table.Big32();
+  // Tables have no checksum.
+  const bool fits = size <= ScratchPages::kPageBytes || offset + size <= shelves_.at(place.shelf).size;
+  Decoder stored(fits ? file_.Read(place.shelf + offset, size) : std::string_view());
+  if (const uint32_t checksum = stored.Big32(); stored.ok() && checksum == Crc32c(stored.rest())) {
+    auto part = TaskBlock::ParsePart(std::string(stored.rest()));
+    if (part.ok() && (*part)->id() == block && (*part)->entry_of((*part)->part_slots().front()) == entry) {
+      return *std::move(part);
     }
-    const std::string_view bytes_of_part = std::string_view(buffer_).substr(from + kPartHead, size);
-    if (Crc32c(bytes_of_part) != number(from + 4)) return Clear(), std::vector<Block>();
-    auto part = TaskBlock::ParsePart(std::string(bytes_of_part));
-    if (!part.ok()) return Clear(), std::vector<Block>();
-    // Tables have no checksum.
-    if (parts.empty() && ((*part)->id() != block || (*part)->entry_of((*part)->part_slots().front()) != entry)) {
-      return Clear(), parts;
-    }
-    parts.push_back(*std::move(part));
-    from += kPartHead + size;
   }
-  return parts;
+  Clear();
+  return nullptr;
 }
 
 std::optional<uint32_t> Shelves::EntryOf(BlockId block, uint32_t slot) {
   const auto found = blocks_.find(block);
   if (found == blocks_.end() || slot >= found->second.slots) return std::nullopt;
-  Decoder table = ReadTable(found->second, kEntryBytes * found->second.entries + kSlotBytes * slot);
+  const Place& place = found->second;
+  Decoder table(file_.Read(place.shelf + place.table + kEntryBytes * place.entries + kSlotBytes * slot, kSlotBytes));
   const uint16_t entry = table.Big16();
   if (!table.ok()) return Clear(), std::nullopt;
   return entry;
@@ -172,17 +132,17 @@ void Shelves::Remove(BlockId block) {
   const auto shelf = shelves_.find(found->second.shelf);
   blocks_.erase(found);
   if (--shelf->second.blocks > 0) return;
-  scratch_->Free(shelf->first, shelf->second.size);
+  file_.Free(shelf->first, shelf->second.size);
   shelves_.erase(shelf);
-  if (shelves_.empty()) pages_.clear();
+  if (shelves_.empty()) file_.FreeMemory();
 }
 
 void Shelves::Clear() {
-  for (const auto& [place, shelf] : shelves_) scratch_->Free(place, shelf.size);
+  for (const auto& [place, shelf] : shelves_) file_.Free(place, shelf.size);
   shelves_.clear();
   blocks_.clear();
   near_end_ = BlockId();
-  pages_.clear();
+  file_.FreeMemory();
 }
 
 }  // namespace penstock::broker

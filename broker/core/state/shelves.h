@@ -10,6 +10,7 @@
 #include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/functional/function_ref.h"
+#include "broker/core/state/scratch_pages.h"
 #include "broker/model/types.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/store.h"
@@ -17,23 +18,25 @@
 
 namespace penstock::broker {
 
-// The same tasks in another order. A block has the tasks that came together, of a thousand lanes perhaps; who works off
-// one lane needs a few of each. So blocks that are read again and again are put on a shelf: some MiB of neighbours,
-// whose tasks stand there lane by lane, each lane's one behind the other. Then a lane reads what it needs, and as much
-// of what it will need next as is worth a read, however many lanes there are.
+// The same tasks in another order. A block has the tasks that came together, of a thousand lanes and ten priorities
+// perhaps; who works off one lane needs a few of each. So blocks that are read again and again are put on a shelf: some
+// MiB of neighbours, whose tasks stand there priority by priority, and lane by lane. Then a read brings what a lane
+// needs now and next, and what the lanes need that take turns with it.
 //
 // Shelves stand in a scratch file, and are lost with it: the blocks remain what counts. Engine's thread only.
 //
-//   shelf = table* part*            a table for each block
-//   table = (offset:4 reach:4)* entry:2* padding
-//           for each entry where its part begins in the shelf, and how many bytes its lane has from there on; the entry
-//           of each slot; zeros up to a multiple of 8
-//   part  = see TaskBlock::AppendPart; by lane, then by block
+//   shelf = table* part* padding    a table for each block; zeros up to a whole page
+//   table = (offset:4 size:4)* entry:2*       where in the shelf each entry's part is; the entry of each slot
+//   part  = crc32c:4 bytes                    see TaskBlock::AppendPart
 class Shelves {
  public:
   using Block = std::shared_ptr<const TaskBlock>;
 
-  Shelves(const StoreReader& store, const Keys& keys) : store_(store), keys_(keys), scratch_(store.MakeScratch()) {}
+  // While there are shelves, up to `memory` bytes of them are kept in memory.
+  Shelves(const StoreReader& store, const Keys& keys, size_t memory)
+      : store_(store), keys_(keys), file_(store.MakeScratch(), memory) {}
+
+  size_t memory_bytes() const { return file_.memory_bytes(); }
 
   bool Has(BlockId block) const { return blocks_.contains(block); }
   // The block comes soon after those that were shelved last.
@@ -41,9 +44,8 @@ class Shelves {
   // Makes a shelf of the block and those that follow it in the store, but for those of which `is_removed` is true. If
   // IsNext, the shelf begins behind the last one instead: gaps would become small shelves, with few tasks in a read.
   void Fill(const Block& block, absl::FunctionRef<bool(BlockId)> is_removed);
-  // The part of a block's entry, and behind it up to about `bytes` of what its lane has next. Empty: it cannot be read.
-  // REQUIRES: Has(block).
-  std::vector<Block> Read(BlockId block, uint32_t entry, size_t bytes);
+  // The part of a block's entry. Null: it is on no shelf, or cannot be read.
+  Block Read(BlockId block, uint32_t entry);
   // The entry that a slot belongs to; nullopt: no shelf has the slot.
   std::optional<uint32_t> EntryOf(BlockId block, uint32_t slot);
   // Its last task is finished.
@@ -60,25 +62,17 @@ class Shelves {
     uint32_t entries = 0;  // in the block's directory
     uint32_t slots = 0;
   };
-  // A piece of a shelf's tables in memory, which saves every second read.
-  struct Page {
-    uint64_t place = UINT64_MAX;
-    std::string bytes;
-  };
 
   std::vector<Block> Collect(std::vector<Block> blocks, BlockId from,
                              absl::FunctionRef<bool(BlockId)> is_removed) const;
-  // What stands at `offset` of a block's table; empty if it cannot be read.
-  Decoder ReadTable(const Place& place, size_t offset);
   // The scratch file has given up.
   void Clear();
 
   const StoreReader& store_;
   const Keys& keys_;
-  const std::shared_ptr<Scratch> scratch_;  // null: there is none, nor any shelf
+  ScratchPages file_;
   absl::flat_hash_map<BlockId, Place> blocks_;
   absl::btree_map<uint64_t, Shelf> shelves_;  // by where they begin
-  std::vector<Page> pages_;                   // by a hash of their place; none without shelves
   BlockId next_;
   BlockId near_end_;
   std::string buffer_;

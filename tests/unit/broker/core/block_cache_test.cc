@@ -1,6 +1,8 @@
 #include "broker/core/state/block_cache.h"
 
+#include <algorithm>
 #include <array>
+#include <random>
 #include <string>
 
 #include "broker/storage/commit_batch.h"
@@ -191,6 +193,25 @@ TEST_F(ShelvesTest, WhatTheScratchFileLosesIsReadAnew) {
   ExpectAllIsThere();
   store_.LoseScratch();
   ExpectAllIsThere();
+}
+
+TEST(ScratchPagesTest, ReadsGiveWhatWasWrittenLastWhateverIsInMemory) {
+  constexpr size_t kPage = ScratchPages::kPageBytes;
+  ScratchPages pages(std::make_shared<MemoryScratch>(), 8 * kPage);
+  std::mt19937 random(1);
+  std::string model(20 * kPage, '-');
+  ASSERT_TRUE(pages.Write(0, model));
+  for (int step = 0; step < 2'000; ++step) {
+    if (step % 20 == 0) {
+      const size_t place = random() % 19 * kPage;
+      std::generate_n(&model[place], 2 * kPage, [&] { return static_cast<char>(random()); });
+      ASSERT_TRUE(pages.Write(place, std::string_view(model).substr(place, 2 * kPage)));
+    }
+    const size_t size = 1 + random() % (step % 2 == 0 ? 100 : 2 * kPage);
+    const size_t place = random() % (model.size() - size + 1);
+    ASSERT_TRUE(pages.Read(place, size) == std::string_view(model).substr(place, size)) << step;
+  }
+  EXPECT_EQ(pages.Read(model.size() - 1, 2), "");
 }
 
 TEST_F(BlockCacheTest, OneBlockLargerThanTheCacheIsStillServed) {
