@@ -1,5 +1,6 @@
 #include "broker/api/delivery_wire.h"
 
+#include <algorithm>
 #include <string_view>
 
 #include "broker/api/wire_writer.h"
@@ -13,6 +14,11 @@ using Wire = v1::Delivery;
 constexpr size_t kFixedBytesMax = 128;
 // Tags and lengths of the delivery, its spec and its checkpoint.
 constexpr size_t kFramingBytesMax = 24;
+// Where lanes take turns, each spec lies in another block, and in no cache of the processor. So the memory is asked for
+// a spec so many deliveries before it is copied.
+constexpr size_t kAhead = 4;
+constexpr size_t kLineBytes = 64;
+constexpr size_t kAheadBytes = 8 * kLineBytes;
 
 void Write(const Delivery& delivery, WireWriter* out) {
   char fixed[kFixedBytesMax];
@@ -45,7 +51,11 @@ std::string SerializeResponse(const v1::WorkResponse& rest, absl::Span<const Del
   bytes.resize(size_max);
   WireWriter writer(
       reinterpret_cast<char*>(rest.SerializeWithCachedSizesToArray(reinterpret_cast<uint8_t*>(bytes.data()))));
-  for (const Delivery& delivery : deliveries) Write(delivery, &writer);
+  for (size_t i = 0; i < deliveries.size(); ++i) {
+    const std::string_view soon = i + kAhead < deliveries.size() ? deliveries[i + kAhead].spec : "";
+    for (size_t at = 0; at < std::min(soon.size(), kAheadBytes); at += kLineBytes) __builtin_prefetch(&soon[at]);
+    Write(deliveries[i], &writer);
+  }
   bytes.resize(static_cast<size_t>(writer.at() - bytes.data()));
   return bytes;
 }

@@ -319,7 +319,11 @@ absl::StatusOr<std::optional<records::AttemptRecord>> TaskReader::LastAttempt(Ta
   auto record = GetRecord<records::TaskRecord>(*store_, Family::kTasks, keys_.TaskRecord(task));
   if (absl::IsNotFound(record.status())) return std::nullopt;
   RETURN_IF_ERROR(Annotate(record.status(), "task " + task.ToString()));
-  if (record->attempts_size() > 0) return std::move(*record->mutable_attempts(record->attempts_size() - 1));
+  if (record->attempts_size() > 0) {
+    records::AttemptRecord last;
+    RETURN_IF_ERROR(Annotate(ParseRecord(*record->attempts().rbegin(), &last), "task " + task.ToString()));
+    return last;
+  }
   if (record->attempt_records() == 0) return std::nullopt;
   auto last =
       GetRecord<records::AttemptRecord>(*store_, Family::kTasks, keys_.Attempt(task, record->attempt_records() - 1));

@@ -29,9 +29,8 @@ std::string SealValue(std::string_view key, std::string_view body) {
 
 void SealValueInPlace(std::string_view key, std::string* value) {
   const uint32_t crc = Checksum(key, kVersion, std::string_view(*value).substr(kEnvelopeBytes));
-  std::string envelope(1, kVersion);
-  PutBig32(&envelope, crc);
-  value->replace(0, kEnvelopeBytes, envelope);
+  value->front() = kVersion;
+  WriteBigEndian(value->data() + 1, crc, 4);
 }
 
 absl::StatusOr<std::string_view> OpenValue(std::string_view key, std::string_view value) {

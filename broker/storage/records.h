@@ -27,12 +27,16 @@ std::string SealRecord(std::string_view key, const Record& record) {
 
 // DataLoss if it is broken.
 template <class Record>
+absl::Status ParseRecord(std::string_view body, Record* record) {
+  if (record->ParseFromArray(body.data(), static_cast<int>(body.size()))) return absl::OkStatus();
+  return absl::DataLossError("a stored " + Record::descriptor()->full_name() + " is broken");
+}
+// The same of a value in its envelope.
+template <class Record>
 absl::StatusOr<Record> OpenRecord(std::string_view key, std::string_view value) {
   ASSIGN_OR_RETURN(std::string_view body, OpenValue(key, value));
   Record record;
-  if (!record.ParseFromArray(body.data(), static_cast<int>(body.size()))) {
-    return absl::DataLossError("a stored " + Record::descriptor()->full_name() + " is broken");
-  }
+  RETURN_IF_ERROR(ParseRecord(body, &record));
   return record;
 }
 

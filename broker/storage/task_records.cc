@@ -71,8 +71,10 @@ absl::Status VisitAttempts(const StoreReader& store, const Keys& keys, TaskId ta
                                }));
     RETURN_IF_ERROR(broken);
   }
-  for (auto attempt = record.attempts().begin(); go_on && attempt != record.attempts().end(); ++attempt) {
-    go_on = visit(*attempt);
+  for (auto bytes = record.attempts().begin(); go_on && bytes != record.attempts().end(); ++bytes) {
+    records::AttemptRecord attempt;
+    RETURN_IF_ERROR(ParseRecord(*bytes, &attempt));
+    go_on = visit(attempt);
   }
   return absl::OkStatus();
 }

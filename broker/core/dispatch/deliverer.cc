@@ -268,8 +268,10 @@ Lifecycle::StoredTask Deliverer::TakeFront(Lane* lane) {
 // The tasks of a run have much in common: what they share is looked up once.
 uint32_t Deliverer::DeliverFresh(Lane* lane, Session* session, SessionMessage& message, uint32_t count, bool* others) {
   const FreshRun run = lane->runs.front();
-  const std::shared_ptr<const TaskBlock> block = lane->head->block;
-  const TaskBlock::Entry& entry = block->entry(run.entry);
+  // The lane lets go of it when its run is taken; nothing is read of it after that.
+  const std::shared_ptr<const TaskBlock>& block = lane->head->block;
+  const TypeId type = lane->key.fifo ? run.type() : lane->key.type;
+  const uint8_t priority = lane->key.fifo ? run.priority() : lane->key.priority;
   const auto slots = block->FreshSlots(run.entry);
   const BlockState* state = context_.state.FindBlock(run.block);
   uint32_t lent = 0;
@@ -278,7 +280,7 @@ uint32_t Deliverer::DeliverFresh(Lane* lane, Session* session, SessionMessage& m
     const uint16_t slot = slots[position];
     if (state != nullptr && state->is_gone(slot)) continue;
     const SlotExtras& extras = block->extras(slot);
-    *others = IsThrottled(*lane, entry.type, extras);
+    *others = IsThrottled(*lane, type, extras);
     if (*others) break;
     const Lifecycle::Deadline deadline = Lifecycle::DeadlineOf(extras, block->create_time(), nullptr);
     if (deadline.time <= context_.now.wall) {
@@ -288,7 +290,7 @@ uint32_t Deliverer::DeliverFresh(Lane* lane, Session* session, SessionMessage& m
     }
     const TaskId task(context_.state.partition(), run.block.value(), slot);
     context_.state.CountBytes(lane->queue, task, -static_cast<int64_t>(block->spec(slot).size()));
-    Lend(lane, session, message, {task, entry.type, entry.priority, run.since, block});
+    Lend(lane, session, message, {task, type, priority, run.since, block});
     ++lent;
   }
   if (lent > 0) AdvanceFront(lane, position, lent);
@@ -325,9 +327,7 @@ bool Deliverer::DeliverStored(Lane* lane, Lifecycle::StoredTask&& stored, Time d
     return false;
   }
   Lend(lane, session, message, {stored.id, stored.type, stored.priority, due, stored.block, &stored});
-  if (stored.record) {
-    context_.state.KeepRecord(stored.id, std::make_shared<records::TaskRecord>(*std::move(stored.record)));
-  }
+  if (stored.record) context_.state.KeepRecord(stored.id, std::move(stored.record));
   return true;
 }
 

@@ -255,7 +255,8 @@ class Rebuilder {
       if (task != facts.id) finish();
       facts.id = task;
       if (kind == 'R') {
-        ASSIGN_OR_RETURN(facts.record, OpenRecord<records::TaskRecord>(key, value));
+        ASSIGN_OR_RETURN(records::TaskRecord record, OpenRecord<records::TaskRecord>(key, value));
+        facts.record = std::make_unique<records::TaskRecord>(std::move(record));
         See(facts.record->last_token(), facts.record->end_time());
       } else if (kind == 'S') {
         ASSIGN_OR_RETURN(records::SpecRecord spec, OpenRecord<records::SpecRecord>(key, value));
@@ -397,7 +398,7 @@ class Rebuilder {
     const TaskId task = facts.id;
     const uint32_t slot = task.slot();
     const TaskBlock::Entry& entry = block.lane_of(slot);
-    const bool had_record = facts.record.has_value();
+    const bool had_record = facts.record != nullptr;
     if (IsFinal(facts.state()) && facts.state() != State::kDead) {
       ++report_.finished;
       SaveFinal(facts);
@@ -419,7 +420,7 @@ class Rebuilder {
       const auto [state, end] = done->second;
       if (state != State::kDead) return Fate::kOver;
       NeedNames(facts);
-      facts.record = MakeRecord(block, slot, State::kDead);
+      facts.record = std::make_unique<records::TaskRecord>(MakeRecord(block, slot, State::kDead));
       facts.record->set_end_time(end);
       facts.record->set_dead_reason(static_cast<uint32_t>(DeadReason::kAttemptsUsedUp));
       facts.record->set_attempt(facts.attempts);
@@ -443,7 +444,8 @@ class Rebuilder {
     if (!had_record && (lane->id != entry.lane || (running && entry.fifo && run_time != 0))) {
       // The block names a lane that is no more, or the task has its key although others came before it: a record says
       // where it waits.
-      facts.record = MakeRecord(block, slot, run_time > time_seen_ ? State::kRetryable : State::kAvailable);
+      facts.record = std::make_unique<records::TaskRecord>(
+          MakeRecord(block, slot, run_time > time_seen_ ? State::kRetryable : State::kAvailable));
       facts.record->set_run_time(std::max(run_time, block.create_time()));
       facts.belongings.clear();
     } else if (!had_record) {

@@ -123,7 +123,7 @@ void Checkpointer::Store() {
   const bool many_lanes = context_.state.lane_count() > 2 * lanes_ + kLanesOver;
   // While young keys heap up, a checkpoint would only repeat the deltas.
   const size_t worth_it =
-      std::max<size_t>({context_.options.checkpoint_bytes, 4 * bytes_, 2 * context_.state.young().memory_bytes()});
+      std::max<size_t>({context_.options.checkpoint_bytes, 4 * bytes_, 3 * context_.state.young().memory_bytes()});
   if (!next_ && (demanded_ || many_lanes || delta_bytes_ >= worth_it)) Begin();
   if (next_) {
     StorePiece();

@@ -93,37 +93,40 @@ void CommitBuilder::Write(Family family, std::string_view key, std::optional<std
 
 void CommitBuilder::Put(Family family, std::string_view key, std::string_view value) {
   if (!Shows(family)) return batch_.Put(family, key, value);
-  young_.Take(family, key);
+  young_.Remove(family, key);
   Write(family, key, std::string(value));
 }
 
 void CommitBuilder::Delete(Family family, std::string_view key) {
   if (!Shows(family)) return batch_.Delete(family, key);
-  const auto young = young_.Take(family, key);
-  if (!young || young->stored) Write(family, key, std::nullopt);
+  if (young_.Remove(family, key)) Write(family, key, std::nullopt);
 }
 
-void CommitBuilder::PutYoung(Family family, std::string_view key, std::string value, bool is_new, Time now) {
-  young_.Put(family, key, std::move(value), /*stored=*/!is_new, now);
+void CommitBuilder::PutYoung(Family family, std::string_view key, std::string_view value, bool is_new, Time now) {
+  young_.Put(family, key, value, /*stored=*/!is_new, now);
 }
 
 void CommitBuilder::Settle(Family family, std::string_view key) {
-  if (auto young = young_.Take(family, key)) Write(family, key, std::move(young->bytes));
+  const auto young = young_.Find(family, key);
+  if (!young) return;
+  Write(family, key, std::string(*young));
+  young_.Remove(family, key);
 }
 
 bool CommitBuilder::SettleOld(Time now, uint64_t before, int count,
                               absl::FunctionRef<void(Family, std::string_view key)> settled) {
-  for (; const auto first = young_.FirstToSettle(now, before); --count) {
-    if (count == 0) return false;
-    Settle(first->family(), first->key());
-    settled(first->family(), first->key());
+  std::vector<YoungKeys::Key> keys;
+  const bool all = young_.FindToSettle(now, before, static_cast<size_t>(count), &keys);
+  for (const YoungKeys::Key& key : keys) {
+    Settle(key.family(), key.key());
+    settled(key.family(), key.key());
   }
-  return true;
+  return all;
 }
 
 absl::StatusOr<std::string> CommitBuilder::Get(Family family, std::string_view key) const {
   if (Shows(family)) {
-    if (const std::string* young = young_.Find(family, key)) return *young;
+    if (const auto young = young_.Find(family, key)) return std::string(*young);
     const std::string family_key = FamilyKey(family, key);
     const std::optional<std::string>* found = nullptr;
     const auto look = [&](const WrittenKeys& layer) {

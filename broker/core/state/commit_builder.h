@@ -36,12 +36,12 @@ class CommitBuilder {
     batch_.DeleteRange(family, begin, end);
   }
   // For a key that will soon be deleted, most likely. `is_new`: it was never written, or is deleted.
-  void PutYoung(Family family, std::string_view key, std::string value, bool is_new, Time now);
+  void PutYoung(Family family, std::string_view key, std::string_view value, bool is_new, Time now);
 
   // Who reads the store without the core finds a young key only once it is settled and this batch is committed.
   void Settle(Family family, std::string_view key);
   // Settles what lives on, and what was written before young key number `before`, `count` keys at most. False: there
-  // are more. `settled` is told of each.
+  // may be more. `settled` is told of each.
   bool SettleOld(Time now, uint64_t before, int count, absl::FunctionRef<void(Family, std::string_view key)> settled);
 
   // As in StoreReader.

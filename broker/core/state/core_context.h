@@ -57,6 +57,7 @@ struct CoreContext {
   // A task that was charged to its group, or counted by throttles, is not running any more.
   std::function<void(const Lease&)> settle;
   size_t delivered_bytes = 0;  // since the core was made
+  std::string sealed;          // PutUntil keeps its memory from call to call
 
   // The earliest times that were put under Keys::Expiry and Keys::Retention; the janitor takes them over.
   Time expiry_added = kNever;
@@ -74,11 +75,14 @@ struct CoreContext {
   }
   // For what a task needs until `due`: see CommitBuilder::PutYoung. False: it goes to the store.
   bool PutUntil(Time due, Family family, const std::string& key, std::string_view body, bool is_new) {
-    if (due - now.wall > YoungKeys::kYoungFor / 2 || state.young().memory_bytes() >= options.young_bytes) {
+    if (due - now.wall > YoungKeys::kYoungFor / 2 || state.young().memory_bytes() >= options.young_bytes ||
+        kEnvelopeBytes + body.size() > YoungKeys::kValueBytesMax) {
       PutBody(family, key, body);
       return false;
     }
-    commit.PutYoung(family, key, SealValue(key, body), is_new, now.elapsed);
+    sealed.assign(kEnvelopeBytes, '\0').append(body);
+    SealValueInPlace(key, &sealed);
+    commit.PutYoung(family, key, sealed, is_new, now.elapsed);
     return true;
   }
   // What is promised about this queue's tasks in this batch needs an fsync first, unless its durability is relaxed.

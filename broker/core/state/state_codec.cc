@@ -34,8 +34,16 @@ enum Section : char {
   kYoungKeys = 19,
 };
 
-enum LeaseFlag : uint8_t { kAsBefore = 1, kExceptional = 2, kStarted = 4, kCancelRequested = 8, kOtherCreateTime = 16 };
-enum EndingFlag : uint8_t { kLeaseRemoved = 1, kSlotFinished = 2, kHasHistory = 4 };
+enum LeaseFlag : uint8_t {
+  kAsBefore = 1,
+  kExceptional = 2,
+  kStarted = 4,
+  kCancelRequested = 8,
+  kOtherCreateTime = 16,
+  kOtherLane = 32,
+  kOtherAttempt = 64
+};
+enum EndingFlag : uint8_t { kLeaseRemoved = 1, kSlotFinished = 2, kHasHistory = 4, kHistoryAsBefore = 8 };
 
 template <class... Numbers>
 void PutVarints(std::string* out, Numbers... numbers) {
@@ -218,19 +226,23 @@ class LeaseWriter {
   void Put(const Lease& lease) {
     const Lease& last = *last_;
     const bool as_before = last_ != &none_ && lease.session == last.session && lease.queue == last.queue &&
-                           lease.type == last.type && lease.priority == last.priority && lease.fifo == last.fifo &&
-                           lease.lane_name == last.lane_name && lease.attempt == last.attempt &&
-                           lease.start_time == last.start_time;
+                           lease.type == last.type && lease.start_time == last.start_time;
     const bool other_create_time = as_before && lease.create_time != last.create_time;
+    const bool other_lane =
+        as_before && (lease.priority != last.priority || lease.fifo != last.fifo || lease.lane_name != last.lane_name);
+    const bool other_attempt = as_before && lease.attempt != last.attempt;
     tasks_.Put(out_, lease.task);
     PutSigned(out_, static_cast<int64_t>(lease.token.value() - last.token.value()));
-    out_->push_back(
-        static_cast<char>((as_before ? kAsBefore : 0) | (other_create_time ? kOtherCreateTime : 0) | FlagsOf(lease)));
+    out_->push_back(static_cast<char>((as_before ? kAsBefore : 0) | (other_create_time ? kOtherCreateTime : 0) |
+                                      (other_lane ? kOtherLane : 0) | (other_attempt ? kOtherAttempt : 0) |
+                                      FlagsOf(lease)));
     last_ = &lease;
     if (other_create_time) {
       PutSigned(out_, static_cast<int64_t>(static_cast<uint64_t>(lease.create_time) -
                                            static_cast<uint64_t>(last.create_time)));
     }
+    if (other_lane) PutPriority(out_, lease.priority, lease.fifo, lease.lane_name);
+    if (other_attempt) PutVarint(out_, lease.attempt);
     if (as_before) return;
     PutVarints(out_, lease.session.value(), lease.queue.value(), lease.type.value());
     PutPriority(out_, lease.priority, lease.fifo, lease.lane_name);
@@ -262,6 +274,8 @@ void GetLeases(Decoder& decoder, CoreState* state) {
       lease.create_time =
           static_cast<Time>(static_cast<uint64_t>(lease.create_time) + static_cast<uint64_t>(decoder.Signed()));
     }
+    if ((flags & kOtherLane) != 0) GetPriority(decoder, &lease.priority, &lease.fifo, &lease.lane_name);
+    if ((flags & kOtherAttempt) != 0) lease.attempt = static_cast<uint16_t>(decoder.Varint());
     if ((flags & kAsBefore) == 0) {
       lease.session = SessionNumber(decoder.Varint());
       lease.queue = QueueId(GetVarint32(decoder));
@@ -385,12 +399,13 @@ std::string EncodeDelta(CoreState& state) {
   if (!changes.endings.empty()) {
     PutSection(&out, kEndings, changes.endings.size());
     TaskDifferences tasks;
+    uint32_t bucket = 0;
     for (const auto& [task, ending] : changes.endings) {
+      const int history = ending.bucket == 0 ? 0 : ending.bucket == bucket ? kHistoryAsBefore : kHasHistory;
       tasks.Put(&out, task);
       out.push_back(static_cast<char>((ending.lease_removed ? kLeaseRemoved : 0) |
-                                      (ending.slot_finished ? kSlotFinished : 0) |
-                                      (ending.bucket != 0 ? kHasHistory : 0)));
-      if (ending.bucket != 0) PutVarint(&out, ending.bucket);
+                                      (ending.slot_finished ? kSlotFinished : 0) | history));
+      if (history == kHasHistory) PutVarint(&out, bucket = ending.bucket);
     }
   }
   LeaseWriter leases(&out, changes.leased.size());
@@ -555,11 +570,13 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
       case kEndings: {
         const uint64_t count = decoder.Varint();
         TaskDifferences tasks;
+        uint32_t bucket = 0;
         for (uint64_t i = 0; i < count && decoder.ok(); ++i) {
           const TaskId task = tasks.Get(decoder);
           const uint8_t flags = decoder.Byte();
+          if ((flags & kHasHistory) != 0) bucket = GetVarint32(decoder);
           const Ending ending{(flags & kLeaseRemoved) != 0, (flags & kSlotFinished) != 0,
-                              (flags & kHasHistory) != 0 ? GetVarint32(decoder) : 0};
+                              (flags & (kHasHistory | kHistoryAsBefore)) != 0 ? bucket : 0};
           BlockState* block = state->FindBlock(BlockId(task.block()));
           if (block != nullptr && task.slot() >= block->total)
             return absl::DataLossError("a delta ends an unknown slot");

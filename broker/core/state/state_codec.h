@@ -17,12 +17,13 @@
 //     6  block compacted  varint(block)
 //     7  leases           varint(n) n x (signed(task - before) signed(token - before) flags:1 [details])
 //                         flags: 1 details as before, 2 exceptional, 4 started, 8 cancel requested,
-//                         16 (with 1) signed(create - before) follows
+//                         with 1: 16 signed(create - before) follows, 32 priority follows, 64 varint(attempt) follows
 //                         details: varint(session) varint(queue) varint(type) priority varint(attempt) signed(create)
 //                         signed(start)
 //     8  leases updated   varint(n) n x (signed(task - before) flags:1 signed(start))
 //     9  endings          varint(n) n x (signed(task - before) flags:1 [varint(bucket)])
-//                         flags: 1 lease removed, 2 slot finished, 4 has history in bucket
+//                         flags: 1 lease removed, 2 slot finished, 4 has history in bucket, 8 in the bucket
+//                         that was named last
 //    10  lane purged      varint(lane) varint(first segment) varint(end segment) varint(timed) fifo:1 runs
 //    11  purge progress   bytes(varint(lane) operation:1 ...)
 //    15  meter            varint(throttle) scope:8 signed(when its bucket is full, in ns since 1970) signed(cooled

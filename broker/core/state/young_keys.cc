@@ -10,8 +10,8 @@ namespace {
 
 enum Change : char { kPut = 1, kPutOverStored = 2, kGone = 3 };
 
-// Entries that are kept for the next keys when none is left.
-constexpr size_t kEntriesKept = 1'024;
+// A sweep looks at so many keys for each that it may settle.
+constexpr size_t kLookedAt = 16;
 
 // REQUIRES: it is not empty.
 YoungKeys::Key ParseKey(std::string_view with_family) {
@@ -26,85 +26,114 @@ YoungKeys::Key::Key(Family family, std::string_view key) {
   bytes_.back() = static_cast<char>(std::min(key.size(), kKeyBytesMax + 1));
 }
 
-YoungKeys::Range::Range(const YoungKeys& young, Family family, std::string_view begin, std::string_view end)
-    : young_(young),
-      end_(end.empty() ? Key(family, std::string(kKeyBytesMax + 1, '\xff')) : Key(family, end)),
-      next_(young.places_.lower_bound(Key(family, begin))) {}
+YoungKeys::Entry::Entry(std::string_view value, uint64_t number, bool stored)
+    : tag_(number << 17 | uint64_t{stored} << 16 | value.size()) {
+  if (!is_small()) bytes_.large = new char[value.size()];
+  value.copy(is_small() ? bytes_.small : bytes_.large, value.size());
+}
 
-bool YoungKeys::Range::done() const { return next_ == young_.places_.end() || !(next_->first < end_); }
+YoungKeys::Range::Range(const YoungKeys& young, Family family, std::string_view begin, std::string_view end)
+    : tree_(young.TreeOf(family)),
+      end_(end.empty() ? Key(family, std::string(kKeyBytesMax + 1, '\xff')) : Key(family, end)),
+      next_(tree_.lower_bound(Key(family, begin))) {}
 
 size_t YoungKeys::BytesOf(const Entry& entry) {
   // Nodes of the tree are about half full.
-  return sizeof(Entry) + 2 * sizeof(Key) + entry.value.bytes.size();
+  return 2 * sizeof(Tree::value_type) + entry.value().size();
 }
 
-void YoungKeys::AddPut(const Entry& entry, std::string* changes) {
-  changes->push_back(entry.value.stored ? kPutOverStored : kPut);
-  PutBytes(changes, entry.key.with_family());
-  PutBytes(changes, entry.value.bytes);
+void YoungKeys::AddPut(const Key& key, const Entry& entry, std::string* changes) {
+  changes->push_back(entry.stored() ? kPutOverStored : kPut);
+  PutBytes(changes, key.with_family());
+  PutBytes(changes, entry.value());
 }
 
-YoungKeys::Entry& YoungKeys::Insert(const Key& key, Value value, Time now) {
-  const auto [found, is_new] = places_.try_emplace(key);
-  if (!is_new) value.stored = Unlink(found->second).stored;
-  if (free_.empty()) {
-    free_.push_back(static_cast<uint32_t>(entries_.size()));
-    entries_.emplace_back();
+const YoungKeys::Entry& YoungKeys::Insert(const Key& key, std::string_view value, bool stored, bool stays_stored,
+                                          Time now) {
+  if (empty()) least_number_ = next_number_;
+  if (marks_.empty() || marks_.back().time + kSecond <= now) marks_.push_back({next_number_, now});
+  Tree& tree = TreeOf(key.family());
+  const size_t others = tree.size();
+  // Tasks mostly fail in the order of their ids.
+  Entry& entry = tree.try_emplace(tree.end(), key)->second;
+  if (tree.size() > others) {
+    ++size_;
+  } else {
+    bytes_ -= BytesOf(entry);
+    if (stays_stored) stored = entry.stored();
   }
-  const uint32_t place = found->second = free_.back();
-  free_.pop_back();
-  Entry& entry = entries_[place] = {key, std::move(value), now, next_number_++, last_, kNone};
-  (last_ == kNone ? first_ : entries_[last_].next) = place;
-  last_ = place;
+  entry = Entry(value, next_number_++, stored);
   bytes_ += BytesOf(entry);
   return entry;
 }
 
-YoungKeys::Value YoungKeys::Unlink(uint32_t place) {
-  Entry& entry = entries_[place];
-  (entry.previous == kNone ? first_ : entries_[entry.previous].next) = entry.next;
-  (entry.next == kNone ? last_ : entries_[entry.next].previous) = entry.previous;
-  bytes_ -= BytesOf(entry);
-  free_.push_back(place);
-  return std::move(entry.value);
+std::optional<bool> YoungKeys::Erase(const Key& key) {
+  Tree& tree = TreeOf(key.family());
+  if (tree.empty() || key < tree.begin()->first) return std::nullopt;
+  // Timers mostly go in their order.
+  const auto found = tree.begin()->first < key ? tree.find(key) : tree.begin();
+  if (found == tree.end()) return std::nullopt;
+  const bool stored = found->second.stored();
+  bytes_ -= BytesOf(found->second);
+  --size_;
+  tree.erase(found);
+  return stored;
 }
 
-std::optional<YoungKeys::Value> YoungKeys::Remove(const Key& key) {
-  const auto found = places_.find(key);
-  if (found == places_.end()) return std::nullopt;
-  Value value = Unlink(found->second);
-  places_.erase(found);
-  if (empty() && entries_.size() > kEntriesKept) {
-    entries_ = std::deque<Entry>();
-    free_ = std::vector<uint32_t>();
+bool YoungKeys::Visit(const Key& from, absl::FunctionRef<bool(const Key&, const Entry&)> visit) const {
+  for (const Tree& tree : trees_) {
+    for (auto it = tree.lower_bound(from); it != tree.end(); ++it) {
+      if (!visit(it->first, it->second)) return false;
+    }
   }
-  return value;
+  return true;
 }
 
-const std::string* YoungKeys::Find(Family family, std::string_view key) const {
-  if (empty()) return nullptr;
-  const auto found = places_.find(Key(family, key));
-  return found == places_.end() ? nullptr : &entries_[found->second].value.bytes;
+std::optional<std::string_view> YoungKeys::Find(Family family, std::string_view key) const {
+  const Tree& tree = TreeOf(family);
+  if (tree.empty()) return std::nullopt;
+  const auto found = tree.find(Key(family, key));
+  return found == tree.end() ? std::nullopt : std::optional(found->second.value());
 }
 
-void YoungKeys::Put(Family family, std::string_view key, std::string value, bool stored, Time now) {
-  AddPut(Insert(Key(family, key), {std::move(value), stored}, now), &changes_);
+void YoungKeys::Put(Family family, std::string_view key, std::string_view value, bool stored, Time now) {
+  const Key put(family, key);
+  AddPut(put, Insert(put, value, stored, /*stays_stored=*/true, now), &changes_);
 }
 
-std::optional<YoungKeys::Value> YoungKeys::Take(Family family, std::string_view key) {
-  if (empty()) return std::nullopt;
-  const Key taken(family, key);
-  std::optional<Value> value = Remove(taken);
-  if (!value) return std::nullopt;
+bool YoungKeys::Remove(Family family, std::string_view key) {
+  if (TreeOf(family).empty()) return true;
+  const Key removed(family, key);
+  const std::optional<bool> stored = Erase(removed);
+  if (!stored) return true;
   changes_.push_back(kGone);
-  PutBytes(&changes_, taken.with_family());
-  return value;
+  PutBytes(&changes_, removed.with_family());
+  return *stored;
 }
 
-std::optional<YoungKeys::Key> YoungKeys::FirstToSettle(Time now, uint64_t before) const {
-  if (empty()) return std::nullopt;
-  const Entry& first = entries_[first_];
-  return first.since + kYoungFor <= now || first.number < before ? std::optional(first.key) : std::nullopt;
+bool YoungKeys::FindToSettle(Time now, uint64_t before, size_t count, std::vector<Key>* keys) {
+  while (!marks_.empty() && marks_.front().time + kYoungFor <= now) marks_.pop_front();
+  before = std::max(before, marks_.empty() ? next_number_ : marks_.front().number);
+  if (empty() || least_number_ >= before) {
+    sweep_.reset();
+    return true;
+  }
+  // What is written during a sweep may stand behind it, but has a greater number.
+  if (!sweep_) sweep_ = {before, next_number_, Key()};
+  size_t looks = kLookedAt * count;
+  const bool is_through = Visit(Key(sweep_->next), [&](const Key& key, const Entry& entry) {
+    sweep_->next = key;
+    if (keys->size() == count || looks-- == 0) return false;
+    if (entry.number() < sweep_->before) {
+      keys->push_back(key);
+    } else {
+      sweep_->least = std::min(sweep_->least, entry.number());
+    }
+    return true;
+  });
+  if (!is_through) return false;
+  least_number_ = std::exchange(sweep_, std::nullopt)->least;
+  return least_number_ >= before;
 }
 
 absl::Status YoungKeys::Apply(std::string_view changes) {
@@ -113,14 +142,15 @@ absl::Status YoungKeys::Apply(std::string_view changes) {
     const char kind = static_cast<char>(decoder.Byte());
     const std::string_view key = decoder.Bytes();
     const std::string_view value = kind == kGone ? std::string_view() : decoder.Bytes();
-    if (!decoder.ok() || kind < kPut || kind > kGone || key.empty() || key.size() > 1 + kKeyBytesMax) {
+    if (!decoder.ok() || kind < kPut || kind > kGone || key.empty() || key.size() > 1 + kKeyBytesMax ||
+        static_cast<uint8_t>(key.front()) >= kFamilyCount || value.size() > kValueBytesMax) {
       return absl::DataLossError("a change of a young key is broken");
     }
     if (kind == kGone) {
-      Remove(ParseKey(key));
+      Erase(ParseKey(key));
     } else {
       // The change holds over what a checkpoint said of a later moment.
-      Insert(ParseKey(key), {std::string(value)}, 0).value.stored = kind == kPutOverStored;
+      Insert(ParseKey(key), value, kind == kPutOverStored, /*stays_stored=*/false, 0);
     }
   }
   return absl::OkStatus();
@@ -128,11 +158,13 @@ absl::Status YoungKeys::Apply(std::string_view changes) {
 
 std::string YoungKeys::AddAll(std::string_view from, size_t bytes, std::string* changes) const {
   const size_t begin = changes->size();
-  for (auto it = from.empty() ? places_.begin() : places_.lower_bound(ParseKey(from)); it != places_.end(); ++it) {
-    if (changes->size() - begin >= bytes) return std::string(it->first.with_family());
-    AddPut(entries_[it->second], changes);
-  }
-  return {};
+  std::string rest;
+  Visit(from.empty() ? Key() : ParseKey(from), [&](const Key& key, const Entry& entry) {
+    if (changes->size() - begin >= bytes) rest = key.with_family();
+    if (rest.empty()) AddPut(key, entry, changes);
+    return rest.empty();
+  });
+  return rest;
 }
 
 }  // namespace penstock::broker

@@ -9,9 +9,11 @@
 #include <string>
 #include <string_view>
 #include <type_traits>
+#include <utility>
 #include <vector>
 
 #include "absl/container/btree_map.h"
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "broker/model/types.h"
 #include "broker/storage/store.h"
@@ -32,22 +34,19 @@ class YoungKeys {
   static constexpr Span kYoungFor = 15 * kSecond;
   // A timer's key is so long.
   static constexpr size_t kKeyBytesMax = 22;
+  static constexpr size_t kValueBytesMax = 0xffff;
 
-  bool empty() const { return places_.empty(); }
-  size_t size() const { return places_.size(); }
+  bool empty() const { return size_ == 0; }
+  size_t size() const { return size_; }
   size_t memory_bytes() const { return bytes_; }
 
-  // Null: it is not here.
-  const std::string* Find(Family family, std::string_view key) const;
-  // `stored`: the store may have an older value; of a key that is here, what was said first holds. REQUIRES: the key
-  // has at most kKeyBytesMax bytes.
-  void Put(Family family, std::string_view key, std::string value, bool stored, Time now);
-  struct Value {
-    std::string bytes;
-    bool stored = false;
-  };
-  // What it was; nullopt: it is not here.
-  std::optional<Value> Take(Family family, std::string_view key);
+  // The value is valid until the next change; nullopt: it is not here.
+  std::optional<std::string_view> Find(Family family, std::string_view key) const;
+  // `stored`: the store may have an older value; of a key that is here, what was said first holds. REQUIRES: key and
+  // value keep their limits.
+  void Put(Family family, std::string_view key, std::string_view value, bool stored, Time now);
+  // Gives whether the store may have a value of the key. It may, too, if the key is not here.
+  bool Remove(Family family, std::string_view key);
 
   // Family, key, zeros and the key's size in 24 bytes: these sort as the keys do, and compare as three numbers.
   class Key {
@@ -74,22 +73,57 @@ class YoungKeys {
 
     std::array<char, kKeyBytesMax + 2> bytes_ = {};
   };
-  // The one that was written first, if it lives on, or was written before number `before`.
-  std::optional<Key> FirstToSettle(Time now, uint64_t before) const;
+  // Adds up to `count` keys that live on, or were written before number `before`. The caller removes them. False:
+  // there may be more.
+  bool FindToSettle(Time now, uint64_t before, size_t count, std::vector<Key>* keys);
 
+ private:
+  // Stands in the tree itself, so that a scan of timers follows no pointer.
+  class Entry {
+   public:
+    Entry() = default;
+    Entry(std::string_view value, uint64_t number, bool stored);
+    Entry(const Entry& other) : Entry(other.value(), other.number(), other.stored()) {}
+    Entry(Entry&& other) noexcept : bytes_(other.bytes_), tag_(std::exchange(other.tag_, 0)) {}
+    Entry& operator=(Entry other) noexcept {
+      std::swap(bytes_, other.bytes_);
+      std::swap(tag_, other.tag_);
+      return *this;
+    }
+    ~Entry() {
+      if (!is_small()) delete[] bytes_.large;
+    }
+
+    std::string_view value() const { return {is_small() ? bytes_.small : bytes_.large, tag_ & kValueBytesMax}; }
+    // Of its write.
+    uint64_t number() const { return tag_ >> 17; }
+    bool stored() const { return (tag_ >> 16 & 1) != 0; }
+
+   private:
+    bool is_small() const { return (tag_ & kValueBytesMax) <= sizeof bytes_; }
+
+    union {
+      char small[8];
+      char* large;
+    } bytes_ = {};
+    uint64_t tag_ = 0;  // in bits: number:47 stored:1 size:16
+  };
+  using Tree = absl::btree_map<Key, Entry>;
+
+ public:
   // The keys of [begin, end), as in StoreReader::Scan. Any change ends its use.
   class Range {
    public:
     Range(const YoungKeys& young, Family family, std::string_view begin, std::string_view end);
-    bool done() const;
+    bool done() const { return next_ == tree_.end() || !(next_->first < end_); }
     std::string_view key() const { return next_->first.key(); }
-    std::string_view value() const { return young_.entries_[next_->second].value.bytes; }
+    std::string_view value() const { return next_->second.value(); }
     void Next() { ++next_; }
 
    private:
-    const YoungKeys& young_;
+    const Tree& tree_;
     const Key end_;
-    absl::btree_map<Key, uint32_t>::const_iterator next_;
+    Tree::const_iterator next_;
   };
 
   // Of the next write.
@@ -104,28 +138,34 @@ class YoungKeys {
   std::string AddAll(std::string_view from, size_t bytes, std::string* changes) const;
 
  private:
-  static constexpr uint32_t kNone = UINT32_MAX;
-  // Entries form a list in the order of their writes.
-  struct Entry {
-    Key key;
-    Value value;
-    Time since = 0;
+  // From this number on keys were written at this time, or up to a second later.
+  struct Mark {
     uint64_t number = 0;
-    uint32_t previous = kNone;
-    uint32_t next = kNone;
+    Time time = 0;
+  };
+  // Keys are not listed by age, since few grow old: a sweep through all of them finds those.
+  struct Sweep {
+    uint64_t before = 0;  // it settles what was written before this number
+    uint64_t least = 0;   // the least number of what it has left
+    Key next;
   };
   static size_t BytesOf(const Entry& entry);
-  static void AddPut(const Entry& entry, std::string* changes);
-  Entry& Insert(const Key& key, Value value, Time now);
-  std::optional<Value> Remove(const Key& key);
-  Value Unlink(uint32_t place);
+  static void AddPut(const Key& key, const Entry& entry, std::string* changes);
+  Tree& TreeOf(Family family) { return trees_[static_cast<size_t>(family)]; }
+  const Tree& TreeOf(Family family) const { return trees_[static_cast<size_t>(family)]; }
+  // `stays_stored`: if the key is here, what it says of the store holds.
+  const Entry& Insert(const Key& key, std::string_view value, bool stored, bool stays_stored, Time now);
+  // Gives Entry::stored; nullopt: it is not here.
+  std::optional<bool> Erase(const Key& key);
+  // Visits keys from `from` on, until `visit` returns false. True: it has visited all.
+  bool Visit(const Key& from, absl::FunctionRef<bool(const Key&, const Entry&)> visit) const;
 
-  absl::btree_map<Key, uint32_t> places_;  // in entries_
-  std::deque<Entry> entries_;
-  std::vector<uint32_t> free_;
-  uint32_t first_ = kNone;
-  uint32_t last_ = kNone;
+  std::array<Tree, kFamilyCount> trees_;
+  std::deque<Mark> marks_;  // of keys that are still young
+  std::optional<Sweep> sweep_;
+  uint64_t least_number_ = 1;  // no key has a smaller one
   uint64_t next_number_ = 1;
+  size_t size_ = 0;
   size_t bytes_ = 0;
   std::string changes_;
 };

@@ -12,23 +12,31 @@ namespace penstock::broker {
 // --- reading ---
 
 absl::StatusOr<Lifecycle::StoredTask> Lifecycle::Load(TaskId task) {
-  auto record = GetRecord<records::TaskRecord>(context_.commit, Family::kTasks, context_.keys.TaskRecord(task));
-  if (record.ok()) return Load(task, &*record);
-  if (!absl::IsNotFound(record.status())) return record.status();
-  return Load(task, nullptr);
+  const std::string key = context_.keys.TaskRecord(task);
+  absl::StatusOr<std::string> value = std::string();
+  std::string_view body;
+  if (const auto young = context_.state.young().Find(Family::kTasks, key); young && young->size() >= kEnvelopeBytes) {
+    body = young->substr(kEnvelopeBytes);  // it has not left memory since it was checked
+  } else {
+    value = context_.commit.Get(Family::kTasks, key);
+    if (absl::IsNotFound(value.status())) return Load(task, nullptr);
+    RETURN_IF_ERROR(value.status());
+    ASSIGN_OR_RETURN(body, OpenValue(key, *value));
+  }
+  auto record = std::make_unique<records::TaskRecord>();
+  RETURN_IF_ERROR(ParseRecord(body, record.get()));
+  return Load(task, std::move(record));
 }
 
 absl::StatusOr<Lifecycle::StoredTask> Lifecycle::LoadRunning(const Lease& lease, const records::TaskRecord& record) {
-  if (!lease.exceptional) return Load(lease.task, nullptr);
-  records::TaskRecord copy = record;
-  return Load(lease.task, &copy);
+  return Load(lease.task, lease.exceptional ? std::make_unique<records::TaskRecord>(record) : nullptr);
 }
 
-absl::StatusOr<Lifecycle::StoredTask> Lifecycle::Load(TaskId task, records::TaskRecord* record) {
+absl::StatusOr<Lifecycle::StoredTask> Lifecycle::Load(TaskId task, std::unique_ptr<records::TaskRecord> record) {
   StoredTask stored;
   stored.id = task;
   if (record != nullptr) {
-    stored.record = std::move(*record);
+    stored.record = std::move(record);
     stored.lane = LaneOf(*stored.record);
     stored.type = TypeId(stored.record->type_id());
     stored.priority = static_cast<uint8_t>(stored.record->priority());
@@ -193,30 +201,30 @@ void Lifecycle::PutRecord(TaskId task, const records::TaskRecord& record) {
 
 void Lifecycle::AddAttempt(const Lease& lease, std::string_view worker, int outcome, const ErrorText& error,
                            records::TaskRecord* record) {
-  records::AttemptRecord attempt;
+  records::AttemptRecord& attempt = attempt_;
   attempt.set_number(lease.attempt);
-  attempt.set_worker(std::string(worker));
+  attempt.mutable_worker()->assign(worker);
   attempt.set_start_time(lease.start_time);
   attempt.set_end_time(context_.now.wall);
   attempt.set_outcome(static_cast<uint32_t>(outcome));
-  if (!error.type.empty()) attempt.set_error_type(std::string(error.type));
-  if (!error.message.empty()) attempt.set_error_message(std::string(error.message));
-  if (!error.detail.empty()) attempt.set_error_detail(std::string(error.detail));
-  const size_t size = attempt.ByteSizeLong();
-  size_t together = size;
-  for (const auto& before : record->attempts()) together += before.ByteSizeLong();
+  attempt.mutable_error_type()->assign(error.type);
+  attempt.mutable_error_message()->assign(error.message);
+  attempt.mutable_error_detail()->assign(error.detail);
+  std::string bytes = attempt.SerializeAsString();
+  size_t together = bytes.size();
+  for (const std::string& before : record->attempts()) together += before.size();
   if (together > kAttemptsInRecord) {
-    for (const auto& before : record->attempts()) PutAttempt(lease.task, before, record);
+    for (const std::string& before : record->attempts()) PutAttempt(lease.task, before, record);
     record->clear_attempts();
   }
-  if (size > kAttemptsInRecord) return PutAttempt(lease.task, attempt, record);
-  *record->add_attempts() = std::move(attempt);
+  if (bytes.size() > kAttemptsInRecord) return PutAttempt(lease.task, bytes, record);
+  record->add_attempts(std::move(bytes));
 }
 
-void Lifecycle::PutAttempt(TaskId task, const records::AttemptRecord& attempt, records::TaskRecord* record) {
+void Lifecycle::PutAttempt(TaskId task, std::string_view attempt, records::TaskRecord* record) {
   const uint32_t index = record->attempt_records();
   record->set_attempt_records(index + 1);
-  context_.Put(Family::kTasks, context_.keys.Attempt(task, index), attempt);
+  context_.PutBody(Family::kTasks, context_.keys.Attempt(task, index), attempt);
   if (index >= kAttemptRecordsMax) {
     context_.commit.Delete(Family::kTasks, context_.keys.Attempt(task, index - kAttemptRecordsMax));
   }

@@ -28,7 +28,7 @@ class Lifecycle {
   struct StoredTask {
     TaskId id;
     std::shared_ptr<const TaskBlock> block;  // null: the block is gone, the record remains
-    std::optional<records::TaskRecord> record;
+    std::unique_ptr<records::TaskRecord> record;
     LaneKey lane;
     uint64_t group = 0;  // Lane::group, if its lane has to be made anew
     TypeId type;
@@ -178,9 +178,9 @@ class Lifecycle {
   void AddAttempt(const Lease& lease, std::string_view worker, int outcome, const ErrorText& error,
                   records::TaskRecord* record);
   // Stores it on its own.
-  void PutAttempt(TaskId task, const records::AttemptRecord& attempt, records::TaskRecord* record);
-  // Takes the record over; null: the task has none.
-  absl::StatusOr<StoredTask> Load(TaskId task, records::TaskRecord* record);
+  void PutAttempt(TaskId task, std::string_view attempt, records::TaskRecord* record);
+  // `record` null: the task has none.
+  absl::StatusOr<StoredTask> Load(TaskId task, std::unique_ptr<records::TaskRecord> record);
   void PutRecord(TaskId task, const records::TaskRecord& record);
   // It is of no use any more.
   void DropCheckpoint(TaskId task, records::TaskRecord* record);
@@ -249,6 +249,7 @@ class Lifecycle {
   CoreContext& context_;
   Timers& timers_;
   Watchers& watchers_;
+  records::AttemptRecord attempt_;  // AddAttempt keeps its strings from call to call
 };
 
 }  // namespace penstock::broker

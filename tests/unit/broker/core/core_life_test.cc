@@ -135,8 +135,8 @@ TEST_F(CoreLifeTest, OnlyAFirstQuickRetryGoesWithoutACopyOfItsSlot) {
     failed.delay = delay;
     Report(stream, failed);
     const std::string key = Keys(0).TaskRecord(failed.task);
-    const std::string* young = driver_.core().young().Find(Family::kTasks, key);
-    return !OpenRecord<records::TaskRecord>(key, young != nullptr ? *young : "").value().slot().empty();
+    const auto young = driver_.core().young().Find(Family::kTasks, key);
+    return !OpenRecord<records::TaskRecord>(key, young.value_or("")).value().slot().empty();
   };
   EXPECT_FALSE(copies_slot(0, kSecond));
   EXPECT_TRUE(copies_slot(1, 5 * kSecond));

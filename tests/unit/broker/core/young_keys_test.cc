@@ -81,6 +81,17 @@ TEST_F(YoungKeysTest, WhoeverReadsTheStoreGetsWhatWasWrittenBeforeHeAsked) {
   EXPECT_EQ(young_.size(), 1u);
 }
 
+TEST_F(YoungKeysTest, FewOldKeysAreFoundAmongManyInBoundedSteps) {
+  PutNew("z", std::string(YoungKeys::kValueBytesMax, 'v'));
+  for (int i = 0; i < 1'000; ++i) PutNew(fmt::format("{}", i), "x", kMoment + 5 * kSecond);
+  int steps = 1;
+  for (; !SettleOld(kMoment + YoungKeys::kYoungFor, 0, 4); ++steps) PutNew("0", "anew", kMoment + 6 * kSecond);
+  EXPECT_GT(steps, 10);
+  EXPECT_EQ(settled_, "z");
+  EXPECT_EQ(Read("z").size(), YoungKeys::kValueBytesMax);
+  EXPECT_TRUE(SettleOld(kMoment + YoungKeys::kYoungFor + kSecond, 0, 4)) << "no sweep until the next ones are old";
+}
+
 TEST_F(YoungKeysTest, ADeletionReachesWhatTheStoreHadBefore) {
   commit_.Put(Family::kIndex, "a", "1");
   Commit();
@@ -142,7 +153,7 @@ TEST_F(YoungKeysTest, ReadsAndReplaysTellWhatWasWritten) {
   };
   for (int step = 0; step < 2'000; ++step) {
     const std::string key = fmt::format("{:02}", below(40));
-    const std::string value = fmt::format("v{}", step);
+    const std::string value = fmt::format("v{:{}}", step, 1 + below(12));
     switch (below(8)) {
       case 0:
       case 1:
