@@ -23,6 +23,9 @@ constexpr Span kShortRun = 10 * kMilli;
 constexpr Span kShortLearning = 32;
 // The most that GroupAccount::prepaid holds: as long as a thread may wait for its turn on a busy machine.
 constexpr Span kPrepaidMax = 30 * kMilli;
+// A short run teaches no more than so many times the usual one: a thread that lost its turn shall not change what all
+// other groups are charged.
+constexpr Span kSurpriseMax = 4;
 // From here on what a group owes counts at once.
 constexpr Span kLittle = kMilli;
 
@@ -30,7 +33,7 @@ constexpr Span kLittle = kMilli;
 Span UsedBy(GroupAccount* account, Span run) {
   if (run <= 0) return 0;
   const Span used = std::max(run - account->prepaid, kShortestRun);
-  account->prepaid = static_cast<uint32_t>(std::min(account->prepaid + used - run, kPrepaidMax));
+  account->prepaid = static_cast<uint16_t>(std::min(account->prepaid + used - run, kPrepaidMax));
   return used;
 }
 
@@ -40,7 +43,7 @@ uint64_t NewcomersName(const LaneClass& lane_class, Span floor) {
   const uint64_t place = uint64_t{lane_class.type.value()} << 4 | static_cast<uint64_t>(lane_class.urgency);
   // Odd numbers with bits all over (2^64 divided by the golden ratio, and by its square).
   const uint64_t mixed = static_cast<uint64_t>(floor) * 0x9E3779B97F4A7C15 ^ place * 0x61C8864680B583EB;
-  return mixed >> 16 | 1;  // a small one: of equals newcomers are first
+  return mixed | 1;  // 0 is taken by tasks without a group
 }
 
 }  // namespace
@@ -330,9 +333,13 @@ Span ReadyIndex::Expected(TypeId type) const {
 }
 
 void ReadyIndex::Charge(Lane* lane, uint32_t tasks, Span expected) {
-  QueueGroups& groups = GroupsOf(lane->key.queue);
-  const bool newcomer = lane->ready != nullptr && lane->ready->account->name != lane->group;
-  GroupAccount* account = AccountFor(groups, lane->group, newcomer ? lane->ready->account->used : groups.floor);
+  GroupAccount* account = lane->ready == nullptr ? nullptr : lane->ready->account;
+  QueueGroups& groups = account == nullptr ? GroupsOf(lane->key.queue) : *account->owner;
+  const bool newcomer = account != nullptr && account->name != lane->group;
+  if (account == nullptr || newcomer)
+    account = AccountFor(groups, lane->group, newcomer ? account->used : groups.floor);
+  // Its first short runs are covered as later ones are.
+  if (expected == kShortestRun && !std::exchange(account->has_prepaid, true)) account->prepaid = kPrepaidMax;
   // Its account may rest, from a lane of another type: it is not to be forgotten now.
   if (newcomer && !groups.idle.empty()) groups.idle.erase({account->used, account->name});
   RaiseFloor(groups, account->used);
@@ -364,8 +371,13 @@ void ReadyIndex::Settle(QueueId queue, uint64_t name, Span charged, Span used) {
 
 void ReadyIndex::Learn(TypeId type, Span run_duration) {
   auto [usual, added] = usual_run_.try_emplace(state_.BaseType(type), run_duration);
-  const Span learning = run_duration > kShortRun ? kLearning : kShortLearning;
-  if (!added) usual->second += (run_duration - usual->second) / learning;
+  if (added) return;
+  if (run_duration > kShortRun) {
+    usual->second += (run_duration - usual->second) / kLearning;
+  } else {
+    const Span most = kSurpriseMax * std::max(usual->second, kShortestRun);
+    usual->second += (std::min(run_duration, most) - usual->second) / kShortLearning;
+  }
 }
 
 void ReadyIndex::Rest(GroupAccount* account) {

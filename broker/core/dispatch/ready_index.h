@@ -44,11 +44,12 @@ struct ReadyGroup {
   struct Rank {
     Span used = 0;
     Time since = 0;
-    uint64_t name = 0;  // of its account
+    // Its first one. Lanes that were made together lie side by side in memory, and mostly in their blocks.
+    LaneId lane;
     ReadyGroup* group = nullptr;
     uint32_t& place() const { return group->place_in_order; }
     friend bool operator<(const Rank& a, const Rank& b) {
-      return a.used != b.used ? a.used < b.used : a.since != b.since ? a.since < b.since : a.name < b.name;
+      return a.used != b.used ? a.used < b.used : a.since != b.since ? a.since < b.since : a.lane < b.lane;
     }
   };
   struct Age {
@@ -74,7 +75,8 @@ struct GroupAccount {
   Span owed = 0;                      // little that `used` is to be raised by, with the next charge
   uint32_t weight = 1'000;            // in thousandths
   uint32_t running = 0;               // charged tasks whose true time is not known yet
-  uint32_t prepaid = 0;               // what its shortest tasks were charged beyond the time that they ran
+  uint16_t prepaid = 0;               // what its shortest tasks were charged beyond the time that they ran
+  bool has_prepaid = false;           // it has had such tasks
   uint32_t active = 0;                // of `ready`: those with lanes
   std::unique_ptr<ReadyGroup> ready;  // the first of those for each type and priority in which it has ready lanes
 
@@ -87,7 +89,7 @@ struct GroupAccount {
   }
 };
 
-inline ReadyGroup::Rank ReadyGroup::rank() { return {used, since, account->name, this}; }
+inline ReadyGroup::Rank ReadyGroup::rank() { return {used, since, lanes.first().second, this}; }
 
 // The groups of a queue.
 struct QueueGroups {

@@ -129,6 +129,11 @@ TEST(GroupShareTest, ShortTasksAreCountedThoughSomeSeemLong) {
   EXPECT_NEAR(shares.at("a") / shares.at("b"), (199 * 10 + 15 * kMilli) / (200 * 10.0), 0.5);
 }
 
+TEST(GroupShareTest, AShortTaskThatSeemsLongIsCoveredAmongAGroupsFirstOnesToo) {
+  const auto shares = Share({{"a", 1, 10, 39, 20, 5 * kMilli}, {"b", 1, 10, 1'000}}, 1, 5'650);
+  EXPECT_NEAR(shares.at("b") * 5'650, 330, 20) << "33 tasks each";
+}
+
 TEST(GroupShareTest, LongTasksAmongShortOnesAreCharged) {
   const auto shares = Share({{"a", 1, 10, 3'000, 20, 50 * kMilli}, {"b", 1, 2 * kMilli, 3'000}}, 1, 5 * kSecond);
   EXPECT_NEAR(shares.at("a"), 0.5, 0.02);
