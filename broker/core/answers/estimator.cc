@@ -36,6 +36,7 @@ constexpr uint32_t kLeasesLooked = 256;
 constexpr uint64_t kRatedMin = 16;
 constexpr Span kRatedOver = kSecond / 2;
 constexpr Span kRatedFor = 5 * kSecond;
+constexpr double kRateLeap = 3;
 // How far, in proportion, a rate may be off: a standard deviation.
 constexpr double kRateError = 0.25;
 
@@ -107,13 +108,17 @@ double Estimator::RateOf(const QueueState& queue) {
   Seen& seen = seen_[queue.id];
   const Span now = context_.now.elapsed;
   const uint64_t ended = queue.counters.completed_total + queue.counters.failed_total;
-  if (queue.counters.available == 0) {
+  // A time in which nobody works on the queue says nothing of how fast that goes.
+  if (queue.counters.available == 0 || queue.paused()) {
     seen = {};
-  } else if (seen.time < 0) {
+  } else if (seen.time < 0 || (queue.counters.running == 0 && ended == seen.ended)) {
     seen.time = now;
     seen.ended = ended;
   } else if (now - seen.time >= kRatedOver && ended - seen.ended >= kRatedMin) {
-    seen = {now, ended, static_cast<double>(ended - seen.ended) / static_cast<double>(now - seen.time), now};
+    const double rate = static_cast<double>(ended - seen.ended) / static_cast<double>(now - seen.time);
+    // A disk or a worker may have stood still: such a change is believed when it is seen again.
+    const bool leaps = seen.rate > 0 && std::max(rate, seen.rate) > kRateLeap * std::min(rate, seen.rate);
+    seen = {now, ended, rate, leaps ? now - kRatedFor - 1 : now};
   }
   return now - seen.rated <= kRatedFor ? seen.rate : 0;
 }

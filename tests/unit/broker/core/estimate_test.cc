@@ -104,6 +104,18 @@ class Plant {
     return std::get<StatusReply>(effects.replies.at(0).value).queues.at(0).drained_in;
   }
 
+  void Tell(QueueVerb verb) { Take(driver_.Step(Command(QueueCommand{driver_.NewTicket(), verb, "q", {}}))); }
+  // Time passes in which no task ends.
+  void StandStill(Span time) {
+    std::vector<Ending> later;
+    for (; !runs_.empty(); runs_.pop()) later.push_back(runs_.top());
+    for (Ending& ending : later) {
+      ending.end += time;
+      runs_.push(ending);
+    }
+    Take(driver_.Advance(time));
+  }
+
   // Keys that a task holds.
   std::vector<KeyView> Keys() {
     const Effects effects = driver_.Step(Command(ListKeysCommand{driver_.NewTicket(), "q", LaneId(), 1'000}));
@@ -318,6 +330,34 @@ TEST(EstimateTest, ManyShortTasksAreEstimatedByHowFastTheyAreWorkedOff) {
   for (const SpanEstimate& estimate : {drained_in, starts_in}) {
     ASSERT_TRUE(estimate.known());
     EXPECT_NEAR(static_cast<double>(estimate.expected), static_cast<double>(plant.finished() - asked), 1e6);
+    EXPECT_LE(estimate.low, plant.finished() - asked);
+    EXPECT_GE(estimate.high, plant.finished() - asked);
+  }
+}
+
+TEST(EstimateTest, NeitherAPauseNorAStandstillCountsAsHowFastTasksAreWorkedOff) {
+  Plant plant(1, {.workers = 2, .slots = 4, .groups = 20, .run = 100, .gap = 5 * kMilli});
+  plant.Enqueue(100, 1);
+  plant.Run();
+  plant.Tell(QueueVerb::kPause);
+  plant.Enqueue(8'000, 4);
+  EXPECT_FALSE(plant.DrainedIn().known());
+  plant.StandStill(kMinute);
+  plant.Tell(QueueVerb::kResume);
+  std::vector<std::pair<Time, SpanEstimate>> told;
+  for (int question = 0; question < 6; ++question) {
+    if (question == 3) {
+      told.clear();  // nobody could know
+      plant.StandStill(kMinute);
+    }
+    plant.Run(plant.now() + 600 * kMilli);
+    const SpanEstimate estimate = plant.DrainedIn();
+    EXPECT_TRUE(!estimate.known() || estimate.expected < 6 * kSecond) << question << ": " << estimate.expected;
+    if (estimate.known()) told.emplace_back(plant.now(), estimate);
+  }
+  plant.Run();
+  ASSERT_FALSE(told.empty());
+  for (const auto& [asked, estimate] : told) {
     EXPECT_LE(estimate.low, plant.finished() - asked);
     EXPECT_GE(estimate.high, plant.finished() - asked);
   }
