@@ -8,14 +8,14 @@
 namespace penstock {
 
 // How many tasks to hold beyond those that run: at least `least`, and for short tasks as many as this worker finishes
-// in 10 ms, at most `most`. So slots never wait for the broker, whose answer takes about that long on a bad day, and a
+// in 25 ms, at most `most`. So slots never wait for the broker, whose answer takes about that long on a bad day, and a
 // task that waits here would hardly start sooner elsewhere.
 class Prefetch {
  public:
   Prefetch(int least, int most) : least_(least), most_(most), value_(least) {}
 
   void OnFinish(absl::Duration now) {
-    constexpr absl::Duration kAhead = absl::Milliseconds(10);
+    constexpr absl::Duration kAhead = absl::Milliseconds(25);
     ++finished_;
     const absl::Duration passed = now - since_;
     if (passed < kAhead) return;

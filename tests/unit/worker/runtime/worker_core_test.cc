@@ -110,13 +110,13 @@ TEST_F(WorkerCoreTest, AfterManyShortRunsAStartWaitsForItsOutcome) {
 TEST_F(WorkerCoreTest, TakesMoreAheadWhileTasksAreShort) {
   absl::Duration now = kStart;
   Frame(now);
-  // One every millisecond: ten are finished in 10 ms.
-  for (uint32_t n = 1; n <= 20; ++n) {
+  // One every millisecond: 25 are finished in 25 ms.
+  for (uint32_t n = 1; n <= 50; ++n) {
     ASSERT_TRUE(Deliver(Delivery(n), now));
     ASSERT_TRUE(core_.OnStart(Task(n), 100 + n, now));
     core_.OnFinish(Task(n), 100 + n, Outcome::Done(), now += absl::Milliseconds(1));
   }
-  EXPECT_EQ(Frame(now).credit, 2 + 10) << "its slots and ten beyond";
+  EXPECT_EQ(Frame(now).credit, 2 + 25) << "its slots and 25 beyond";
 }
 
 TEST_F(WorkerCoreTest, HandsBackWhatWaitsLongBeyondItsPrefetch) {
@@ -125,7 +125,7 @@ TEST_F(WorkerCoreTest, HandsBackWhatWaitsLongBeyondItsPrefetch) {
   for (uint32_t n = 1; n <= 20; ++n) {
     ASSERT_TRUE(Deliver(Delivery(n), now));
     ASSERT_TRUE(core_.OnStart(Task(n), 100 + n, now));
-    core_.OnFinish(Task(n), 100 + n, Outcome::Done(), now += absl::Milliseconds(1));
+    core_.OnFinish(Task(n), 100 + n, Outcome::Done(), now += absl::Microseconds(2'500));
   }
   Frame(now);
   for (uint32_t n = 21; n <= 26; ++n) ASSERT_TRUE(Deliver(Delivery(n), now));
