@@ -1,6 +1,7 @@
 // Bench measures Penstock beside River on PostgreSQL: the same work, on the same machine, in the same run, both with fsync
 // before an enqueue is acknowledged. Each measurement has a new broker or PostgreSQL, and no other server runs beside it.
 //
+//	../generate
 //	go run . -broker ../../../build/release/bin/penstock-broker -postgres /usr/lib/postgresql/15/bin
 package main
 

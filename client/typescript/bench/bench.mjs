@@ -1,6 +1,6 @@
 // Compares this library with BullMQ on Redis, both with fsync before an answer: node bench/bench.mjs [SCENARIO...]
 //
-// Build the library, run `npm ci` in this folder, and have redis-server in PATH and Penstock's programs in
+// Build the library, run `npm install` in this folder, and have redis-server in PATH and Penstock's programs in
 // PENSTOCK_BIN. Each round starts both servers anew, with their data in the folder for temporary files, which has to be
 // on a disk.
 import { execFile, spawn } from 'node:child_process';
