@@ -4,9 +4,11 @@
 import http.client
 import json
 import os
+import socket
 import ssl
 import subprocess
 import tempfile
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -81,6 +83,8 @@ class Commands(Case):
         self.assertRegex(
             self.cli("audit", "--since", "1h", "--text", "pause"), r"ann +127.0.0.1 \(grpc\) +PauseQueue +mail-out +ok"
         )
+        self.assertNotIn("PauseQueue", self.cli("audit", "--until", "1h"))
+        self.assertIn("PauseQueue", self.cli("audit", "--until", "2200-01-01T00:00:00Z"))
         for form, read in [("json", json.loads), ("jsonl", json.loads), ("yaml", yaml.safe_load)]:
             for words, field in [
                 (["access", "token", "create", "bob"], "token"),
@@ -103,6 +107,22 @@ class Commands(Case):
         with ThreadPoolExecutor(8) as pool:
             list(pool.map(lambda n: self.cli("access", "token", "create", f"p{n}", "--file", "new.yaml"), range(8)))
         self.assertEqual((self.folder / "new.yaml").read_text().count("sha256"), 8)
+
+    def test_a_certificate_has_the_names_and_the_life_that_were_asked_for(self):
+        self.cli("tls", "init", "tls", "--name", "queue.example", "--name", "192.0.2.7", "--for", "2d")
+        self.assertIn("leave the port out", self.cli("tls", "init", "other", "--name", "queue.example:7420", code=2))
+        broker = self.start("--tls.cert", f"{self.folder}/tls/broker.pem", "--tls.key", f"{self.folder}/tls/broker.key")
+        context = ssl.create_default_context(cafile=self.folder / "tls/ca.pem")
+
+        def certificate_for(name):
+            with context.wrap_socket(socket.socket(), server_hostname=name) as connection:
+                connection.connect(("127.0.0.1", broker.web_port))
+                return connection.getpeercert()
+
+        for name in ("queue.example", "192.0.2.7", "localhost"):
+            days_left = (ssl.cert_time_to_seconds(certificate_for(name)["notAfter"]) - time.time()) / 86_400
+            self.assertEqual(round(days_left), 2)
+        self.assertRaises(ssl.SSLCertVerificationError, certificate_for, "other.example")
 
     def test_certificates_name_their_callers_and_are_renewed_without_a_restart(self):
         for name in ("old", "new"):

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { createServer, request } from 'node:http';
+import { createServer, request, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { Broker, until } from './support/broker';
@@ -208,14 +208,19 @@ test(
   async (t) => {
     const broker = await startBroker(t);
     await broker.enqueueMany(5, (at) => ({ queue: `q${at}`, type: 't' }));
+    const call = async (poll: number) => {
+      const [method, body] = poll % 7 < 2 ? ['GetQueueHistory', '{}'] : ['GetStatus', '{"maxAge": "1s"}'];
+      const headers = { 'Content-Type': 'application/json' };
+      const asked = request(`${broker.url}penstock.v1.AdminService/${method}`, { method: 'POST', headers }).end(body);
+      const [answer] = (await once(asked, 'response')) as [IncomingMessage];
+      assert.equal(answer.statusCode, 200);
+      await once(answer.resume(), 'end');
+    };
     const residentAfter = async (polls: number) => {
-      for (let poll = 0; poll < polls; poll++) {
-        const [method, body] = poll % 7 < 2 ? ['GetQueueHistory', '{}'] : ['GetStatus', '{"maxAge": "1s"}'];
-        const headers = { 'Content-Type': 'application/json' };
-        await (
-          await fetch(`${broker.url}penstock.v1.AdminService/${method}`, { method: 'POST', headers, body })
-        ).text();
-      }
+      const poller = async () => {
+        while (polls > 0) await call(polls--);
+      };
+      await Promise.all([poller(), poller(), poller(), poller()]);
       return Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${broker.process.pid}/status`, 'utf8'))![1]);
     };
     const callsADay = (1.4 * weekOfPolls) / 7;
