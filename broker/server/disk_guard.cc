@@ -83,10 +83,11 @@ absl::Status DiskGuard::Judge(const Store::Health& health, DiskSpace* space) {
   const uint64_t watermark = options_.DiskWatermark(space->total);
   // Before the watermark is reached, so that mostly nobody has to be refused.
   const bool is_short = full || ballast_.spent() || (known && space->free < watermark + watermark / 8);
+  const uint64_t reserve = ballast_.kept_bytes();
   {
     MutexLock lock(mu_);
     if (is_short && !disk_.is_short) next_ = ElapsedNow();
-    disk_ = {known ? space->free : UINT64_MAX, is_short};
+    disk_ = {known ? space->free : UINT64_MAX, is_short, reserve};
   }
   changed_.SignalAll();
   if (full) {

@@ -110,7 +110,9 @@ std::vector<Rewrite> FindRewrites(const FamilyFiles& family, const DiskState& di
 }  // namespace
 
 bool IsTimeToFlush(const BufferedData& buffered, const DiskState& disk) {
-  if (buffered.deletions == 0 || disk.free_bytes < buffered.memory_bytes + kSlack) return false;
+  // The reserve counts as room: logs that nearly fill the disk go only with a flush, and no other write may come.
+  const uint64_t needed = buffered.memory_bytes + kSlack;
+  if (buffered.deletions == 0 || disk.free_bytes < needed - std::min(needed, disk.reserve_bytes)) return false;
   if (buffered.frees < kWorthFlushing) return buffered.waited >= kPatienceMax;
   return buffered.waited >= (disk.is_short ? kPatienceWhenShort : kPatience);
 }

@@ -19,6 +19,8 @@ struct DiskState {
   uint64_t free_bytes = UINT64_MAX;
   // Space is needed soon: deleted data go at once, at any reasonable price.
   bool is_short = false;
+  // The ballast, which is given up when a write finds no room.
+  uint64_t reserve_bytes = 0;
 };
 
 // What is not written out to table files yet: memtables, and the logs that are kept for their sake.

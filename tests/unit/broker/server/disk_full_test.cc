@@ -166,7 +166,7 @@ TEST_F(DiskFullTest, BelowTheWatermarkOnlyEnqueuesAreRefusedUntilSpaceReturns) {
 // Nobody frees anything: the broker's own dead data were all there was.
 TEST_F(DiskFullTest, ADrainedBrokerTakesTasksAgain) {
   options_.disk.watermark = 20 * kMiB;
-  options_.disk.ballast = 4 * kMiB;
+  options_.disk.ballast = 8 * kMiB;  // as the default, it has room for the memtables
   ASSERT_NO_FATAL_FAILURE(Start());
   auto patient = Connect();
   auto hasty = Connect(WhenUnavailable::kFailFast);

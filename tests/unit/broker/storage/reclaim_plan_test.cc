@@ -163,5 +163,12 @@ TEST(ReclaimPlanTest, EnqueuesGoOnWhileDeadDataAreFreed) {
   EXPECT_FALSE(HasRoom(49, 100, 1000));
 }
 
+TEST(ReclaimPlanTest, LogsThatNearlyFillTheDiskAreFlushedWithTheHelpOfTheReserve) {
+  const BufferedData logs{.deletions = 150, .frees = 40 << 20, .memory_bytes = 2 << 20, .waited = absl::Seconds(5)};
+  EXPECT_FALSE(IsTimeToFlush(logs, {.free_bytes = 3 << 20, .is_short = true}));
+  EXPECT_TRUE(IsTimeToFlush(logs, {.free_bytes = 3 << 20, .is_short = true, .reserve_bytes = 4 << 20}));
+  EXPECT_TRUE(IsTimeToFlush(logs, {.free_bytes = 0, .is_short = true, .reserve_bytes = 64 << 20}));
+}
+
 }  // namespace
 }  // namespace penstock::broker
