@@ -88,8 +88,6 @@ class Replica {
   uint64_t applicable() const { return std::min(counted_, synced_); }
   Trouble trouble(Span now) const;
   const ClusterRecord& record() const { return watch_.record(); }
-  // Null: it follows.
-  const Followers* followers() const { return term_ ? &term_->followers : nullptr; }
 
  private:
   enum class Wait : uint8_t {
