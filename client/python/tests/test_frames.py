@@ -71,9 +71,10 @@ def test_a_message_that_is_denied_after_a_lost_answer_is_not_sent_again() -> Non
     frames, frame, callers = together("one", "two")
     with Client() as client:
         attempts = Attempts(client._core.calls, _ENQUEUE_MANY, float("inf"), None)
-        attempts.after(Unavailable("cut"))
+        way = client._core.connection.way()
+        attempts.after(Unavailable("cut"), way)
         with pytest.raises(PermissionDenied, match="the outcome is unknown") as denied:
-            attempts.after(PermissionDenied("ann lacks the right enqueue"))
+            attempts.after(PermissionDenied("ann lacks the right enqueue"), way)
     tell(frames.refused(frame, denied.value))
     assert [[type(answer) for answer in caller.answers] for caller in callers] == [[PermissionDenied]] * 2
     assert frames.next() is None

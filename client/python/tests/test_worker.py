@@ -275,6 +275,26 @@ def test_code_that_keeps_the_interpreter_to_itself_does_not_lose_its_task(pensto
         assert [task.wait() for task in tasks] == [1, 1]
 
 
+def test_code_that_keeps_the_interpreter_to_itself_is_not_taken_for_a_leader_that_stands_still(
+    refusing_endpoint: str,
+) -> None:
+    """Several addresses make the library impatient, and this broker takes the tasks of a connection that breaks."""
+    broker = TestBroker("--sessions.grace", "0s")
+    try:
+        worker = Worker(queues=["mail"], client=broker.client(), endpoint=[refusing_endpoint, broker.endpoint])
+
+        @worker.task("stubborn")
+        def stubborn(context: Context) -> int:
+            if context.attempt == 1:
+                ctypes.PyDLL(None).sleep(5)
+            return context.attempt
+
+        with worker:
+            assert stubborn.enqueue().wait() == 1
+    finally:
+        broker.close()
+
+
 def test_a_worker_that_stops_finishes_what_it_runs(penstock_broker: TestBroker) -> None:
     worker = Worker(queues=["mail"], concurrency=1)
     began, go_on = threading.Event(), threading.Event()

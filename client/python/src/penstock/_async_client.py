@@ -11,7 +11,7 @@ from penstock import _models as models
 from penstock import _operations as operations
 from penstock._admin_async import AsyncBulk, AsyncQueues, AsyncSchedules, AsyncThrottles
 from penstock._async_stream import AsyncStream
-from penstock._connection import Tls
+from penstock._connection import Endpoint, Tls
 from penstock._core import Core, NewTask
 from penstock._loop import waiter
 from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
@@ -29,7 +29,7 @@ class AsyncClient:
 
     def __init__(
         self,
-        endpoint: str | None = None,
+        endpoint: Endpoint | None = None,
         *,
         tls: Tls | None = None,
         token: str | None = None,

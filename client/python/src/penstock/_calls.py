@@ -6,6 +6,7 @@ answer to a callback.
 
 from __future__ import annotations
 
+import functools
 import logging
 import threading
 import time
@@ -15,8 +16,8 @@ from typing import Any, Generic, TypeVar
 import grpc
 
 from penstock import _backoff, _timer
-from penstock._connection import Connection
-from penstock._status import error_of, in_doubt, is_refused_for_now
+from penstock._connection import Connection, Way
+from penstock._status import NotTaken, in_doubt, is_refused_for_now
 from penstock.errors import Cancelled, DeadlineExceeded, Error, PermissionDenied, Unavailable
 
 Response = TypeVar("Response")
@@ -61,11 +62,13 @@ class Calls:
                 connection.wait_for_fork()
             try:
                 generation = connection.generation
-                made = connection.method("unary_unary", method.path)
+                way = connection.way()
+                made = way.link.method("unary_unary", method.path)
                 timeout = max(deadline - time.monotonic(), 0.001)
-                response = made(request, timeout=timeout, metadata=connection.token.metadata())
+                with way.link:
+                    response = made(request, timeout=timeout, metadata=connection.token.metadata())
             except grpc.RpcError as failure:
-                error = error_of(failure, connection.endpoint)
+                error = connection.failed(way, failure)
                 del failure
             except ValueError:  # the channel was closed in this moment, and nothing was sent
                 if connection.closed:
@@ -75,6 +78,7 @@ class Calls:
                 if attempts is not None:
                     attempts.on_taken()
                 connection.is_away = False
+                way.link.heard()
                 return method.parse(response)
             finally:
                 made = None  # nothing of gRPC's may be left when the process is forked
@@ -88,7 +92,7 @@ class Calls:
                 continue
             if attempts is None:
                 attempts = Attempts(self, method, deadline, gives_up)
-            again = attempts.after(error)
+            again = attempts.after(error, way)
             while True:
                 if connection.closing.wait(again - time.monotonic()):
                     raise Cancelled("the client was closed; the outcome is unknown")
@@ -109,7 +113,7 @@ class Calls:
 class Attempts:
     """Whether and when a call is made again."""
 
-    __slots__ = ("_calls", "_deadline", "_failures", "_gives_up", "_in_doubt", "_method", "_refusal")
+    __slots__ = ("_calls", "_deadline", "_failures", "_first_way", "_gives_up", "_in_doubt", "_method", "_refusal")
 
     def __init__(self, calls: Calls, method: Method[Any], deadline: float, gives_up: GivesUp | None) -> None:
         self._calls = calls
@@ -117,12 +121,13 @@ class Attempts:
         self._deadline = deadline
         self._gives_up = gives_up
         self._failures = 0
+        self._first_way: Way | None = None
         self._in_doubt = False  # an attempt may have reached the broker, and got no answer
         self._refusal: Error | None = None  # the last answer, if the broker was busy
         with calls.lock:
             calls.budget.on_call()
 
-    def after(self, error: Error) -> float:
+    def after(self, error: Error, way: Way) -> float:
         """When to call again, by time.monotonic. Raises what the call ends with."""
         if isinstance(error, Cancelled):  # not by us: a broker that stops cancels what it has no time to answer
             error = Unavailable(f"the broker cancelled the call, as one that stops does: {error.message}")
@@ -131,19 +136,23 @@ class Attempts:
         if isinstance(error, PermissionDenied) and self._in_doubt:
             raise in_doubt(error)
         refused = is_refused_for_now(error)
-        away = isinstance(error, Unavailable) and not self._method.once
-        self._in_doubt |= away
-        if self._calls.fail_fast or not (refused or away):
-            raise error
+        not_taken = isinstance(error, NotTaken)
+        away = not_taken or (isinstance(error, Unavailable) and not self._method.once)
+        self._in_doubt |= away and not not_taken
+        connection = self._calls.connection
+        self._first_way = self._first_way or way
+        if not (refused or away) or (self._calls.fail_fast and (refused or connection.tried_all(self._first_way))):
+            raise in_doubt(error) if not_taken and self._in_doubt else error
         if refused and self._gives_up is not None and self._gives_up(error):
             raise error
         self._refusal = error if refused else None
         self._failures += 1
-        connection = self._calls.connection
-        if away and not connection.is_away:  # once, not at each attempt
+        # It is said once, not at each attempt; and a follower that is first in the list is nothing to warn of.
+        if away and not connection.is_away and (not not_taken or connection.tried_all(self._first_way)):
             connection.is_away = True
             _log.warning("%s; trying again until the deadline of the call", error)
-        again = time.monotonic() + (error.retry_after or 0.0) + _backoff.pause(self._failures)
+        pause = _backoff.pause(self._failures)
+        again = time.monotonic() + (error.retry_after or 0.0) + (connection.pause(pause) if away else pause)
         if again >= self._deadline:
             raise error if refused else DeadlineExceeded(error.message)
         return again
@@ -214,17 +223,20 @@ class Call:
             return connection.run(self.send)
         try:
             self._generation = connection.generation
-            method = connection.method("unary_unary", self._method.path)
+            way = connection.way()
+            method = way.link.method("unary_unary", self._method.path)
             timeout = max(self._deadline - time.monotonic(), 0.001)
             future = method.future(self._request, timeout=timeout, metadata=connection.token.metadata())
         except (ValueError, Cancelled):  # the channel was closed in this moment
             connection.end()
             return connection.run(self.send)
         self._future = future
-        future.add_done_callback(self._answered)
+        way.link.enter()
+        future.add_done_callback(functools.partial(self._answered, way))
         return None
 
-    def _answered(self, future: Any) -> None:
+    def _answered(self, way: Way, future: Any) -> None:
+        way.link.leave()
         connection = self._calls.connection
         self._future = None
         if future.code() is grpc.StatusCode.OK:
@@ -232,9 +244,10 @@ class Call:
             del future
             connection.end()
             connection.is_away = False
+            way.link.heard()
             self._attempts.on_taken()
             return self._done(self._method.parse(response))
-        error = error_of(future, connection.endpoint)
+        error = connection.failed(way, future)
         del future
         closed_for_fork = isinstance(error, Cancelled) and connection.generation != self._generation
         connection.end()
@@ -245,7 +258,7 @@ class Call:
         if isinstance(error, Cancelled) and (connection.closed or self._cancelled):
             return self._done(error)
         try:
-            again = self._attempts.after(error)
+            again = self._attempts.after(error, way)
         except Error as final:
             return self._done(final)
         return _timer.call_at(again, self._repeat)

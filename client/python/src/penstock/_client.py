@@ -11,7 +11,7 @@ from penstock import _models as models
 from penstock import _operations as operations
 from penstock._admin_client import Bulk, Queues, Schedules, Throttles
 from penstock._async_client import AsyncClient
-from penstock._connection import Tls
+from penstock._connection import Endpoint, Tls
 from penstock._core import Core, NewTask
 from penstock._enqueue import Waiter
 from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
@@ -29,7 +29,8 @@ from penstock.errors import DeadlineExceeded
 class Client:
     """Enqueues tasks and looks after them. One client serves all threads of a process, and its children after a fork.
 
-    It connects when it is used first. Without `endpoint` it takes PENSTOCK_ENDPOINT, or else 127.0.0.1:7420.
+    It connects when it is used first. Without `endpoint` it takes PENSTOCK_ENDPOINT, or else 127.0.0.1:7420. For a
+    cluster either names several brokers, "a:7420,b:7420,c:7420" or a list, and the client finds the leader.
 
     `token`, `token_file`: what it shows a broker that has an access file; by default PENSTOCK_TOKEN_FILE, or else
     PENSTOCK_TOKEN. A file may be replaced while the client runs.
@@ -40,7 +41,7 @@ class Client:
 
     def __init__(
         self,
-        endpoint: str | None = None,
+        endpoint: Endpoint | None = None,
         *,
         tls: Tls | None = None,
         token: str | None = None,

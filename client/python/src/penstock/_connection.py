@@ -1,39 +1,40 @@
-"""The connection to a broker, opened where it is used first, and anew after a fork."""
+"""The connection to a broker, or to the leader of a cluster: opened where it is used first, and anew after a fork."""
 
 from __future__ import annotations
 
 import os
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import grpc
 
-from penstock import _fork
+from penstock import _fork, _timer
+from penstock._link import SILENCE, Link
+from penstock._route import Route, Turn, read_addresses
+from penstock._status import NotTaken, error_of
 from penstock._token import Token
-from penstock.errors import Cancelled, InvalidArgument
+from penstock.errors import Cancelled, Error, InvalidArgument, Unavailable
+
+Endpoint = str | Sequence[str]
 
 DEFAULT_ENDPOINT = "127.0.0.1:7420"
 # How long a fork waits for calls under way to end, once their channel is closed.
 _FORK_WAIT = 2.0
 # How long an attempt to connect may take, in milliseconds.
 _CONNECT_MS = 10_000
+_CONNECT_IN_CLUSTER_MS = 1_000
+# So many channels are kept to leaders that are not in the list.
+_DETOURS = 4
 # How long a new channel is taken to be connecting, unless its calls end sooner.
 _CONNECTING = 0.25
 
 
 def default_endpoint() -> str:
     return os.environ.get("PENSTOCK_ENDPOINT") or DEFAULT_ENDPOINT
-
-
-def _check_endpoint(endpoint: str) -> str:
-    host, _, port = endpoint.rpartition(":")
-    if not endpoint.startswith("unix:") and (not host or not port.isdigit()):
-        raise InvalidArgument(f"endpoint: must be host:port, is {endpoint!r}", field="endpoint")
-    return endpoint
 
 
 @dataclass(frozen=True)
@@ -66,13 +67,20 @@ def _is_this_machine(endpoint: str) -> bool:
     return host in ("localhost", "::1") or host.startswith("127.") or endpoint.startswith("unix:")
 
 
-class Connection:
-    """One channel. Any thread may use it."""
+class Way(NamedTuple):
+    """Where one call goes."""
 
-    def __init__(self, endpoint: str | None, tls: Tls | None, token: Token) -> None:
+    turn: Turn
+    link: Link
+
+
+class Connection:
+    """A channel for each broker that was called, and the route that says whose turn it is. Any thread may use it."""
+
+    def __init__(self, endpoint: Endpoint | None, tls: Tls | None, token: Token) -> None:
         """Without an endpoint it follows PENSTOCK_ENDPOINT, which may change: each test may have a broker of its own."""
-        self._follows = endpoint is None
-        self.endpoint = _check_endpoint(endpoint or default_endpoint())
+        self._followed = default_endpoint() if endpoint is None else None
+        self._route = Route(read_addresses(default_endpoint() if endpoint is None or endpoint == "" else endpoint))
         self.token = token
         self._tls = tls
         self._credentials = tls.credentials() if tls else None
@@ -81,8 +89,8 @@ class Connection:
 
     def _reset(self) -> None:
         self._lock = threading.Condition(threading.Lock())
-        self._channel: Any = None
-        self._methods: dict[tuple[str, str], Any] = {}
+        self._links: dict[tuple[str, bool], Link] = {}
+        self._way: Way | None = None
         self._under_way = 0
         self._connected_by = 0.0
         self._forking = False
@@ -94,31 +102,67 @@ class Connection:
         # Grows with every channel: a call that ended because its channel was closed for a fork is made again.
         self.generation = 0
 
-    def method(self, kind: str, path: str) -> Any:
-        """A callable of gRPC that takes and gives bytes. `kind` is the name of the channel's method that makes it.
-
-        It, and this, raise ValueError if the channel is closed in this moment.
-        """
-        if self._follows and self.endpoint != default_endpoint():
-            self._close_channel()
-            self.endpoint = _check_endpoint(default_endpoint())
-        found = self._methods.get((kind, path))
-        if found is not None:
-            return found
+    def way(self) -> Way:
+        """Where the next call goes. ValueError: the process is being forked, as gRPC says of a closed channel."""
+        if self._followed is not None and self._followed != default_endpoint():
+            self._follow(default_endpoint())
+        way = self._way
+        if way is not None and not way.link.closed:
+            return way
         with self._lock:
             if self._forking:
-                raise ValueError("the process is being forked")  # as gRPC does for a closed channel
+                raise ValueError("the process is being forked")
             if self.closed:
                 raise Cancelled("the client was closed")
-            if self._channel is None:
-                self._channel = self._open()
-                self._connected_by = time.monotonic() + _CONNECTING
-            made = getattr(self._channel, kind)(f"/penstock.v1.{path}")
-            self._methods[kind, path] = made
-            return made
+            turn = self._route.turn
+            way = self._way = Way(turn, self._link_to(turn.address))
+            return way
 
-    def _open(self) -> Any:
-        proxy = None if _is_this_machine(self.endpoint) else os.environ.get("grpc_proxy")
+    def _follow(self, endpoint: str) -> None:
+        route = Route(read_addresses(endpoint))
+        with self._lock:
+            self._route, self._followed = route, endpoint
+        self._close_links()
+
+    def _link_to(self, address: str) -> Link:
+        # A channel that was opened before a cluster showed is too patient for one. It stays for the calls that it has.
+        key = (address, self._route.in_cluster)
+        link = self._links.get(key)
+        if link is None or link.closed:
+            link = self._links[key] = Link(self._open(address), in_cluster=self._route.in_cluster)
+            self._connected_by = time.monotonic() + _CONNECTING
+            detours = [other for other in self._links if other != key and other[0] not in self._route.addresses]
+            if len(detours) >= _DETOURS:
+                # Closing waits for the channel's callbacks, and this may be one of them.
+                _timer.call_at(0.0, self._links.pop(detours[0]).close)
+        return link
+
+    def failed(self, way: Way, call: Any) -> Error:
+        """The error of a finished gRPC call. If it says that there is no leader at that address, the route moves on."""
+        error = error_of(call, way.turn.address, in_cluster=way.link.in_cluster)
+        if isinstance(error, Cancelled) and way.link.stood_still:
+            error = Unavailable(f"broker at {way.turn.address}: it has not answered for {SILENCE} s")
+        if isinstance(error, Unavailable):
+            self.move_on(way, error.leader if isinstance(error, NotTaken) else None)
+        return error
+
+    def move_on(self, way: Way, leader: str | None = None) -> None:
+        with self._lock:
+            self._route.fail(way.turn, leader, time.monotonic())
+            self._way = None
+
+    def tried_all(self, since: Way) -> bool:
+        """Whether a caller that fails fast, and failed first on that way, gives up."""
+        with self._lock:
+            return not self._route.in_cluster or self._route.tried_all(since.turn)
+
+    def pause(self, usual: float) -> float:
+        """Before the next attempt to reach a broker."""
+        with self._lock:
+            return self._route.pause(usual, time.monotonic())
+
+    def _open(self, address: str) -> Any:
+        proxy = None if _is_this_machine(address) else os.environ.get("grpc_proxy")
         options: list[tuple[str, Any]] = [
             ("grpc.max_receive_message_length", 64 << 20),
             ("grpc.keepalive_time_ms", 10_000),
@@ -129,7 +173,7 @@ class Connection:
             # Short: the library has pauses of its own, and gRPC fails calls in its pause without trying.
             ("grpc.initial_reconnect_backoff_ms", 50),
             ("grpc.max_reconnect_backoff_ms", 200),
-            ("grpc.min_reconnect_backoff_ms", _CONNECT_MS),
+            ("grpc.min_reconnect_backoff_ms", _CONNECT_IN_CLUSTER_MS if self._route.in_cluster else _CONNECT_MS),
             ("grpc.use_local_subchannel_pool", 1),
             # Otherwise gRPC would take http_proxy and https_proxy too, which are meant for the web.
             ("grpc.enable_http_proxy", int(proxy is not None)),
@@ -137,8 +181,8 @@ class Connection:
         if proxy is not None:
             options.append(("grpc.http_proxy", proxy))
         if self._credentials is None:
-            return grpc.insecure_channel(self.endpoint, options=options)
-        return grpc.secure_channel(self.endpoint, self._credentials, options=options)
+            return grpc.insecure_channel(address, options=options)
+        return grpc.secure_channel(address, self._credentials, options=options)
 
     def begin(self) -> bool:
         """A call goes out on the channel. False: not now, for the process is being forked."""
@@ -173,15 +217,14 @@ class Connection:
         with self._lock:
             self.closed = True
         self.closing.set()
-        self._close_channel()
+        self._close_links()
 
-    def _close_channel(self) -> None:
+    def _close_links(self) -> None:
         with self._lock:
-            channel, self._channel = self._channel, None
-            self._methods.clear()
+            links, self._links, self._way = self._links, {}, None
             self.generation += 1
-        if channel is not None:
-            channel.close()
+        for link in links.values():
+            link.close()
 
     # Around a fork.
 
@@ -189,10 +232,10 @@ class Connection:
         """Whether there was a channel to close."""
         with self._lock:
             self._forking = True
-            was_open = self._channel is not None
+            was_open = bool(self._links)
             # Older gRPC keeps its threads if a channel is closed while it connects, as after the fork before this one.
             self._lock.wait_for(lambda: self._under_way == 0, self._connected_by - time.monotonic())
-        self._close_channel()
+        self._close_links()
         give_up = time.monotonic() + _FORK_WAIT
         with self._lock:
             while self._under_way > 0 and time.monotonic() < give_up:

@@ -10,7 +10,7 @@ from typing import Any, Unpack
 
 from penstock import _at_exit, _tracing
 from penstock._calls import Calls
-from penstock._connection import Connection, Tls
+from penstock._connection import Connection, Endpoint, Tls
 from penstock._enqueue import Enqueuer
 from penstock._frames import Part
 from penstock._options import EnqueueOptions, varint, write_task
@@ -35,7 +35,7 @@ class NewTask:
 class Core:
     def __init__(
         self,
-        endpoint: str | None,
+        endpoint: Endpoint | None,
         tls: Tls | None,
         token: Token,
         timeout: Seconds,

@@ -17,11 +17,10 @@ from typing import Any
 import grpc
 
 from penstock import _timer
-from penstock._connection import Connection
+from penstock._connection import Connection, Way
 from penstock._executor import Executor
 from penstock._outcome import clean
 from penstock._proto import worker_service_pb2 as pb
-from penstock._status import error_of
 from penstock._times import to_timedelta
 from penstock._version import __version__
 from penstock._worker_core import Cancel, Run, WorkerCore
@@ -84,9 +83,10 @@ class Session:
         self._writer_waits = False
         self._requests: _Requests | None = None
         self._call: Any = None
+        self._address = ""  # of the broker that was called last
         self._id = ""
         self._welcomed = False
-        self._away_reason = ""
+        self._away_reasons: dict[str, str] = {}  # by address: each is logged once, not at each attempt
         self._wakes_at = float("inf")  # the timer's next look
         self._stop_connecting = threading.Event()
         self._goodbye = False
@@ -126,20 +126,24 @@ class Session:
         with self.lock:
             requests = self._requests = _Requests(self, self._hello())
         try:
+            way = self._connection.way()
+            self._address = way.turn.address
             # The file is read anew, for a token that the broker has withdrawn would end the worker.
-            call = self._connection.method("stream_stream", "WorkerService/Work")(
+            call = way.link.method("stream_stream", "WorkerService/Work")(
                 requests, metadata=self._connection.token.metadata(fresh=True)
             )
             with self.lock:
                 self._call = call
                 if self._closing:
                     call.cancel()
-            _timer.call_at(time.monotonic() + _WELCOME, lambda: self._give_up_hello(requests))
-            for message in call:
-                self._on_response(pb.WorkResponse.FromString(message))
+            _timer.call_at(time.monotonic() + _WELCOME, lambda: self._give_up_hello(requests, way))
+            with way.link:
+                for message in call:
+                    way.link.heard()
+                    self._on_response(pb.WorkResponse.FromString(message))
             return None
         except grpc.RpcError as failure:
-            return error_of(failure, self._connection.endpoint)
+            return self._connection.failed(way, failure)
         except ValueError:  # the channel was closed in this moment, for a fork
             return Unavailable("the connection was closed")
         finally:
@@ -148,10 +152,11 @@ class Session:
                 self._requests = self._call = None
                 self._writer.notify_all()
 
-    def _give_up_hello(self, requests: _Requests) -> None:
+    def _give_up_hello(self, requests: _Requests, way: Way) -> None:
         with self.lock:
             call = self._call if self._requests is requests and not self._welcomed else None
         if call is not None:
+            self._connection.move_on(way)
             call.cancel()
 
     def _hello(self) -> bytes:
@@ -239,8 +244,8 @@ class Session:
             welcome.resumed, to_timedelta(welcome.lease).total_seconds(), lost, list(welcome.cancelled_task_ids), now
         )
         self._welcomed = True
-        self._away_reason = ""
-        _log.info("connected broker=%s resumed=%s lost=%d", self._connection.endpoint, welcome.resumed, count)
+        self._away_reasons.clear()
+        _log.info("connected broker=%s resumed=%s lost=%d", self._address, welcome.resumed, count)
         return cancels
 
     def _on_end(self, error: Error | None, forked: bool) -> float:
@@ -249,7 +254,7 @@ class Session:
         with self.lock:
             was_welcomed, self._welcomed = self._welcomed, False
             if not was_welcomed and isinstance(error, _FOR_GOOD):
-                error.args = (f"the broker at {self._connection.endpoint} refuses this worker: {error.message}",)
+                error.args = (f"the broker at {self._address} refuses this worker: {error.message}",)
                 _log.error("%s", error)  # nobody may be waiting for a worker in the background
                 self.refused = error
             self.core.on_disconnected()
@@ -259,11 +264,11 @@ class Session:
                 self._id = ""
                 cancels = self.core.on_session_lost()
                 _log.warning("session lost running=%d; beginning a new one", len(cancels))
-            pause = 0.0 if forked else self.core.next_pause(time.monotonic())
+            pause = 0.0 if forked else self._connection.pause(self.core.next_pause(time.monotonic()))
             reason = str(error or "the broker ended the stream")
-            if not (forked or self._closing or self.refused) and reason != self._away_reason:  # once, not each time
-                self._away_reason = reason
-                _log.warning("disconnected broker=%s reason=%r; connecting again", self._connection.endpoint, reason)
+            if not (forked or self._closing or self.refused) and reason != self._away_reasons.get(self._address):
+                self._away_reasons[self._address] = reason
+                _log.warning("disconnected broker=%s reason=%r; connecting again", self._address, reason)
             self._changed.notify_all()
         self._cancel(cancels)
         return pause

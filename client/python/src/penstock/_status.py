@@ -29,9 +29,16 @@ _CLASSES: dict[int, type[errors.Error]] = {
 }
 
 
+class NotTaken(errors.Unavailable):
+    """A broker of a cluster does not lead, or was not reached. Nothing was done, so any call may be made again."""
+
+    leader: str | None = None
+    """The leader that it names, or empty. None: it was not reached."""
+
+
 def make_error(code: int, message: str, details: Iterable[Any] = ()) -> errors.Error:
     """`details` are google.protobuf.Any of any pool."""
-    field = limit = retry_after = None
+    field = limit = retry_after = leader = None
     for detail in details:
         kind = detail.type_url.rpartition("/")[2]
         if kind == "google.rpc.BadRequest":
@@ -39,19 +46,28 @@ def make_error(code: int, message: str, details: Iterable[Any] = ()) -> errors.E
             if violations:
                 field = violations[0].field
         elif kind == "google.rpc.ErrorInfo":
-            limit = details_pb.ErrorInfo.FromString(detail.value).metadata.get("limit")
+            info = details_pb.ErrorInfo.FromString(detail.value)
+            limit = info.metadata.get("limit")
+            if info.reason == "NOT_LEADER":
+                leader = info.metadata.get("leader", "")
         elif kind == "google.rpc.RetryInfo":
             delay = details_pb.RetryInfo.FromString(detail.value).retry_delay
             retry_after = delay.seconds + delay.nanos / 1e9
     made = _CLASSES.get(code, errors.Error)
+    if made is errors.Unavailable and leader is not None:
+        refusal = NotTaken(message)
+        refusal.leader = leader
+        return refusal
     return made(message, field=field, limit=limit, retry_after=retry_after)
 
 
 # What gRPC says of a message that it refuses itself.
 _TOO_LARGE = re.compile(r"larger than max \((\d+) vs\. (\d+)\)")
+# How gRPC begins to say that it had no connection to send a call on.
+_NOT_SENT = ("failed to connect to all addresses", "DNS resolution failed", "errors resolving")
 
 
-def error_of(call: Any, endpoint: str) -> errors.Error:
+def error_of(call: Any, endpoint: str, *, in_cluster: bool = False) -> errors.Error:
     """The error of a finished gRPC call, or of a grpc.RpcError, which is one."""
     code: grpc.StatusCode = call.code()
     message = call.details() or code.name.lower().replace("_", " ")
@@ -68,7 +84,10 @@ def error_of(call: Any, endpoint: str) -> errors.Error:
             limit="limits.message",
         )
     if code is grpc.StatusCode.UNAVAILABLE:
+        not_sent = in_cluster and message.startswith(_NOT_SENT)
         message = f"broker at {endpoint}: {_plain(message)}"
+        if not_sent:
+            return NotTaken(message)
     return make_error(code.value[0], message)
 
 
@@ -88,7 +107,7 @@ _IN_DOUBT = "; it was sent before, so the outcome is unknown"
 
 
 def in_doubt(error: errors.Error) -> errors.Error:
-    """The refusal of a call that an earlier attempt may have brought to the broker while it was still allowed."""
+    """The refusal of a call that an earlier attempt may have brought to a broker that still allowed it, or still led."""
     return error if is_in_doubt(error) else type(error)(error.message + _IN_DOUBT)
 
 

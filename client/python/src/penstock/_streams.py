@@ -9,8 +9,7 @@ from typing import Any, Generic, TypeVar
 import grpc
 
 from penstock import _backoff
-from penstock._connection import Connection
-from penstock._status import error_of
+from penstock._connection import Connection, Way
 from penstock.errors import Cancelled, Error, Unavailable
 
 T = TypeVar("T")
@@ -36,6 +35,7 @@ class Stream(Generic[T]):
         self._lock = threading.Lock()
         self._closed = threading.Event()
         self._call: Any = None
+        self._way: Way  # of the call
         self._over = False
         self._heard_before = False
 
@@ -44,14 +44,17 @@ class Stream(Generic[T]):
 
     def __next__(self) -> T:
         failures = 0
+        first_way: Way | None = None
         while not self._over and not self._closed.is_set():
             new = self._call is None
             try:
-                message = next(self._open())
+                call = self._open()
+                with self._way.link:
+                    message = next(call)
             except StopIteration:  # the broker stops
                 error: Error = Unavailable("the broker ended the call")
             except grpc.RpcError as failure:
-                error = error_of(failure, self._connection.endpoint)
+                error = self._connection.failed(self._way, failure)
             except Cancelled as closed:
                 self._over = True
                 raise closed from None
@@ -60,6 +63,7 @@ class Stream(Generic[T]):
                 self._call = None
                 continue
             else:
+                self._way.link.heard()
                 value, self._over = self._read(message, new and self._heard_before)
                 self._heard_before = True
                 return value
@@ -67,17 +71,19 @@ class Stream(Generic[T]):
             if self._closed.is_set():
                 break
             lost = isinstance(error, Unavailable) or error.code == "CANCELLED"
-            if not lost or (self._fail_fast and not self._heard_before):
+            first_way = first_way or self._way
+            if not lost or (self._fail_fast and not self._heard_before and self._connection.tried_all(first_way)):
                 self._over = True
                 raise error
             failures += 1
-            self._closed.wait(_backoff.pause(failures))
+            self._closed.wait(self._connection.pause(_backoff.pause(failures)))
         raise StopIteration
 
     def _open(self) -> Any:
         with self._lock:
             if self._call is None:
-                method = self._connection.method("unary_stream", self._path)
+                self._way = self._connection.way()
+                method = self._way.link.method("unary_stream", self._path)
                 self._call = method(self._request, metadata=self._connection.token.metadata())
             return self._call
 

@@ -15,7 +15,7 @@ from typing import Any
 
 from penstock import _tracing
 from penstock._client import Client
-from penstock._connection import Connection, Tls, default_endpoint
+from penstock._connection import Connection, Endpoint, Tls, default_endpoint
 from penstock._executor import Executor
 from penstock._handlers import Handler
 from penstock._options import check_name
@@ -39,7 +39,7 @@ class Worker(Handlers):
     the worker has, for tasks that ask for it. `lease`: how long the broker waits for a worker that is silent on an open
     connection; code that keeps Python's interpreter to itself for longer than two thirds of it loses its task, unless it
     runs in a process. `drain_grace`: how long running handlers may take to end when the worker stops.
-    `token`, `token_file`: as of a `Client`. `client`: what enqueues the worker's own tasks; by default one with its
+    `endpoint`, `token`, `token_file`: as of a `Client`. `client`: what enqueues the worker's own tasks; by default one with its
     `endpoint`, `tls` and token.
     """
 
@@ -49,7 +49,7 @@ class Worker(Handlers):
         queues: Iterable[str] = (),
         concurrency: int = 8,
         prefetch: int | None = None,
-        endpoint: str | None = None,
+        endpoint: Endpoint | None = None,
         tls: Tls | None = None,
         token: str | None = None,
         token_file: FilePath | None = None,
@@ -141,7 +141,9 @@ class Worker(Handlers):
             self._take_over(included, {self})
         core_options, session_options = self._options()
         processes = {each.type: each for each in self._handlers.values() if each.where == "process"}
-        connection = Connection(self._endpoint or default_endpoint(), self._tls, self._token or Token())
+        connection = Connection(
+            default_endpoint() if self._endpoint is None else self._endpoint, self._tls, self._token or Token()
+        )
         core = WorkerCore(core_options)
         session = Session(connection, session_options, core)
         # Its span is around all else.

@@ -1,0 +1,96 @@
+"""Which broker is called next, in the search for the leader of a cluster. Pure: time is an argument."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from penstock.errors import InvalidArgument
+
+# A failure that comes later than this after the last one begins a new streak.
+_STREAK_GAP = 3.0
+_HOST_AND_PORT = re.compile(r"(\[[^\]\s]+\]|[^:/\s]+):[0-9]{1,5}")
+
+
+def read_addresses(endpoint: str | Sequence[str]) -> list[str]:
+    """The addresses in a text, where commas, semicolons or blanks part them, or in several such texts."""
+    addresses: list[str] = []
+    for text in [endpoint] if isinstance(endpoint, str) else endpoint:
+        if not isinstance(text, str):
+            raise _wrong(text)
+        # The path of a socket may have any letter, and gRPC has lists of its own.
+        addresses += [text] if text.startswith(("unix:", "ipv4:", "ipv6:")) else re.findall(r"[^,;\s]+", text)
+    if not addresses:
+        raise _wrong(endpoint)
+    for address in addresses:
+        host, _, port = address.rpartition(":")
+        if not address.startswith("unix:") and (not host or not port.isdigit()):
+            raise _wrong(address)
+    return list(dict.fromkeys(addresses))
+
+
+def _wrong(entry: object) -> InvalidArgument:
+    return InvalidArgument(f"endpoint: must be host:port, is {entry!r}", field="endpoint")
+
+
+class Turn(NamedTuple):
+    """The time in which calls go to one address. It ends with the first of them that fails."""
+
+    number: int
+    address: str
+
+
+class Route:
+    """Its owner guards it."""
+
+    def __init__(self, addresses: list[str]) -> None:
+        self.addresses = addresses
+        self.in_cluster = len(addresses) > 1
+        """There are several addresses, or a broker has said that it does not lead."""
+        self.turn = Turn(0, addresses[0])
+        self._position = 0
+        self._failed = dict.fromkeys(addresses, -1)  # the number of the last turn in which each has failed
+        self._streak_turn = 0
+        self._streak_began = self._last_failure = -math.inf
+
+    def fail(self, turn: Turn, leader: str | None, now: float) -> None:
+        """A call of this turn found no leader. `leader` is what a NOT_LEADER named, perhaps empty; None: there was none."""
+        self.in_cluster |= leader is not None
+        if turn != self.turn:  # another call has noticed it first
+            return
+        if now - self._last_failure > _STREAK_GAP:
+            self._streak_turn, self._streak_began = turn.number, now
+        self._last_failure = now
+        if turn.address in self._failed:
+            self._failed[turn.address] = turn.number
+        self.turn = Turn(turn.number + 1, self._after(turn.address, leader))
+
+    def _after(self, failed: str, leader: str | None) -> str:
+        # A jump to a leader leaves the position alone. Otherwise a broker that keeps naming a dead one would hide the rest.
+        if leader and leader != failed and self._may_jump(leader):
+            return leader
+        self._position = (self._position + 1) % len(self.addresses)
+        if self.addresses[self._position] == failed:
+            self._position = (self._position + 1) % len(self.addresses)
+        return self.addresses[self._position]
+
+    def _may_jump(self, leader: str) -> bool:
+        # An address that is not listed comes last, for it may be out of reach or not fit the certificate.
+        return leader in self._failed or (
+            self._all_failed(self._streak_turn) and bool(_HOST_AND_PORT.fullmatch(leader))
+        )
+
+    def _all_failed(self, since: int) -> bool:
+        return min(self._failed.values()) >= since
+
+    def tried_all(self, since: Turn) -> bool:
+        """Every address has failed in this streak and from that turn on, and no other was named."""
+        return self._all_failed(max(since.number, self._streak_turn)) and self.turn.address in self._failed
+
+    def pause(self, usual: float, now: float) -> float:
+        """Before the next attempt. In a cluster it is short while the streak is young, for a new leader is near then."""
+        if not self.in_cluster:
+            return usual
+        return min(usual, max(0.01, min((now - self._streak_began) / 16, 1.0)))
