@@ -24,7 +24,7 @@ import { Pages, type PageOptions } from './pages';
 import { decodeValue, encodeValue, type Codecs } from './payload';
 import { Calls } from './rpc/calls';
 import { Channel, type ChannelOptions } from './rpc/channel';
-import { toEndpoint, type TlsOptions } from './rpc/endpoint';
+import { toEndpoints, type TlsOptions } from './rpc/endpoint';
 import { onAbort } from './rpc/stops';
 import { findToken, Token, type TokenOptions } from './rpc/token';
 import { toMillis, type Span } from './span';
@@ -51,8 +51,8 @@ import { Waits } from './waits';
 import { randomUUID } from 'node:crypto';
 
 export interface ClientOptions extends TokenOptions {
-  /** The broker's host:port. Default: `PENSTOCK_ENDPOINT`, or else 127.0.0.1:7420. */
-  endpoint?: string;
+  /** The broker's host:port, or those of a cluster's brokers. Default: `PENSTOCK_ENDPOINT`, or else 127.0.0.1:7420. */
+  endpoint?: string | readonly string[];
   /** For a broker with TLS; `{}` checks its certificate with the authorities that Node knows. */
   tls?: TlsOptions;
   /** How long a call may take, unless it says otherwise. Default 30 s. */
@@ -114,7 +114,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     const failFast = options.failFast ?? false;
     const source = findToken(options);
     const connection: ChannelOptions = {
-      endpoint: toEndpoint(options.endpoint),
+      endpoints: toEndpoints(options.endpoint),
       tls: options.tls,
       token: source && new Token(source),
       reconnect: { min: 50, max: 5000 },

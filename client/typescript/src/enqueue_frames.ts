@@ -5,9 +5,9 @@
 // tasks. A frame is stored as a whole or not at all; when one of several calls is refused, each is sent again alone.
 import { invalidField, PenstockError, type ErrorCode } from './errors';
 import type { EnqueueResult, EnqueueStreamResponse } from './gen/messages';
-import { messageWriter, sealMessage } from './rpc/channel';
 import { backoff, RetryBudget, type Bounds } from './rpc/pause';
-import { statusError } from './rpc/status';
+import { NotLeader, statusError } from './rpc/status';
+import { messageWriter, sealMessage } from './rpc/stream';
 import type { Writer } from './wire';
 
 /** A frame is closed at this size; a larger call travels alone. */
@@ -159,12 +159,11 @@ export class EnqueueFrames {
     this.onTime(now, error);
   }
 
-  /** The stream ended: what was under way is sent again on the next one. */
-  onCut(error: PenstockError, now: number): void {
+  /** The stream ended: what was under way is sent again on the next one. `triedAll`: no other address is left. */
+  onCut(error: PenstockError, now: number, triedAll = true): void {
     if (error.code === 'UNAUTHENTICATED' || error.code === 'PERMISSION_DENIED') {
       // The next stream would be refused in the same way.
-      for (const frame of this.takeAll()) this.deny(frame, error);
-      return;
+      return this.giveUp(error);
     }
     const frames = [...this.inFlight.values()];
     this.inFlight.clear();
@@ -178,10 +177,14 @@ export class EnqueueFrames {
     for (const frame of tooLong) {
       this.refuseOrSplit(frame, tooLarge(frame.tasks, frame.writer.pos, this.messageMax));
     }
-    for (const frame of others) frame.inDoubt = true;
+    for (const frame of others) {
+      if (!(error instanceof NotLeader)) frame.inDoubt = true;
+      else if (!frame.inDoubt) frame.firstSent = Infinity;
+    }
     this.putBack(others);
-    if (this.options.failFast && tooLong.length === 0) this.failAll(unknown('UNAVAILABLE', error.message));
-    else this.onTime(now, error);
+    if (!this.options.failFast || tooLong.length > 0 || !triedAll) this.onTime(now, error);
+    else if (error instanceof NotLeader) this.giveUp(error);
+    else this.failAll(unknown('UNAVAILABLE', error.message));
   }
 
   /** Fails calls whose time is up, and those whose frame would come too late. `why` is what keeps them waiting. */
@@ -218,6 +221,11 @@ export class EnqueueFrames {
     for (const frame of this.takeAll()) for (const call of frame.calls) this.settle(call, error);
   }
 
+  /** Fails all calls, for no broker takes them. Those that one may have stored before are told so. */
+  giveUp(error: PenstockError): void {
+    for (const frame of this.takeAll()) this.deny(frame, error);
+  }
+
   private takeAll(): Frame[] {
     const frames = [...this.inFlight.values(), ...this.waiting, ...(this.filling ? [this.filling] : [])];
     this.inFlight.clear();
@@ -226,7 +234,7 @@ export class EnqueueFrames {
     return frames;
   }
 
-  /** Fails the calls of a frame that this client may not send. */
+  /** Fails the calls of a frame that is not sent again. */
   private deny(frame: Frame, error: PenstockError): void {
     const told = frame.inDoubt ? unknown(error.code, error.message) : error;
     for (const call of frame.calls) this.settle(call, told);

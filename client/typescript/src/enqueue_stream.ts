@@ -1,15 +1,19 @@
 // Brings enqueues to the broker, many to a message, without anybody having to wait for company.
 import { randomBytes } from 'node:crypto';
 import { EnqueueFrames, type Call, type Done } from './enqueue_frames';
-import type { PenstockError } from './errors';
+import { PenstockError } from './errors';
 import { decodeEnqueueStreamResponse, taskServiceEnqueueStream } from './gen/messages';
 import { gone } from './rpc/calls';
-import type { Channel, Stream } from './rpc/channel';
+import type { Channel } from './rpc/channel';
 import { elapsed } from './rpc/pause';
+import type { Turn } from './rpc/route';
+import { NotLeader, statusError } from './rpc/status';
+import type { Stream } from './rpc/stream';
 import { Reader, type Writer } from './wire';
 
 /** How often calls whose time is up are looked for, and a broker that was away is tried. */
 const keepTime = 100;
+const unavailable = 14;
 
 export class EnqueueStream {
   private readonly frames: EnqueueFrames;
@@ -17,6 +21,10 @@ export class EnqueueStream {
   /** That the stream was opened with; private to the language, so that `console.log` does not find it. */
   #token: string | undefined;
   private connecting = false;
+  /** In a cluster: until the next address is tried. */
+  private pausing: NodeJS.Timeout | undefined;
+  /** The first turn that has failed since the last answer. */
+  private since: Turn | undefined;
   private flushing = false;
   private keeper: NodeJS.Timeout | undefined;
   /** Calls that wait for room, in their order, from `roomHead` on. */
@@ -60,6 +68,7 @@ export class EnqueueStream {
 
   close(): void {
     this.closed = true;
+    clearTimeout(this.pausing);
     this.frames.failAll(gone());
     this.stream?.cancel(gone());
     this.settled();
@@ -86,29 +95,42 @@ export class EnqueueStream {
   }
 
   private connect(): void {
-    if (this.connecting || this.closed || this.frames.idle) return;
+    if (this.connecting || this.pausing !== undefined || this.closed || this.frames.idle) return;
     if (this.channel.connected) return this.open();
     this.connecting = true;
+    const { turn } = this.channel.route;
     this.channel.ready().then(
       () => {
         this.connecting = false;
-        if (!this.closed) this.open();
+        this.connect();
       },
       (reason: unknown) => {
         const error = reason as PenstockError;
         this.connecting = false;
-        if (this.failFast) this.frames.failAll(error);
+        if (this.failFast && this.triedAll(turn)) this.frames.giveUp(error);
         else this.frames.onTime(elapsed(), error);
         this.settled();
+        if (this.channel.route.inCluster) this.pause();
       },
     );
   }
 
   private open(): void {
     this.#token = this.channel.options.token?.fresh();
+    const { route } = this.channel;
+    const { turn } = route;
+    let left = false;
     const stream = this.channel.open(taskServiceEnqueueStream.path, {
       message: (bytes) => {
-        this.frames.onAnswer(decodeEnqueueStreamResponse(new Reader(bytes), bytes.length), elapsed());
+        const response = decodeEnqueueStreamResponse(new Reader(bytes), bytes.length);
+        if (response.errorCode === unavailable) {
+          const error = statusError(response.errorCode, response.errorMessage, response.errorDetails);
+          // The stream is left for one to the leader.
+          left = route.inCluster || error instanceof NotLeader;
+          if (left) return stream.cancel(error);
+        }
+        this.since = undefined;
+        this.frames.onAnswer(response, elapsed());
         this.settled();
         if (this.stream !== undefined) this.flush();
       },
@@ -116,14 +138,33 @@ export class EnqueueStream {
         if (this.stream !== stream) return;
         this.stream = undefined;
         if (this.closed) return;
-        this.frames.onCut(error ?? gone(), elapsed());
+        // That one frame was not taken says nothing of the others.
+        const why = left ? new PenstockError('UNAVAILABLE', error!.message) : (error ?? gone());
+        this.frames.onCut(why, elapsed(), why.code !== 'UNAVAILABLE' || this.triedAll(turn));
         this.settled();
-        this.connect();
+        if (route.inCluster) this.pause();
+        else this.connect();
       },
     });
     this.stream = stream;
     stream.onDrain(() => this.flush());
     this.flush();
+  }
+
+  /** Whether calls that fail fast give up, now that this turn has failed. Later ones have the whole list again. */
+  private triedAll(turn: Turn): boolean {
+    const tried = this.channel.route.triedAll((this.since ??= turn));
+    if (tried) this.since = undefined;
+    return tried;
+  }
+
+  /** A follower takes connections and refuses at once, so the search for the leader needs pauses of its own. */
+  private pause(): void {
+    // The keeper holds the process while there are calls.
+    this.pausing = setTimeout(() => {
+      this.pausing = undefined;
+      this.flush();
+    }, this.channel.pauseLeft()).unref();
   }
 
   private keep(): void {

@@ -1,9 +1,10 @@
 // Reads what a broker streams, and opens the stream anew when the broker was away.
 import { PenstockError } from './errors';
 import { gone } from './rpc/calls';
-import { messageWriter, sealMessage, type Channel, type Stream } from './rpc/channel';
+import type { Channel } from './rpc/channel';
 import { backoff } from './rpc/pause';
 import { onAbort, Stops } from './rpc/stops';
+import { messageWriter, sealMessage, type Stream } from './rpc/stream';
 import { Reader, type Method } from './wire';
 
 /** So many messages may wait for the reader; then the broker is told to wait, too. */
@@ -39,6 +40,7 @@ export class Feeds {
     const message = sealMessage(writer);
     this.channel.hold();
     try {
+      const since = this.channel.route.turn;
       let heardBefore = false;
       for (let failures = 1; ; failures++) {
         stop.throwIfAborted();
@@ -53,11 +55,11 @@ export class Feeds {
         } catch (error) {
           stop.throwIfAborted();
           if (!(error instanceof PenstockError) || error.code !== 'UNAVAILABLE') throw error;
-          if (this.failFast && !heard && !heardBefore) throw error;
+          if (this.failFast && !heard && !heardBefore && this.channel.route.triedAll(since)) throw error;
         }
         if (heard) failures = 1;
         heardBefore ||= heard;
-        const wait = Math.max(this.channel.pauseLeft(), backoff(this.channel.options.reconnect, failures));
+        const wait = this.channel.pause(backoff(this.channel.options.reconnect, failures));
         await this.stops.sleep(wait, stop);
       }
     } finally {

@@ -6,7 +6,7 @@ import { devServiceAdvanceClock, devServiceStartBroker, devServiceStopBroker } f
 import { PenstockError } from './errors';
 import { Calls } from './rpc/calls';
 import { Channel } from './rpc/channel';
-import { toEndpoint } from './rpc/endpoint';
+import { toEndpoints } from './rpc/endpoint';
 import type { Span } from './span';
 
 export interface TestBrokerOptions {
@@ -64,7 +64,7 @@ export class TestBroker {
     child.unref();
     for (const stream of [child.stdin, child.stdout]) (stream as Partial<NodeJS.RefCounted>).unref?.();
     const channel = new Channel({
-      endpoint: toEndpoint(variables.get('PENSTOCK_DEV_ENDPOINT')),
+      endpoints: toEndpoints(variables.get('PENSTOCK_DEV_ENDPOINT')),
       tls: undefined,
       token: undefined,
       reconnect: { min: 10, max: 1000 },

@@ -34,6 +34,8 @@ export class Waits {
   async wait(taskId: string, timeout: number, signal: AbortSignal | undefined): Promise<Task> {
     const deadline = elapsed() + timeout;
     const connection = this.connection();
+    const { route } = connection.channel;
+    const since = route.turn;
     connection.waits++;
     try {
       for (let failures = 0; ;) {
@@ -48,9 +50,10 @@ export class Waits {
           failures = 0;
         } catch (error) {
           const away = error instanceof PenstockError && /^(UNAVAILABLE|DEADLINE_EXCEEDED)$/.test(error.code);
-          if (!away || this.failFast || elapsed() >= deadline) throw error;
-          const wait = Math.min(backoff(this.options.reconnect, ++failures), deadline - elapsed());
-          await connection.calls.sleep(wait, signal);
+          if (!away || elapsed() >= deadline) throw error;
+          if (this.failFast && (error.code !== 'UNAVAILABLE' || route.triedAll(since))) throw error;
+          const wait = route.pause(backoff(this.options.reconnect, ++failures), elapsed());
+          await connection.calls.sleep(Math.min(wait, deadline - elapsed()), signal);
         }
       }
     } finally {

@@ -9,6 +9,7 @@ import {
   type EnqueueStreamRequest,
   type EnqueueStreamResponse,
 } from '../src/gen/messages';
+import { NotLeader } from '../src/rpc/status';
 import { Reader } from '../src/wire';
 
 const minute = 60_000;
@@ -217,4 +218,15 @@ test('with fail-fast a cut fails what was under way', () => {
   stream.sent();
   stream.frames.onCut(cut, 0);
   assert.deepEqual(stream.settled, ['a: UNAVAILABLE the connection broke; the outcome is unknown']);
+});
+
+test('with fail-fast in a cluster every address is tried, and only what a leader may have stored is in doubt', () => {
+  const stream = new Stream({ failFast: true });
+  stream.add('a');
+  stream.sent();
+  stream.frames.onCut(cut, 0, false);
+  stream.add('b');
+  assert.deepEqual(stream.sent(), ['1: a', '2: b']);
+  stream.frames.onCut(new NotLeader('it follows', ''), 0, true);
+  assert.deepEqual(stream.settled, ['a: UNAVAILABLE it follows; the outcome is unknown', 'b: UNAVAILABLE it follows']);
 });

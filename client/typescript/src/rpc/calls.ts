@@ -1,10 +1,13 @@
 // Calls with one answer, repeated while the broker is away or busy.
 import { PenstockError } from '../errors';
 import { Reader, type Method } from '../wire';
-import { messageWriter, sealMessage, type Channel, type StreamEvents } from './channel';
+import type { Channel } from './channel';
 import { Gate } from './gate';
 import { backoff, elapsed, RetryBudget } from './pause';
+import type { Turn } from './route';
+import { NotLeader } from './status';
 import { Stops } from './stops';
+import { messageWriter, sealMessage, type StreamEvents } from './stream';
 
 export interface CallOptions {
   /** Milliseconds that the call may take. */
@@ -51,12 +54,20 @@ export class Calls {
     this.budget.onCall();
     this.channel.hold();
     try {
+      const { route } = this.channel;
+      const since = route.turn;
       let wasRefused = false;
+      let inDoubt = false;
       for (let failures = 1; ; failures++) {
-        await this.connected(deadline, signal);
+        await this.connected(since, deadline, signal);
         let error: PenstockError;
         try {
-          if (!this.gate.tryEnter()) await this.turn(deadline, signal);
+          if (!this.gate.tryEnter()) await this.place(deadline, signal);
+          if (!this.channel.connected) {
+            // The connection was lost, or the route moved on, while the call waited at the gate.
+            this.gate.leave();
+            continue;
+          }
           const bytes = await this.once(method.path, message, deadline - elapsed(), options);
           if (wasRefused) this.budget.onTaken();
           return method.decode(new Reader(bytes), bytes.length);
@@ -67,8 +78,16 @@ export class Calls {
         const refused = isRefusedForNow(error);
         if (wasRefused && !refused) this.budget.onTaken();
         wasRefused = refused;
-        if (this.failFast || !(refused || (error.code === 'UNAVAILABLE' && !options.once))) throw error;
-        let wait = (error.retryAfter ?? 0) + backoff(this.channel.options.reconnect, failures);
+        const notLeader = error instanceof NotLeader;
+        const away = notLeader || (error.code === 'UNAVAILABLE' && !options.once);
+        if (!(refused || away) || (this.failFast && (refused || route.triedAll(since)))) {
+          throw notLeader && inDoubt
+            ? new PenstockError(error.code, `${error.message}; the outcome is unknown`)
+            : error;
+        }
+        inDoubt ||= away && !notLeader;
+        const usual = backoff(this.channel.options.reconnect, failures);
+        let wait = (error.retryAfter ?? 0) + (away ? route.pause(usual, elapsed()) : usual);
         do {
           if (elapsed() + wait >= deadline) throw refused ? error : late(error);
           await this.sleep(wait, signal);
@@ -84,22 +103,26 @@ export class Calls {
     return this.stops.sleep(millis, signal);
   }
 
-  /** Waits for a connection; with fail-fast only for one attempt. */
-  private async connected(deadline: number, signal: AbortSignal | undefined): Promise<void> {
+  /** Waits for a connection; with fail-fast only for one attempt at each address. */
+  private async connected(since: Turn, deadline: number, signal: AbortSignal | undefined): Promise<void> {
     while (!this.channel.connected) {
       try {
-        await this.stops.within(this.channel.ready(), deadline - elapsed(), signal);
+        await this.stops.within(() => this.channel.ready(), deadline - elapsed(), signal);
       } catch (error) {
         const away = error instanceof PenstockError && error.code !== 'CANCELLED' && !signal?.aborted;
-        if (!away || this.failFast) throw error;
+        if (!away || (this.failFast && this.gaveUp(since, deadline))) throw error;
         if (elapsed() >= deadline) throw late(this.channel.failure ?? error);
         await this.sleep(Math.min(this.channel.pauseLeft() + 1, Math.max(0, deadline - elapsed())), signal);
       }
     }
   }
 
+  private gaveUp(since: Turn, deadline: number): boolean {
+    return this.channel.route.triedAll(since) || elapsed() >= deadline;
+  }
+
   /** Waits for a place at the gate. */
-  private turn(deadline: number, signal: AbortSignal | undefined): Promise<void> {
+  private place(deadline: number, signal: AbortSignal | undefined): Promise<void> {
     return this.stops.run(signal, (resolve, reject) => {
       const late = (): void => reject(new PenstockError('DEADLINE_EXCEEDED', 'too many calls are under way'));
       const timer = setTimeout(late, deadline - elapsed());

@@ -20,16 +20,23 @@ export interface Endpoint {
 
 export const defaultEndpoint = '127.0.0.1:7420';
 
-/** The broker's address: what was given, `PENSTOCK_ENDPOINT`, or the default. */
-export function toEndpoint(given: string | undefined): Endpoint {
-  const text = given ?? (process.env['PENSTOCK_ENDPOINT'] || defaultEndpoint);
-  const match = typeof text === 'string' ? /^(?:\[([^\]]+)\]|([^:/\s]+)):(\d{1,5})$/.exec(text) : null;
+/** Undefined: the text is no host:port. */
+export function readEndpoint(text: string): Endpoint | undefined {
+  const match = /^(?:\[([^\]]+)\]|([^:/\s]+)):(\d{1,5})$/.exec(text);
   const port = Number(match?.[3]);
-  if (match === null || port < 1 || port > 65535) {
+  return match === null || port < 1 || port > 65535 ? undefined : { host: (match[1] ?? match[2])!, port, text };
+}
+
+/** The brokers' addresses: what was given, `PENSTOCK_ENDPOINT`, or the default. Commas, semicolons or blanks part them. */
+export function toEndpoints(given: string | readonly string[] | undefined): Endpoint[] {
+  const all = given ?? (process.env['PENSTOCK_ENDPOINT'] || defaultEndpoint);
+  const entries = [all].flat().flatMap((text) => (typeof text === 'string' ? (text.match(/[^,;\s]+/g) ?? []) : [text]));
+  return [...new Set<unknown>(entries.length > 0 ? entries : [all])].map((entry) => {
+    const endpoint = typeof entry === 'string' ? readEndpoint(entry) : undefined;
+    if (endpoint !== undefined) return endpoint;
     const field = given === undefined ? 'PENSTOCK_ENDPOINT' : 'endpoint';
-    throw invalidField(field, `must be host:port, for instance ${defaultEndpoint}, is ${shown(text)}`);
-  }
-  return { host: (match[1] ?? match[2])!, port, text };
+    throw invalidField(field, `must be host:port, for instance ${defaultEndpoint}, is ${shown(entry)}`);
+  });
 }
 
 /** Why there is no connection, in words that say what to do. */

@@ -29,14 +29,27 @@ export function fieldName(field: string): string {
   return field.replace(/_([a-z0-9])/g, (_, letter: string) => letter.toUpperCase());
 }
 
-function readDetails(details: readonly Any[]): ErrorDetails {
-  const found: ErrorDetails = {};
+/** A broker of a cluster has done nothing, because it does not lead. So any call may be made again. */
+export class NotLeader extends PenstockError {
+  constructor(
+    message: string,
+    /** The host:port of the leader, or empty. */
+    readonly leader: string,
+  ) {
+    super('UNAVAILABLE', message);
+  }
+}
+
+function readDetails(details: readonly Any[]): ErrorDetails & { leader?: string } {
+  const found: ErrorDetails & { leader?: string } = {};
   for (const { typeUrl, value } of details) {
     const reader = new Reader(value);
     if (typeUrl.endsWith('/google.rpc.BadRequest')) {
       found.field = decodeBadRequest(reader, value.length).fieldViolations[0]?.field;
     } else if (typeUrl.endsWith('/google.rpc.ErrorInfo')) {
-      found.limit = decodeErrorInfo(reader, value.length).metadata['limit'];
+      const { reason, metadata } = decodeErrorInfo(reader, value.length);
+      found.limit = metadata['limit'];
+      if (reason === 'NOT_LEADER') found.leader = metadata['leader'] ?? '';
     } else if (typeUrl.endsWith('/google.rpc.RetryInfo')) {
       found.retryAfter = decodeRetryInfo(reader, value.length).retryDelay ?? 0;
     }
@@ -46,6 +59,7 @@ function readDetails(details: readonly Any[]): ErrorDetails {
 
 export function statusError(code: number, message: string, details: readonly Any[]): PenstockError {
   const known = readDetails(details);
+  if (codes[code] === 'UNAVAILABLE' && known.leader !== undefined) return new NotLeader(message, known.leader);
   let text = message;
   if (known.field !== undefined) {
     const name = fieldName(known.field);

@@ -54,12 +54,12 @@ export class Stops {
     });
   }
 
-  /** A promise's result, unless the time is up before. */
-  within<Result>(promise: Promise<Result>, millis: number, signal: AbortSignal | undefined): Promise<Result> {
+  /** What `work` gives, unless the time is up before. It is not begun for a caller who has gone. */
+  within<Result>(work: () => Promise<Result>, millis: number, signal: AbortSignal | undefined): Promise<Result> {
     return this.run(signal, (resolve, reject) => {
       const late = (): void => reject(new PenstockError('DEADLINE_EXCEEDED', 'the broker does not answer'));
       const timer = setTimeout(late, Math.min(millis, timerMax));
-      promise.then(resolve, reject);
+      work().then(resolve, reject);
       return () => clearTimeout(timer);
     });
   }

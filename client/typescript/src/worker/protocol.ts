@@ -26,7 +26,7 @@ export interface CoreOptions {
 }
 
 export interface SessionOptions {
-  endpoint: Endpoint;
+  endpoints: Endpoint[];
   tls: TlsOptions | undefined;
   token: TokenSource | undefined;
   hello: HelloInit;

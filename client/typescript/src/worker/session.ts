@@ -9,7 +9,8 @@ import {
   type Refusal,
   type Welcome,
 } from '../gen/messages';
-import { Channel, messageWriter, sealMessage, type Stream } from '../rpc/channel';
+import { Channel } from '../rpc/channel';
+import { messageWriter, sealMessage, type Stream } from '../rpc/stream';
 import { Token } from '../rpc/token';
 import { noBytes, Reader } from '../wire';
 import { Claims, now } from './claims';
@@ -41,7 +42,10 @@ class Session {
   private askedToDrain = false;
   private stopping = false;
   private ended = false;
-  private awayReason = '';
+  /** By address: each is told once, not at every attempt. */
+  private readonly awayReasons = new Map<string, string>();
+  /** Of the broker that was called last. */
+  private address = '';
   private changed: (() => void)[] = [];
   private requestBytes = 1024;
   /** `started` messages that are not answered yet, and those whose answer waits for a write. */
@@ -54,8 +58,8 @@ class Session {
   ) {
     this.claims = new Claims(options.claims);
     this.core = new WorkerCore(options.core, this.claims);
-    const { endpoint, tls, token, core } = options;
-    this.channel = new Channel({ endpoint, tls, token: token && new Token(token), reconnect: core.reconnect });
+    const { endpoints, tls, token, core } = options;
+    this.channel = new Channel({ endpoints, tls, token: token && new Token(token), reconnect: core.reconnect });
     this.channel.hold();
     void this.connect();
   }
@@ -98,6 +102,7 @@ class Session {
   // --- the stream ---
 
   private async connect(): Promise<void> {
+    this.address = this.channel.route.turn.endpoint.text;
     try {
       await this.channel.ready();
     } catch (error) {
@@ -153,12 +158,11 @@ class Session {
   private away(error: PenstockError): void {
     this.notify();
     if (this.ended || (this.stopping && this.core.settled)) return;
-    if (this.awayReason !== error.message) {
-      // Once, not at every attempt.
-      this.awayReason = error.message;
+    if (this.awayReasons.get(this.address) !== error.message) {
+      this.awayReasons.set(this.address, error.message);
       this.tell({ kind: 'disconnected', reason: error.message });
     }
-    setTimeout(() => void this.connect(), Math.max(this.core.reconnectPause(), this.channel.pauseLeft()));
+    setTimeout(() => void this.connect(), this.channel.pause(this.core.reconnectPause()));
   }
 
   private onResponse(bytes: Buffer): void {
@@ -195,7 +199,7 @@ class Session {
   private onWelcome(welcome: Welcome, time: number, cancels: Cancel[]): void {
     this.sessionId = welcome.sessionId;
     this.welcomed = true;
-    this.awayReason = '';
+    this.awayReasons.clear();
     const { limits } = this.core;
     this.core.limits = {
       result: welcome.maxResultBytes || limits.result,

@@ -4,7 +4,7 @@ import { Worker as Thread } from 'node:worker_threads';
 import { checkOptions, invalidField, PenstockError, shown } from '../errors';
 import { sessionCode } from '../gen/session_code';
 import type { Codecs } from '../payload';
-import { toEndpoint, type TlsOptions } from '../rpc/endpoint';
+import { toEndpoints, type TlsOptions } from '../rpc/endpoint';
 import { findToken, type TokenOptions, type TokenSource } from '../rpc/token';
 import { toMillis, type Span } from '../span';
 import { checkName } from '../task_spec';
@@ -28,8 +28,8 @@ import { Runner } from './runner';
 const tasksMax = 1000;
 
 export interface WorkerOptions extends TokenOptions {
-  /** The broker's host:port. Default: `PENSTOCK_ENDPOINT`, or else 127.0.0.1:7420. */
-  endpoint?: string;
+  /** The broker's host:port, or those of a cluster's brokers. Default: `PENSTOCK_ENDPOINT`, or else 127.0.0.1:7420. */
+  endpoint?: string | readonly string[];
   tls?: TlsOptions;
   /** The queues that tasks are taken from. They need not exist. */
   queues: readonly string[];
@@ -86,7 +86,7 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
     }
     for (const queue of queues) checkName(queue, 'queues');
     checkCount(options.concurrency, 'concurrency', 10_000);
-    toEndpoint(options.endpoint);
+    toEndpoints(options.endpoint);
     this.#token = findToken(options);
     this.options = { ...options, token: undefined };
   }
@@ -207,7 +207,7 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
       log,
     });
     const workerData: SessionOptions = {
-      endpoint: toEndpoint(this.options.endpoint),
+      endpoints: toEndpoints(this.options.endpoint),
       tls: this.options.tls,
       token: this.#token,
       hello: this.hello(core),
