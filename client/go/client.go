@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"iter"
 	"os"
-	"strings"
 	"sync"
 	"time"
 
@@ -27,7 +26,8 @@ import (
 
 // ClientOptions of a client. The zero value suits a service beside its broker.
 type ClientOptions struct {
-	// Endpoint is the broker's host:port. Default: what PENSTOCK_ENDPOINT says, else 127.0.0.1:7420.
+	// Endpoint is the broker's host:port. For a cluster it names several, "a:7420,b:7420,c:7420", and the client finds
+	// the leader. Default: what PENSTOCK_ENDPOINT says, else 127.0.0.1:7420.
 	Endpoint string
 	// TLS is how to talk TLS with the broker; LoadTLS makes it of PEM files. Default: plain text.
 	TLS *tls.Config
@@ -78,7 +78,7 @@ func NewClient(options ClientOptions) (*Client, error) {
 	if options.InFlightBytes == 0 {
 		options.InFlightBytes = 16 << 20
 	}
-	conn, err := rpc.Dial(connection)
+	channel, err := rpc.NewChannel(connection)
 	if err != nil {
 		return nil, invalid("Endpoint", "%v", err)
 	}
@@ -87,9 +87,9 @@ func NewClient(options ClientOptions) (*Client, error) {
 		closing: closing,
 		close:   end,
 		options: connection,
-		caller:  rpc.NewCaller(connection, conn),
-		stream:  enqueue.NewStream(conn, connection, options.InFlightBytes),
-		waits:   waits{options: connection, connections: []*waitConnection{{conn: conn}}},
+		caller:  rpc.NewCaller(connection, channel),
+		stream:  enqueue.NewStream(channel, connection, options.InFlightBytes),
+		waits:   waits{options: connection, connections: []*waitConnection{{channel: channel}}},
 	}, nil
 }
 
@@ -101,10 +101,11 @@ func connectionOf(endpoint string, config *tls.Config) (rpc.Options, error) {
 	if endpoint == "" {
 		endpoint = "127.0.0.1:7420"
 	}
-	if !strings.Contains(endpoint, ":") {
-		return rpc.Options{}, invalid("Endpoint", "write host:port, for instance 127.0.0.1:7420; is %q", endpoint)
+	addresses, err := rpc.ReadAddresses(endpoint)
+	if err != nil {
+		return rpc.Options{}, invalid("Endpoint", "%v", err)
 	}
-	return rpc.Options{Endpoint: endpoint, TLS: config, PauseMin: 50 * time.Millisecond, PauseMax: 5 * time.Second}, nil
+	return rpc.Options{Addresses: addresses, TLS: config, PauseMin: 50 * time.Millisecond, PauseMax: 5 * time.Second}, nil
 }
 
 // LoadTLS reads PEM files: the authority that vouches for the broker (empty: the system's), and a certificate to show

@@ -55,10 +55,13 @@ func (w *Worker) keep(closing context.Context) {
 // connect keeps the worker connected until it closes, or the broker refuses it for good.
 func (w *Worker) connect(closing context.Context) {
 	defer w.parts.Done()
-	log, told := w.options.Logger, ""
+	log := w.options.Logger
+	told := map[string]string{} // by address: a reason is logged once, not at every attempt
 	sessionID := ""
 	for failures := 1; closing.Err() == nil; failures++ {
-		welcomed, err := w.session(closing, &sessionID)
+		turn := w.route.Turn()
+		welcomed, err := w.session(closing, turn.Address, &sessionID)
+		w.route.Note(turn, err, time.Now())
 		w.mu.Lock()
 		w.connected = false
 		w.core.OnDisconnected()
@@ -67,10 +70,10 @@ func (w *Worker) connect(closing context.Context) {
 			sessionID = ""
 			cancels := w.core.OnSessionLost()
 			w.cancel(cancels)
-			log.Warn("penstock: the session is lost; beginning a new one", "broker", w.connection.Endpoint, "running", len(cancels))
+			log.Warn("penstock: the session is lost; beginning a new one", "broker", turn.Address, "running", len(cancels))
 		}
 		if !welcomed && isForGood(err) {
-			w.refused = fmt.Errorf("penstock: the broker at %s refuses this worker: %w", w.connection.Endpoint, fromStatus(err))
+			w.refused = fmt.Errorf("penstock: the broker at %s refuses this worker: %w", turn.Address, fromStatus(err))
 			log.Error(w.refused.Error()) // nobody may be waiting for a worker in the background
 		}
 		w.notify()
@@ -85,17 +88,18 @@ func (w *Worker) connect(closing context.Context) {
 			return
 		}
 		if welcomed {
-			failures, told = 1, ""
+			failures = 1
+			clear(told)
 		}
-		if why := w.connection.Cause(status.Convert(err).Message()); err != nil && why != told && closing.Err() == nil { // once, not at every attempt
-			told = why
-			log.Warn("penstock: no connection to the broker; trying again", "broker", w.connection.Endpoint, "reason", why)
+		if why := w.connection.Cause(status.Convert(err).Message()); err != nil && why != told[turn.Address] && closing.Err() == nil {
+			told[turn.Address] = why
+			log.Warn("penstock: no connection to the broker; trying again", "broker", turn.Address, "reason", why)
 		}
 		again := w.connection
 		if !idle {
 			again.PauseMax = pauseWithTasks
 		}
-		pause(closing, again.Pause(failures))
+		pause(closing, w.route.Pause(again.Pause(failures), time.Now()))
 	}
 }
 
@@ -109,13 +113,13 @@ func isForGood(err error) bool {
 }
 
 // session talks to the broker over one stream until that ends, and says whether the broker let us in.
-func (w *Worker) session(closing context.Context, sessionID *string) (welcomed bool, err error) {
+func (w *Worker) session(closing context.Context, address string, sessionID *string) (welcomed bool, err error) {
 	ctx, cancel := context.WithCancelCause(closing)
 	defer cancel(nil)
 	// A connection for each attempt: no pause of gRPC's is added to ours.
-	conn, err := rpc.Dial(w.connection)
+	conn, err := rpc.Dial(w.connection, address, w.route.InCluster())
 	if err != nil {
-		return false, err
+		return false, status.Error(codes.Unavailable, err.Error())
 	}
 	defer func() { _ = conn.Close() }()
 	// The file is read anew, for a token that the broker has withdrawn would end the worker.
@@ -130,7 +134,7 @@ func (w *Worker) session(closing context.Context, sessionID *string) (welcomed b
 	if err := stream.SendMsg(&pb.WorkRequest{Hello: hello}); err != nil {
 		return false, rpc.CallError(closing, stream.RecvMsg(&pb.WorkResponse{}))
 	}
-	silence := time.AfterFunc(welcomeTime, func() { cancel(status.Error(codes.DeadlineExceeded, "the broker does not answer")) })
+	silence := time.AfterFunc(welcomeTime, func() { cancel(status.Error(codes.Unavailable, "the broker does not answer")) })
 	defer silence.Stop()
 	response := &pb.WorkResponse{}
 	if err := stream.RecvMsg(response); err != nil {
@@ -212,7 +216,7 @@ func (w *Worker) take(response *pb.WorkResponse) {
 	if welcome := response.Welcome; welcome != nil {
 		cancels = w.core.OnWelcome(welcome, now)
 		w.connected = true
-		w.options.Logger.Info("penstock: connected", "broker", w.connection.Endpoint, "resumed", welcome.Resumed, "lost", len(cancels))
+		w.options.Logger.Info("penstock: connected", "broker", w.route.Turn().Address, "resumed", welcome.Resumed, "lost", len(cancels))
 	}
 	for _, delivery := range response.Deliveries {
 		_, cancels = w.core.OnDelivery(delivery, now, cancels)

@@ -66,7 +66,9 @@ func TestClientAndWorkerTalkTLS(t *testing.T) {
 	config := must(penstock.LoadTLS(authority.path("authority.pem"), authority.path("authority.pem"), authority.path("authority.key")))(t)
 	client := must(penstock.NewClient(penstock.ClientOptions{Endpoint: broker.Endpoint, TLS: config}))(t)
 	defer func() { _ = client.Close() }()
-	worker := penstock.NewWorker(penstock.WorkerOptions{Endpoint: broker.Endpoint, TLS: config, Queues: []string{"mail"}})
+	// The worker has a list, as for a cluster, whose connections are made otherwise.
+	list := broker.Endpoint + "," + strings.Replace(broker.Endpoint, "127.0.0.1", "localhost", 1)
+	worker := penstock.NewWorker(penstock.WorkerOptions{Endpoint: list, TLS: config, Queues: []string{"mail"}})
 	penstock.Handle(worker, "echo", echo)
 	broker.Work(worker)
 	id := must(client.Enqueue(t.Context(), "mail", "echo", "x"))(t)

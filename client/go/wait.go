@@ -37,8 +37,8 @@ type waits struct {
 }
 
 type waitConnection struct {
-	conn  *grpc.ClientConn
-	waits int
+	channel *rpc.Channel
+	waits   int
 }
 
 func (w *waits) take() (*waitConnection, error) {
@@ -53,11 +53,11 @@ func (w *waits) take() (*waitConnection, error) {
 	if w.closed {
 		return nil, enqueue.ErrStopped
 	}
-	conn, err := rpc.Dial(w.options)
+	channel, err := rpc.NewChannel(w.options)
 	if err != nil {
 		return nil, err
 	}
-	w.connections = append(w.connections, &waitConnection{conn, 1})
+	w.connections = append(w.connections, &waitConnection{channel, 1})
 	return w.connections[len(w.connections)-1], nil
 }
 
@@ -74,7 +74,7 @@ func (w *waits) close() error {
 	w.closed = true
 	var errs []error
 	for _, connection := range w.connections {
-		errs = append(errs, connection.conn.Close())
+		errs = append(errs, connection.channel.Close())
 	}
 	return errors.Join(errs...)
 }
@@ -90,17 +90,19 @@ func (c *Client) Wait(ctx context.Context, id string) (*TaskInfo, error) {
 	ctx, cancel := c.scope(ctx)
 	defer cancel()
 	var last error
+	var search rpc.Search
+	route := connection.channel.Route
 	for failures := 0; ; {
 		request := &pb.WaitTaskRequest{TaskId: id, Timeout: durationpb.New(waitPiece)}
 		response := &pb.WaitTaskResponse{}
 		piece, cancel := context.WithTimeout(ctx, waitPiece+2*time.Second)
-		err := rpc.CallError(ctx, connection.conn.Invoke(piece, rpc.Method("TaskService/WaitTask"), request, response))
+		turn, err := connection.channel.Invoke(piece, "TaskService/WaitTask", request, response)
 		cancel()
 		if err == nil && response.Finished {
 			return taskInfo(response.Task), nil
 		}
 		if err == nil {
-			failures = 0
+			failures, search = 0, rpc.Search{}
 			continue
 		}
 		if ctx.Err() != nil {
@@ -113,12 +115,16 @@ func (c *Client) Wait(ctx context.Context, id string) (*TaskInfo, error) {
 		// The broker restarts, the way to it is broken, or it says when to come back.
 		asked, refused := rpc.RetryAfter(err)
 		code := status.Code(err)
-		if !refused && code != codes.Unavailable && code != codes.DeadlineExceeded || c.options.FailFast {
+		if !refused && code != codes.Unavailable && code != codes.DeadlineExceeded || c.options.FailFast && (code != codes.Unavailable || search.TriedAll(route, turn)) {
 			return nil, c.errorOf(rpc.Explain(c.options, err, nil))
 		}
 		last = err
 		failures++
-		pause(ctx, asked+c.options.Pause(failures))
+		usual := c.options.Pause(failures)
+		if !refused {
+			usual = route.Pause(usual, time.Now())
+		}
+		pause(ctx, asked+usual)
 	}
 }
 
@@ -228,10 +234,16 @@ func repeat[Response any, P interface {
 		ctx, cancel := c.scope(ctx)
 		defer cancel()
 		heardBefore := false
+		var search rpc.Search
+		route := c.caller.Channel.Route
 		for failures := 1; ; failures++ {
-			heard, goOn, err := read(ctx, c, method, request, func(message P, first bool) bool {
-				return yield(told[P]{message, first && heardBefore}, nil)
-			})
+			heard, goOn := false, true
+			conn, turn, err := c.caller.Channel.Way()
+			if err == nil {
+				heard, goOn, err = read(ctx, conn, method, request, func(message P, first bool) bool {
+					return yield(told[P]{message, first && heardBefore}, nil)
+				})
+			}
 			if !goOn {
 				return
 			}
@@ -244,11 +256,12 @@ func repeat[Response any, P interface {
 			if ctx.Err() != nil {
 				err = status.FromContextError(ctx.Err()).Err()
 			}
-			if status.Code(err) != codes.Unavailable || !heardBefore && c.options.FailFast {
+			route.Note(turn, err, time.Now())
+			if status.Code(err) != codes.Unavailable || !heardBefore && c.options.FailFast && search.TriedAll(route, turn) {
 				yield(told[P]{}, c.errorOf(rpc.Explain(c.options, err, nil)))
 				return
 			}
-			pause(ctx, c.options.Pause(failures))
+			pause(ctx, route.Pause(c.options.Pause(failures), time.Now()))
 		}
 	}
 }
@@ -257,10 +270,10 @@ func repeat[Response any, P interface {
 func read[Response any, P interface {
 	*Response
 	proto.Message
-}](ctx context.Context, c *Client, method string, request proto.Message, yield func(message P, first bool) bool) (heard, goOn bool, err error) {
+}](ctx context.Context, conn *grpc.ClientConn, method string, request proto.Message, yield func(message P, first bool) bool) (heard, goOn bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := c.caller.Conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, rpc.Method(method))
+	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, rpc.Method(method))
 	if err != nil {
 		return false, true, rpc.CallError(ctx, err)
 	}

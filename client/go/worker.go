@@ -60,6 +60,7 @@ type Worker struct {
 	options    WorkerOptions
 	token      func() Token // not in options, where package fmt would print it
 	connection rpc.Options
+	route      *rpc.Route
 	handlers   map[string]*handler
 	middleware []Middleware
 	mistake    error // of a registration; Start tells it
@@ -246,7 +247,7 @@ func (w *Worker) Start(ctx context.Context) error {
 	if w.core != nil {
 		return fmt.Errorf("penstock: the worker was started before; make a new one")
 	}
-	w.connection = connection
+	w.connection, w.route = connection, rpc.NewRoute(connection.Addresses)
 	w.base = context.WithoutCancel(ctx)
 	w.core = session.New(options)
 	closing, cancel := context.WithCancel(context.Background())

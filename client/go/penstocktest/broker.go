@@ -110,7 +110,7 @@ func Launch(options Options) (*Broker, error) {
 	if said["PENSTOCK_DEV_ENDPOINT"] == "" {
 		return nil, errors.Join(fmt.Errorf("penstocktest: %s did not start; its log says why", path), broker.Close())
 	}
-	broker.control, err = rpc.Dial(rpc.Options{Endpoint: said["PENSTOCK_DEV_ENDPOINT"], PauseMin: time.Millisecond, PauseMax: time.Second})
+	broker.control, err = rpc.Dial(rpc.Options{PauseMin: time.Millisecond, PauseMax: time.Second}, said["PENSTOCK_DEV_ENDPOINT"], false)
 	if err != nil {
 		return nil, errors.Join(err, broker.Close())
 	}

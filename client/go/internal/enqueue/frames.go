@@ -113,6 +113,10 @@ func (f *frame) deny(err error) {
 // frames decides what to send when, and whom to answer what, without network, clock or threads. Its owner guards it.
 type frames struct {
 	options    rpc.Options
+	route      *rpc.Route
+	start      time.Time // that moments count from
+	search     rpc.Search
+	searching  bool // streams have failed, but not yet at every address of a cluster
 	pause      func(failures int) time.Duration
 	budget     rpc.Budget
 	nextNumber uint64
@@ -127,16 +131,16 @@ type frames struct {
 	lastError  error
 }
 
-func newFrames(options rpc.Options) *frames {
+func newFrames(options rpc.Options, route *rpc.Route, start time.Time) *frames {
 	return &frames{
-		options: options, pause: options.Pause, budget: rpc.NewBudget(), nextNumber: 1, messageMax: 1 << 62,
+		options: options, route: route, start: start, pause: options.Pause, budget: rpc.NewBudget(), nextNumber: 1, messageMax: 1 << 62,
 		waiting: map[uint64]*frame{}, inFlight: map[uint64]*frame{}, connectAt: always,
 	}
 }
 
 func (f *frames) add(call *Call, now time.Duration) {
 	// One call at a time tries whether the broker is back, after a pause; the others fail at once.
-	if f.options.FailFast && !f.connected && f.failures > 0 && (now < f.connectAt || !f.idle()) {
+	if f.options.FailFast && !f.connected && f.failures > 0 && !f.searching && (now < f.connectAt || !f.idle()) {
 		call.end(nil, rpc.Explain(f.options, status.Error(codes.Unavailable, ""), f.lastError))
 		return
 	}
@@ -238,7 +242,7 @@ func (f *frame) mayBeSentAgain(now time.Duration) bool {
 
 // onAnswer takes the broker's answer to a frame.
 func (f *frames) onAnswer(response *pb.EnqueueStreamResponse, now time.Duration) {
-	f.connected, f.failures = true, 0
+	f.connected, f.failures, f.search = true, 0, rpc.Search{}
 	answered := f.inFlight[response.FrameNumber]
 	if answered == nil {
 		return
@@ -262,9 +266,7 @@ func (f *frames) onAnswer(response *pb.EnqueueStreamResponse, now time.Duration)
 		}
 		return
 	}
-	said := status.New(code, response.ErrorMessage).Proto()
-	said.Details = response.ErrorDetails
-	err := status.ErrorProto(said)
+	err := errorOf(response)
 	if code == codes.PermissionDenied && answered.perhapsStored {
 		// The right may have been taken away after the frame was stored. Under new numbers its calls would be stored twice.
 		f.bytes -= answered.bytes
@@ -291,6 +293,12 @@ func (f *frames) onAnswer(response *pb.EnqueueStreamResponse, now time.Duration)
 	f.onTime(now)
 }
 
+func errorOf(response *pb.EnqueueStreamResponse) error {
+	said := status.New(codes.Code(response.ErrorCode), response.ErrorMessage).Proto()
+	said.Details = response.ErrorDetails
+	return status.ErrorProto(said)
+}
+
 // refuseOrSplit says what becomes of a frame that was refused and is taken out already. A frame of one call fails. Of
 // several only some are to blame, and nothing was stored: each is sent again in a frame of its own.
 func (f *frames) refuseOrSplit(refused *frame, err error) {
@@ -315,15 +323,15 @@ func (f *frames) refuseOrSplit(refused *frame, err error) {
 	}
 }
 
-// onEnd says that the stream has ended, or did not come about.
-func (f *frames) onEnd(err error, now time.Duration) {
+// onEnd says that the stream of a turn has ended, or did not come about. The route knows it already.
+func (f *frames) onEnd(err error, turn rpc.Turn, now time.Duration) {
 	switch code := status.Code(err); {
 	case code == codes.ResourceExhausted && len(f.inFlight) > 0:
 		f.onRefused(err, now)
 	case code == codes.Unauthenticated || code == codes.PermissionDenied:
 		f.onDenied(err)
 	default:
-		f.onCut(err, now)
+		f.onCut(err, turn, now)
 	}
 	f.connected = false
 	f.onTime(now)
@@ -402,16 +410,23 @@ func (f *frames) onRefused(err error, now time.Duration) {
 }
 
 // onCut: the stream ended for any other reason.
-func (f *frames) onCut(err error, now time.Duration) {
+func (f *frames) onCut(err error, turn rpc.Turn, now time.Duration) {
 	f.lastError = err
 	f.messageMax = 1 << 62 // the next broker may have other limits
+	_, notLeader := rpc.NotLeader(err)
 	for _, frame := range f.inFlight {
-		frame.perhapsStored = true
+		if !notLeader {
+			frame.perhapsStored = true
+		} else if !frame.perhapsStored && !frame.suspect {
+			frame.firstSent = never // the broker has done nothing
+		}
 	}
 	f.takeBack()
 	f.failures++
-	f.connectAt = now + f.pause(f.failures)
-	if f.options.FailFast {
+	f.connectAt = now + f.route.Pause(f.pause(f.failures), f.start.Add(now))
+	f.searching = status.Code(err) == codes.Unavailable && !f.search.TriedAll(f.route, turn)
+	if f.options.FailFast && !f.searching {
+		f.search = rpc.Search{}
 		why := status.Convert(rpc.Explain(f.options, status.Error(codes.Unavailable, ""), err)).Message()
 		for _, frame := range f.waiting {
 			if frame.perhapsStored {

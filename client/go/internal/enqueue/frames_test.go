@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -24,8 +25,10 @@ type script struct {
 }
 
 func play(t *testing.T, options rpc.Options) *script {
-	options.Endpoint = "broker:1"
-	made := newFrames(options)
+	if options.Addresses == nil {
+		options.Addresses = []string{"broker:1"}
+	}
+	made := newFrames(options, rpc.NewRoute(options.Addresses), time.Unix(1000, 0))
 	made.pause = func(failures int) time.Duration { return time.Duration(failures) * time.Second }
 	return &script{t: t, frames: made}
 }
@@ -51,6 +54,13 @@ func (s *script) answer(number uint64, tasks ...string) {
 		response.Results = append(response.Results, &pb.EnqueueResult{TaskId: task})
 	}
 	s.frames.onAnswer(response, s.now)
+}
+
+// end ends the stream at the current address.
+func (s *script) end(err error) {
+	turn := s.frames.route.Turn()
+	s.frames.route.Note(turn, err, s.frames.start.Add(s.now))
+	s.frames.onEnd(err, turn, s.now)
 }
 
 func (s *script) expect(what, got, want string) {
@@ -94,7 +104,7 @@ func TestAFrameIsSentAgainUnderItsNumberAfterACut(t *testing.T) {
 	s := play(t, rpc.Options{})
 	call := s.call(1, 10)
 	s.next()
-	s.frames.onEnd(status.Error(codes.Unavailable, "cut"), s.now)
+	s.end(status.Error(codes.Unavailable, "cut"))
 	s.expect("the caller waits", said(call), "")
 	s.expect("the same frame", s.next(), "#1 with 1")
 	s.answer(1, "a")
@@ -106,7 +116,7 @@ func TestAFrameThatTheBrokerMayHaveForgottenIsGivenUp(t *testing.T) {
 	call := s.call(1, 10)
 	call.Deadline = time.Hour
 	s.next()
-	s.frames.onEnd(status.Error(codes.Unavailable, "cut"), s.now)
+	s.end(status.Error(codes.Unavailable, "cut"))
 	s.now = sendAgain
 	s.expect("not sent", s.next(), "")
 	s.frames.onTime(s.now)
@@ -119,12 +129,12 @@ func TestAStreamThatIsNotLetInFailsAllCallsAndSaysWhichMayBeStored(t *testing.T)
 	s := play(t, rpc.Options{})
 	before := s.call(1, 10)
 	s.next()
-	s.frames.onEnd(status.Error(codes.Unavailable, "cut"), s.now)
+	s.end(status.Error(codes.Unavailable, "cut"))
 	s.next()
 	sent := s.call(1, 10)
 	s.next()
 	unsent := s.call(1, 10)
-	s.frames.onEnd(status.Error(codes.Unauthenticated, "who?"), s.now)
+	s.end(status.Error(codes.Unauthenticated, "who?"))
 	s.expect("sent before the cut", said(before), "Unauthenticated: who?"+maybe)
 	s.expect("sent", said(sent), "Unauthenticated: who?")
 	s.expect("not sent", said(unsent), "Unauthenticated: who?")
@@ -137,7 +147,7 @@ func TestAFrameThatMayBeStoredIsNotDividedWhenItsRightIsGone(t *testing.T) {
 	s := play(t, rpc.Options{})
 	a, b := s.call(1, 10), s.call(1, 10)
 	s.next()
-	s.frames.onEnd(status.Error(codes.Unavailable, "cut"), s.now)
+	s.end(status.Error(codes.Unavailable, "cut"))
 	s.next()
 	s.frames.onAnswer(&pb.EnqueueStreamResponse{FrameNumber: 1, ErrorCode: int32(codes.PermissionDenied), ErrorMessage: "no"}, s.now)
 	s.expect("not sent again", s.next(), "")
@@ -183,7 +193,7 @@ func TestAMessageThatIsTooLargeIsRefusedAlone(t *testing.T) {
 	s := play(t, rpc.Options{})
 	small, large := s.call(1, 10), s.call(5, 6000)
 	s.next()
-	s.frames.onEnd(status.Error(codes.ResourceExhausted, "Received message larger than max (6030 vs. 4096)"), s.now)
+	s.end(status.Error(codes.ResourceExhausted, "Received message larger than max (6030 vs. 4096)"))
 	s.expect("the small one", s.next(), "#2 with 1")
 	s.answer(2, "a")
 	s.expect("is stored", said(small), "a")
@@ -201,11 +211,11 @@ func TestAFrameThatEndsStreamsForNoKnownReasonIsTriedAlone(t *testing.T) {
 	s.next()
 	b := s.call(1, 10)
 	s.next()
-	s.frames.onEnd(status.Error(codes.ResourceExhausted, "memory"), s.now)
+	s.end(status.Error(codes.ResourceExhausted, "memory"))
 	for range endsAloneMax {
 		s.expect("alone", s.next(), "#1 with 1")
 		s.expect("the other waits", s.next(), "")
-		s.frames.onEnd(status.Error(codes.ResourceExhausted, "memory"), s.now)
+		s.end(status.Error(codes.ResourceExhausted, "memory"))
 	}
 	if got := said(a); !strings.Contains(got, "the outcome is unknown") {
 		t.Errorf("got %q", got)
@@ -218,7 +228,7 @@ func TestAFrameThatEndsStreamsForNoKnownReasonIsTriedAlone(t *testing.T) {
 func TestFailFastFailsWhatIsUnderWayAndAsksForTheBrokerAfterAPause(t *testing.T) {
 	s := play(t, rpc.Options{FailFast: true})
 	call := s.call(1, 10)
-	s.frames.onEnd(status.Error(codes.Unavailable, "connection refused"), s.now)
+	s.end(status.Error(codes.Unavailable, "connection refused"))
 	s.expect("the first", said(call), "Unavailable: the broker at broker:1 does not answer: connection refused")
 	s.expect("the next", said(s.call(1, 10)), "Unavailable: the broker at broker:1 does not answer: connection refused")
 	s.now = time.Second
@@ -228,10 +238,28 @@ func TestFailFastFailsWhatIsUnderWayAndAsksForTheBrokerAfterAPause(t *testing.T)
 	}
 }
 
+func TestFailFastInAClusterTriesEveryAddressAndSaysWhatMayHaveBeenStored(t *testing.T) {
+	follower, err := status.New(codes.Unavailable, "it follows").WithDetails(&errdetails.ErrorInfo{Reason: "NOT_LEADER"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := play(t, rpc.Options{Addresses: []string{"a:1", "b:1"}, FailFast: true})
+	first := s.call(1, 10)
+	s.next()
+	s.end(status.Error(codes.Unavailable, "the connection broke"))
+	second := s.call(1, 10)
+	s.expect("both wait for the other address", said(first)+said(second), "")
+	s.expect("the first keeps its number", s.next(), "#1 with 1")
+	s.expect("the second", s.next(), "#2 with 1")
+	s.end(follower.Err())
+	s.expect("sent to a leader", said(first), "Unavailable: no leader answers at a:1, b:1: it follows"+maybe)
+	s.expect("sent to a follower", said(second), "Unavailable: no leader answers at a:1, b:1: it follows")
+}
+
 func TestACallWhoseTimeIsUpSaysWhatMayHaveBecomeOfIt(t *testing.T) {
 	s := play(t, rpc.Options{})
 	call := s.call(1, 10)
-	s.frames.onEnd(status.Error(codes.Unavailable, "connection refused"), s.now)
+	s.end(status.Error(codes.Unavailable, "connection refused"))
 	s.now = time.Minute
 	s.frames.onTime(s.now)
 	s.expect("never sent", said(call), "DeadlineExceeded: the broker at broker:1 does not answer: connection refused; nothing was enqueued")
@@ -249,11 +277,11 @@ func TestACallWhoseTimeIsUpSaysWhatMayHaveBecomeOfIt(t *testing.T) {
 }
 
 func TestAStoppedStreamFailsCalls(t *testing.T) {
-	conn, err := rpc.Dial(rpc.Options{Endpoint: "127.0.0.1:1", PauseMin: time.Millisecond, PauseMax: time.Millisecond})
+	channel, err := rpc.NewChannel(rpc.Options{Addresses: []string{"127.0.0.1:1"}, PauseMin: time.Millisecond, PauseMax: time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
-	stream := NewStream(conn, rpc.Options{PauseMin: time.Millisecond, PauseMax: time.Millisecond}, 1<<20)
+	stream := NewStream(channel, rpc.Options{PauseMin: time.Millisecond, PauseMax: time.Millisecond}, 1<<20)
 	failed := make(chan error)
 	go func() {
 		_, err := stream.Enqueue(context.Background(), 1, []byte{}, time.Hour)

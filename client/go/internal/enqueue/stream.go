@@ -30,7 +30,7 @@ var errNewToken = errors.New("there is a new token")
 
 // A Stream brings calls to the broker. Any goroutine may use it.
 type Stream struct {
-	conn     *grpc.ClientConn
+	channel  *rpc.Channel
 	token    *token.Source
 	start    time.Time
 	producer []byte
@@ -50,13 +50,14 @@ type Stream struct {
 }
 
 // NewStream makes one; it connects with the first call.
-func NewStream(conn *grpc.ClientConn, options rpc.Options, inFlightBytes int) *Stream {
+func NewStream(channel *rpc.Channel, options rpc.Options, inFlightBytes int) *Stream {
 	producer := make([]byte, 16)
 	rand.Read(producer)
 	ctx, cancel := context.WithCancel(context.Background())
+	start := time.Now()
 	return &Stream{
-		conn: conn, token: options.Token, start: time.Now(), producer: producer, inFlight: inFlightBytes, frames: newFrames(options),
-		wake: make(chan struct{}, 1), context: ctx, stop: cancel,
+		channel: channel, token: options.Token, start: start, producer: producer, inFlight: inFlightBytes,
+		frames: newFrames(options, channel.Route, start), wake: make(chan struct{}, 1), context: ctx, stop: cancel,
 		calls: sync.Pool{New: func() any { return &Call{Done: make(chan struct{}, 1)} }},
 	}
 }
@@ -184,11 +185,20 @@ func (s *Stream) run() {
 		if !connect {
 			continue // the keeper calls again
 		}
-		err := s.stream()
+		conn, turn, err := s.channel.Way()
+		if err == nil {
+			err = s.stream(conn, turn)
+		}
 		s.mu.Lock()
 		if !s.stopped && !errors.Is(err, errNewToken) {
-			s.frames.onEnd(rpc.CallError(s.context, err), s.now())
+			err = rpc.CallError(s.context, err)
+			s.channel.Route.Note(turn, err, time.Now())
+			now := s.now()
+			s.frames.onEnd(err, turn, now)
 			s.makeRoom()
+			if s.channel.Route.InCluster() && s.frames.connectAt > now { // the keeper would come too late
+				time.AfterFunc(s.frames.connectAt-now, s.signal)
+			}
 		}
 		s.mu.Unlock()
 		s.signal()
@@ -220,17 +230,20 @@ func (s *Stream) keep() {
 }
 
 // stream talks to the broker until the stream ends, and returns why it did.
-func (s *Stream) stream() error {
+func (s *Stream) stream(conn *grpc.ClientConn, turn rpc.Turn) error {
 	ctx, cancel := context.WithCancel(s.context)
 	defer cancel()
 	shown := s.token.Fresh()
 	description := &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
-	stream, err := s.conn.NewStream(ctx, description, rpc.Method("TaskService/EnqueueStream"), grpc.ForceCodecV2(codec{}))
+	stream, err := conn.NewStream(ctx, description, rpc.Method("TaskService/EnqueueStream"), grpc.ForceCodecV2(codec{}))
 	if err != nil {
 		return err
 	}
 	end := make(chan error, 1)
-	go func() { end <- s.read(stream) }()
+	go func() {
+		end <- s.read(stream, turn)
+		cancel() // the writer may be waiting for room
+	}()
 	for {
 		if s.token.Current() == shown {
 			if err := s.write(stream); err != nil {
@@ -273,11 +286,18 @@ func (s *Stream) write(stream grpc.ClientStream) error {
 	}
 }
 
-func (s *Stream) read(stream grpc.ClientStream) error {
+func (s *Stream) read(stream grpc.ClientStream, turn rpc.Turn) error {
 	for {
 		response := &pb.EnqueueStreamResponse{}
 		if err := stream.RecvMsg(response); err != nil {
 			return err
+		}
+		if codes.Code(response.ErrorCode) == codes.Unavailable {
+			s.channel.Route.Note(turn, errorOf(response), time.Now())
+			if s.channel.Route.InCluster() {
+				// The stream is left for one to the leader. The error is a plain one, for other frames may have been stored.
+				return status.Error(codes.Unavailable, response.ErrorMessage)
+			}
 		}
 		s.mu.Lock()
 		s.frames.onAnswer(response, s.now())

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -27,11 +28,11 @@ import (
 
 // Options of a connection.
 type Options struct {
-	Endpoint string
-	TLS      *tls.Config   // nil: plain text
-	Token    *token.Source // nil: none
-	Timeout  time.Duration
-	FailFast bool
+	Addresses []string      // of one broker, or of those of a cluster
+	TLS       *tls.Config   // nil: plain text
+	Token     *token.Source // nil: none
+	Timeout   time.Duration
+	FailFast  bool
 	// The pause before a new attempt is drawn from 0 to a bound that doubles from the first to the second.
 	PauseMin, PauseMax time.Duration
 }
@@ -42,33 +43,42 @@ const (
 	bufferSize   = 128 << 10
 )
 
-// Dial makes a connection, which comes about in the background.
-func Dial(options Options) (*grpc.ClientConn, error) {
+// Dial makes a connection to one broker, which comes about in the background. One of a cluster is given up on sooner.
+func Dial(options Options, address string, inCluster bool) (*grpc.ClientConn, error) {
 	secrets := insecure.NewCredentials()
 	if options.TLS != nil {
 		secrets = credentials.NewTLS(options.TLS)
 	}
-	settings := []grpc.DialOption{
-		grpc.WithTransportCredentials(secrets),
+	connect := grpc.ConnectParams{
+		Backoff:           backoff.Config{BaseDelay: options.PauseMin, Multiplier: 2, Jitter: 0.5, MaxDelay: options.PauseMax},
+		MinConnectTimeout: 10 * time.Second,
+	}
+	settings := []grpc.DialOption{grpc.WithTransportCredentials(secrets)}
+	guard := &silenceGuard{TransportCredentials: secrets}
+	if inCluster {
+		connect.Backoff.MaxDelay = min(options.PauseMax, time.Second/3) // 500 ms with the jitter
+		connect.MinConnectTimeout = time.Second
+		settings = guard.options()
+	}
+	settings = append(settings,
 		// A broker is reached directly, also where http_proxy is set for other programs.
 		grpc.WithNoProxy(),
 		grpc.WithDisableServiceConfig(),
 		// Windows of a fixed size: otherwise gRPC measures the way with a ping for nearly every message.
 		grpc.WithInitialWindowSize(streamWindow),
-		grpc.WithInitialConnWindowSize(4 * streamWindow),
+		grpc.WithInitialConnWindowSize(4*streamWindow),
 		grpc.WithReadBufferSize(bufferSize),
 		grpc.WithWriteBufferSize(bufferSize),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 10 * time.Second, PermitWithoutStream: true}),
-		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: options.PauseMin, Multiplier: 2, Jitter: 0.5, MaxDelay: options.PauseMax},
-			MinConnectTimeout: 10 * time.Second,
-		}),
+		grpc.WithConnectParams(connect),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(receivedMax), grpc.MaxCallSendMsgSize(1<<31-1)),
-	}
+	)
 	if options.Token != nil {
 		settings = append(settings, grpc.WithPerRPCCredentials(options.Token))
 	}
-	return grpc.NewClient(options.Endpoint, settings...)
+	conn, err := grpc.NewClient(address, settings...)
+	guard.conn = conn
+	return conn, err
 }
 
 // Pause is how long to wait after so many failures in a row, 1 or more. Full jitter: many clients of one broker must not
@@ -81,14 +91,14 @@ func (o Options) Pause(failures int) time.Duration {
 // A Caller makes calls of one client.
 type Caller struct {
 	Options
-	Conn   *grpc.ClientConn
-	mu     sync.Mutex
-	budget Budget
+	Channel *Channel
+	mu      sync.Mutex
+	budget  Budget
 }
 
-// NewCaller makes one for a connection.
-func NewCaller(options Options, conn *grpc.ClientConn) *Caller {
-	return &Caller{Options: options, Conn: conn, budget: NewBudget()}
+// NewCaller makes one for a channel.
+func NewCaller(options Options, channel *Channel) *Caller {
+	return &Caller{Options: options, Channel: channel, budget: NewBudget()}
 }
 
 // Method is a method's name on the wire, of "TaskService/GetTask".
@@ -106,8 +116,12 @@ func (c *Caller) Call(ctx context.Context, method string, request, response prot
 	c.mu.Unlock()
 	refused := false
 	var last error
+	var search Search
+	route := c.Channel.Route
 	for failures := 1; ; failures++ {
-		err := CallError(ctx, c.Conn.Invoke(ctx, Method(method), request, response, grpc.WaitForReady(!c.FailFast)))
+		// In a cluster a call does not wait for one broker, for the leader may be another.
+		var reached peer.Peer
+		turn, err := c.Channel.Invoke(ctx, method, request, response, grpc.WaitForReady(!c.FailFast && !route.InCluster()), grpc.Peer(&reached))
 		wasRefused := refused
 		_, refused = RetryAfter(err)
 		if wasRefused && !refused {
@@ -116,7 +130,9 @@ func (c *Caller) Call(ctx context.Context, method string, request, response prot
 			c.mu.Unlock()
 		}
 		away := status.Code(err) == codes.Unavailable
-		if err == nil || c.FailFast || !refused && !away || away && bool(once) {
+		_, notLeader := NotLeader(err)
+		nothingDone := notLeader || away && route.InCluster() && reached.Addr == nil
+		if !refused && !away || away && bool(once) && !nothingDone || c.FailFast && (refused || search.TriedAll(route, turn)) {
 			return c.explain(err, last)
 		}
 		last = err
@@ -131,6 +147,9 @@ func (c *Caller) Call(ctx context.Context, method string, request, response prot
 func (c *Caller) wait(ctx context.Context, failures int, err error, refused bool) error {
 	asked, _ := RetryAfter(err)
 	pause := asked + c.Pause(failures)
+	if !refused {
+		pause = c.Channel.Route.Pause(pause, time.Now())
+	}
 	for {
 		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < pause && refused {
 			return err // its answer is better than none
@@ -173,7 +192,10 @@ func Explain(options Options, err, last error) error {
 		if last != nil && (why == "" || why == context.DeadlineExceeded.Error()) {
 			why = options.Cause(status.Convert(last).Message())
 		}
-		text := fmt.Sprintf("the broker at %s does not answer", options.Endpoint)
+		text := fmt.Sprintf("the broker at %s does not answer", strings.Join(options.Addresses, ", "))
+		if len(options.Addresses) > 1 {
+			text = "no leader answers at " + strings.Join(options.Addresses, ", ")
+		}
 		if why != "" && why != context.DeadlineExceeded.Error() {
 			text += ": " + why
 		}

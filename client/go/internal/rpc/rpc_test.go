@@ -42,7 +42,7 @@ func TestErrorsSayWhereTheBrokerWasLookedForAndWhatCameOfIt(t *testing.T) {
 	refused := status.Error(codes.Unavailable, `connection error: desc = "transport: Error while dialing: dial tcp 127.0.0.1:1: connect: connection refused"`)
 	preface := status.Error(codes.Unavailable, `connection error: desc = "error reading server preface: EOF"`)
 	late := status.Error(codes.DeadlineExceeded, context.DeadlineExceeded.Error())
-	plain, secure := Options{Endpoint: "b:1"}, Options{Endpoint: "b:1", TLS: &tls.Config{}}
+	plain, secure := Options{Addresses: []string{"b:1"}}, Options{Addresses: []string{"b:1"}, TLS: &tls.Config{}}
 	for _, test := range []struct {
 		options   Options
 		err, last error
@@ -53,6 +53,7 @@ func TestErrorsSayWhereTheBrokerWasLookedForAndWhatCameOfIt(t *testing.T) {
 		{plain, late, nil, "the broker at b:1 does not answer"},
 		{plain, preface, nil, "the broker at b:1 does not answer: error reading server preface: EOF (a broker with TLS ends connections without it)"},
 		{secure, preface, nil, "the broker at b:1 does not answer: error reading server preface: EOF (the broker may want a certificate of its clients)"},
+		{Options{Addresses: []string{"a:1", "b:1"}}, late, nil, "no leader answers at a:1, b:1"},
 		{plain, status.Error(codes.NotFound, "no task"), nil, "no task"},
 	} {
 		got := Explain(test.options, test.err, test.last)
