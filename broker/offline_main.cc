@@ -3,6 +3,7 @@
 #include <ostream>
 
 #include "absl/strings/numbers.h"
+#include "broker/cluster/applier.h"
 #include "broker/offline/repair.h"
 #include "broker/offline/restore.h"
 #include "broker/offline/verify.h"
@@ -18,15 +19,15 @@ namespace {
 
 // What contradicts itself; empty if nothing does.
 std::string WrongFlags(const OfflineFlags& flags) {
-  const int actions = flags.verify + flags.repair + flags.paused_fork + !flags.restore.empty();
-  if (actions > 1) return "of --verify, --repair, --restore and --paused-fork one at a time";
+  const int actions = flags.verify + flags.repair + flags.paused_fork + flags.leave_cluster + !flags.restore.empty();
+  if (actions > 1) return "of --verify, --repair, --restore, --paused-fork and --leave-cluster one at a time";
   if (flags.repair == flags.to.empty()) return "--repair and --to go together: --repair --to NEW_FOLDER";
   const bool of_restore = !flags.backup.empty() || !flags.until.empty() || !flags.logs.empty();
   if (of_restore && flags.restore.empty()) return "--backup, --until and --logs go with --restore";
   if (!flags.output.empty() && flags.output != "text" && flags.output != "json") {
     return fmt::format("--output: '{}' is neither text nor json", flags.output);
   }
-  if (!flags.output.empty() && (actions == 0 || flags.paused_fork)) {
+  if (!flags.output.empty() && (actions == 0 || flags.paused_fork || flags.leave_cluster)) {
     return "--output goes with --verify, --repair and --restore";
   }
   return "";
@@ -76,6 +77,13 @@ absl::StatusOr<int> Restore(const OfflineFlags& flags, const BrokerOptions& opti
   return report.verified.damaged() ? kExitDamaged : 0;
 }
 
+absl::StatusOr<int> Leave(const BrokerOptions& options, std::ostream& out) {
+  ASSIGN_OR_RETURN(const uint64_t last, LeaveCluster(options.data_dir));
+  fmt::print(out, "{} is standalone, with everything up to commit {}; start the broker without cluster.etcd\n",
+             options.data_dir, last);
+  return 0;
+}
+
 }  // namespace
 
 std::vector<ProgramFlag> DeclareOfflineFlags(OfflineFlags* out) {
@@ -103,11 +111,17 @@ std::vector<ProgramFlag> DeclareOfflineFlags(OfflineFlags* out) {
        "Run to look at the data folder of a stopped broker: serves what only asks, hands out nothing, fires no timer, "
        "and writes nothing to the folder.",
        &out->paused_fork, nullptr},
+      {"--leave-cluster", "",
+       "Make the data folder of a stopped broker standalone, and exit. Take that of the broker that led last: another "
+       "may lack commits.",
+       &out->leave_cluster, nullptr},
       {"-o,--output", "text|json", "How --verify, --repair and --restore print.", nullptr, &out->output},
   };
 }
 
-bool IsOffline(const OfflineFlags& flags) { return flags.verify || flags.repair || !flags.restore.empty(); }
+bool IsOffline(const OfflineFlags& flags) {
+  return flags.verify || flags.repair || flags.leave_cluster || !flags.restore.empty();
+}
 
 std::optional<int> RunOffline(const OfflineFlags& flags, const BrokerOptions& options, std::ostream& out,
                               std::ostream& err) {
@@ -116,9 +130,10 @@ std::optional<int> RunOffline(const OfflineFlags& flags, const BrokerOptions& op
     return kExitConfig;
   }
   if (!IsOffline(flags)) return std::nullopt;
-  const absl::StatusOr<int> code = flags.verify   ? Verify(flags, options, out)
-                                   : flags.repair ? Repair(flags, options, out)
-                                                  : Restore(flags, options, out);
+  const absl::StatusOr<int> code = flags.verify          ? Verify(flags, options, out)
+                                   : flags.repair        ? Repair(flags, options, out)
+                                   : flags.leave_cluster ? Leave(options, out)
+                                                         : Restore(flags, options, out);
   if (code.ok()) return *code;
   fmt::print(err, "penstock-broker: {}\n", std::string(code.status().message()));
   return ExitCodeOf(code.status());

@@ -17,6 +17,7 @@ struct OfflineFlags {
   bool verify = false;
   bool repair = false;
   bool paused_fork = false;
+  bool leave_cluster = false;
   std::string to;
   std::string restore;  // the folder of backups; empty: no restore
   std::string backup;

@@ -8,6 +8,7 @@
 #include "absl/time/clock.h"
 #include "client/callback_scope.h"
 #include "common/clock.h"
+#include "common/leader_search.h"
 #include "common/status.h"
 #include "common/status_details.h"
 
@@ -116,8 +117,9 @@ absl::StatusOr<BulkJobInfo> BulkClient::Wait(const std::string& id, absl::Durati
 }
 
 absl::Status ClientOptions::Validate() const {
-  if (broker.find(':') == std::string::npos)
-    return InvalidField("broker", "write host:port, for instance localhost:7420");
+  if (const absl::Status listed = SplitBrokers(broker).status(); !listed.ok()) {
+    return InvalidField("broker", std::string(listed.message()));
+  }
   if (timeout < absl::Milliseconds(1) || timeout > absl::Hours(24))
     return InvalidField("timeout", "must be 1 ms to 24 h");
   if (in_flight_bytes < (1 << 20) || in_flight_bytes > (1 << 30)) {

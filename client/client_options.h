@@ -16,7 +16,7 @@ enum class WhenUnavailable {
 };
 
 struct ClientOptions {
-  // host:port of the broker.
+  // host:port of the broker, or of all brokers of a cluster with commas between them.
   std::string broker = "127.0.0.1:7420";
   // How long a call may take, unless it says otherwise. From 1 ms to 24 h. An enqueue that ran out of time may still
   // have been stored. An enqueue that reached the broker, or may have, and got no answer is repeated for 9 minutes

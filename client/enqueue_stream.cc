@@ -72,13 +72,8 @@ absl::Status InDoubt(const absl::Status& refusal) {
 
 }  // namespace
 
-EnqueueStream::EnqueueStream(const ClientOptions& options, const std::shared_ptr<grpc::Channel>& channel,
-                             const Bounds& bounds, std::shared_ptr<ChannelMaker> channels)
-    : options_(options),
-      bounds_(bounds),
-      channels_(std::move(channels)),
-      stub_(channel),
-      producer_id_(RandomBytes(16)) {
+EnqueueStream::EnqueueStream(const ClientOptions& options, std::shared_ptr<Route> route, const Bounds& bounds)
+    : options_(options), bounds_(bounds), route_(std::move(route)), producer_id_(RandomBytes(16)) {
   keeper_ = std::thread([this] { Keep(); });
 }
 
@@ -253,7 +248,7 @@ void EnqueueStream::Answered(const std::shared_ptr<Frame>& frame, const v1::Enqu
   }
   absl::Status status(code, response.error_message());
   SetDetails(response.error_details(), &status);
-  if (code == absl::StatusCode::kPermissionDenied && channels_ != nullptr && channels_->Token() != token_) {
+  if (code == absl::StatusCode::kPermissionDenied && route_->Token() != token_) {
     closing_ = std::max(closing_, Closing::kWanted);
     frame->written = false;
     waiting_.emplace(frame->request.frame_number(), frame);
@@ -308,10 +303,11 @@ void EnqueueStream::FailCalls(Frame& frame, const absl::Status& status, Answers*
 void EnqueueStream::Connect() {
   connected_ = false;
   closing_ = Closing::kNo;
-  if (channels_ != nullptr) token_ = channels_->Token();
+  token_ = route_->Token();
+  attempt_ = route_->Current();
   KeepGrpcCallbacks();
   context_ = std::make_unique<grpc::ClientContext>();
-  stub_.async()->EnqueueStream(context_.get(), this);
+  attempt_->stub<v1::TaskService::Stub>().async()->EnqueueStream(context_.get(), this);
   StartRead(&response_);
   // Writes are started from other threads than gRPC's: without a hold, the call could end under them.
   AddHold();
@@ -404,20 +400,22 @@ void EnqueueStream::OnDenied(const absl::Status& status, Answers* answers) {
 
 void EnqueueStream::OnCut(const absl::Status& status, Answers* answers) {
   std::optional<absl::Status> why = status;
-  if (!connected_ && !stopping_ && channels_ != nullptr) why = channels_->Explain(status, absl::ZeroDuration());
+  if (!connected_ && !stopping_) why = attempt_->maker().Explain(status, absl::ZeroDuration());
+  const Route::Next next = route_->OnFailure(attempt_, status);
+  const bool nothing_done = !connected_ && LeaderOf(status).has_value();
   last_error_ = why.value_or(status);
   // The next broker may have other limits.
   message_max_ = std::numeric_limits<size_t>::max();
   for (const auto& [number, frame] : in_flight_) {
-    if (std::exchange(frame->written, false) || connected_) frame->perhaps_stored = true;
+    if ((std::exchange(frame->written, false) && !nothing_done) || connected_) frame->perhaps_stored = true;
     // Not even a connection came about: nothing reached the broker.
     if (!frame->perhaps_stored && !frame->suspect) frame->first_sent = absl::InfiniteDuration();
   }
   waiting_.merge(in_flight_);
   // What is not known yet the next attempt tells, which comes soon.
-  failures_ = why ? failures_ + 1 : 1;
-  reconnect_at_ = ElapsedNow() + Backoff(options_, failures_);
-  if (!stopping_ && why && options_.when_unavailable == WhenUnavailable::kFailFast) {
+  failures_ = next.untried ? 0 : why ? failures_ + 1 : 1;
+  reconnect_at_ = ElapsedNow() + std::min(Backoff(options_, failures_), next.pause_max);
+  if (!stopping_ && why && !next.untried && options_.when_unavailable == WhenUnavailable::kFailFast) {
     FailAll(absl::UnavailableError(fmt::format("the connection to the broker at {} failed: {}; the outcome is unknown",
                                                options_.broker, std::string(why->message()))),
             answers);
@@ -473,7 +471,8 @@ void EnqueueStream::Keep() {
     KeepGrpcAwake();
     {
       MutexLock lock(mu_);
-      if (!stopping_) changed_.WaitFor(mu_, kKeep);
+      const absl::Duration pause_left = reconnect_at_ - ElapsedNow();
+      if (!stopping_) changed_.WaitFor(mu_, pause_left > absl::ZeroDuration() ? std::min(pause_left, kKeep) : kKeep);
       if (stopping_) return;
       FailOverdue(ElapsedNow(), &answers);
       MaybeConnect();

@@ -17,8 +17,8 @@
 #include "client/backoff.h"
 #include "client/client_options.h"
 #include "client/task.h"
-#include "common/channel.h"
 #include "common/mutex.h"
+#include "common/route.h"
 #include "grpcpp/channel.h"
 #include "penstock/v1/task_service.grpc.pb.h"
 
@@ -54,9 +54,7 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
     absl::Duration send_again = absl::Minutes(9);
   };
 
-  // `channels` made the channel, and says why it does not connect. Null: gRPC's words will do.
-  EnqueueStream(const ClientOptions& options, const std::shared_ptr<grpc::Channel>& channel, const Bounds& bounds,
-                std::shared_ptr<ChannelMaker> channels = nullptr);
+  EnqueueStream(const ClientOptions& options, std::shared_ptr<Route> route, const Bounds& bounds);
   ~EnqueueStream() override { Stop(); }
 
   // One call: tasks that are stored together or not at all. Blocks while too much is on its way, until the deadline (by
@@ -131,8 +129,7 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
 
   const ClientOptions options_;
   const Bounds bounds_;
-  const std::shared_ptr<ChannelMaker> channels_;
-  v1::TaskService::Stub stub_;
+  const std::shared_ptr<Route> route_;
   const std::string producer_id_;
   v1::EnqueueStreamResponse response_;  // being read
 
@@ -146,6 +143,7 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
   size_t bytes_ ABSL_GUARDED_BY(mu_) = 0;
   // The largest message that the broker takes, once it has refused one; forgotten with the connection.
   size_t message_max_ ABSL_GUARDED_BY(mu_) = std::numeric_limits<size_t>::max();
+  Route::Attempt attempt_ ABSL_GUARDED_BY(mu_);                        // of the last stream
   std::unique_ptr<grpc::ClientContext> context_ ABSL_GUARDED_BY(mu_);  // of the stream; null: there is none
   bool open_ ABSL_GUARDED_BY(mu_) = false;                             // it takes writes, and is held
   std::shared_ptr<Frame> writing_ ABSL_GUARDED_BY(mu_);

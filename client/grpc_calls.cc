@@ -8,19 +8,20 @@
 #include "client/callback_scope.h"
 #include "common/clock.h"
 #include "common/grpc_time.h"
+#include "common/status_details.h"
 #include "common/text.h"
 #include "fmt/format.h"
 
 namespace penstock {
+namespace {
 
-GrpcCalls::GrpcCalls(const ClientOptions& options, std::shared_ptr<ChannelMaker> channels,
-                     const std::shared_ptr<grpc::Channel>& channel)
-    : options_(options),
-      channels_(std::move(channels)),
-      channel_(channel),
-      stubs_(channel, channel, channel, channel, channel) {}
+absl::Status Explained(const Way& way, const absl::Status& status, absl::Duration deadline) {
+  return way.maker().Explain(status, deadline - ElapsedNow()).value_or(status);
+}
 
-absl::Status GrpcCalls::Call(absl::FunctionRef<grpc::Status(grpc::ClientContext*)> rpc, IfAway if_away) {
+}  // namespace
+
+absl::Status GrpcCalls::Call(absl::FunctionRef<grpc::Status(Way&, grpc::ClientContext*)> rpc, IfAway if_away) {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
   const absl::Duration deadline = ElapsedNow() + options_.timeout;
   {
@@ -30,54 +31,59 @@ absl::Status GrpcCalls::Call(absl::FunctionRef<grpc::Status(grpc::ClientContext*
   const bool fail_fast = options_.when_unavailable == WhenUnavailable::kFailFast;
   absl::Status status;
   for (int failures = 1;; ++failures) {
-    if (!fail_fast) RETURN_IF_ERROR(AwaitConnection(deadline));
+    ASSIGN_OR_RETURN(const Route::Attempt attempt, fail_fast ? route_->Current() : AwaitConnection(deadline));
+    const bool in_cluster = route_->in_cluster();
+    const bool is_sent = !in_cluster || attempt->AwaitAttempt(deadline - ElapsedNow());
     grpc::ClientContext context;
     context.set_deadline(GrpcDeadline(deadline - ElapsedNow()));
-    context.set_wait_for_ready(!fail_fast);
+    context.set_wait_for_ready(!fail_fast && !in_cluster);
     const bool was_refused = IsRefusedForNow(status);
-    status = CallStatus(rpc(&context));
+    status = CallStatus(rpc(*attempt.way, &context));
     const bool refused = IsRefusedForNow(status);
     if (was_refused && !refused) {
       MutexLock lock(mu_);
       budget_.OnTaken();
     }
-    const absl::Duration pause = RetryPause(options_, failures, status);
+    absl::Duration pause = RetryPause(options_, failures, status);
     if (refused) {
       // Nothing was done, so that it may be made again whatever it is; but not too often.
       if (fail_fast || !PauseBeforeRepetition(pause, deadline)) return status;
       continue;
     }
     if (!absl::IsUnavailable(status)) return status;
-    const absl::Status away = Annotate(Explain(status, deadline), "broker at " + options_.broker);
-    if (fail_fast || if_away == IfAway::kGiveUp) return away;
+    const Route::Next next = route_->OnFailure(attempt, status);
+    const absl::Status away = Annotate(Explained(*attempt.way, status, deadline), "broker at " + attempt->broker());
+    const bool nothing_done = !is_sent || LeaderOf(status).has_value();
+    if (nothing_done ? fail_fast && !next.untried : fail_fast || if_away == IfAway::kGiveUp) return away;
+    pause = std::min(pause, next.pause_max);
     if (ElapsedNow() + pause >= deadline) return absl::DeadlineExceededError(away.message());
     absl::SleepFor(pause);
   }
 }
 
-absl::Status GrpcCalls::Explain(const absl::Status& status, absl::Duration deadline) {
-  return channels_->Explain(status, deadline - ElapsedNow()).value_or(status);
-}
-
-absl::Status GrpcCalls::AwaitConnection(absl::Duration deadline) {
+absl::StatusOr<Route::Attempt> GrpcCalls::AwaitConnection(absl::Duration deadline) {
   std::string why = "it does not answer";
   while (true) {
-    const grpc_connectivity_state state = channel_->GetState(true);
-    if (state == GRPC_CHANNEL_READY) return absl::OkStatus();
+    const Route::Attempt attempt = route_->Current();
+    const grpc_connectivity_state state = attempt->channel().GetState(true);
+    if (state == GRPC_CHANNEL_READY) return attempt;
+    absl::Duration pause = absl::Seconds(1);  // the cause may change, too
     if (state == GRPC_CHANNEL_TRANSIENT_FAILURE) {
       grpc::ClientContext context;
       context.set_deadline(GrpcDeadline(deadline - ElapsedNow()));
       v1::GetTaskResponse response;
-      auto& tasks = std::get<v1::TaskService::Stub>(stubs_);
-      const absl::Status status = CallStatus(tasks.GetTask(&context, v1::GetTaskRequest(), &response));
-      if (absl::IsUnavailable(status)) why = ToStd(Explain(status, deadline).message());
+      const absl::Status status =
+          CallStatus(attempt->stub<v1::TaskService::Stub>().GetTask(&context, v1::GetTaskRequest(), &response));
+      if (absl::IsUnavailable(status)) {
+        why = ToStd(Explained(*attempt.way, status, deadline).message());
+        pause = std::min(pause, route_->OnFailure(attempt, status).pause_max);
+      }
     }
     const absl::Duration left = deadline - ElapsedNow();
     if (left <= absl::ZeroDuration()) {
       return absl::DeadlineExceededError(fmt::format("no connection to the broker at {}: {}", options_.broker, why));
     }
-    // The cause may change, too.
-    channel_->WaitForStateChange(state, GrpcDeadline(std::min(left, absl::Seconds(1))));
+    attempt->channel().WaitForStateChange(state, GrpcDeadline(std::min(left, pause)));
   }
 }
 

@@ -3,15 +3,15 @@
 
 #include <memory>
 #include <string>
-#include <tuple>
+#include <utility>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "client/backoff.h"
 #include "client/client.h"
-#include "common/channel.h"
 #include "common/mutex.h"
+#include "common/route.h"
 #include "common/status.h"
 #include "penstock/v1/admin_service.grpc.pb.h"
 #include "penstock/v1/bulk_service.grpc.pb.h"
@@ -28,9 +28,7 @@ class GrpcCalls {
   // What a call does when the broker goes away under it. One that must not be done twice gives up.
   enum class IfAway { kRepeat, kGiveUp };
 
-  // `channels` made the channel, and says why it does not connect.
-  GrpcCalls(const ClientOptions& options, std::shared_ptr<ChannelMaker> channels,
-            const std::shared_ptr<grpc::Channel>& channel);
+  GrpcCalls(const ClientOptions& options, std::shared_ptr<Route> route) : options_(options), route_(std::move(route)) {}
 
   // calls.Ask(&v1::AdminService::Stub::GetQueue, request): the response, or an error.
   template <class Stub, class Request, class Response>
@@ -38,7 +36,7 @@ class GrpcCalls {
                                const Request& request, IfAway if_away = IfAway::kRepeat) {
     Response response;
     RETURN_IF_ERROR(Call(
-        [&](grpc::ClientContext* context) { return (std::get<Stub>(stubs_).*method)(context, request, &response); },
+        [&](Way& way, grpc::ClientContext* context) { return (way.stub<Stub>().*method)(context, request, &response); },
         if_away));
     return response;
   }
@@ -68,19 +66,15 @@ class GrpcCalls {
   }
 
  private:
-  absl::Status Call(absl::FunctionRef<grpc::Status(grpc::ClientContext*)> rpc, IfAway if_away);
-  absl::Status Explain(const absl::Status& status, absl::Duration deadline);
-  // Finds out meanwhile why there is none: gRPC does not say why a call waited in vain.
-  absl::Status AwaitConnection(absl::Duration deadline);
+  absl::Status Call(absl::FunctionRef<grpc::Status(Way&, grpc::ClientContext*)> rpc, IfAway if_away);
+  // A broker to which there is a connection. Finds out meanwhile why there is none: gRPC does not say why a call waited
+  // in vain.
+  absl::StatusOr<Route::Attempt> AwaitConnection(absl::Duration deadline);
   // Waits for the pause, and then until the budget has a repetition. False: that would be too late.
   bool PauseBeforeRepetition(absl::Duration pause, absl::Duration deadline);
 
   const ClientOptions options_;
-  const std::shared_ptr<ChannelMaker> channels_;
-  const std::shared_ptr<grpc::Channel> channel_;
-  std::tuple<v1::AdminService::Stub, v1::BulkService::Stub, v1::ScheduleService::Stub, v1::TaskService::Stub,
-             v1::ThrottleService::Stub>
-      stubs_;
+  const std::shared_ptr<Route> route_;
   Mutex mu_;
   RetryBudget budget_ ABSL_GUARDED_BY(mu_);
 };

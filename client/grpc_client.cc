@@ -43,8 +43,8 @@ void CallBack(const Callback& done, Result result) {
 
 class GrpcClient : public Client {
  public:
-  GrpcClient(const ClientOptions& options, std::shared_ptr<ChannelMaker> channels)
-      : options_(options), channels_(std::move(channels)) {}
+  GrpcClient(const ClientOptions& options, std::shared_ptr<Route> route)
+      : options_(options), route_(std::move(route)) {}
   ~GrpcClient() override {
     // A callback of one may call the other.
     stream_.Stop();
@@ -101,12 +101,12 @@ class GrpcClient : public Client {
   }
 
   std::shared_ptr<void> Watch(TaskId id, WatchCallback changed) override {
-    return WatchTask(options_, channels_, channel_, id, std::move(changed));
+    return WatchTask(options_, route_, id, std::move(changed));
   }
 
   std::shared_ptr<void> Subscribe(const std::string& queue, const SubscribeOptions& options,
                                   SubscribeCallback told) override {
-    return SubscribeTasks(options_, channels_, channel_, queue, options, std::move(told));
+    return SubscribeTasks(options_, route_, queue, options, std::move(told));
   }
 
   absl::StatusOr<TaskExplanation> ExplainTask(TaskId id) override {
@@ -176,15 +176,14 @@ class GrpcClient : public Client {
   }
 
   const ClientOptions options_;
-  const std::shared_ptr<ChannelMaker> channels_;
-  const std::shared_ptr<grpc::Channel> channel_ = channels_->Make();
-  GrpcCalls calls_{options_, channels_, channel_};
+  const std::shared_ptr<Route> route_;
+  GrpcCalls calls_{options_, route_};
   const std::unique_ptr<BulkClient> bulk_ = MakeGrpcBulk(calls_);
   const std::unique_ptr<QueueClient> queues_ = MakeGrpcQueues(calls_);
   const std::unique_ptr<ScheduleClient> schedules_ = MakeGrpcSchedules(calls_);
   const std::unique_ptr<ThrottleClient> throttles_ = MakeGrpcThrottles(calls_);
-  WaitCalls waits_{options_, channel_, channels_};
-  EnqueueStream stream_{options_, channel_, {}, channels_};
+  WaitCalls waits_{options_, route_};
+  EnqueueStream stream_{options_, route_, {}};
 };
 
 }  // namespace
@@ -200,8 +199,8 @@ absl::StatusOr<std::unique_ptr<Client>> Client::Connect(const ClientOptions& opt
                     {"key_file or --tls-key", options.key_file}};
   connection.token = options.token;
   connection.token_file = options.token_file;
-  ASSIGN_OR_RETURN(const std::shared_ptr<ChannelMaker> channels, ChannelMaker::Open(std::move(connection)));
-  return std::make_unique<GrpcClient>(options, channels);
+  ASSIGN_OR_RETURN(const std::shared_ptr<Route> route, Route::Open(std::move(connection)));
+  return std::make_unique<GrpcClient>(options, route);
 }
 
 }  // namespace penstock

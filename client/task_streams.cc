@@ -1,5 +1,6 @@
 #include "client/task_streams.h"
 
+#include <algorithm>
 #include <optional>
 #include <thread>
 #include <utility>
@@ -18,10 +19,8 @@ namespace {
 // Reads what a broker streams, and opens the stream anew when the broker was away.
 class RepeatedStream {
  public:
-  // `channels` says why there is no connection.
-  RepeatedStream(const ClientOptions& options, std::shared_ptr<ChannelMaker> channels,
-                 const std::shared_ptr<grpc::Channel>& channel)
-      : stub_(channel), options_(options), channels_(std::move(channels)) {}
+  RepeatedStream(const ClientOptions& options, std::shared_ptr<Route> route)
+      : options_(options), route_(std::move(route)) {}
   virtual ~RepeatedStream() = default;
 
   // Returns when nothing more is to come.
@@ -36,7 +35,7 @@ class RepeatedStream {
 
  protected:
   // Makes one call and reads it to its end, which it returns.
-  virtual absl::Status Read(grpc::ClientContext* context) = 0;
+  virtual absl::Status Read(v1::TaskService::Stub& stub, grpc::ClientContext* context) = 0;
   // Is told of an error that no repetition mends.
   virtual void Fail(const absl::Status& status) = 0;
   bool Stopped() {
@@ -44,7 +43,6 @@ class RepeatedStream {
     return stopped_;
   }
 
-  v1::TaskService::Stub stub_;
   bool again_ = false;  // an earlier call was answered
   // Set by Read:
   bool heard_ = false;  // this call was answered
@@ -52,7 +50,7 @@ class RepeatedStream {
 
  private:
   const ClientOptions options_;
-  const std::shared_ptr<ChannelMaker> channels_;
+  const std::shared_ptr<Route> route_;
   Mutex mu_;
   CondVar stopped_now_;
   bool stopped_ ABSL_GUARDED_BY(mu_) = false;
@@ -68,7 +66,8 @@ void RepeatedStream::Run() {
       context_ = &context;
     }
     heard_ = false;
-    const absl::Status status = Read(&context);
+    const Route::Attempt attempt = route_->Current();
+    const absl::Status status = Read(attempt->stub<v1::TaskService::Stub>(), &context);
     {
       MutexLock lock(mu_);
       context_ = nullptr;
@@ -76,20 +75,21 @@ void RepeatedStream::Run() {
     }
     // A stream that just ends: the broker stopped.
     if (!status.ok() && !absl::IsUnavailable(status)) return Fail(status);
-    if (!heard_ && !again_) {
+    const Route::Next next = route_->OnFailure(attempt, status);
+    if (!heard_ && !again_ && !next.untried) {
       // What is not known yet the next call tells. A certificate that does not fit is no broker that is away.
       const std::optional<absl::Status> why = status.ok() ? absl::UnavailableError("the broker ended the call")
-                                                          : channels_->Explain(status, absl::ZeroDuration());
+                                                          : attempt->maker().Explain(status, absl::ZeroDuration());
       if (why &&
           (options_.when_unavailable == WhenUnavailable::kFailFast || ToStd(why->message()).starts_with(kTlsProblem))) {
-        return Fail(Annotate(*why, "broker at " + options_.broker));
+        return Fail(Annotate(*why, "broker at " + attempt->broker()));
       }
     }
     if (heard_) {
       failures = 0;
       again_ = true;
     }
-    const absl::Duration pause = Backoff(options_, ++failures);
+    const absl::Duration pause = std::min(Backoff(options_, ++failures), next.pause_max);
     MutexLock lock(mu_);
     if (!stopped_) stopped_now_.WaitFor(mu_, pause);
   }
@@ -98,8 +98,8 @@ void RepeatedStream::Run() {
 struct WatchStream final : RepeatedStream {
   using RepeatedStream::RepeatedStream;
 
-  absl::Status Read(grpc::ClientContext* context) override {
-    auto reader = stub_.WatchTask(context, request);
+  absl::Status Read(v1::TaskService::Stub& stub, grpc::ClientContext* context) override {
+    auto reader = stub.WatchTask(context, request);
     v1::WatchTaskResponse response;
     while (reader->Read(&response)) {
       heard_ = true;
@@ -118,8 +118,8 @@ struct WatchStream final : RepeatedStream {
 struct SubscriptionStream final : RepeatedStream {
   using RepeatedStream::RepeatedStream;
 
-  absl::Status Read(grpc::ClientContext* context) override {
-    auto reader = stub_.SubscribeTasks(context, request);
+  absl::Status Read(v1::TaskService::Stub& stub, grpc::ClientContext* context) override {
+    auto reader = stub.SubscribeTasks(context, request);
     v1::SubscribeTasksResponse response;
     while (reader->Read(&response)) {
       SubscriptionUpdate update;
@@ -159,18 +159,18 @@ class Handle {
 
 }  // namespace
 
-std::shared_ptr<void> WatchTask(const ClientOptions& options, std::shared_ptr<ChannelMaker> channels,
-                                const std::shared_ptr<grpc::Channel>& channel, TaskId id, WatchCallback changed) {
-  const auto stream = std::make_shared<WatchStream>(options, std::move(channels), channel);
+std::shared_ptr<void> WatchTask(const ClientOptions& options, std::shared_ptr<Route> route, TaskId id,
+                                WatchCallback changed) {
+  const auto stream = std::make_shared<WatchStream>(options, std::move(route));
   stream->request.set_task_id(id.ToString());
   stream->changed = std::move(changed);
   return std::make_shared<Handle>(stream);
 }
 
-std::shared_ptr<void> SubscribeTasks(const ClientOptions& options, std::shared_ptr<ChannelMaker> channels,
-                                     const std::shared_ptr<grpc::Channel>& channel, const std::string& queue,
-                                     const SubscribeOptions& subscribe, SubscribeCallback told) {
-  const auto stream = std::make_shared<SubscriptionStream>(options, std::move(channels), channel);
+std::shared_ptr<void> SubscribeTasks(const ClientOptions& options, std::shared_ptr<Route> route,
+                                     const std::string& queue, const SubscribeOptions& subscribe,
+                                     SubscribeCallback told) {
+  const auto stream = std::make_shared<SubscriptionStream>(options, std::move(route));
   stream->request.set_queue(queue);
   stream->request.set_type(subscribe.type);
   for (TaskState state : subscribe.states) stream->request.add_states(static_cast<v1::TaskState>(state));

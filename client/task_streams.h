@@ -6,16 +6,16 @@
 
 #include "client/client.h"
 #include "client/client_options.h"
-#include "common/channel.h"
+#include "common/route.h"
 
 namespace penstock {
 
 // Client::Watch and Client::Subscribe: what they return is the handle.
-std::shared_ptr<void> WatchTask(const ClientOptions& options, std::shared_ptr<ChannelMaker> channels,
-                                const std::shared_ptr<grpc::Channel>& channel, TaskId id, WatchCallback changed);
-std::shared_ptr<void> SubscribeTasks(const ClientOptions& options, std::shared_ptr<ChannelMaker> channels,
-                                     const std::shared_ptr<grpc::Channel>& channel, const std::string& queue,
-                                     const SubscribeOptions& subscribe, SubscribeCallback told);
+std::shared_ptr<void> WatchTask(const ClientOptions& options, std::shared_ptr<Route> route, TaskId id,
+                                WatchCallback changed);
+std::shared_ptr<void> SubscribeTasks(const ClientOptions& options, std::shared_ptr<Route> route,
+                                     const std::string& queue, const SubscribeOptions& subscribe,
+                                     SubscribeCallback told);
 
 }  // namespace penstock
 

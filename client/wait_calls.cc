@@ -28,10 +28,8 @@ absl::Status Gone() { return absl::CancelledError("the client was destroyed whil
 
 }  // namespace
 
-WaitCalls::WaitCalls(const ClientOptions& options, const std::shared_ptr<grpc::Channel>& channel,
-                     std::shared_ptr<ChannelMaker> channels)
-    : options_(options), channels_(std::move(channels)) {
-  connections_.emplace_back(channel);
+WaitCalls::WaitCalls(const ClientOptions& options, std::shared_ptr<Route> route) : options_(options) {
+  connections_.push_back({std::move(route)});
 }
 
 void WaitCalls::Stop() {
@@ -76,7 +74,7 @@ WaitCalls::Connection* WaitCalls::FindConnection() {
   for (Connection& connection : connections_) {
     if (connection.waits < kWaitsPerConnection) return &connection;
   }
-  return &connections_.emplace_back(channels_->Make());
+  return &connections_.emplace_back(Connection{connections_.front().route->Another()});
 }
 
 void WaitCalls::Call(Waits::iterator wait) {
@@ -87,7 +85,8 @@ void WaitCalls::Call(Waits::iterator wait) {
   wait->context = std::make_unique<grpc::ClientContext>();
   wait->context->set_deadline(GrpcDeadline(time + kAnswer));
   KeepGrpcCallbacks();
-  wait->connection->stub.async()->WaitTask(
+  wait->attempt = wait->connection->route->Current();
+  wait->attempt->stub<v1::TaskService::Stub>().async()->WaitTask(
       wait->context.get(), &wait->request, &wait->response,
       [this, wait](const grpc::Status& status) { OnAnswer(wait, CallStatus(status)); });
 }
@@ -119,11 +118,13 @@ std::optional<absl::StatusOr<TaskInfo>> WaitCalls::ResultOf(Waits::iterator wait
       absl::IsUnavailable(status) || (absl::IsDeadlineExceeded(status) && now < wait->deadline) || wait->refused;
   if (!away) return status;
   // What is not known yet the next call tells.
-  const std::optional<absl::Status> known = channels_->Explain(status, absl::ZeroDuration());
-  const absl::Status why = Annotate(known.value_or(status), "broker at " + options_.broker);
+  const std::optional<absl::Status> known = wait->attempt->maker().Explain(status, absl::ZeroDuration());
+  const absl::Status why = Annotate(known.value_or(status), "broker at " + wait->attempt->broker());
+  const Route::Next next = wait->refused ? Route::Next() : wait->connection->route->OnFailure(wait->attempt, status);
   if (now >= wait->deadline) return absl::DeadlineExceededError(why.message());
-  if (known && options_.when_unavailable == WhenUnavailable::kFailFast) return why;
-  wait->again_at = std::min(now + RetryPause(options_, ++wait->failures, status), wait->deadline);
+  if (known && !next.untried && options_.when_unavailable == WhenUnavailable::kFailFast) return why;
+  wait->again_at =
+      std::min(now + std::min(RetryPause(options_, ++wait->failures, status), next.pause_max), wait->deadline);
   if (!keeper_.joinable()) keeper_ = std::thread([this] { Keep(); });
   paused_.Signal();
   return std::nullopt;

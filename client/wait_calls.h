@@ -12,9 +12,8 @@
 #include "client/backoff.h"
 #include "client/client_options.h"
 #include "client/task.h"
-#include "common/channel.h"
 #include "common/mutex.h"
-#include "grpcpp/channel.h"
+#include "common/route.h"
 #include "grpcpp/client_context.h"
 #include "penstock/v1/task_service.grpc.pb.h"
 
@@ -31,9 +30,8 @@ class WaitCalls {
  public:
   using Done = std::function<void(absl::StatusOr<TaskInfo>)>;
 
-  // The first waits share `channel`, which `channels` made.
-  WaitCalls(const ClientOptions& options, const std::shared_ptr<grpc::Channel>& channel,
-            std::shared_ptr<ChannelMaker> channels);
+  // The first waits share the connections of `route`.
+  WaitCalls(const ClientOptions& options, std::shared_ptr<Route> route);
   ~WaitCalls() { Stop(); }
 
   // `done` is called once: with the task when it is finished or the deadline (by ElapsedNow) has passed, or with an
@@ -44,14 +42,14 @@ class WaitCalls {
 
  private:
   struct Connection {
-    explicit Connection(const std::shared_ptr<grpc::Channel>& channel) : stub(channel) {}
-    v1::TaskService::Stub stub;
+    std::shared_ptr<Route> route;
     int waits = 0;
   };
   struct Wait {
     absl::Duration deadline;
     Done done;
     Connection* connection = nullptr;
+    Route::Attempt attempt;
     int failures = 0;
     bool refused = false;                                // by a broker that was busy, the last time
     std::unique_ptr<grpc::ClientContext> context;        // null: no call is under way
@@ -72,7 +70,6 @@ class WaitCalls {
   void Keep();
 
   const ClientOptions options_;
-  const std::shared_ptr<ChannelMaker> channels_;
 
   Mutex mu_;
   CondVar ended_;   // a wait was removed

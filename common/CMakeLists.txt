@@ -2,8 +2,8 @@ configure_file(version.h.in ${PROJECT_BINARY_DIR}/generated/common/version.h @ON
 
 # No gRPC here, so that the core, the engine and their ThreadSanitizer build stay free of it.
 penstock_library(penstock_common
-  SOURCES clock.cc coding.cc crc32c.cc cron.cc input.cc logging.cc name_hash.cc names.cc peer.cc random.cc service_manager.cc task_id.cc
-          ticks.cc time_zone.cc units.cc utf8.cc written_values.cc
+  SOURCES clock.cc coding.cc crc32c.cc cron.cc input.cc leader_search.cc logging.cc name_hash.cc names.cc peer.cc random.cc
+          service_manager.cc task_id.cc ticks.cc time_zone.cc units.cc utf8.cc written_values.cc
   DEPENDS absl::status absl::statusor absl::strings absl::time fmt::fmt Threads::Threads spdlog::spdlog)
 penstock_include_inside(penstock_common ${PROJECT_BINARY_DIR}/generated)
 
@@ -12,7 +12,8 @@ penstock_library(penstock_status_details
   DEPENDS penstock_common penstock_messages)
 
 penstock_library(penstock_grpc
-  SOURCES certificates.cc channel.cc grpc_log.cc grpc_threads.cc grpc_time.cc status_grpc.cc timed_wire.cc tls_problem.cc token.cc
+  SOURCES certificates.cc channel.cc grpc_log.cc grpc_threads.cc grpc_time.cc route.cc status_grpc.cc timed_wire.cc tls_problem.cc
+          token.cc
   DEPENDS penstock_status_details penstock_proto
   PRIVATE_DEPENDS OpenSSL::SSL)
 

@@ -2,6 +2,7 @@
 
 #include <signal.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <string_view>
 #include <system_error>
@@ -22,8 +23,6 @@
 namespace penstock {
 namespace {
 
-// How long an attempt to connect may take: as long as a broker gives a connection to greet it. gRPC calls it a pause.
-constexpr absl::Duration kConnect = absl::Seconds(10);
 constexpr int kReceivedMax = 64 << 20;
 constexpr size_t kFileMax = 1 << 20;  // all authorities of Debian are a fifth of it
 // How long the cause of a failure counts.
@@ -109,6 +108,19 @@ ChannelMaker::ChannelMaker(ChannelOptions options, std::shared_ptr<TokenSource> 
       grpc::SslCredentials({options_.tls.authorities.text, options_.tls.key.text, options_.tls.certificate.text});
 }
 
+std::shared_ptr<ChannelMaker> ChannelMaker::For(std::string broker, bool in_cluster) const {
+  ChannelOptions options = options_;
+  options.broker = std::move(broker);
+  if (in_cluster) {
+    options.ping_after = kPingAfterInCluster;
+    options.ping_timeout = absl::Milliseconds(1'500);
+    options.connect_timeout = absl::Seconds(1);
+    options.reconnect_max = std::min(options.reconnect_max, absl::Milliseconds(500));
+    options.reconnect_min = std::min(options.reconnect_min, options.reconnect_max);
+  }
+  return std::shared_ptr<ChannelMaker>(new ChannelMaker(std::move(options), token_));
+}
+
 std::shared_ptr<grpc::Channel> ChannelMaker::Make() const {
   grpc::ChannelArguments arguments;
   arguments.SetMaxReceiveMessageSize(kReceivedMax);
@@ -118,7 +130,7 @@ std::shared_ptr<grpc::Channel> ChannelMaker::Make() const {
   arguments.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
   arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, Millis(options_.reconnect_min));
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, Millis(options_.reconnect_max));
-  arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, Millis(kConnect));
+  arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, Millis(options_.connect_timeout));  // gRPC calls it a pause
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, proxy_.empty() ? 0 : 1);
   // Otherwise it would take https_proxy and http_proxy, too.

@@ -22,8 +22,10 @@ namespace penstock {
 
 // A connection over which nothing has come for so long is asked whether it lives, also while nothing is under way: the
 // way through a NAT or a dead link is noticed as lost before anybody needs it. The broker lets its clients ask twice as
-// often (broker/rpc/grpc_server.cc), and would send those away that ask more.
+// often as those of a cluster do (broker/rpc/grpc_server.cc), and would send those away that ask more.
 constexpr absl::Duration kPingAfter = absl::Seconds(10);
+// A leader that stands still closes no connection, and is to be left by the time another one has taken over.
+constexpr absl::Duration kPingAfterInCluster = absl::Seconds(2);
 
 struct ChannelOptions {
   // host:port
@@ -36,7 +38,9 @@ struct ChannelOptions {
   // As TokenSource::Open takes them.
   std::string token;
   std::string token_file;
-  // Only tests ask more often: a broker takes it for a flood.
+  // How long an attempt to connect may take: as long as a broker gives a connection to greet it.
+  absl::Duration connect_timeout = absl::Seconds(10);
+  // A broker takes more than one ping a second for a flood.
   absl::Duration ping_after = kPingAfter;
   absl::Duration ping_timeout = absl::Seconds(5);
   // How long a look at what is wrong may take; only tests take more time.
@@ -57,6 +61,10 @@ class ChannelMaker {
   // Reads the files. InvalidArgument names one that cannot be read.
   static absl::StatusOr<std::shared_ptr<ChannelMaker>> Open(ChannelOptions options);
   ~ChannelMaker();
+
+  // The same for another broker, without reading the files again. `in_cluster`: it is given up on sooner.
+  std::shared_ptr<ChannelMaker> For(std::string broker, bool in_cluster) const;
+  const std::string& broker() const { return options_.broker; }
 
   // Each channel has a connection of its own, made at the first call.
   std::shared_ptr<grpc::Channel> Make() const;

@@ -9,6 +9,7 @@ namespace penstock {
 namespace {
 
 constexpr std::string_view kTypePrefix = "type.googleapis.com/google.rpc.";
+constexpr char kNotLeader[] = "NOT_LEADER";
 
 template <class Detail>
 void SetDetail(absl::Status& status, const Detail& detail) {
@@ -64,6 +65,22 @@ absl::Status LimitReached(std::string_view limit, std::string_view message, std:
     SetDetail(status, retry);
   }
   return status;
+}
+
+absl::Status NotLeader(std::string_view message, std::string_view leader) {
+  absl::Status status = absl::UnavailableError(ToAbsl(message));
+  internal::v1::ErrorInfo info;
+  info.set_reason(kNotLeader);
+  info.set_domain(std::string(kErrorDomain));
+  if (!leader.empty()) (*info.mutable_metadata())["leader"] = std::string(leader);
+  SetDetail(status, info);
+  return status;
+}
+
+std::optional<std::string> LeaderOf(const absl::Status& status) {
+  auto detail = GetDetail<internal::v1::ErrorInfo>(status);
+  if (!detail || detail->reason() != kNotLeader) return std::nullopt;
+  return (*detail->mutable_metadata())["leader"];
 }
 
 std::string FieldOf(const absl::Status& status) {

@@ -26,6 +26,12 @@ absl::Status FieldOverLimit(std::string_view field, std::string_view problem, st
 absl::Status LimitReached(std::string_view limit, std::string_view message,
                           std::optional<absl::Duration> retry_after = std::nullopt);
 
+// UNAVAILABLE of a broker of a cluster that has done nothing, because it does not lead. Its ErrorInfo detail has the
+// reason NOT_LEADER, and names `leader`, a host:port, unless that is empty.
+absl::Status NotLeader(std::string_view message, std::string_view leader);
+// The leader that NotLeader named, which may be empty. Absent: it is another status.
+std::optional<std::string> LeaderOf(const absl::Status& status);
+
 // The field that InvalidField named, or empty.
 std::string FieldOf(const absl::Status& status);
 // The limit that LimitReached or FieldOverLimit named, or empty.

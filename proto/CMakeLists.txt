@@ -1,10 +1,12 @@
-# The contract (penstock/v1) and the broker's stored records (penstock/internal/v1), which no client includes.
+# The contract (penstock/v1) and what brokers store and tell each other (penstock/internal/v1), which no client includes.
 set(api_protos penstock/v1/task.proto penstock/v1/task_service.proto penstock/v1/worker_service.proto
                penstock/v1/admin_service.proto penstock/v1/schedule_service.proto penstock/v1/throttle_service.proto
-               penstock/v1/bulk_service.proto penstock/v1/access_service.proto penstock/v1/dev_service.proto)
+               penstock/v1/bulk_service.proto penstock/v1/access_service.proto penstock/v1/cluster_service.proto
+               penstock/v1/dev_service.proto)
 set(service_protos penstock/v1/task_service.proto penstock/v1/worker_service.proto penstock/v1/admin_service.proto
                    penstock/v1/schedule_service.proto penstock/v1/throttle_service.proto penstock/v1/bulk_service.proto
-                   penstock/v1/access_service.proto penstock/v1/dev_service.proto)
+                   penstock/v1/access_service.proto penstock/v1/cluster_service.proto penstock/v1/dev_service.proto)
+set(link_protos penstock/internal/v1/link.proto penstock/internal/v1/etcd.proto)
 set(record_protos penstock/internal/v1/records.proto)
 set(error_protos penstock/internal/v1/error_details.proto)
 set(out ${CMAKE_CURRENT_BINARY_DIR})
@@ -33,6 +35,8 @@ endfunction()
 penstock_generate(api_sources PROTOS ${api_protos})
 penstock_generate(service_sources GRPC PROTOS ${service_protos})
 penstock_generate(record_sources PROTOS ${record_protos})
+penstock_generate(link_sources PROTOS ${link_protos})
+penstock_generate(link_service_sources GRPC PROTOS penstock/internal/v1/link.proto)
 penstock_generate(error_sources PROTOS ${error_protos})
 # The contract with its comments, of which the broker makes its OpenAPI document.
 list(TRANSFORM api_protos PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/ OUTPUT_VARIABLE api_files)
@@ -44,14 +48,16 @@ add_custom_command(
 add_custom_target(penstock_api_descriptors DEPENDS ${out}/api.descriptors)
 if(PROJECT_IS_TOP_LEVEL)
   # For tools that read the code without building it.
-  add_custom_target(generated_sources DEPENDS ${api_sources} ${service_sources} ${record_sources} ${error_sources})
+  add_custom_target(generated_sources DEPENDS ${api_sources} ${service_sources} ${record_sources} ${error_sources}
+                                              ${link_sources} ${link_service_sources})
 endif()
 
 # Messages need Protobuf only; services need gRPC.
 add_library(penstock_messages STATIC ${api_sources} ${error_sources})
 add_library(penstock_proto STATIC ${service_sources})
 add_library(penstock_records STATIC ${record_sources})
-foreach(target penstock_messages penstock_proto penstock_records)
+add_library(penstock_link_proto STATIC ${link_sources} ${link_service_sources})
+foreach(target penstock_messages penstock_proto penstock_records penstock_link_proto)
   target_compile_features(${target} PUBLIC cxx_std_20)
   set_target_properties(${target} PROPERTIES POSITION_INDEPENDENT_CODE ON UNITY_BUILD OFF)
   penstock_include_inside(${target} ${out} SYSTEM)
@@ -59,3 +65,4 @@ endforeach()
 target_link_libraries(penstock_messages PUBLIC protobuf::libprotobuf)
 target_link_libraries(penstock_proto PUBLIC penstock_messages gRPC::grpc++)
 target_link_libraries(penstock_records PUBLIC protobuf::libprotobuf)
+target_link_libraries(penstock_link_proto PUBLIC protobuf::libprotobuf gRPC::grpc++)

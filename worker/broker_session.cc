@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "client/proto_time.h"
-#include "common/channel.h"
 #include "common/clock.h"
 #include "common/grpc_threads.h"
 #include "common/logging.h"
@@ -98,10 +97,8 @@ absl::Status BrokerSession::Start(Executor* executor) {
                     {"key_file or tls.key", options_.key_file}};
   connection.token = options_.token;
   connection.token_file = options_.token_file;
-  ASSIGN_OR_RETURN(channels_, ChannelMaker::Open(std::move(connection)));
+  ASSIGN_OR_RETURN(route_, Route::Open(std::move(connection)));
   KeepGrpcCallbacks();
-  channel_ = channels_->Make();
-  stub_ = v1::WorkerService::NewStub(channel_);
   {
     MutexLock lock(mu_);
     Connect();
@@ -116,9 +113,10 @@ void BrokerSession::Connect() {
   ended_ = false;
   welcomed_ = false;
   ++reactors_;
+  attempt_ = route_->Current();
   // The core says how long to wait between attempts; gRPC would wait for longer by itself.
-  grpc::experimental::ChannelResetConnectionBackoff(channel_.get());
-  reactor_ = new Reactor(shared_from_this(), *stub_);
+  grpc::experimental::ChannelResetConnectionBackoff(&attempt_->channel());
+  reactor_ = new Reactor(shared_from_this(), attempt_->stub<v1::WorkerService::Stub>());
   request_.Clear();
   FillHello(options_, types_, session_id_, core_.Held(), request_.mutable_hello());
   writing_ = true;
@@ -197,8 +195,8 @@ void BrokerSession::TakeWelcome(const v1::Welcome& welcome, std::vector<WorkerCo
   *cancels = core_.OnWelcome(welcome.resumed(), FromProto(welcome.lease()), lost, ToIds(welcome.cancelled_task_ids()),
                              ElapsedNow());
   welcomed_ = true;
-  away_reason_.clear();
-  LogFor("worker").info("connected broker={} resumed={} lost={}", options_.broker, welcome.resumed(), lost_count);
+  away_reasons_.clear();
+  LogFor("worker").info("connected broker={} resumed={} lost={}", attempt_->broker(), welcome.resumed(), lost_count);
   keeper_due_.Signal();
 }
 
@@ -230,14 +228,18 @@ void BrokerSession::OnDone(Reactor* reactor, const absl::Status& status) {
       cancels = core_.OnSessionLost();
       LogFor("worker").warn("session lost broker={} running={}; beginning a new one", options_.broker, cancels.size());
     }
-    reconnect_at_ = ElapsedNow() + core_.NextBackoff(RandomFraction());
+    const bool is_away = absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status) || absl::IsCancelled(status);
+    const Route::Next next = is_away ? route_->OnFailure(attempt_, status) : Route::Next();
+    reconnect_at_ = ElapsedNow() + std::min(core_.NextBackoff(RandomFraction()), next.pause_max);
     const std::string reason(ToStd(status.message()));
-    if (!closing_ && refused_.ok() && away_reason_ != reason) {  // once, not at every attempt
+    const bool is_news = (was_connected || !next.untried) && away_reasons_[attempt_->broker()] != reason;
+    if (!closing_ && refused_.ok() && is_news) {  // once, not at every attempt
       // What is not known yet the next attempt tells.
-      const std::optional<absl::Status> why = was_connected ? status : channels_->Explain(status, absl::ZeroDuration());
+      const std::optional<absl::Status> why =
+          was_connected ? status : attempt_->maker().Explain(status, absl::ZeroDuration());
       if (why) {
-        away_reason_ = reason;
-        LogFor("worker").warn("disconnected broker={} reason=\"{}\"; connecting again", options_.broker,
+        away_reasons_[attempt_->broker()] = reason;
+        LogFor("worker").warn("disconnected broker={} reason=\"{}\"; connecting again", attempt_->broker(),
                               ToStd(why->message()));
       }
     }
@@ -385,11 +387,10 @@ void BrokerSession::Stop(absl::Duration grace) {
   keeper_due_.SignalAll();
   if (keeper_.joinable()) keeper_.join();
   // Not in the destructor, which may run on gRPC's thread: if the last channel is closed there, gRPC waits for itself.
-  stub_.reset();
-  channel_.reset();
-  channels_.reset();
+  route_.reset();
   {
     MutexLock lock(mu_);
+    attempt_ = {};
     stopped_ = true;
   }
   changed_.SignalAll();

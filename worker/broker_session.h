@@ -11,14 +11,13 @@
 
 #include "absl/status/status.h"
 #include "common/mutex.h"
+#include "common/route.h"
 #include "penstock/v1/worker_service.grpc.pb.h"
 #include "worker/executor.h"
 #include "worker/options.h"
 #include "worker/worker_core.h"
 
 namespace penstock {
-
-class ChannelMaker;
 
 // A worker's connection to the broker. Owned by Worker and kept alive by its stream and by handlers that do not return.
 //
@@ -68,22 +67,22 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   const WorkerOptions options_;
   const std::map<std::string, int> types_;
   Executor* executor_ = nullptr;
-  std::shared_ptr<ChannelMaker> channels_;
-  std::shared_ptr<grpc::Channel> channel_;
-  std::unique_ptr<v1::WorkerService::Stub> stub_;
+  std::shared_ptr<Route> route_;
 
   mutable Mutex mu_;
   CondVar changed_;     // for Stop and Wait
   CondVar keeper_due_;  // for the keeper
   WorkerCore core_ ABSL_GUARDED_BY(mu_);
   std::string session_id_ ABSL_GUARDED_BY(mu_);
+  Route::Attempt attempt_ ABSL_GUARDED_BY(mu_);  // of the last stream
   Reactor* reactor_ ABSL_GUARDED_BY(mu_) = nullptr;
   int reactors_ ABSL_GUARDED_BY(mu_) = 0;   // not deleted yet
   bool ended_ ABSL_GUARDED_BY(mu_) = true;  // the reactor takes no more writes
   bool welcomed_ ABSL_GUARDED_BY(mu_) = false;
   bool writing_ ABSL_GUARDED_BY(mu_) = false;
-  absl::Status refused_ ABSL_GUARDED_BY(mu_);     // the broker will not have us, ever
-  std::string away_reason_ ABSL_GUARDED_BY(mu_);  // why we are disconnected, as gRPC says it; logged once
+  absl::Status refused_ ABSL_GUARDED_BY(mu_);  // the broker will not have us, ever
+  // Why each broker is not connected, as gRPC says it; logged once.
+  std::map<std::string, std::string> away_reasons_ ABSL_GUARDED_BY(mu_);
   bool asked_to_drain_ ABSL_GUARDED_BY(mu_) = false;
   bool stopping_ ABSL_GUARDED_BY(mu_) = false;  // Stop was called
   bool closing_ ABSL_GUARDED_BY(mu_) = false;   // the stream ends and is not opened again

@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "common/leader_search.h"
 #include "common/names.h"
 #include "common/status_details.h"
 #include "common/utf8.h"
@@ -16,8 +17,9 @@ constexpr int kConcurrencyMax = 10'000;
 }  // namespace
 
 absl::Status WorkerOptions::Validate() const {
-  if (broker.find(':') == std::string::npos)
-    return InvalidField("broker", "write host:port, for instance localhost:7420");
+  if (const absl::Status listed = SplitBrokers(broker).status(); !listed.ok()) {
+    return InvalidField("broker", std::string(listed.message()));
+  }
   if (name.size() > 256 || !IsUtf8(name)) return InvalidField("name", "must be at most 256 bytes of UTF-8");
   if (queues.empty()) return InvalidField("queues", "name at least one queue to take tasks from");
   if (queues.size() > 1'000) return InvalidField("queues", "must be at most 1,000");

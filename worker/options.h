@@ -11,7 +11,7 @@
 namespace penstock {
 
 struct WorkerOptions {
-  // host:port of the broker.
+  // host:port of the broker, or of all brokers of a cluster with commas between them.
   std::string broker = "127.0.0.1:7420";
   // Shown to operators, 1 to 256 bytes. Default: the program's name @ the machine's.
   std::string name = {};

@@ -11,6 +11,7 @@ penstock_library(penstock_api
     bulk_job.cc
     bulk_jobs.cc
     claims.cc
+    cluster_calls.cc
     command_poster.cc
     convert.cc
     convert_queue.cc

@@ -15,6 +15,7 @@ Api::Api(ApiOptions options, CommandDoor& door, TicketTable& tickets, const Brok
       facts(broker_facts),
       limits_shown(std::move(options.limits_shown)),
       backups(options.backups),
+      cluster(options.cluster),
       gate(std::move(options.access)),
       audit(context, options.audit),
       signing_key(context),

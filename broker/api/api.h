@@ -8,6 +8,7 @@
 #include "broker/api/audit_log.h"
 #include "broker/api/backup_door.h"
 #include "broker/api/bulk_jobs.h"
+#include "broker/api/cluster_door.h"
 #include "broker/api/gate.h"
 #include "broker/api/queue_history.h"
 #include "broker/api/rate_meter.h"
@@ -32,7 +33,8 @@ struct ApiOptions {
   v1::GetLimitsResponse limits_shown;
   std::string version;
   uint8_t partition = 0;
-  BackupDoor* backups = nullptr;  // outlives the API; null: this broker makes no backups
+  BackupDoor* backups = nullptr;   // outlives the API; null: this broker makes no backups
+  ClusterDoor* cluster = nullptr;  // outlives the API; null: this broker is standalone
   BulkJobs::Options bulk;
   AuditOptions audit;
   std::shared_ptr<const AccessPolicy> access;  // null: everybody may do everything
@@ -71,6 +73,7 @@ class Api {
   const BrokerFacts& facts;
   const v1::GetLimitsResponse limits_shown;
   BackupDoor* const backups;
+  ClusterDoor* const cluster;
   Gate gate;
   AuditLog audit;
   SigningKey signing_key;

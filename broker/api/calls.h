@@ -29,6 +29,7 @@ std::vector<Method> ScheduleMethods();
 std::vector<Method> ThrottleMethods();
 std::vector<Method> BulkMethods();
 std::vector<Method> AccessMethods();
+std::vector<Method> ClusterMethods();
 
 // Calls that have a file of their own.
 void RerunTask(Api& api, const v1::RerunTaskRequest& request, v1::RerunTaskResponse* response, Call& call);

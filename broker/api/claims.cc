@@ -36,9 +36,10 @@ class ClaimRules {
     // A throttle may hold up any queue, and a backup has them all.
     OfBroker<v1::CreateThrottleRequest, v1::UpdateThrottleRequest, v1::DeleteThrottleRequest, v1::CreateBackupRequest,
              v1::ListBackupsRequest, v1::VerifyBackupRequest, v1::DeleteBackupRequest, v1::CheckAccessRequest>();
-    OfAnyQueue<v1::GetStatusRequest, v1::GetLimitsRequest, v1::ListQueuesRequest, v1::ListWorkersRequest,
-               v1::ListSchedulesRequest, v1::PreviewScheduleRequest, v1::ListThrottlesRequest, v1::ListBulkJobsRequest,
-               v1::ListAuditEntriesRequest, v1::FollowAuditRequest>();
+    OfBroker<v1::BeginClusterRequest, v1::HandOverClusterRequest, v1::ForgetBrokerRequest, v1::LowerCopiesRequest>();
+    OfAnyQueue<v1::GetClusterRequest, v1::GetStatusRequest, v1::GetLimitsRequest, v1::ListQueuesRequest,
+               v1::ListWorkersRequest, v1::ListSchedulesRequest, v1::PreviewScheduleRequest, v1::ListThrottlesRequest,
+               v1::ListBulkJobsRequest, v1::ListAuditEntriesRequest, v1::FollowAuditRequest>();
     Add<v1::GetCallerRequest>([](auto&, Claim* claim) { claim->rights.clear(); });
     Add<v1::WorkRequest>([](auto& request, Claim* claim) {
       claim->queues.assign(request.hello().queues().begin(), request.hello().queues().end());

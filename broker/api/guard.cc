@@ -20,6 +20,10 @@ absl::Status WithoutRule(const Method& method) {
   return absl::PermissionDeniedError(fmt::format("{} has no rule, so nobody may call it", method.name));
 }
 
+absl::Status CheckLeads(const Method& method, const Api& api) {
+  return api.cluster == nullptr || !method.of_leader ? absl::OkStatus() : api.cluster->Refusal();
+}
+
 // One call on its way through the check.
 struct Admission {
   Admission(const Method& its_method, Api& its_api, Caller its_caller)
@@ -44,6 +48,7 @@ struct Admission {
     if (!caller.by_link) {
       ASSIGN_OR_RETURN(pass, api.gate.Admit(caller.credentials, WallNow()));
     }
+    RETURN_IF_ERROR(CheckLeads(method, api));
     if (caller.read_only && method.changes) {
       return absl::PermissionDeniedError("this port changes nothing (the broker's option web.read_only)");
     }
@@ -158,7 +163,7 @@ class GuardedCall final : public Call {
 void Run(const Method& method, Api& api, const Message& request, Message* response, Call& call) {
   // Enqueues and reads of a broker without an access file pay for none of it.
   const bool plain = !method.audited && !call.has_conditions();
-  if (plain && !api.gate.controlled()) return method.run(api, request, response, call);
+  if (plain && !api.gate.controlled() && CheckLeads(method, api).ok()) return method.run(api, request, response, call);
   (new GuardedCall(method, api, request, response, call))->Start();
 }
 

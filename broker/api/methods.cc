@@ -48,8 +48,9 @@ void CallWithin(Api& api, const google::protobuf::Message& request, absl::Durati
 absl::Span<const Method> Methods() {
   static const std::vector<Method> methods = [] {
     std::vector<Method> all = {Unaudited(BothWays<v1::WorkRequest, v1::WorkResponse>(kChanges, Right::kWork))};
-    for (const std::vector<Method>& part : {TaskMethods(), StatusMethods(), QueueMethods(), BackupMethods(),
-                                            ScheduleMethods(), ThrottleMethods(), BulkMethods(), AccessMethods()}) {
+    for (const std::vector<Method>& part :
+         {TaskMethods(), StatusMethods(), QueueMethods(), BackupMethods(), ScheduleMethods(), ThrottleMethods(),
+          BulkMethods(), AccessMethods(), ClusterMethods()}) {
       all.insert(all.end(), part.begin(), part.end());
     }
     return all;

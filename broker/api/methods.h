@@ -56,6 +56,7 @@ struct Method {
   std::function<absl::Status(Api& api, const google::protobuf::Message& request,
                              const std::shared_ptr<OutStream>& stream)>
       open = nullptr;
+  bool of_leader = true;  // the other brokers of a cluster refuse it
 };
 
 absl::Span<const Method> Methods();

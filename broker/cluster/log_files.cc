@@ -221,6 +221,10 @@ absl::Status LogFiles::Sync() {
   return failure_;
 }
 
+uint64_t LogFiles::DropWaitsFor(uint64_t keep_bytes) const {
+  return files_.size() > 1 && bytes() - files_.front().bytes() >= keep_bytes ? files_.front().last().sequence : 0;
+}
+
 void LogFiles::Drop(uint64_t durable, uint64_t keep_bytes) {
   while (failure_.ok() && files_.size() > 1 && files_.front().last().sequence <= durable &&
          bytes() - files_.front().bytes() >= keep_bytes) {

@@ -54,6 +54,11 @@ class LogFiles final : public EntryLog {
   // `durable`: the store has this sequence even after a power cut.
   void Drop(uint64_t durable, uint64_t keep_bytes);
 
+  // The sequence up to which Drop needs the store to be durable before it deletes anything; 0: it would not anyway.
+  uint64_t DropWaitsFor(uint64_t keep_bytes) const;
+
+  // As Sync, without syncing.
+  const absl::Status& failure() const { return failure_; }
   uint64_t bytes() const;
   // What Open has not kept.
   uint64_t discarded_bytes() const { return discarded_bytes_; }

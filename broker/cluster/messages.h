@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -16,16 +17,36 @@ namespace penstock::broker {
 // Belongs to a data folder: a broker with a new disk is a new broker.
 using BrokerId = Id<struct BrokerIdTag>;
 
+// How people and other brokers know a broker.
+struct BrokerCard {
+  BrokerId id;
+  std::string name;
+  std::string address;   // of its port for brokers
+  std::string endpoint;  // of its API
+
+  friend bool operator==(const BrokerCard&, const BrokerCard&) = default;
+};
+
 // All that etcd knows of a partition.
 struct ClusterRecord {
   uint64_t epoch = 0;
   BrokerId leader;
-  uint64_t life = 0;              // a random number of the leader's process
-  uint32_t format = 0;            // of the data that the leader writes
-  CommitId last;                  // the last commit that counts
-  std::vector<BrokerId> holders;  // who has it on disk
-  uint32_t copies = 1;            // how many holders a commit needs
-  uint64_t beat = 0;              // counts the changes of an epoch
+  uint64_t life = 0;                // a random number of the leader's process
+  uint32_t format = 0;              // of the data that the leader writes
+  CommitId last;                    // the last commit that counts
+  std::vector<BrokerId> holders;    // who has it on disk
+  uint32_t copies = 1;              // how many holders a commit needs
+  uint64_t beat = 0;                // counts the changes of an epoch
+  uint64_t cluster = 0;             // a random number, drawn when the cluster is begun
+  std::vector<BrokerCard> brokers;  // all that were not forgotten; no rule depends on them
+
+  // Null: there is none.
+  const BrokerCard* CardOf(BrokerId id) const {
+    for (const BrokerCard& card : brokers) {
+      if (card.id == id) return &card;
+    }
+    return nullptr;
+  }
 
   // Grows with every change. etcd's revisions do not, when etcd is restored or replaced.
   std::pair<uint64_t, uint64_t> version() const { return {epoch, beat}; }

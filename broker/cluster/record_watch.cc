@@ -22,6 +22,7 @@ RecordWatch::News RecordWatch::OnAnswer(const RecordAnswer& answer) {
     // A poll may have been answered before this broker made the first record.
     if (!behind && record_.epoch != 0) return news;
     state_ = answer.revision == 0 ? State::kAbsent : State::kBehind;
+    found_ = record;
     revision_ = answer.revision;
     if (record_.epoch != 0) change_.reset();
     return news;

@@ -47,6 +47,8 @@ class RecordWatch {
 
   State state() const { return state_; }
   const ClusterRecord& record() const { return record_; }
+  // What etcd has: record(), unless that is absent or behind.
+  const ClusterRecord& found() const { return state_ == State::kKnown ? record_ : found_; }
   bool changing() const { return change_.has_value(); }
 
  private:
@@ -61,6 +63,7 @@ class RecordWatch {
   const Span repeat_after_;
   State state_ = State::kUnknown;
   ClusterRecord record_;
+  ClusterRecord found_;
   int64_t revision_ = 0;
   uint64_t next_number_ = 1;
   std::optional<Asked> poll_;

@@ -12,6 +12,12 @@ constexpr int kTurnsOfOlderFormats = 3;
 // without a commit doubles a broker's patience, so many times at most.
 constexpr int kDoublingsMax = 5;
 
+void PutCard(const BrokerCard& card, std::vector<BrokerCard>* cards) {
+  std::erase_if(*cards, [&](const BrokerCard& other) { return other.id == card.id || other.name == card.name; });
+  const auto is_later = [&](const BrokerCard& other) { return other.name > card.name; };
+  cards->insert(std::find_if(cards->begin(), cards->end(), is_later), card);
+}
+
 }  // namespace
 
 Replica::Replica(const Options& options, EntryLog& log, uint64_t applied, Span now)
@@ -145,11 +151,18 @@ Span Replica::Patience() const {
   return (first << std::min(idle_terms_, kDoublingsMax)) + turn * options_.claims_apart;
 }
 
-bool Replica::Begin(uint64_t least_epoch, Span now) {
+bool Replica::Begin(uint64_t least_epoch, Span now, uint64_t cluster) {
   if (watch_.state() != RecordWatch::State::kAbsent || watch_.changing() || record().epoch != 0) return false;
+  return BeginAnew(least_epoch, now, cluster, {});
+}
+
+bool Replica::BeginAnew(uint64_t least_epoch, Span now, uint64_t cluster, std::vector<BrokerCard> brokers) {
+  if (term_ || watch_.changing() || watch_.state() == RecordWatch::State::kUnknown) return false;
   ClusterRecord first;
-  first.last = log_.At(applicable());
+  first.last = log_.At(synced_);
   first.holders = {options_.self};
+  first.cluster = cluster;
+  first.brokers = std::move(brokers);
   Claim(std::move(first), least_epoch, now);
   return true;
 }
@@ -161,12 +174,14 @@ void Replica::Claim(ClusterRecord claim, uint64_t least_epoch, Span now) {
   claim.life = options_.life;
   claim.format = options_.format;
   claim.beat = 0;
+  PutCard(options_.card, &claim.brokers);
   watch_.Change(std::move(claim), floor(), now);
 }
 
 void Replica::BeginTerm(Span now) {
   CutAfter(record().last.sequence);
-  term_.emplace(Term{Followers(options_.sending, log_, epoch_), record().copies, now + options_.beat_every});
+  term_.emplace(
+      Term{Followers(options_.sending, log_, epoch_), record().brokers, record().copies, now + options_.beat_every});
 }
 
 void Replica::EndTerm(Span now) {
@@ -198,8 +213,18 @@ void Replica::OnProgress(const Progress& progress, Span now) {
   term_->copies = std::max(term_->copies, std::min(level, options_.copies));
 }
 
-void Replica::GoOnAlone() {
-  if (term_) term_->copies = 1;
+void Replica::Meet(const BrokerCard& card) { PutCard(card, &term_->brokers); }
+
+void Replica::Forget(BrokerId broker) {
+  std::erase_if(term_->brokers, [&](const BrokerCard& card) { return card.id == broker; });
+}
+
+void Replica::LowerCopies(uint32_t copies) { term_->copies = std::min(term_->copies, copies); }
+
+const Followers::Follower* Replica::follower(BrokerId id) const {
+  if (!term_) return nullptr;
+  const auto found = term_->followers.all().find(id);
+  return found == term_->followers.all().end() ? nullptr : &found->second;
 }
 
 std::vector<BrokerId> Replica::Holders() const {
@@ -223,11 +248,17 @@ void Replica::Lead(Span now) {
   } else if (log_.last() != change.last) {
     return;
   }
+  change.brokers = term_->brokers;
   ++change.beat;
   watch_.Change(std::move(change), floor(), now);
   if (term_->wait == Wait::kCopies) term_->wait = Wait::kRecord;
   term_->beat_at = now + options_.beat_every;
   poll_at_ = now + 2 * options_.beat_every;  // the answer to the change tells as much
+}
+
+void Replica::Renew(Span now) {
+  EndTerm(now);
+  invited_by_ = epoch_;
 }
 
 bool Replica::HandOver(BrokerId to, Span now) {

@@ -24,6 +24,7 @@ class Replica {
 
   struct Options {
     BrokerId self;
+    BrokerCard card;      // of self
     uint64_t life = 0;    // drawn anew by every process (rule 6)
     uint32_t format = 0;  // of the data that this broker writes; it reads the older ones
     uint32_t copies = 2;  // of a commit, once there are so many brokers
@@ -75,11 +76,22 @@ class Replica {
   // Resigns in favour of a follower, or of any if `to` is empty. False: no such follower is level, and it leads on.
   bool HandOver(BrokerId to, Span now);
 
+  // Ends the term and claims the next at once, for an engine that has to begin anew.
+  void Renew(Span now);
+
+  // --- of the leader, also while it waits; the next change of the record tells of them ---
+  // The card takes the place of any with its name or its id.
+  void Meet(const BrokerCard& card);
+  void Forget(BrokerId broker);
+  // Commits count with so many copies, until more followers are level.
+  void LowerCopies(uint32_t copies);
+
   // --- of operators ---
   // Makes the first record, by which this broker's data are the cluster's. False: etcd did not say that there is none.
-  bool Begin(uint64_t least_epoch, Span now);
-  // The leader goes on with one copy, until a follower is level again.
-  void GoOnAlone();
+  bool Begin(uint64_t least_epoch, Span now, uint64_t cluster = 0);
+  // Replaces what etcd has by a record of all that is in this broker's log. Commits that the log lacks are lost. False:
+  // it leads or claims, or etcd has not answered yet.
+  bool BeginAnew(uint64_t least_epoch, Span now, uint64_t cluster, std::vector<BrokerCard> brokers);
 
   // 0: it follows.
   uint64_t led_epoch() const { return term_ ? watch_.record().epoch : 0; }
@@ -88,6 +100,10 @@ class Replica {
   uint64_t applicable() const { return std::min(counted_, synced_); }
   Trouble trouble(Span now) const;
   const ClusterRecord& record() const { return watch_.record(); }
+  const RecordWatch& watch() const { return watch_; }
+  uint64_t synced() const { return synced_; }
+  // Null: it does not lead, or the broker has not reported in this term.
+  const Followers::Follower* follower(BrokerId id) const;
 
  private:
   enum class Wait : uint8_t {
@@ -97,6 +113,7 @@ class Replica {
   };
   struct Term {
     Followers followers;
+    std::vector<BrokerCard> brokers;
     uint32_t copies = 1;
     Span beat_at = 0;
     Wait wait = Wait::kNothing;

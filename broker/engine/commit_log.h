@@ -27,7 +27,7 @@ class CommitLog {
   virtual absl::StatusOr<uint64_t> Begin(const Applied& applied, Time now) = 0;
 
   // Makes the batch as safe as it promises, and readable in the store. OK: its effects may go out. After any error the
-  // outcome is unknown, and nothing may be called any more.
+  // outcome is unknown, and nothing may be called any more. Aborted: this broker leads its cluster no more.
   virtual absl::Status Commit(const CoreBatch& batch, Written* written) = 0;
 
   // How long until Rest is due if no batch comes; infinite: it is not.

@@ -51,7 +51,9 @@ bool CommitWriter::Rest() {
 
 void CommitWriter::Fail(const absl::Status& status, uint64_t sequence) {
   failure_ = status;
-  LogFor("engine").error("commit failed sequence={} error=\"{}\"", sequence, ToStd(status.message()));
+  // Aborted is how every term of a cluster's leader may end.
+  LogFor("engine").log(absl::IsAborted(status) ? spdlog::level::warn : spdlog::level::err,
+                       "commit failed sequence={} error=\"{}\"", sequence, ToStd(status.message()));
   on_failure_(status);
 }
 

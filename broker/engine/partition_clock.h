@@ -39,6 +39,8 @@ class PartitionClock : public Clock {
   // elapsed time says, or after a start of the machine the wall's.
   absl::Status Start(const StoreReader& store, uint8_t partition);
   void Start(Time stored, const ClockNote& note);
+  // The next Start reads the store again.
+  void Stop() { started_ = false; }
 
   // Compares the machine's clock with this one. True: wall time is another one now; see note().
   bool Look();

@@ -298,6 +298,46 @@ void DeclareStorage(BrokerOptions* o, OptionSet* set) {
                 &o->backup.keep_logs, absl::ZeroDuration(), Days(30));
 }
 
+void DeclareCluster(ClusterOptions* o, OptionSet* set) {
+  set->Section("cluster", "Several brokers, of which one leads and the others keep copies: docs/cluster.md.");
+  set->List({"cluster.etcd", "The members of etcd, as host:port; none: the broker is standalone.",
+             "Name all of them. Give etcd a disk of its own, since every commit waits for it."},
+            &o->etcd);
+  set->Text({"cluster.name", "The same on all brokers of a cluster.", "Change it if several clusters share an etcd."},
+            &o->name);
+  set->Text({"cluster.broker_name", "What this broker is called; empty: as its machine.",
+             "Set it if a machine has several brokers."},
+            &o->broker_name);
+  set->Text({"cluster.address",
+             "Address of the port for other brokers, as host:port; empty: port 7422 on the host of grpc.address.",
+             "Another than a loopback address needs cluster.tls, or insecure_allow_plaintext."},
+            &o->address);
+  set->Text({"cluster.host",
+             "The name or address by which brokers and clients reach this broker; empty: the one that it listens on, "
+             "or for 0.0.0.0 the one from which it reaches etcd.",
+             "Set it if certificates have names instead of addresses, or in a container."},
+            &o->host);
+  set->Integer({"cluster.copies", "On how many brokers' disks a commit is before it counts, once so many have joined.",
+                "2 survives one lost disk. Have one broker more than this, to go on while one is away."},
+               &o->copies, 1, 9);
+  set->Duration({"cluster.failover_after",
+                 "A leader that gives no sign of life for so long is replaced; one whose port is closed after 500ms.",
+                 "Raise it if slow disks or pauses of virtual machines cause needless takeovers."},
+                &o->failover_after, absl::Seconds(1), absl::Minutes(1));
+  set->Size({"cluster.keep_log",
+             "Commits that are kept for a broker that was away; one that has missed more gets a copy of the store.",
+             "Raise it if the store is large and restarts take long; a start reads all of it."},
+            &o->keep_log, 256 * kKiB, kTiB);
+  set->Text({"cluster.tls.ca", "The authority of the certificates of all brokers and of etcd.",
+             "Whoever has one of its certificates can read all tasks, so do not take the clients' authority."},
+            &o->tls.client_ca_file);
+  set->Text({"cluster.tls.cert", "This broker's certificate for other brokers and etcd, as server and as client.",
+             "Set it, cluster.tls.key and cluster.tls.ca to let other machines connect."},
+            &o->tls.certificate_file);
+  set->Text({"cluster.tls.key", "That certificate's private key.", "Readable by the broker's user only."},
+            &o->tls.key_file);
+}
+
 }  // namespace
 
 void DeclareOptions(BrokerOptions* options, OptionSet* set) {
@@ -305,6 +345,7 @@ void DeclareOptions(BrokerOptions* options, OptionSet* set) {
   DeclareTasks(options, set);
   DeclareLimits(options, set);
   DeclareStorage(options, set);
+  DeclareCluster(&options->cluster, set);
 }
 
 }  // namespace penstock::broker

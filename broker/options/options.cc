@@ -3,10 +3,12 @@
 #include <algorithm>
 #include <fstream>
 
+#include "broker/cluster/addresses.h"
 #include "broker/http/listen_address.h"
 #include "common/access/access_file.h"
 #include "common/config/render.h"
 #include "common/config/value_text.h"
+#include "common/names.h"
 #include "common/text.h"
 #include "fmt/format.h"
 #include "penstock/v1/admin_service.pb.h"
@@ -30,6 +32,7 @@ class Validator {
     Web();
     Tls();
     Access();
+    if (options_.cluster.on()) Cluster();
     const absl::Status log = ValidateLogLevel(options_.log.level);
     if (!log.ok()) Add("log.level", "{}", ToStd(log.message()));
     Durations();
@@ -126,6 +129,42 @@ class Validator {
     Readable("tls.cert", cert);
     Readable("tls.key", key);
     Readable("tls.client_ca", options_.tls.client_ca_file);
+  }
+
+  void Cluster() {
+    const ClusterOptions& cluster = options_.cluster;
+    for (const std::string& text : cluster.etcd) {
+      const absl::StatusOr<EtcdAddress> member = ParseEtcdAddress(text, cluster.UsesTls());
+      if (!member.ok()) {
+        Add("cluster.etcd", "'{}' is no address; valid is 10.0.0.1:2379", text);
+      } else if (member->tls && !cluster.UsesTls()) {
+        Add("cluster.etcd", "{} needs cluster.tls.ca, cluster.tls.cert and cluster.tls.key", text);
+      }
+    }
+    for (const auto& [option, name] :
+         {std::pair("cluster.name", cluster.name), std::pair("cluster.broker_name", BrokerName(cluster))}) {
+      if (const std::string problem = ProblemOfName(name); !problem.empty()) Add(option, "'{}' {}", name, problem);
+    }
+    const bool has_port = std::count(cluster.host.begin(), cluster.host.end(), ':') == 1;
+    if (!cluster.host.empty() && (has_port || !ParseListenAddress(JoinAddress(cluster.host, 0)).ok())) {
+      Add("cluster.host", "'{}' is no host; write a name or an address without a port", cluster.host);
+    }
+    const TlsOptions& tls = cluster.tls;
+    const bool any_tls = cluster.UsesTls() || !tls.key_file.empty() || !tls.client_ca_file.empty();
+    for (const auto& [option, file] :
+         {std::pair("cluster.tls.ca", tls.client_ca_file), std::pair("cluster.tls.cert", tls.certificate_file),
+          std::pair("cluster.tls.key", tls.key_file)}) {
+      if (any_tls && file.empty()) Add(option, "is missing; TLS among brokers needs ca, cert and key");
+      Readable(option, file);
+    }
+    const absl::StatusOr<ListenAddress> link = LinkAddress(cluster, options_.grpc.address);
+    if (!link.ok() && !cluster.address.empty()) Add("cluster.address", "{}", ToStd(link.status().message()));
+    if (link.ok() && !link->IsLoopback() && !any_tls && !options_.insecure_allow_plaintext) {
+      Add("cluster.address",
+          "{} can be reached from other machines, and anybody there could copy all tasks. Set cluster.tls.ca, "
+          "cluster.tls.cert and cluster.tls.key, or, if the network is trusted, pass --insecure-allow-plaintext",
+          JoinAddress(link->host, link->port));
+    }
   }
 
   void Readable(std::string option, const std::string& path) {

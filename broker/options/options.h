@@ -14,6 +14,7 @@
 #include "absl/time/time.h"
 #include "broker/api/api_limits.h"
 #include "broker/api/audit_options.h"
+#include "broker/cluster/cluster_options.h"
 #include "broker/core/options.h"
 #include "broker/engine/mailbox.h"
 #include "broker/http/http_server.h"
@@ -42,6 +43,7 @@ struct BrokerOptions {
   GrpcServerOptions grpc = {.memory_max = 1 << 30};
   WebOptions web;
   AuditOptions audit = {.retention = 90 * 24 * kHour};
+  ClusterOptions cluster;
   CoreOptions core;
   MailboxLimits mailbox;
   ApiLimits api;

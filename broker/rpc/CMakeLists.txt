@@ -3,6 +3,7 @@ penstock_library(penstock_rpc
     enqueue_stream.cc
     grpc_process.cc
     grpc_server.cc
+    server_credentials.cc
     services.cc
     work_stream.cc
     work_stream_outbox.cc

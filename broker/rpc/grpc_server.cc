@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "broker/rpc/guard/probe.h"
+#include "broker/rpc/server_credentials.h"
 #include "common/channel.h"
 #include "common/grpc_log.h"
 #include "common/grpc_time.h"
@@ -13,8 +14,6 @@
 #include "grpcpp/health_check_service_interface.h"
 #include "grpcpp/impl/server_builder_option.h"
 #include "grpcpp/resource_quota.h"
-#include "grpcpp/security/tls_certificate_provider.h"
-#include "grpcpp/security/tls_credentials_options.h"
 
 namespace penstock::broker {
 namespace {
@@ -37,23 +36,6 @@ class WithoutReflection : public grpc::ServerBuilderOption {
   }
 };
 
-absl::StatusOr<std::shared_ptr<grpc::ServerCredentials>> MakeCredentials(const std::optional<TlsOptions>& tls) {
-  if (!tls) return grpc::InsecureServerCredentials();
-  RETURN_IF_ERROR(CheckTlsFiles(*tls));
-  const auto refresh = static_cast<unsigned>(std::max<int64_t>(absl::ToInt64Seconds(tls->refresh_interval), 1));
-  namespace experimental = grpc::experimental;
-  const bool mutual = !tls->client_ca_file.empty();
-  auto provider = std::make_shared<experimental::FileWatcherCertificateProvider>(tls->key_file, tls->certificate_file,
-                                                                                 tls->client_ca_file, refresh);
-  experimental::TlsServerCredentialsOptions options(provider);
-  options.watch_identity_key_cert_pairs();
-  if (mutual) {
-    options.watch_root_certs();
-    options.set_cert_request_type(GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY);
-  }
-  return experimental::TlsServerCredentials(options);
-}
-
 void SetArguments(const GrpcServerOptions& options, grpc::ServerBuilder* builder) {
   const auto millis = [](absl::Duration time) { return static_cast<int>(absl::ToInt64Milliseconds(time)); };
   builder->SetMaxReceiveMessageSize(static_cast<int>(options.receive_message_bytes_max));
@@ -61,7 +43,7 @@ void SetArguments(const GrpcServerOptions& options, grpc::ServerBuilder* builder
   builder->AddChannelArgument(GRPC_ARG_MAX_METADATA_SIZE, 16 << 10);
   builder->AddChannelArgument(GRPC_ARG_MAX_CONCURRENT_STREAMS, kStreamsMax);
   // Our clients ping to notice a dead connection; twice as often is still no flood.
-  builder->AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, millis(kPingAfter / 2));
+  builder->AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, millis(kPingAfterInCluster / 2));
   builder->AddChannelArgument(GRPC_ARG_HTTP2_MAX_PING_STRIKES, 3);
   builder->AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
   // A peer whose machine is gone is noticed in half a minute.
@@ -89,7 +71,7 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(const GrpcServerOp
                                                               std::vector<std::string> service_names) {
   LogForGrpc(spdlog::level::warn);
   grpc::EnableDefaultHealthCheckService(true);
-  ASSIGN_OR_RETURN(const std::shared_ptr<grpc::ServerCredentials> credentials, MakeCredentials(options.tls));
+  ASSIGN_OR_RETURN(const std::shared_ptr<grpc::ServerCredentials> credentials, ServerCredentials(options.tls));
   ListenerOptions listening;
   listening.address = options.address;
   listening.connections_max = options.connections_max;
@@ -111,7 +93,7 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(const GrpcServerOp
     // The broker has no certificate that its own clients' authority signed.
     TlsOptions own = *options.tls;
     own.client_ca_file.clear();
-    ASSIGN_OR_RETURN(const std::shared_ptr<grpc::ServerCredentials> own_credentials, MakeCredentials(own));
+    ASSIGN_OR_RETURN(const std::shared_ptr<grpc::ServerCredentials> own_credentials, ServerCredentials(own));
     own_acceptor = builder.experimental().AddExternalConnectionAcceptor(kFromFd, own_credentials);
   }
   SetArguments(options, &builder);

@@ -192,6 +192,41 @@ void AddProbe(const SelfProbeFigures& probe, Families* out) {
   out->Add({{"outcome", "failed"}}, probe.failed);
 }
 
+void AddCluster(const ClusterKeeper::Figures& figures, Families* out) {
+  using Broker = v1::ClusterBroker;
+  const Broker::Role role = figures.view == nullptr ? Broker::ROLE_WAITS : figures.view->role;
+  out->Start("penstock_cluster_role", "1 for what this broker does in its cluster.");
+  for (const auto& [one, word] : {std::pair(Broker::ROLE_LEADS, "leads"), std::pair(Broker::ROLE_FOLLOWS, "follows"),
+                                  std::pair(Broker::ROLE_COPIES, "copies"), std::pair(Broker::ROLE_WAITS, "waits")}) {
+    out->Add({{"role", word}}, one == role);
+  }
+  out->Set("penstock_cluster_takeovers_total", "How often this broker began to lead since start.", figures.takeovers);
+  if (figures.view == nullptr) return;
+  const v1::Cluster& cluster = figures.view->cluster;
+  out->Set("penstock_cluster_epoch", "Grows with every change of the leader.", cluster.epoch());
+  out->Set("penstock_cluster_copies", "On how many disks a commit is before it counts.", cluster.copies());
+  out->Set("penstock_cluster_problems", "Problems that penstock cluster status names.", cluster.problems_size());
+  const auto of_followers = [&](std::string name, std::string help, auto value) {
+    out->Start(std::move(name), std::move(help));
+    for (const Broker& broker : cluster.brokers()) {
+      if (role == Broker::ROLE_LEADS && broker.role() != role) out->Add({{"broker", broker.name()}}, value(broker));
+    }
+  };
+  of_followers("penstock_cluster_away", "On the leader: 1 for a broker that it does not hear from.",
+               [](const Broker& broker) { return broker.role() == Broker::ROLE_AWAY; });
+  of_followers("penstock_cluster_behind_commits", "On the leader: commits that a broker has not confirmed.",
+               [](const Broker& broker) { return broker.behind_commits(); });
+  of_followers("penstock_cluster_behind_seconds", "On the leader: for how long a broker has lacked the oldest of them.",
+               [](const Broker& broker) {
+                 return static_cast<double>(broker.behind().seconds()) + broker.behind().nanos() / 1e9;
+               });
+  const EtcdFigures& etcd = figures.view->etcd;
+  out->Start("penstock_cluster_record_seconds", "What etcd took to answer.");
+  out->AddTimes({}, kEtcdLatencyBounds, etcd.latency_counts, etcd.latency_micros_sum);
+  out->Set("penstock_cluster_record_retries_total", "Requests that a member of etcd failed or left unanswered.",
+           etcd.retries);
+}
+
 void AddProcess(const ProcessUsage& process, Families* out) {
   out->Set("process_cpu_seconds_total", "User and system time since the process began.",
            absl::ToDoubleSeconds(process.cpu));
@@ -242,6 +277,7 @@ std::vector<MetricFamily> BrokerMetrics::Collect(const MetricsSnapshot& snapshot
     out.Set("penstock_tls_certificate_left_seconds", "Until the broker's certificate expires; negative: it has.",
             absl::ToDoubleSeconds(*snapshot.certificate_left));
   }
+  if (snapshot.cluster) AddCluster(*snapshot.cluster, &out);
   if (snapshot.probe) AddProbe(*snapshot.probe, &out);
   if (snapshot.backup) AddBackup(*snapshot.backup, snapshot.elapsed, &out);
   if (snapshot.scrub) AddScrub(*snapshot.scrub, snapshot.elapsed, &out);

@@ -18,6 +18,7 @@
 #include "broker/engine/commit_pipeline.h"
 #include "broker/rpc/guard/listener.h"
 #include "broker/server/backup_keeper.h"
+#include "broker/server/cluster_keeper.h"
 #include "broker/server/process_usage.h"
 #include "broker/server/queue_series.h"
 #include "broker/server/scrubber.h"
@@ -43,6 +44,7 @@ struct MetricsSnapshot {
   ProcessUsage process;
   // Absent: the broker has no such part.
   std::optional<absl::Duration> certificate_left;
+  std::optional<ClusterKeeper::Figures> cluster;
   std::optional<SelfProbeFigures> probe;
   std::optional<BackupFigures> backup;
   std::optional<ScrubFigures> scrub;

@@ -18,6 +18,11 @@ std::shared_ptr<Engine> EngineSlot::Get() const {
   return engine_;
 }
 
+absl::Status EngineSlot::refusal() const {
+  MutexLock lock(mu_);
+  return reason_;
+}
+
 void EngineSlot::RefuseEnqueues(absl::Status status) {
   MutexLock lock(mu_);
   enqueues_ = std::move(status);
@@ -40,6 +45,8 @@ absl::Status EngineSlot::Noted(absl::Status status) {
 absl::StatusOr<std::shared_ptr<Engine>> EngineSlot::Admit(bool enqueue, bool question) const {
   MutexLock lock(mu_);
   if (!changes_.ok() && !question) return changes_;
+  // Callers are to look for another broker then, and not to wait for this one's disk.
+  if (absl::IsUnavailable(reason_)) return reason_;
   if (!enqueues_.ok() && enqueue) return enqueues_;
   if (engine_ == nullptr) return reason_;
   return engine_;

@@ -22,6 +22,8 @@ class EngineSlot : public CommandDoor {
   // Null: commands are refused with `reason`.
   void Set(std::shared_ptr<Engine> engine, absl::Status reason);
   std::shared_ptr<Engine> Get() const;
+  // That reason; OK while there is an engine.
+  absl::Status refusal() const;
 
   // Enqueues are refused with this status, or taken if it is OK. Everything else goes on.
   void RefuseEnqueues(absl::Status status);

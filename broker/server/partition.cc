@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "broker/cluster/cluster_folder.h"
 #include "broker/core/broker_core.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/core/state/commit_builder.h"
@@ -36,10 +37,16 @@ absl::Status Partition::OpenFolder() {
     return absl::FailedPreconditionError(folder.status().message());
   }
   ASSIGN_OR_RETURN(folder_, std::move(folder));
-  return absl::OkStatus();
+  ASSIGN_OR_RETURN(const bool in_cluster, ClusterFolder(*folder_).Exists());
+  if (!in_cluster || options_.cluster.on()) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      fmt::format("{} belongs to a cluster, and cluster.etcd is not set. Set it; or, to go on standalone with these "
+                  "data, stop the other brokers and run penstock-broker --leave-cluster",
+                  folder_->path()));
 }
 
 absl::Status Partition::OpenStore() {
+  if (options_.cluster.on()) RETURN_IF_ERROR(NotOfAnAddress(ClusterFolder(*folder_).Prepare()));
   RocksDbStoreOptions store_options;
   store_options.path = folder_->db_path();
   store_options.block_cache_bytes = options_.storage.block_cache;
@@ -68,10 +75,10 @@ absl::Status Partition::OpenPausedFork() {
   ASSIGN_OR_RETURN(const ClockNote stored_clock, ReadClockNote(*own_store_, core_options.partition));
   ASSIGN_OR_RETURN(const auto core, BrokerCore::Recover(core_options, *own_store_, {applied.time_micros, 0}));
   own_store_ = WithYoungKeys(std::move(own_store_), core->young());
-  SetStore(own_store_.get());
   const absl::Time then = ToTime(applied.time_micros + stored_clock.offset);
   still_clock_ = std::make_unique<ManualClock>(then);
   machine_clock_ = still_clock_.get();
+  SetStore(own_store_.get());
   paused_ = absl::FailedPreconditionError(
       fmt::format("this broker is a paused fork: it shows {} as it was at {} and changes nothing", folder_->path(),
                   ToStd(absl::FormatTime(absl::RFC3339_sec, then, absl::UTCTimeZone()))));
@@ -85,6 +92,9 @@ void Partition::Use(Store& store, const Clock& clock) {
 }
 
 void Partition::SetStore(Store* store) {
+  if (clock_ == nullptr) {
+    clock_ = std::make_unique<PartitionClock>(*machine_clock_, machine_clock_ == &SystemClock() ? ReadBoot() : 0);
+  }
   store_ = store;
   for (const auto& user : store_users_) user(store);
 }
@@ -94,15 +104,13 @@ void Partition::AddStoreUser(std::function<void(Store*)> user) {
   store_users_.push_back(std::move(user));
 }
 
-absl::Status Partition::Lead() {
-  if (store_ == nullptr) RETURN_IF_ERROR(OpenStore());
-  if (clock_ == nullptr) {
-    clock_ = std::make_unique<PartitionClock>(*machine_clock_, machine_clock_ == &SystemClock() ? ReadBoot() : 0);
-  }
+absl::Status Partition::Lead(std::unique_ptr<CommitLog> log) {
+  // Other brokers may have led since the last engine, and time does not go back behind theirs.
+  if (log != nullptr) clock_->Stop();
   EngineOptions engine_options{.core = options_.core, .mailbox = options_.mailbox};
   engine_options.core.young_bytes = std::min<size_t>(options_.core.young_bytes, options_.grpc.memory_max / 8);
   engine_options.core.paused = !paused_.ok();
-  auto engine = std::make_shared<Engine>(engine_options, *store_, receiver_, *clock_, on_failure_);
+  auto engine = std::make_shared<Engine>(engine_options, *store_, receiver_, *clock_, on_failure_, std::move(log));
   if (const absl::Status status = engine->Start(); !status.ok()) return NotOfAnAddress(status);
   slot_.Set(std::move(engine), absl::OkStatus());
   return absl::OkStatus();
@@ -117,7 +125,9 @@ std::shared_ptr<Engine> Partition::Refuse(absl::Status reason) {
 void Partition::Leave(std::shared_ptr<Engine> engine, const std::function<void()>& leave) {
   engine->Stop();
   leave();
-  engine.reset();
+}
+
+void Partition::CloseStore() {
   if (own_store_ == nullptr) return;
   SetStore(nullptr);
   own_store_.reset();

@@ -39,13 +39,15 @@ class Partition {
   // store is another one.
   void AddStoreUser(std::function<void(Store*)> user);
 
-  // Starts an engine, on a store that is opened if need be.
-  absl::Status Lead();
+  // Starts an engine. `log`: a cluster's; null: the store's own. REQUIRES: the store is open.
+  absl::Status Lead(std::unique_ptr<CommitLog> log = nullptr);
   // Commands are refused with `reason` from now on. Null if no engine ran.
   std::shared_ptr<Engine> Refuse(absl::Status reason);
-  // Ends the engine of Refuse and closes the store. `leave` is called in between, and returns when nobody reads from
-  // the engine's store any more.
+  // Ends the engine of Refuse. `leave` is called when it has stopped, and returns when nobody reads from the engine's
+  // store any more.
   void Leave(std::shared_ptr<Engine> engine, const std::function<void()>& leave);
+  // Does nothing to a store of the caller's. REQUIRES: no engine runs.
+  void CloseStore();
   // For good: the engine, while callers may still be there; then the store and the folder.
   void StopEngine();
   void Close();
@@ -71,7 +73,7 @@ class Partition {
   const std::function<void(absl::Status)> on_failure_;
   const Clock* machine_clock_ = &SystemClock();
   std::unique_ptr<ManualClock> still_clock_;  // a paused fork's
-  std::unique_ptr<PartitionClock> clock_;     // what the broker goes by; made by the first engine
+  std::unique_ptr<PartitionClock> clock_;     // what the broker goes by; made with the first store
   absl::Status paused_;
   std::unique_ptr<DataDir> folder_;
   std::unique_ptr<Store> own_store_;

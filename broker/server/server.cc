@@ -14,6 +14,7 @@
 #include "broker/server/backup_keeper.h"
 #include "broker/server/broker_metrics.h"
 #include "broker/server/certificate_watch.h"
+#include "broker/server/cluster_keeper.h"
 #include "broker/server/disk_guard.h"
 #include "broker/server/partition.h"
 #include "broker/server/process_usage.h"
@@ -134,6 +135,7 @@ struct Server::Parts : public BrokerFacts {
   // After Leave: waits unless the reserve makes room at once, then begins anew.
   absl::Status Return();
   void OnEngineFailure(const absl::Status& status);
+  void Wake();
   // Ends Wait with this status, or that of an earlier call.
   void GiveUp(const absl::Status& status);
 
@@ -156,6 +158,7 @@ struct Server::Parts : public BrokerFacts {
   std::unique_ptr<Scrubber> scrubber;             // null: there are no files of its own
   std::unique_ptr<CertificateWatch> certificate;  // null: no TLS
   std::unique_ptr<AccessWatch> access;            // null: no access file
+  std::unique_ptr<ClusterKeeper> cluster;         // null: standalone
   std::unique_ptr<Api> api;
   std::unique_ptr<WebEdge> web;  // null: no web port
   std::string web_url;           // constant once a call can come
@@ -172,6 +175,7 @@ struct Server::Parts : public BrokerFacts {
   CondVar changed;
   bool stop_requested ABSL_GUARDED_BY(mu) = false;
   bool stopping ABSL_GUARDED_BY(mu) = false;
+  bool woken ABSL_GUARDED_BY(mu) = false;           // the housekeeper is to look at once
   absl::Status engine_failure ABSL_GUARDED_BY(mu);  // to be handled by the housekeeper
   absl::Status fatal ABSL_GUARDED_BY(mu);
   DiskSpace disk ABSL_GUARDED_BY(mu);
@@ -196,7 +200,16 @@ absl::Status Server::Parts::Start() {
   start_elapsed = ElapsedNow();
   if (disk_guard != nullptr) partition.AddStoreUser([this](Store* store) { disk_guard->SetStore(store); });
   LookAtDisk();
-  RETURN_IF_ERROR(partition.Lead());
+  if (options.cluster.on() && disk_guard != nullptr) {
+    const auto leave = [this] {
+      TellHealth();
+      api->LeaveEngine();
+    };
+    cluster = std::make_unique<ClusterKeeper>(
+        options, partition, ClusterKeeper::Hooks{[this] { api->EnterEngine(); }, leave, [this] { Wake(); }});
+  } else {
+    RETURN_IF_ERROR(partition.Lead());
+  }
   ASSIGN_OR_RETURN(web, WebEdge::Open(options, WebConnections(options)));
   if (web != nullptr) web_url = web->url();
   const GrpcServerOptions grpc_options = MakeGrpcOptions(options, web != nullptr ? WebConnections(options) : 0);
@@ -209,6 +222,7 @@ absl::Status Server::Parts::Start() {
     access = std::make_unique<AccessWatch>(options.access_file);
     ASSIGN_OR_RETURN(api_options.access, access->Read());
   }
+  api_options.cluster = cluster.get();
   api_options.bulk.runs = partition.paused().ok();
   if (partition.folder() != nullptr && !options.backup.dir.empty() && partition.paused().ok()) {
     backups = std::make_unique<BackupKeeper>(options.backup, *partition.folder());
@@ -229,8 +243,10 @@ absl::Status Server::Parts::Start() {
     certificate->Look(SystemClock().Read());
   }
   api = std::make_unique<Api>(std::move(api_options), partition.door(), tickets, *this, partition.clock());
-  api->EnterEngine();
+  if (partition.leads()) api->EnterEngine();
   ASSIGN_OR_RETURN(rpc, ServeApi(grpc_options, *api));
+  TellHealth();
+  if (cluster != nullptr) RETURN_IF_ERROR(cluster->Start(rpc->port()));
   if (web != nullptr) web->Serve(*api);
   if (!options.http.address.empty()) {
     HttpOptions http_options = options.http;
@@ -239,7 +255,6 @@ absl::Status Server::Parts::Start() {
                      HttpServer::Start(
                          http_options, [this] { return GetHealth(); }, [this] { return metrics.Text(ReadMetrics()); }));
   }
-  TellHealth();
   if (probe != nullptr) probe->Start();
   housekeeper = std::thread([this] { Housekeep(); });
   if (web != nullptr) LogFor("server").info("dashboard {}", web_url);
@@ -261,6 +276,7 @@ void Server::Parts::Stop() {
   changed.SignalAll();
   if (housekeeper.joinable()) housekeeper.join();
   if (probe != nullptr) probe->Stop();
+  if (cluster != nullptr) cluster->Resign();
   if (std::shared_ptr<Engine> engine = partition.door().Get()) engine->StopDispatch();
   // Before the edge, whose calls it answers, and the store.
   if (backups != nullptr) backups->Stop();
@@ -274,6 +290,7 @@ void Server::Parts::Stop() {
   if (api != nullptr) api->StopReads();
   http.reset();
   partition.StopEngine();
+  if (cluster != nullptr) cluster->Stop();
   rpc.reset();
   web.reset();
   api.reset();
@@ -286,7 +303,16 @@ void Server::Parts::Stop() {
 void Server::Parts::OnEngineFailure(const absl::Status& status) {
   {
     MutexLock lock(mu);
-    engine_failure = status;
+    // In a cluster the member says what has failed, if anything has.
+    if (!absl::IsAborted(status)) engine_failure = status;
+  }
+  Wake();
+}
+
+void Server::Parts::Wake() {
+  {
+    MutexLock lock(mu);
+    woken = true;
   }
   changed.SignalAll();
 }
@@ -320,6 +346,7 @@ void Server::Parts::LookAtDisk() {
     enqueues_refused = refuse;
   }
   partition.door().RefuseEnqueues(refuse);
+  if (cluster != nullptr) cluster->SetShortOfSpace(!refuse.ok());
   if (!turned || !partition.paused().ok()) return;
   if (refuse.ok()) {
     LogFor("server").info("enqueues accepted again free={}", FormatSize(space.free));
@@ -331,20 +358,23 @@ void Server::Parts::LookAtDisk() {
 void Server::Parts::TellHealth() {
   const bool leads = partition.leads();
   rpc->SetServing(leads);
+  rpc->SetServing("penstock.partition.0", leads);
   MutexLock lock(mu);
   // Probes of workers stay content while enqueues are refused.
   rpc->SetServing("penstock.v1.TaskService", leads && enqueues_refused.ok());
 }
 
 void Server::Parts::Leave(const absl::Status& failure) {
-  std::shared_ptr<Engine> engine =
-      partition.Refuse(absl::IsResourceExhausted(failure)
-                           ? LimitReached("disk.watermark", "the disk is full; free some space", kHousekeeping)
-                           : OutcomeUnknown(failure));
-  if (engine == nullptr) return;
-  TellHealth();
-  // Streams and waits belong to the core that is gone: clients come again.
-  partition.Leave(std::move(engine), [this] { api->LeaveEngine(); });
+  absl::Status reason = absl::IsResourceExhausted(failure)
+                            ? LimitReached("disk.watermark", "the disk is full; free some space", kHousekeeping)
+                            : OutcomeUnknown(failure);
+  if (cluster != nullptr) reason = NotLeader(fmt::format("its storage failed: {}", ToStd(failure.message())), "");
+  if (std::shared_ptr<Engine> engine = partition.Refuse(std::move(reason))) {
+    TellHealth();
+    // Streams and waits belong to the core that is gone: clients come again.
+    partition.Leave(std::move(engine), [this] { api->LeaveEngine(); });
+  }
+  partition.CloseStore();
 }
 
 absl::Status Server::Parts::Return() {
@@ -361,8 +391,11 @@ absl::Status Server::Parts::Return() {
     }
   }
   began_anew = ElapsedNow();
-  RETURN_IF_ERROR(partition.Lead());
-  api->EnterEngine();
+  if (partition.store() == nullptr) RETURN_IF_ERROR(partition.OpenStore());
+  if (cluster == nullptr) {
+    RETURN_IF_ERROR(partition.Lead());
+    api->EnterEngine();
+  }
   LookAtDisk();  // enqueues may be taken again
   TellHealth();
   return absl::OkStatus();
@@ -373,8 +406,9 @@ void Server::Parts::Housekeep() {
     absl::Status failure;
     {
       MutexLock lock(mu);
-      if (!stopping && engine_failure.ok()) changed.WaitFor(mu, kHousekeeping);
+      if (!stopping && !woken) changed.WaitFor(mu, kHousekeeping);
       if (stopping) return;
+      woken = false;
       failure = std::exchange(engine_failure, absl::OkStatus());
     }
     if (certificate != nullptr) certificate->Look(SystemClock().Read());
@@ -382,13 +416,15 @@ void Server::Parts::Housekeep() {
       if (std::shared_ptr<const AccessPolicy> changed_policy = access->Look()) api->gate.SetPolicy(changed_policy);
       api->CheckOpenCalls(WallNow());
     }
+    const bool in_cluster = cluster != nullptr && partition.store() != nullptr;
+    if (failure.ok() && in_cluster) failure = cluster->Look();
     if (failure.ok()) {
       LookAtDisk();
       TellHealth();
-      if (partition.leads()) {
-        api->Housekeep();
-        continue;
-      }
+      // A stream may have been let in just before the engine stopped.
+      if (in_cluster && !partition.leads()) api->calls.StopOpen();
+      if (partition.leads()) api->Housekeep();
+      if (partition.leads() || in_cluster) continue;
     }
     // The engine failed. A full disk heals by itself: start a new engine, the same way as at any start. Anything else
     // needs a new process.
@@ -428,8 +464,12 @@ v1::BrokerStatus Server::Parts::Read() const {
           "broker's log names them (\"record unreadable\")",
           unreadable));
     }
-  } else {
+  } else if (cluster == nullptr) {
     figures.add_problems("the storage refuses writes; see the broker's log");
+  }
+  if (const auto view = cluster != nullptr ? cluster->figures().view : nullptr) {
+    *figures.mutable_cluster() = view->cluster;
+    figures.mutable_problems()->MergeFrom(view->cluster.problems());
   }
   const auto tell = [](std::string text, auto* to) {
     if (!text.empty()) to->Add(std::move(text));
@@ -473,7 +513,10 @@ std::string Server::Parts::Deafness() const {
 
 Health Server::Parts::GetHealth() const {
   if (const std::string deaf = Deafness(); !deaf.empty()) return {.live = false, .ready = false, .reason = deaf};
-  if (!partition.leads()) return {.ready = false, .reason = "the storage refuses writes"};
+  if (const absl::Status refusal = partition.door().refusal(); !refusal.ok()) {
+    return {.ready = false,
+            .reason = cluster != nullptr ? std::string(refusal.message()) : "the storage refuses writes"};
+  }
   MutexLock lock(mu);
   if (!enqueues_refused.ok()) return {.ready = false, .reason = std::string(enqueues_refused.message())};
   if (stopping) return {.ready = false, .reason = "the broker is stopping"};
@@ -502,6 +545,7 @@ MetricsSnapshot Server::Parts::ReadMetrics() const {
   snapshot.connections = rpc->connections();
   snapshot.process = ReadProcessUsage();
   if (certificate != nullptr) snapshot.certificate_left = certificate->figures().until - WallNow();
+  if (cluster != nullptr) snapshot.cluster = cluster->figures();
   if (probe != nullptr) snapshot.probe = probe->figures();
   if (backups != nullptr) snapshot.backup = backups->figures();
   if (scrubber != nullptr) snapshot.scrub = scrubber->figures();

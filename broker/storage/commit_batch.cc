@@ -11,13 +11,19 @@ void CommitBatch::Add(const Operation& operation) {
   if (HasValue(operation.kind)) PutBytes(&operations_, operation.value);
 }
 
-void CommitBatch::ForEach(absl::FunctionRef<void(const Operation&)> visit) const {
-  Decoder decoder(operations_);
+void CommitBatch::ForEach(absl::FunctionRef<void(const Operation&)> visit) const { ForEachIn(operations_, visit); }
+
+bool CommitBatch::ForEachIn(std::string_view operations, absl::FunctionRef<void(const Operation&)> visit) {
+  Decoder decoder(operations);
   while (!decoder.done()) {
     Operation operation{static_cast<Kind>(decoder.Byte()), static_cast<Family>(decoder.Byte()), decoder.Bytes(), {}};
     if (HasValue(operation.kind)) operation.value = decoder.Bytes();
+    const bool known = operation.kind >= Kind::kPut && operation.kind <= Kind::kDeleteRange &&
+                       static_cast<int>(operation.family) < kFamilyCount;
+    if (!decoder.ok() || !known) return false;
     visit(operation);
   }
+  return true;
 }
 
 }  // namespace penstock::broker

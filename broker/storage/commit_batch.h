@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "absl/functional/function_ref.h"
 
@@ -38,6 +39,10 @@ class CommitBatch {
   };
   static bool HasValue(Kind kind) { return kind == Kind::kPut || kind == Kind::kDeleteRange; }
 
+  CommitBatch() = default;
+  // REQUIRES: ForEachIn takes them.
+  explicit CommitBatch(std::string operations) : operations_(std::move(operations)) {}
+
   void Add(const Operation& operation);
   void Put(Family family, std::string_view key, std::string_view value) { Add({Kind::kPut, family, key, value}); }
   void Delete(Family family, std::string_view key) { Add({Kind::kDelete, family, key, {}}); }
@@ -54,6 +59,8 @@ class CommitBatch {
 
   // Calls `visit` for every operation in order.
   void ForEach(absl::FunctionRef<void(const Operation&)> visit) const;
+  // The same for bytes that come from elsewhere. False: it stopped at something that is no operation of this version.
+  static bool ForEachIn(std::string_view operations, absl::FunctionRef<void(const Operation&)> visit);
 
  private:
   std::string operations_;

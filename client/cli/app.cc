@@ -14,7 +14,7 @@ namespace penstock::cli {
 namespace {
 
 void AddGlobals(CLI::App& root, Globals* out) {
-  root.add_option("-e,--endpoint,--broker", out->endpoint, "The broker's address")
+  root.add_option("-e,--endpoint,--broker", out->endpoint, "The broker's address, or a cluster's: a,b,c")
       ->check([](const std::string& text) {
         return text.find(':') == std::string::npos ? "write host:port, for instance 127.0.0.1:7420" : std::string();
       })
@@ -60,6 +60,7 @@ void AddCommands(const CommandGroup& root) {
   AddKeyCommands(root);
   AddWorkerCommands(root);
   AddBackupCommands(root);
+  AddClusterCommands(root);
   AddAccessCommands(root);
   AddAuditCommand(root);
   AddTlsCommands(root);

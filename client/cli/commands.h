@@ -27,6 +27,7 @@ void AddScheduleCommands(const CommandGroup& root);
 void AddThrottleCommands(const CommandGroup& root);
 void AddEnqueueCommand(const CommandGroup& root);
 void AddBackupCommands(const CommandGroup& root);
+void AddClusterCommands(const CommandGroup& root);
 void AddAccessCommands(const CommandGroup& root);
 void AddAuditCommand(const CommandGroup& root);
 void AddTlsCommands(const CommandGroup& root);

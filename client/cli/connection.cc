@@ -1,18 +1,23 @@
 #include "client/cli/connection.h"
 
+#include <algorithm>
 #include <cstdio>
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/time/clock.h"
 #include "client/call_status.h"
 #include "client/cli/exit_code.h"
-#include "common/channel.h"
-#include "common/status.h"
+#include "common/grpc_time.h"
+#include "common/status_details.h"
 #include "common/units.h"
 #include "fmt/format.h"
 
 namespace penstock::cli {
 namespace {
+
+// For so long a leader is looked for among brokers that answer.
+constexpr absl::Duration kTakeover = absl::Seconds(4);
 
 bool Contains(const std::string& text, const char* part) { return text.find(part) != std::string::npos; }
 
@@ -39,6 +44,53 @@ std::string WhyNotConnected(const std::string& message) {
   if (!cause.empty()) cause[0] = absl::ascii_tolower(static_cast<unsigned char>(cause[0]));
   return cause + "; is penstock-broker running there? Another address: --endpoint or PENSTOCK_ENDPOINT";
 }
+
+namespace {
+
+absl::Status ExplainFailure(const Way& way, const absl::Status& plain, size_t request_bytes, absl::Duration timeout) {
+  const std::string message(plain.message());
+  const auto with = [&](const std::string& text) { return absl::Status(plain.code(), text); };
+  switch (plain.code()) {
+    case absl::StatusCode::kUnavailable:
+      if (way.channel().GetState(false) != GRPC_CHANNEL_READY) {
+        return with(
+            fmt::format("cannot reach the broker at {}: {}", way.broker(),
+                        WhyNotConnected(std::string(way.maker().Explain(plain, timeout).value_or(plain).message()))));
+      }
+      return with(fmt::format("the broker at {} is not available: {}; try again", way.broker(), message));
+    case absl::StatusCode::kDeadlineExceeded:
+      if (way.channel().GetState(false) != GRPC_CHANNEL_READY) {
+        return with(fmt::format("cannot reach the broker at {} within {}; check --endpoint, or raise --timeout",
+                                way.broker(), penstock::FormatDuration(timeout)));
+      }
+      return with(
+          fmt::format("the broker at {} did not answer within {}; what it was asked may still happen; raise --timeout",
+                      way.broker(), penstock::FormatDuration(timeout)));
+    case absl::StatusCode::kUnauthenticated:
+      return with(message + "; give yours by --token-file, PENSTOCK_TOKEN_FILE or PENSTOCK_TOKEN");
+    case absl::StatusCode::kUnimplemented:
+      return with(
+          fmt::format("{} does not offer this; is it a Penstock broker of this version? ({})", way.broker(), message));
+    case absl::StatusCode::kResourceExhausted:
+      if (const std::string limit = LimitOf(plain); !limit.empty()) {
+        // Others are a queue's own.
+        const bool listed = limit.find('.') != std::string::npos;
+        return with(fmt::format("{} (limit {}; see penstock {})", message, limit, listed ? "limits" : "queue get"));
+      }
+      // gRPC refuses it before the broker sees it. What is too large was in the arguments.
+      if (const uint64_t limit = MessageLimit(message, request_bytes); limit > 0) {
+        return absl::InvalidArgumentError(
+            fmt::format("the request has {}, more than the broker takes in one message: {} (limit limits.message; see "
+                        "penstock limits)",
+                        FormatSize(request_bytes), FormatSize(limit)));
+      }
+      return plain;
+    default:
+      return plain;
+  }
+}
+
+}  // namespace
 
 ExitCode ExitCodeOf(const absl::Status& status) {
   switch (status.code()) {
@@ -70,57 +122,37 @@ absl::StatusOr<std::unique_ptr<Connection>> Connection::Open(const ClientOptions
   connection.reconnect_max = absl::Seconds(1);
   connection.tls = {{"--tls-ca", options.ca_file}, {"--tls-cert", options.cert_file}, {"--tls-key", options.key_file}};
   connection.token_file = options.token_file;
-  ASSIGN_OR_RETURN(std::shared_ptr<ChannelMaker> channels, ChannelMaker::Open(std::move(connection)));
-  return std::unique_ptr<Connection>(new Connection(options, std::move(channels)));
+  // Without a port gRPC takes 443, where a proxy may stand.
+  if (connection.broker.find_first_of(":,; ") == std::string::npos) connection.broker += ":443";
+  ASSIGN_OR_RETURN(std::shared_ptr<Route> route, Route::Open(std::move(connection)));
+  return std::unique_ptr<Connection>(new Connection(options, std::move(route)));
 }
 
-Connection::Connection(const ClientOptions& options, std::shared_ptr<ChannelMaker> channels)
-    : options_(options),
-      channels_(std::move(channels)),
-      channel_(channels_->Make()),
-      stubs_(channel_, channel_, channel_, channel_, channel_, channel_) {}
-
-absl::Status Connection::Explain(const grpc::Status& status, size_t request_bytes, absl::Duration timeout) const {
-  const absl::Status plain = CallStatus(status);
-  const std::string message(plain.message());
-  const auto with = [&](const std::string& text) { return absl::Status(plain.code(), text); };
-  switch (plain.code()) {
-    case absl::StatusCode::kUnavailable:
-      if (channel_->GetState(false) != GRPC_CHANNEL_READY) {
-        return with(
-            fmt::format("cannot reach the broker at {}: {}", options_.broker,
-                        WhyNotConnected(std::string(channels_->Explain(plain, timeout).value_or(plain).message()))));
-      }
-      return with(fmt::format("the broker at {} is not available: {}; try again", options_.broker, message));
-    case absl::StatusCode::kDeadlineExceeded:
-      if (channel_->GetState(false) != GRPC_CHANNEL_READY) {
-        return with(fmt::format("cannot reach the broker at {} within {}; check --endpoint, or raise --timeout",
-                                options_.broker, penstock::FormatDuration(timeout)));
-      }
-      return with(
-          fmt::format("the broker at {} did not answer within {}; what it was asked may still happen; raise --timeout",
-                      options_.broker, penstock::FormatDuration(timeout)));
-    case absl::StatusCode::kUnauthenticated:
-      return with(message + "; give yours by --token-file, PENSTOCK_TOKEN_FILE or PENSTOCK_TOKEN");
-    case absl::StatusCode::kUnimplemented:
-      return with(fmt::format("{} does not offer this; is it a Penstock broker of this version? ({})", options_.broker,
-                              message));
-    case absl::StatusCode::kResourceExhausted:
-      if (const std::string limit = LimitOf(plain); !limit.empty()) {
-        // Others are a queue's own.
-        const bool listed = limit.find('.') != std::string::npos;
-        return with(fmt::format("{} (limit {}; see penstock {})", message, limit, listed ? "limits" : "queue get"));
-      }
-      // gRPC refuses it before the broker sees it. What is too large was in the arguments.
-      if (const uint64_t limit = MessageLimit(message, request_bytes); limit > 0) {
-        return absl::InvalidArgumentError(
-            fmt::format("the request has {}, more than the broker takes in one message: {} (limit limits.message; see "
-                        "penstock limits)",
-                        FormatSize(request_bytes), FormatSize(limit)));
-      }
-      return plain;
-    default:
-      return plain;
+absl::Status Connection::Ask(size_t request_bytes, absl::Duration timeout,
+                             absl::FunctionRef<grpc::Status(Way&, grpc::ClientContext*)> rpc) {
+  const absl::Duration deadline = ElapsedNow() + timeout;
+  const absl::Duration search_ends = ElapsedNow() + std::min(timeout / 2, kTakeover);
+  absl::Status refusal;  // of the last broker that did not lead
+  std::string unreached;
+  while (true) {
+    const Route::Attempt attempt = route_->Current();
+    const bool is_sent = !route_->in_cluster() || attempt->AwaitAttempt(deadline - ElapsedNow());
+    grpc::ClientContext context;
+    context.set_deadline(GrpcDeadline(deadline - ElapsedNow()));
+    const absl::Status status = CallStatus(rpc(*attempt.way, &context));
+    if (status.ok()) return status;
+    const Route::Next next = absl::IsUnavailable(status) ? route_->OnFailure(attempt, status) : Route::Next();
+    if (LeaderOf(status)) {
+      refusal = status;
+    } else if (is_sent || !absl::IsUnavailable(status) || (refusal.ok() && !next.untried)) {
+      return ExplainFailure(*attempt.way, status, request_bytes, timeout);
+    } else if (LeaderOf(refusal) == attempt->broker()) {
+      unreached = "; " + std::string(ExplainFailure(*attempt.way, status, request_bytes, timeout).message());
+    }
+    if (!refusal.ok() && ElapsedNow() >= search_ends) {
+      return absl::UnavailableError(std::string(refusal.message()) + (LeaderOf(refusal)->empty() ? "" : unreached));
+    }
+    absl::SleepFor(next.pause_max);
   }
 }
 

@@ -3,32 +3,31 @@
 
 #include <memory>
 #include <string>
-#include <tuple>
+#include <utility>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "client/client_options.h"
 #include "common/clock.h"
-#include "common/grpc_time.h"
-#include "grpcpp/channel.h"
+#include "common/route.h"
+#include "common/status.h"
 #include "grpcpp/client_context.h"
 #include "penstock/v1/access_service.grpc.pb.h"
 #include "penstock/v1/admin_service.grpc.pb.h"
 #include "penstock/v1/bulk_service.grpc.pb.h"
+#include "penstock/v1/cluster_service.grpc.pb.h"
 #include "penstock/v1/schedule_service.grpc.pb.h"
 #include "penstock/v1/task_service.grpc.pb.h"
 #include "penstock/v1/throttle_service.grpc.pb.h"
-
-namespace penstock {
-class ChannelMaker;
-}
 
 namespace penstock::cli {
 
 using AccessStub = v1::AccessService::Stub;
 using AdminStub = v1::AdminService::Stub;
 using BulkStub = v1::BulkService::Stub;
+using ClusterStub = v1::ClusterService::Stub;
 using ScheduleStub = v1::ScheduleService::Stub;
 using ThrottleStub = v1::ThrottleService::Stub;
 using TaskStub = v1::TaskService::Stub;
@@ -41,7 +40,7 @@ using Method = grpc::Status (Stub::*)(grpc::ClientContext*, const Request&, Resp
 std::string WhyNotConnected(const std::string& message);
 
 // The broker as a command sees it: calls that block until their deadline, and errors that say what to do. Nothing is
-// repeated. Used by one thread.
+// repeated that a broker may have done; in a cluster the leader is looked for. Used by one thread.
 class Connection {
  public:
   // Connects at the first call. Of the options, broker, timeout and the files count. InvalidArgument: a file cannot be
@@ -53,11 +52,10 @@ class Connection {
   absl::StatusOr<Response> Call(Method<Stub, Request, Response> method, const Request& request,
                                 absl::Duration timeout = absl::ZeroDuration()) {
     if (timeout <= absl::ZeroDuration()) timeout = options_.timeout;
-    grpc::ClientContext context;
-    context.set_deadline(GrpcDeadline(timeout));
     Response response;
-    const grpc::Status status = (std::get<Stub>(stubs_).*method)(&context, request, &response);
-    if (!status.ok()) return Explain(status, request.ByteSizeLong(), timeout);
+    RETURN_IF_ERROR(Ask(request.ByteSizeLong(), timeout, [&](Way& way, grpc::ClientContext* context) {
+      return (way.stub<Stub>().*method)(context, request, &response);
+    }));
     return response;
   }
 
@@ -65,25 +63,22 @@ class Connection {
   template <class Stub, class Request, class Response, class Visit>
   absl::Status Read(std::unique_ptr<grpc::ClientReader<Response>> (Stub::*method)(grpc::ClientContext*, const Request&),
                     const Request& request, absl::Duration deadline, Visit visit) {
-    grpc::ClientContext context;
-    const absl::Duration timeout = deadline - ElapsedNow();
-    context.set_deadline(GrpcDeadline(timeout));
-    const auto reader = (std::get<Stub>(stubs_).*method)(&context, request);
-    for (Response response; reader->Read(&response);) visit(response);
-    const grpc::Status status = reader->Finish();
-    if (status.ok()) return absl::OkStatus();
-    return Explain(status, request.ByteSizeLong(), timeout);
+    return Ask(request.ByteSizeLong(), deadline - ElapsedNow(), [&](Way& way, grpc::ClientContext* context) {
+      const auto reader = (way.stub<Stub>().*method)(context, request);
+      for (Response response; reader->Read(&response);) visit(response);
+      return reader->Finish();
+    });
   }
 
  private:
-  Connection(const ClientOptions& options, std::shared_ptr<ChannelMaker> channels);
+  Connection(const ClientOptions& options, std::shared_ptr<Route> route)
+      : options_(options), route_(std::move(route)) {}
 
-  absl::Status Explain(const grpc::Status& status, size_t request_bytes, absl::Duration timeout) const;
+  absl::Status Ask(size_t request_bytes, absl::Duration timeout,
+                   absl::FunctionRef<grpc::Status(Way&, grpc::ClientContext*)> rpc);
 
   const ClientOptions options_;
-  const std::shared_ptr<ChannelMaker> channels_;
-  const std::shared_ptr<grpc::Channel> channel_;
-  std::tuple<AccessStub, AdminStub, BulkStub, ScheduleStub, ThrottleStub, TaskStub> stubs_;
+  const std::shared_ptr<Route> route_;
 };
 
 }  // namespace penstock::cli

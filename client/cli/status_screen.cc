@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "absl/strings/str_join.h"
+#include "client/cli/cluster_text.h"
 #include "client/cli/estimate_text.h"
 #include "client/cli/output.h"
 #include "client/cli/table.h"
@@ -75,6 +76,7 @@ class Screen {
     AddHealth();
     AddWarnings();
     AddFacts();
+    AddCluster();
     const std::string top = std::exchange(text_, "");
     const std::string totals = Totals();
     FitRows(
@@ -141,7 +143,8 @@ class Screen {
     const absl::Duration uptime =
         broker.has_uptime() ? FromProto(broker.uptime()) : options_.now - FromProto(broker.start_time());
     Line(fmt::format("{}  penstock-broker {} at {}, up {}", health, Painted(Printable(broker.version()), Style::kBold),
-                     options_.endpoint, penstock::FormatDuration(uptime)));
+                     broker.has_cluster() ? Printable(broker.cluster().seen_by()) : options_.endpoint,
+                     penstock::FormatDuration(uptime)));
   }
 
   bool HasProblems() const { return status_.broker().problems_size() > 0 || status_.broker().enqueues_refused(); }
@@ -201,6 +204,14 @@ class Screen {
     if (broker.bulk_jobs_running() > 0) {
       Line(fmt::format("  bulk     {} under way: penstock bulk list", CountOf(broker.bulk_jobs_running(), "job")));
     }
+  }
+
+  void AddCluster() {
+    if (!status_.broker().has_cluster()) return;
+    const v1::Cluster& cluster = status_.broker().cluster();
+    Line("");
+    Line(Painted("CLUSTER ", Style::kBold) + ClusterLine(cluster, options_.now));
+    text_ += ClusterTable(cluster, MakeTableOptions());
   }
 
   // What follows QUEUES.

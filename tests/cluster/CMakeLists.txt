@@ -8,3 +8,5 @@ penstock_test(log_files_test
   SOURCES log_files_test.cc ${PROJECT_SOURCE_DIR}/tests/support/power_loss_fs.cc
   DEPENDS penstock_log_files RocksDB::rocksdb-shared
   LABELS quick reliability)
+
+penstock_program(steady_load SOURCES steady_load.cc DEPENDS penstock_client penstock_worker)

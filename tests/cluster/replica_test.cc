@@ -90,7 +90,7 @@ TEST_F(ClusterTest, WithoutASecondCopyTheLeaderWaitsUntilItIsToldToGoOnAlone) {
   world_.Kill(2);
   EXPECT_FALSE(CommitsWithin(10 * kSecond));
   EXPECT_EQ(TroubleOf(0), Trouble::kNoCopy);
-  world_.replica(0)->GoOnAlone();
+  world_.replica(0)->LowerCopies(1);
   EXPECT_TRUE(CommitsWithin(kSecond));
   EXPECT_EQ(world_.record().copies, 1u);
   world_.Start(1);

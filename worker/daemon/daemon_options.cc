@@ -187,7 +187,7 @@ ConfigErrors DaemonOptions::Validate() {
 void DeclareOptions(DaemonOptions* options, OptionSet* set) {
   WorkerOptions& worker = options->worker;
   set->Text({.path = "broker",
-             .what = "Address of the broker, as host:port.",
+             .what = "Address of the broker, as host:port; of a cluster all, with commas between them.",
              .why = "Set it when the broker is on another machine.",
              .letter = 'b'},
             &worker.broker);

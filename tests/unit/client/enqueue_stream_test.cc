@@ -41,9 +41,9 @@ class EnqueueStreamTest : public ::testing::Test {
   std::unique_ptr<EnqueueStream> Open(EnqueueStream::Bounds bounds = {}, std::string address = "") {
     options_.reconnect_min = absl::Milliseconds(1);
     options_.reconnect_max = absl::Milliseconds(10);
-    auto channel =
-        grpc::CreateChannel(address.empty() ? broker_.address() : address, grpc::InsecureChannelCredentials());
-    return std::make_unique<EnqueueStream>(options_, channel, bounds);
+    ChannelOptions connection;
+    connection.broker = address.empty() ? broker_.address() : address;
+    return std::make_unique<EnqueueStream>(options_, Route::Open(connection).value(), bounds);
   }
   static std::future<Results> Add(EnqueueStream& stream, std::vector<v1::TaskSpec> tasks,
                                   absl::Duration timeout = absl::Minutes(5)) {

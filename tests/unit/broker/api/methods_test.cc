@@ -22,7 +22,7 @@ TEST(MethodsTest, TheTableIsTheContract) {
   for (const auto* file : {v1::EnqueueRequest::descriptor()->file(), v1::WorkRequest::descriptor()->file(),
                            v1::GetStatusRequest::descriptor()->file(), v1::GetScheduleRequest::descriptor()->file(),
                            v1::GetThrottleRequest::descriptor()->file(), v1::GetBulkJobRequest::descriptor()->file(),
-                           v1::GetCallerRequest::descriptor()->file()}) {
+                           v1::GetCallerRequest::descriptor()->file(), v1::GetClusterRequest::descriptor()->file()}) {
     ASSERT_EQ(file->service_count(), 1) << file->name();
     for (int i = 0; i < file->service(0)->method_count(); ++i, ++count) {
       const google::protobuf::MethodDescriptor& contract = *file->service(0)->method(i);

@@ -1,0 +1,47 @@
+#ifndef PENSTOCK_BROKER_CLUSTER_APPLIER_H_
+#define PENSTOCK_BROKER_CLUSTER_APPLIER_H_
+
+#include <cstdint>
+#include <memory>
+
+#include "absl/status/statusor.h"
+#include "broker/cluster/cluster_folder.h"
+#include "broker/cluster/log_files.h"
+#include "broker/storage/store.h"
+
+namespace penstock::broker {
+
+// A broker's log and its store: it copies commits from one to the other, and deletes log files that the store does not
+// need any more. The store is written without a sync, since the log has the commits. One thread.
+class Applier {
+ public:
+  // The store outlives it. At least `keep_bytes` of the log stay, for brokers that were away.
+  static absl::StatusOr<std::unique_ptr<Applier>> Open(const ClusterFolder& folder, Store& store, uint64_t keep_bytes);
+
+  // Applies commits up to this sequence, but only a few megabytes of them.
+  absl::Status Apply(uint64_t sequence);
+  // Deletes old log files, but none with a commit behind `needed_after`.
+  absl::Status Trim(uint64_t needed_after);
+
+  LogFiles& log() const { return *log_; }
+  // The sequence of the store.
+  uint64_t applied() const { return applied_; }
+
+ private:
+  Applier(std::unique_ptr<LogFiles> log, Store& store, uint64_t applied, uint64_t keep_bytes)
+      : log_(std::move(log)), store_(store), keep_bytes_(keep_bytes), applied_(applied) {}
+
+  const std::unique_ptr<LogFiles> log_;
+  Store& store_;
+  const uint64_t keep_bytes_;
+  uint64_t applied_;
+  uint64_t durable_ = 0;
+};
+
+// Makes the data folder of a stopped broker a standalone one, with all the commits of its log. Gives the sequence of
+// the last. FailedPrecondition: it is in no cluster.
+absl::StatusOr<uint64_t> LeaveCluster(const std::string& data_dir);
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_CLUSTER_APPLIER_H_

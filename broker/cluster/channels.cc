@@ -1,0 +1,51 @@
+#include "broker/cluster/channels.h"
+
+#include <algorithm>
+
+#include "common/grpc_threads.h"
+#include "grpcpp/create_channel.h"
+#include "grpcpp/security/tls_certificate_provider.h"
+#include "grpcpp/security/tls_credentials_options.h"
+#include "grpcpp/support/channel_arguments.h"
+
+namespace penstock::broker {
+
+std::shared_ptr<grpc::ChannelCredentials> ClusterCredentials(const TlsOptions& tls) {
+  if (tls.certificate_file.empty()) return grpc::InsecureChannelCredentials();
+  const auto refresh = static_cast<unsigned>(std::max<int64_t>(absl::ToInt64Seconds(tls.refresh_interval), 1));
+  grpc::experimental::TlsChannelCredentialsOptions options;
+  options.set_certificate_provider(std::make_shared<grpc::experimental::FileWatcherCertificateProvider>(
+      tls.key_file, tls.certificate_file, tls.client_ca_file, refresh));
+  options.watch_identity_key_cert_pairs();
+  options.watch_root_certs();
+  return grpc::experimental::TlsCredentials(options);
+}
+
+std::shared_ptr<grpc::Channel> ClusterChannel(const std::string& address,
+                                              const std::shared_ptr<grpc::ChannelCredentials>& credentials,
+                                              absl::Duration ping_after) {
+  const auto ping = static_cast<int>(absl::ToInt64Milliseconds(ping_after));
+  grpc::ChannelArguments arguments;
+  arguments.SetMaxReceiveMessageSize(-1);  // a commit has no upper bound
+  arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, ping);
+  arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, ping);
+  arguments.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
+  arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
+  arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 500);
+  arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 2'000);  // for how long an attempt to connect may go on
+  arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
+  arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
+  arguments.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);  // they would keep a copy of what is sent
+  KeepGrpcCallbacks();
+  std::shared_ptr<grpc::Channel> channel = grpc::CreateCustomChannel("dns:///" + address, credentials, arguments);
+  CorrectTimersOf(channel);
+  return channel;
+}
+
+std::string CauseOf(const grpc::Status& status) {
+  const std::string& message = status.error_message();
+  const size_t at = message.rfind(": ");
+  return at == std::string::npos ? message : message.substr(at + 2);
+}
+
+}  // namespace penstock::broker

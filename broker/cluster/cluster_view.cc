@@ -1,0 +1,265 @@
+#include "broker/cluster/cluster_view.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <utility>
+#include <vector>
+
+#include "broker/api/fields.h"
+#include "common/status_details.h"
+#include "common/text.h"
+#include "common/units.h"
+#include "common/version.h"
+#include "fmt/format.h"
+#include "fmt/ranges.h"
+
+namespace penstock::broker {
+namespace {
+
+using Data = v1::ClusterData;
+using Shown = v1::ClusterBroker;
+
+constexpr Span kFarBehind = 10 * kSecond;
+constexpr Span kClocksApart = kSecond;
+// A leader changes the record four times a second, and others look as often.
+constexpr Span kSignOfLife = 750 * kMilli;
+
+std::string Lasting(Span time) { return penstock::FormatDuration(ToDuration(time)); }
+
+class Describer {
+ public:
+  Describer(const MemberParts& parts, Span now)
+      : parts_(parts),
+        now_(now),
+        failover_(ToMicros(parts.options.failover_after)),
+        replica_(parts.replica),
+        found_(replica_.watch().found()),
+        trouble_(replica_.trouble(now)) {}
+
+  ClusterView Run() {
+    view_.etcd = parts_.etcd.figures();
+    FillData();
+    view_.problem = OwnProblem();
+    view_.role = OwnRole();
+    if (!view_.problem.empty()) out_.add_problems(view_.problem);
+    FillRecord();
+    // Without a record of their own cluster, brokers are those that the folder has noted.
+    const bool by_note = found_.epoch == 0 || out_.data().state() == Data::STATE_RECORD_LOST;
+    const ClusterRecord& record = by_note ? parts_.belonging.noted() : found_;
+    out_.set_copies(record.copies);
+    for (const BrokerCard& card : record.brokers) AddBroker(card);
+    if (record.CardOf(parts_.card.id) == nullptr) AddBroker(parts_.card);
+    if (leads()) AddLeadersProblems();
+    view_.refusal = Refusal();
+    return std::move(view_);
+  }
+
+ private:
+  bool leads() const { return replica_.led_epoch() != 0; }
+  std::string NameOf(BrokerId id) const {
+    const BrokerCard* const card = found_.CardOf(id);
+    return card == nullptr ? "" : card->name;
+  }
+
+  Data::State State() const {
+    if (trouble_ == Replica::Trouble::kNoEtcd) return Data::STATE_UNSPECIFIED;
+    switch (replica_.watch().state()) {
+      case RecordWatch::State::kUnknown:
+        return Data::STATE_UNSPECIFIED;
+      case RecordWatch::State::kAbsent:
+        return parts_.belonging.noted().cluster == 0 ? Data::STATE_NOT_BEGUN : Data::STATE_RECORD_LOST;
+      case RecordWatch::State::kBehind:
+        return parts_.belonging.IsOf(found_) ? Data::STATE_RECORD_LOST : Data::STATE_FOREIGN;
+      case RecordWatch::State::kKnown:
+        break;
+    }
+    return parts_.uplink.verdict() == wire::FromLeader::VERDICT_FOREIGN ? Data::STATE_FOREIGN : Data::STATE_FITS;
+  }
+
+  void FillData() {
+    Data& data = *out_.mutable_data();
+    data.set_state(State());
+    data.set_last_epoch(parts_.applier.log().last().epoch);
+    data.set_last_sequence(parts_.applier.log().last().sequence);
+    data.set_used(parts_.belonging.used());
+  }
+
+  void FillRecord() {
+    out_.set_name(parts_.options.name);
+    out_.set_seen_by(parts_.card.name);
+    out_.set_leader(NameOf(found_.leader));
+    if (leads()) SetTimestamp(parts_.leads_since, out_.mutable_lead_time());
+    out_.set_epoch(std::max(found_.epoch, replica_.record().epoch));
+    out_.set_commit_sequence(found_.last.sequence);
+    out_.set_wanted_copies(parts_.options.copies);
+    SetDuration(ToMicros(view_.etcd.latency_p99), out_.mutable_etcd_latency_p99());
+  }
+
+  std::string OwnProblem() const {
+    if (trouble_ == Replica::Trouble::kNoEtcd) {
+      return fmt::format(
+          "etcd does not answer ({}), so nothing is stored and nobody takes over. Bring back a majority of its "
+          "members: {}",
+          view_.etcd.error.empty() ? "it is slow" : view_.etcd.error, fmt::join(parts_.options.etcd, ", "));
+    }
+    switch (out_.data().state()) {
+      case Data::STATE_NOT_BEGUN:
+        return fmt::format("the cluster {} has not been begun. Run once: penstock cluster begin", parts_.options.name);
+      case Data::STATE_RECORD_LOST:
+        return fmt::format("etcd has {} the cluster {}. Start all brokers, then run: penstock cluster rebuild",
+                           found_.epoch == 0 ? "lost the record of" : "an old record of", parts_.options.name);
+      case Data::STATE_FOREIGN:
+        return fmt::format(
+            "its data are not those of the cluster {}. To join, stop the broker, move {} away, and start it again",
+            parts_.options.name, parts_.data.path());
+      default:
+        return leads() ? LeadersTrouble() : FollowersTrouble();
+    }
+  }
+
+  std::string LeadersTrouble() const {
+    if (trouble_ != Replica::Trouble::kNoCopy) return "";
+    return fmt::format(
+        "commits wait for {} copy, so nothing is stored. Start another broker, or go on with fewer: penstock cluster "
+        "copies {}",
+        found_.copies == 2 ? "a second" : "another", std::max(found_.copies, 2u) - 1);
+  }
+
+  std::string FollowersTrouble() const {
+    const Uplink& uplink = parts_.uplink;
+    if (uplink.verdict() == wire::FromLeader::VERDICT_NAME_TAKEN) {
+      return fmt::format("another broker is called {}, too. Set cluster.broker_name", parts_.card.name);
+    }
+    if (!uplink.fetch_failure().ok()) {
+      return fmt::format("a copy of the leader's store has failed, and is tried again: {}",
+                         ToStd(uplink.fetch_failure().message()));
+    }
+    const std::string silence = uplink.Silence(2 * failover_, now_);
+    if (!silence.empty() && AnotherLeads(parts_, now_)) {
+      const BrokerCard& leader = *found_.CardOf(found_.leader);
+      return fmt::format("it cannot reach the leader {} at {} ({}). Check the network, cluster.host and cluster.tls",
+                         leader.name, leader.address, silence);
+    }
+    if (trouble_ == Replica::Trouble::kNewerFormat) {
+      return "nobody leads, and the data are of a newer format than this broker reads. Upgrade it";
+    }
+    // A leader that is heard waits for this follower.
+    const bool leader_is_heard = found_.leader != parts_.card.id && uplink.Silence(failover_, now_).empty();
+    if (trouble_ != Replica::Trouble::kNoLastCommit || leader_is_heard) return "";
+    std::vector<std::string> holders;
+    for (const BrokerId holder : found_.holders) {
+      if (holder != parts_.card.id && !NameOf(holder).empty()) holders.push_back(NameOf(holder));
+    }
+    return fmt::format(
+        "nobody leads, and this broker lacks {}. Start {}; if all that had the last commit are lost for good: penstock "
+        "cluster begin "
+        "--anew",
+        MissingCommits(found_, parts_.applier.log(), parts_.applier.applied()),
+        holders.empty() ? "the other brokers" : fmt::format("{}", fmt::join(holders, " or ")));
+  }
+
+  Shown::Role OwnRole() const {
+    if (leads()) return Shown::ROLE_LEADS;
+    if (parts_.uplink.fetch() != nullptr) return Shown::ROLE_COPIES;
+    const bool follows = view_.problem.empty() && out_.data().state() == Data::STATE_FITS;
+    return follows ? Shown::ROLE_FOLLOWS : Shown::ROLE_WAITS;
+  }
+
+  void AddBroker(const BrokerCard& card) {
+    Shown& shown = *out_.add_brokers();
+    shown.set_name(card.name);
+    shown.set_endpoint(card.endpoint);
+    if (card.id == parts_.card.id) {
+      shown.set_role(view_.role);
+      shown.set_version(kVersion);
+    } else if (leads()) {
+      FillPeer(card, &shown);
+    } else if (card.id == found_.leader && AnotherLeads(parts_, now_)) {
+      shown.set_role(Shown::ROLE_LEADS);
+    }
+  }
+
+  void FillPeer(const BrokerCard& card, Shown* shown) {
+    const Peers::Peer* const peer = parts_.peers.Find(card.id, now_);
+    const Followers::Follower* const follower = replica_.follower(card.id);
+    const uint64_t synced = follower == nullptr ? 0 : follower->synced;
+    if (synced > 0) shown->set_behind_commits(found_.last.sequence - std::min(synced, found_.last.sequence));
+    if (peer == nullptr) {
+      shown->set_role(Shown::ROLE_AWAY);
+      if (shown->behind_commits() > 0) SetDuration(now_ - follower->heard, shown->mutable_behind());
+      Add("broker {0} is away. Start it, or if it has gone for good: penstock cluster forget {0}", card.name);
+      return;
+    }
+    shown->set_version(peer->version);
+    const bool copies = follower != nullptr && follower->state == Followers::Follower::State::kNeedsCopy;
+    shown->set_role(!peer->problem.empty() ? Shown::ROLE_WAITS : copies ? Shown::ROLE_COPIES : Shown::ROLE_FOLLOWS);
+    const Span behind = shown->behind_commits() == 0 ? 0 : now_ - peer->level_at;
+    SetDuration(behind, shown->mutable_behind());
+    if (!peer->problem.empty()) Add("broker {}: {}", card.name, peer->problem);
+    if (peer->short_of_space) Add("the disk of broker {} is nearly full. Free some space", card.name);
+    if (behind >= kFarBehind) {
+      Add("broker {} is {} behind. If that grows, its disk or the network is too slow", card.name, Lasting(behind));
+    }
+    if (std::abs(peer->clock_ahead) >= kClocksApart) {
+      Add("the clock of broker {} is {} {} the leader's, and timed tasks would shift by that after a takeover. Set it",
+          card.name, Lasting(std::abs(peer->clock_ahead)), peer->clock_ahead > 0 ? "ahead of" : "behind");
+    }
+  }
+
+  void AddLeadersProblems() {
+    if (found_.copies < parts_.options.copies) {
+      Add("commits count with {} of {} copies{}. That rises when another broker is level", found_.copies,
+          parts_.options.copies, found_.copies == 1 ? ", so one lost disk loses tasks" : "");
+    }
+    if (ToMicros(view_.etcd.latency_p99) >= failover_ / 3) {
+      Add("etcd is slow ({} at p99), and every commit waits for it. Give it a disk of its own",
+          penstock::FormatDuration(view_.etcd.latency_p99));
+    }
+  }
+
+  absl::Status Refusal() const {
+    if (AnotherLeads(parts_, now_)) {
+      const BrokerCard& leader = *found_.CardOf(found_.leader);
+      return NotLeader(
+          fmt::format("broker {} does not lead; {} does, at {}", parts_.card.name, leader.name, leader.endpoint),
+          leader.endpoint);
+    }
+    return NotLeader(
+        fmt::format("broker {}: {}", parts_.card.name, view_.problem.empty() ? "nobody leads just now" : view_.problem),
+        "");
+  }
+
+  template <class... Args>
+  void Add(fmt::format_string<Args...> problem, Args&&... args) {
+    out_.add_problems(fmt::format(problem, std::forward<Args>(args)...));
+  }
+
+  const MemberParts& parts_;
+  const Span now_;
+  const Span failover_;
+  const Replica& replica_;
+  const ClusterRecord& found_;
+  const Replica::Trouble trouble_;
+  ClusterView view_;
+  v1::Cluster& out_ = view_.cluster;
+};
+
+}  // namespace
+
+ClusterView Describe(const MemberParts& parts, Span now) { return Describer(parts, now).Run(); }
+
+bool AnotherLeads(const MemberParts& parts, Span now) {
+  const ClusterRecord& record = parts.replica.watch().found();
+  return record.leader != parts.card.id && record.CardOf(record.leader) != nullptr && parts.moved_at != 0 &&
+         now - parts.moved_at < kSignOfLife && !parts.uplink.leader_is_gone();
+}
+
+std::string MissingCommits(const ClusterRecord& record, const EntryLog& log, uint64_t applied) {
+  // What the log has beyond the store may be another leader's, if it is not of the record's epoch.
+  const uint64_t has = log.last().epoch == record.last.epoch ? log.last().sequence : applied;
+  const uint64_t first = std::min(has + 1, record.last.sequence);
+  if (first == record.last.sequence) return "commit " + FormatCount(first);
+  return fmt::format("commits {} to {}", FormatCount(first), FormatCount(record.last.sequence));
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,53 @@
+#ifndef PENSTOCK_BROKER_CLUSTER_CLUSTER_VIEW_H_
+#define PENSTOCK_BROKER_CLUSTER_CLUSTER_VIEW_H_
+
+#include <string>
+
+#include "absl/status/status.h"
+#include "broker/cluster/applier.h"
+#include "broker/cluster/belonging.h"
+#include "broker/cluster/cluster_options.h"
+#include "broker/cluster/etcd_client.h"
+#include "broker/cluster/peers.h"
+#include "broker/cluster/replica.h"
+#include "broker/cluster/uplink.h"
+#include "penstock/v1/cluster_service.pb.h"
+
+namespace penstock::broker {
+
+// What a member consists of. All belong to its thread.
+struct MemberParts {
+  const ClusterOptions& options;
+  const DataDir& data;
+  const BrokerCard& card;
+  Applier& applier;
+  Belonging& belonging;
+  Replica& replica;
+  EtcdClient& etcd;
+  Peers& peers;
+  Uplink& uplink;
+  Span moved_at = 0;  // when the record in etcd was last seen to change; 0: never
+  Time leads_since = 0;
+};
+
+// The cluster as one broker sees it, in words and figures.
+struct ClusterView {
+  v1::Cluster cluster;
+  v1::ClusterBroker::Role role = v1::ClusterBroker::ROLE_WAITS;
+  // What keeps this broker from leading or following; empty: nothing.
+  std::string problem;
+  // What callers are told while no engine runs here: NotLeader (common/status_details.h).
+  absl::Status refusal;
+  EtcdFigures etcd;
+};
+
+ClusterView Describe(const MemberParts& parts, Span now);
+
+// Another broker leads, and has given a sign of life just now.
+bool AnotherLeads(const MemberParts& parts, Span now);
+// "commit 7", "commits 7 to 12": those of the record that the log lacks.
+std::string MissingCommits(const ClusterRecord& record, const EntryLog& log, uint64_t applied);
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_CLUSTER_CLUSTER_VIEW_H_

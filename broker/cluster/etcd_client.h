@@ -1,0 +1,77 @@
+#ifndef PENSTOCK_BROKER_CLUSTER_ETCD_CLIENT_H_
+#define PENSTOCK_BROKER_CLUSTER_ETCD_CLIENT_H_
+
+#include <array>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <list>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/time/time.h"
+#include "broker/cluster/cluster_options.h"
+#include "broker/cluster/messages.h"
+#include "common/mutex.h"
+#include "grpcpp/channel.h"
+
+namespace penstock::broker {
+
+// Upper bounds of the histogram of etcd's answers, in microseconds; the last bucket has none.
+inline constexpr std::array<int64_t, 9> kEtcdLatencyBounds = {1'000,  2'500,   5'000,   10'000,   25'000,
+                                                              50'000, 100'000, 250'000, 1'000'000};
+
+struct EtcdFigures {
+  std::array<uint64_t, kEtcdLatencyBounds.size() + 1> latency_counts = {};  // not cumulative
+  uint64_t latency_micros_sum = 0;
+  absl::Duration latency_p99;  // of the last 1,024 answers
+  uint64_t retries = 0;        // requests that were sent to another member
+  std::string error;           // of the last request, if it has failed
+};
+
+// Sends requests about one record to etcd. It stays with a member until that fails or a request is repeated. It also
+// has etcd forget old revisions, which would fill it within hours. Any thread.
+class EtcdClient {
+ public:
+  // `on_answer` is called on a thread of gRPC, for the requests that are answered. REQUIRES: the options are valid.
+  EtcdClient(const ClusterOptions& options, std::function<void(RecordAnswer)> on_answer);
+  // Waits for the calls that it cancels.
+  ~EtcdClient();
+
+  void Send(const RecordRequest& request);
+  EtcdFigures figures() const;
+
+ private:
+  struct Member {
+    std::string address;
+    std::shared_ptr<grpc::Channel> channel;
+  };
+  struct Call;
+  using Calls = std::list<Call>;
+
+  // `tries`: how many members may be asked, one after the other, while each fails at once.
+  void Start(const RecordRequest& request, size_t tries) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void OnDone(Calls::iterator call, const grpc::Status& status);
+  void Leave(size_t member) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void CountAnswer(absl::Duration took) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void CompactIfDue(int64_t revision) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+
+  const std::string key_;
+  const std::function<void(RecordAnswer)> on_answer_;
+  std::vector<Member> members_;  // constant after construction
+
+  mutable Mutex mu_;
+  CondVar ended_;
+  bool stopping_ ABSL_GUARDED_BY(mu_) = false;
+  size_t current_ ABSL_GUARDED_BY(mu_) = 0;
+  Calls calls_ ABSL_GUARDED_BY(mu_);
+  EtcdFigures figures_ ABSL_GUARDED_BY(mu_);
+  std::deque<absl::Duration> recent_ ABSL_GUARDED_BY(mu_);
+  int64_t old_revision_ ABSL_GUARDED_BY(mu_) = 0;  // etcd's, when compaction was last due
+  absl::Duration compact_at_ ABSL_GUARDED_BY(mu_);
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_CLUSTER_ETCD_CLIENT_H_

@@ -1,0 +1,41 @@
+#ifndef PENSTOCK_BROKER_CLUSTER_LINK_SERVER_H_
+#define PENSTOCK_BROKER_CLUSTER_LINK_SERVER_H_
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/statusor.h"
+#include "broker/cluster/wire.h"
+#include "broker/rpc/guard/tls_files.h"
+
+namespace penstock::broker {
+
+// The port on which a leader is reached by its followers. Any thread.
+class LinkServer {
+ public:
+  using StreamId = uint64_t;
+  using WritePiece = absl::FunctionRef<bool(const wire::CopyPiece&)>;
+  // They are called on threads of gRPC, and only `send_store` may wait.
+  struct Handlers {
+    std::function<void(StreamId, wire::FromFollower)> on_message;
+    std::function<void(StreamId)> on_end;
+    std::function<absl::Status(const wire::CopyStoreRequest&, WritePiece)> send_store;
+  };
+
+  // With a certificate, callers have to show one too. Unavailable: the address cannot be listened on.
+  static absl::StatusOr<std::unique_ptr<LinkServer>> Start(const std::string& address, const TlsOptions& tls,
+                                                           Handlers handlers);
+  // Ends all calls, and waits for the handlers.
+  virtual ~LinkServer() = default;
+
+  virtual int port() const = 0;
+  // Does nothing if the stream has ended.
+  virtual void Send(StreamId stream, wire::FromLeader message) = 0;
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_CLUSTER_LINK_SERVER_H_

@@ -1,0 +1,315 @@
+#include "broker/cluster/member.h"
+
+#include <algorithm>
+
+#include "broker/cluster/addresses.h"
+#include "common/clock.h"
+#include "common/coding.h"
+#include "common/logging.h"
+#include "common/name_hash.h"
+#include "common/random.h"
+#include "common/status.h"
+#include "common/text.h"
+#include "common/version.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+namespace {
+
+constexpr Span kPublishEvery = 100 * kMilli;
+// For so long after the member has last looked, the engine answers questions without asking etcd.
+constexpr absl::Duration kTrust = absl::Milliseconds(500);
+
+Span Elapsed() { return ToMicros(ElapsedNow()); }
+
+}  // namespace
+
+Member::Member(Setup setup) : setup_(std::move(setup)), folder_(setup_.data), copy_pace_(setup_.copy_rate) {}
+
+absl::StatusOr<std::unique_ptr<Member>> Member::Start(Setup setup) {
+  std::unique_ptr<Member> member(new Member(std::move(setup)));
+  RETURN_IF_ERROR(member->Open());
+  member->Publish(Elapsed());
+  member->thread_ = std::thread([self = member.get()] { self->Run(); });
+  return member;
+}
+
+absl::Status Member::Open() {
+  const ClusterOptions& options = setup_.options;
+  ASSIGN_OR_RETURN(applier_, Applier::Open(folder_, setup_.store, options.keep_log));
+  ASSIGN_OR_RETURN(Belonging belonging, Belonging::Open(folder_, setup_.store));
+  belonging_.emplace(std::move(belonging));
+
+  LinkServer::Handlers handlers;
+  handlers.on_message = [this](uint64_t stream, wire::FromFollower message) {
+    Post([this, stream, message = std::move(message), wall = ToMicros(WallNow())] {
+      peers_->OnMessage(stream, message, wall, applier_->applied(), Elapsed());
+    });
+  };
+  handlers.on_end = [this](uint64_t stream) { Post([this, stream] { peers_->OnEnd(stream); }); };
+  handlers.send_store = [this](const auto& request, LinkServer::WritePiece write) { return SendCopy(request, write); };
+  ASSIGN_OR_RETURN(const ListenAddress link, LinkAddress(options, setup_.api_address));
+  ASSIGN_OR_RETURN(const ListenAddress api, ParseListenAddress(setup_.api_address));
+  ASSIGN_OR_RETURN(server_, LinkServer::Start(JoinAddress(link.host, link.port), options.tls, std::move(handlers)));
+
+  card_.name = BrokerName(options);
+  // With the name in it, a machine that was cloned with its data folder is another broker.
+  card_.id = BrokerId(NameHash(setup_.data.instance() + card_.name));
+  card_.address = JoinAddress(HostForOthers(options, link), server_->port());
+  card_.endpoint = JoinAddress(HostForOthers(options, api), setup_.api_port);
+  Replica::Options rules;
+  rules.self = card_.id;
+  rules.card = card_;
+  rules.life = Decoder(RandomBytes(8)).Big64();
+  rules.format = kDataFormat;
+  rules.copies = options.copies;
+  rules.failover_after = ToMicros(options.failover_after);
+  rules.failover_if_gone = std::min(rules.failover_if_gone, rules.failover_after);
+  replica_.emplace(rules, applier_->log(), applier_->applied(), Elapsed());
+  peers_.emplace(card_, *replica_, rules.failover_after,
+                 [this](uint64_t stream, wire::FromLeader message) { server_->Send(stream, std::move(message)); });
+  etcd_.emplace(options, [this](RecordAnswer answer) {
+    Post([this, answer = std::move(answer)] {
+      const auto before = replica_->watch().found().version();
+      replica_->OnAnswer(answer, Elapsed());
+      // A record that is seen for the first time may be years old.
+      if (before.first != 0 && replica_->watch().found().version() > before) parts_->moved_at = Elapsed();
+    });
+  });
+  uplink_.emplace(
+      options, card_.id, folder_,
+      [this](wire::FromLeader message) { Post([this, message = std::move(message)]() mutable { OnLeader(message); }); },
+      [this] { Post([] {}); });
+  parts_.emplace(
+      MemberParts{options, setup_.data, card_, *applier_, *belonging_, *replica_, *etcd_, *peers_, *uplink_});
+  steering_.emplace(*parts_);
+  LogFor("cluster").info("member cluster={} broker={} address={} endpoint={} applied={}", options.name, card_.name,
+                         card_.address, card_.endpoint, applier_->applied());
+  return absl::OkStatus();
+}
+
+Member::~Member() {
+  {
+    MutexLock lock(mu_);
+    stopping_ = true;
+  }
+  posted_.Signal();
+  if (thread_.joinable()) thread_.join();
+  copy_pace_.Stop();
+}
+
+std::shared_ptr<Term> Member::term() const {
+  MutexLock lock(mu_);
+  return offered_;
+}
+
+std::shared_ptr<const ClusterView> Member::view() const {
+  MutexLock lock(mu_);
+  return view_;
+}
+
+absl::Status Member::failure() const {
+  MutexLock lock(mu_);
+  return failure_;
+}
+
+void Member::Post(std::function<void()> event) {
+  {
+    MutexLock lock(mu_);
+    if (stopping_) return;
+    events_.push_back(std::move(event));
+  }
+  posted_.Signal();
+}
+
+bool Member::Steer(Ask ask, Steering::Done done) {
+  MutexLock lock(mu_);
+  if (stopping_) return false;
+  asks_.emplace_back(std::move(ask), std::move(done));
+  posted_.Signal();
+  return true;
+}
+
+absl::Status Member::SendCopy(const wire::CopyStoreRequest& request, LinkServer::WritePiece write) {
+  if (request.cluster() == 0 || request.cluster() != cluster_) {
+    return absl::FailedPreconditionError("this broker has the data of another cluster");
+  }
+  return SendStore(setup_.store, fmt::format("{}/{}", folder_.outgoing_path(), ++copies_sent_), copy_pace_, write);
+}
+
+// --- the member's thread ---
+
+void Member::Run() {
+  absl::Status status;
+  std::vector<std::pair<Ask, Steering::Done>> asks;
+  while (status.ok()) {
+    const bool has_more = applier_->applied() < Applicable();
+    std::vector<std::function<void()>> events;
+    {
+      MutexLock lock(mu_);
+      if (!has_more && !stopping_ && events_.empty() && asks_.empty()) {
+        posted_.WaitFor(mu_, ToDuration(Replica::kStepEvery));
+      }
+      if (stopping_) break;
+      events.swap(events_);
+      asks.swap(asks_);
+    }
+    for (const auto& event : events) event();
+    for (auto& [ask, done] : std::exchange(asks, {})) ask(*steering_, Elapsed(), std::move(done));
+    status = Turn();
+  }
+  // A log that cannot be read is cut when it is opened, and the leader sends the rest again.
+  if (absl::IsDataLoss(status) && status == applier_->log().failure()) status = absl::AbortedError(status.message());
+  const std::string reason = status.ok() ? "the broker is stopping" : std::string(status.message());
+  if (term_ != nullptr) term_->End(reason);
+  {
+    MutexLock lock(mu_);
+    stopping_ = true;
+    failure_ = status;
+    asks.swap(asks_);
+  }
+  steering_->FailAll(absl::UnavailableError(reason));
+  for (const auto& [ask, done] : asks) done(absl::UnavailableError(reason));
+  setup_.on_change();
+}
+
+absl::Status Member::Turn() {
+  LogFiles& log = applier_->log();
+  RETURN_IF_ERROR(belonging_->Look(replica_->watch(), log, std::exchange(fed_, false)));
+  cluster_ = belonging_->noted().cluster;
+  RETURN_IF_ERROR(TendTerm(Elapsed()));
+  // The followers write while this broker does.
+  RETURN_IF_ERROR(Step(Elapsed()));
+  if (replica_->synced() < log.last().sequence) {
+    RETURN_IF_ERROR(log.Sync());
+    replica_->OnSynced(log.last(), Elapsed());
+    RETURN_IF_ERROR(Step(Elapsed()));
+  }
+  RETURN_IF_ERROR(applier_->Apply(Applicable()));
+  const Span now = Elapsed();
+  if (awaits_request_ && replica_->led_epoch() == term_->epoch() && !replica_->waits() &&
+      applier_->applied() == log.last().sequence) {
+    awaits_request_ = false;
+    term_->Done();
+  }
+  RETURN_IF_ERROR(applier_->Trim(short_of_space_ ? UINT64_MAX : peers_->NeededAfter(now)));
+  const std::vector<std::function<void()>> ended = steering_->TakeEnded(now);
+  if (now >= publish_at_ || !ended.empty()) Publish(now);
+  for (const auto& tell : ended) tell();
+  return log.failure();
+}
+
+absl::Status Member::Step(Span now) {
+  RETURN_IF_ERROR(uplink_->Tend(
+      replica_->watch().found(), [this] { return Report(); }, now));
+  if (uplink_->leader_is_gone()) replica_->OnGone(replica_->record().leader);
+  const Replica::Output output = replica_->Step(now, setup_.epoch_of_clock());
+  for (const Entries& entries : output.entries) peers_->SendEntries(entries);
+  for (const RecordRequest& request : output.requests) etcd_->Send(request);
+  if (output.progress) uplink_->Send(*output.progress);
+  return absl::OkStatus();
+}
+
+void Member::OnLeader(wire::FromLeader& message) {
+  const Span now = Elapsed();
+  uplink_->OnHeard(message.verdict(), belonging_->IsOf(replica_->watch().found()), now);
+  if (!message.has_entries()) return;
+  const absl::StatusOr<Entries> entries = FromWire(message.mutable_entries());
+  // The leader's next message does not fit then, and it sends these again.
+  if (!entries.ok()) return LogFor("cluster").error("entries refused error=\"{}\"", ToStd(entries.status().message()));
+  fed_ |= entries->epoch == replica_->record().epoch && applier_->log().Has(entries->before);
+  replica_->OnEntries(*entries, now);
+}
+
+uint64_t Member::Applicable() const {
+  uint64_t sequence = replica_->applicable();
+  if (term_ == nullptr) return sequence;
+  // The term's engine may still read the store.
+  const EntryLog& log = applier_->log();
+  sequence = std::min(sequence, applier_->applied() + 1);
+  return log.At(sequence).epoch == term_->epoch() ? sequence : applier_->applied();
+}
+
+absl::Status Member::TendTerm(Span now) {
+  const uint64_t epoch = replica_->led_epoch();
+  if (term_ != nullptr && term_->epoch() != epoch) {
+    const bool is_news = !term_->recalled();
+    term_->End("it leads no more");
+    if (is_news) setup_.on_change();
+    awaits_request_ = false;
+    if (term_->use() == Term::Use::kOver) SetTerm(nullptr);
+  }
+  if (term_ == nullptr && epoch != 0 && applier_->applied() == applier_->log().last().sequence) {
+    parts_->leads_since = ToMicros(WallNow());
+    // An election in etcd takes as long as a takeover, and should not end the engine.
+    SetTerm(std::make_shared<Term>(epoch, 2 * setup_.options.failover_after, [this] { Post([] {}); }));
+  }
+  if (term_ == nullptr || term_->epoch() != epoch) return absl::OkStatus();
+
+  const bool is_well = replica_->trouble(now) == Replica::Trouble::kNone;
+  if (is_well) term_->TrustUntil(ToDuration(now) + kTrust);
+  if (const Peers::Peer* const next = short_of_space_ && !term_->recalled() ? peers_->Successor(now) : nullptr;
+      next != nullptr && !next->short_of_space) {
+    steering_->HandOver(next->card.name, now, [](const absl::Status& status) {
+      if (!status.ok()) LogFor("cluster").warn("short of space, and leading on error=\"{}\"", ToStd(status.message()));
+    });
+  }
+  if (steering_->hands_over() && !term_->recalled()) {
+    term_->Recall();
+    setup_.on_change();
+  }
+  if (awaits_request_) return absl::OkStatus();
+  if (const std::optional<Term::Request> request = term_->Next()) {
+    // A store that has failed a read of the core refuses commits, and what the core made of that read must not count.
+    RETURN_IF_ERROR(setup_.store.Commit(CommitBatch(), /*sync=*/false));
+    request->entry ? replica_->Commit(*request->entry, now) : replica_->Confirm(now);
+    awaits_request_ = true;
+  } else if (term_->use() == Term::Use::kOver && is_well) {
+    steering_->Resign(now);
+  }
+  return absl::OkStatus();
+}
+
+void Member::SetTerm(std::shared_ptr<Term> term) {
+  term_ = term;
+  {
+    MutexLock lock(mu_);
+    offered_ = std::move(term);
+  }
+  Publish(Elapsed());
+  setup_.on_change();
+}
+
+wire::FromFollower::Report Member::Report() const {
+  wire::FromFollower::Report report;
+  report.set_cluster(replica_->watch().found().cluster);
+  ToWire(card_, report.mutable_card());
+  report.set_version(kVersion);
+  report.set_wall_micros(ToMicros(WallNow()));
+  report.set_short_of_space(short_of_space_);
+  report.set_problem(view()->problem);
+  return report;
+}
+
+void Member::Publish(Span now) {
+  publish_at_ = now + kPublishEvery;
+  const auto next = std::make_shared<const ClusterView>(Describe(*parts_, now));
+  std::shared_ptr<const ClusterView> before;
+  {
+    MutexLock lock(mu_);
+    before = std::exchange(view_, next);
+  }
+  if (before == nullptr) return;
+  if (next->cluster.epoch() != before->cluster.epoch() && next->role != v1::ClusterBroker::ROLE_LEADS) {
+    LogFor("cluster").info("leader is broker={} epoch={}", next->cluster.leader(), next->cluster.epoch());
+  }
+  // The words of a problem change with each member of etcd that is tried.
+  const auto gist = [](const std::string& problem) { return problem.substr(0, problem.find('(')); };
+  if (gist(next->problem) != gist(before->problem)) {
+    next->problem.empty() ? LogFor("cluster").info("the problem is over")
+                          : LogFor("cluster").warn("problem=\"{}\"", next->problem);
+  }
+  if (next->refusal != before->refusal) setup_.on_change();
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,113 @@
+#ifndef PENSTOCK_BROKER_CLUSTER_MEMBER_H_
+#define PENSTOCK_BROKER_CLUSTER_MEMBER_H_
+
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "broker/cluster/cluster_view.h"
+#include "broker/cluster/link_server.h"
+#include "broker/cluster/steering.h"
+#include "broker/cluster/term.h"
+#include "broker/storage/disk/scrub.h"
+#include "common/mutex.h"
+
+namespace penstock::broker {
+
+// A broker as a member of its cluster, for as long as its store is open: the thread that runs the replica, connects it
+// with etcd and the other brokers, syncs its log, and alone writes to the store. Any thread may call it.
+class Member {
+ public:
+  struct Setup {
+    const ClusterOptions& options;
+    const DataDir& data;
+    Store& store;
+    std::string api_address;  // the option grpc.address
+    int api_port = 0;         // that it has got
+    uint64_t copy_rate = 0;   // bytes a second of copies of the store; 0: no limit
+    std::function<uint64_t()> epoch_of_clock;
+    // Called on the member's thread when term, failure or the view's refusal is another one.
+    std::function<void()> on_change;
+  };
+  using Ask = std::function<void(Steering& steering, Span now, Steering::Done done)>;
+
+  // The references outlive it. REQUIRES: ClusterFolder::Prepare came before the store was opened.
+  static absl::StatusOr<std::unique_ptr<Member>> Start(Setup setup);
+  ~Member();
+
+  // Null: it does not lead, or the store does not have all commits yet.
+  std::shared_ptr<Term> term() const;
+  // At most 100 ms old while the thread runs.
+  std::shared_ptr<const ClusterView> view() const;
+  // Why the thread has ended. Aborted: nothing is wrong, but the store has to be opened anew. ResourceExhausted: the
+  // disk is full.
+  absl::Status failure() const;
+
+  // Runs `ask` on the member's thread. `done` is called once, on that thread, and the view shows the outcome by then.
+  // False: the thread has ended, and neither is called.
+  bool Steer(Ask ask, Steering::Done done);
+  // A leader that is short of space hands over to a follower that is not.
+  void SetShortOfSpace(bool is_short) { short_of_space_ = is_short; }
+
+ private:
+  explicit Member(Setup setup);
+  absl::Status Open();
+  void Post(std::function<void()> event);
+
+  // --- the member's thread ---
+  void Run();
+  absl::Status Turn();
+  absl::Status Step(Span now);
+  void OnLeader(wire::FromLeader& message);
+  absl::Status TendTerm(Span now);
+  // The store may get the commits up to this sequence.
+  uint64_t Applicable() const;
+  wire::FromFollower::Report Report() const;
+  void Publish(Span now);
+  void SetTerm(std::shared_ptr<Term> term);
+
+  absl::Status SendCopy(const wire::CopyStoreRequest& request, LinkServer::WritePiece write);
+
+  const Setup setup_;
+  const ClusterFolder folder_;
+  ScrubPace copy_pace_;
+  std::atomic<bool> short_of_space_ = false;
+  std::atomic<uint64_t> cluster_ = 0;  // whose data the store has
+  std::atomic<uint64_t> copies_sent_ = 0;
+
+  mutable Mutex mu_;
+  CondVar posted_;
+  std::vector<std::function<void()>> events_ ABSL_GUARDED_BY(mu_);
+  std::vector<std::pair<Ask, Steering::Done>> asks_ ABSL_GUARDED_BY(mu_);
+  bool stopping_ ABSL_GUARDED_BY(mu_) = false;
+  absl::Status failure_ ABSL_GUARDED_BY(mu_);
+  std::shared_ptr<Term> offered_ ABSL_GUARDED_BY(mu_);
+  std::shared_ptr<const ClusterView> view_ ABSL_GUARDED_BY(mu_);
+
+  // Of the member's thread, once that runs. What calls back stands behind all that it calls.
+  BrokerCard card_;
+  std::unique_ptr<Applier> applier_;
+  std::optional<Belonging> belonging_;
+  std::optional<Replica> replica_;
+  std::optional<Peers> peers_;
+  std::optional<EtcdClient> etcd_;
+  std::optional<Uplink> uplink_;
+  std::unique_ptr<LinkServer> server_;
+  std::optional<MemberParts> parts_;
+  std::optional<Steering> steering_;
+  std::shared_ptr<Term> term_;
+  bool awaits_request_ = false;  // the replica has one of the term's
+  bool fed_ = false;             // entries of a leader have fitted the log in this turn
+  Span publish_at_ = 0;
+  std::thread thread_;
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_CLUSTER_MEMBER_H_

@@ -1,0 +1,118 @@
+#include "broker/cluster/peers.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace penstock::broker {
+namespace {
+
+// A follower closes its store and opens the copy within this time.
+constexpr Span kKeepFor = kMinute;
+
+}  // namespace
+
+void Peers::OnMessage(uint64_t stream, const wire::FromFollower& message, Time wall, uint64_t applied, Span now) {
+  Peer* const peer = message.has_report() ? TakeReport(stream, message.report(), wall, now) : OfStream(stream);
+  if (peer == nullptr) return;
+  peer->heard = now;
+  if (message.has_progress()) TakeProgress(*peer, FromWire(message.progress(), peer->card.id), applied, now);
+}
+
+Peers::Peer* Peers::TakeReport(uint64_t stream, const wire::FromFollower::Report& report, Time wall, Span now) {
+  if (report.cluster() != replica_.record().cluster) return nullptr;
+  const BrokerCard card = FromWire(report.card());
+  const auto has_the_name = [&](const auto& other) {
+    const Peer& peer = other.second;
+    return peer.card.name == card.name && peer.card.address != card.address && Find(other.first, now) != nullptr;
+  };
+  if (card.name == self_.name || std::any_of(all_.begin(), all_.end(), has_the_name)) {
+    Judge(stream, wire::FromLeader::VERDICT_NAME_TAKEN);
+    return nullptr;
+  }
+  const bool was_away = Find(card.id, now) == nullptr;
+  Peer& peer = all_[card.id];
+  if (was_away && peer.level_at == 0) peer.level_at = now;
+  peer.card = card;
+  peer.stream = stream;
+  peer.version = report.version();
+  peer.problem = report.problem();
+  peer.short_of_space = report.short_of_space();
+  peer.clock_ahead = report.wall_micros() - wall;
+  if (replica_.led_epoch() != 0) replica_.Meet(card);
+  return &peer;
+}
+
+void Peers::TakeProgress(Peer& peer, const Progress& progress, uint64_t applied, Span now) {
+  using Has = Followers::Follower::State;
+  replica_.OnProgress(progress, now);
+  const Followers::Follower* const follower = replica_.follower(peer.card.id);
+  if (follower == nullptr || progress.epoch != replica_.led_epoch()) return;
+  if (follower->state == Has::kForeign) return Judge(peer.stream, wire::FromLeader::VERDICT_FOREIGN);
+  if (follower->state == Has::kNeedsCopy) {
+    // One that has a problem fetches no copy now.
+    peer.keeps = peer.problem.empty() ? std::optional(peer.keeps.value_or(applied)) : std::nullopt;
+    return Judge(peer.stream, wire::FromLeader::VERDICT_NEEDS_COPY);
+  }
+  const uint64_t last = replica_.record().last.sequence;
+  if (peer.keeps) peer.keeps = follower->synced;
+  if (peer.next_mark == 0) peer.next_mark = last;
+  if (follower->synced < peer.next_mark) return;
+  if (now - peer.level_at < silence_) peer.keeps.reset();
+  peer.level_at = now;
+  peer.next_mark = last;
+}
+
+void Peers::Judge(uint64_t stream, wire::FromLeader::Verdict verdict) {
+  wire::FromLeader message;
+  message.set_verdict(verdict);
+  send_(stream, std::move(message));
+}
+
+Peers::Peer* Peers::OfStream(uint64_t stream) {
+  const auto found =
+      std::find_if(all_.begin(), all_.end(), [&](const auto& peer) { return peer.second.stream == stream; });
+  return found == all_.end() ? nullptr : &found->second;
+}
+
+void Peers::OnEnd(uint64_t stream) {
+  if (Peer* const peer = OfStream(stream)) peer->stream = 0;
+}
+
+void Peers::SendEntries(const Entries& entries) {
+  const auto found = all_.find(entries.to);
+  if (found == all_.end() || found->second.stream == 0) return;
+  wire::FromLeader message;
+  ToWire(entries, message.mutable_entries());
+  send_(found->second.stream, std::move(message));
+}
+
+const Peers::Peer* Peers::Find(BrokerId id, Span now) const {
+  const auto found = all_.find(id);
+  const bool is_here = found != all_.end() && found->second.stream != 0 && now - found->second.heard < silence_;
+  return is_here ? &found->second : nullptr;
+}
+
+bool Peers::IsLevel(BrokerId id, Span now) const {
+  const Peer* const peer = Find(id, now);
+  const Followers::Follower* const follower = replica_.follower(id);
+  return peer != nullptr && follower != nullptr && follower->state == Followers::Follower::State::kFollows &&
+         follower->synced > 0 && now - peer->level_at < silence_;
+}
+
+const Peers::Peer* Peers::Successor(Span now) const {
+  const Peer* best = nullptr;
+  for (const auto& [id, peer] : all_) {
+    if (IsLevel(id, now) && (best == nullptr || best->short_of_space)) best = &peer;
+  }
+  return best;
+}
+
+uint64_t Peers::NeededAfter(Span now) const {
+  uint64_t needed = UINT64_MAX;
+  for (const auto& [id, peer] : all_) {
+    if (peer.keeps && now - peer.heard < kKeepFor) needed = std::min(needed, *peer.keeps);
+  }
+  return needed;
+}
+
+}  // namespace penstock::broker

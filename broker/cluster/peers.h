@@ -1,0 +1,70 @@
+#ifndef PENSTOCK_BROKER_CLUSTER_PEERS_H_
+#define PENSTOCK_BROKER_CLUSTER_PEERS_H_
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "broker/cluster/replica.h"
+#include "broker/cluster/wire.h"
+
+namespace penstock::broker {
+
+// The brokers that call this one as their leader: their streams, and what they say of themselves. The replica knows
+// what they have. One thread; no clock or network.
+class Peers {
+ public:
+  struct Peer {
+    BrokerCard card;
+    uint64_t stream = 0;  // 0: it has ended
+    Span heard = 0;
+    std::string version;
+    std::string problem;
+    bool short_of_space = false;
+    Span clock_ahead = 0;
+    // It has had the commits that counted at `level_at`, and is level again when it has `next_mark`.
+    Span level_at = 0;
+    uint64_t next_mark = 0;
+    // It has needed a copy of the store and is not level yet: the log behind this sequence is kept for it.
+    std::optional<uint64_t> keeps;
+  };
+  using Send = std::function<void(uint64_t stream, wire::FromLeader message)>;
+
+  // A peer that was not heard for `silence` is away.
+  Peers(BrokerCard self, Replica& replica, Span silence, Send send)
+      : self_(std::move(self)), replica_(replica), silence_(silence), send_(std::move(send)) {}
+
+  // `wall`: when it arrived. `applied`: the sequence of this broker's store.
+  void OnMessage(uint64_t stream, const wire::FromFollower& message, Time wall, uint64_t applied, Span now);
+  void OnEnd(uint64_t stream);
+  void SendEntries(const Entries& entries);
+  void Forget(BrokerId id) { all_.erase(id); }
+
+  // Null: it is away.
+  const Peer* Find(BrokerId id, Span now) const;
+  // It follows, and is less than a moment behind.
+  bool IsLevel(BrokerId id, Span now) const;
+  // A follower that is level, one with room on its disk if there is any. Null: there is none.
+  const Peer* Successor(Span now) const;
+  // The log behind this sequence is to be kept.
+  uint64_t NeededAfter(Span now) const;
+
+ private:
+  // Null: the report is refused.
+  Peer* TakeReport(uint64_t stream, const wire::FromFollower::Report& report, Time wall, Span now);
+  void TakeProgress(Peer& peer, const Progress& progress, uint64_t applied, Span now);
+  Peer* OfStream(uint64_t stream);
+  void Judge(uint64_t stream, wire::FromLeader::Verdict verdict);
+
+  const BrokerCard self_;
+  Replica& replica_;
+  const Span silence_;
+  const Send send_;
+  std::map<BrokerId, Peer> all_;
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_CLUSTER_PEERS_H_

@@ -1,0 +1,145 @@
+#include "broker/cluster/store_copy.h"
+
+#include <filesystem>
+#include <utility>
+#include <vector>
+
+#include "broker/cluster/channels.h"
+#include "broker/storage/disk/rocksdb_options.h"
+#include "broker/storage/disk/rocksdb_store.h"
+#include "common/crc32c.h"
+#include "common/status.h"
+#include "common/units.h"
+#include "fmt/format.h"
+#include "penstock/internal/v1/link.grpc.pb.h"
+#include "rocksdb/env.h"
+#include "rocksdb/utilities/checkpoint.h"
+
+namespace penstock::broker {
+namespace {
+
+constexpr size_t kPieceBytes = 1 << 20;
+
+absl::Status SendFiles(const std::string& folder, ScrubPace& pace,
+                       absl::FunctionRef<bool(const wire::CopyPiece&)> write) {
+  rocksdb::Env& env = *rocksdb::Env::Default();
+  std::vector<rocksdb::Env::FileAttributes> files;
+  RETURN_IF_ERROR(ToStatus(env.GetChildrenFileAttributes(folder, &files)));
+  wire::CopyPiece piece;
+  for (const auto& file : files) piece.set_total_bytes(piece.total_bytes() + file.size_bytes);
+  std::string buffer(kPieceBytes, '\0');
+  for (const auto& file : files) {
+    std::unique_ptr<rocksdb::SequentialFile> reader;
+    RETURN_IF_ERROR(ToStatus(env.NewSequentialFile(folder + "/" + file.name, &reader, {})));
+    piece.set_file(file.name);
+    do {
+      rocksdb::Slice read;
+      RETURN_IF_ERROR(ToStatus(reader->Read(buffer.size(), &read, buffer.data())));
+      piece.set_data(read.data(), read.size());
+      piece.set_crc32c(Crc32c(piece.data()));
+      if (!pace.Take(read.size()) || !write(piece)) return absl::CancelledError("the copy was given up");
+    } while (piece.data().size() == buffer.size());
+  }
+  return absl::OkStatus();
+}
+
+// Writes pieces into the files of a folder.
+class PieceWriter {
+ public:
+  explicit PieceWriter(std::string folder) : folder_(std::move(folder)) {}
+
+  absl::Status Write(const wire::CopyPiece& piece) {
+    const std::string& name = piece.file();
+    if (name.empty() || name[0] == '.' || name.find('/') != std::string::npos ||
+        Crc32c(piece.data()) != piece.crc32c()) {
+      return absl::DataLossError("a piece has arrived damaged");
+    }
+    if (name != name_) {
+      RETURN_IF_ERROR(name_.empty() ? CheckRoom(piece.total_bytes()) : EndFile());
+      RETURN_IF_ERROR(ToStatus(rocksdb::Env::Default()->NewWritableFile(folder_ + "/" + name, &file_, {})));
+      name_ = name;
+    }
+    return ToStatus(file_->Append(piece.data()));
+  }
+
+  absl::Status EndFile() {
+    if (file_ == nullptr) return absl::DataLossError("no file has arrived");
+    RETURN_IF_ERROR(ToStatus(file_->Sync()));
+    return ToStatus(file_->Close());
+  }
+
+ private:
+  absl::Status CheckRoom(uint64_t bytes) const {
+    ASSIGN_OR_RETURN(const DiskSpace space, GetDiskSpace(folder_));
+    if (space.free > bytes) return absl::OkStatus();
+    return absl::ResourceExhaustedError(
+        fmt::format("it has {}, and the disk has {} free; free some space", FormatSize(bytes), FormatSize(space.free)));
+  }
+
+  const std::string folder_;
+  std::string name_;
+  std::unique_ptr<rocksdb::WritableFile> file_;
+};
+
+}  // namespace
+
+absl::Status SendStore(Store& store, const std::string& scratch, ScrubPace& pace,
+                       absl::FunctionRef<bool(const wire::CopyPiece&)> write) {
+  rocksdb::Checkpoint* made = nullptr;
+  RETURN_IF_ERROR(ToStatus(rocksdb::Checkpoint::Create(DatabaseOf(store), &made)));
+  const std::unique_ptr<rocksdb::Checkpoint> checkpoint(made);
+  absl::Status status = ToStatus(checkpoint->CreateCheckpoint(scratch));
+  if (status.ok()) status = SendFiles(scratch, pace, write);
+  std::error_code error;
+  std::filesystem::remove_all(scratch, error);
+  if (error) status.Update(absl::InternalError(fmt::format("cannot remove {}: {}", scratch, error.message())));
+  return status;
+}
+
+StoreFetch::StoreFetch(std::shared_ptr<grpc::Channel> leader, wire::CopyStoreRequest request,
+                       const ClusterFolder& folder, std::function<void()> on_end)
+    : folder_(folder),
+      thread_([this, leader = std::move(leader), request = std::move(request), on_end = std::move(on_end)] {
+        const absl::Status status = Fetch(leader, request);
+        {
+          MutexLock lock(mu_);
+          outcome_ = status;
+        }
+        on_end();
+      }) {}
+
+StoreFetch::~StoreFetch() {
+  context_.TryCancel();
+  thread_.join();
+}
+
+absl::Status StoreFetch::Fetch(const std::shared_ptr<grpc::Channel>& leader, const wire::CopyStoreRequest& request) {
+  RETURN_IF_ERROR(folder_.BeginCopy());
+  PieceWriter writer(folder_.incoming_path());
+  const auto reader = wire::Link::NewStub(leader)->CopyStore(&context_, request);
+  absl::Status written;
+  for (wire::CopyPiece piece; written.ok() && reader->Read(&piece);) {
+    written = writer.Write(piece);
+    bytes_ += piece.data().size();
+    total_bytes_ = piece.total_bytes();
+  }
+  if (!written.ok()) context_.TryCancel();
+  const grpc::Status ended = reader->Finish();
+  if (written.ok() && !ended.ok()) written = absl::UnavailableError(CauseOf(ended));
+  if (written.ok() && bytes_ != total_bytes_) written = absl::DataLossError("a part of it is missing");
+  if (written.ok()) written = writer.EndFile();
+  // A part of it would take the room of the next attempt.
+  if (!written.ok()) written.Update(folder_.BeginCopy());
+  return written;
+}
+
+std::optional<absl::Status> StoreFetch::outcome() const {
+  MutexLock lock(mu_);
+  return outcome_;
+}
+
+std::string StoreFetch::Progress() const {
+  return fmt::format("{} of {}", FormatSize(bytes_), FormatSize(total_bytes_));
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,68 @@
+#ifndef PENSTOCK_BROKER_CLUSTER_UPLINK_H_
+#define PENSTOCK_BROKER_CLUSTER_UPLINK_H_
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "broker/cluster/cluster_folder.h"
+#include "broker/cluster/cluster_options.h"
+#include "broker/cluster/link_client.h"
+#include "broker/cluster/store_copy.h"
+#include "broker/model/types.h"
+#include "grpcpp/security/credentials.h"
+
+namespace penstock::broker {
+
+// A follower's way to the broker that the record names: it connects again and again, and fetches a copy of the store
+// when it is told to. One thread.
+class Uplink {
+ public:
+  // `on_message` and `wake` are called on other threads. The references outlive it.
+  Uplink(const ClusterOptions& options, BrokerId self, const ClusterFolder& folder,
+         std::function<void(wire::FromLeader)> on_message, std::function<void()> wake);
+
+  // Connects to the record's leader unless that is this broker. `report` is sent now and then. Aborted: a copy is
+  // complete, and replaces the store when that is opened next.
+  absl::Status Tend(const ClusterRecord& record, absl::FunctionRef<wire::FromFollower::Report()> report, Span now);
+  void Send(const Progress& progress);
+  // A message of the leader has been taken. `may_copy`: the store may be replaced by the cluster's.
+  void OnHeard(wire::FromLeader::Verdict verdict, bool may_copy, Span now);
+
+  // The leader's port refuses connections.
+  bool leader_is_gone() const;
+  // Why the leader is not heard, if that has been so for `time`; empty otherwise.
+  std::string Silence(Span time, Span now) const;
+  // FOREIGN also if a copy would replace data of its own.
+  wire::FromLeader::Verdict verdict() const { return verdict_; }
+  // Null: none is under way.
+  const StoreFetch* fetch() const { return fetch_.get(); }
+  // Of the last copy, until the next one has lasted for a while.
+  const absl::Status& fetch_failure() const { return fetch_failure_; }
+
+ private:
+  absl::Status LookAtFetch(Span now);
+
+  const BrokerId self_;
+  const ClusterFolder& folder_;
+  const std::shared_ptr<grpc::ChannelCredentials> credentials_;
+  const std::function<void(wire::FromLeader)> on_message_;
+  const std::function<void()> wake_;
+
+  BrokerCard leader_;  // no address: there is none to call
+  uint64_t cluster_ = 0;
+  std::unique_ptr<LinkClient> link_;
+  std::string last_end_;
+  Span heard_ = 0;
+  Span connect_at_ = 0;
+  Span report_at_ = 0;
+  wire::FromLeader::Verdict verdict_ = wire::FromLeader::VERDICT_UNSPECIFIED;
+  std::unique_ptr<StoreFetch> fetch_;
+  Span fetch_at_ = 0;
+  absl::Status fetch_failure_;
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_CLUSTER_UPLINK_H_

@@ -1,0 +1,153 @@
+#include "broker/server/cluster_keeper.h"
+
+#include <chrono>
+#include <future>
+#include <utility>
+
+#include "broker/core/state/epochs.h"
+#include "common/logging.h"
+#include "common/status.h"
+#include "common/status_details.h"
+#include "common/text.h"
+
+namespace penstock::broker {
+namespace {
+
+absl::Status NoMember() { return NotLeader("the broker is starting, stopping, or opening its store anew", ""); }
+
+}  // namespace
+
+ClusterKeeper::ClusterKeeper(const BrokerOptions& options, Partition& partition, Hooks hooks)
+    : options_(options), partition_(partition), hooks_(std::move(hooks)) {
+  partition_.Refuse(NoMember());
+  partition_.AddStoreUser([this](Store* store) {
+    if (store == nullptr) Stop();
+  });
+}
+
+absl::Status ClusterKeeper::Start(int api_port) {
+  api_port_ = api_port;
+  return StartMember();
+}
+
+uint64_t ClusterKeeper::EpochNow() const {
+  return EpochOfClock(ToMicros(partition_.clock().ReadPartition().wall), options_.core.numbers_begin);
+}
+
+absl::Status ClusterKeeper::StartMember() {
+  ASSIGN_OR_RETURN(auto member,
+                   Member::Start({options_.cluster, *partition_.folder(), *partition_.store(), options_.grpc.address,
+                                  api_port_, options_.backup.rate, [this] { return EpochNow(); }, hooks_.wake}));
+  MutexLock lock(mu_);
+  member->SetShortOfSpace(short_of_space_);
+  member_ = std::move(member);
+  return absl::OkStatus();
+}
+
+void ClusterKeeper::Stop() {
+  std::unique_ptr<Member> member;  // destroyed without the lock
+  MutexLock lock(mu_);
+  member.swap(member_);
+}
+
+void ClusterKeeper::EndEngine(const absl::Status& refusal) {
+  std::shared_ptr<Engine> engine = partition_.Refuse(refusal);
+  if (engine == nullptr) return;
+  partition_.Leave(std::move(engine), hooks_.left);
+  LogFor("cluster").info("leading no more epoch={}", std::exchange(term_, nullptr)->epoch());
+}
+
+absl::Status ClusterKeeper::Look() {
+  const Member* member = nullptr;
+  {
+    MutexLock lock(mu_);
+    member = member_.get();
+  }
+  if (member == nullptr) return StartMember();
+  if (const absl::Status failure = member->failure(); !failure.ok()) {
+    EndEngine(NoMember());
+    if (!absl::IsAborted(failure)) return failure;
+    LogFor("cluster").info("opening the store anew reason=\"{}\"", ToStd(failure.message()));
+    partition_.CloseStore();
+    RETURN_IF_ERROR(partition_.OpenStore());
+    return StartMember();
+  }
+  if (term_ != nullptr && !term_->recalled()) return absl::OkStatus();
+  EndEngine(member->view()->refusal);
+  std::shared_ptr<Term> term = member->term();
+  std::unique_ptr<CommitLog> log = term == nullptr ? nullptr : Term::Take(term);
+  if (log == nullptr) return absl::OkStatus();
+  RETURN_IF_ERROR(partition_.Lead(std::move(log)));
+  term_ = std::move(term);
+  ++takeovers_;
+  hooks_.entered();
+  LogFor("cluster").info("leading epoch={}", term_->epoch());
+  return absl::OkStatus();
+}
+
+void ClusterKeeper::Resign() {
+  if (!partition_.leads()) return;
+  const auto asked = std::make_shared<std::promise<absl::Status>>();
+  std::future<absl::Status> answer = asked->get_future();
+  Do(v1::HandOverClusterRequest(), [asked](const auto& cluster) { asked->set_value(cluster.status()); });
+  absl::Status status;
+  while (status.ok() && answer.wait_for(std::chrono::milliseconds(5)) != std::future_status::ready) status = Look();
+  if (status.ok()) status = answer.get();
+  if (!status.ok()) LogFor("cluster").warn("stopping without a handover reason=\"{}\"", ToStd(status.message()));
+  // Those who call until the port closes are sent on.
+  if (status.ok()) EndEngine(figures().view->refusal);
+}
+
+void ClusterKeeper::SetShortOfSpace(bool is_short) {
+  MutexLock lock(mu_);
+  short_of_space_ = is_short;
+  if (member_ != nullptr) member_->SetShortOfSpace(is_short);
+}
+
+ClusterKeeper::Figures ClusterKeeper::figures() const {
+  MutexLock lock(mu_);
+  return {member_ == nullptr ? nullptr : member_->view(), takeovers_};
+}
+
+// --- what operators ask ---
+
+void ClusterKeeper::Steer(Member::Ask ask, Done done) {
+  bool taken = false;
+  {
+    MutexLock lock(mu_);
+    taken = member_ != nullptr &&
+            member_->Steer(std::move(ask), [member = member_.get(), done](const absl::Status& status) {
+              status.ok() ? done(member->view()->cluster) : done(status);
+            });
+  }
+  if (!taken) done(NoMember());
+}
+
+void ClusterKeeper::Do(const v1::GetClusterRequest& request, Done done) {
+  const std::shared_ptr<const ClusterView> view = figures().view;
+  if (view == nullptr) return done(NoMember());
+  if (!request.own_view() && !LeaderOf(view->refusal)->empty()) return done(view->refusal);
+  done(view->cluster);
+}
+
+void ClusterKeeper::Do(const v1::BeginClusterRequest& request, Done done) {
+  Steer([this, request](Steering& steering, Span now, auto end) { steering.Begin(request, EpochNow(), now, end); },
+        std::move(done));
+}
+
+void ClusterKeeper::Do(const v1::HandOverClusterRequest& request, Done done) {
+  Steer([request](Steering& steering, Span now, auto end) { steering.HandOver(request.broker(), now, end); },
+        std::move(done));
+}
+
+void ClusterKeeper::Do(const v1::ForgetBrokerRequest& request, Done done) {
+  Steer([request](Steering& steering, Span now, auto end) { steering.Forget(request.broker(), now, end); },
+        std::move(done));
+}
+
+void ClusterKeeper::Do(const v1::LowerCopiesRequest& request, Done done) {
+  Steer([request](Steering& steering, Span now, auto end) { steering.LowerCopies(request.copies(), now, end); },
+        std::move(done));
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,75 @@
+#ifndef PENSTOCK_BROKER_SERVER_CLUSTER_KEEPER_H_
+#define PENSTOCK_BROKER_SERVER_CLUSTER_KEEPER_H_
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+
+#include "absl/status/status.h"
+#include "broker/api/cluster_door.h"
+#include "broker/cluster/member.h"
+#include "broker/options/options.h"
+#include "broker/server/partition.h"
+#include "common/mutex.h"
+
+namespace penstock::broker {
+
+// Gives a partition the role that its cluster has for it: an engine while the member has a term, and otherwise a
+// refusal that names the leader. Owned by the server. One thread at a time starts, looks and stops; the rest: any.
+class ClusterKeeper final : public ClusterDoor {
+ public:
+  struct Hooks {
+    std::function<void()> entered;  // an engine runs now
+    std::function<void()> left;     // it has stopped; returns when nobody reads from its store
+    std::function<void()> wake;     // Look is due; any thread
+  };
+  struct Figures {
+    std::shared_ptr<const ClusterView> view;  // null: the store is closed
+    uint64_t takeovers = 0;
+  };
+
+  // The references outlive it. It is one of the partition's store users.
+  ClusterKeeper(const BrokerOptions& options, Partition& partition, Hooks hooks);
+
+  // Joins the cluster. `api_port`: the one that the API has got.
+  absl::Status Start(int api_port);
+  // Starts and ends engines. An error is that of the storage, and no engine runs then. REQUIRES: the store is open.
+  absl::Status Look();
+  // Lets a follower lead if one is level, and waits for that.
+  void Resign();
+  // Leaves the cluster until the next Look. REQUIRES: no engine runs.
+  void Stop();
+
+  void SetShortOfSpace(bool is_short);
+  Figures figures() const;
+
+  absl::Status Refusal() const override { return partition_.door().refusal(); }
+  void Do(const v1::GetClusterRequest& request, Done done) override;
+  void Do(const v1::BeginClusterRequest& request, Done done) override;
+  void Do(const v1::HandOverClusterRequest& request, Done done) override;
+  void Do(const v1::ForgetBrokerRequest& request, Done done) override;
+  void Do(const v1::LowerCopiesRequest& request, Done done) override;
+
+ private:
+  absl::Status StartMember();
+  void EndEngine(const absl::Status& refusal);
+  uint64_t EpochNow() const;
+  void Steer(Member::Ask ask, Done done);
+
+  const BrokerOptions& options_;
+  Partition& partition_;
+  const Hooks hooks_;
+  int api_port_ = 0;
+  std::shared_ptr<Term> term_;  // of the engine that runs
+  std::atomic<uint64_t> takeovers_ = 0;
+
+  // Others than the owner call the member under the lock, so that none of gRPC's threads destroys it.
+  mutable Mutex mu_;
+  std::unique_ptr<Member> member_ ABSL_GUARDED_BY(mu_);
+  bool short_of_space_ ABSL_GUARDED_BY(mu_) = false;
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_SERVER_CLUSTER_KEEPER_H_

@@ -1,0 +1,74 @@
+#include "client/cli/cluster_choice.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "common/status.h"
+#include "fmt/format.h"
+#include "fmt/ranges.h"
+
+namespace penstock::cli {
+namespace {
+
+using Data = v1::ClusterData;
+using Answers = std::vector<const ClusterAnswer*>;
+
+template <class Fits>
+Answers Those(const std::vector<ClusterAnswer>& answers, Fits fits) {
+  Answers those;
+  for (const ClusterAnswer& answer : answers) {
+    if (fits(answer.cluster.data())) those.push_back(&answer);
+  }
+  return those;
+}
+
+// What counts is in every later leader's log, so the newest has all that any of them has.
+const ClusterAnswer* Newest(const Answers& answers) {
+  const auto age = [](const ClusterAnswer* answer) {
+    return std::pair(answer->cluster.data().last_epoch(), answer->cluster.data().last_sequence());
+  };
+  return *std::max_element(answers.begin(), answers.end(), [&](auto* a, auto* b) { return age(a) < age(b); });
+}
+
+// A commit is on `copies` disks, so one of them is among those that answer if fewer than that are silent.
+absl::Status CheckEnoughAnswer(const std::vector<ClusterAnswer>& answers, const Answers& with_data) {
+  std::set<std::string> silent;
+  uint32_t copies = UINT32_MAX;
+  for (const ClusterAnswer* answer : with_data) {
+    for (const v1::ClusterBroker& broker : answer->cluster.brokers()) silent.insert(broker.name());
+    copies = std::min(copies, answer->cluster.copies());
+  }
+  // One with a new disk answers, but not for what it had.
+  for (const ClusterAnswer& answer : answers) {
+    if (answer.cluster.data().used()) silent.erase(answer.cluster.seen_by());
+  }
+  if (silent.size() < copies) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      fmt::format("the last commits may be only on brokers that do not answer with their data: {}. Start them; if they "
+                  "are lost for good, add --accept-loss",
+                  fmt::join(silent, ", ")));
+}
+
+}  // namespace
+
+absl::StatusOr<const ClusterAnswer*> ChooseBeginner(const std::vector<ClusterAnswer>& answers,
+                                                    const v1::BeginClusterRequest& request) {
+  const Answers lost = Those(answers, [](const Data& data) { return data.state() == Data::STATE_RECORD_LOST; });
+  const Answers used = Those(answers, [](const Data& data) { return data.used(); });
+  const ClusterAnswer* const any = used.empty() ? &answers.front() : Newest(used);
+  // Where the cluster is in another state than the request is for, the broker that is chosen says so.
+  if (request.kind() == v1::BeginClusterRequest::KIND_ANEW) return any;
+  if (lost.empty() && request.kind() == v1::BeginClusterRequest::KIND_REBUILD) return any;
+  if (request.kind() == v1::BeginClusterRequest::KIND_REBUILD) {
+    if (!request.accept_loss()) RETURN_IF_ERROR(CheckEnoughAnswer(answers, lost));
+    return Newest(lost);
+  }
+  if (!lost.empty()) return lost.front();
+  if (used.size() <= 1 || any->cluster.data().state() != Data::STATE_NOT_BEGUN) return any;
+  return absl::FailedPreconditionError(
+      fmt::format("brokers {} and {} both have queues. Give --endpoint the one whose data are to be the cluster's",
+                  used[0]->cluster.seen_by(), used[1]->cluster.seen_by()));
+}
+
+}  // namespace penstock::cli

@@ -1,0 +1,156 @@
+#include <algorithm>
+#include <set>
+
+#include "client/cli/cluster_choice.h"
+#include "client/cli/cluster_text.h"
+#include "client/cli/command.h"
+#include "client/cli/commands.h"
+#include "common/leader_search.h"
+#include "common/units.h"
+#include "fmt/format.h"
+
+namespace penstock::cli {
+namespace {
+
+// A broker answers from memory, so one that takes longer stands still.
+constexpr absl::Duration kOwnViewTime = absl::Seconds(3);
+
+absl::StatusOr<int> ShowCluster(CommandContext& context, const v1::GetClusterRequest& request) {
+  ASSIGN_OR_RETURN(const v1::GetClusterResponse response, Call(context, &ClusterStub::GetCluster, request));
+  const v1::Cluster& cluster = response.cluster();
+  RETURN_IF_ERROR(PrintMessage(context, cluster, cluster.leader(), [&] {
+    const TableOptions table = context.MakeTableOptions();
+    std::string text = fmt::format("cluster {}\n", ClusterLine(cluster, context.Now()));
+    for (const std::string& problem : cluster.problems()) {
+      text += Paint(Wrap("  ! " + Printable(problem), table.columns, 4), Style::kRed, table.color) + "\n";
+    }
+    return text + "\n" + ClusterTable(cluster, table);
+  }));
+  return cluster.problems().empty() ? kExitOk : kExitFailed;
+}
+
+absl::StatusOr<std::unique_ptr<Connection>> ConnectTo(const CommandContext& context, const std::string& endpoint) {
+  ClientOptions options = context.MakeClientOptions();
+  options.broker = endpoint;
+  return Connection::Open(options);
+}
+
+// Asks the brokers of --endpoint, and with `all` those that they know of. Those that do not answer are noted.
+absl::StatusOr<std::vector<ClusterAnswer>> AskBrokers(CommandContext& context, bool all) {
+  ASSIGN_OR_RETURN(std::vector<std::string> endpoints, SplitBrokers(context.globals.endpoint));
+  std::vector<ClusterAnswer> answers;
+  std::vector<absl::Status> failures;
+  std::set<std::string> names;
+  v1::GetClusterRequest request;
+  request.set_own_view(true);
+  for (size_t i = 0; i < endpoints.size(); ++i) {
+    ASSIGN_OR_RETURN(const auto broker, ConnectTo(context, endpoints[i]));
+    const auto response =
+        broker->Call(&ClusterStub::GetCluster, request, context.globals.timeout.value_or(kOwnViewTime));
+    if (!response.ok()) failures.push_back(response.status());
+    if (!response.ok() || !names.insert(response->cluster().seen_by()).second) continue;
+    answers.push_back({endpoints[i], response->cluster()});
+    for (const v1::ClusterBroker& known : response->cluster().brokers()) {
+      const bool is_new =
+          !names.contains(known.name()) && std::count(endpoints.begin(), endpoints.end(), known.endpoint()) == 0;
+      if (all && is_new) endpoints.push_back(known.endpoint());
+    }
+  }
+  if (answers.empty()) return failures.front();
+  for (const absl::Status& failure : failures) context.Note(std::string(failure.message()));
+  return answers;
+}
+
+absl::Status BeginOn(CommandContext& context, v1::BeginClusterRequest request) {
+  const bool rebuilds = request.kind() == v1::BeginClusterRequest::KIND_REBUILD;
+  ASSIGN_OR_RETURN(const std::vector<ClusterAnswer> answers, AskBrokers(context, /*all=*/rebuilds));
+  ASSIGN_OR_RETURN(const ClusterAnswer* chosen, ChooseBeginner(answers, request));
+  for (const ClusterAnswer& answer : answers) {
+    request.set_seen_epoch(
+        std::max({request.seen_epoch(), answer.cluster.epoch(), answer.cluster.data().last_epoch()}));
+  }
+  ASSIGN_OR_RETURN(const auto broker, ConnectTo(context, chosen->endpoint));
+  ASSIGN_OR_RETURN(const v1::BeginClusterResponse response, broker->Call(&ClusterStub::BeginCluster, request));
+  const v1::Cluster& cluster = response.cluster();
+  return PrintMessage(context, cluster, cluster.leader(), [&] {
+    const uint64_t last = chosen->cluster.data().last_sequence();
+    return Printable(fmt::format(
+               "cluster {} {}: {} leads{}", cluster.name(), rebuilds ? "rebuilt" : "begun", cluster.leader(),
+               chosen->cluster.data().used() ? ", with its data up to commit " + FormatCount(last) : "")) +
+           "\n";
+  });
+}
+
+struct BeginArguments {
+  bool anew = false;
+  bool accept_loss = false;
+};
+
+absl::Status BeginCluster(CommandContext& context, const BeginArguments& arguments) {
+  if (arguments.accept_loss && !arguments.anew) return absl::InvalidArgumentError("--accept-loss goes with --anew");
+  v1::BeginClusterRequest request;
+  if (arguments.anew) request.set_kind(v1::BeginClusterRequest::KIND_ANEW);
+  request.set_accept_loss(arguments.accept_loss);
+  return BeginOn(context, request);
+}
+
+absl::Status RebuildCluster(CommandContext& context, const BeginArguments& arguments) {
+  v1::BeginClusterRequest request;
+  request.set_kind(v1::BeginClusterRequest::KIND_REBUILD);
+  request.set_accept_loss(arguments.accept_loss);
+  return BeginOn(context, request);
+}
+
+absl::Status HandOverCluster(CommandContext& context, const v1::HandOverClusterRequest& request) {
+  ASSIGN_OR_RETURN(const auto response, Call(context, &ClusterStub::HandOverCluster, request));
+  return PrintMessage(context, response, response.leader(), [&] { return Printable(response.leader()) + " leads\n"; });
+}
+
+absl::Status LowerCopies(CommandContext& context, const v1::LowerCopiesRequest& request) {
+  ASSIGN_OR_RETURN(const auto response, Call(context, &ClusterStub::LowerCopies, request));
+  return PrintMessage(context, response, std::to_string(request.copies()), [&] {
+    return fmt::format("commits count with {} {} until more brokers are level\n", request.copies(),
+                       request.copies() == 1 ? "copy" : "copies");
+  });
+}
+
+}  // namespace
+
+void AddClusterCommands(const CommandGroup& root) {
+  const CommandGroup group = root.AddGroup("cluster", "Several brokers: status, begin, lead, forget, copies, rebuild",
+                                           "penstock cluster begin\npenstock cluster status\npenstock cluster lead b");
+
+  auto [status, shown] = group.Add("status", "Who leads, who is behind, what is missing; also while nobody leads",
+                                   "penstock cluster status", ShowCluster);
+  status.add_flag_callback(
+      "--own-view", [request = &shown] { request->set_own_view(true); },
+      "As the first broker that answers sees it, not the leader");
+
+  auto [begin, begun] = group.Add("begin", "Begins the cluster, once, with the data of the broker that has any",
+                                  "penstock cluster begin\n"
+                                  "penstock cluster begin --anew --accept-loss     with a restored backup",
+                                  BeginCluster);
+  begin.add_flag("--anew", begun.anew, "Replace a cluster that nobody leads by the newest data among --endpoint");
+  begin.add_flag("--accept-loss", begun.accept_loss, "With --anew: even if acknowledged commits are missing");
+
+  auto [lead, handed] =
+      group.Add("lead", "Lets another broker lead; workers keep their tasks",
+                "penstock cluster lead b\npenstock cluster lead            any that is level", HandOverCluster);
+  AddField(lead, &handed, "BROKER", "broker", "The next leader's name");
+
+  group.AddForEach("forget", "Takes brokers that have gone for good off the list", "penstock cluster forget c",
+                   "BROKER", "Their names", &ClusterStub::ForgetBroker, [](const auto& request, const auto&) {
+                     return "broker " + Printable(request.broker()) + " forgotten";
+                   });
+
+  auto [copies, lowered] =
+      group.Add("copies", "Goes on with fewer copies while brokers are away", "penstock cluster copies 1", LowerCopies);
+  AddField(copies, &lowered, "NUMBER", "copies", "Disks that a commit has to be on", 1, 9)->required();
+
+  auto [rebuild, rebuilt] =
+      group.Add("rebuild", "Makes the record anew that etcd has lost, from the newest log of all brokers",
+                "penstock cluster rebuild", RebuildCluster);
+  rebuild.add_flag("--accept-loss", rebuilt.accept_loss, "Even if too few brokers answer");
+}
+
+}  // namespace penstock::cli

@@ -1,0 +1,147 @@
+"""What deploy/cluster does."""
+
+import argparse
+import re
+import shutil
+import signal
+import sys
+from pathlib import Path
+
+from local_cluster import ETCD_CLIENTS, ETCD_PEERS, GRPC, HTTP, LINK, WEB, ClusterError, LocalCluster, is_free
+from machine_files import is_address, write_machines
+
+ROOT = Path(__file__).resolve().parents[3]
+EXAMPLES = """examples:
+  deploy/cluster start               three brokers and three members of etcd on 127.0.0.1
+  deploy/cluster kill a              as a crash would; also: pause a, kill etcd-b
+  deploy/cluster start a             it comes back
+  deploy/cluster stop --delete
+  deploy/cluster configure a=10.0.0.1 b=10.0.0.2 c=10.0.0.3
+
+docs/cluster.md says more. Exit codes: 0 done, 1 something failed, 2 wrong call."""
+
+
+def find_programs(given: Path | None) -> Path:
+    installed = shutil.which("penstock-broker")
+    usual = [ROOT / "build/dev/bin", ROOT / "build/release/bin", *([Path(installed).parent] if installed else [])]
+    for folder in [given] if given else usual:
+        if (folder / "penstock-broker").exists() and (folder / "penstock").exists():
+            return folder
+    raise ClusterError("penstock-broker and penstock are not built: run deploy/demo once, or name their folder by --bin")
+
+
+def named(cluster: LocalCluster, names: list[str]) -> list[str]:
+    known = cluster.brokers + cluster.members
+    for name in names:
+        if name not in known:
+            raise ClusterError(f"there is no {name}; there are {', '.join(known)}")
+    return names
+
+
+def start(asked: argparse.Namespace) -> int:
+    is_new = not (asked.dir / "cluster.json").exists()
+    if is_new and asked.dir.exists() and any(asked.dir.iterdir()):
+        raise ClusterError(f"{asked.dir} is not empty; name another folder by --dir")
+    if is_new:
+        offsets = (GRPC, HTTP, LINK, WEB, ETCD_CLIENTS, ETCD_PEERS)
+        for port in (asked.port + first + offset for first in (0, 10, 20) for offset in offsets):
+            if asked.port != 0 and not is_free(port):
+                raise ClusterError(f"port {port} is taken; name the first of 30 others by --port, or 0 for any")
+        LocalCluster.create(asked.dir, find_programs(asked.bin), asked.port)
+    cluster = LocalCluster(asked.dir)
+    cluster.start(*named(cluster, asked.names))
+    if not asked.names:
+        cluster.begin()
+        print(cluster.penstock("cluster", "status").stdout)
+        print(f"export PENSTOCK_ENDPOINT={cluster.endpoints}")
+    return 0
+
+
+def kill(asked: argparse.Namespace) -> int:
+    cluster = LocalCluster(asked.dir)
+    cluster.end(*named(cluster, asked.names))
+    return 0
+
+
+def pause(asked: argparse.Namespace) -> int:
+    cluster = LocalCluster(asked.dir)
+    for name in named(cluster, asked.names):
+        cluster.send(name, signal.SIGSTOP)
+    return 0
+
+
+def status(asked: argparse.Namespace) -> int:
+    cluster = LocalCluster(asked.dir)
+    if ended := [name for name in cluster.brokers + cluster.members if cluster.pid(name) is None]:
+        print(f"not running: {', '.join(ended)}")
+    ran = cluster.penstock("cluster", "status")
+    print(ran.stdout + ran.stderr, end="")
+    return min(ran.returncode, 1)
+
+
+def stop(asked: argparse.Namespace) -> int:
+    cluster = LocalCluster(asked.dir)
+    cluster.end(*cluster.brokers, how=signal.SIGTERM)
+    # A leader of etcd would wait for seconds to hand over to members that stop too.
+    cluster.end(*cluster.members)
+    if asked.delete:
+        shutil.rmtree(cluster.folder)
+    return 0
+
+
+def configure(asked: argparse.Namespace) -> int:
+    machines: dict[str, str] = {}
+    for machine in asked.machines:
+        name, _, address = machine.partition("=")
+        if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9.-]*", name) or not is_address(address):
+            raise ClusterError(f"'{machine}' is no machine; write its name and its IPv4 address, as a=10.0.0.1")
+        if name in (*machines, "client", "authorities") or address in machines.values():
+            raise ClusterError(f"'{machine}': the name or the address is taken")
+        machines[name] = address
+    if len(machines) < 3:
+        raise ClusterError("name three machines or more: etcd needs a majority to go on")
+    write_machines(asked.out, machines, machines)
+    endpoints = ",".join(f"{address}:7420" for address in machines.values())
+    client = asked.out / "client"
+    print(f"Copy {asked.out}/NAME to each machine, and run its file install there as root. Then, once:\n")
+    print(f"  export PENSTOCK_ENDPOINT={endpoints}")
+    print(f"  penstock --tls-ca {client}/ca.pem --tls-cert {client}/client.pem --tls-key {client}/client.key cluster begin")
+    print(f"\nThe certificates hold for five years. Keep {asked.out}/authorities secret.")
+    return 0
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(
+        prog="deploy/cluster",
+        description="A cluster of brokers on this machine, to try it; and the files for real machines.",
+        epilog=EXAMPLES,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    commands = parser.add_subparsers(required=True, metavar="COMMAND")
+    local = {}
+    for run, text in (
+        (start, "starts all, or those that are named, and lets paused ones go on"),
+        (kill, "ends brokers (a, b, c) or members of etcd (etcd-a, ...) at once"),
+        (pause, "makes them stand still"),
+        (status, "says who leads"),
+        (stop, "stops all"),
+    ):
+        command = local[run.__name__] = commands.add_parser(run.__name__, help=text, description=text)
+        command.add_argument("--dir", type=Path, default=Path("penstock-cluster"), help="default: %(default)s")
+        command.set_defaults(run=run)
+    local["start"].add_argument("names", nargs="*", metavar="NAME")
+    local["start"].add_argument("--port", type=int, default=7420, help="the first of 30; 0: any; default: %(default)s")
+    local["start"].add_argument("--bin", type=Path, help="the folder of the programs; default: the build's")
+    local["kill"].add_argument("names", nargs="+", metavar="NAME")
+    local["pause"].add_argument("names", nargs="+", metavar="NAME")
+    local["stop"].add_argument("--delete", action="store_true", help="delete the folder with all tasks")
+    real = commands.add_parser("configure", help="writes certificates and configuration for real machines")
+    real.add_argument("machines", nargs="+", metavar="NAME=ADDRESS")
+    real.add_argument("--out", type=Path, default=Path("penstock-machines"), help="default: %(default)s")
+    real.set_defaults(run=configure)
+    asked = parser.parse_args()
+    try:
+        return int(asked.run(asked))
+    except (ClusterError, OSError, OverflowError) as error:
+        print(f"deploy/cluster: {error}", file=sys.stderr)
+        return 1

@@ -1,0 +1,11 @@
+"""Where the tests of a cluster find the programs, and the code of deploy/cluster."""
+
+import os
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+BIN = Path(os.environ.get("PENSTOCK_BUILD", ROOT / "build/dev")).resolve() / "bin"
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(ROOT / "deploy/lib/cluster"))

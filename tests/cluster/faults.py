@@ -1,0 +1,133 @@
+#!/usr/bin/env python3
+"""Real faults of three machines with TLS, under a steady service and a worker.
+
+Fails if a task is lost, stored twice or run twice, or if the cluster does not get well. The gaps between
+acknowledgements are printed, and decide nothing.
+"""
+
+import argparse
+import random
+import shutil
+import signal
+import sys
+import tempfile
+from collections import defaultdict
+from pathlib import Path
+
+from machines import CLIENTS, Machines, enter_own_network
+from steady_load import SteadyLoad, now
+
+
+class Faults:
+    """Each method breaks something about the broker that it is given, and leaves a way for tasks."""
+
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.everybody = [*cluster.brokers, *cluster.members, CLIENTS]
+
+    def kill(self, name):
+        self.cluster.end(name)
+
+    def pause(self, name):
+        self.cluster.send(name, signal.SIGSTOP)
+
+    def handover(self, name):
+        self.cluster.penstock("cluster", "lead").check_returncode()
+
+    def stop(self, name):
+        self.cluster.end(name, how=signal.SIGTERM)
+
+    def lost_disk(self, name):
+        self.cluster.lose_disk(name)
+
+    def cut(self, name):
+        self.cut_in(name)
+        self.cut_out(name)
+
+    def cut_in(self, name):
+        self.cluster.cut(self.everybody, [name])
+
+    def cut_out(self, name):
+        self.cluster.cut([name], self.everybody)
+
+    def cut_from_etcd(self, name):
+        self.cluster.cut([name], self.cluster.members)
+
+    def cut_from_brokers(self, name):
+        self.cluster.cut([name], self.cluster.brokers)
+
+    def power(self, name):
+        """The machine goes with its member of etcd, and closes no connection."""
+        both = [name, f"etcd-{name}"]
+        self.cluster.cut(both, self.everybody)
+        self.cluster.end(*both)
+
+    def etcd_pause(self, name):
+        self.cluster.send(f"etcd-{name}", signal.SIGSTOP)
+
+    def kill_all(self, name):
+        self.cluster.end()
+        self.cluster.start()
+
+
+KINDS = [name for name in vars(Faults) if not name.startswith("_")]
+
+
+def suffer(cluster, load, asked):
+    """Gives the longest gap of each fault, by its kind and whom it met."""
+    draw = random.Random(asked.seed)
+    faults, gaps, kinds = Faults(cluster), defaultdict(list), []
+    ends = now() + asked.minutes * 60
+    for number in range(asked.faults):
+        leader = cluster.await_well()
+        if now() > ends:
+            break
+        kinds = kinds or draw.sample(asked.kinds, len(asked.kinds))
+        kind = kinds.pop()
+        # The first round is the leader's: that is what a short run has time for.
+        meets_leader = number < len(asked.kinds) or kind in ("handover", "kill_all") or draw.random() < 0.8
+        name = leader if meets_leader else draw.choice([one for one in cluster.brokers if one != leader])
+        began = now()
+        getattr(faults, kind)(name)
+        load.await_flow()
+        flowed = now()
+        cluster.heal()
+        cluster.start()
+        cluster.await_well()
+        load.await_flow()
+        gap, after = load.longest_gap(began, flowed), load.longest_gap(flowed, now())
+        print(f"{number + 1:4} {kind} {name}{'' if meets_leader else ' (follower)'}: {gap:.2f} s, then {after:.2f} s", flush=True)
+        gaps[kind if meets_leader else "any, of a follower"].append(max(gap, after))
+    return gaps
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--faults", type=int, default=len(KINDS), help="so many; default: one of each kind")
+    parser.add_argument("--minutes", type=float, default=600, help="begin no fault after so long")
+    parser.add_argument("--kinds", nargs="+", choices=KINDS, default=KINDS, metavar="KIND", help=", ".join(KINDS))
+    parser.add_argument("--seed", type=int, default=1)
+    asked = parser.parse_args()
+    enter_own_network()
+    folder = Path(tempfile.mkdtemp(prefix="penstock_faults_"))
+    print(f"logs, kept if something fails: {folder}", flush=True)
+    cluster = Machines(folder, ["--disk.ballast", "0", "--disk.watermark", "1MiB", "--cluster.keep-log", "4MiB"])
+    cluster.start()
+    cluster.begin()
+    load = SteadyLoad(cluster, *cluster.tls)
+    gaps = suffer(cluster, load, asked)
+    counts, broken = load.finish()
+    print(f"\n{'longest gap, s':20}{'faults':>7}{'p50':>7}{'p99':>7}")
+    for kind, times in sorted(gaps.items()):
+        times.sort()
+        print(f"{kind:20}{len(times):7}{times[len(times) // 2]:7.2f}{times[len(times) * 99 // 100]:7.2f}")
+    print(" ".join(f"{name}={count}" for name, count in counts.items()))
+    if broken:
+        return f"broken: {', '.join(broken)}"
+    cluster.end()
+    shutil.rmtree(folder)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,296 @@
+#!/usr/bin/env python3
+"""What docs/cluster.md tells an operator to do, with real brokers and a real etcd.
+
+With PENSTOCK_KEEP set, the folders with the logs stay.
+"""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import tempfile
+import unittest
+import urllib.error
+import urllib.request
+from pathlib import Path
+
+from cluster_paths import BIN, ROOT
+from local_cluster import HTTP, ClusterError, LocalCluster, until
+from steady_load import SteadyLoad
+
+# A busy test machine is no reason for a takeover. Killed leaders are replaced as soon as ever.
+PATIENT = ["--cluster.failover-after", "30s"]
+SMALL = ["--disk.ballast", "0", "--disk.watermark", "1MiB"]
+
+
+class ClusterCase(unittest.TestCase):
+    def make(self, *options, brokers=3, members=1):
+        folder = Path(tempfile.mkdtemp(prefix="penstock_cluster_"))
+        if "PENSTOCK_KEEP" not in os.environ:
+            self.addCleanup(shutil.rmtree, folder)
+        LocalCluster.create(folder, BIN, brokers=brokers, members=members, options=[*SMALL, *options])
+        self.cluster = LocalCluster(folder)
+        self.addCleanup(self.cluster.end)
+        return self.cluster
+
+    def begin(self, *options, **sizes):
+        cluster = self.make(*options, **sizes)
+        cluster.start()
+        cluster.begin()
+        return cluster
+
+    def ok(self, *arguments, at=""):
+        ran = self.cluster.penstock(*arguments, at=at)
+        self.assertEqual(ran.returncode, 0, f"{arguments}: {ran.stdout}{ran.stderr}")
+        return ran.stdout
+
+    def refused(self, code, words, *arguments, at=""):
+        ran = self.cluster.penstock(*arguments, at=at)
+        self.assertIn(words, ran.stderr)
+        self.assertEqual(ran.returncode, code, ran.stderr)
+
+    def enqueue(self, at="", queue="q"):
+        return self.ok("enqueue", queue, "t", "x", "-o", "name", "--timeout", "2m", at=at).strip()
+
+    def has(self, *tasks):
+        self.ok("task", "get", *tasks)
+
+    def await_problem(self, words, at=""):
+        until(f"a problem says '{words}'", lambda: any(words in one for one in self.cluster.view(at).get("problems", [])))
+
+    def others(self, *names):
+        return [name for name in self.cluster.brokers if name not in names]
+
+    def http(self, name, path):
+        try:
+            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
+                f"http://{self.cluster.address(name, HTTP)}{path}"
+            ) as response:
+                return response.status, response.read().decode()
+        except urllib.error.HTTPError as error:
+            with error:
+                return error.code, error.read().decode()
+
+    def standalone(self, name):
+        """The broker's command without its cluster."""
+        command = self.cluster.command(name)
+        at = command.index("--cluster.etcd")
+        return command[:at] + command[at + 2 :]
+
+    def start_standalone(self, name, *options):
+        self.cluster.launch(name, [*self.standalone(name), *options])
+        self.cluster.await_start(name)
+
+    def offline(self, name, *arguments):
+        command = [BIN / "penstock-broker", "--data-dir", self.cluster.data(name), *arguments]
+        return subprocess.run(command, capture_output=True, text=True)
+
+
+class Beginning(ClusterCase):
+    def test_a_standalone_brokers_data_become_the_clusters_and_standalone_again(self):
+        cluster = self.make(*PATIENT)
+        # Installing the package starts every broker once.
+        for name in cluster.brokers:
+            self.start_standalone(name)
+        self.refused(6, "standalone", "cluster", "status", at="b")
+        before, foreign = self.enqueue(at="b"), self.enqueue(at="c")
+        cluster.end(*cluster.brokers, how=signal.SIGTERM)
+        cluster.start()
+        for name in cluster.brokers:
+            self.await_problem("has not been begun", at=name)
+        self.refused(5, "penstock cluster begin", "status", "--timeout", "1s")
+        self.refused(6, "both have queues", "cluster", "begin")
+        self.assertIn("b leads, with its data", self.ok("cluster", "begin", at="b"))
+        self.refused(6, "begun already", "cluster", "begin", at="b")
+        cluster.await_well("a", "b")
+        self.await_problem(f"broker c: its data are not those of the cluster penstock. To join, stop the broker, move {cluster.data('c')}")
+        self.ok("cluster", "lead", "a")
+        self.has(before)
+        after = self.enqueue()
+
+        cluster.end(*cluster.brokers)
+        with self.assertRaisesRegex(ClusterError, "belongs to a cluster.*--leave-cluster"):
+            self.start_standalone("a")
+        for name, tasks in (("a", (before, after)), ("c", (foreign,))):
+            self.assertEqual(self.offline(name, "--leave-cluster").returncode, 0)
+            self.assertEqual(self.offline(name, "--verify").returncode, 0)
+            self.start_standalone(name)
+            self.ok("task", "get", *tasks, at=name)
+
+    def test_deploy_cluster_starts_steers_and_stops_one(self):
+        folder = Path(tempfile.mkdtemp(prefix="penstock cluster "))
+        self.addCleanup(shutil.rmtree, folder, ignore_errors=True)
+
+        def script(*arguments):
+            command = [ROOT / "deploy/cluster", *arguments, "--dir", folder]
+            return subprocess.run(command, capture_output=True, text=True)
+
+        started = script("start", "--port", "0", "--bin", BIN)
+        self.addCleanup(script, "stop")
+        self.assertRegex(started.stdout, r"(?s)2 of 2 copies.*export PENSTOCK_ENDPOINT=", started.stderr)
+        self.cluster = LocalCluster(folder)
+        task = self.enqueue()
+        self.assertIn("there is no z", script("kill", "z").stderr)
+        # The member that all brokers have talked to so far.
+        script("kill", "a", "etcd-a")
+        self.enqueue()
+        self.has(task)
+        self.assertIn("not running: a, etcd-a", script("status").stdout)
+        self.assertEqual(script("stop", "--delete").returncode, 0)
+        self.assertFalse(folder.exists())
+
+
+class Running(ClusterCase):
+    def test_any_broker_leads_callers_to_the_leader_and_says_what_it_is(self):
+        cluster = self.begin(*PATIENT)
+        leader = cluster.await_well()
+        follower = self.others(leader)[0]
+        self.has(self.enqueue(at=follower))
+        self.assertRegex(self.ok("status", "-o", "json", "--max-queues", "1", at=follower) , f'"leader": "{leader}"')
+        self.assertEqual(self.http(leader, "/readyz")[0], 200)
+        until("it names the leader", lambda: cluster.address(leader) in self.http(follower, "/readyz")[1])
+        self.assertEqual([self.http(follower, path)[0] for path in ("/readyz", "/healthz")], [503, 200])
+        self.assertIn('penstock_cluster_role{role="follows"} 1', self.http(follower, "/metrics")[1])
+        self.assertIn(f'penstock_cluster_away{{broker="{follower}"}} 0', self.http(leader, "/metrics")[1])
+
+        self.refused(3, "has no broker z", "cluster", "lead", "z")
+        self.refused(6, "still runs", "cluster", "forget", follower)
+        self.refused(6, "3 brokers are level", "cluster", "copies", "1")
+        self.refused(6, "nothing to rebuild", "cluster", "rebuild")
+        self.refused(6, "leads the cluster", "cluster", "begin", "--anew", "--accept-loss")
+        cluster.end(follower)
+        self.await_problem(f"broker {follower} is away")
+        self.assertIn(f"broker {follower} is away", cluster.penstock("status").stdout)
+        self.refused(6, "away or behind", "cluster", "lead", follower)
+        self.ok("cluster", "forget", follower)
+        self.assertNotIn(follower, [broker["name"] for broker in json.loads(self.ok("cluster", "status", "-o", "json"))["brokers"]])
+
+        cluster.launch(follower, [*cluster.command(follower), "--cluster.broker-name", leader])
+        self.await_problem(f"another broker is called {leader}", at=follower)
+
+    def test_brokers_are_replaced_and_restarted_under_load(self):
+        cluster = self.begin(*PATIENT, "--cluster.keep-log", "256KiB")
+        load = SteadyLoad(cluster)
+        self.addCleanup(load.close)
+        late, damaged = self.others(cluster.await_well())
+        cluster.end(late)
+        self.ok("bench", "enqueue", "--tasks", "4000", "--fsync-dir", str(cluster.folder))
+        cluster.start(late)
+        cluster.await_well()
+        self.assertIn("a copy of the leader's store has arrived", cluster.log(late))
+
+        cluster.end(damaged)
+        newest = max((cluster.data(damaged) / "cluster/log").iterdir())
+        newest.write_bytes(bytes(byte ^ 1 for byte in newest.read_bytes()))
+        cluster.start(damaged)
+        cluster.await_well()
+        self.assertIn("left out a torn or damaged part", cluster.log(damaged))
+
+        for name in cluster.brokers:
+            self.ok("cluster", "lead", name)
+            load.await_flow()
+            cluster.end(name, how=signal.SIGTERM)
+            self.assertIn("handing over", cluster.log(name).rsplit("signal 15", 1)[1])
+            cluster.start(name)
+            cluster.await_well()
+        self.assertEqual(load.finish()[1], [])
+        cluster.end(how=signal.SIGKILL)
+        for name in cluster.brokers:
+            self.assertEqual(self.offline(name, "--verify").returncode, 0)
+
+    def test_a_leader_that_is_short_of_space_hands_over(self):
+        cluster = self.begin(*PATIENT)
+        leader = cluster.await_well()
+        short = self.others(leader)[0]
+        cluster.end(short)
+        cluster.launch(short, [*cluster.command(short), "--disk.watermark", "1000TiB"])
+        self.await_problem(f"the disk of broker {short} is nearly full")
+        cluster.await_well()
+        cluster.penstock("cluster", "lead", short)
+        until("it has handed over", lambda: "handing over" in cluster.log(short).rsplit("--- start", 1)[1])
+        cluster.await_well(*self.others(short))
+        self.enqueue()
+
+
+class Missing(ClusterCase):
+    def test_the_second_copy_and_then_all_brokers_that_have_the_last_commit(self):
+        cluster = self.begin()
+        shared = self.enqueue()
+        leader = cluster.await_well()
+        cluster.end(*self.others(leader))
+        self.assertNotEqual(cluster.penstock("enqueue", "q", "t", "x", "--timeout", "200ms").returncode, 0)
+        self.await_problem("commits wait for a second copy")
+        self.ok("cluster", "copies", "1")
+        alone = self.enqueue()
+        self.assertIn("one lost disk loses tasks", cluster.penstock("status").stdout)
+
+        cluster.end(leader)
+        cluster.start(*self.others(leader))
+        self.await_problem(f"Start {leader};")
+        self.refused(6, "add --accept-loss", "cluster", "begin", "--anew")
+        self.ok("cluster", "begin", "--anew", "--accept-loss")
+        cluster.await_well(*self.others(leader))
+        self.has(shared)
+        self.assertGreater(self.enqueue(), alone)
+        self.refused(3, "", "task", "get", alone)
+        cluster.start(leader)
+        self.await_problem(f"broker {leader}: its data are not those of the cluster")
+
+    def test_etcd_for_a_while_then_its_data_then_an_old_backup_of_it(self):
+        cluster = self.begin()
+        etcd = cluster.members[0]
+        tasks = [self.enqueue()]
+        cluster.end(etcd)
+        self.await_problem("etcd does not answer")
+        until("callers are told", lambda: "etcd does not answer" in cluster.penstock("status", "--timeout", "1s").stderr)
+        shutil.copytree(cluster.data(etcd), cluster.folder / "old")
+        cluster.start(etcd)
+        tasks.append(self.enqueue())
+
+        cluster.await_well()
+        cluster.lose_disk(etcd)
+        shutil.copytree(cluster.folder / "old", cluster.data(etcd))
+        cluster.start(etcd)
+        for name in cluster.brokers:
+            self.await_problem("etcd has an old record", at=name)
+        self.ok("cluster", "rebuild", at="c")
+        cluster.await_well()
+        self.has(*tasks)
+
+        # The last commit is on b and c only, and c stays away.
+        cluster.end("a")
+        tasks.append(self.enqueue())
+        cluster.end()
+        cluster.lose_disk(etcd)
+        cluster.start(etcd, "a")
+        self.await_problem("etcd has lost the record", at="a")
+        self.refused(6, "penstock cluster rebuild", "cluster", "begin")
+        self.refused(6, "do not answer with their data: b, c", "cluster", "rebuild")
+        cluster.start("b")
+        self.await_problem("etcd has lost the record", at="b")
+        self.assertIn("b leads", self.ok("cluster", "rebuild"))
+        cluster.start("c")
+        cluster.await_well()
+        self.has(*tasks)
+
+    def test_all_disks_with_a_backup_at_hand(self):
+        cluster = self.make(*PATIENT, brokers=2)
+        cluster.setup["options"] += ["--backup.dir", str(cluster.folder / "backups")]
+        cluster.start()
+        cluster.begin()
+        saved = self.enqueue()
+        self.ok("backup", "create")
+        self.enqueue()
+        cluster.lose_disk(*cluster.brokers)
+        restored = self.offline("b", "--restore", cluster.folder / "backups/default")
+        self.assertEqual(restored.returncode, 0, restored.stderr)
+        cluster.start()
+        until("both have seen the record", lambda: all(cluster.view(name).get("epoch") for name in cluster.brokers))
+        self.assertIn("b leads", self.ok("cluster", "begin", "--anew", "--accept-loss"))
+        cluster.await_well()
+        self.has(saved)
+
+
+if __name__ == "__main__":
+    unittest.main()
