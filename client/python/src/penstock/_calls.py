@@ -147,9 +147,8 @@ class Attempts:
             raise error
         self._refusal = error if refused else None
         self._failures += 1
-        # It is said once, not at each attempt; and a follower that is first in the list is nothing to warn of.
-        if away and not connection.is_away and (not not_taken or connection.tried_all(self._first_way)):
-            connection.is_away = True
+        # A follower that is first in the list is nothing to warn of.
+        if away and (not not_taken or connection.tried_all(self._first_way)) and connection.is_news(way):
             _log.warning("%s; trying again until the deadline of the call", error)
         pause = _backoff.pause(self._failures)
         again = time.monotonic() + (error.retry_after or 0.0) + (connection.pause(pause) if away else pause)

@@ -99,6 +99,7 @@ class Connection:
         self.closing = threading.Event()
         self.is_away = False
         """The last call found no broker, and said so in the log."""
+        self._logged: Turn | None = None
         # Grows with every channel: a call that ended because its channel was closed for a fork is made again.
         self.generation = 0
 
@@ -155,6 +156,14 @@ class Connection:
         """Whether a caller that fails fast, and failed first on that way, gives up."""
         with self._lock:
             return not self._route.in_cluster or self._route.tried_all(since.turn)
+
+    def is_news(self, way: Way) -> bool:
+        """Whether to log a failure: not at each attempt, nor for each call that the same broker has left unanswered."""
+        with self._lock:
+            if self.is_away or way.turn == self._logged:
+                return False
+            self.is_away, self._logged = True, way.turn
+            return True
 
     def pause(self, usual: float) -> float:
         """Before the next attempt to reach a broker."""
