@@ -10,8 +10,23 @@ import yaml
 from kit.problem import BadCase
 from kit.values import TAGS, Tagged
 
-STEPS = {"do", "answer", "event", "none", "broker", "call", "task", "network", "handlers", "access", "token_file"}
+STEPS = {
+    "do",
+    "answer",
+    "event",
+    "none",
+    "broker",
+    "call",
+    "task",
+    "network",
+    "handlers",
+    "access",
+    "token_file",
+    "cluster",
+    "producer",
+}
 """What a step is named by: its first field."""
+_FIELDS = ("rule", "slow", "broker", "access", "cluster", "given", "when", "then")
 
 
 @dataclass
@@ -24,6 +39,7 @@ class Case:
     steps: list[dict[str, Any]]
     slow: bool = False
     access: dict[str, Any] | None = None
+    cluster: bool = False
 
 
 class _Loader(yaml.SafeLoader):
@@ -71,13 +87,14 @@ def read_cases(folder: Path) -> list[Case]:
 
 
 def _case(path: Path, raw: dict[str, Any]) -> Case:
-    unknown = raw.keys() - {"rule", "slow", "broker", "access", "given", "when", "then"}
+    unknown = raw.keys() - set(_FIELDS)
     if unknown or "rule" not in raw or "then" not in raw:
-        raise BadCase(
-            f"{path}: a case has rule, slow, broker, access, given, when, then; not {', '.join(unknown) or raw}"
-        )
+        raise BadCase(f"{path}: a case has {', '.join(_FIELDS)}; not {', '.join(unknown) or raw}")
     steps = [step for part in ("given", "when", "then") for step in raw.get(part, [])]
     for step in steps:
         if next(iter(step)) not in STEPS:
             raise BadCase(f"{path}: {raw['rule']}: a step begins with one of {', '.join(sorted(STEPS))}: {step}")
-    return Case(raw["rule"], path.stem, raw.get("broker", {}), steps, raw.get("slow", False), raw.get("access"))
+    if raw.get("cluster") and raw.keys() & {"broker", "access"}:
+        raise BadCase(f"{path}: {raw['rule']}: all cases share one cluster, so it takes neither broker nor access")
+    slow, cluster = raw.get("slow", False), raw.get("cluster", False)
+    return Case(raw["rule"], path.stem, raw.get("broker", {}), steps, slow, raw.get("access"), cluster)

@@ -19,7 +19,7 @@ class Driver:
 
     def __init__(self, command: list[str], note: Callable[[str, str], None]) -> None:
         """`note` is told each line: whose it is, and the line. Any thread may call it."""
-        self._note = note
+        self.note = note
         self._numbers = itertools.count(1)
         self._changed = threading.Condition()
         self._answers: dict[int, Json] = {}
@@ -46,7 +46,7 @@ class Driver:
             if request["do"] == "end":
                 self._open_runs.discard(request["run"])
         line = json.dumps({"id": number, **request}, ensure_ascii=False)
-        self._note(">", line)
+        self.note(">", line)
         assert self._process.stdin is not None
         try:
             with self._writing:
@@ -132,11 +132,11 @@ class Driver:
     def _read(self) -> None:
         assert self._process.stdout is not None
         for line in self._process.stdout:
-            self._note("<", line.rstrip("\n"))
+            self.note("<", line.rstrip("\n"))
             try:
                 said = json.loads(line)
             except ValueError:
-                self._note("!", "the line before is no JSON object")
+                self.note("!", "the line before is no JSON object")
                 self._process.kill()
                 break
             self._take(said)
@@ -165,4 +165,4 @@ class Driver:
     def _read_log(self) -> None:
         assert self._process.stderr is not None
         for line in self._process.stderr:
-            self._note("#", line.rstrip("\n"))
+            self.note("#", line.rstrip("\n"))

@@ -13,6 +13,7 @@ from pathlib import Path
 from kit.access import Access
 from kit.broker import Broker
 from kit.cases import Case, read_cases
+from kit.cluster import Cluster
 from kit.driver import Driver
 from kit.messages import Api
 from kit.player import Player, names_of_case
@@ -58,6 +59,7 @@ class Lane:
         self._talk = Talk(aloud)
         self._driver: Driver | None = None
         self._brokers: dict[tuple[str, ...], Broker] = {}
+        self._cluster: Cluster | None = None
 
     def run(self, case: Case, number: int) -> list[str]:
         """What is wrong, first in one line, then the last of what was said; nothing: it passed."""
@@ -78,7 +80,12 @@ class Lane:
         for name, value in case.broker.items():
             arguments += (f"--{name}",) if value is True else (f"--{name}", str(value))
         with contextlib.ExitStack() as own:
-            if case.access is None:
+            broker: Broker | Cluster
+            if case.cluster:
+                access, broker = None, self._shared_cluster()
+                for name, address in broker.heal().items():
+                    names.save(name, address)
+            elif case.access is None:
                 access, broker = None, self._shared_broker(arguments)
             else:
                 # A broker starts sooner than one that runs notices a new access file.
@@ -98,6 +105,16 @@ class Lane:
             self._brokers[arguments] = Broker(self._program, self._api, list(arguments))
         return self._brokers[arguments]
 
+    def _shared_cluster(self) -> Cluster:
+        if self._cluster is None:
+            self._cluster = Cluster(self._program.parent, self._api)
+        return self._cluster
+
+    def close_cluster(self) -> None:
+        cluster, self._cluster = self._cluster, None
+        if cluster is not None:
+            cluster.close()
+
     def _start_anew(self) -> None:
         """After a failure nobody knows what is left of it."""
         if self._driver is not None:
@@ -106,6 +123,7 @@ class Lane:
         for broker in self._brokers.values():
             broker.close()
         self._brokers.clear()
+        self.close_cluster()
 
     def close(self) -> None:
         """Problem: something does not end."""
@@ -113,6 +131,7 @@ class Lane:
             if self._driver is not None:
                 self._driver.close()
         finally:
+            self.close_cluster()
             for broker in self._brokers.values():
                 broker.close()
 
@@ -165,9 +184,13 @@ def main() -> int:
 
 def _run(cases: list[Case], api: Api, broker: Path, options: argparse.Namespace) -> int:
     start = time.monotonic()
-    waiting: queue.SimpleQueue[tuple[int, Case]] = queue.SimpleQueue()
-    for item in enumerate(cases, 1):
-        waiting.put(item)
+    # The cases of a cluster go to one lane, so that only one is started; and first, since they mostly wait.
+    numbered = list(enumerate(cases, 1))
+    waiting: queue.SimpleQueue[list[tuple[int, Case]]] = queue.SimpleQueue()
+    waiting.put([item for item in numbered if item[1].cluster])
+    for item in numbered:
+        if not item[1].cluster:
+            waiting.put([item])
     printing = threading.Lock()
     failed: list[str] = []
     broken: list[BaseException] = []
@@ -177,19 +200,23 @@ def _run(cases: list[Case], api: Api, broker: Path, options: argparse.Namespace)
             failed.append(name)
             print("\n".join([f"FAILED {name}: {lines[0]}", *lines[1:]]), flush=True)
 
+    def play(lane: Lane, number: int, case: Case) -> None:
+        if options.verbose:
+            print(f"{case.file}: {case.name}", flush=True)
+        begin = time.monotonic()
+        lines = lane.run(case, number)
+        if options.verbose:
+            print(f"    took {time.monotonic() - begin:.2f} s", flush=True)
+        if lines:
+            report(f"{case.file}: {case.name}", lines)
+
     def work() -> None:
         lane = Lane(api, broker, options.driver, options.verbose)
         try:
             while True:
-                number, case = waiting.get_nowait()
-                if options.verbose:
-                    print(f"{case.file}: {case.name}", flush=True)
-                begin = time.monotonic()
-                lines = lane.run(case, number)
-                if options.verbose:
-                    print(f"    took {time.monotonic() - begin:.2f} s", flush=True)
-                if lines:
-                    report(f"{case.file}: {case.name}", lines)
+                for number, case in waiting.get_nowait():
+                    play(lane, number, case)
+                lane.close_cluster()
         except queue.Empty:
             pass
         except BaseException as error:  # the main thread raises it

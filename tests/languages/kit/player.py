@@ -6,9 +6,12 @@ from collections.abc import Callable
 from typing import Any
 
 from kit.access import Access
-from kit.broker import Broker, Refused
+from kit.broker import Broker
+from kit.caller import Refused
+from kit.cluster import Cluster
 from kit.driver import Driver, Json
 from kit.problem import LIMIT, BadCase, Problem
+from kit.producer import Producer
 from kit.relay import Relay
 from kit.values import Names
 
@@ -45,7 +48,7 @@ def names_of_case(number: int) -> Names:
 class Player:
     """The parts of one case: names, networks, clients and workers. close() ends them."""
 
-    def __init__(self, broker: Broker, driver: Driver, names: Names, access: Access | None) -> None:
+    def __init__(self, broker: Broker | Cluster, driver: Driver, names: Names, access: Access | None) -> None:
         self._broker = broker
         self._driver = driver
         self._names = names
@@ -53,6 +56,7 @@ class Player:
         self._relays: dict[str, Relay] = {}
         self._clients: set[str] = set()
         self._workers: set[str] = set()
+        self._producer: Producer | None = None
         self._later: dict[str, tuple[list[int], str]] = {}
         self._steps: dict[str, Callable[[Json], None]] = {
             "do": self._do,
@@ -66,6 +70,8 @@ class Player:
             "handlers": self._handlers,
             "access": self._change_access,
             "token_file": self._write_token_file,
+            "cluster": self._steer_cluster,
+            "producer": self._steer_producer,
         }
 
     def play(self, step: Json) -> None:
@@ -75,7 +81,10 @@ class Player:
     def close(self) -> None:
         """Ends everything that the case began. Problem: something does not end, or nothing was lost that should be."""
         missed = [name for name, relay in self._relays.items() if relay.losses_left()]
-        self._broker.call("DevService.StartBroker", {})
+        if self._producer is not None:
+            raise BadCase("a producer that is started has to be stopped")
+        if isinstance(self._broker, Broker):
+            self._broker.call("DevService.StartBroker", {})
         for relay in self._relays.values():
             relay.heal()
         self._driver.on_run(None)
@@ -107,6 +116,13 @@ class Player:
         if name not in self._relays:
             self._relays[name] = Relay(self._broker.endpoint)
         return self._relays[name]
+
+    def _endpoint(self, name: str) -> str:
+        """What a client or worker is told. In a cluster it has a network only if the case has named that before."""
+        if isinstance(self._broker, Broker):
+            return self._relay(name).endpoint
+        leader = self._relays[name].endpoint if name in self._relays else "$leader"
+        return str(self._names.fill(f"{leader},$follower,$other_follower"))
 
     # --- the driver ---
 
@@ -149,17 +165,17 @@ class Player:
         what = request["do"]
         if what == "work":
             self._workers.add(request["worker"])
-            request.setdefault("endpoint", self._relay(request["worker"]).endpoint)
+            request.setdefault("endpoint", self._endpoint(request["worker"]))
         elif what == "open":
             self._clients.add(request["client"])
-            request.setdefault("endpoint", self._relay(request["client"]).endpoint)
+            request.setdefault("endpoint", self._endpoint(request["client"]))
         elif what == "close":
             self._clients.discard(request["client"])
         elif what == "stop":
             self._workers.discard(request["worker"])
         elif "client" in request and request["client"] not in self._clients:
             self._clients.add(request["client"])
-            endpoint = self._relay(request["client"]).endpoint
+            endpoint = self._endpoint(request["client"])
             self._check_ok({"do": "open", "client": request["client"], "endpoint": endpoint})
 
     def _answer(self, step: Json) -> None:
@@ -277,6 +293,25 @@ class Player:
                 raise Problem(f"{what}: {refused}") from None
             self._check(what, step["is"], task)
 
+    # --- a cluster ---
+
+    def _steer_cluster(self, step: Json) -> None:
+        if not isinstance(self._broker, Cluster):
+            raise BadCase("only a case with `cluster: true` has a cluster")
+        self._broker.do(step["cluster"])
+
+    def _steer_producer(self, step: Json) -> None:
+        if step["producer"] == "start" and self._producer is None:
+            request = self._names.fill({"do": "enqueue", "client": "c", "task": {"queue": "$queue.p", "type": "work"}})
+            self._begin(request)
+            self._producer = Producer(self._driver, request)
+        elif step["producer"] == "stop" and self._producer is not None:
+            producer, self._producer = self._producer, None
+            producer.stop()
+            producer.check_stored(self._broker.call)
+        else:
+            raise BadCase(f"a producer cannot {step['producer']} now")
+
     # --- access ---
 
     def _files(self) -> Access:
@@ -285,7 +320,9 @@ class Player:
         return self._access
 
     def _change_access(self, step: Json) -> None:
-        self._broker.use_token(self._files().write(step["access"]))
+        token = self._files().write(step["access"])
+        assert isinstance(self._broker, Broker)  # a case with a cluster has no access file
+        self._broker.use_token(token)
         self._call({"call": "AccessService.GetCaller", "until": {"access_controlled": True}})
 
     def _write_token_file(self, step: Json) -> None:

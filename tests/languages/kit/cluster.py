@@ -1,0 +1,113 @@
+"""A cluster for tests: three real brokers and one member of etcd, whose leader can be made to go."""
+
+import itertools
+import signal
+import socket
+import sys
+import tempfile
+import time
+from pathlib import Path
+from typing import Any
+
+from kit.caller import Caller, Refused
+from kit.messages import Api
+from kit.problem import LIMIT, BadCase, Problem
+
+sys.path.append(str(Path(__file__).resolve().parents[3] / "deploy/lib/cluster"))
+
+from local_cluster import ClusterError, LocalCluster
+
+_PAUSE = 0.02
+"""Between two questions who leads."""
+
+
+class _Processes(LocalCluster):
+    def command(self, name: str) -> list[str]:
+        # They end with the thread that started them, however that ends.
+        return ["setpriv", "--pdeathsig", "KILL", *super().command(name)]
+
+
+class Cluster:
+    """heal() starts it. The kit's own calls go to whoever leads."""
+
+    def __init__(self, programs: Path, api: Api) -> None:
+        self._folder = tempfile.TemporaryDirectory(prefix="penstock-cluster-")
+        try:
+            LocalCluster.create(Path(self._folder.name), programs, members=1)
+        except ClusterError as error:
+            self._folder.cleanup()
+            raise Problem(str(error)) from None
+        self._processes = _Processes(Path(self._folder.name))
+        self._callers = {name: Caller(api, self._processes.address(name)) for name in self._processes.brokers}
+        self._leader = ""
+        self._gone: set[str] = set()
+        # They keep ports on which nobody listens.
+        self._dead = {"nobody": socket.socket(), "nobody_else": socket.socket()}
+        for dead in self._dead.values():
+            dead.bind(("127.0.0.1", 0))
+
+    @property
+    def endpoint(self) -> str:
+        """The leader's."""
+        return self._processes.address(self._leader)
+
+    def heal(self) -> dict[str, str]:
+        """Waits until all brokers run and are level. Gives the addresses that a case may name."""
+        try:
+            self._processes.start()
+            if not self._leader:
+                self._processes.begin()
+            self._leader = self._processes.await_well()
+        except ClusterError as error:
+            raise Problem(f"the cluster: {error}") from None
+        self._gone.clear()
+        follower, other = (self._processes.address(name) for name in self._followers())
+        dead = {name: f"127.0.0.1:{each.getsockname()[1]}" for name, each in self._dead.items()}
+        return {"leader": self.endpoint, "follower": follower, "other_follower": other, **dead}
+
+    def do(self, what: str) -> None:
+        """Does what cases ask for, and does not wait for the next leader."""
+        if what == "kill the leader":
+            self._gone.add(self._leader)
+            self._processes.end(self._leader)
+        elif what == "pause the leader":
+            self._gone.add(self._leader)
+            self._processes.send(self._leader, signal.SIGSTOP)
+        elif what == "hand over":
+            # The last of the list, so that the next address is not the right one by chance.
+            ran = self._processes.penstock("cluster", "lead", self._followers()[-1])
+            if ran.returncode != 0:
+                raise Problem(f"penstock cluster lead: {ran.stderr.strip()}")
+        else:
+            raise BadCase(f"a cluster cannot {what}")
+
+    def call(self, name: str, request: dict[str, Any]) -> Any:
+        """As Caller.call."""
+        deadline = time.monotonic() + LIMIT
+        others = itertools.cycle([broker for broker in self._callers if broker not in self._gone])
+        if self._leader in self._gone:
+            self._leader = next(others)
+        while True:
+            try:
+                return self._callers[self._leader].call(name, request)
+            except Refused as refused:
+                if refused.code != "UNAVAILABLE" or time.monotonic() > deadline:
+                    raise
+            self._leader = next(others)
+            time.sleep(_PAUSE)
+
+    def watch(self, task_id: str) -> Any:
+        """As Caller.watch."""
+        self.call("TaskService.GetTask", {"task_id": task_id})  # finds the leader
+        return self._callers[self._leader].watch(task_id)
+
+    def close(self) -> None:
+        for caller in self._callers.values():
+            caller.close()
+        for dead in self._dead.values():
+            dead.close()
+        self._processes.end()
+        self._folder.cleanup()
+
+    def _followers(self) -> list[str]:
+        return [name for name in self._processes.brokers if name != self._leader]
