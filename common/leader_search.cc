@@ -48,19 +48,16 @@ LeaderSearch::Next LeaderSearch::OnFailure(uint64_t turn, const std::optional<st
 void LeaderSearch::Move(const std::string& leader) {
   ++turn_;
   ++streak_;
-  const bool names_another = !leader.empty() && leader != current();
-  const auto found = std::find(listed_.begin(), listed_.end(), leader);
-  detour_.clear();
-  untried_ = true;
-  if (names_another && found != listed_.end()) {
-    position_ = static_cast<size_t>(found - listed_.begin());
-  } else if (names_another && streak_ >= listed_.size()) {
-    // Not sooner: the list may have the same broker under a name that is reachable, and that fits its certificate.
-    detour_ = leader;
-  } else {
-    position_ = (position_ + 1) % listed_.size();
-    untried_ = streak_ < listed_.size();
-  }
+  const std::string failed = current();
+  const bool is_listed = std::find(listed_.begin(), listed_.end(), leader) != listed_.end();
+  // The list may have an unlisted leader under a name that is reachable, and that fits its certificate.
+  const bool follows = !leader.empty() && leader != failed && (is_listed || streak_ >= listed_.size());
+  detour_ = follows ? leader : "";
+  untried_ = follows || streak_ < listed_.size();
+  if (follows) return;
+  // A detour leaves the position, so that a broker that names a dead leader hides none of the others.
+  position_ = (position_ + 1) % listed_.size();
+  if (listed_[position_] == failed) position_ = (position_ + 1) % listed_.size();
 }
 
 }  // namespace penstock

@@ -45,7 +45,7 @@ class LeaderSearch {
 
   const std::vector<std::string> listed_;
   size_t position_ = 0;
-  std::string detour_;  // a leader that is not listed; empty: none
+  std::string detour_;  // the leader that a broker has named; empty: none
   uint64_t turn_ = 0;
   bool was_refused_ = false;
   bool untried_ = false;

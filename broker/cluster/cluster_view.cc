@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <numeric>
 #include <utility>
 #include <vector>
 
@@ -110,8 +111,11 @@ class Describer {
                            found_.epoch == 0 ? "lost the record of" : "an old record of", parts_.options.name);
       case Data::STATE_FOREIGN:
         return fmt::format(
-            "its data are not those of the cluster {}. To join, stop the broker, move {} away, and start it again",
-            parts_.options.name, parts_.data.path());
+            "its data are not those of the cluster {}. {}To join, stop the broker, move {} and its backups away, and "
+            "start it again",
+            parts_.options.name,
+            AnotherLeads(parts_, now_) ? "" : "If they are to replace the cluster's: penstock cluster begin --anew. ",
+            parts_.data.path());
       default:
         return leads() ? LeadersTrouble() : FollowersTrouble();
     }
@@ -196,6 +200,7 @@ class Describer {
     const Span behind = shown->behind_commits() == 0 ? 0 : now_ - peer->level_at;
     SetDuration(behind, shown->mutable_behind());
     if (!peer->problem.empty()) Add("broker {}: {}", card.name, peer->problem);
+    for (const std::string& warning : peer->warnings) Add("broker {}: {}", card.name, warning);
     if (peer->short_of_space) Add("the disk of broker {} is nearly full. Free some space", card.name);
     if (behind >= kFarBehind) {
       Add("broker {} is {} behind. If that grows, its disk or the network is too slow", card.name, Lasting(behind));
@@ -211,7 +216,10 @@ class Describer {
       Add("commits count with {} of {} copies{}. That rises when another broker is level", found_.copies,
           parts_.options.copies, found_.copies == 1 ? ", so one lost disk loses tasks" : "");
     }
-    if (ToMicros(view_.etcd.latency_p99) >= failover_ / 3) {
+    // Among few answers the slowest is that of etcd's first election.
+    const auto& counts = view_.etcd.latency_counts;
+    const bool has_many = std::accumulate(counts.begin(), counts.end(), uint64_t{0}) >= kEtcdAnswersKept;
+    if (has_many && ToMicros(view_.etcd.latency_p99) >= failover_ / 3) {
       Add("etcd is slow ({} at p99), and every commit waits for it. Give it a disk of its own",
           penstock::FormatDuration(view_.etcd.latency_p99));
     }
@@ -251,7 +259,7 @@ ClusterView Describe(const MemberParts& parts, Span now) { return Describer(part
 bool AnotherLeads(const MemberParts& parts, Span now) {
   const ClusterRecord& record = parts.replica.watch().found();
   return record.leader != parts.card.id && record.CardOf(record.leader) != nullptr && parts.moved_at != 0 &&
-         now - parts.moved_at < kSignOfLife && !parts.uplink.leader_is_gone();
+         now - parts.moved_at < kSignOfLife;
 }
 
 std::string MissingCommits(const ClusterRecord& record, const EntryLog& log, uint64_t applied) {

@@ -25,7 +25,6 @@ constexpr absl::Duration kEtcdDeadline = absl::Seconds(3);
 // etcd sends away clients that ask more often than every 5 s.
 constexpr absl::Duration kEtcdPing = absl::Seconds(10);
 constexpr absl::Duration kKeepRevisions = absl::Minutes(1);
-constexpr size_t kRecentAnswers = 1'024;
 constexpr int kCompareModRevision = 2;
 
 etcd::TxnRequest TransactionOf(const std::string& key, const RecordRequest& request) {
@@ -140,7 +139,7 @@ void EtcdClient::CountAnswer(absl::Duration took) {
   figures_.latency_micros_sum += static_cast<uint64_t>(micros);
   figures_.error.clear();
   recent_.push_back(took);
-  if (recent_.size() > kRecentAnswers) recent_.pop_front();
+  if (recent_.size() > kEtcdAnswersKept) recent_.pop_front();
 }
 
 void EtcdClient::CompactIfDue(int64_t revision) {

@@ -22,10 +22,12 @@ namespace penstock::broker {
 inline constexpr std::array<int64_t, 9> kEtcdLatencyBounds = {1'000,  2'500,   5'000,   10'000,   25'000,
                                                               50'000, 100'000, 250'000, 1'000'000};
 
+inline constexpr size_t kEtcdAnswersKept = 1'024;
+
 struct EtcdFigures {
   std::array<uint64_t, kEtcdLatencyBounds.size() + 1> latency_counts = {};  // not cumulative
   uint64_t latency_micros_sum = 0;
-  absl::Duration latency_p99;  // of the last 1,024 answers
+  absl::Duration latency_p99;  // of the answers that are kept
   uint64_t retries = 0;        // requests that were sent to another member
   std::string error;           // of the last request, if it has failed
 };

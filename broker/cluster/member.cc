@@ -288,6 +288,7 @@ wire::FromFollower::Report Member::Report() const {
   report.set_wall_micros(ToMicros(WallNow()));
   report.set_short_of_space(short_of_space_);
   report.set_problem(view()->problem);
+  for (const std::string& warning : warnings_) report.add_warnings(warning);
   return report;
 }
 

@@ -54,6 +54,10 @@ class Member {
   bool Steer(Ask ask, Steering::Done done);
   // A leader that is short of space hands over to a follower that is not.
   void SetShortOfSpace(bool is_short) { short_of_space_ = is_short; }
+  // What is wrong with this broker apart from its cluster, for the leader's status.
+  void SetWarnings(std::vector<std::string> warnings) {
+    Post([this, next = std::move(warnings)] { warnings_ = next; });
+  }
 
  private:
   explicit Member(Setup setup);
@@ -104,6 +108,7 @@ class Member {
   std::shared_ptr<Term> term_;
   bool awaits_request_ = false;  // the replica has one of the term's
   bool fed_ = false;             // entries of a leader have fitted the log in this turn
+  std::vector<std::string> warnings_;
   Span publish_at_ = 0;
   std::thread thread_;
 };

@@ -29,13 +29,13 @@ Peers::Peer* Peers::TakeReport(uint64_t stream, const wire::FromFollower::Report
     Judge(stream, wire::FromLeader::VERDICT_NAME_TAKEN);
     return nullptr;
   }
-  const bool was_away = Find(card.id, now) == nullptr;
   Peer& peer = all_[card.id];
-  if (was_away && peer.level_at == 0) peer.level_at = now;
+  if (peer.level_at == 0) peer.level_at = now;
   peer.card = card;
   peer.stream = stream;
   peer.version = report.version();
   peer.problem = report.problem();
+  peer.warnings.assign(report.warnings().begin(), report.warnings().end());
   peer.short_of_space = report.short_of_space();
   peer.clock_ahead = report.wall_micros() - wall;
   if (replica_.led_epoch() != 0) replica_.Meet(card);

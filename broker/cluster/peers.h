@@ -6,6 +6,8 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "broker/cluster/replica.h"
 #include "broker/cluster/wire.h"
@@ -22,6 +24,7 @@ class Peers {
     Span heard = 0;
     std::string version;
     std::string problem;
+    std::vector<std::string> warnings;
     bool short_of_space = false;
     Span clock_ahead = 0;
     // It has had the commits that counted at `level_at`, and is level again when it has `next_mark`.

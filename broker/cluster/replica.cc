@@ -56,6 +56,7 @@ void Replica::OnAnswer(const RecordAnswer& answer, Span now) {
   if (term_ && (watch_.state() != RecordWatch::State::kKnown || (news.moved && !news.succeeded))) EndTerm(now);
   if (!news.moved) return;
   if (log_.Has(record().last)) counted_ = std::max(counted_, record().last.sequence);
+  if (record().last.epoch == record().epoch) idle_terms_ = 0;
   if (record().epoch > epoch_) {
     epoch_ = record().epoch;
     report_at_ = now;
@@ -151,18 +152,19 @@ Span Replica::Patience() const {
   return (first << std::min(idle_terms_, kDoublingsMax)) + turn * options_.claims_apart;
 }
 
-bool Replica::Begin(uint64_t least_epoch, Span now, uint64_t cluster) {
+bool Replica::Begin(uint64_t least_epoch, Span now) {
   if (watch_.state() != RecordWatch::State::kAbsent || watch_.changing() || record().epoch != 0) return false;
-  return BeginAnew(least_epoch, now, cluster, {});
+  return BeginAnew(least_epoch, now, {});
 }
 
-bool Replica::BeginAnew(uint64_t least_epoch, Span now, uint64_t cluster, std::vector<BrokerCard> brokers) {
+bool Replica::BeginAnew(uint64_t least_epoch, Span now, const ClusterRecord& origin) {
   if (term_ || watch_.changing() || watch_.state() == RecordWatch::State::kUnknown) return false;
   ClusterRecord first;
   first.last = log_.At(synced_);
   first.holders = {options_.self};
-  first.cluster = cluster;
-  first.brokers = std::move(brokers);
+  first.cluster = origin.cluster;
+  first.copies = origin.copies;
+  first.brokers = origin.brokers;
   Claim(std::move(first), least_epoch, now);
   return true;
 }

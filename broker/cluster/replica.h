@@ -88,10 +88,10 @@ class Replica {
 
   // --- of operators ---
   // Makes the first record, by which this broker's data are the cluster's. False: etcd did not say that there is none.
-  bool Begin(uint64_t least_epoch, Span now, uint64_t cluster = 0);
-  // Replaces what etcd has by a record of all that is in this broker's log. Commits that the log lacks are lost. False:
-  // it leads or claims, or etcd has not answered yet.
-  bool BeginAnew(uint64_t least_epoch, Span now, uint64_t cluster, std::vector<BrokerCard> brokers);
+  bool Begin(uint64_t least_epoch, Span now);
+  // Replaces what etcd has by a record of all that is in this broker's log, with the cluster, the copies and the
+  // brokers of `origin`. Commits that the log lacks are lost. False: it leads or claims, or etcd has not answered yet.
+  bool BeginAnew(uint64_t least_epoch, Span now, const ClusterRecord& origin);
 
   // 0: it follows.
   uint64_t led_epoch() const { return term_ ? watch_.record().epoch : 0; }
@@ -152,7 +152,7 @@ class Replica {
   Span still_for_ = 0;       // as of the last answer
   uint64_t gone_epoch_ = 0;  // the epoch whose leader has closed its port
   uint64_t invited_by_ = 0;  // the epoch whose leader resigned in this broker's favour
-  int idle_terms_ = 0;       // terms in a row in which no commit of this broker counted
+  int idle_terms_ = 0;       // terms of this broker since any leader's commit last counted
 };
 
 }  // namespace penstock::broker

@@ -63,13 +63,12 @@ absl::Status Steering::StartBegin(const v1::BeginClusterRequest& request, uint64
   const auto refuse = [&](std::string_view otherwise) {
     return absl::FailedPreconditionError(view.problem.empty() ? std::string(otherwise) : view.problem);
   };
-  uint64_t cluster = Decoder(RandomBytes(8)).Big64() | 1;
-  std::vector<BrokerCard> brokers;
+  ClusterRecord origin;
+  origin.cluster = Decoder(RandomBytes(8)).Big64() | 1;
   if (request.kind() == v1::BeginClusterRequest::KIND_REBUILD) {
     if (state != Data::STATE_RECORD_LOST)
       return refuse("etcd has the cluster's record, so there is nothing to rebuild");
-    cluster = parts_.belonging.noted().cluster;
-    brokers = parts_.belonging.noted().brokers;
+    origin = parts_.belonging.noted();
   } else if (request.kind() == v1::BeginClusterRequest::KIND_ANEW) {
     RETURN_IF_ERROR(CheckAnew(request, now));
   } else if (state != Data::STATE_NOT_BEGUN) {
@@ -80,7 +79,7 @@ absl::Status Steering::StartBegin(const v1::BeginClusterRequest& request, uint64
     least_epoch = kRestoreLeap + std::max({least_epoch, request.seen_epoch(), view.cluster.epoch(),
                                            parts_.belonging.noted().epoch, view.cluster.data().last_epoch()});
   }
-  if (parts_.replica.BeginAnew(least_epoch, now, cluster, std::move(brokers))) return absl::OkStatus();
+  if (parts_.replica.BeginAnew(least_epoch, now, origin)) return absl::OkStatus();
   return absl::FailedPreconditionError("this broker is about to lead; see penstock cluster status");
 }
 
@@ -92,11 +91,13 @@ absl::Status Steering::CheckAnew(const v1::BeginClusterRequest& request, Span no
                     record.CardOf(record.leader)->name));
   }
   const EntryLog& log = parts_.applier.log();
-  if (request.accept_loss() || log.Has(record.last)) return absl::OkStatus();
-  if (record.epoch == 0) {
+  if (request.accept_loss()) return absl::OkStatus();
+  if (parts_.replica.watch().state() != RecordWatch::State::kKnown) {
     return absl::FailedPreconditionError(
-        "etcd has no record that tells what other brokers have. Run penstock cluster rebuild, or add --accept-loss");
+        "etcd's record does not tell what these data lack. If etcd has lost its data, run penstock cluster rebuild; to "
+        "give up what other brokers have, add --accept-loss");
   }
+  if (log.Has(record.last)) return absl::OkStatus();
   return absl::FailedPreconditionError(
       fmt::format("broker {} lacks {}: tasks that were acknowledged would be lost, and finished ones may run again. If "
                   "no broker that has them can come back, add --accept-loss",

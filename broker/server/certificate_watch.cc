@@ -31,7 +31,7 @@ void CertificateWatch::Look(const Now& now) {
   const Validity validity = ValidityOf(chain);
   std::string problem;
   std::string notice;
-  const std::string remedy = "replace it (tls.cert); the broker reads it by itself";
+  const std::string remedy = fmt::format("replace it ({}); the broker reads it by itself", option_);
   if (now.wall >= validity.until) {
     problem = fmt::format("clients refuse the TLS certificate {}: it expired on {}; {}", file_,
                           DateText(validity.until), remedy);

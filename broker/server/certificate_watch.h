@@ -21,7 +21,8 @@ struct CertificateFigures {
 // each client finds out by itself. Looks at the file now and then, for it may be replaced while the broker runs.
 class CertificateWatch {
  public:
-  explicit CertificateWatch(std::string file) : file_(std::move(file)) {}
+  explicit CertificateWatch(std::string file, std::string option = "tls.cert")
+      : file_(std::move(file)), option_(std::move(option)) {}
 
   // By one thread, as often as it likes. What is wrong is logged when it begins, and once a day.
   void Look(const Now& now);
@@ -31,6 +32,7 @@ class CertificateWatch {
 
  private:
   const std::string file_;
+  const std::string option_;  // that names the file
   // Of the thread that looks.
   absl::Duration looked_ = -absl::InfiniteDuration();
   absl::Duration told_ = -absl::InfiniteDuration();

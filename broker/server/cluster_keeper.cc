@@ -53,6 +53,7 @@ void ClusterKeeper::Stop() {
 void ClusterKeeper::EndEngine(const absl::Status& refusal) {
   std::shared_ptr<Engine> engine = partition_.Refuse(refusal);
   if (engine == nullptr) return;
+  entered_ = false;
   partition_.Leave(std::move(engine), hooks_.left);
   LogFor("cluster").info("leading no more epoch={}", std::exchange(term_, nullptr)->epoch());
 }
@@ -81,6 +82,7 @@ absl::Status ClusterKeeper::Look() {
   term_ = std::move(term);
   ++takeovers_;
   hooks_.entered();
+  entered_ = true;
   LogFor("cluster").info("leading epoch={}", term_->epoch());
   return absl::OkStatus();
 }
@@ -104,9 +106,20 @@ void ClusterKeeper::SetShortOfSpace(bool is_short) {
   if (member_ != nullptr) member_->SetShortOfSpace(is_short);
 }
 
+void ClusterKeeper::SetWarnings(std::vector<std::string> warnings) {
+  MutexLock lock(mu_);
+  if (member_ != nullptr) member_->SetWarnings(std::move(warnings));
+}
+
 ClusterKeeper::Figures ClusterKeeper::figures() const {
   MutexLock lock(mu_);
   return {member_ == nullptr ? nullptr : member_->view(), takeovers_};
+}
+
+absl::Status ClusterKeeper::Refusal() const {
+  const bool entered = entered_;
+  const absl::Status refusal = partition_.door().refusal();
+  return entered || !refusal.ok() ? refusal : NotLeader("the broker is about to lead", "");
 }
 
 // --- what operators ask ---
@@ -125,7 +138,8 @@ void ClusterKeeper::Steer(Member::Ask ask, Done done) {
 
 void ClusterKeeper::Do(const v1::GetClusterRequest& request, Done done) {
   const std::shared_ptr<const ClusterView> view = figures().view;
-  if (view == nullptr) return done(NoMember());
+  // That says what has happened to the storage.
+  if (const absl::Status refusal = Refusal(); view == nullptr) return done(refusal.ok() ? NoMember() : refusal);
   if (!request.own_view() && !LeaderOf(view->refusal)->empty()) return done(view->refusal);
   done(view->cluster);
 }

@@ -5,6 +5,8 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "broker/api/cluster_door.h"
@@ -41,10 +43,12 @@ class ClusterKeeper final : public ClusterDoor {
   // Leaves the cluster until the next Look. REQUIRES: no engine runs.
   void Stop();
 
+  // As in Member.
   void SetShortOfSpace(bool is_short);
+  void SetWarnings(std::vector<std::string> warnings);
   Figures figures() const;
 
-  absl::Status Refusal() const override { return partition_.door().refusal(); }
+  absl::Status Refusal() const override;
   void Do(const v1::GetClusterRequest& request, Done done) override;
   void Do(const v1::BeginClusterRequest& request, Done done) override;
   void Do(const v1::HandOverClusterRequest& request, Done done) override;
@@ -61,7 +65,8 @@ class ClusterKeeper final : public ClusterDoor {
   Partition& partition_;
   const Hooks hooks_;
   int api_port_ = 0;
-  std::shared_ptr<Term> term_;  // of the engine that runs
+  std::shared_ptr<Term> term_;         // of the engine that runs
+  std::atomic<bool> entered_ = false;  // the API has read what it keeps in the store
   std::atomic<uint64_t> takeovers_ = 0;
 
   // Others than the owner call the member under the lock, so that none of gRPC's threads destroys it.

@@ -85,16 +85,17 @@ ApiOptions MakeApiOptions(const BrokerOptions& options) {
 absl::Duration ProbeInterval() { return std::min(kProbeInterval, WatchdogPause() / 3); }
 
 // Every file that cannot be read, each in words; of many the first ones.
-std::string DamageProblem(const std::vector<std::string>& damage) {
+std::string DamageProblem(const std::vector<std::string>& damage, bool in_cluster) {
   if (damage.empty()) return "";
   constexpr size_t kNamed = 3;
   std::string files;
   for (size_t i = 0; i < std::min(damage.size(), kNamed); ++i) files += (i == 0 ? "" : "; ") + damage[i];
   if (damage.size() > kNamed) files += fmt::format("; and {} more, see the broker's log", damage.size() - kNamed);
-  return fmt::format(
-      "stored files are damaged: {}. Keep a copy of the data folder, then restore a backup, or save what can be read: "
-      "penstock-broker --repair",
-      files);
+  return fmt::format("stored files are damaged: {}. {}", files,
+                     in_cluster
+                         ? "Stop that broker, move its data folder and its backups away, and start it: it gets a copy"
+                         : "Keep a copy of the data folder, then restore a backup, or save what can be read: "
+                           "penstock-broker --repair");
 }
 
 // What was done to the machine's clock, while it matters; empty: nothing.
@@ -141,6 +142,8 @@ struct Server::Parts : public BrokerFacts {
 
   v1::BrokerStatus Read() const override;
   Health GetHealth() const;
+  // Those that do not depend on an engine.
+  std::vector<std::string> WatchedProblems() const;
   // Why the broker is no use to anybody, though it runs; empty: it is.
   std::string Deafness() const;
   // Waits for the core's status, but not for long: without it the metrics of queues are missing.
@@ -157,8 +160,9 @@ struct Server::Parts : public BrokerFacts {
   std::unique_ptr<BackupKeeper> backups;          // null: this broker makes none
   std::unique_ptr<Scrubber> scrubber;             // null: there are no files of its own
   std::unique_ptr<CertificateWatch> certificate;  // null: no TLS
-  std::unique_ptr<AccessWatch> access;            // null: no access file
-  std::unique_ptr<ClusterKeeper> cluster;         // null: standalone
+  std::unique_ptr<CertificateWatch> cluster_certificate;
+  std::unique_ptr<AccessWatch> access;     // null: no access file
+  std::unique_ptr<ClusterKeeper> cluster;  // null: standalone
   std::unique_ptr<Api> api;
   std::unique_ptr<WebEdge> web;  // null: no web port
   std::string web_url;           // constant once a call can come
@@ -241,6 +245,10 @@ absl::Status Server::Parts::Start() {
   if (options.UsesTls()) {
     certificate = std::make_unique<CertificateWatch>(options.tls.certificate_file);
     certificate->Look(SystemClock().Read());
+  }
+  if (cluster != nullptr && options.cluster.UsesTls()) {
+    cluster_certificate = std::make_unique<CertificateWatch>(options.cluster.tls.certificate_file, "cluster.tls.cert");
+    cluster_certificate->Look(SystemClock().Read());
   }
   api = std::make_unique<Api>(std::move(api_options), partition.door(), tickets, *this, partition.clock());
   if (partition.leads()) api->EnterEngine();
@@ -411,7 +419,9 @@ void Server::Parts::Housekeep() {
       woken = false;
       failure = std::exchange(engine_failure, absl::OkStatus());
     }
-    if (certificate != nullptr) certificate->Look(SystemClock().Read());
+    for (CertificateWatch* watch : {certificate.get(), cluster_certificate.get()}) {
+      if (watch != nullptr) watch->Look(SystemClock().Read());
+    }
     if (access != nullptr) {
       if (std::shared_ptr<const AccessPolicy> changed_policy = access->Look()) api->gate.SetPolicy(changed_policy);
       api->CheckOpenCalls(WallNow());
@@ -421,8 +431,11 @@ void Server::Parts::Housekeep() {
     if (failure.ok()) {
       LookAtDisk();
       TellHealth();
-      // A stream may have been let in just before the engine stopped.
-      if (in_cluster && !partition.leads()) api->calls.StopOpen();
+      if (in_cluster && !partition.leads()) {
+        // A stream may have been let in just before the engine stopped.
+        api->calls.StopOpen();
+        cluster->SetWarnings(WatchedProblems());
+      }
       if (partition.leads()) api->Housekeep();
       if (partition.leads() || in_cluster) continue;
     }
@@ -474,17 +487,11 @@ v1::BrokerStatus Server::Parts::Read() const {
   const auto tell = [](std::string text, auto* to) {
     if (!text.empty()) to->Add(std::move(text));
   };
-  tell(Deafness(), figures.mutable_problems());
-  if (certificate != nullptr) {
-    const CertificateFigures counts = certificate->figures();
-    tell(counts.problem, figures.mutable_problems());
-    tell(counts.notice, figures.mutable_notices());
+  for (std::string& problem : WatchedProblems()) figures.add_problems(std::move(problem));
+  for (const CertificateWatch* watch : {certificate.get(), cluster_certificate.get()}) {
+    if (watch != nullptr) tell(watch->figures().notice, figures.mutable_notices());
   }
-  if (access != nullptr) {
-    tell(access->problem(), figures.mutable_problems());
-    tell(AccessWatch::NoticeOf(*api->gate.policy(), WallNow()), figures.mutable_notices());
-  }
-  if (scrubber != nullptr) tell(DamageProblem(scrubber->figures().damage), figures.mutable_problems());
+  if (access != nullptr) tell(AccessWatch::NoticeOf(*api->gate.policy(), WallNow()), figures.mutable_notices());
   const std::string backup_problem = backups != nullptr ? backups->figures().problem : "";
   MutexLock lock(mu);
   figures.set_disk_free_bytes(disk.free);
@@ -504,6 +511,17 @@ v1::BrokerStatus Server::Parts::Read() const {
   tell(backup_problem, figures.mutable_problems());
   tell(ClockNotice(partition.clock().figures()), figures.mutable_notices());
   return figures;
+}
+
+std::vector<std::string> Server::Parts::WatchedProblems() const {
+  std::vector<std::string> problems = {Deafness()};
+  for (const CertificateWatch* watch : {certificate.get(), cluster_certificate.get()}) {
+    if (watch != nullptr) problems.push_back(watch->figures().problem);
+  }
+  if (access != nullptr) problems.push_back(access->problem());
+  if (scrubber != nullptr) problems.push_back(DamageProblem(scrubber->figures().damage, cluster != nullptr));
+  std::erase(problems, "");
+  return problems;
 }
 
 std::string Server::Parts::Deafness() const {

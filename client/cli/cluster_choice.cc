@@ -32,7 +32,7 @@ const ClusterAnswer* Newest(const Answers& answers) {
 }
 
 // A commit is on `copies` disks, so one of them is among those that answer if fewer than that are silent.
-absl::Status CheckEnoughAnswer(const std::vector<ClusterAnswer>& answers, const Answers& with_data) {
+absl::Status CheckEnoughAnswer(const Answers& with_data) {
   std::set<std::string> silent;
   uint32_t copies = UINT32_MAX;
   for (const ClusterAnswer* answer : with_data) {
@@ -40,8 +40,8 @@ absl::Status CheckEnoughAnswer(const std::vector<ClusterAnswer>& answers, const 
     copies = std::min(copies, answer->cluster.copies());
   }
   // One with a new disk answers, but not for what it had.
-  for (const ClusterAnswer& answer : answers) {
-    if (answer.cluster.data().used()) silent.erase(answer.cluster.seen_by());
+  for (const ClusterAnswer* answer : with_data) {
+    if (answer->cluster.data().last_sequence() > 0) silent.erase(answer->cluster.seen_by());
   }
   if (silent.size() < copies) return absl::OkStatus();
   return absl::FailedPreconditionError(
@@ -61,7 +61,7 @@ absl::StatusOr<const ClusterAnswer*> ChooseBeginner(const std::vector<ClusterAns
   if (request.kind() == v1::BeginClusterRequest::KIND_ANEW) return any;
   if (lost.empty() && request.kind() == v1::BeginClusterRequest::KIND_REBUILD) return any;
   if (request.kind() == v1::BeginClusterRequest::KIND_REBUILD) {
-    if (!request.accept_loss()) RETURN_IF_ERROR(CheckEnoughAnswer(answers, lost));
+    if (!request.accept_loss()) RETURN_IF_ERROR(CheckEnoughAnswer(lost));
     return Newest(lost);
   }
   if (!lost.empty()) return lost.front();

@@ -35,8 +35,9 @@ absl::StatusOr<std::unique_ptr<Connection>> ConnectTo(const CommandContext& cont
   return Connection::Open(options);
 }
 
-// Asks the brokers of --endpoint, and with `all` those that they know of. Those that do not answer are noted.
-absl::StatusOr<std::vector<ClusterAnswer>> AskBrokers(CommandContext& context, bool all) {
+// Asks the brokers of --endpoint. Each has to answer, since it may be the one with the data. A rebuild also asks those
+// that they know of, and judges itself whether enough answer.
+absl::StatusOr<std::vector<ClusterAnswer>> AskBrokers(CommandContext& context, bool rebuilds) {
   ASSIGN_OR_RETURN(std::vector<std::string> endpoints, SplitBrokers(context.globals.endpoint));
   std::vector<ClusterAnswer> answers;
   std::vector<absl::Status> failures;
@@ -47,13 +48,24 @@ absl::StatusOr<std::vector<ClusterAnswer>> AskBrokers(CommandContext& context, b
     ASSIGN_OR_RETURN(const auto broker, ConnectTo(context, endpoints[i]));
     const auto response =
         broker->Call(&ClusterStub::GetCluster, request, context.globals.timeout.value_or(kOwnViewTime));
-    if (!response.ok()) failures.push_back(response.status());
-    if (!response.ok() || !names.insert(response->cluster().seen_by()).second) continue;
+    if (!response.ok() && !rebuilds) {
+      return absl::Status(
+          response.status().code(),
+          std::string(response.status().message()) + (endpoints.size() > 1 ? "; or leave it out of --endpoint" : ""));
+    }
+    if (!response.ok()) {
+      failures.push_back(response.status());
+      continue;
+    }
+    if (const std::string& name = response->cluster().seen_by(); !names.insert(name).second) {
+      if (rebuilds) continue;  // one broker may be known by two addresses
+      return absl::FailedPreconditionError(fmt::format("two brokers are called {}; set cluster.broker_name", name));
+    }
     answers.push_back({endpoints[i], response->cluster()});
     for (const v1::ClusterBroker& known : response->cluster().brokers()) {
       const bool is_new =
           !names.contains(known.name()) && std::count(endpoints.begin(), endpoints.end(), known.endpoint()) == 0;
-      if (all && is_new) endpoints.push_back(known.endpoint());
+      if (rebuilds && is_new) endpoints.push_back(known.endpoint());
     }
   }
   if (answers.empty()) return failures.front();
@@ -63,7 +75,7 @@ absl::StatusOr<std::vector<ClusterAnswer>> AskBrokers(CommandContext& context, b
 
 absl::Status BeginOn(CommandContext& context, v1::BeginClusterRequest request) {
   const bool rebuilds = request.kind() == v1::BeginClusterRequest::KIND_REBUILD;
-  ASSIGN_OR_RETURN(const std::vector<ClusterAnswer> answers, AskBrokers(context, /*all=*/rebuilds));
+  ASSIGN_OR_RETURN(const std::vector<ClusterAnswer> answers, AskBrokers(context, rebuilds));
   ASSIGN_OR_RETURN(const ClusterAnswer* chosen, ChooseBeginner(answers, request));
   for (const ClusterAnswer& answer : answers) {
     request.set_seen_epoch(

@@ -29,6 +29,7 @@ test_packages=(
   python3-venv                                                    # the Python library and its example
   curl jq                                                         # examples of the manual
   git                                                             # a project that fetches Penstock
+  etcd-server iproute2                                            # a cluster, and its network
 )
 
 # For deploy/package: what CPack asks for, to find what programs depend on.

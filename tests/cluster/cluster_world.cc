@@ -196,6 +196,7 @@ void ClusterWorld::Lead(Broker& broker) {
     hand_over_.reset();
     return;
   }
+  if (std::exchange(renew_, false)) return broker.replica->Renew(now());
   broker.work = Work{epoch, std::nullopt, etcd_changes_};
   if (random_.OneIn(8)) return broker.replica->Confirm(now());
   const Entry entry = NextEntry(broker.log->last(), epoch, random_.Bits(), kEntryBytes);

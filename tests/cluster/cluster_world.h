@@ -56,6 +56,8 @@ class ClusterWorld {
   void Isolate(int end, bool cut);
   // The leader resigns after its next commit, if a follower is level then.
   void HandOver(int to = kNobody) { hand_over_ = to; }
+  // The leader claims a new term after its next commit.
+  void Renew() { renew_ = true; }
   // Takes effect with the broker's next start.
   void SetFormat(int broker, uint32_t format) { Of(broker).format = format; }
   // etcd has this record from now on, under a low revision; nullopt: none. Commits that it lacks count all the same.
@@ -127,6 +129,7 @@ class ClusterWorld {
   std::array<std::array<bool, kBrokers + 1>, kBrokers + 1> cut_ = {};
   std::map<BrokerId, std::unique_ptr<MemoryLog>> lost_disks_;
   std::optional<int> hand_over_;
+  bool renew_ = false;
 
   ClusterRecord record_;
   int64_t revision_ = 0;

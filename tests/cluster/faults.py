@@ -15,7 +15,7 @@ from collections import defaultdict
 from pathlib import Path
 
 from machines import CLIENTS, Machines, enter_own_network
-from steady_load import SteadyLoad, now
+from steady_load import SteadyLoad, broken_promises, now
 
 
 class Faults:
@@ -32,7 +32,7 @@ class Faults:
         self.cluster.send(name, signal.SIGSTOP)
 
     def handover(self, name):
-        self.cluster.penstock("cluster", "lead").check_returncode()
+        self.cluster.hand_over(name)
 
     def stop(self, name):
         self.cluster.end(name, how=signal.SIGTERM)
@@ -85,7 +85,7 @@ def suffer(cluster, load, asked):
         kinds = kinds or draw.sample(asked.kinds, len(asked.kinds))
         kind = kinds.pop()
         # The first round is the leader's: that is what a short run has time for.
-        meets_leader = number < len(asked.kinds) or kind in ("handover", "kill_all") or draw.random() < 0.8
+        meets_leader = number < len(asked.kinds) or kind in ("handover", "kill_all") or draw.random() >= asked.followers
         name = leader if meets_leader else draw.choice([one for one in cluster.brokers if one != leader])
         began = now()
         getattr(faults, kind)(name)
@@ -96,9 +96,19 @@ def suffer(cluster, load, asked):
         cluster.await_well()
         load.await_flow()
         gap, after = load.longest_gap(began, flowed), load.longest_gap(flowed, now())
-        print(f"{number + 1:4} {kind} {name}{'' if meets_leader else ' (follower)'}: {gap:.2f} s, then {after:.2f} s", flush=True)
+        print(
+            f"{number + 1:4} {kind} {name}{'' if meets_leader else ' (follower)'}: {gap:.2f} s, then {after:.2f} s",
+            flush=True,
+        )
         gaps[kind if meets_leader else "any, of a follower"].append(max(gap, after))
     return gaps
+
+
+def print_gaps(gaps):
+    print(f"\n{'longest gap, s':20}{'faults':>7}{'p50':>7}{'p99':>7}")
+    for kind, times in sorted(gaps.items()):
+        times.sort()
+        print(f"{kind:20}{len(times):7}{times[len(times) // 2]:7.2f}{times[len(times) * 99 // 100]:7.2f}")
 
 
 def main():
@@ -106,6 +116,7 @@ def main():
     parser.add_argument("--faults", type=int, default=len(KINDS), help="so many; default: one of each kind")
     parser.add_argument("--minutes", type=float, default=600, help="begin no fault after so long")
     parser.add_argument("--kinds", nargs="+", choices=KINDS, default=KINDS, metavar="KIND", help=", ".join(KINDS))
+    parser.add_argument("--followers", type=float, default=0.2, help="the share of faults that meets a follower")
     parser.add_argument("--seed", type=int, default=1)
     asked = parser.parse_args()
     enter_own_network()
@@ -116,13 +127,10 @@ def main():
     cluster.begin()
     load = SteadyLoad(cluster, *cluster.tls)
     gaps = suffer(cluster, load, asked)
-    counts, broken = load.finish()
-    print(f"\n{'longest gap, s':20}{'faults':>7}{'p50':>7}{'p99':>7}")
-    for kind, times in sorted(gaps.items()):
-        times.sort()
-        print(f"{kind:20}{len(times):7}{times[len(times) // 2]:7.2f}{times[len(times) * 99 // 100]:7.2f}")
+    counts = load.finish()
+    print_gaps(gaps)
     print(" ".join(f"{name}={count}" for name, count in counts.items()))
-    if broken:
+    if broken := broken_promises(counts):
         return f"broken: {', '.join(broken)}"
     cluster.end()
     shutil.rmtree(folder)

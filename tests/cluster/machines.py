@@ -8,6 +8,7 @@ import subprocess
 import sys
 
 from cluster_paths import BIN
+
 from local_cluster import NAMES, LocalCluster, until
 from machine_files import write_machines
 
@@ -21,7 +22,9 @@ def enter_own_network():
     if os.environ.get("PENSTOCK_OWN_NETWORK"):
         return
     unshare = ["unshare", "--net", "--pid", "--kill-child", "--mount-proc", *(["-r"] if os.geteuid() else [])]
-    tried = subprocess.run([*unshare, "ip", "link", "add", "name", "va", "type", "veth"], capture_output=True, text=True)
+    tried = subprocess.run(
+        [*unshare, "ip", "link", "add", "name", "va", "type", "veth"], capture_output=True, text=True
+    )
     if tried.returncode != 0:
         print(f"skipped: this machine makes no network namespaces: {tried.stderr}")
         sys.exit(SKIPPED)
@@ -36,8 +39,8 @@ def run(*command):
 class Machines(LocalCluster):
     """REQUIRES: enter_own_network came before. This program stands where the clients are."""
 
-    def __init__(self, folder, options=()):
-        LocalCluster.create(folder, BIN, port=7420, options=options)
+    def __init__(self, folder, options=(), members=3):
+        LocalCluster.create(folder, BIN, port=7420, members=members, options=options)
         super().__init__(folder)
         self.holders = {}
         self.cuts = []
@@ -83,6 +86,9 @@ class Machines(LocalCluster):
             return [*there, *settings, f"ETCD_DATA_DIR={self.data(name)}", self.setup["etcd"]]
         broker = [f"{self.setup['programs']}/penstock-broker", "--config", "broker.yaml"]
         return [*there, *broker, "--data-dir", str(self.data(name)), *self.setup["options"]]
+
+    def hand_over(self, name):
+        self.penstock("cluster", "lead", at=name).check_returncode()
 
     def cut(self, senders, receivers):
         """What they send to each other vanishes without a word, in this direction."""

@@ -54,8 +54,8 @@ const char* Strike(ClusterWorld& world, SimRandom& random, bool* has_lost_a_disk
       world.Isolate(random.OneIn(4) ? ClusterWorld::kEtcd : broker, true);
       return "isolations";
     case 6:
-      world.HandOver(any(kBrokers + 1) - 1);
-      return "handovers";
+      random.OneIn(3) ? world.Renew() : world.HandOver(any(kBrokers + 1) - 1);
+      return "handovers and renewals";
     case 7:
       // Two copies survive one lost disk.
       if (world.record().copies == 2 && !*has_lost_a_disk) {

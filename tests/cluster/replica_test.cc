@@ -75,6 +75,15 @@ TEST_F(ClusterTest, AFollowerThatStandsStillDelaysNobodyAndClaimsNothingWhenItWa
   EXPECT_GE(world_.applied(1) + 20, world_.applied(0));
 }
 
+TEST_F(ClusterTest, ALeaderThatRenewsItsTermLeadsOnAtOnce) {
+  world_.TakeLongestGap();
+  world_.Renew();
+  world_.Run(5 * kSecond);
+  EXPECT_EQ(world_.terms(), 2u);
+  EXPECT_EQ(world_.leader(), 0);
+  EXPECT_LT(world_.TakeLongestGap(), 500 * kMilli);
+}
+
 TEST_F(ClusterTest, WithoutEtcdNothingCountsAndTheLeaderGoesOnAfterwards) {
   world_.Isolate(ClusterWorld::kEtcd, true);
   EXPECT_FALSE(CommitsWithin(10 * kSecond));
@@ -138,6 +147,10 @@ TEST_F(ClusterTest, BrokersThatReachOnlyEtcdUseUpFewEpochs) {
   EXPECT_LT(world_.terms(), 30u);
   for (int broker = 0; broker < 3; ++broker) world_.Isolate(broker, false);
   EXPECT_TRUE(CommitsWithin(kSecond));
+  // Afterwards they are as quick as ever.
+  world_.Run(kSecond);
+  world_.Kill(world_.leader());
+  EXPECT_TRUE(CommitsWithin(2 * kSecond));
 }
 
 TEST_F(ClusterTest, BrokersStopIfEtcdHasLostTheRecordOrHasAnOldOne) {

@@ -16,8 +16,9 @@ import urllib.request
 from pathlib import Path
 
 from cluster_paths import BIN, ROOT
-from local_cluster import HTTP, ClusterError, LocalCluster, until
-from steady_load import SteadyLoad
+
+from local_cluster import HTTP, LINK, ClusterError, LocalCluster, until
+from steady_load import SteadyLoad, broken_promises
 
 # A busy test machine is no reason for a takeover. Killed leaders are replaced as soon as ever.
 PATIENT = ["--cluster.failover-after", "30s"]
@@ -57,7 +58,9 @@ class ClusterCase(unittest.TestCase):
         self.ok("task", "get", *tasks)
 
     def await_problem(self, words, at=""):
-        until(f"a problem says '{words}'", lambda: any(words in one for one in self.cluster.view(at).get("problems", [])))
+        until(
+            f"a problem says '{words}'", lambda: any(words in one for one in self.cluster.view(at).get("problems", []))
+        )
 
     def others(self, *names):
         return [name for name in self.cluster.brokers if name not in names]
@@ -104,7 +107,8 @@ class Beginning(ClusterCase):
         self.assertIn("b leads, with its data", self.ok("cluster", "begin", at="b"))
         self.refused(6, "begun already", "cluster", "begin", at="b")
         cluster.await_well("a", "b")
-        self.await_problem(f"broker c: its data are not those of the cluster penstock. To join, stop the broker, move {cluster.data('c')}")
+        self.await_problem("broker c: its data are not those of the cluster")
+        self.await_problem(f"move {cluster.data('c')} and its backups away")
         self.ok("cluster", "lead", "a")
         self.has(before)
         after = self.enqueue()
@@ -147,7 +151,7 @@ class Running(ClusterCase):
         leader = cluster.await_well()
         follower = self.others(leader)[0]
         self.has(self.enqueue(at=follower))
-        self.assertRegex(self.ok("status", "-o", "json", "--max-queues", "1", at=follower) , f'"leader": "{leader}"')
+        self.assertIn(f"CLUSTER penstock: {leader} leads since", cluster.penstock("status", at=follower).stdout)
         self.assertEqual(self.http(leader, "/readyz")[0], 200)
         until("it names the leader", lambda: cluster.address(leader) in self.http(follower, "/readyz")[1])
         self.assertEqual([self.http(follower, path)[0] for path in ("/readyz", "/healthz")], [503, 200])
@@ -164,10 +168,19 @@ class Running(ClusterCase):
         self.assertIn(f"broker {follower} is away", cluster.penstock("status").stdout)
         self.refused(6, "away or behind", "cluster", "lead", follower)
         self.ok("cluster", "forget", follower)
-        self.assertNotIn(follower, [broker["name"] for broker in json.loads(self.ok("cluster", "status", "-o", "json"))["brokers"]])
+        self.assertNotIn(
+            follower, [broker["name"] for broker in json.loads(self.ok("cluster", "status", "-o", "json"))["brokers"]]
+        )
 
         cluster.launch(follower, [*cluster.command(follower), "--cluster.broker-name", leader])
         self.await_problem(f"another broker is called {leader}", at=follower)
+
+    def test_a_follower_says_that_it_cannot_reach_its_leader(self):
+        cluster = self.make(brokers=2)
+        cluster.start("etcd-a", "b")
+        cluster.launch("a", [*cluster.command("a"), "--cluster.host", "127.0.0.2"])
+        until("a has begun", lambda: cluster.penstock("cluster", "begin", at="a").returncode == 0)
+        self.await_problem(f"cannot reach the leader a at 127.0.0.2:{cluster.port('a', LINK)}", at="b")
 
     def test_brokers_are_replaced_and_restarted_under_load(self):
         cluster = self.begin(*PATIENT, "--cluster.keep-log", "256KiB")
@@ -194,7 +207,7 @@ class Running(ClusterCase):
             self.assertIn("handing over", cluster.log(name).rsplit("signal 15", 1)[1])
             cluster.start(name)
             cluster.await_well()
-        self.assertEqual(load.finish()[1], [])
+        self.assertEqual(broken_promises(load.finish()), [])
         cluster.end(how=signal.SIGKILL)
         for name in cluster.brokers:
             self.assertEqual(self.offline(name, "--verify").returncode, 0)
@@ -228,8 +241,9 @@ class Missing(ClusterCase):
         cluster.end(leader)
         cluster.start(*self.others(leader))
         self.await_problem(f"Start {leader};")
-        self.refused(6, "add --accept-loss", "cluster", "begin", "--anew")
-        self.ok("cluster", "begin", "--anew", "--accept-loss")
+        self.refused(5, "leave it out of --endpoint", "cluster", "begin", "--anew", "--accept-loss")
+        self.refused(6, "lacks commit", "cluster", "begin", "--anew", at=self.others(leader)[0])
+        self.ok("cluster", "begin", "--anew", "--accept-loss", at="".join(self.others(leader)))
         cluster.await_well(*self.others(leader))
         self.has(shared)
         self.assertGreater(self.enqueue(), alone)
@@ -243,7 +257,9 @@ class Missing(ClusterCase):
         tasks = [self.enqueue()]
         cluster.end(etcd)
         self.await_problem("etcd does not answer")
-        until("callers are told", lambda: "etcd does not answer" in cluster.penstock("status", "--timeout", "1s").stderr)
+        until(
+            "callers are told", lambda: "etcd does not answer" in cluster.penstock("status", "--timeout", "1s").stderr
+        )
         shutil.copytree(cluster.data(etcd), cluster.folder / "old")
         cluster.start(etcd)
         tasks.append(self.enqueue())
@@ -265,11 +281,13 @@ class Missing(ClusterCase):
         cluster.lose_disk(etcd)
         cluster.start(etcd, "a")
         self.await_problem("etcd has lost the record", at="a")
-        self.refused(6, "penstock cluster rebuild", "cluster", "begin")
+        self.refused(6, "penstock cluster rebuild", "cluster", "begin", at="a")
+        self.refused(6, "penstock cluster rebuild", "cluster", "begin", "--anew", at="a")
         self.refused(6, "do not answer with their data: b, c", "cluster", "rebuild")
         cluster.start("b")
         self.await_problem("etcd has lost the record", at="b")
-        self.assertIn("b leads", self.ok("cluster", "rebuild"))
+        rebuilt = json.loads(self.ok("cluster", "rebuild", "-o", "json"))
+        self.assertEqual((rebuilt["leader"], rebuilt["copies"]), ("b", 2))
         cluster.start("c")
         cluster.await_well()
         self.has(*tasks)
@@ -286,6 +304,7 @@ class Missing(ClusterCase):
         restored = self.offline("b", "--restore", cluster.folder / "backups/default")
         self.assertEqual(restored.returncode, 0, restored.stderr)
         cluster.start()
+        self.await_problem("If they are to replace the cluster's", at="b")
         until("both have seen the record", lambda: all(cluster.view(name).get("epoch") for name in cluster.brokers))
         self.assertIn("b leads", self.ok("cluster", "begin", "--anew", "--accept-loss"))
         cluster.await_well()

@@ -12,13 +12,19 @@ def now():
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
+def broken_promises(counts):
+    wanted = dict.fromkeys(("lost", "stored_twice", "run_again", "later_attempts"), 0)
+    wanted |= dict.fromkeys(("acknowledged", "stored", "completed"), counts["sent"])
+    return [f"{name} is {counts[name]}, not {count}" for name, count in wanted.items() if counts[name] != count]
+
+
 class SteadyLoad:
-    def __init__(self, cluster, *tls):
+    def __init__(self, cluster, *tls, program=BIN / "steady_load"):
         self.gaps = []
         self.lines = queue.Queue()
         with open(cluster.folder / "load.log", "ab") as log:
             self.process = subprocess.Popen(
-                [BIN / "steady_load", cluster.endpoints, *tls],
+                [program, cluster.endpoints, *tls],
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=log,
@@ -52,14 +58,11 @@ class SteadyLoad:
         return max((to - since for since, to in self.gaps if to > begin and since < end), default=0.0)
 
     def finish(self):
-        """What became of the tasks, and the promises that are broken."""
+        """Counts of what became of the tasks."""
         self.process.stdin.close()
         counts = {name: int(count) for name, count in (word.split("=") for word in self.expect("end"))}
         self.process.wait()
-        broken = [f"{name}={counts[name]}" for name in ("lost", "stored_twice") if counts[name]]
-        broken += [f"{name}!=sent" for name in ("acknowledged", "stored", "completed") if counts[name] != counts["sent"]]
-        broken += [f"{name}={counts[name]}" for name in ("run_again", "later_attempts") if counts[name]]
-        return counts, broken
+        return counts
 
     def close(self):
         self.process.kill()

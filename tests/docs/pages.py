@@ -33,7 +33,8 @@ PORTS = ("7420", "7421", "7423", "7430", "7520")
 NOT_TYPED = {
     "api.md": {"sudo apt install": "needs root; deploy/test installs these packages"},
     "backups.md": {"sudo ": "needs root and systemd"},
-    "performance.md": {"cmake ": "a build", "tests/bench/": "measurements of many minutes"},
+    "cluster.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_run_book and cluster_faults do it"},
+    "performance.md": {"cmake ": "a build", ("tests/bench/", "tests/cluster/"): "measurements of many minutes"},
     "reliability.md": {"ctest ": "starts other tests"},
     "tutorial.md": {("cp -r client/examples/greetings", "cmake ", "greetings/build/", "kill $!"): "a build; install_consumer_test does it"},
 }

@@ -27,7 +27,9 @@ def find_programs(given: Path | None) -> Path:
     for folder in [given] if given else usual:
         if (folder / "penstock-broker").exists() and (folder / "penstock").exists():
             return folder
-    raise ClusterError("penstock-broker and penstock are not built: run deploy/demo once, or name their folder by --bin")
+    raise ClusterError(
+        "penstock-broker and penstock are not built: run deploy/demo once, or name their folder by --bin"
+    )
 
 
 def named(cluster: LocalCluster, names: list[str]) -> list[str]:
@@ -105,7 +107,8 @@ def configure(asked: argparse.Namespace) -> int:
     client = asked.out / "client"
     print(f"Copy {asked.out}/NAME to each machine, and run its file install there as root. Then, once:\n")
     print(f"  export PENSTOCK_ENDPOINT={endpoints}")
-    print(f"  penstock --tls-ca {client}/ca.pem --tls-cert {client}/client.pem --tls-key {client}/client.key cluster begin")
+    tls = f"--tls-ca {client}/ca.pem --tls-cert {client}/client.pem --tls-key {client}/client.key"
+    print(f"  penstock {tls} cluster begin")
     print(f"\nThe certificates hold for five years. Keep {asked.out}/authorities secret.")
     return 0
 

@@ -142,6 +142,7 @@ class LocalCluster:
         if self.pid(name) is not None:
             self.send(name, signal.SIGCONT)
             return
+        self.reap(name)
         with open(self.folder / f"{name}.log", "ab") as log:
             log.write(b"--- start\n")
             log.flush()
@@ -185,8 +186,11 @@ class LocalCluster:
             self.send(name, signal.SIGCONT)
         until(f"{', '.join(names)} has ended", lambda: all(self.pid(name) is None for name in names))
         for name in names:
-            if child := self._children.pop(name, None):
-                child.wait()
+            self.reap(name)
+
+    def reap(self, name: str) -> None:
+        if child := self._children.pop(name, None):
+            child.wait()
 
     def lose_disk(self, *names: str) -> None:
         self.end(*names)
@@ -199,8 +203,9 @@ class LocalCluster:
         return []
 
     def penstock(self, *arguments: str, at: str = "") -> subprocess.CompletedProcess[str]:
-        """`at` is a broker's name; without one all are named."""
-        command = [f"{self.setup['programs']}/penstock", "--broker", self.address(at) if at else self.endpoints]
+        """`at` has the names of the brokers that are asked, as "a" or "bc"; by default all."""
+        endpoints = ",".join(self.address(name) for name in at or self.brokers)
+        command = [f"{self.setup['programs']}/penstock", "--broker", endpoints]
         return subprocess.run([*command, *self.client_options(), *arguments], capture_output=True, text=True)
 
     def view(self, at: str = "") -> dict[str, Any]:
@@ -216,7 +221,7 @@ class LocalCluster:
             state = self.view().get("data", {}).get("state")
             if state == "STATE_NOT_BEGUN":
                 return self.penstock("cluster", "begin").returncode == 0
-            return state == "STATE_FITS"
+            return bool(state == "STATE_FITS")
 
         until("the cluster is begun", is_begun)
         self.await_well()

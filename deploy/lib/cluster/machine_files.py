@@ -28,8 +28,9 @@ systemctl restart --no-block etcd
 systemctl restart penstock-broker
 """
 
-DROP_IN = """# Clients and the other machines may connect. Name their networks instead of "any" to keep all others out.
-[Service]
+DROP_IN = """[Service]
+Environment=PENSTOCK_CLUSTER__BROKER_NAME={name}
+# Clients and the other machines may connect. Name their networks instead of "any" to keep all others out.
 IPAddressAllow=any
 """
 
@@ -128,6 +129,6 @@ def write_machines(folder: Path, machines: dict[str, str], etcd: dict[str, str],
         (own / "broker.yaml").write_text(broker_config(etcd, files or "/etc/penstock"))
         settings = etcd_settings(name, etcd, token, files or "/etc/penstock-etcd")
         (own / "etcd.env").write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
-        (own / "cluster.conf").write_text(DROP_IN)
+        (own / "cluster.conf").write_text(DROP_IN.format(name=name))
         (own / "install").write_text(INSTALL)
         (own / "install").chmod(0o755)

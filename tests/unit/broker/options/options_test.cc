@@ -146,6 +146,23 @@ TEST(BrokerOptionsTest, ContradictionsAreAllNamed) {
   EXPECT_THAT(problems, HasSubstr("limits.memory: half of 128 MiB is less than"));
 }
 
+TEST(BrokerOptionsTest, WhatIsWrongWithAClusterIsNamed) {
+  EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.cluster.etcd = {"a", "http://b:2379"}; }), IsEmpty());
+  EXPECT_THAT(ProblemsOf([](BrokerOptions& o) {
+                o.cluster.etcd = {"a:b", "https://c"};
+                o.cluster.name = "my tasks";
+                o.cluster.host = "a:7422";
+                o.cluster.address = "0.0.0.0:7422";
+              }),
+              AllOf(HasSubstr("'a:b' is no address"), HasSubstr("https://c needs cluster.tls"), HasSubstr("'my tasks'"),
+                    HasSubstr("without a port"), HasSubstr("could copy all tasks")));
+  EXPECT_THAT(ProblemsOf([](BrokerOptions& o) {
+                o.cluster.etcd = {"a"};
+                o.cluster.tls.key_file = SourcePath("README.md");
+              }),
+              AllOf(HasSubstr("cluster.tls.ca"), HasSubstr("needs ca, cert and key")));
+}
+
 TEST(BrokerOptionsTest, ReflectionFollowsTheAddressUnlessItIsSet) {
   BrokerOptions options;
   options.grpc.address = "0.0.0.0:7420";

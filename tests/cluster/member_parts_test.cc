@@ -1,0 +1,191 @@
+// The parts of a member that need no other broker and no etcd; run_book_test.py has the whole.
+
+#include <future>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "broker/cluster/addresses.h"
+#include "broker/cluster/peers.h"
+#include "broker/cluster/term.h"
+#include "broker/cluster/wire.h"
+#include "broker/storage/applied.h"
+#include "common/clock.h"
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+#include "tests/cluster/memory_log.h"
+
+namespace penstock::broker {
+namespace {
+
+using ::testing::ElementsAre;
+
+// A commit as the core makes it.
+CoreBatch CommitAfter(const CommitId& before) {
+  CoreBatch batch;
+  batch.sequence = before.sequence + 1;
+  batch.writes.Put(Family::kBlocks, "key", "value");
+  batch.writes.Delete(Family::kIndex, "gone");
+  const Applied applied{batch.sequence, 7, 0, ChainHash(before.hash, batch.sequence, batch.writes.operations())};
+  batch.writes.Put(Family::kMeta, AppliedKey(0), EncodeApplied(AppliedKey(0), applied));
+  return batch;
+}
+
+TEST(WireTest, ARecordComesBackAsItWas) {
+  const ClusterRecord record{
+      9, BrokerId(1), 2, 4, {5, 9, 6}, {BrokerId(1), BrokerId(3)}, 2, 8, 11, {{BrokerId(1), "a", "b", "c"}}};
+  EXPECT_EQ(DecodeRecord(EncodeRecord(record)), record);
+  for (const char* other : {"", "somebody else's value"}) EXPECT_EQ(DecodeRecord(other), std::nullopt);
+}
+
+TEST(WireTest, NoEntryArrivesWithAFlippedBitInWhatItsHashCovers) {
+  const CommitId before{4, 7, 99};
+  const Entry entry = EntryOf(CommitAfter(before).writes.operations()).value();
+  wire::FromLeader::Entries sent;
+  ToWire({BrokerId(), 7, 1, before, {entry}}, &sent);
+  wire::FromLeader::Entries whole = sent;
+  EXPECT_EQ(*FromWire(&whole).value().entries.at(0).operations, *entry.operations);
+  const size_t covered = entry.operations->find("gone") + 4;
+  for (size_t bit = 0; bit < 8 * covered; ++bit) {
+    wire::FromLeader::Entries damaged = sent;
+    char& byte = (*damaged.mutable_entries(0)->mutable_operations())[bit / 8];
+    byte = static_cast<char>(byte ^ (1 << bit % 8));
+    EXPECT_TRUE(absl::IsDataLoss(FromWire(&damaged).status())) << bit;
+  }
+}
+
+TEST(AddressesTest, MembersOfEtcdAreTakenAsItsToolsTakeThem) {
+  const auto read = [](std::string_view text) {
+    const absl::StatusOr<EtcdAddress> member = ParseEtcdAddress(text, true);
+    return member.ok() ? JoinAddress(member->at.host, member->at.port) + (member->tls ? " tls" : "") : "wrong";
+  };
+  EXPECT_EQ(read("etcd-1"), "etcd-1:2379 tls");
+  EXPECT_EQ(read("http://10.0.0.1:12379/"), "10.0.0.1:12379");
+  EXPECT_EQ(read("https://[::1]"), "[::1]:2379 tls");
+  for (const char* wrong : {"", "ftp://a", "a:b", "a/v3"}) EXPECT_EQ(read(wrong), "wrong") << wrong;
+}
+
+class TermTest : public ::testing::Test {
+ protected:
+  void Begin(absl::Duration patience) {
+    term_ = std::make_shared<Term>(7, patience, [this] {
+      if (!std::exchange(woken_, true)) asked_.set_value();
+    });
+    log_ = Term::Take(term_);
+  }
+  // Gives the request that it makes.
+  Term::Request Commit(CoreBatch batch) {
+    outcome_ = std::async(std::launch::async, [this, own = std::move(batch)] { return log_->Commit(own, &written_); });
+    asked_.get_future().wait();
+    return term_->Next().value();
+  }
+
+  bool woken_ = false;
+  std::promise<void> asked_;
+  std::shared_ptr<Term> term_;
+  std::unique_ptr<CommitLog> log_;
+  CommitLog::Written written_;
+  std::future<absl::Status> outcome_;
+};
+
+TEST_F(TermTest, OneEngineRunsInIt) {
+  Begin(absl::Hours(1));
+  EXPECT_EQ(Term::Take(term_), nullptr);
+  EXPECT_EQ(Commit(CommitAfter({})).entry.value().id.sequence, 1u);
+  term_->Done();
+  EXPECT_TRUE(outcome_.get().ok());
+  EXPECT_TRUE(written_.synced);
+  term_->End("deposed");
+  EXPECT_EQ(term_->use(), Term::Use::kInUse);
+  log_.reset();
+  EXPECT_EQ(term_->use(), Term::Use::kOver);
+}
+
+TEST_F(TermTest, WhatTakesFromAWorkerWaitsForEtcdAndFailsIfAnotherLeads) {
+  Begin(absl::Hours(1));
+  term_->TrustUntil(absl::InfiniteDuration());
+  EXPECT_TRUE(log_->Commit({}, &written_).ok());
+  CoreBatch ends;
+  ends.effects.session_messages.emplace_back().end = absl::NotFoundError("the session has ended");
+  EXPECT_FALSE(Commit(std::move(ends)).entry);
+  term_->End("deposed");
+  EXPECT_EQ(outcome_.get(), absl::AbortedError("deposed"));
+  EXPECT_TRUE(absl::IsAborted(log_->Commit({}, &written_)));
+}
+
+TEST_F(TermTest, AQuestionThatNobodyConfirmsRecallsTheEngine) {
+  Begin(absl::Milliseconds(1));
+  EXPECT_TRUE(absl::IsAborted(log_->Commit({}, &written_)));
+  EXPECT_TRUE(term_->recalled());
+}
+
+// A leader whose log begins behind commit 100.
+class PeersTest : public ::testing::Test {
+ protected:
+  static constexpr uint64_t kCluster = 5;
+  static constexpr uint64_t kEpoch = 8;
+
+  PeersTest() {
+    replica_.OnAnswer({replica_.Step(now_, 0).requests.at(0).number, 0, {}}, now_);
+    ClusterRecord origin;
+    origin.cluster = kCluster;
+    replica_.BeginAnew(kEpoch, now_, origin);
+    const RecordRequest claim = replica_.Step(now_, 0).requests.at(0);
+    replica_.OnAnswer({claim.number, 1, *claim.change}, now_);
+  }
+  static Replica::Options Rules() {
+    Replica::Options rules;
+    rules.card = {rules.self = BrokerId(1), "a", "a:1", "a:2"};
+    return rules;
+  }
+  void Report(uint64_t stream, const BrokerCard& card, const CommitId& has, uint64_t cluster = kCluster) {
+    wire::FromFollower message;
+    message.mutable_report()->set_cluster(cluster);
+    ToWire(card, message.mutable_report()->mutable_card());
+    ToWire(Progress{{}, {}, kEpoch, has, has}, message.mutable_progress());
+    peers_.OnMessage(stream, message, 0, log_.last().sequence, now_);
+  }
+
+  Span now_ = kHour;
+  MemoryLog log_{{100, 7, 1}};
+  Replica replica_{Rules(), log_, 100, now_};
+  std::vector<wire::FromLeader::Verdict> verdicts_;
+  Peers peers_{Rules().card, replica_, kSecond,
+               [this](uint64_t, const wire::FromLeader& message) { verdicts_.push_back(message.verdict()); }};
+  const BrokerCard b_{BrokerId(2), "b", "b:1", "b:2"};
+};
+
+TEST_F(PeersTest, TheLogIsKeptForAFollowerUntilItsCopyIsLevel) {
+  Report(1, b_, {});
+  EXPECT_THAT(verdicts_, ElementsAre(wire::FromLeader::VERDICT_NEEDS_COPY));
+  EXPECT_EQ(peers_.Successor(now_), nullptr);
+  // It opens the copy.
+  peers_.OnEnd(1);
+  now_ += 10 * kSecond;
+  EXPECT_EQ(peers_.NeededAfter(now_), 100u);
+  EXPECT_EQ(peers_.NeededAfter(now_ + kHour), UINT64_MAX);
+  for (int report = 0; report < 2; ++report) Report(2, b_, log_.last());
+  EXPECT_EQ(peers_.NeededAfter(now_), UINT64_MAX);
+  EXPECT_EQ(peers_.Successor(now_)->card, b_);
+  EXPECT_EQ(peers_.Successor(now_ + 2 * kSecond), nullptr);
+}
+
+TEST_F(PeersTest, ANameIsFreeAgainWhenItsBrokerHasGone) {
+  const BrokerCard clone{BrokerId(3), "b", "c:1", "c:2"};
+  Report(1, b_, log_.last());
+  Report(2, clone, log_.last());
+  EXPECT_THAT(verdicts_, ElementsAre(wire::FromLeader::VERDICT_NAME_TAKEN));
+  EXPECT_EQ(replica_.follower(clone.id), nullptr);
+  peers_.OnEnd(1);
+  Report(2, clone, log_.last());
+  EXPECT_TRUE(peers_.IsLevel(clone.id, now_));
+}
+
+TEST_F(PeersTest, ABrokerOfAnotherClusterIsNoCopy) {
+  Report(1, b_, log_.last(), kCluster + 1);
+  EXPECT_EQ(replica_.follower(b_.id), nullptr);
+}
+
+}  // namespace
+}  // namespace penstock::broker
