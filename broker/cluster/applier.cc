@@ -39,14 +39,14 @@ absl::Status Applier::Apply(uint64_t sequence) {
   return absl::OkStatus();
 }
 
-absl::Status Applier::Trim(uint64_t needed_after) {
-  const uint64_t wanted = log_->DropWaitsFor(keep_bytes_);
+absl::Status Applier::TrimTo(uint64_t keep_bytes, uint64_t needed_after) {
+  const uint64_t wanted = log_->DropWaitsFor(keep_bytes);
   if (wanted == 0 || wanted > std::min(applied_, needed_after)) return absl::OkStatus();
   if (durable_ < wanted) {
     RETURN_IF_ERROR(store_.Commit(CommitBatch(), /*sync=*/true));
     durable_ = applied_;
   }
-  log_->Drop(std::min(durable_, needed_after), keep_bytes_);
+  log_->Drop(std::min(durable_, needed_after), keep_bytes);
   return log_->failure();
 }
 

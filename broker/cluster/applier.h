@@ -21,7 +21,9 @@ class Applier {
   // Applies commits up to this sequence, but only a few megabytes of them.
   absl::Status Apply(uint64_t sequence);
   // Deletes old log files, but none with a commit behind `needed_after`.
-  absl::Status Trim(uint64_t needed_after);
+  absl::Status Trim(uint64_t needed_after) { return TrimTo(keep_bytes_, needed_after); }
+  // For a disk that is nearly full: brokers that are behind may need a copy of the store afterwards.
+  absl::Status MakeRoom() { return TrimTo(keep_bytes_ / 16, UINT64_MAX); }
 
   LogFiles& log() const { return *log_; }
   // The sequence of the store.
@@ -30,6 +32,8 @@ class Applier {
  private:
   Applier(std::unique_ptr<LogFiles> log, Store& store, uint64_t applied, uint64_t keep_bytes)
       : log_(std::move(log)), store_(store), keep_bytes_(keep_bytes), applied_(applied) {}
+
+  absl::Status TrimTo(uint64_t keep_bytes, uint64_t needed_after);
 
   const std::unique_ptr<LogFiles> log_;
   Store& store_;

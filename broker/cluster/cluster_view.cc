@@ -191,7 +191,8 @@ class Describer {
     if (peer == nullptr) {
       shown->set_role(Shown::ROLE_AWAY);
       if (shown->behind_commits() > 0) SetDuration(now_ - follower->heard, shown->mutable_behind());
-      Add("broker {0} is away. Start it, or if it has gone for good: penstock cluster forget {0}", card.name);
+      Add("broker {0} is away{1} it, or if it has gone for good: penstock cluster forget {0}", card.name,
+          parts_.peers.WasShortOfSpace(card.id) ? ", and its disk was nearly full. Free some space for" : ". Start");
       return;
     }
     shown->set_version(peer->version);

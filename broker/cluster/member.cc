@@ -192,7 +192,7 @@ absl::Status Member::Turn() {
     awaits_request_ = false;
     term_->Done();
   }
-  RETURN_IF_ERROR(applier_->Trim(short_of_space_ ? UINT64_MAX : peers_->NeededAfter(now)));
+  RETURN_IF_ERROR(short_of_space_ ? applier_->MakeRoom() : applier_->Trim(peers_->NeededAfter(now)));
   const std::vector<std::function<void()>> ended = steering_->TakeEnded(now);
   if (now >= publish_at_ || !ended.empty()) Publish(now);
   for (const auto& tell : ended) tell();

@@ -47,6 +47,8 @@ class Peers {
 
   // Null: it is away.
   const Peer* Find(BrokerId id, Span now) const;
+  // Also if it is away by now.
+  bool WasShortOfSpace(BrokerId id) const { return all_.contains(id) && all_.at(id).short_of_space; }
   // It follows, and is less than a moment behind.
   bool IsLevel(BrokerId id, Span now) const;
   // A follower that is level, one with room on its disk if there is any. Null: there is none.

@@ -67,7 +67,10 @@ absl::Status ClusterKeeper::Look() {
   if (member == nullptr) return StartMember();
   if (const absl::Status failure = member->failure(); !failure.ok()) {
     EndEngine(NoMember());
-    if (!absl::IsAborted(failure)) return failure;
+    if (!absl::IsAborted(failure)) {
+      LogFor("cluster").error("the storage failed error=\"{}\"", ToStd(failure.message()));
+      return failure;
+    }
     LogFor("cluster").info("opening the store anew reason=\"{}\"", ToStd(failure.message()));
     partition_.CloseStore();
     RETURN_IF_ERROR(partition_.OpenStore());

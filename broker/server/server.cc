@@ -403,6 +403,8 @@ absl::Status Server::Parts::Return() {
   if (cluster == nullptr) {
     RETURN_IF_ERROR(partition.Lead());
     api->EnterEngine();
+  } else {
+    Wake();  // the keeper joins the cluster again
   }
   LookAtDisk();  // enqueues may be taken again
   TellHealth();

@@ -1,5 +1,6 @@
 // The parts of a member that need no other broker and no etcd; run_book_test.py has the whole.
 
+#include <chrono>
 #include <future>
 #include <memory>
 #include <string>
@@ -77,7 +78,12 @@ class TermTest : public ::testing::Test {
   // Gives the request that it makes.
   Term::Request Commit(CoreBatch batch) {
     outcome_ = std::async(std::launch::async, [this, own = std::move(batch)] { return log_->Commit(own, &written_); });
-    asked_.get_future().wait();
+    const std::future<void> asked = asked_.get_future();
+    const auto is_ready = [](const auto& future) {
+      return future.wait_for(std::chrono::milliseconds(1)) == std::future_status::ready;
+    };
+    while (!is_ready(asked) && !is_ready(outcome_)) {
+    }
     return term_->Next().value();
   }
 

@@ -1,5 +1,5 @@
 import { seconds, waitingOf } from '../api/values';
-import type { BrokerStatus, Queue } from '../gen/api';
+import type { BrokerStatus, Cluster, Queue } from '../gen/api';
 import { Card, Facts, Heading } from '../parts/bits';
 import { Charts, Counts } from '../parts/figures';
 import { NoQueues, QueueTable } from '../parts/queue_table';
@@ -90,6 +90,11 @@ function Verdict({ of }: { of: Status }) {
   );
 }
 
+function rolesOf({ brokers = [] }: Cluster): string {
+  const word = (role = '') => role.replace('ROLE_', '').replace('AWAY', 'IS AWAY').toLowerCase();
+  return brokers.map(({ name = '', role }) => `${name} ${word(role)}`).join(', ');
+}
+
 function Broker({ broker }: { broker: BrokerStatus }) {
   const watermark = broker.diskWatermarkBytes ? `; enqueues stop below ${size(broker.diskWatermarkBytes)}` : '';
   const commits = `${duration(broker.commitLatencyP50)}, 99th percentile ${duration(broker.commitLatencyP99)}`;
@@ -100,6 +105,7 @@ function Broker({ broker }: { broker: BrokerStatus }) {
         <Facts
           rows={[
             ['Version', broker.version],
+            ['Cluster', broker.cluster && rolesOf(broker.cluster)],
             ['Up for', duration(broker.uptime)],
             ['Memory', broker.memoryBytes && size(broker.memoryBytes)],
             ['A commit takes', seconds(broker.commitLatencyP50) > 0 && commits],
