@@ -130,7 +130,8 @@ bool Deliverer::LoadFront(Lane* lane) {
     LaneHead& head = context_.heads.Of(lane);
     const BlockState* state = context_.state.FindBlock(run.block);
     if (head.block == nullptr || head.block->id() != run.block) {
-      auto block = context_.blocks.LoadEntry(run.block, run.entry, state != nullptr && state->compacted);
+      auto block =
+          context_.blocks.LoadEntry(run.block, {lane->id, lane->key, run.entry}, state != nullptr && state->compacted);
       if (!block.ok()) {
         // Every task of it is finished, or it is damaged: then it is reported, and the lane goes on behind it.
         if (!absl::IsNotFound(block.status())) {

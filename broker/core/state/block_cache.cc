@@ -52,7 +52,7 @@ absl::StatusOr<std::shared_ptr<const TaskBlock>> BlockCache::Load(BlockId id, bo
   return block;
 }
 
-absl::StatusOr<std::shared_ptr<const TaskBlock>> BlockCache::LoadEntry(BlockId id, uint32_t entry, bool compacted) {
+absl::StatusOr<std::shared_ptr<const TaskBlock>> BlockCache::LoadEntry(BlockId id, LaneEntry entry, bool compacted) {
   if (Block block = FindUsable(id)) return block;
   // Of a block that was removed no part is looked for: it is on no shelf.
   if (Block part = shelves_.Has(id) ? LoadShelved(id, entry) : nullptr) return part;
@@ -61,18 +61,18 @@ absl::StatusOr<std::shared_ptr<const TaskBlock>> BlockCache::LoadEntry(BlockId i
 
 absl::StatusOr<std::shared_ptr<const TaskBlock>> BlockCache::LoadSlot(BlockId id, uint32_t slot, bool compacted) {
   if (Block block = FindUsable(id); block != nullptr && block->Knows(slot)) return block;
-  if (const std::optional<uint32_t> entry = shelves_.EntryOf(id, slot)) {
+  if (const std::optional<LaneEntry> entry = shelves_.EntryOf(id, slot)) {
     if (Block part = LoadShelved(id, *entry); part != nullptr && part->Knows(slot)) return part;
   }
   return LoadAndShelve(id, compacted);
 }
 
-BlockCache::Block BlockCache::LoadShelved(BlockId id, uint32_t entry) {
-  if (Block part = Find(KeyOf(id, entry))) return part;
+BlockCache::Block BlockCache::LoadShelved(BlockId id, LaneEntry entry) {
+  if (Block part = Find(KeyOf(id, entry.number))) return part;
   ++reads_;
   Block part = shelves_.Read(id, entry);
   // The part of a few tasks is needed once or twice, and its page is still there then.
-  if (part != nullptr && part->part_slots().size() > kSlotsToKeep) Add(KeyOf(id, entry), part);
+  if (part != nullptr && part->part_slots().size() > kSlotsToKeep) Add(KeyOf(id, entry.number), part);
   return part;
 }
 

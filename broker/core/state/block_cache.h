@@ -30,7 +30,7 @@ class BlockCache {
   // NotFound: the block's last task is finished. DataLoss: it cannot be read.
   absl::StatusOr<std::shared_ptr<const TaskBlock>> Load(BlockId id, bool compacted);
   // The same for who needs the tasks of one of its entries: it may be a part.
-  absl::StatusOr<std::shared_ptr<const TaskBlock>> LoadEntry(BlockId id, uint32_t entry, bool compacted);
+  absl::StatusOr<std::shared_ptr<const TaskBlock>> LoadEntry(BlockId id, LaneEntry entry, bool compacted);
   // The same for who needs one slot.
   absl::StatusOr<std::shared_ptr<const TaskBlock>> LoadSlot(BlockId id, uint32_t slot, bool compacted);
   // A block of the batch being built.
@@ -77,7 +77,7 @@ class BlockCache {
   void Evict();
   bool IsRemoved(BlockId id) const;
   // Null: the shelf is lost. REQUIRES: the block is on one.
-  Block LoadShelved(BlockId id, uint32_t entry);
+  Block LoadShelved(BlockId id, LaneEntry entry);
   // As Load. A block with tasks of several lanes that was read often goes onto a shelf.
   absl::StatusOr<Block> LoadAndShelve(BlockId id, bool compacted);
 

@@ -1,7 +1,9 @@
 #include "broker/core/state/shelves.h"
 
 #include <algorithm>
+#include <string>
 
+#include "absl/container/flat_hash_set.h"
 #include "broker/storage/envelope.h"
 #include "common/coding.h"
 #include "common/crc32c.h"
@@ -9,106 +11,168 @@
 namespace penstock::broker {
 namespace {
 
-// Of a shelf: so much is read and written in one go, while nobody is served.
-constexpr size_t kShelfBytes = 4 << 20;
-constexpr size_t kShelfBlocks = 4'096;
+// A shelf is read and written in one go, while nobody is served. So it grows beyond the least size only as long as its
+// lanes have less than a page each: the heads of lanes drift apart, and then a read serves one lane alone.
+constexpr size_t kShelfBytesMin = 4 << 20;
+constexpr size_t kShelfBytesMax = 16 << 20;
+constexpr size_t kShelfParts = 1 << 16;
+constexpr size_t kShelfBlocks = 1 << 12;
 // How many shelves ahead a block counts as next.
 constexpr size_t kNearShelves = 16;
+// A shelf is written in pieces that stay in the processor's cache.
+constexpr size_t kWriteBytes = 64 * ScratchPages::kPageBytes;
 constexpr size_t kChecksumBytes = 4;
-// In a table: for each entry, and for each slot.
-constexpr size_t kEntryBytes = 8;
-constexpr size_t kSlotBytes = 2;
+constexpr size_t kOrderBytes = 8;
+constexpr size_t kRowBytes = 16;
+constexpr size_t kRowsPerMark = 64;
 
-// An entry of a block, as a number that sorts as parts stand on a shelf.
-struct Piece {
-  Piece(const TaskBlock::Entry& of, uint32_t block, uint32_t entry)
-      : order(uint64_t{of.fifo ? 0xfu : of.priority} << 60 | uint64_t{of.lane.value()} << 28 | block << 16 | entry) {}
-  uint32_t block() const { return order >> 16 & 0xfff; }  // its number on the shelf
-  uint32_t entry() const { return order & 0xffff; }
-  friend bool operator<(Piece a, Piece b) { return a.order < b.order; }
+uint64_t OrderOf(LaneEntry entry, uint64_t block) {
+  return uint64_t{entry.level} << 60 | uint64_t{entry.lane.value()} << 28 | block << 16 | entry.number;
+}
 
-  uint64_t order;
-};
-static_assert(kShelfBlocks <= 1 << 12);
+LaneEntry EntryOfOrder(uint64_t order) {
+  LaneEntry entry;
+  entry.level = static_cast<uint8_t>(order >> 60);
+  entry.lane = LaneId(static_cast<uint32_t>(order >> 28));
+  entry.number = static_cast<uint16_t>(order);
+  return entry;
+}
 
 }  // namespace
 
-std::vector<Shelves::Block> Shelves::Collect(std::vector<Block> blocks, BlockId from,
-                                             absl::FunctionRef<bool(BlockId)> is_removed) const {
-  size_t bytes = 0;
-  for (const Block& block : blocks) bytes += block->body().size();
+// Cuts blocks into parts while they are in the processor's cache, and writes the parts in their order.
+class Shelves::Builder {
+ public:
+  // Memory that is only reserved costs nothing, and a string that grows is there twice for a moment.
+  Builder() { parts_.reserve(kShelfBytesMax + kShelfBytesMin); }
+
+  const std::vector<std::pair<BlockId, Place>>& blocks() const { return blocks_; }
+  bool HasRoom(size_t bytes) const {
+    const size_t room = std::clamp(lanes_.size() * ScratchPages::kPageBytes, kShelfBytesMin, kShelfBytesMax);
+    return parts_.size() + bytes <= room && rows_.size() < kShelfParts && blocks_.size() < kShelfBlocks;
+  }
+
+  void Add(const TaskBlock& block) {
+    const auto number = static_cast<uint32_t>(blocks_.size());
+    blocks_.push_back({block.id(), {0, number, static_cast<uint32_t>(slots_.size()), block.slot_count()}});
+    const TaskBlock::SlotIndex slots = block.IndexSlots();
+    const size_t first_row = rows_.size();
+    for (uint32_t i = 0; i < block.entries().size(); ++i) {
+      const TaskBlock::Entry& entry = block.entry(i);
+      if (lanes_.size() < kShelfBytesMax / ScratchPages::kPageBytes) lanes_.insert(entry.lane);
+      const size_t begin = parts_.size();
+      parts_.append(kChecksumBytes, '\0');
+      block.AppendPart(i, slots.Of(i), &parts_);
+      WriteBigEndian(&parts_[begin], Crc32c(std::string_view(parts_).substr(begin + kChecksumBytes)), kChecksumBytes);
+      rows_.push_back({OrderOf({entry.lane, entry.lane_key(), i}, number), static_cast<uint32_t>(begin),
+                       static_cast<uint32_t>(parts_.size() - begin)});
+    }
+    for (uint32_t slot = 0; slot < block.slot_count(); ++slot) {
+      slots_.push_back(rows_[first_row + block.entry_of(slot)].order);
+    }
+  }
+
+  // False: the file has not taken all of it. The shelf's size says how far it may have come.
+  bool Write(ScratchPages& file, uint64_t place, Shelf* shelf) {
+    std::sort(rows_.begin(), rows_.end(), [](const Row& a, const Row& b) { return a.order < b.order; });
+    shelf->blocks = static_cast<uint32_t>(blocks_.size());
+    shelf->rows = static_cast<uint32_t>(rows_.size());
+    std::string out;
+    uint64_t offset = kRowBytes * rows_.size() + kOrderBytes * slots_.size();
+    for (size_t i = 0; i < rows_.size(); ++i) {
+      if (i % kRowsPerMark == 0) shelf->marks.push_back(rows_[i].order);
+      PutBig64(&out, rows_[i].order);
+      PutBig64(&out, offset << 32 | rows_[i].size);
+      offset += rows_[i].size;
+    }
+    for (const uint64_t order : slots_) PutBig64(&out, order);
+    const auto write_pages = [&] {
+      const size_t size = out.size() - out.size() % ScratchPages::kPageBytes;
+      const bool written = file.Write(place + shelf->size, std::string_view(out).substr(0, size));
+      shelf->size += size;
+      out.erase(0, size);
+      return written;
+    };
+    for (const Row& row : rows_) {
+      if (out.size() >= kWriteBytes && !write_pages()) return false;
+      out.append(parts_, row.offset, row.size);
+    }
+    out.append(ScratchPages::kPageBytes - 1, '\0');  // fills the last page
+    return write_pages();
+  }
+
+ private:
+  struct Row {
+    uint64_t order = 0;
+    uint32_t offset = 0;  // in parts_
+    uint32_t size = 0;
+  };
+
+  std::vector<std::pair<BlockId, Place>> blocks_;
+  std::vector<Row> rows_;
+  std::vector<uint64_t> slots_;
+  std::string parts_;                  // as they came
+  absl::flat_hash_set<LaneId> lanes_;  // as many as make a difference
+};
+
+void Shelves::Collect(BlockId from, absl::FunctionRef<bool(BlockId)> is_removed, Builder* builder) const {
   const std::string begin = keys_.Block(from);
   // What cannot be read is reported when its turn comes.
   (void)store_.Scan(Family::kBlocks, begin, {}, [&](std::string_view key, std::string_view value) {
-    if (bytes + value.size() > kShelfBytes || blocks.size() == kShelfBlocks) return false;
+    if (!builder->HasRoom(value.size())) return false;
     const auto body = OpenValue(key, value);
     const auto block = body.ok() ? TaskBlock::Parse(std::string(*body)) : body.status();
     if (!block.ok() || Has((*block)->id())) return false;
-    if (is_removed((*block)->id())) return true;
-    bytes += value.size();
-    blocks.push_back(*block);
+    if (!is_removed((*block)->id())) builder->Add(**block);
     return true;
   });
-  return blocks;
 }
 
 void Shelves::Fill(const Block& block, absl::FunctionRef<bool(BlockId)> is_removed) {
   if (!file_.exists() || Has(block->id())) return;
-  std::vector<Block> blocks;
-  if (IsNext(block->id())) blocks = Collect({}, next_, is_removed);
-  if (blocks.empty()) blocks = Collect({block}, BlockId(block->id().value() + 1), is_removed);
-  next_ = BlockId(blocks.back()->id().value() + 1);
-  near_end_ = BlockId(next_.value() + kNearShelves * blocks.size());
-  std::vector<TaskBlock::SlotIndex> slots;
-  std::vector<Piece> pieces;
-  std::vector<uint32_t> tables;
-  size_t parts = 0;  // where they begin
-  for (uint32_t i = 0; i < blocks.size(); ++i) {
-    const auto& entries = blocks[i]->entries();
-    for (uint32_t entry = 0; entry < entries.size(); ++entry) pieces.emplace_back(entries[entry], i, entry);
-    slots.push_back(blocks[i]->IndexSlots());
-    tables.push_back(static_cast<uint32_t>(parts));
-    parts += kEntryBytes * entries.size() + kSlotBytes * blocks[i]->slot_count();
+  const uint64_t begin = shelves_.empty() ? 0 : shelves_.rbegin()->first + shelves_.rbegin()->second.size;
+  // While the disk is short, every read of a block comes here. One page finds that out before a shelf is built in vain.
+  if (!file_.Write(begin, std::string(ScratchPages::kPageBytes, '\0'))) return Clear();
+  Builder builder;
+  if (IsNext(block->id())) Collect(next_, is_removed, &builder);
+  if (builder.blocks().empty()) {
+    builder.Add(*block);
+    Collect(BlockId(block->id().value() + 1), is_removed, &builder);
   }
-  std::sort(pieces.begin(), pieces.end());
-  buffer_.assign(parts, '\0');
-  const auto put = [this](size_t at, uint64_t number, int bytes) { WriteBigEndian(&buffer_[at], number, bytes); };
-  for (uint32_t i = 0; i < blocks.size(); ++i) {
-    const size_t begin = tables[i] + kEntryBytes * blocks[i]->entries().size();
-    for (uint32_t slot = 0; slot < blocks[i]->slot_count(); ++slot) {
-      put(begin + kSlotBytes * slot, blocks[i]->entry_of(slot), kSlotBytes);
-    }
-  }
-  for (const Piece piece : pieces) {
-    const size_t begin = buffer_.size();
-    buffer_.append(kChecksumBytes, '\0');
-    blocks[piece.block()]->AppendPart(piece.entry(), slots[piece.block()].Of(piece.entry()), &buffer_);
-    put(begin, Crc32c(std::string_view(buffer_).substr(begin + kChecksumBytes)), kChecksumBytes);
-    put(tables[piece.block()] + kEntryBytes * piece.entry(), begin << 32 | (buffer_.size() - begin), kEntryBytes);
-  }
-  buffer_.resize((buffer_.size() + ScratchPages::kPageBytes - 1) / ScratchPages::kPageBytes * ScratchPages::kPageBytes);
-  const uint64_t place = shelves_.empty() ? 0 : shelves_.rbegin()->first + shelves_.rbegin()->second.size;
-  if (!file_.Write(place, buffer_)) return Clear();
-  shelves_[place] = {buffer_.size(), static_cast<uint32_t>(blocks.size())};
-  for (uint32_t i = 0; i < blocks.size(); ++i) {
-    blocks_[blocks[i]->id()] = {place, tables[i], static_cast<uint32_t>(blocks[i]->entries().size()),
-                                blocks[i]->slot_count()};
+  next_ = BlockId(builder.blocks().back().first.value() + 1);
+  near_end_ = BlockId(next_.value() + kNearShelves * builder.blocks().size());
+  if (!builder.Write(file_, begin, &shelves_[begin])) return Clear();
+  for (auto [id, place] : builder.blocks()) {
+    place.shelf = begin;
+    blocks_[id] = place;
   }
 }
 
-Shelves::Block Shelves::Read(BlockId block, uint32_t entry) {
+std::string_view Shelves::FindPart(uint64_t place, uint64_t order) {
+  const Shelf& shelf = shelves_.at(place);
+  const auto mark = std::upper_bound(shelf.marks.begin(), shelf.marks.end(), order);
+  if (mark == shelf.marks.begin()) return {};
+  const size_t first = kRowsPerMark * static_cast<size_t>(mark - shelf.marks.begin() - 1);
+  std::string_view rows = file_.Read(place + kRowBytes * first, kRowBytes * std::min(kRowsPerMark, shelf.rows - first));
+  while (rows.size() > kRowBytes) {
+    const size_t half = rows.size() / kRowBytes / 2 * kRowBytes;
+    rows = Decoder(rows.substr(half)).Big64() <= order ? rows.substr(half) : rows.substr(0, half);
+  }
+  Decoder row(rows);
+  if (row.Big64() != order) return {};
+  const uint64_t offset = row.Big32();
+  const uint64_t size = row.Big32();
+  // Rows have no checksum.
+  return offset + size <= shelf.size ? file_.Read(place + offset, size) : std::string_view();
+}
+
+Shelves::Block Shelves::Read(BlockId block, LaneEntry entry) {
   const auto found = blocks_.find(block);
-  if (found == blocks_.end() || entry >= found->second.entries) return nullptr;
-  const Place& place = found->second;
-  Decoder table(file_.Read(place.shelf + place.table + kEntryBytes * entry, kEntryBytes));
-  const uint64_t offset = table.Big32();
-  const uint64_t size = table.Big32();
-  // Tables have no checksum.
-  const bool fits = size <= ScratchPages::kPageBytes || offset + size <= shelves_.at(place.shelf).size;
-  Decoder stored(fits ? file_.Read(place.shelf + offset, size) : std::string_view());
+  if (found == blocks_.end()) return nullptr;
+  Decoder stored(FindPart(found->second.shelf, OrderOf(entry, found->second.number)));
   if (const uint32_t checksum = stored.Big32(); stored.ok() && checksum == Crc32c(stored.rest())) {
     auto part = TaskBlock::ParsePart(std::string(stored.rest()));
-    if (part.ok() && (*part)->id() == block && (*part)->entry_of((*part)->part_slots().front()) == entry) {
+    if (part.ok() && (*part)->id() == block && (*part)->entry_of((*part)->part_slots().front()) == entry.number) {
       return *std::move(part);
     }
   }
@@ -116,14 +180,15 @@ Shelves::Block Shelves::Read(BlockId block, uint32_t entry) {
   return nullptr;
 }
 
-std::optional<uint32_t> Shelves::EntryOf(BlockId block, uint32_t slot) {
+std::optional<LaneEntry> Shelves::EntryOf(BlockId block, uint32_t slot) {
   const auto found = blocks_.find(block);
   if (found == blocks_.end() || slot >= found->second.slots) return std::nullopt;
   const Place& place = found->second;
-  Decoder table(file_.Read(place.shelf + place.table + kEntryBytes * place.entries + kSlotBytes * slot, kSlotBytes));
-  const uint16_t entry = table.Big16();
+  const uint64_t slots = place.shelf + kRowBytes * shelves_.at(place.shelf).rows;
+  Decoder table(file_.Read(slots + kOrderBytes * (place.first_slot + slot), kOrderBytes));
+  const uint64_t order = table.Big64();
   if (!table.ok()) return Clear(), std::nullopt;
-  return entry;
+  return EntryOfOrder(order);
 }
 
 void Shelves::Remove(BlockId block) {

@@ -4,19 +4,34 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
-#include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/functional/function_ref.h"
 #include "broker/core/state/scratch_pages.h"
+#include "broker/model/lane_key.h"
 #include "broker/model/types.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/store.h"
 #include "broker/storage/task_block.h"
 
 namespace penstock::broker {
+
+// An entry of a block's directory, with what shelves sort it by.
+struct LaneEntry {
+  LaneEntry(LaneId of, const LaneKey& key, uint32_t entry)
+      : lane(of), level(key.fifo ? kFifoLevel : key.priority), number(static_cast<uint16_t>(entry)) {}
+  LaneEntry() = default;
+
+  // A FIFO key's lane has tasks of all priorities.
+  static constexpr uint8_t kFifoLevel = 0xf;
+
+  LaneId lane;
+  uint8_t level = 0;  // its priority, or kFifoLevel
+  uint16_t number = 0;
+};
 
 // The same tasks in another order. A block has the tasks that came together, of a thousand lanes and ten priorities
 // perhaps; who works off one lane needs a few of each. So blocks that are read again and again are put on a shelf: some
@@ -25,9 +40,11 @@ namespace penstock::broker {
 //
 // Shelves stand in a scratch file, and are lost with it: the blocks remain what counts. Engine's thread only.
 //
-//   shelf = table* part* padding    a table for each block; zeros up to a whole page
-//   table = (offset:4 size:4)* entry:2*       where in the shelf each entry's part is; the entry of each slot
-//   part  = crc32c:4 bytes                    see TaskBlock::AppendPart
+//   shelf = row* slot* part* padding   zeros up to a whole page
+//   row   = order:8 offset:4 size:4    one for each part, sorted as they are: a lane's rows stand together too
+//   slot  = order:8                    block by block: the part that has each slot
+//   order = level:4 lane:32 block:12 entry:16, in bits; blocks are numbered on their shelf
+//   part  = crc32c:4 bytes             see TaskBlock::AppendPart
 class Shelves {
  public:
   using Block = std::shared_ptr<const TaskBlock>;
@@ -45,26 +62,31 @@ class Shelves {
   // IsNext, the shelf begins behind the last one instead: gaps would become small shelves, with few tasks in a read.
   void Fill(const Block& block, absl::FunctionRef<bool(BlockId)> is_removed);
   // The part of a block's entry. Null: it is on no shelf, or cannot be read.
-  Block Read(BlockId block, uint32_t entry);
+  Block Read(BlockId block, LaneEntry entry);
   // The entry that a slot belongs to; nullopt: no shelf has the slot.
-  std::optional<uint32_t> EntryOf(BlockId block, uint32_t slot);
+  std::optional<LaneEntry> EntryOf(BlockId block, uint32_t slot);
   // Its last task is finished.
   void Remove(BlockId block);
 
  private:
+  class Builder;
   struct Shelf {
     uint64_t size = 0;
     uint32_t blocks = 0;  // that are still needed
+    uint32_t rows = 0;
+    std::vector<uint64_t> marks;  // the order of every kRowsPerMark-th row
   };
   struct Place {
     uint64_t shelf = 0;
-    uint32_t table = 0;    // from there
-    uint32_t entries = 0;  // in the block's directory
+    uint32_t number = 0;      // of the block on it
+    uint32_t first_slot = 0;  // among the shelf's
     uint32_t slots = 0;
   };
 
-  std::vector<Block> Collect(std::vector<Block> blocks, BlockId from,
-                             absl::FunctionRef<bool(BlockId)> is_removed) const;
+  // Adds blocks of the store until the shelf is full.
+  void Collect(BlockId from, absl::FunctionRef<bool(BlockId)> is_removed, Builder* builder) const;
+  // The bytes of a part, as ScratchPages::Read gives them.
+  std::string_view FindPart(uint64_t place, uint64_t order);
   // The scratch file has given up.
   void Clear();
 
@@ -75,7 +97,6 @@ class Shelves {
   absl::btree_map<uint64_t, Shelf> shelves_;  // by where they begin
   BlockId next_;
   BlockId near_end_;
-  std::string buffer_;
 };
 
 }  // namespace penstock::broker

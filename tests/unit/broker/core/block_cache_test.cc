@@ -25,12 +25,26 @@ class BlockCacheTest : public ::testing::Test {
     builder.Add(entry, task, 0);
     return builder.Finish(BlockId(id), 0);
   }
+  // Entry `number` of a block whose entries are the lanes from 1 on, at priority 5.
+  static LaneEntry Entry(uint32_t number) { return {LaneId(number + 1), {QueueId(1), TypeId(1), 5}, number}; }
   void Store(const TaskBlock& block, bool compacted = false) {
     const std::string key = compacted ? keys_.CompactedBlock(block.id()) : keys_.Block(block.id());
     CommitBatch batch;
     batch.Put(compacted ? Family::kTasks : Family::kBlocks, key, SealValue(key, block.body()));
     ASSERT_TRUE(store_.Commit(batch, true).ok());
   }
+
+  struct CountingScratch final : Scratch {
+    bool Write(uint64_t place, std::string_view bytes) override {
+      return place + bytes.size() <= room && memory.Write(place, bytes);
+    }
+    bool Read(uint64_t place, size_t size, char* out) const override { return ++reads, memory.Read(place, size, out); }
+    void Free(uint64_t place, uint64_t size) override { memory.Free(place, size); }
+
+    MemoryScratch memory;
+    uint64_t room = UINT64_MAX;
+    mutable uint64_t reads = 0;
+  };
 
   // Counts what is read, and may lose its scratch.
   class CountingStore final : public StoreReader {
@@ -42,6 +56,7 @@ class BlockCacheTest : public ::testing::Test {
     }
     absl::Status Scan(Family family, std::string_view begin, std::string_view end,
                       absl::FunctionRef<bool(std::string_view key, std::string_view value)> visit) const override {
+      ++scans_;
       return store_.Scan(family, begin, end, visit);
     }
     absl::Status ScanBackward(
@@ -51,11 +66,14 @@ class BlockCacheTest : public ::testing::Test {
     }
     std::shared_ptr<Scratch> MakeScratch() const override { return scratch_; }
     uint64_t reads(Family family) const { return reads_[static_cast<size_t>(family)]; }
+    uint64_t scans() const { return scans_; }
+    CountingScratch& scratch() { return *scratch_; }
     void LoseScratch() { scratch_->Free(0, UINT64_MAX / 2); }
 
    private:
     MemoryStore store_;
-    const std::shared_ptr<MemoryScratch> scratch_ = std::make_shared<MemoryScratch>();
+    const std::shared_ptr<CountingScratch> scratch_ = std::make_shared<CountingScratch>();
+    mutable uint64_t scans_ = 0;
     mutable std::array<uint64_t, kFamilyCount> reads_ = {};
   };
 
@@ -129,7 +147,7 @@ TEST_F(BlockCacheTest, OfABlockThatIsMostlyDoneTheRestStays) {
   for (uint64_t id = 2; id <= 40; ++id) cache_.Insert(Make(id, 800));
   const uint64_t reads = cache_.reads();
   EXPECT_EQ((*cache_.LoadSlot(BlockId(1), 19, false))->spec(19), std::string(100, 't'));
-  EXPECT_EQ((*cache_.LoadEntry(BlockId(1), 0, false))->spec(19), std::string(100, 't'));
+  EXPECT_EQ((*cache_.LoadEntry(BlockId(1), Entry(0), false))->spec(19), std::string(100, 't'));
   EXPECT_EQ(cache_.reads(), reads);
   EXPECT_EQ((*cache_.Load(BlockId(1), false))->spec(0), std::string(100, 'a')) << "who asks for a block gets all of it";
   EXPECT_EQ(cache_.reads(), reads + 1);
@@ -153,7 +171,7 @@ class ShelvesTest : public BlockCacheTest {
   void ExpectAllIsThere(uint64_t from = 1) {
     for (uint32_t lane = 0; lane < kLanes; ++lane) {
       for (uint64_t id = from; id <= kBlocks; ++id) {
-        const auto block = cache_.LoadEntry(BlockId(id), lane, false);
+        const auto block = cache_.LoadEntry(BlockId(id), Entry(lane), false);
         ASSERT_TRUE(block.ok()) << block.status();
         ASSERT_EQ((*block)->FreshSlots(lane).size(), 10u);
         for (const uint16_t slot : (*block)->FreshSlots(lane)) ASSERT_EQ((*block)->spec(slot), SpecOf(id, slot));
@@ -184,7 +202,7 @@ TEST_F(ShelvesTest, ABlockThatIsNeededSlotBySlotIsShelvedToo) {
 TEST_F(ShelvesTest, ABlockThatIsDoneIsGoneFromItsShelf) {
   ExpectAllIsThere();
   cache_.Remove(BlockId(1));
-  EXPECT_TRUE(absl::IsNotFound(cache_.LoadEntry(BlockId(1), 3, false).status()));
+  EXPECT_TRUE(absl::IsNotFound(cache_.LoadEntry(BlockId(1), Entry(3), false).status()));
   EXPECT_TRUE(absl::IsNotFound(cache_.LoadSlot(BlockId(1), 3, false).status()));
   ExpectAllIsThere(2);
 }
@@ -193,6 +211,72 @@ TEST_F(ShelvesTest, WhatTheScratchFileLosesIsReadAnew) {
   ExpectAllIsThere();
   store_.LoseScratch();
   ExpectAllIsThere();
+}
+
+TEST_F(ShelvesTest, NoShelfIsBuiltForAScratchFileThatTakesNothing) {
+  store_.scratch().room = 0;
+  ExpectAllIsThere();
+  EXPECT_EQ(store_.scans(), 0u);
+}
+
+// Twelve tasks in each of 5,000 lanes of all priorities and FIFO keys: 18 MB, in blocks of 500 lanes.
+class ManyLanesTest : public BlockCacheTest {
+ protected:
+  static constexpr uint32_t kLanes = 5'000;
+  static constexpr uint32_t kEach = 12;
+  static constexpr uint32_t kBlockLanes = 500;
+  ManyLanesTest() {
+    TaskBlockBuilder builder;
+    for (uint32_t task = 0; task < kLanes * kEach; ++task) {
+      builder.AddPlain(builder.AddEntry(EntryOf(task % kLanes)), SpecOf(task));
+      if (builder.slot_count() == kBlockLanes) Store(*builder.Finish(BlockOf(task), 0));
+    }
+  }
+  static TaskBlock::Entry EntryOf(uint32_t lane) {
+    return {LaneId(lane + 1), QueueId(1), TypeId(1), static_cast<uint8_t>(lane % 10), lane % 7 == 0, lane + 1u};
+  }
+  static BlockId BlockOf(uint32_t task) { return BlockId(task / kBlockLanes + 1); }
+  static std::string SpecOf(uint32_t task) { return fmt::format("{:300}", task); }
+  // Each lane from its first task to its last, and never after its neighbour.
+  void WorkOff(uint32_t lanes) {
+    for (uint32_t turn = 0; turn < lanes; ++turn) {
+      const uint32_t lane = turn * 1'237 % kLanes;
+      const LaneEntry entry(EntryOf(lane).lane, EntryOf(lane).lane_key(), lane % kBlockLanes);
+      for (uint32_t task = lane; task < kLanes * kEach; task += kLanes) {
+        const auto block = small_.LoadEntry(BlockOf(task), entry, false);
+        ASSERT_TRUE(block.ok()) << block.status();
+        ASSERT_EQ((*block)->spec(entry.number), SpecOf(task));
+      }
+    }
+  }
+
+  BlockCache small_{store_, keys_, state_, 128 << 10};
+};
+
+TEST_F(ManyLanesTest, AReadServesSeveralTasksOfALaneThatIsAloneWhereItIs) {
+  WorkOff(kLanes);
+  EXPECT_LE(store_.reads(Family::kBlocks), 4 * kLanes * kEach / kBlockLanes);
+  EXPECT_LE(store_.scratch().reads, kLanes * kEach / 2);
+}
+
+TEST_F(ManyLanesTest, SlotsAreFoundOnEveryShelf) {
+  WorkOff(kLanes / 5);
+  const uint64_t reads = store_.reads(Family::kBlocks);
+  for (uint32_t task = 0; task < kLanes * kEach; task += 13) {
+    ASSERT_EQ((*small_.LoadSlot(BlockOf(task), task % kBlockLanes, false))->spec(task % kBlockLanes), SpecOf(task));
+  }
+  EXPECT_EQ(store_.reads(Family::kBlocks), reads);
+}
+
+TEST_F(ManyLanesTest, AShelfThatIsWrittenInPartIsNotRead) {
+  store_.scratch().room = 2 << 20;
+  for (uint32_t slot = 0; slot < 6; ++slot) {
+    for (const uint32_t task : {slot, kBlockLanes + slot}) {
+      ASSERT_EQ((*small_.LoadSlot(BlockOf(task), slot, false))->spec(slot), SpecOf(task));
+    }
+  }
+  EXPECT_GT(store_.scans(), 0u);
+  EXPECT_EQ(store_.scratch().reads, 0u);
 }
 
 TEST(ScratchPagesTest, ReadsGiveWhatWasWrittenLastWhateverIsInMemory) {
