@@ -390,6 +390,8 @@ SpanEstimate Estimator::DrainedIn(const QueueState& queue) {
   for (const auto& [type, waiting] : types) {
     const RunSketch* sketch = SketchOf(type);
     const Dispatcher::WorkersFor workers = dispatcher_.FindWorkers(queue, type);
+    // A worker may come at any time before the next question, so no rate is counted from this one.
+    if (workers.fitting.slots == 0 && counters.running == 0) Forget(queue.id);
     if (sketch == nullptr || workers.fitting.slots == 0) return {};
     work.Add(*sketch, waiting * scale);
     for (const Subscription* of : workers.subscriptions) subscriptions.emplace(of->id, of);

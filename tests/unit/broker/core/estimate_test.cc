@@ -34,21 +34,23 @@ struct Shape {
 class Plant {
  public:
   Plant(uint32_t seed, const Shape& shape) : random_(seed), shape_(shape) {
-    for (int i = 0; i < shape.workers; ++i) {
-      OpenSessionCommand hello;
-      hello.session_id = hello.worker_name = fmt::format("w{}", i);
-      hello.queues = {"q"};
-      for (int t = 0; t < shape.types; ++t) hello.types.push_back({TypeName(t), 0});
-      hello.concurrency = static_cast<uint32_t>(shape.slots);
-      hello.lease = kHour * 1'000;
-      hello.stream = driver_.NewTicket();
-      streams_.push_back(hello.stream);
-      SessionInput credit;
-      credit.stream = hello.stream;
-      credit.credit = static_cast<uint32_t>(shape.slots);
-      Take(driver_.Step(Command(std::move(hello))));
-      Take(driver_.Step(Command(std::move(credit))));
-    }
+    for (int i = 0; i < shape.workers; ++i) AddWorker();
+  }
+
+  void AddWorker() {
+    OpenSessionCommand hello;
+    hello.session_id = hello.worker_name = fmt::format("w{}", streams_.size());
+    hello.queues = {"q"};
+    for (int t = 0; t < shape_.types; ++t) hello.types.push_back({TypeName(t), 0});
+    hello.concurrency = static_cast<uint32_t>(shape_.slots);
+    hello.lease = kHour * 1'000;
+    hello.stream = driver_.NewTicket();
+    streams_.push_back(hello.stream);
+    SessionInput credit;
+    credit.stream = hello.stream;
+    credit.credit = static_cast<uint32_t>(shape_.slots);
+    Take(driver_.Step(Command(std::move(hello))));
+    Take(driver_.Step(Command(std::move(credit))));
   }
 
   void Enqueue(int count, int commands) {
@@ -361,6 +363,23 @@ TEST(EstimateTest, NeitherAPauseNorAStandstillCountsAsHowFastTasksAreWorkedOff) 
     EXPECT_LE(estimate.low, plant.finished() - asked);
     EXPECT_GE(estimate.high, plant.finished() - asked);
   }
+}
+
+TEST(EstimateTest, TheTimeBeforeTheFirstWorkerCameDoesNotCountAsSlowWork) {
+  Plant plant(1, {.workers = 0, .slots = 8, .groups = 20, .run = 100, .gap = 5 * kMilli});
+  plant.Enqueue(8'000, 4);
+  EXPECT_FALSE(plant.DrainedIn().known());
+  plant.StandStill(kMinute);
+  plant.AddWorker();
+  plant.Run(plant.now() + kSecond);
+  EXPECT_FALSE(plant.DrainedIn().known()) << "it is not known since when the worker works";
+  plant.Run(plant.now() + kSecond);
+  const SpanEstimate estimate = plant.DrainedIn();
+  const Time asked = plant.now();
+  plant.Run();
+  ASSERT_TRUE(estimate.known());
+  EXPECT_LE(estimate.low, plant.finished() - asked);
+  EXPECT_GE(estimate.high, plant.finished() - asked);
 }
 
 // A queue whose tasks take 0.1 s each, with one throttle.
