@@ -37,6 +37,10 @@ constexpr uint64_t kRatedMin = 16;
 constexpr Span kRatedOver = kSecond / 2;
 constexpr Span kRatedFor = 5 * kSecond;
 constexpr double kRateLeap = 3;
+// Half a second of a busy machine says little about an hour. So each rate is counted over twice as long as the one
+// before it, up to this part of the time that is left.
+constexpr double kRatedPart = 1.0 / 16;
+constexpr Span kRatedOverMax = 30 * kSecond;
 // How far, in proportion, a rate may be off: a standard deviation.
 constexpr double kRateError = 0.25;
 
@@ -114,13 +118,16 @@ double Estimator::RateOf(const QueueState& queue) {
   } else if (seen.time < 0 || (queue.counters.running == 0 && ended == seen.ended)) {
     seen.time = now;
     seen.ended = ended;
-  } else if (now - seen.time >= kRatedOver && ended - seen.ended >= kRatedMin) {
+  } else if (now - seen.time >= kRatedOver + seen.longer && ended - seen.ended >= kRatedMin) {
     const double rate = static_cast<double>(ended - seen.ended) / static_cast<double>(now - seen.time);
     // A disk or a worker may have stood still: such a change is believed when it is seen again.
     const bool leaps = seen.rate > 0 && std::max(rate, seen.rate) > kRateLeap * std::min(rate, seen.rate);
-    seen = {now, ended, rate, leaps ? now - kRatedFor - 1 : now};
+    const Span part = ToSpan(kRatedPart * static_cast<double>(queue.counters.available) / rate);
+    const Span over = std::clamp(std::min(2 * (kRatedOver + seen.longer), part), kRatedOver, kRatedOverMax);
+    const Span longer = leaps ? seen.longer : over - kRatedOver;
+    seen = {now, ended, rate, longer, leaps ? -1 : now + longer + kRatedFor};
   }
-  return now - seen.rated <= kRatedFor ? seen.rate : 0;
+  return now <= seen.believed ? seen.rate : 0;
 }
 
 Estimator::Place Estimator::PlaceOf(Lane* lane, const Lifecycle::StoredTask& task, Time since) {

@@ -76,7 +76,8 @@ class Estimator {
     Span time = -1;  // elapsed; negative: nothing waited
     uint64_t ended = 0;
     double rate = 0;
-    Span rated = 0;  // when that was found
+    Span longer = 0;     // the next rate is counted over so much more than the least time
+    Span believed = -1;  // the rate holds until then
   };
   absl::flat_hash_map<QueueId, Seen> seen_;
 };

@@ -382,6 +382,28 @@ TEST(EstimateTest, TheTimeBeforeTheFirstWorkerCameDoesNotCountAsSlowWork) {
   EXPECT_GE(estimate.high, plant.finished() - asked);
 }
 
+TEST(EstimateTest, ALongDrainIsNotEstimatedFromItsLastMoment) {
+  Plant plant(1, {.workers = 2, .slots = 4, .groups = 20, .run = 100, .gap = 5 * kMilli});
+  plant.Enqueue(40'000, 20);
+  const Time begin = plant.now();
+  std::vector<std::pair<Time, SpanEstimate>> told;
+  // Between every other two questions the work goes at two fifths of its speed.
+  for (int question = 0; !plant.Waiting().empty(); ++question) {
+    if (question % 2 == 1) plant.StandStill(900 * kMilli);
+    plant.Run(plant.now() + 600 * kMilli);
+    const SpanEstimate estimate = plant.DrainedIn();
+    if (const Span age = plant.now() - begin; age > 8 * kSecond && age < 18 * kSecond) {
+      told.emplace_back(plant.now(), estimate);
+    }
+  }
+  plant.Run();
+  ASSERT_FALSE(told.empty());
+  for (const auto& [asked, estimate] : told) {
+    EXPECT_LE(estimate.low, plant.finished() - asked);
+    EXPECT_GE(estimate.high, plant.finished() - asked);
+  }
+}
+
 // A queue whose tasks take 0.1 s each, with one throttle.
 struct Throttled {
   explicit Throttled(const ThrottleDefinition& definition, int groups, uint32_t type_limit = 0) {
