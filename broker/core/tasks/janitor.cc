@@ -99,17 +99,16 @@ bool Janitor::ForgetTasks() {
 bool Janitor::ForgetBuckets() {
   const auto passed = static_cast<uint32_t>(context_.now.wall / kMinute);  // buckets up to this one have ended
   std::vector<std::pair<std::string, std::string>> lists;
-  bool more = false;
-  absl::Status status =
-      context_.commit.Scan(Family::kIndex, context_.keys.First('X'), context_.keys.ExpiryList(passed + 1, 0),
-                           [&](std::string_view key, std::string_view value) {
-                             if (lists.size() == kListsPerTick) {
-                               more = true;
-                               return false;
-                             }
-                             lists.emplace_back(key, value);
-                             return true;
-                           });
+  const std::string begin = list_cursor_.empty() ? context_.keys.First('X') : std::exchange(list_cursor_, "");
+  absl::Status status = context_.commit.Scan(Family::kIndex, begin, context_.keys.ExpiryList(passed + 1, 0),
+                                             [&](std::string_view key, std::string_view value) {
+                                               if (lists.size() == kListsPerTick) {
+                                                 list_cursor_ = key;
+                                                 return false;
+                                               }
+                                               lists.emplace_back(key, value);
+                                               return true;
+                                             });
   if (!status.ok()) context_.Unreadable(status, "expiry lists");
   for (const auto& [key, value] : lists) {
     context_.commit.Delete(Family::kIndex, key);
@@ -133,7 +132,7 @@ bool Janitor::ForgetBuckets() {
       context_.commit.Delete(Family::kIndex, target);
     }
   }
-  if (more) return false;
+  if (!list_cursor_.empty()) return false;
   const std::string first = context_.keys.History(0, 0);
   const std::string end = context_.keys.History(passed + 1, 0);
   bool any = false;

@@ -1,6 +1,8 @@
 #ifndef PENSTOCK_BROKER_CORE_TASKS_JANITOR_H_
 #define PENSTOCK_BROKER_CORE_TASKS_JANITOR_H_
 
+#include <string>
+
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/tasks/lifecycle.h"
@@ -38,6 +40,8 @@ class Janitor {
   Time next_bucket_ = 0;
   Time next_compaction_ = 0;
   BlockId compaction_cursor_;
+  // The next expiry list while some are left. A scan from the first would walk over the remains of all before it.
+  std::string list_cursor_;
   QueueId deleted_cursor_;  // finished tasks of queues before this one have been looked at
 };
 

@@ -1,12 +1,53 @@
 #include "broker/core/tasks/janitor.h"
 
 #include <string>
+#include <vector>
 
 #include "broker/storage/memory_store.h"
 #include "gtest/gtest.h"
 
 namespace penstock::broker {
 namespace {
+
+// Counts the deleted expiry lists that scans pass, as RocksDB has to.
+class RemainsCounter final : public StoreReader {
+ public:
+  absl::StatusOr<std::string> Get(Family family, std::string_view key) const override { return store.Get(family, key); }
+  absl::Status Scan(Family family, std::string_view begin, std::string_view end, Visit visit) const override {
+    for (const std::string& key : lists) {
+      passed += family == Family::kIndex && begin <= key && key < end && !store.Get(family, key).ok();
+    }
+    return store.Scan(family, begin, end, visit);
+  }
+  absl::Status ScanBackward(Family family, std::string_view begin, std::string_view end, Visit visit) const override {
+    return store.ScanBackward(family, begin, end, visit);
+  }
+
+  MemoryStore store;
+  std::vector<std::string> lists;
+  mutable size_t passed = 0;
+};
+
+TEST(JanitorTest, ForgetsAMinutesListsWithoutWalkingOverThoseThatItHasDeleted) {
+  RemainsCounter counter;
+  CoreOptions options;
+  CoreContext context(options, counter);
+  Watchers watchers(context);
+  Timers timers(context);
+  Lifecycle lifecycle(context, timers, watchers);
+  Janitor janitor(context, lifecycle);
+  context.now.wall = 1'000 * kMinute;
+  for (uint64_t sequence = 1; sequence <= 200; ++sequence) {
+    context.PutBody(Family::kIndex, counter.lists.emplace_back(context.keys.ExpiryList(999, sequence)), "");
+  }
+  for (int tick = 0; tick < 50; ++tick) {
+    ASSERT_TRUE(counter.store.Commit(context.commit.Seal(), true).ok());
+    context.commit.Committed();
+    janitor.Tick();
+  }
+  for (const std::string& key : counter.lists) EXPECT_FALSE(counter.store.Get(Family::kIndex, key).ok());
+  EXPECT_EQ(counter.passed, 0u);
+}
 
 // Blocks that it reads in vain push those out of memory that lanes need.
 TEST(JanitorTest, ReadsNoBlockAgainThatIsTooYoungOrCompacted) {
