@@ -384,3 +384,51 @@ backup:
   # data folder's disk meanwhile.
   # Valid: 0s to 30d.
   keep_logs: 0s
+
+# Several brokers, of which one leads and the others keep copies: docs/cluster.md.
+cluster:
+  # The members of etcd, as host:port; none: the broker is standalone. Name all of them. Give etcd a
+  # disk of its own, since every commit waits for it.
+  etcd: []
+
+  # The same on all brokers of a cluster. Change it if several clusters share an etcd.
+  name: penstock
+
+  # What this broker is called; empty: as its machine. Set it if a machine has several brokers.
+  broker_name: ""
+
+  # Address of the port for other brokers, as host:port; empty: port 7422 on the host of
+  # grpc.address. Another than a loopback address needs cluster.tls, or insecure_allow_plaintext.
+  address: ""
+
+  # The name or address by which brokers and clients reach this broker; empty: the one that it
+  # listens on, or for 0.0.0.0 the one from which it reaches etcd. Set it if certificates have names
+  # instead of addresses, or in a container.
+  host: ""
+
+  # On how many brokers' disks a commit is before it counts, once so many have joined. 2 survives
+  # one lost disk. Have one broker more than this, to go on while one is away.
+  # Valid: 1 to 9.
+  copies: 2
+
+  # A leader that gives no sign of life for so long is replaced; one whose port is closed after
+  # 500ms. Raise it if slow disks or pauses of virtual machines cause needless takeovers.
+  # Valid: 1s to 1m.
+  failover_after: 1s500ms
+
+  # Commits that are kept for a broker that was away; one that has missed more gets a copy of the
+  # store. Raise it if the store is large and restarts take long; a start reads all of it.
+  # Valid: 256 KiB to 1 TiB.
+  keep_log: 1 GiB
+
+  tls:
+    # The authority of the certificates of all brokers and of etcd. Whoever has one of its
+    # certificates can read all tasks, so do not take the clients' authority.
+    ca: ""
+
+    # This broker's certificate for other brokers and etcd, as server and as client. Set it,
+    # cluster.tls.key and cluster.tls.ca to let other machines connect.
+    cert: ""
+
+    # That certificate's private key. Readable by the broker's user only.
+    key: ""

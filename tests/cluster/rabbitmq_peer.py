@@ -10,14 +10,15 @@ import json
 import shutil
 import subprocess
 import tempfile
+from collections import Counter, defaultdict
 from pathlib import Path
 
 from cluster_paths import ROOT
 
-from faults import print_gaps, suffer
+from faults import Faults, print_gaps
 from local_cluster import until
 from machines import Machines, enter_own_network
-from steady_load import SteadyLoad
+from steady_load import SteadyLoad, now
 
 PROGRAMS = "/usr/lib/rabbitmq/bin"
 LOAD = ROOT / "build/rabbitmq_load"
@@ -77,26 +78,50 @@ class Nodes(Machines):
         call = f"ra:transfer_leadership({{'%2F_steady', node()}}, {{'%2F_steady', '{to}'}})."
         self.ask(name, "rabbitmqctl", "eval", call).check_returncode()
 
+    def start_anew(self):
+        self.end()
+        self.heal()
+        for name in self.brokers:
+            shutil.rmtree(self.data(name), ignore_errors=True)
+            self.start(name)
+
+
+def suffer_once(nodes, kind):
+    """Each fault meets new nodes, since one that was cut off does not always find back."""
+    nodes.start_anew()
+    load = SteadyLoad(nodes, program=LOAD)
+    leader = nodes.await_well()
+    began = now()
+    getattr(Faults(nodes), kind)(leader)
+    load.await_flow()
+    counts = load.finish()
+    load.close()
+    gap = load.longest_gap(began, now())
+    print(f"{kind} {leader}: {gap:.2f} s, {counts}", flush=True)
+    return gap, counts
+
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--faults", type=int, default=20)
+    parser.add_argument("--faults", type=int, default=3, help="of each kind")
     parser.add_argument("--rounds", type=int, default=3, help="of each rate")
-    asked = parser.parse_args(namespace=argparse.Namespace(kinds=["kill", "pause", "cut", "handover"]))
-    asked.seed, asked.minutes, asked.followers = 1, 600, 0
+    asked = parser.parse_args()
     subprocess.run(["go", "build", "-C", ROOT / "tests/cluster/rabbitmq", "-o", LOAD, "."], check=True)
     enter_own_network()
     folder = Path(tempfile.mkdtemp(prefix="penstock_rabbitmq_"))
     nodes = Nodes(folder)
-    for name in nodes.brokers:
-        nodes.start(name)
+    if asked.rounds > 0:
+        nodes.start_anew()
     for load in ("enqueue", "both") * asked.rounds:
-        rate = float(subprocess.check_output([LOAD, nodes.endpoints, load, "200000"]))
+        rate = float(subprocess.check_output([LOAD, nodes.endpoints, load, "100000"]))
         print(f"{load}: {rate:,.0f}/s", flush=True)
-    if asked.faults > 0:
-        steady = SteadyLoad(nodes, program=LOAD)
-        print_gaps(suffer(nodes, steady, asked))
-        print(steady.finish())
+    gaps, sums = defaultdict(list), Counter()
+    for kind in ("kill", "handover", "pause", "cut") * asked.faults:
+        gap, counts = suffer_once(nodes, kind)
+        gaps[kind].append(gap)
+        sums.update(counts)
+    print_gaps(gaps)
+    print(dict(sums))
     nodes.end()
     shutil.rmtree(folder)
 

@@ -11,6 +11,7 @@
 #include "grpcpp/server_builder.h"
 #include "penstock/v1/admin_service.grpc.pb.h"
 #include "penstock/v1/bulk_service.grpc.pb.h"
+#include "penstock/v1/cluster_service.grpc.pb.h"
 #include "penstock/v1/schedule_service.grpc.pb.h"
 #include "penstock/v1/task_service.grpc.pb.h"
 #include "penstock/v1/throttle_service.grpc.pb.h"
@@ -537,12 +538,46 @@ class FakeBroker::Throttles : public v1::ThrottleService::Service {
   FakeBroker& broker_;
 };
 
+// It shows the cluster of the status, and agrees to every change.
+class FakeBroker::Cluster : public v1::ClusterService::Service {
+ public:
+  explicit Cluster(FakeBroker& broker) : broker_(broker) {}
+
+  grpc::Status GetCluster(grpc::ServerContext*, const v1::GetClusterRequest* request,
+                          v1::GetClusterResponse* response) override {
+    *response->mutable_cluster() = broker_.status.broker().cluster();
+    return ToGrpc(broker_.OnCall("GetCluster", *request));
+  }
+  grpc::Status BeginCluster(grpc::ServerContext*, const v1::BeginClusterRequest* request,
+                            v1::BeginClusterResponse* response) override {
+    *response->mutable_cluster() = broker_.status.broker().cluster();
+    return ToGrpc(broker_.OnCall("BeginCluster", *request));
+  }
+  grpc::Status HandOverCluster(grpc::ServerContext*, const v1::HandOverClusterRequest* request,
+                               v1::HandOverClusterResponse* response) override {
+    response->set_leader(request->broker());
+    return ToGrpc(broker_.OnCall("HandOverCluster", *request));
+  }
+  grpc::Status ForgetBroker(grpc::ServerContext*, const v1::ForgetBrokerRequest* request,
+                            v1::ForgetBrokerResponse*) override {
+    return ToGrpc(broker_.OnCall("ForgetBroker", *request));
+  }
+  grpc::Status LowerCopies(grpc::ServerContext*, const v1::LowerCopiesRequest* request,
+                           v1::LowerCopiesResponse*) override {
+    return ToGrpc(broker_.OnCall("LowerCopies", *request));
+  }
+
+ private:
+  FakeBroker& broker_;
+};
+
 FakeBroker::FakeBroker()
     : admin_(std::make_unique<Admin>(*this)),
       task_service_(std::make_unique<Tasks>(*this)),
       bulk_(std::make_unique<Bulk>(*this)),
       schedules_(std::make_unique<Schedules>(*this)),
-      throttles_(std::make_unique<Throttles>(*this)) {
+      throttles_(std::make_unique<Throttles>(*this)),
+      cluster_(std::make_unique<Cluster>(*this)) {
   grpc::ServerBuilder builder;
   builder.AddListeningPort("127.0.0.1:0", grpc::InsecureServerCredentials(), &port_);
   builder.RegisterService(admin_.get());
@@ -550,6 +585,7 @@ FakeBroker::FakeBroker()
   builder.RegisterService(bulk_.get());
   builder.RegisterService(schedules_.get());
   builder.RegisterService(throttles_.get());
+  builder.RegisterService(cluster_.get());
   server_ = builder.BuildAndStart();
 }
 

@@ -54,6 +54,7 @@ class FakeBroker {
   class Bulk;
   class Schedules;
   class Throttles;
+  class Cluster;
 
   // Remembers the call; what Fail said of it.
   absl::Status OnCall(const std::string& method, const google::protobuf::Message& request);
@@ -68,6 +69,7 @@ class FakeBroker {
   std::unique_ptr<Bulk> bulk_;
   std::unique_ptr<Schedules> schedules_;
   std::unique_ptr<Throttles> throttles_;
+  std::unique_ptr<Cluster> cluster_;
   std::unique_ptr<grpc::Server> server_;
   int port_ = 0;
 };

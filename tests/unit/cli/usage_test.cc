@@ -162,6 +162,8 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
       {"key list", {"orders"}},
       {"key release", {"orders", "customer-42"}},
       {"worker drain", {"mailer@host7"}},
+      {"cluster forget", {"c"}},
+      {"cluster copies", {"1"}},
       {"backup verify", {"3"}},
       {"backup delete", {"3", "--yes"}},
   };
