@@ -26,8 +26,16 @@ const (
 	window    = 4096
 )
 
+// A confirm may never come after a change of the leader, so the service connects anew after so long.
+const confirmWithin = 5 * time.Second
+
+type link struct {
+	*amqp.Channel
+	connection *amqp.Connection
+}
+
 // open tries the nodes in turn. It gives up on one about as soon as Penstock's clients do.
-func open(nodes []string, turn *int, queue string) *amqp.Channel {
+func open(nodes []string, turn *int, queue string) link {
 	for ; ; time.Sleep(50 * time.Millisecond) {
 		*turn++
 		config := amqp.Config{Heartbeat: 2 * time.Second, Dial: amqp.DefaultDial(time.Second)}
@@ -40,13 +48,13 @@ func open(nodes []string, turn *int, queue string) *amqp.Channel {
 			_, err = channel.QueueDeclare(queue, true, false, false, false, amqp.Table{"x-queue-type": "quorum"})
 		}
 		if err == nil && channel.Confirm(false) == nil {
-			return channel
+			return link{channel, connection}
 		}
 		log.Print(err, connection.Close())
 	}
 }
 
-func publish(channel *amqp.Channel, queue string, body string) (*amqp.DeferredConfirmation, error) {
+func publish(channel link, queue string, body string) (*amqp.DeferredConfirmation, error) {
 	message := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: fmt.Appendf(nil, "%-256s", body)}
 	return channel.PublishWithDeferredConfirm("", queue, false, false, message)
 }
@@ -117,7 +125,10 @@ func (s *steady) produce(nodes []string, numbers chan int) {
 			channel = open(nodes, &turn, "")
 		}
 		confirm, err := publish(channel, "steady", fmt.Sprint(number, " ", publication))
+		used := channel.connection
+		giveUp := time.AfterFunc(confirmWithin, func() { log.Print("no confirm: ", used.CloseDeadline(time.Now())) })
 		go func() {
+			defer giveUp.Stop()
 			if err != nil || !confirm.Wait() {
 				numbers <- number
 				return
