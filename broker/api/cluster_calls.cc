@@ -1,3 +1,5 @@
+#include "broker/api/cluster_calls.h"
+
 #include <vector>
 
 #include "broker/api/calls.h"
@@ -11,21 +13,6 @@ constexpr size_t kBrokerNameMax = 256;
 constexpr int kCopiesMax = 9;
 // Epochs have 24 bits in a token (core/state/epochs.h).
 constexpr int64_t kSeenEpochMax = 1 << 23;
-
-absl::Status CheckClusterRequest(const v1::GetClusterRequest&) { return absl::OkStatus(); }
-absl::Status CheckClusterRequest(const v1::BeginClusterRequest& request) {
-  RETURN_IF_ERROR(CheckNumber(FieldPath("kind"), request.kind(), 0, v1::BeginClusterRequest::Kind_MAX));
-  return CheckNumber(FieldPath("seen_epoch"), static_cast<int64_t>(request.seen_epoch()), 0, kSeenEpochMax);
-}
-absl::Status CheckClusterRequest(const v1::HandOverClusterRequest& request) {
-  return CheckSize(FieldPath("broker"), request.broker(), 0, kBrokerNameMax);
-}
-absl::Status CheckClusterRequest(const v1::ForgetBrokerRequest& request) {
-  return CheckSize(FieldPath("broker"), request.broker(), 1, kBrokerNameMax);
-}
-absl::Status CheckClusterRequest(const v1::LowerCopiesRequest& request) {
-  return CheckNumber(FieldPath("copies"), request.copies(), 1, kCopiesMax);
-}
 
 template <class Request, class Response>
 void AskCluster(Api& api, const Request& request, Response* response, Call& call) {
@@ -52,6 +39,25 @@ Method OfCluster(bool changes, Right right) {
 }
 
 }  // namespace
+
+absl::Status CheckClusterRequest(const v1::GetClusterRequest&) { return absl::OkStatus(); }
+
+absl::Status CheckClusterRequest(const v1::BeginClusterRequest& request) {
+  RETURN_IF_ERROR(CheckNumber(FieldPath("kind"), request.kind(), 0, v1::BeginClusterRequest::Kind_MAX));
+  return CheckNumber(FieldPath("seen_epoch"), static_cast<int64_t>(request.seen_epoch()), 0, kSeenEpochMax);
+}
+
+absl::Status CheckClusterRequest(const v1::HandOverClusterRequest& request) {
+  return CheckSize(FieldPath("broker"), request.broker(), 0, kBrokerNameMax);
+}
+
+absl::Status CheckClusterRequest(const v1::ForgetBrokerRequest& request) {
+  return CheckSize(FieldPath("broker"), request.broker(), 1, kBrokerNameMax);
+}
+
+absl::Status CheckClusterRequest(const v1::LowerCopiesRequest& request) {
+  return CheckNumber(FieldPath("copies"), request.copies(), 1, kCopiesMax);
+}
 
 std::vector<Method> ClusterMethods() {
   return {

@@ -19,12 +19,12 @@ def broken_promises(counts):
 
 
 class SteadyLoad:
-    def __init__(self, cluster, *tls, program=BIN / "steady_load"):
+    def __init__(self, cluster, *tls):
         self.gaps = []
         self.lines = queue.Queue()
         with open(cluster.folder / "load.log", "ab") as log:
             self.process = subprocess.Popen(
-                [program, cluster.endpoints, *tls],
+                [BIN / "steady_load", cluster.endpoints, *tls],
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=log,

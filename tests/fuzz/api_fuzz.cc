@@ -17,6 +17,7 @@
 #include "broker/api/audit_choice.h"
 #include "broker/api/backup_calls.h"
 #include "broker/api/bulk_calls.h"
+#include "broker/api/cluster_calls.h"
 #include "broker/api/convert.h"
 #include "broker/api/convert_queue.h"
 #include "broker/api/convert_schedule.h"
@@ -208,6 +209,12 @@ void Send(Owned<v1::PreviewScheduleRequest> request, ApiWorld& world) {
   for (size_t i = 1; i < ticks->size(); ++i) FUZZ_CHECK((*ticks)[i - 1] < (*ticks)[i]);
 }
 
+void Send(Owned<v1::GetClusterRequest> request, ApiWorld&) { CheckWhetherRefused(CheckClusterRequest(*request)); }
+void Send(Owned<v1::BeginClusterRequest> request, ApiWorld&) { CheckWhetherRefused(CheckClusterRequest(*request)); }
+void Send(Owned<v1::HandOverClusterRequest> request, ApiWorld&) { CheckWhetherRefused(CheckClusterRequest(*request)); }
+void Send(Owned<v1::ForgetBrokerRequest> request, ApiWorld&) { CheckWhetherRefused(CheckClusterRequest(*request)); }
+void Send(Owned<v1::LowerCopiesRequest> request, ApiWorld&) { CheckWhetherRefused(CheckClusterRequest(*request)); }
+
 void Send(Owned<v1::CreateBackupRequest> request, ApiWorld&) { CheckWhetherRefused(CheckBackupRequest(*request)); }
 void Send(Owned<v1::ListBackupsRequest> request, ApiWorld&) { CheckWhetherRefused(CheckBackupRequest(*request)); }
 void Send(Owned<v1::VerifyBackupRequest> request, ApiWorld&) { CheckWhetherRefused(CheckBackupRequest(*request)); }
@@ -299,6 +306,9 @@ constexpr ApiRequest kRequests[] = {
     Of<v1::RerunTaskRequest>(),        Of<v1::CreateResultLinkRequest>(),
     Of<v1::GetQueueHistoryRequest>(),  Of<v1::CheckAccessRequest>(),
     Of<v1::ListAuditEntriesRequest>(), Of<v1::FollowAuditRequest>(),
+    Of<v1::GetClusterRequest>(),       Of<v1::BeginClusterRequest>(),
+    Of<v1::HandOverClusterRequest>(),  Of<v1::ForgetBrokerRequest>(),
+    Of<v1::LowerCopiesRequest>(),
 };
 
 // Texts that stand in errors and tokens.

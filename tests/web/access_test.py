@@ -86,6 +86,11 @@ NEEDS = {
     "ListBackups": ("administer", "all", {}),
     "VerifyBackup": ("administer", "all", {"backupId": 1}),
     "DeleteBackup": ("administer", "all", {"backupId": 1}),
+    "GetCluster": ("read", "any", {}),
+    "BeginCluster": ("administer", "all", {}),
+    "HandOverCluster": ("administer", "all", {}),
+    "ForgetBroker": ("administer", "all", {"broker": "c"}),
+    "LowerCopies": ("administer", "all", {"copies": 1}),
     "CheckAccess": ("administer", "all", {"action": "purge"}),
     "GetCaller": (None, "any", {}),
 }
