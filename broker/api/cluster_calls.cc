@@ -20,7 +20,7 @@ void AskCluster(Api& api, const Request& request, Response* response, Call& call
     return call.End(absl::FailedPreconditionError("this broker is standalone: its option cluster.etcd is not set"));
   }
   if (const absl::Status status = CheckClusterRequest(request); !status.ok()) return call.End(status);
-  api.cluster->Do(request, [response, &call](const absl::StatusOr<v1::Cluster>& cluster) {
+  api.cluster->Do(request, [=, &call](const absl::StatusOr<v1::Cluster>& cluster) {
     if constexpr (requires { response->mutable_cluster(); }) {
       if (cluster.ok()) *response->mutable_cluster() = *cluster;
     } else if constexpr (requires { response->mutable_leader(); }) {
