@@ -118,15 +118,17 @@ absl::Status StoreFetch::Fetch(const std::shared_ptr<grpc::Channel>& leader, con
   PieceWriter writer(folder_.incoming_path());
   const auto reader = wire::Link::NewStub(leader)->CopyStore(&context_, request);
   absl::Status written;
+  uint64_t bytes = 0;
+  uint64_t total_bytes = 0;
   for (wire::CopyPiece piece; written.ok() && reader->Read(&piece);) {
     written = writer.Write(piece);
-    bytes_ += piece.data().size();
-    total_bytes_ = piece.total_bytes();
+    bytes += piece.data().size();
+    total_bytes = piece.total_bytes();
   }
   if (!written.ok()) context_.TryCancel();
   const grpc::Status ended = reader->Finish();
   if (written.ok() && !ended.ok()) written = absl::UnavailableError(CauseOf(ended));
-  if (written.ok() && bytes_ != total_bytes_) written = absl::DataLossError("a part of it is missing");
+  if (written.ok() && bytes != total_bytes) written = absl::DataLossError("a part of it is missing");
   if (written.ok()) written = writer.EndFile();
   // A part of it would take the room of the next attempt.
   if (!written.ok()) written.Update(folder_.BeginCopy());
@@ -136,10 +138,6 @@ absl::Status StoreFetch::Fetch(const std::shared_ptr<grpc::Channel>& leader, con
 std::optional<absl::Status> StoreFetch::outcome() const {
   MutexLock lock(mu_);
   return outcome_;
-}
-
-std::string StoreFetch::Progress() const {
-  return fmt::format("{} of {}", FormatSize(bytes_), FormatSize(total_bytes_));
 }
 
 }  // namespace penstock::broker

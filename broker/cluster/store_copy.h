@@ -3,8 +3,6 @@
 
 // A copy of the leader's store, for a follower that the leader's log does not reach.
 
-#include <atomic>
-#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -39,16 +37,12 @@ class StoreFetch {
 
   // Absent: it goes on. OK: all files are synced, and ClusterFolder::CompleteCopy may follow.
   std::optional<absl::Status> outcome() const;
-  // "120 MiB of 2.31 GiB".
-  std::string Progress() const;
 
  private:
   absl::Status Fetch(const std::shared_ptr<grpc::Channel>& leader, const wire::CopyStoreRequest& request);
 
   const ClusterFolder& folder_;
   grpc::ClientContext context_;
-  std::atomic<uint64_t> bytes_ = 0;
-  std::atomic<uint64_t> total_bytes_ = 0;
   mutable Mutex mu_;
   std::optional<absl::Status> outcome_ ABSL_GUARDED_BY(mu_);
   std::thread thread_;
