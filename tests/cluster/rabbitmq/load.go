@@ -1,5 +1,7 @@
 // load NODE enqueue|both N: N messages of 256 bytes go into a quorum queue of RabbitMQ, and with "both" out again, as
 // fast as they are confirmed. It prints how many that were in a second.
+//
+// load NODE,NODE,NODE steady: the load for faults, of steady.go.
 package main
 
 import (
@@ -7,6 +9,7 @@ import (
 	"log"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -45,6 +48,10 @@ func consume(channel *amqp.Channel, queue string, count int) {
 }
 
 func main() {
+	if os.Args[2] == "steady" {
+		runSteady(strings.Split(os.Args[1], ","))
+		return
+	}
 	node, count, queue := os.Args[1], must(strconv.Atoi(os.Args[3])), "rate"
 	channel := open(node)
 	must(channel.QueueDeclare(queue, true, false, false, false, amqp.Table{"x-queue-type": "quorum"}))
