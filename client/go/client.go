@@ -201,7 +201,7 @@ func (c *Client) enqueue(ctx context.Context, specs []*pb.TaskSpec) (enqueued []
 	if err != nil {
 		return nil, err
 	}
-	results, err := c.stream.Enqueue(ctx, len(specs), bytes, c.options.Timeout)
+	results, err := c.stream.Enqueue(ctx, specs, bytes, c.options.Timeout)
 	if err != nil {
 		return nil, c.errorOf(err)
 	}

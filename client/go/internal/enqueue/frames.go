@@ -3,6 +3,9 @@
 //
 // A frame keeps its number until it is answered. After a cut it is sent again under the same number, and the broker,
 // which remembers for ten minutes, answers with the same tasks. So an enqueue happens once.
+//
+// A stream is for one partition of a cluster, at first for partition 0. When a broker tells of others, each gets a stream
+// with its own search for the leader, so that one without a leader holds up no other.
 package enqueue
 
 import (
@@ -17,6 +20,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/protoadapt"
 
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/rpc"
@@ -31,7 +35,7 @@ const (
 	framesUnderWay  = 3
 	smallFrameTasks = 64
 	smallFrameBytes = 64 << 10
-	// What a frame has beside its tasks, at most: the producer's id and its number.
+	// What a frame has beside its tasks, at most: the producer's id, its number and its partition.
 	frameOverhead = 32
 	// A frame that ended so many streams, alone in flight each time, is refused, although nobody said that it is too
 	// large: a broker short of memory ends streams in the same way, but not always the same one's.
@@ -51,15 +55,17 @@ const (
 // A Call is one enqueue: tasks that are stored together or not at all.
 type Call struct {
 	Tasks    int
-	Bytes    []byte        // the field `tasks` of an EnqueueStreamRequest, encoded
-	Deadline time.Duration // when nobody waits any more
+	Specs    []*pb.TaskSpec // for their queues
+	Bytes    []byte         // the field `tasks` of an EnqueueStreamRequest, encoded
+	Deadline time.Duration  // when nobody waits any more
 	// Gets the answer, and has room for it.
 	Done chan struct{}
 
 	Results []*pb.EnqueueResult
 	Err     error
 	ended   bool
-	frame   *frame // that it travels in
+	frames  *frames // of its partition
+	frame   *frame  // that it travels in
 }
 
 func (c *Call) end(results []*pb.EnqueueResult, err error) {
@@ -84,12 +90,14 @@ type frame struct {
 	endedAlone    int           // streams that ended with nothing but this in flight
 }
 
-func (f *frame) encode(producer []byte) []byte {
+func (f *frame) encode(producer []byte, partition int) []byte {
 	out := make([]byte, 0, f.bytes+frameOverhead)
 	out = protowire.AppendTag(out, 1, protowire.BytesType)
 	out = protowire.AppendBytes(out, producer)
 	out = protowire.AppendTag(out, 2, protowire.VarintType)
 	out = protowire.AppendVarint(out, f.number)
+	out = protowire.AppendTag(out, 4, protowire.VarintType)
+	out = protowire.AppendVarint(out, uint64(partition))
 	for _, call := range f.calls {
 		out = append(out, call.Bytes...)
 	}
@@ -159,7 +167,7 @@ func (f *frames) append(call *Call) {
 	if f.filling == nil {
 		f.filling = &frame{firstSent: never, notBefore: always}
 	}
-	call.frame = f.filling
+	call.frames, call.frame = f, f.filling
 	f.filling.calls = append(f.filling.calls, call)
 	f.filling.tasks += call.Tasks
 	f.filling.bytes += len(call.Bytes)
@@ -335,6 +343,48 @@ func (f *frames) onEnd(err error, turn rpc.Turn, now time.Duration) {
 	}
 	f.connected = false
 	f.onTime(now)
+}
+
+// onOtherPartition: the stream ended over a task of another partition, and took nothing that it has not answered. It
+// takes out the calls that do not stay, and returns them in their order.
+func (f *frames) onOtherPartition(err error, isNews bool, stays func(*Call) bool, now time.Duration) []*Call {
+	for _, frame := range f.inFlight {
+		if !frame.perhapsStored && !frame.suspect {
+			frame.firstSent = never
+		}
+	}
+	f.takeBack()
+	if f.filling != nil {
+		f.seal()
+	}
+	var others []*Call
+	for _, number := range slices.Sorted(maps.Keys(f.waiting)) {
+		// What stays keeps its number, for it may be stored already. A frame that loses a call never was.
+		frame := f.waiting[number]
+		frame.calls = slices.DeleteFunc(frame.calls, func(call *Call) bool {
+			if stays(call) {
+				return false
+			}
+			frame.tasks -= call.Tasks
+			frame.bytes -= len(call.Bytes)
+			f.bytes -= len(call.Bytes)
+			if !call.ended {
+				others = append(others, call)
+			}
+			return true
+		})
+		if len(frame.calls) == 0 {
+			delete(f.waiting, number)
+		}
+	}
+	f.connected, f.searching, f.search = false, false, rpc.Search{}
+	if isNews {
+		f.failures, f.connectAt, f.lastError = 0, always, nil
+	} else { // brokers that differ about the partitions are not asked in a loop
+		f.failures++
+		f.connectAt, f.lastError = now+f.pause(f.failures), err
+	}
+	return others
 }
 
 // onDenied: the broker does not let this client in, and would say the same on the next stream.
@@ -526,10 +576,15 @@ func tooLarge(tasks, bytes, limit int) error {
 	if tasks == 1 {
 		field = "tasks[0].payload"
 	}
-	message := fmt.Sprintf("%s: the call is a message of %d bytes, and the broker takes at most %d (limits.message)", field, bytes, limit)
-	said, err := status.New(codes.InvalidArgument, message).WithDetails(
-		&errdetails.BadRequest{FieldViolations: []*errdetails.BadRequest_FieldViolation{{Field: field, Description: message}}},
+	return invalid(field, fmt.Sprintf("the call is a message of %d bytes, and the broker takes at most %d (limits.message)", bytes, limit),
 		&errdetails.ErrorInfo{Reason: "LIMIT", Domain: "penstock.dev", Metadata: map[string]string{"limit": "limits.message"}})
+}
+
+// invalid is a refusal of a field, as the broker would give it.
+func invalid(field, problem string, details ...protoadapt.MessageV1) error {
+	message := field + ": " + problem
+	request := &errdetails.BadRequest{FieldViolations: []*errdetails.BadRequest_FieldViolation{{Field: field, Description: message}}}
+	said, err := status.New(codes.InvalidArgument, message).WithDetails(append(details, request)...)
 	if err != nil {
 		return errors.Join(status.Error(codes.InvalidArgument, message), err)
 	}

@@ -284,7 +284,7 @@ func TestAStoppedStreamFailsCalls(t *testing.T) {
 	stream := NewStream(channel, rpc.Options{PauseMin: time.Millisecond, PauseMax: time.Millisecond}, 1<<20)
 	failed := make(chan error)
 	go func() {
-		_, err := stream.Enqueue(context.Background(), 1, []byte{}, time.Hour)
+		_, err := stream.Enqueue(context.Background(), []*pb.TaskSpec{{}}, []byte{}, time.Hour)
 		failed <- err
 	}()
 	for stream.isIdle() {
@@ -294,7 +294,7 @@ func TestAStoppedStreamFailsCalls(t *testing.T) {
 	if err := <-failed; !errors.Is(err, ErrStopped) {
 		t.Errorf("under way: %v", err)
 	}
-	if _, err := stream.Enqueue(context.Background(), 1, nil, time.Hour); !errors.Is(err, ErrStopped) {
+	if _, err := stream.Enqueue(context.Background(), []*pb.TaskSpec{{}}, nil, time.Hour); !errors.Is(err, ErrStopped) {
 		t.Errorf("later: %v", err)
 	}
 }
@@ -302,5 +302,5 @@ func TestAStoppedStreamFailsCalls(t *testing.T) {
 func (s *Stream) isIdle() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.frames.idle()
+	return s.lanes[0].frames.idle()
 }

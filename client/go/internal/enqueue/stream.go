@@ -16,7 +16,6 @@ import (
 
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/rpc"
-	"penstock.internal/penstock/internal/token"
 )
 
 // How often calls whose time is up are looked for.
@@ -30,49 +29,86 @@ var errNewToken = errors.New("there is a new token")
 
 // A Stream brings calls to the broker. Any goroutine may use it.
 type Stream struct {
-	channel  *rpc.Channel
-	token    *token.Source
+	options  rpc.Options
 	start    time.Time
-	producer []byte
-	inFlight int // bytes that may be on their way
+	inFlight int // bytes that may be on their way to one partition
 	calls    sync.Pool
 
-	mu      sync.Mutex
-	frames  *frames
-	running bool          // run does
-	keeping bool          // keep does
-	stopped bool          // for good
-	room    chan struct{} // closed when bytes have left; nil: nobody waits
-	wake    chan struct{} // there may be something to write
-	stop    context.CancelFunc
-	context context.Context
-	ended   sync.WaitGroup
+	mu        sync.Mutex // also for the lanes
+	placement placement
+	lanes     []*lane       // by their partitions; nil: it has had no call
+	stopped   bool          // for good
+	room      chan struct{} // closed when bytes have left; nil: nobody waits
+	stop      context.CancelFunc
+	context   context.Context
+	ended     sync.WaitGroup
+}
+
+// A lane is the way to the leader of one partition.
+type lane struct {
+	*Stream
+	partition int
+	channel   *rpc.Channel // of partition 0 the client's, otherwise its own
+	producer  []byte
+	frames    *frames
+	running   bool          // run does
+	keeping   bool          // keep does
+	wake      chan struct{} // there may be something to write
 }
 
 // NewStream makes one; it connects with the first call.
 func NewStream(channel *rpc.Channel, options rpc.Options, inFlightBytes int) *Stream {
-	producer := make([]byte, 16)
-	rand.Read(producer)
 	ctx, cancel := context.WithCancel(context.Background())
-	start := time.Now()
-	return &Stream{
-		channel: channel, token: options.Token, start: start, producer: producer, inFlight: inFlightBytes,
-		frames: newFrames(options, channel.Route, start), wake: make(chan struct{}, 1), context: ctx, stop: cancel,
+	s := &Stream{
+		options: options, start: time.Now(), inFlight: inFlightBytes, context: ctx, stop: cancel,
 		calls: sync.Pool{New: func() any { return &Call{Done: make(chan struct{}, 1)} }},
 	}
+	s.lanes = []*lane{s.newLane(0, channel)}
+	return s
+}
+
+func (s *Stream) newLane(partition int, channel *rpc.Channel) *lane {
+	producer := make([]byte, 16)
+	rand.Read(producer)
+	return &lane{
+		Stream: s, partition: partition, channel: channel, producer: producer,
+		frames: newFrames(s.options, channel.Route, s.start), wake: make(chan struct{}, 1),
+	}
+}
+
+// laneFor is the lane of a call's tasks, or an error if they are of two partitions.
+func (s *Stream) laneFor(call *Call) (*lane, error) {
+	if s.stopped {
+		return nil, ErrStopped
+	}
+	partition, err := s.placement.ofCall(call.Specs)
+	if err != nil {
+		return nil, err
+	}
+	for len(s.lanes) <= partition {
+		s.lanes = append(s.lanes, nil)
+	}
+	if s.lanes[partition] == nil {
+		channel, err := rpc.NewChannel(s.options)
+		if err != nil {
+			return nil, status.Error(codes.Unavailable, err.Error())
+		}
+		s.lanes[partition] = s.newLane(partition, channel)
+	}
+	return s.lanes[partition], nil
 }
 
 func (s *Stream) now() time.Duration { return time.Since(s.start) }
 
-// Enqueue stores tasks, all or none, given as the field `tasks` of an EnqueueStreamRequest. It waits at most as long as
-// the context allows, and the timeout.
-func (s *Stream) Enqueue(ctx context.Context, tasks int, bytes []byte, timeout time.Duration) ([]*pb.EnqueueResult, error) {
+// Enqueue stores tasks, all or none, whose bytes are the field `tasks` of an EnqueueStreamRequest. It waits at most as
+// long as the context allows, and the timeout.
+func (s *Stream) Enqueue(ctx context.Context, tasks []*pb.TaskSpec, bytes []byte, timeout time.Duration) ([]*pb.EnqueueResult, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, status.FromContextError(err).Err()
 	}
 	now := s.now()
 	call := s.calls.Get().(*Call)
-	*call = Call{Tasks: tasks, Bytes: bytes, Deadline: now + timeout, Done: call.Done}
+	*call = Call{Tasks: len(tasks), Specs: tasks, Bytes: bytes, Deadline: now + timeout, Done: call.Done}
 	if deadline, ok := ctx.Deadline(); ok {
 		call.Deadline = min(call.Deadline, deadline.Sub(s.start))
 	}
@@ -84,7 +120,9 @@ func (s *Stream) Enqueue(ctx context.Context, tasks int, bytes []byte, timeout t
 	case <-ctx.Done():
 		s.mu.Lock()
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			s.frames.expire(call, s.now())
+			if !call.ended {
+				call.frames.expire(call, s.now())
+			}
 		} else {
 			// The frame may have been sent already; if not, and nobody else is in it, it never will be.
 			call.end(nil, status.Error(codes.Canceled, "the context of the call was cancelled"+maybe))
@@ -105,14 +143,21 @@ func (s *Stream) Enqueue(ctx context.Context, tasks int, bytes []byte, timeout t
 func (s *Stream) add(ctx context.Context, call *Call, now time.Duration) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for !s.stopped && s.frames.bytes > 0 && s.frames.bytes+len(call.Bytes) > s.inFlight {
+	for {
+		lane, err := s.laneFor(call)
+		if err != nil {
+			return err
+		}
+		if lane.frames.bytes == 0 || lane.frames.bytes+len(call.Bytes) <= s.inFlight {
+			lane.take(call, now)
+			return nil
+		}
 		if s.room == nil {
 			s.room = make(chan struct{})
 		}
 		room := s.room
 		s.mu.Unlock()
 		timer := time.NewTimer(call.Deadline - now)
-		var err error
 		select {
 		case <-room:
 		case <-ctx.Done():
@@ -127,27 +172,43 @@ func (s *Stream) add(ctx context.Context, call *Call, now time.Duration) error {
 		}
 		now = s.now()
 	}
-	if s.stopped {
-		return ErrStopped
-	}
-	s.frames.add(call, now)
-	if !s.running {
-		s.running = true
-		s.ended.Add(1)
-		go s.run()
-	}
-	if !s.keeping {
-		s.keeping = true
-		s.ended.Add(1)
-		go s.keep()
-	}
-	s.signal()
-	return nil
 }
 
-func (s *Stream) signal() {
+func (l *lane) take(call *Call, now time.Duration) {
+	l.frames.add(call, now)
+	if !l.running {
+		l.running = true
+		l.ended.Add(1)
+		go l.run()
+	}
+	if !l.keeping {
+		l.keeping = true
+		l.ended.Add(1)
+		go l.keep()
+	}
+	l.signal()
+}
+
+// handOn gives each call to the lane of its partition. No later call comes in between, so none overtakes.
+func (l *lane) handOn(told placement, err error, now time.Duration) {
+	isNews := told.text != l.placement.text
+	l.placement = told
+	stays := func(call *Call) bool {
+		partition, err := told.ofCall(call.Specs)
+		return err == nil && partition == l.partition
+	}
+	for _, call := range l.frames.onOtherPartition(err, isNews, stays, now) {
+		if other, err := l.laneFor(call); err != nil {
+			call.end(nil, err)
+		} else {
+			other.take(call, now)
+		}
+	}
+}
+
+func (l *lane) signal() {
 	select {
-	case s.wake <- struct{}{}:
+	case l.wake <- struct{}{}:
 	default:
 	}
 }
@@ -156,11 +217,20 @@ func (s *Stream) signal() {
 func (s *Stream) Stop() {
 	s.mu.Lock()
 	s.stopped = true
-	s.frames.failAll(ErrStopped)
+	for _, lane := range s.lanes {
+		if lane != nil {
+			lane.frames.failAll(ErrStopped)
+		}
+	}
 	s.makeRoom()
 	s.mu.Unlock()
 	s.stop()
 	s.ended.Wait()
+	for _, lane := range s.lanes[1:] {
+		if lane != nil {
+			_ = lane.channel.Close() // fails only for a connection that is closed
+		}
+	}
 }
 
 func (s *Stream) makeRoom() {
@@ -171,69 +241,73 @@ func (s *Stream) makeRoom() {
 }
 
 // run connects when there is something to send, and again after a pause when the stream breaks.
-func (s *Stream) run() {
-	defer s.ended.Done()
+func (l *lane) run() {
+	defer l.ended.Done()
 	for {
 		select {
-		case <-s.context.Done():
+		case <-l.context.Done():
 			return
-		case <-s.wake:
+		case <-l.wake:
 		}
-		s.mu.Lock()
-		connect := !s.frames.idle() && s.now() >= s.frames.connectAt
-		s.mu.Unlock()
+		l.mu.Lock()
+		connect := !l.frames.idle() && l.now() >= l.frames.connectAt
+		l.mu.Unlock()
 		if !connect {
 			continue // the keeper calls again
 		}
-		conn, turn, err := s.channel.Way()
+		conn, turn, err := l.channel.Way()
 		if err == nil {
-			err = s.stream(conn, turn)
+			err = l.stream(conn, turn)
 		}
-		s.mu.Lock()
-		if !s.stopped && !errors.Is(err, errNewToken) {
-			err = rpc.CallError(s.context, err)
-			s.channel.Route.Note(turn, err, time.Now())
-			now := s.now()
-			s.frames.onEnd(err, turn, now)
-			s.makeRoom()
-			if s.channel.Route.InCluster() && s.frames.connectAt > now { // the keeper would come too late
-				time.AfterFunc(s.frames.connectAt-now, s.signal)
+		l.mu.Lock()
+		if !l.stopped && !errors.Is(err, errNewToken) {
+			err = rpc.CallError(l.context, err)
+			l.channel.Route.Note(turn, err, time.Now())
+			now := l.now()
+			if told, ok := otherPartition(err); ok {
+				l.handOn(told, err, now)
+			} else {
+				l.frames.onEnd(err, turn, now)
+			}
+			l.makeRoom()
+			if l.channel.Route.InCluster() && l.frames.connectAt > now { // the keeper would come too late
+				time.AfterFunc(l.frames.connectAt-now, l.signal)
 			}
 		}
-		s.mu.Unlock()
-		s.signal()
+		l.mu.Unlock()
+		l.signal()
 	}
 }
 
 // keep ends the calls whose time is up, as long as there are any, and wakes who waits for a moment to come.
-func (s *Stream) keep() {
-	defer s.ended.Done()
+func (l *lane) keep() {
+	defer l.ended.Done()
 	ticker := time.NewTicker(keepEvery)
 	defer ticker.Stop()
 	for {
 		select {
-		case <-s.context.Done():
+		case <-l.context.Done():
 			return
 		case <-ticker.C:
 		}
-		s.mu.Lock()
-		s.frames.onTime(s.now())
-		s.makeRoom()
-		if s.frames.idle() {
-			s.keeping = false
-			s.mu.Unlock()
+		l.mu.Lock()
+		l.frames.onTime(l.now())
+		l.makeRoom()
+		if l.frames.idle() {
+			l.keeping = false
+			l.mu.Unlock()
 			return
 		}
-		s.mu.Unlock()
-		s.signal()
+		l.mu.Unlock()
+		l.signal()
 	}
 }
 
 // stream talks to the broker until the stream ends, and returns why it did.
-func (s *Stream) stream(conn *grpc.ClientConn, turn rpc.Turn) error {
-	ctx, cancel := context.WithCancel(s.context)
+func (l *lane) stream(conn *grpc.ClientConn, turn rpc.Turn) error {
+	ctx, cancel := context.WithCancel(l.context)
 	defer cancel()
-	shown := s.token.Fresh()
+	shown := l.options.Token.Fresh()
 	description := &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
 	stream, err := conn.NewStream(ctx, description, rpc.Method("TaskService/EnqueueStream"), grpc.ForceCodecV2(codec{}))
 	if err != nil {
@@ -241,15 +315,15 @@ func (s *Stream) stream(conn *grpc.ClientConn, turn rpc.Turn) error {
 	}
 	end := make(chan error, 1)
 	go func() {
-		end <- s.read(stream, turn)
+		end <- l.read(stream, turn)
 		cancel() // the writer may be waiting for room
 	}()
 	for {
-		if s.token.Current() == shown {
-			if err := s.write(stream); err != nil {
+		if l.options.Token.Current() == shown {
+			if err := l.write(stream); err != nil {
 				return <-end // which knows why
 			}
-		} else if s.allAnswered() {
+		} else if l.allAnswered() {
 			cancel()
 			<-end
 			return errNewToken
@@ -257,26 +331,26 @@ func (s *Stream) stream(conn *grpc.ClientConn, turn rpc.Turn) error {
 		select {
 		case err := <-end:
 			return err
-		case <-s.wake:
+		case <-l.wake:
 		}
 	}
 }
 
-func (s *Stream) allAnswered() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.frames.inFlight) == 0
+func (l *lane) allAnswered() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.frames.inFlight) == 0
 }
 
-func (s *Stream) write(stream grpc.ClientStream) error {
+func (l *lane) write(stream grpc.ClientStream) error {
 	for {
-		s.mu.Lock()
-		next := s.frames.next(s.now())
+		l.mu.Lock()
+		next := l.frames.next(l.now())
 		var message []byte
 		if next != nil {
-			message = next.encode(s.producer)
+			message = next.encode(l.producer, l.partition)
 		}
-		s.mu.Unlock()
+		l.mu.Unlock()
 		if next == nil {
 			return nil
 		}
@@ -286,24 +360,24 @@ func (s *Stream) write(stream grpc.ClientStream) error {
 	}
 }
 
-func (s *Stream) read(stream grpc.ClientStream, turn rpc.Turn) error {
+func (l *lane) read(stream grpc.ClientStream, turn rpc.Turn) error {
 	for {
 		response := &pb.EnqueueStreamResponse{}
 		if err := stream.RecvMsg(response); err != nil {
 			return err
 		}
 		if codes.Code(response.ErrorCode) == codes.Unavailable {
-			s.channel.Route.Note(turn, errorOf(response), time.Now())
-			if s.channel.Route.InCluster() {
+			l.channel.Route.Note(turn, errorOf(response), time.Now())
+			if l.channel.Route.InCluster() {
 				// The stream is left for one to the leader. The error is a plain one, for other frames may have been stored.
 				return status.Error(codes.Unavailable, response.ErrorMessage)
 			}
 		}
-		s.mu.Lock()
-		s.frames.onAnswer(response, s.now())
-		s.makeRoom()
-		s.mu.Unlock()
-		s.signal()
+		l.mu.Lock()
+		l.frames.onAnswer(response, l.now())
+		l.makeRoom()
+		l.mu.Unlock()
+		l.signal()
 	}
 }
 
