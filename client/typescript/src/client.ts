@@ -1,5 +1,5 @@
 import { Bulk, Queues, Schedules, Throttles } from './admin';
-import { EnqueueStream } from './enqueue_stream';
+import { EnqueueStreams } from './enqueue_stream';
 import { checkOptions, invalidField, PenstockError, withField } from './errors';
 import { Feeds } from './feed';
 import {
@@ -103,7 +103,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   private readonly timeout: number;
   private readonly codecs: Codecs | undefined;
   private readonly calls: Calls;
-  private readonly stream: EnqueueStream;
+  private readonly streams: EnqueueStreams;
   private readonly waits: Waits;
   private readonly feeds: Feeds;
 
@@ -121,7 +121,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     };
     const channel = new Channel(connection);
     this.calls = new Calls(channel, failFast);
-    this.stream = new EnqueueStream(channel, failFast, options.inFlightBytes ?? 16 << 20);
+    this.streams = new EnqueueStreams(channel, failFast, options.inFlightBytes ?? 16 << 20);
     this.waits = new Waits(channel, this.calls, connection, failFast);
     this.feeds = new Feeds(channel, failFast);
     const links: Links = { calls: this.calls, codecs: this.codecs, settings: (call) => this.settings(call) };
@@ -312,7 +312,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   /** Disconnects. Calls that are under way fail with `CANCELLED`. */
   close(): Promise<void> {
     this.feeds.close();
-    this.stream.close();
+    this.streams.close();
     this.waits.close();
     return Promise.resolve();
   }
@@ -354,9 +354,10 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     resolve: (results: readonly EnqueueResult[], first: number) => void,
   ): void {
     const { timeout, signal } = this.settings(options);
-    if (!this.stream.full) return this.send(specs, timeout, signal, reject, resolve);
+    const stream = this.streams.for(specs);
+    if (!stream.full) return this.send(specs, timeout, signal, reject, resolve);
     const begin = performance.now();
-    this.stream.whenRoom(() => {
+    stream.whenRoom(specs, () => {
       const left = timeout - (performance.now() - begin);
       try {
         this.send(specs, Math.max(0, left), signal, reject, resolve);
@@ -382,7 +383,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
         throw alone ? error : inTask(index, error);
       }
     };
-    const call = this.stream.add(specs.length, encode, timeout, (error, results, first) => {
+    const call = this.streams.for(specs).add(specs.length, encode, timeout, (error, results, first) => {
       signal?.removeEventListener('abort', abort);
       if (error === undefined) resolve(results, first);
       else reject(alone ? ofOneTask(error) : error);

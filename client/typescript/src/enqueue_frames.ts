@@ -4,11 +4,12 @@
 // answered: after a cut it is sent again, and the broker, which remembers numbers for 10 minutes, answers with the same
 // tasks. A frame is stored as a whole or not at all; when one of several calls is refused, each is sent again alone.
 import { invalidField, PenstockError, type ErrorCode } from './errors';
-import type { EnqueueResult, EnqueueStreamResponse } from './gen/messages';
+import { decodeEnqueueStreamRequest, type EnqueueResult, type EnqueueStreamResponse } from './gen/messages';
+import type { OfQueues } from './placement';
 import { backoff, RetryBudget, type Bounds } from './rpc/pause';
 import { NotLeader, statusError } from './rpc/status';
 import { messageWriter, sealMessage } from './rpc/stream';
-import type { Writer } from './wire';
+import { Reader, type Writer } from './wire';
 
 /** A frame is closed at this size; a larger call travels alone. */
 const frameBytes = 1 << 20;
@@ -31,6 +32,8 @@ export interface Call {
   deadline: number;
   /** Undefined: answered, or nobody waits any more. */
   done: Done | undefined;
+  /** Its bytes count no longer. They may stay in the frame, whose number stands for all of its tasks. */
+  settled: boolean;
 }
 
 export interface Frame {
@@ -53,6 +56,7 @@ export interface Frame {
 
 export interface FrameOptions {
   producerId: Buffer;
+  partition: number;
   failFast: boolean;
   reconnect: Bounds;
 }
@@ -98,11 +102,10 @@ export class EnqueueFrames {
       if (frame.calls.length === 0) this.filling = undefined;
       throw error;
     }
-    const call: Call = { tasks, start, end: writer.pos, deadline, done };
+    const call: Call = { tasks, start, end: writer.pos, deadline, done, settled: false };
     this.bytes += call.end - call.start;
     this.budget.onCall();
-    const full = writer.pos > Math.min(frameBytes, this.messageMax - 64) || frame.tasks + tasks > frameTasks;
-    if (full && frame.calls.length > 0) {
+    if (this.overflows(frame, writer.pos, tasks)) {
       const bytes = Buffer.from(writer.buffer.subarray(start, call.end));
       writer.pos = start;
       this.seal();
@@ -187,6 +190,42 @@ export class EnqueueFrames {
     else this.failAll(unknown('UNAVAILABLE', error.message));
   }
 
+  /**
+   * The stream ended over a task of another partition, and took nothing that it has not answered. Each call goes, in its
+   * order, to the frames that `framesFor` names, or fails with what that throws.
+   */
+  handOn(framesFor: (tasks: OfQueues) => EnqueueFrames): void {
+    for (const frame of this.inFlight.values()) if (!frame.inDoubt) frame.firstSent = Infinity;
+    this.putBack([...this.inFlight.values()]);
+    this.inFlight.clear();
+    if (this.filling !== undefined) this.seal();
+    this.waiting = this.waiting.filter((frame) => {
+      // What stays keeps its number, for it may be stored already. A frame that loses a call never was.
+      const { calls, writer } = frame;
+      frame.calls = [];
+      frame.tasks = 0;
+      frame.writer = messageWriter(writer.pos);
+      for (const call of calls) {
+        const bytes = writer.buffer.subarray(call.start, call.end);
+        try {
+          const other = framesFor(decodeEnqueueStreamRequest(new Reader(bytes), bytes.length).tasks);
+          if (other === this) {
+            this.append(bytes, call, frame);
+          } else if (call.done === undefined) {
+            this.settle(call, undefined);
+          } else {
+            this.bytes -= bytes.length;
+            other.adopt(bytes, call);
+          }
+        } catch (error) {
+          this.settle(call, error as PenstockError);
+        }
+      }
+      this.finish(frame);
+      return frame.calls.length > 0;
+    });
+  }
+
   /** Fails calls whose time is up, and those whose frame would come too late. `why` is what keeps them waiting. */
   onTime(now: number, why?: PenstockError): void {
     const overdue = (frame: Frame, sent: boolean): boolean => {
@@ -247,9 +286,9 @@ export class EnqueueFrames {
     first = 0,
   ): void {
     const { done } = call;
-    if (call.start < 0) return;
+    if (call.settled) return;
     this.bytes -= call.end - call.start;
-    call.start = -1;
+    call.settled = true;
     call.done = undefined;
     done?.(error, results, first);
   }
@@ -277,19 +316,39 @@ export class EnqueueFrames {
   private seal(): void {
     const frame = this.filling!;
     this.filling = undefined;
-    const { writer } = frame;
-    this.sizeHint = Math.min(Math.max(writer.pos * 1.25, 1024), frameBytes * 1.25) | 0;
+    this.sizeHint = Math.min(Math.max(frame.writer.pos * 1.25, 1024), frameBytes * 1.25) | 0;
     frame.number = this.nextNumber++;
-    writer.tag(10);
-    writer.raw(this.options.producerId);
-    writer.tag(16);
-    writer.long(frame.number, 'frameNumber');
-    sealMessage(writer);
+    this.finish(frame);
     this.waiting.push(frame);
   }
 
-  private append(bytes: Uint8Array, call: Call): void {
-    const frame = (this.filling ??= this.newFrame());
+  /** Writes what a frame has beside its tasks. */
+  private finish({ writer, number }: Frame): void {
+    writer.tag(10);
+    writer.raw(this.options.producerId);
+    writer.tag(16);
+    writer.long(number, 'frameNumber');
+    writer.tag(32);
+    writer.long(this.options.partition, 'partition');
+    sealMessage(writer);
+  }
+
+  /** Whether a call with so many tasks, which would make the frame so long, has to go in the next one. */
+  private overflows(frame: Frame, bytes: number, tasks: number): boolean {
+    const full = bytes > Math.min(frameBytes, this.messageMax - 64) || frame.tasks + tasks > frameTasks;
+    return full && frame.calls.length > 0;
+  }
+
+  /** Takes a call that was added to the frames of another partition. */
+  private adopt(bytes: Uint8Array, call: Call): void {
+    const { filling } = this;
+    if (filling !== undefined && this.overflows(filling, filling.writer.pos + bytes.length, call.tasks)) this.seal();
+    this.bytes += bytes.length;
+    this.budget.onCall();
+    this.append(bytes, call);
+  }
+
+  private append(bytes: Uint8Array, call: Call, frame = (this.filling ??= this.newFrame())): void {
     const start = frame.writer.pos;
     frame.writer.need(bytes.length);
     frame.writer.buffer.set(bytes, start);

@@ -1,13 +1,17 @@
 // Brings enqueues to the broker, many to a message, without anybody having to wait for company.
+//
+// A stream is for one partition of a cluster, at first for partition 0. When a broker tells of others, each gets a stream
+// with its own search for the leader, so that one without a leader holds up no other.
 import { randomBytes } from 'node:crypto';
 import { EnqueueFrames, type Call, type Done } from './enqueue_frames';
 import { PenstockError } from './errors';
 import { decodeEnqueueStreamResponse, taskServiceEnqueueStream } from './gen/messages';
+import { Placement, type OfQueues } from './placement';
 import { gone } from './rpc/calls';
-import type { Channel } from './rpc/channel';
-import { elapsed } from './rpc/pause';
+import { Channel } from './rpc/channel';
+import { backoff, elapsed } from './rpc/pause';
 import type { Turn } from './rpc/route';
-import { NotLeader, statusError } from './rpc/status';
+import { NotLeader, OtherPartition, statusError } from './rpc/status';
 import type { Stream } from './rpc/stream';
 import { Reader, type Writer } from './wire';
 
@@ -15,7 +19,55 @@ import { Reader, type Writer } from './wire';
 const keepTime = 100;
 const unavailable = 14;
 
-export class EnqueueStream {
+export class EnqueueStreams {
+  private placement = new Placement();
+  /** By their partitions. */
+  private readonly streams: (EnqueueStream | undefined)[];
+  /** Of all streams but the first, which uses the client's. */
+  private readonly channels: Channel[] = [];
+  private closed = false;
+
+  constructor(
+    private readonly channel: Channel,
+    readonly failFast: boolean,
+    readonly bytesMax: number,
+  ) {
+    this.streams = [new EnqueueStream(this, channel, 0)];
+  }
+
+  /** The stream for a call's tasks. Throws if they are of two partitions. */
+  for(tasks: OfQueues): EnqueueStream {
+    if (this.closed) throw gone();
+    const partition = this.placement.ofCall(tasks);
+    return (this.streams[partition] ??= this.open(partition));
+  }
+
+  /** False: it is no news. */
+  learn(partitions: string): boolean {
+    if (partitions === this.placement.text) return false;
+    this.placement = new Placement(partitions);
+    return true;
+  }
+
+  /** After calls were handed on. */
+  wake(): void {
+    for (const stream of this.streams) stream?.wake();
+  }
+
+  close(): void {
+    this.closed = true;
+    for (const stream of this.streams) stream?.close();
+    for (const channel of this.channels) channel.close();
+  }
+
+  private open(partition: number): EnqueueStream {
+    const channel = new Channel(this.channel.options);
+    this.channels.push(channel);
+    return new EnqueueStream(this, channel, partition);
+  }
+}
+
+class EnqueueStream {
   private readonly frames: EnqueueFrames;
   private stream: Stream | undefined;
   /** That the stream was opened with; private to the language, so that `console.log` does not find it. */
@@ -28,32 +80,45 @@ export class EnqueueStream {
   private flushing = false;
   private keeper: NodeJS.Timeout | undefined;
   /** Calls that wait for room, in their order, from `roomHead` on. */
-  private room: (() => void)[] = [];
+  private room: { tasks: OfQueues; add: () => void }[] = [];
   private roomHead = 0;
+  /** Streams in a row that have ended over partitions that were known. */
+  private disputes = 0;
   private closed = false;
 
   constructor(
+    private readonly all: EnqueueStreams,
     private readonly channel: Channel,
-    private readonly failFast: boolean,
-    private readonly bytesMax: number,
+    partition: number,
   ) {
-    this.frames = new EnqueueFrames({ producerId: randomBytes(16), failFast, reconnect: channel.options.reconnect });
+    const { reconnect } = channel.options;
+    this.frames = new EnqueueFrames({ producerId: randomBytes(16), partition, failFast: all.failFast, reconnect });
   }
 
   /** Whether too much is on its way already. Then a call has to wait for its turn: see `whenRoom`. */
   get full(): boolean {
-    return this.room.length > 0 || this.frames.bytes >= this.bytesMax;
+    return this.room.length > 0 || this.frames.bytes >= this.all.bytesMax;
   }
 
   /** `add` is called when there is room, and adds the call at once. */
-  whenRoom(add: () => void): void {
-    this.room.push(add);
+  whenRoom(tasks: OfQueues, add: () => void): void {
+    this.room.push({ tasks, add });
   }
 
   /** One call: tasks that are stored together or not at all. Throws if one of them cannot be written. */
   add(tasks: number, encode: (w: Writer, index: number) => void, timeout: number, done: Done): Call {
-    if (this.closed) throw gone();
     const call = this.frames.add(tasks, encode, elapsed() + timeout, done);
+    this.begin();
+    return call;
+  }
+
+  /** Looks after calls that another stream may have handed on to this one. */
+  wake(): void {
+    if (!this.frames.idle) this.begin();
+    this.settled();
+  }
+
+  private begin(): void {
     if (this.keeper === undefined) {
       // The process lives until all is answered.
       this.channel.hold();
@@ -63,7 +128,6 @@ export class EnqueueStream {
       this.flushing = true;
       process.nextTick(() => this.flush());
     }
-    return call;
   }
 
   close(): void {
@@ -107,7 +171,7 @@ export class EnqueueStream {
       (reason: unknown) => {
         const error = reason as PenstockError;
         this.connecting = false;
-        if (this.failFast && this.triedAll(turn)) this.frames.giveUp(error);
+        if (this.all.failFast && this.triedAll(turn)) this.frames.giveUp(error);
         else this.frames.onTime(elapsed(), error);
         this.settled();
         if (this.channel.route.inCluster) this.pause();
@@ -130,6 +194,7 @@ export class EnqueueStream {
           if (left) return stream.cancel(error);
         }
         this.since = undefined;
+        this.disputes = 0;
         this.frames.onAnswer(response, elapsed());
         this.settled();
         if (this.stream !== undefined) this.flush();
@@ -138,6 +203,7 @@ export class EnqueueStream {
         if (this.stream !== stream) return;
         this.stream = undefined;
         if (this.closed) return;
+        if (error instanceof OtherPartition) return this.handOn(error);
         // That one frame was not taken says nothing of the others.
         const why = left ? new PenstockError('UNAVAILABLE', error!.message) : (error ?? gone());
         this.frames.onCut(why, elapsed(), why.code !== 'UNAVAILABLE' || this.triedAll(turn));
@@ -151,6 +217,25 @@ export class EnqueueStream {
     this.flush();
   }
 
+  /** Gives each call to the stream of its partition. No later call comes in between, so none overtakes. */
+  private handOn(error: OtherPartition): void {
+    this.since = undefined;
+    // Brokers that differ about the partitions are not asked in a loop.
+    if (!this.all.learn(error.partitions)) this.pause(backoff(this.channel.options.reconnect, ++this.disputes));
+    this.frames.handOn((tasks) => this.all.for(tasks).frames);
+    const waiting = this.room.slice(this.roomHead);
+    this.room = [];
+    this.roomHead = 0;
+    for (const call of waiting) {
+      try {
+        this.all.for(call.tasks).room.push(call);
+      } catch {
+        call.add(); // which fails in the same way, and tells its caller
+      }
+    }
+    this.all.wake();
+  }
+
   /** Whether calls that fail fast give up, now that this turn has failed. Later ones have the whole list again. */
   private triedAll(turn: Turn): boolean {
     const tried = this.channel.route.triedAll((this.since ??= turn));
@@ -159,12 +244,12 @@ export class EnqueueStream {
   }
 
   /** A follower takes connections and refuses at once, so the search for the leader needs pauses of its own. */
-  private pause(): void {
+  private pause(time = this.channel.pauseLeft()): void {
     // The keeper holds the process while there are calls.
     this.pausing = setTimeout(() => {
       this.pausing = undefined;
       this.flush();
-    }, this.channel.pauseLeft()).unref();
+    }, time).unref();
   }
 
   private keep(): void {
@@ -178,8 +263,8 @@ export class EnqueueStream {
 
   /** After calls were answered. */
   private settled(): void {
-    while (this.roomHead < this.room.length && (this.closed || this.frames.bytes < this.bytesMax)) {
-      this.room[this.roomHead++]!();
+    while (this.roomHead < this.room.length && (this.closed || this.frames.bytes < this.all.bytesMax)) {
+      this.room[this.roomHead++]!.add();
     }
     if (this.roomHead === this.room.length) {
       this.room = [];

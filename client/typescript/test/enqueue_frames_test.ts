@@ -21,6 +21,7 @@ class Stream {
   constructor(options: Partial<FrameOptions> = {}) {
     this.frames = new EnqueueFrames({
       producerId: Buffer.alloc(16, 7),
+      partition: 0,
       failFast: false,
       reconnect: { min: 0, max: 0 },
       ...options,

@@ -40,8 +40,21 @@ export class NotLeader extends PenstockError {
   }
 }
 
-function readDetails(details: readonly Any[]): ErrorDetails & { leader?: string } {
-  const found: ErrorDetails & { leader?: string } = {};
+/** A stream for one partition got a task of another one. What was not answered on it was not taken. */
+export class OtherPartition extends PenstockError {
+  constructor(
+    message: string,
+    /** The patterns of all partitions, as Placement takes them. */
+    readonly partitions: string,
+  ) {
+    super('FAILED_PRECONDITION', message);
+  }
+}
+
+type Details = ErrorDetails & { leader?: string; partitions?: string };
+
+function readDetails(details: readonly Any[]): Details {
+  const found: Details = {};
   for (const { typeUrl, value } of details) {
     const reader = new Reader(value);
     if (typeUrl.endsWith('/google.rpc.BadRequest')) {
@@ -50,6 +63,7 @@ function readDetails(details: readonly Any[]): ErrorDetails & { leader?: string 
       const { reason, metadata } = decodeErrorInfo(reader, value.length);
       found.limit = metadata['limit'];
       if (reason === 'NOT_LEADER') found.leader = metadata['leader'] ?? '';
+      if (reason === 'OTHER_PARTITION') found.partitions = metadata['partitions'] ?? '';
     } else if (typeUrl.endsWith('/google.rpc.RetryInfo')) {
       found.retryAfter = decodeRetryInfo(reader, value.length).retryDelay ?? 0;
     }
@@ -60,6 +74,7 @@ function readDetails(details: readonly Any[]): ErrorDetails & { leader?: string 
 export function statusError(code: number, message: string, details: readonly Any[]): PenstockError {
   const known = readDetails(details);
   if (codes[code] === 'UNAVAILABLE' && known.leader !== undefined) return new NotLeader(message, known.leader);
+  if (known.partitions !== undefined) return new OtherPartition(message, known.partitions);
   let text = message;
   if (known.field !== undefined) {
     const name = fieldName(known.field);
