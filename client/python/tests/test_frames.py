@@ -19,7 +19,7 @@ class Caller:
     def __init__(self, name: str, frames: Frames, *, count: int = 1, size: int = 10, deadline: float = 30.0) -> None:
         self.name = name
         self.answers: list[Any] = []
-        self.frame = frames.add(Part(b"x" * size, count, deadline, self.answers.append))
+        self.frame = frames.add(Part(b"x" * size, ["q"] * count, deadline, self.answers.append))
 
 
 def tell(answers: list[tuple[Any, Any]]) -> None:

@@ -28,6 +28,8 @@ _log = logging.getLogger("penstock")
 Done = Callable[[Any], None]
 # Says of a refusal that would pass whether to take it for an answer.
 GivesUp = Callable[[Error], bool]
+# Is told of each attempt that has failed, and where. What it raises ends the call.
+OnFailure = Callable[[Error, Way], None]
 
 
 class Method(Generic[Response]):
@@ -51,7 +53,12 @@ class Calls:
         self.budget = _backoff.RetryBudget()
 
     def ask(
-        self, method: Method[Response], request: bytes, deadline: float, gives_up: GivesUp | None = None
+        self,
+        method: Method[Response],
+        request: bytes,
+        deadline: float,
+        gives_up: GivesUp | None = None,
+        on_failure: OnFailure | None = None,
     ) -> Response:
         """Makes a call on this thread. `deadline` is of time.monotonic."""
         connection = self.connection
@@ -90,6 +97,8 @@ class Calls:
                 if method.once:
                     raise Unavailable("the process was forked during the call; the outcome is unknown")
                 continue
+            if on_failure is not None:
+                on_failure(error, way)
             if attempts is None:
                 attempts = Attempts(self, method, deadline, gives_up)
             again = attempts.after(error, way)

@@ -68,10 +68,11 @@ class Core:
         data = write_task(queue, type, payload, options)
         # The field `tasks` of EnqueueManyRequest.
         data = b"\x12" + varint(len(data)) + data
-        return Part(data, 1, self.deadline(options.get("timeout") if options else None), done)
+        return Part(data, (queue,), self.deadline(options.get("timeout") if options else None), done)
 
     def part_of_many(self, tasks: Iterable[NewTask], timeout: Seconds | None, done: Any) -> Part:
         parts: list[bytes] = []
+        queues: list[str] = []
         headers = None
         if _tracing.enabled:
             tasks = list(tasks)
@@ -82,13 +83,14 @@ class Core:
             try:
                 data = write_task(task.queue, task.type, task.payload, options)
             except InvalidArgument as error:
-                place = f"tasks[{len(parts) // 3}]"
+                place = f"tasks[{len(queues)}]"
                 raise InvalidArgument(f"{place}.{error}", field=f"{place}.{error.field}") from None
             parts += (b"\x12", varint(len(data)), data)
-        count = len(parts) // 3
+            queues.append(task.queue)
+        count = len(queues)
         if not 1 <= count <= 10_000:
             raise InvalidArgument(f"tasks: must be 1 to 10,000 in a call, are {count:,}", field="tasks")
-        return Part(b"".join(parts), count, self.deadline(timeout), done)
+        return Part(b"".join(parts), queues, self.deadline(timeout), done)
 
     def watch_exit(self) -> None:
         """Somebody goes on without waiting for an answer: the process waits for it when it ends."""

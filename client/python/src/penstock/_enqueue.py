@@ -2,11 +2,16 @@
 
 Threads that wait for their answer do the work: the first sends its task at once, and of those that came meanwhile one
 sends all of them next. Only for what nobody waits for, and for event loops, there are threads of the library's.
+
+Any broker of a cluster passes a message on to the leader of its partition, but its tasks have to be of one. So at the first
+sign of partitions the client asks for them, and from then on each has messages and threads of its own.
 """
 
 from __future__ import annotations
 
+import contextlib
 import logging
+import math
 import threading
 import time
 import uuid
@@ -14,11 +19,13 @@ from collections import deque
 from typing import Any
 
 from penstock._calls import Calls, Method
+from penstock._connection import Way
 from penstock._frames import Answers, Frame, Frames, Part, nobody
 from penstock._options import varint
+from penstock._placement import Placement, ask_placement
 from penstock._proto import task_service_pb2 as pb
-from penstock._status import in_doubt
-from penstock.errors import Cancelled, DeadlineExceeded, Error, PermissionDenied
+from penstock._status import NotTaken, in_doubt
+from penstock.errors import Cancelled, DeadlineExceeded, Error, InvalidArgument, PermissionDenied, Unavailable
 
 _log = logging.getLogger("penstock")
 _ENQUEUE_MANY = Method("TaskService/EnqueueMany", pb.EnqueueManyResponse)
@@ -26,6 +33,10 @@ _ENQUEUE_MANY = Method("TaskService/EnqueueMany", pb.EnqueueManyResponse)
 _SEND_AGAIN = 540.0
 # So many messages can be under way without a thread that waits for one of its tasks.
 _SENDERS = 2
+# A sign of partitions may deceive, so a broker is asked for them only this often.
+_ASK_EVERY = 5.0
+# The ids of partition 0 sort before this.
+_IDS_OF_OTHERS = "02"
 
 
 class Waiter:
@@ -45,7 +56,23 @@ class Waiter:
     def wait(self) -> Any:
         """The answer, or a Frame to send."""
         self._lock.acquire()
-        return self.answer
+        # A message that stayed here would be sent once more after Ctrl-C.
+        answer, self.answer = self.answer, None
+        return answer
+
+
+class _Senders:
+    """The threads for the messages of one partition. They may all be waiting for its leader."""
+
+    def __init__(self, lock: threading.Lock) -> None:
+        self.to_send: deque[Frame] = deque()
+        self.work = threading.Condition(lock)
+        self.running = 0
+        self.sleeping = 0
+
+
+class _Mixed(Exception):
+    """A message has tasks of two partitions. No broker has stored it, whatever became of its attempts."""
 
 
 class Enqueuer:
@@ -54,18 +81,22 @@ class Enqueuer:
         self.in_flight_bytes = in_flight_bytes
         self._lock = threading.Lock()
         self._changed = threading.Condition(self._lock)
-        self._frames = Frames()
+        self._placement = Placement()
+        self._asked: dict[str, float] = {}  # when each broker was last asked for the placement
+        self._partitions = [Frames()]
+        # Also those of an earlier placement, whose messages may still be under way.
+        self._senders = {self._partitions[0]: _Senders(self._lock)}
         self._waiting = 0  # for room, or for the last answer
-        self._to_send: deque[Frame] = deque()
-        self._work = threading.Condition(self._lock)
-        self._senders = 0
-        self._sleeping = 0
         self.watched = False  # by _at_exit
+
+    def _frames_for(self, part: Part) -> Frames:
+        """InvalidArgument: its tasks are of two partitions."""
+        return self._partitions[self._placement.of_call(part.queues) if self._placement.text else 0]
 
     def ask(self, part: Part, waiter: Waiter) -> Any:
         """Enqueues on this thread, and gives the results."""
         with self._lock:
-            frame = self._frames.add(part)
+            frame = self._frames_for(part).add(part)
         if frame is not None:
             self._send(frame)
         while isinstance(answer := self._wait(part, waiter), Frame):
@@ -87,20 +118,28 @@ class Enqueuer:
     def add(self, part: Part, *, wait_for_room: bool = False) -> None:
         """`part.done` is called once, on a thread that must not be blocked."""
         with self._lock:
-            if wait_for_room and self._frames.bytes > self.in_flight_bytes:
-                self._wait_for_room(part.deadline)
-            frame = self._frames.add(part)
-            if frame is not None:
-                self._give_to_sender(frame)
+            try:
+                frames = self._frames_for(part)
+                if wait_for_room and frames.bytes > self.in_flight_bytes:
+                    frames = self._wait_for_room(part)
+            except InvalidArgument as error:
+                refusal = error
+            else:
+                frame = frames.add(part)
+                if frame is not None:
+                    self._give_to_sender(frame)
+                return
+        part.done(refusal)
 
-    def _wait_for_room(self, deadline: float) -> None:
+    def _wait_for_room(self, part: Part) -> Frames:
         self._waiting += 1
         try:
-            while self._frames.bytes > self.in_flight_bytes:
-                left = deadline - time.monotonic()
+            while (frames := self._frames_for(part)).bytes > self.in_flight_bytes:
+                left = part.deadline - time.monotonic()
                 if left <= 0:
                     raise DeadlineExceeded("too much is on its way to the broker already; nothing was sent")
                 self._changed.wait(left)
+            return frames
         finally:
             self._waiting -= 1
 
@@ -110,41 +149,43 @@ class Enqueuer:
         with self._lock:
             self._waiting += 1
             try:
-                while self._frames.bytes > 0 and time.monotonic() < limit:
+                while self._bytes() > 0 and time.monotonic() < limit:
                     self._changed.wait(limit - time.monotonic())
             finally:
                 self._waiting -= 1
-            return self._frames.bytes
+            return self._bytes()
+
+    def _bytes(self) -> int:
+        return sum(frames.bytes for frames in self._senders)
 
     # Who sends.
 
     def _hand_on(self, frame: Frame) -> None:
-        """Without the lock."""
-        with self._lock:
-            for part in frame.parts:
-                if isinstance(part.done, Waiter):
-                    return part.done(frame)
-            return self._give_to_sender(frame)
+        for part in frame.parts:
+            if isinstance(part.done, Waiter):
+                return part.done(frame)
+        return self._give_to_sender(frame)
 
     def _give_to_sender(self, frame: Frame) -> None:
-        self._to_send.append(frame)
-        if self._sleeping > 0:
-            self._work.notify()
-        elif self._senders < _SENDERS:
-            self._senders += 1
-            threading.Thread(target=self._run_sender, name="penstock-sender", daemon=True).start()
+        senders = self._senders[frame.owner]
+        senders.to_send.append(frame)
+        if senders.sleeping > 0:
+            senders.work.notify()
+        elif senders.running < _SENDERS:
+            senders.running += 1
+            threading.Thread(target=self._run_sender, args=(senders,), name="penstock-sender", daemon=True).start()
 
-    def _run_sender(self) -> None:
+    def _run_sender(self, senders: _Senders) -> None:
         while True:
             with self._lock:
-                while not self._to_send:
+                while not senders.to_send:
                     if self._calls.connection.closed:
-                        self._senders -= 1
+                        senders.running -= 1
                         return
-                    self._sleeping += 1
-                    self._work.wait()
-                    self._sleeping -= 1
-                frame = self._to_send.popleft()
+                    senders.sleeping += 1
+                    senders.work.wait()
+                    senders.sleeping -= 1
+                frame = senders.to_send.popleft()
             try:
                 self._send(frame)
             except Exception:
@@ -166,8 +207,18 @@ class Enqueuer:
         answer: Any
         try:
             answer = self._calls.ask(
-                _ENQUEUE_MANY, frame.request, deadline, lambda error: not (alone or _is_of_broker(error))
+                _ENQUEUE_MANY,
+                frame.request,
+                deadline,
+                lambda error: not (alone or _is_of_broker(error)),
+                lambda error, way: self._check_partitions(frame, error, way),
             )
+        except _Mixed:
+            with self._lock:
+                answers = self._sort(frame.owner.take_back(frame))
+                self._go_on(frame.owner)
+            self._tell(answers)
+            return
         except DeadlineExceeded as error:
             answer = DeadlineExceeded(f"{error}; the outcome is unknown")
         except Error as error:
@@ -179,7 +230,7 @@ class Enqueuer:
             raise
         if isinstance(answer, DeadlineExceeded):
             with self._lock:
-                answers = self._frames.overdue(frame, deadline, answer)
+                answers = frame.owner.overdue(frame, deadline, answer)
                 wanted = deadline < frame.last and frame.deadline != float("inf")
                 if wanted:
                     self._give_to_sender(frame)
@@ -187,38 +238,115 @@ class Enqueuer:
             if wanted:
                 return
         self._answered(frame, answer)
+        if not (self._placement.text or isinstance(answer, Error)) and answer.results[0].task_id >= _IDS_OF_OTHERS:
+            with contextlib.suppress(ValueError, Cancelled):  # the process is forked, or the client closed
+                self._wonder(self._calls.connection.way())
 
     def _answered(self, frame: Frame, answer: Any) -> None:
         with self._lock:
             if isinstance(answer, Error):
-                answers = self._frames.refused(frame, answer)
+                answers = frame.owner.refused(frame, answer)
             else:
-                answers = self._frames.answered(frame, answer.results)
-            following = self._frames.next()
-            if self._waiting:
-                self._changed.notify_all()
-        while following is not None:
-            self._hand_on(following)
-            with self._lock:
-                following = self._frames.next()
+                answers = frame.owner.answered(frame, answer.results)
+            self._go_on(frame.owner)
         self._tell(answers)
+
+    def _go_on(self, frames: Frames) -> None:
+        """One of their messages is no longer under way."""
+        while (following := frames.next()) is not None:
+            self._hand_on(following)
+        if self._waiting:
+            self._changed.notify_all()
 
     def _tell(self, answers: Answers) -> None:
         for done, answer in answers:
             done(answer)
 
+    # Partitions.
+
+    def _check_partitions(self, frame: Frame, error: Error, way: Way) -> None:
+        """After an attempt has failed. Raises _Mixed."""
+        if _may_lack_leader(error, way) and not self._placement.text:
+            self._wonder(way)
+        elif _is_of_later_queue(error) and not self._is_mixed(frame):
+            self._learn(way)
+        if self._is_mixed(frame):
+            raise _Mixed
+
+    def _is_mixed(self, frame: Frame) -> bool:
+        placement = self._placement
+        return bool(placement.text) and len({placement.of(name) for part in frame.parts for name in part.queues}) > 1
+
+    def _wonder(self, way: Way) -> None:
+        now = time.monotonic()
+        if now >= self._asked.get(way.turn.address, -math.inf) + _ASK_EVERY:
+            self._asked[way.turn.address] = now
+            self._learn(way)
+
+    def _learn(self, way: Way) -> None:
+        """Asks for the partitions. If they are news, all calls that were not sent go to theirs."""
+        placement = ask_placement(self._calls.connection, way)
+        with self._lock:
+            if placement is None or placement.text == self._placement.text:
+                return
+            # Partition 0 begins anew too: what is under way may be waiting for the leader of another.
+            earlier, self._partitions = self._partitions, [Frames() for _ in range(placement.partitions)]
+            self._senders.update({frames: _Senders(self._lock) for frames in self._partitions})
+            self._placement = placement
+            parts: list[Part] = []
+            for frames in earlier:
+                to_send = self._senders[frames].to_send
+                for frame in [frame for frame in to_send if frame.request is None]:
+                    to_send.remove(frame)
+                    parts += frames.take_back(frame)
+                parts += frames.take_waiting()
+            answers = self._sort(parts)
+            self._changed.notify_all()
+        self._tell(answers)
+
+    def _sort(self, parts: list[Part]) -> Answers:
+        """Gives each call to its partition. Returns the refusals of those that have two."""
+        answers: Answers = []
+        for part in parts:
+            if part.done is nobody:
+                continue
+            try:
+                frame = self._frames_for(part).add(part)
+            except InvalidArgument as error:
+                answers.append((part.done, error))
+                continue
+            if frame is not None:
+                self._hand_on(frame)
+        return answers
+
+    # The end.
+
     def stop(self) -> None:
         """Fails what waits to be sent; what is under way is answered when its connection is closed."""
         error = Cancelled("the client was closed; nothing was sent")
         with self._lock:
-            answers: Answers = [(part.done, error) for part in self._frames.take_waiting()]
+            answers: Answers = [(part.done, error) for frames in self._senders for part in frames.take_waiting()]
             self._changed.notify_all()
         self._tell(answers)
 
     def end_senders(self) -> None:
         """Once the connection is closed."""
         with self._lock:
-            self._work.notify_all()
+            for senders in self._senders.values():
+                senders.work.notify_all()
+
+
+def _may_lack_leader(error: Error, way: Way) -> bool:
+    """A broker of a cluster was reached, and does not lead, or may have failed to pass the call on."""
+    if isinstance(error, NotTaken):
+        return error.leader is not None
+    return isinstance(error, Unavailable) and way.link.in_cluster
+
+
+def _is_of_later_queue(error: Error) -> bool:
+    """As the refusal of a task that is of another partition than the first."""
+    field = error.field or ""
+    return isinstance(error, InvalidArgument) and field.endswith("].queue") and field != "tasks[0].queue"
 
 
 def _is_of_broker(error: Error) -> bool:

@@ -10,7 +10,7 @@ message of its own, for only some are to blame.
 from __future__ import annotations
 
 import copy
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from penstock._status import is_in_doubt
@@ -30,11 +30,12 @@ _OF_ALL = ("CANCELLED", "DEADLINE_EXCEEDED", "UNAUTHENTICATED", "UNAVAILABLE")
 class Part:
     """One call: tasks that are stored together or not at all."""
 
-    __slots__ = ("count", "data", "deadline", "done")
+    __slots__ = ("count", "data", "deadline", "done", "queues")
 
-    def __init__(self, data: bytes, count: int, deadline: float, done: Callable[[Any], None]) -> None:
+    def __init__(self, data: bytes, queues: Sequence[str], deadline: float, done: Callable[[Any], None]) -> None:
         self.data = data  # the field `tasks` of EnqueueManyRequest, on the wire
-        self.count = count
+        self.queues = queues  # of each task
+        self.count = len(queues)
         self.deadline = deadline
         self.done = done  # gets the results, or an Error
 
@@ -42,9 +43,10 @@ class Part:
 class Frame:
     """One message."""
 
-    __slots__ = ("count", "last", "parts", "request", "size")
+    __slots__ = ("count", "last", "owner", "parts", "request", "size")
 
-    def __init__(self) -> None:
+    def __init__(self, owner: Frames) -> None:
+        self.owner = owner
         self.parts: list[Part] = []
         self.size = 0
         self.count = 0
@@ -61,7 +63,7 @@ Answers = list[tuple[Callable[[Any], None], Any]]
 
 class Frames:
     def __init__(self) -> None:
-        self._filling = Frame()
+        self._filling = Frame(self)
         self._full: list[Frame] = []
         self._under_way = 0
         self._last_count = 0  # tasks in the last message
@@ -75,7 +77,7 @@ class Frames:
         filling = self._filling
         if filling.parts and (filling.size + size > _BYTES or filling.count + part.count > _TASKS):
             self._full.append(filling)
-            filling = self._filling = Frame()
+            filling = self._filling = Frame(self)
         filling.parts.append(part)
         filling.size += size
         filling.count += part.count
@@ -91,7 +93,7 @@ class Frames:
             self._under_way == 0 or 2 * self._filling.count > self._last_count or self._filling.size >= _LARGE
         ):
             # With others under way, one that is much smaller waits for company.
-            frame, self._filling = self._filling, Frame()
+            frame, self._filling = self._filling, Frame(self)
         else:
             return None
         self._under_way += 1
@@ -128,7 +130,7 @@ class Frames:
             if part.done is nobody:
                 self.bytes -= len(part.data)
                 continue
-            alone = Frame()
+            alone = Frame(self)
             alone.parts, alone.size, alone.count = [part], len(part.data), part.count
             self._full.append(alone)
         return []
@@ -142,10 +144,16 @@ class Frames:
             part.deadline = float("inf")
         return answers
 
+    def take_back(self, frame: Frame) -> list[Part]:
+        """A message that was under way is not stored, and its calls travel otherwise."""
+        self._under_way -= 1
+        self.bytes -= frame.size
+        return frame.parts
+
     def take_waiting(self) -> list[Part]:
         """What was not sent will not be."""
         parts = [part for frame in [*self._full, self._filling] for part in frame.parts]
-        self._full, self._filling = [], Frame()
+        self._full, self._filling = [], Frame(self)
         self.bytes -= sum(len(part.data) for part in parts)
         return parts
 

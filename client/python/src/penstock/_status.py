@@ -36,9 +36,16 @@ class NotTaken(errors.Unavailable):
     """The leader that it names, or empty. None: it was not reached."""
 
 
+class OtherPartition(errors.FailedPrecondition):
+    """A stream for one partition of a cluster got a task of another one."""
+
+    partitions = ""
+    """The patterns of all of them, as Placement takes them."""
+
+
 def make_error(code: int, message: str, details: Iterable[Any] = ()) -> errors.Error:
     """`details` are google.protobuf.Any of any pool."""
-    field = limit = retry_after = leader = None
+    field = limit = retry_after = leader = partitions = None
     for detail in details:
         kind = detail.type_url.rpartition("/")[2]
         if kind == "google.rpc.BadRequest":
@@ -50,6 +57,8 @@ def make_error(code: int, message: str, details: Iterable[Any] = ()) -> errors.E
             limit = info.metadata.get("limit")
             if info.reason == "NOT_LEADER":
                 leader = info.metadata.get("leader", "")
+            elif info.reason == "OTHER_PARTITION":
+                partitions = info.metadata.get("partitions", "")
         elif kind == "google.rpc.RetryInfo":
             delay = details_pb.RetryInfo.FromString(detail.value).retry_delay
             retry_after = delay.seconds + delay.nanos / 1e9
@@ -58,6 +67,10 @@ def make_error(code: int, message: str, details: Iterable[Any] = ()) -> errors.E
         refusal = NotTaken(message)
         refusal.leader = leader
         return refusal
+    if made is errors.FailedPrecondition and partitions is not None:
+        elsewhere = OtherPartition(message)
+        elsewhere.partitions = partitions
+        return elsewhere
     return made(message, field=field, limit=limit, retry_after=retry_after)
 
 
