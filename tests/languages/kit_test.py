@@ -70,6 +70,11 @@ class ValuesTest(unittest.TestCase):
         with self.assertRaises(BadCase):
             self.names.fill("$nobody")
 
+    def test_an_id_tells_its_partition(self) -> None:
+        self.assert_fits(Tagged("partition", 0), "01zzzzzzzzzzz")
+        self.assert_fits(Tagged("partition", 15), "0y00000000001")
+        self.assert_differs(Tagged("partition", 0), "0200000000001", "partition 0")
+
     def test_any_order_needs_each_once(self) -> None:
         self.assert_fits(Tagged("any-order", [{"a": 1}, {"a": 2}]), [{"a": 2}, {"a": 1}])
         self.assert_differs(Tagged("any-order", [{"a": 1}, {"a": 1}]), [{"a": 2}, {"a": 1}], "a: 1")

@@ -1,4 +1,4 @@
-"""The access file of a broker that a case has for itself, and the tokens in it."""
+"""The access file of a cluster or of a broker that a case has for itself, and the tokens in it."""
 
 import hashlib
 import json
@@ -29,10 +29,15 @@ class Access:
     def __init__(self, folder: Path, names: Names) -> None:
         self.file = folder / "access.yaml"
         self._token_file = folder / "token"
+        self._tokens = {"unknown_token": _new_token()}
+        self.lend_to(names)
+
+    def lend_to(self, names: Names) -> None:
+        """For the case with these names."""
         self._names = names
-        self._tokens: dict[str, str] = {}
         names.save("token_file", str(self._token_file))
-        names.save("unknown_token", _new_token())
+        for name, token in self._tokens.items():
+            names.save(name, token)
 
     def write(self, access: dict[str, Any]) -> str:
         """Returns the kit's token, which has all rights. It is new each time, and so shows which file is in force."""

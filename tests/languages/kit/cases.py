@@ -1,7 +1,7 @@
 """Reads the cases; tests/languages/README.md describes their form."""
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -26,7 +26,7 @@ STEPS = {
     "producer",
 }
 """What a step is named by: its first field."""
-_FIELDS = ("rule", "slow", "broker", "access", "cluster", "given", "when", "then")
+_FIELDS = ("rule", "slow", "broker", "access", "cluster", "partitions", "given", "when", "then")
 
 
 @dataclass
@@ -40,6 +40,12 @@ class Case:
     slow: bool = False
     access: dict[str, Any] | None = None
     cluster: bool = False
+    partitions: list[str] = field(default_factory=list)
+
+    @property
+    def setup(self) -> str:
+        """Cases of a cluster share it if this is the same."""
+        return repr((self.partitions, self.access))
 
 
 class _Loader(yaml.SafeLoader):
@@ -94,7 +100,10 @@ def _case(path: Path, raw: dict[str, Any]) -> Case:
     for step in steps:
         if next(iter(step)) not in STEPS:
             raise BadCase(f"{path}: {raw['rule']}: a step begins with one of {', '.join(sorted(STEPS))}: {step}")
-    if raw.get("cluster") and raw.keys() & {"broker", "access"}:
-        raise BadCase(f"{path}: {raw['rule']}: all cases share one cluster, so it takes neither broker nor access")
+    if raw.get("cluster") and "broker" in raw:
+        raise BadCase(f"{path}: {raw['rule']}: cases share a cluster, so it takes no options of a broker")
+    if "partitions" in raw and not raw.get("cluster"):
+        raise BadCase(f"{path}: {raw['rule']}: only a case with `cluster: true` has partitions")
     slow, cluster = raw.get("slow", False), raw.get("cluster", False)
-    return Case(raw["rule"], path.stem, raw.get("broker", {}), steps, slow, raw.get("access"), cluster)
+    access, partitions = raw.get("access"), raw.get("partitions", [])
+    return Case(raw["rule"], path.stem, raw.get("broker", {}), steps, slow, access, cluster, partitions)

@@ -1,24 +1,30 @@
 """A cluster for tests: three real brokers and one member of etcd, whose leader can be made to go."""
 
+import contextlib
 import itertools
 import signal
 import socket
 import sys
 import tempfile
+import threading
 import time
 from pathlib import Path
 from typing import Any
 
+from kit.access import Access
 from kit.caller import Caller, Refused
 from kit.messages import Api
 from kit.problem import LIMIT, BadCase, Problem
+from kit.values import Names
 
 sys.path.append(str(Path(__file__).resolve().parents[3] / "deploy/lib/cluster"))
 
-from local_cluster import ClusterError, LocalCluster
+from local_cluster import ClusterError, LocalCluster, until
 
 _PAUSE = 0.02
 """Between two questions who leads."""
+_PORTS = threading.Lock()
+"""Held until a new cluster listens, so that another one does not choose the same ports."""
 
 
 class _Processes(LocalCluster):
@@ -26,19 +32,40 @@ class _Processes(LocalCluster):
         # They end with the thread that started them, however that ends.
         return ["setpriv", "--pdeathsig", "KILL", *super().command(name)]
 
+    def client_options(self) -> list[str]:
+        token = self.folder / "kit.token"
+        return ["--token-file", str(token)] if token.exists() else []
+
 
 class Cluster:
-    """heal() starts it. The kit's own calls go to whoever leads."""
+    """heal() begins it. The kit's own calls go to whoever leads."""
 
-    def __init__(self, programs: Path, api: Api) -> None:
+    def __init__(self, programs: Path, api: Api, partitions: list[str], access: dict[str, Any] | None) -> None:
         self._folder = tempfile.TemporaryDirectory(prefix="penstock-cluster-")
-        try:
-            LocalCluster.create(Path(self._folder.name), programs, members=1)
-        except ClusterError as error:
-            self._folder.cleanup()
-            raise Problem(str(error)) from None
-        self._processes = _Processes(Path(self._folder.name))
+        folder = Path(self._folder.name)
+        self._divided = bool(partitions)
+        options = ["--cluster.partitions", ",".join(partitions)] if partitions else []
+        self.access: Access | None = None
+        token = ""
+        if access is not None:
+            self.access = Access(folder, Names({}))
+            token = self.access.write(access)
+            (folder / "kit.token").write_text(token)
+            options += ["--access.file", str(self.access.file)]
+        with _PORTS, contextlib.ExitStack() as undo:
+            undo.callback(self._folder.cleanup)
+            try:
+                LocalCluster.create(folder, programs, members=1, options=options)
+                self._processes = _Processes(folder)
+                undo.callback(self._processes.end)
+                self._processes.start()
+            except ClusterError as error:
+                raise Problem(str(error)) from None
+            undo.pop_all()
         self._callers = {name: Caller(api, self._processes.address(name)) for name in self._processes.brokers}
+        if token:
+            for caller in self._callers.values():
+                caller.use_token(token)
         self._leader = ""
         self._gone: set[str] = set()
         # They keep ports on which nobody listens.
@@ -57,6 +84,8 @@ class Cluster:
             self._processes.start()
             if not self._leader:
                 self._processes.begin()
+            if self._divided:
+                until("the partitions have different leaders", self._spread)
             self._leader = self._processes.await_well()
         except ClusterError as error:
             raise Problem(f"the cluster: {error}") from None
@@ -65,11 +94,23 @@ class Cluster:
         dead = {name: f"127.0.0.1:{each.getsockname()[1]}" for name, each in self._dead.items()}
         return {"leader": self.endpoint, "follower": follower, "other_follower": other, **dead}
 
+    def _spread(self) -> bool:
+        """Whether two brokers lead the partitions 0 and 1. By themselves they would take seconds to see to that."""
+        self._leader = self._processes.await_well()
+        if self._processes.await_well(partition=1) != self._leader:
+            return True
+        self._processes.penstock("cluster", "lead", self._followers()[-1], "--partition", "1")
+        return False
+
     def do(self, what: str) -> None:
         """Does what cases ask for, and does not wait for the next leader."""
         if what == "kill the leader":
             self._gone.add(self._leader)
             self._processes.end(self._leader)
+        elif what == "kill the leader of partition 1":
+            leader = self._processes.await_well(partition=1)
+            self._gone.add(leader)
+            self._processes.end(leader)
         elif what == "pause the leader":
             self._gone.add(self._leader)
             self._processes.send(self._leader, signal.SIGSTOP)

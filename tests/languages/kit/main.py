@@ -82,7 +82,9 @@ class Lane:
         with contextlib.ExitStack() as own:
             broker: Broker | Cluster
             if case.cluster:
-                access, broker = None, self._shared_cluster()
+                broker = self._shared_cluster(case)
+                if access := broker.access:
+                    access.lend_to(names)
                 for name, address in broker.heal().items():
                     names.save(name, address)
             elif case.access is None:
@@ -105,9 +107,9 @@ class Lane:
             self._brokers[arguments] = Broker(self._program, self._api, list(arguments))
         return self._brokers[arguments]
 
-    def _shared_cluster(self) -> Cluster:
+    def _shared_cluster(self, case: Case) -> Cluster:
         if self._cluster is None:
-            self._cluster = Cluster(self._program.parent, self._api)
+            self._cluster = Cluster(self._program.parent, self._api, case.partitions, case.access)
         return self._cluster
 
     def close_cluster(self) -> None:
@@ -184,10 +186,11 @@ def main() -> int:
 
 def _run(cases: list[Case], api: Api, broker: Path, options: argparse.Namespace) -> int:
     start = time.monotonic()
-    # The cases of a cluster go to one lane, so that only one is started; and first, since they mostly wait.
+    # The cases of a cluster go to one lane, so that it is started once; and first, since they mostly wait.
     numbered = list(enumerate(cases, 1))
     waiting: queue.SimpleQueue[list[tuple[int, Case]]] = queue.SimpleQueue()
-    waiting.put([item for item in numbered if item[1].cluster])
+    for setup in dict.fromkeys(case.setup for case in cases if case.cluster):
+        waiting.put([item for item in numbered if item[1].cluster and item[1].setup == setup])
     for item in numbered:
         if not item[1].cluster:
             waiting.put([item])

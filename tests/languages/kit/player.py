@@ -302,7 +302,8 @@ class Player:
 
     def _steer_producer(self, step: Json) -> None:
         if step["producer"] == "start" and self._producer is None:
-            request = self._names.fill({"do": "enqueue", "client": "c", "task": {"queue": "$queue.p", "type": "work"}})
+            task = {"queue": step.get("queue", "$queue.p"), "type": "work"}
+            request = self._names.fill({"do": "enqueue", "client": "c", "task": task})
             self._begin(request)
             self._producer = Producer(self._driver, request)
         elif step["producer"] == "stop" and self._producer is not None:
@@ -320,8 +321,9 @@ class Player:
         return self._access
 
     def _change_access(self, step: Json) -> None:
+        if not isinstance(self._broker, Broker):
+            raise BadCase("cases share the access file of a cluster, so none may change it")
         token = self._files().write(step["access"])
-        assert isinstance(self._broker, Broker)  # a case with a cluster has no access file
         self._broker.use_token(token)
         self._call({"call": "AccessService.GetCaller", "until": {"access_controlled": True}})
 

@@ -148,12 +148,19 @@ def _number(value: Any) -> float:
     return int(value) if isinstance(value, int) or str(value).lstrip("-").isdigit() else float(value)
 
 
+def _partition_of(task_id: str) -> int:
+    """The first byte of an id, which is 64 bits in 13 letters of Crockford's base 32."""
+    first, second = ("0123456789abcdefghjkmnpqrstvwxyz".index(letter) for letter in task_id[:2])
+    return first << 4 | second >> 1
+
+
 _TESTS: dict[str, Callable[[Any, Any], bool]] = {
     "has": lambda part, came: str(part).lower() in str(came).lower(),
     "over": lambda least, came: _number(came) > _number(least),
     "under": lambda most, came: _number(came) < _number(most),
     "size": lambda size, came: len(came) == size,
     "not": lambda other, came: came != other,
+    "partition": lambda number, came: _partition_of(came) == number,
 }
 TAGS = {*_TESTS, "as", "json", "any-order", "with"}
 
