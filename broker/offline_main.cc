@@ -39,10 +39,17 @@ void Print(const OfflineFlags& flags, const Report& report, std::ostream& out) {
 }
 
 absl::StatusOr<int> Verify(const OfflineFlags& flags, const BrokerOptions& options, std::ostream& out) {
-  const absl::StatusOr<VerifyReport> report = VerifyDataDir(options.data_dir, CoreOptions());
-  if (!report.ok()) return WithDamageAdvice(report.status());
-  Print(flags, *report, out);
-  return report->damaged() ? kExitDamaged : 0;
+  std::vector<size_t> partitions = PartitionsIn(options.data_dir);
+  partitions.insert(partitions.begin(), 0);
+  bool damaged = false;
+  for (const size_t partition : partitions) {
+    const auto report = VerifyDataDir(FolderOfPartition(options.data_dir, partition), CoreOptions());
+    if (!report.ok()) return WithDamageAdvice(report.status());
+    if (partition > 0) out << "\n";
+    Print(flags, *report, out);
+    damaged |= report->damaged();
+  }
+  return damaged ? kExitDamaged : 0;
 }
 
 absl::StatusOr<int> Repair(const OfflineFlags& flags, const BrokerOptions& options, std::ostream& out) {
@@ -130,6 +137,19 @@ std::optional<int> RunOffline(const OfflineFlags& flags, const BrokerOptions& op
     return kExitConfig;
   }
   if (!IsOffline(flags)) return std::nullopt;
+  if (flags.repair || flags.leave_cluster) {
+    for (const size_t partition : PartitionsIn(options.data_dir)) {
+      fmt::print(err, "penstock-broker: partition {} is left out; it is a data folder of its own: --data-dir {}\n",
+                 partition, FolderOfPartition(options.data_dir, partition));
+    }
+  }
+  for (size_t partition = 1; !flags.restore.empty() && partition < Placement::kPartitionsMax; ++partition) {
+    const std::string backups =
+        fmt::format("{}@{}", flags.restore.substr(0, flags.restore.find_last_not_of('/') + 1), partition);
+    if (!FileExists(backups).value_or(false)) continue;
+    fmt::print(err, "penstock-broker: partition {} is left out; restore it next: --restore {} --data-dir {}\n",
+               partition, backups, FolderOfPartition(options.data_dir, partition));
+  }
   const absl::StatusOr<int> code = flags.verify          ? Verify(flags, options, out)
                                    : flags.repair        ? Repair(flags, options, out)
                                    : flags.leave_cluster ? Leave(options, out)

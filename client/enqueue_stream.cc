@@ -27,7 +27,7 @@ constexpr int kFrameTasks = 1'000;
 constexpr size_t kFramesUnderWay = 3;
 constexpr int kSmallFrameTasks = 64;
 constexpr size_t kSmallFrameBytes = 64 << 10;
-// What a frame has beside its tasks, at most: the producer's id and its number.
+// What a frame has beside its tasks, at most: the producer's id, its number and its partition.
 constexpr size_t kFrameOverhead = 32;
 // A frame that ended so many streams, alone in flight each time, is refused, although nobody said that it is too large:
 // a broker short of memory ends streams in the same way, but not always the same one's.
@@ -72,29 +72,39 @@ absl::Status InDoubt(const absl::Status& refusal) {
 
 }  // namespace
 
-EnqueueStream::EnqueueStream(const ClientOptions& options, std::shared_ptr<Route> route, const Bounds& bounds)
-    : options_(options), bounds_(bounds), route_(std::move(route)), producer_id_(RandomBytes(16)) {
+EnqueueStream::EnqueueStream(const ClientOptions& options, std::shared_ptr<Route> route, const Bounds& bounds,
+                             EnqueueStream* first, uint8_t partition)
+    : options_(options),
+      bounds_(bounds),
+      route_(std::move(route)),
+      producer_id_(RandomBytes(16)),
+      first_(first == nullptr ? *this : *first),
+      partition_(partition),
+      mu_(first_.own_mu_) {
   keeper_ = std::thread([this] { Keep(); });
 }
 
 void EnqueueStream::Stop() {
   Answers answers;
+  std::vector<EnqueueStream*> others;
   {
     MutexLock lock(mu_);
     stopping_ = true;
+    for (const auto& [partition, other] : others_) others.push_back(other.get());
     FailAll(Gone(), &answers);
     if (context_ != nullptr) context_->TryCancel();
     if (std::exchange(open_, false)) RemoveHold();
     changed_.SignalAll();
   }
   Deliver(answers);
+  for (EnqueueStream* other : others) other->Stop();
   if (keeper_.joinable()) keeper_.join();
   MutexLock lock(mu_);
   while (context_ != nullptr) changed_.Wait(mu_);
 }
 
 void EnqueueStream::Deliver(Answers& answers) {
-  room_.SignalAll();
+  first_.room_.SignalAll();
   CallbackScope scope;
   for (auto& [done, result] : answers) done(std::move(result));
   // With what the callbacks hold, before Stop returns.
@@ -102,42 +112,94 @@ void EnqueueStream::Deliver(Answers& answers) {
 }
 
 void EnqueueStream::Add(std::vector<v1::TaskSpec> tasks, absl::Duration deadline, Done done) {
-  size_t bytes = 0;
-  for (const v1::TaskSpec& task : tasks) bytes += BytesIn(task);
-  absl::Status refused;
+  Call call{static_cast<int>(tasks.size()), 0, deadline, std::move(done)};
+  for (const v1::TaskSpec& task : tasks) call.bytes += BytesIn(task);
+  std::optional<absl::Status> verdict;
   {
     MutexLock lock(mu_);
-    while (refused.ok() && bytes_ > 0 && bytes_ + bytes > options_.in_flight_bytes && !stopping_ &&
-           !CallbackScope::Inside()) {
-      const absl::Duration left = deadline - ElapsedNow();
-      if (left <= absl::ZeroDuration()) {
-        refused = absl::DeadlineExceededError("too much is on its way to the broker already; nothing was sent");
-      } else {
-        room_.WaitFor(mu_, left);
-      }
-    }
-    if (stopping_) refused = Gone();
-    // One call at a time tries whether the broker is back, after a pause; the others fail at once.
-    if (refused.ok() && options_.when_unavailable == WhenUnavailable::kFailFast && !connected_ && failures_ > 0 &&
-        (context_ != nullptr || ElapsedNow() < reconnect_at_)) {
-      refused = absl::UnavailableError(
-          fmt::format("no connection to the broker at {}: {}", options_.broker, std::string(last_error_.message())));
-    }
-    if (refused.ok() && bytes > message_max_) {
-      refused = TooLarge(static_cast<int>(tasks.size()), bytes, message_max_);
-    }
-    if (refused.ok()) {
-      Call call{static_cast<int>(tasks.size()), bytes, deadline, std::move(done)};
-      budget_.OnCall();
-      Append(std::move(tasks), std::move(call));
-      MaybeConnect();
-      WriteNext();
-      return;
+    while (true) {
+      const absl::StatusOr<EnqueueStream*> stream = StreamFor(tasks);
+      verdict = stream.ok() ? (*stream)->Judge(call) : stream.status();
+      if (verdict && verdict->ok()) return (*stream)->Take(std::move(tasks), std::move(call));
+      if (verdict) break;
+      room_.WaitFor(mu_, deadline - ElapsedNow());
     }
   }
   Answers answers;
-  answers.emplace_back(std::move(done), refused);
+  answers.emplace_back(std::move(call.done), *verdict);
   Deliver(answers);
+}
+
+std::optional<absl::Status> EnqueueStream::Judge(const Call& call) {
+  if (bytes_ > 0 && bytes_ + call.bytes > options_.in_flight_bytes && !CallbackScope::Inside()) {
+    if (ElapsedNow() < call.deadline) return std::nullopt;
+    return absl::DeadlineExceededError("too much is on its way to the broker already; nothing was sent");
+  }
+  // One call at a time tries whether the broker is back, after a pause; the others fail at once.
+  if (options_.when_unavailable == WhenUnavailable::kFailFast && !connected_ && failures_ > 0 &&
+      (context_ != nullptr || ElapsedNow() < reconnect_at_)) {
+    return absl::UnavailableError(
+        fmt::format("no connection to the broker at {}: {}", options_.broker, std::string(last_error_.message())));
+  }
+  return call.bytes > message_max_ ? TooLarge(call.tasks, call.bytes, message_max_) : absl::OkStatus();
+}
+
+void EnqueueStream::Take(std::vector<v1::TaskSpec> tasks, Call call) {
+  budget_.OnCall();
+  Append(std::move(tasks), std::move(call));
+  MaybeConnect();
+  WriteNext();
+}
+
+absl::StatusOr<EnqueueStream*> EnqueueStream::StreamFor(const std::vector<v1::TaskSpec>& tasks) {
+  if (stopping_) return Gone();
+  if (!placement_.divided()) return this;
+  const uint8_t partition = placement_.Of(tasks.front().queue());
+  for (size_t i = 1; i < tasks.size(); ++i) {
+    if (placement_.Of(tasks[i].queue()) == partition) continue;
+    return InvalidField(fmt::format("tasks[{}].queue", i), placement_.WhyApart(tasks[i].queue(), partition));
+  }
+  if (partition == 0) return this;
+  std::unique_ptr<EnqueueStream>& other = others_[partition];
+  if (other == nullptr) other.reset(new EnqueueStream(options_, route_->Another(), bounds_, this, partition));
+  return other.get();
+}
+
+bool EnqueueStream::LearnPlacement(const absl::Status& status) {
+  absl::StatusOr<Placement> placement = Placement::Parse(*PlacementOf(status));
+  last_error_ = placement.ok() ? status : placement.status();
+  if (!placement.ok() || *placement == first_.placement_) return false;
+  first_.placement_ = *std::move(placement);
+  return true;
+}
+
+// A frame with a task of another partition was never stored, so it may keep its number with fewer calls.
+void EnqueueStream::HandOn(Answers* answers) {
+  if (filling_ != nullptr) Seal();
+  for (auto& [number, frame] : waiting_) {
+    auto& kept = *frame->request.mutable_tasks();
+    google::protobuf::RepeatedPtrField<v1::TaskSpec> all;
+    all.Swap(&kept);
+    auto next = std::make_move_iterator(all.begin());
+    for (Call& call : std::exchange(frame->calls, {})) {
+      std::vector<v1::TaskSpec> tasks(next, next + call.tasks);
+      next += call.tasks;
+      const absl::StatusOr<EnqueueStream*> stream = first_.StreamFor(tasks);
+      if (stream.ok() && *stream == this) {
+        for (v1::TaskSpec& task : tasks) kept.Add(std::move(task));
+        frame->calls.push_back(std::move(call));
+        continue;
+      }
+      frame->bytes -= call.bytes;
+      bytes_ -= call.bytes;
+      if (call.done && stream.ok()) {
+        (*stream)->Take(std::move(tasks), std::move(call));
+      } else if (call.done) {
+        answers->emplace_back(std::move(call.done), stream.status());
+      }
+    }
+  }
+  std::erase_if(waiting_, [](const auto& numbered) { return numbered.second->calls.empty(); });
 }
 
 void EnqueueStream::Append(std::vector<v1::TaskSpec> tasks, Call call) {
@@ -157,6 +219,7 @@ void EnqueueStream::Seal() {
   const uint64_t number = next_number_++;
   filling_->request.set_producer_id(producer_id_);
   filling_->request.set_frame_number(number);
+  filling_->request.set_partition(partition_);
   waiting_.emplace(number, std::exchange(filling_, nullptr));
 }
 
@@ -329,6 +392,14 @@ void EnqueueStream::OnDone(const grpc::Status& result) {
       OnRefused(status, &answers);
     } else if (absl::IsUnauthenticated(status) || absl::IsPermissionDenied(status)) {
       OnDenied(status, &answers);
+    } else if (PlacementOf(status).has_value()) {
+      // What is not answered was not taken.
+      for (const auto& [number, frame] : in_flight_) frame->written = false;
+      const bool is_news = LearnPlacement(status);
+      waiting_.merge(in_flight_);
+      HandOn(&answers);
+      // Brokers that differ about the partitions are not asked in a loop.
+      if (!is_news) reconnect_at_ = ElapsedNow() + Backoff(options_, ++failures_);
     } else if (closing_ != Closing::kDone) {
       OnCut(status, &answers);
     }

@@ -6,6 +6,7 @@
 #include <limits>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <thread>
 #include <utility>
@@ -18,6 +19,7 @@
 #include "client/client_options.h"
 #include "client/task.h"
 #include "common/mutex.h"
+#include "common/placement.h"
 #include "common/route.h"
 #include "grpcpp/channel.h"
 #include "penstock/v1/task_service.grpc.pb.h"
@@ -42,8 +44,11 @@ namespace penstock {
 // A stream shows the token with which it began. If a frame is denied and there is another token by now, the stream is
 // closed once all its frames are answered, and that frame goes on the next.
 //
-// One mutex for everything. Callbacks run on gRPC's threads or the keeper's, or on that of Add or Stop, without the
-// mutex and in a CallbackScope.
+// A stream is for one partition, at first for partition 0. When a broker tells of others (docs/partitions.md), that
+// first one makes a stream for each, and hands calls on to them in their order.
+//
+// One mutex for everything, that of the first stream. Callbacks run on gRPC's threads or the keeper's, or on that of
+// Add or Stop, without the mutex and in a CallbackScope.
 class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, v1::EnqueueStreamResponse> {
  public:
   using Done = std::function<void(absl::StatusOr<std::vector<EnqueueResult>>)>;
@@ -54,7 +59,8 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
     absl::Duration send_again = absl::Minutes(9);
   };
 
-  EnqueueStream(const ClientOptions& options, std::shared_ptr<Route> route, const Bounds& bounds);
+  EnqueueStream(const ClientOptions& options, std::shared_ptr<Route> route, const Bounds& bounds)
+      : EnqueueStream(options, std::move(route), bounds, nullptr, 0) {}
   ~EnqueueStream() override { Stop(); }
 
   // One call: tasks that are stored together or not at all. Blocks while too much is on its way, until the deadline (by
@@ -86,6 +92,20 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
   using Frames = std::map<uint64_t, std::shared_ptr<Frame>>;  // by their numbers
   using Answer = std::pair<Done, absl::StatusOr<std::vector<EnqueueResult>>>;
   using Answers = std::vector<Answer>;
+
+  // `first` null: this is the first.
+  EnqueueStream(const ClientOptions& options, std::shared_ptr<Route> route, const Bounds& bounds, EnqueueStream* first,
+                uint8_t partition);
+
+  // The stream for these tasks. InvalidArgument: they are of two partitions. Of the first stream, under the mutex.
+  absl::StatusOr<EnqueueStream*> StreamFor(const std::vector<v1::TaskSpec>& tasks) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+  // Why the call is not taken now, or OK. Absent: it has to wait for room. Under the mutex, as the next two.
+  std::optional<absl::Status> Judge(const Call& call) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+  void Take(std::vector<v1::TaskSpec> tasks, Call call) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+  // Hands on the calls that are another stream's, of frames that are not under way.
+  void HandOn(Answers* answers) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+  // False: it is no news.
+  bool LearnPlacement(const absl::Status& status) ABSL_NO_THREAD_SAFETY_ANALYSIS;
 
   void Append(std::vector<v1::TaskSpec> tasks, Call call) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void Seal() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
@@ -133,7 +153,10 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
   const std::string producer_id_;
   v1::EnqueueStreamResponse response_;  // being read
 
-  Mutex mu_;
+  EnqueueStream& first_;
+  const uint8_t partition_;
+  Mutex own_mu_;
+  Mutex& mu_;
   CondVar room_;     // bytes_ fell
   CondVar changed_;  // the stream's end, work for the keeper
   uint64_t next_number_ ABSL_GUARDED_BY(mu_) = 1;
@@ -156,6 +179,9 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
   absl::Status last_error_ ABSL_GUARDED_BY(mu_);
   bool stopping_ ABSL_GUARDED_BY(mu_) = false;
   std::thread keeper_;
+  // Of the first stream. The others use its members until they are destroyed.
+  Placement placement_ ABSL_GUARDED_BY(mu_);
+  std::map<uint8_t, std::unique_ptr<EnqueueStream>> others_ ABSL_GUARDED_BY(mu_);
 };
 
 }  // namespace penstock

@@ -21,4 +21,27 @@ std::string ProblemOfName(std::string_view name, size_t size_max) {
   return fmt::format("may hold A-Z a-z 0-9 . _ : - / only, is '{}'", name);
 }
 
+bool FitsPattern(std::string_view pattern, std::string_view name) {
+  // Only the last star has to be tried again with more text: whatever an earlier one might take, it can take, too.
+  size_t star = std::string_view::npos;
+  size_t taken = 0;
+  size_t at = 0;
+  for (size_t i = 0; i < name.size();) {
+    if (at < pattern.size() && pattern[at] == '*') {
+      star = at++;
+      taken = i;
+      if (at == pattern.size()) return true;
+    } else if (at < pattern.size() && pattern[at] == name[i]) {
+      ++at;
+      ++i;
+    } else if (star != std::string_view::npos) {
+      at = star + 1;
+      i = ++taken;
+    } else {
+      return false;
+    }
+  }
+  return pattern.find_first_not_of('*', at) == std::string_view::npos;
+}
+
 }  // namespace penstock

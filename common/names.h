@@ -10,6 +10,9 @@ namespace penstock {
 // allow fewer). The text says what is wrong with a name; empty: nothing.
 std::string ProblemOfName(std::string_view name, size_t size_max = 256);
 
+// In `pattern`, * stands for any text. `name` may be a pattern, too: it fits if all that fits it does.
+bool FitsPattern(std::string_view pattern, std::string_view name);
+
 }  // namespace penstock
 
 #endif  // PENSTOCK_COMMON_NAMES_H_

@@ -9,7 +9,9 @@ namespace penstock {
 namespace {
 
 constexpr std::string_view kTypePrefix = "type.googleapis.com/google.rpc.";
+constexpr char kLimitReached[] = "LIMIT_REACHED";
 constexpr char kNotLeader[] = "NOT_LEADER";
+constexpr char kOtherPartition[] = "OTHER_PARTITION";
 
 template <class Detail>
 void SetDetail(absl::Status& status, const Detail& detail) {
@@ -25,12 +27,20 @@ std::optional<Detail> GetDetail(const absl::Status& status) {
   return detail;
 }
 
-void SetLimit(absl::Status& status, std::string_view limit) {
+// `value` is left out if it is empty.
+absl::Status WithReason(absl::Status status, const char* reason, const char* key, std::string_view value) {
   internal::v1::ErrorInfo info;
-  info.set_reason("LIMIT_REACHED");
+  info.set_reason(reason);
   info.set_domain(std::string(kErrorDomain));
-  (*info.mutable_metadata())["limit"] = std::string(limit);
+  if (!value.empty()) (*info.mutable_metadata())[key] = std::string(value);
   SetDetail(status, info);
+  return status;
+}
+
+std::optional<std::string> ValueOfReason(const absl::Status& status, const char* reason, const char* key) {
+  auto detail = GetDetail<internal::v1::ErrorInfo>(status);
+  if (!detail || detail->reason() != reason) return std::nullopt;
+  return (*detail->mutable_metadata())[key];
 }
 
 }  // namespace
@@ -49,14 +59,11 @@ absl::Status InvalidField(std::string_view field, std::string_view problem) {
 }
 
 absl::Status FieldOverLimit(std::string_view field, std::string_view problem, std::string_view limit) {
-  absl::Status status = InvalidField(field, problem);
-  SetLimit(status, limit);
-  return status;
+  return WithReason(InvalidField(field, problem), kLimitReached, "limit", limit);
 }
 
 absl::Status LimitReached(std::string_view limit, std::string_view message, std::optional<absl::Duration> retry_after) {
-  absl::Status status = absl::ResourceExhaustedError(ToAbsl(message));
-  SetLimit(status, limit);
+  absl::Status status = WithReason(absl::ResourceExhaustedError(ToAbsl(message)), kLimitReached, "limit", limit);
   if (retry_after) {
     internal::v1::RetryInfo retry;
     retry.mutable_retry_delay()->set_seconds(absl::ToInt64Seconds(*retry_after));
@@ -68,19 +75,17 @@ absl::Status LimitReached(std::string_view limit, std::string_view message, std:
 }
 
 absl::Status NotLeader(std::string_view message, std::string_view leader) {
-  absl::Status status = absl::UnavailableError(ToAbsl(message));
-  internal::v1::ErrorInfo info;
-  info.set_reason(kNotLeader);
-  info.set_domain(std::string(kErrorDomain));
-  if (!leader.empty()) (*info.mutable_metadata())["leader"] = std::string(leader);
-  SetDetail(status, info);
-  return status;
+  return WithReason(absl::UnavailableError(ToAbsl(message)), kNotLeader, "leader", leader);
 }
 
-std::optional<std::string> LeaderOf(const absl::Status& status) {
-  auto detail = GetDetail<internal::v1::ErrorInfo>(status);
-  if (!detail || detail->reason() != kNotLeader) return std::nullopt;
-  return (*detail->mutable_metadata())["leader"];
+std::optional<std::string> LeaderOf(const absl::Status& status) { return ValueOfReason(status, kNotLeader, "leader"); }
+
+absl::Status OtherPartition(std::string_view message, std::string_view placement) {
+  return WithReason(absl::FailedPreconditionError(ToAbsl(message)), kOtherPartition, "partitions", placement);
+}
+
+std::optional<std::string> PlacementOf(const absl::Status& status) {
+  return ValueOfReason(status, kOtherPartition, "partitions");
 }
 
 std::string FieldOf(const absl::Status& status) {

@@ -32,6 +32,12 @@ absl::Status NotLeader(std::string_view message, std::string_view leader);
 // The leader that NotLeader named, which may be empty. Absent: it is another status.
 std::optional<std::string> LeaderOf(const absl::Status& status);
 
+// FAILED_PRECONDITION of an enqueue stream that has a task of another partition. Its ErrorInfo detail has the reason
+// OTHER_PARTITION, and `placement`, as Placement::text gives it.
+absl::Status OtherPartition(std::string_view message, std::string_view placement);
+// That placement. Absent: it is another status.
+std::optional<std::string> PlacementOf(const absl::Status& status);
+
 // The field that InvalidField named, or empty.
 std::string FieldOf(const absl::Status& status);
 // The limit that LimitReached or FieldOverLimit named, or empty.

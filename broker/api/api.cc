@@ -11,7 +11,7 @@ Api::Api(ApiOptions options, CommandDoor& door, TicketTable& tickets, const Brok
          const Clock& clock)
     : reads(kReadThreads, options.reads_waiting),
       held_back(options.limits.held_back),
-      context{door, tickets, calls, reads, clock, options.limits, held_back, options.version, options.partition},
+      context{door, tickets, calls, reads, clock, options.limits, held_back, options.version, options.limits.partition},
       facts(broker_facts),
       limits_shown(std::move(options.limits_shown)),
       backups(options.backups),
@@ -47,7 +47,9 @@ void Api::CheckOpenCalls(absl::Time now) {
 
 void Api::EnterEngine() {
   audit.EnterEngine();
-  signing_key.EnterEngine();
+  if (const std::unique_ptr<StoreReader> store = context.door.Snapshot()) signing_key.Read(*store);
+  // The other brokers need the key before a link or a cookie comes. Whoever makes one learns of a failure.
+  if (router != nullptr) signing_key.Keep([](const absl::Status&) {});
   bulk_jobs.EnterEngine();
 }
 

@@ -19,6 +19,8 @@
 
 namespace penstock::broker {
 
+class Router;
+
 // What the server knows of itself beside the core. The API adds what the core and the bulk jobs know.
 class BrokerFacts {
  public:
@@ -32,7 +34,6 @@ struct ApiOptions {
   size_t reads_waiting = 1'000;  // gets and lists that wait for a thread
   v1::GetLimitsResponse limits_shown;
   std::string version;
-  uint8_t partition = 0;
   BackupDoor* backups = nullptr;   // outlives the API; null: this broker makes no backups
   ClusterDoor* cluster = nullptr;  // outlives the API; null: this broker is standalone
   BulkJobs::Options bulk;
@@ -40,9 +41,10 @@ struct ApiOptions {
   std::shared_ptr<const AccessPolicy> access;  // null: everybody may do everything
 };
 
-// What the methods work with (methods.h), once for all transports. Owned by the broker's server, which stops it before
-// the engine, so that calls get their answers, and destroys it after: the engine answers what no call waits for any
-// more (a sample of the rates, the end of a session).
+// What the methods work with (methods.h), once for all transports and for each partition. Transports hand their calls
+// to that of partition 0. Owned by the broker's server, which stops it before the engine, so that calls get their
+// answers, and destroys it after: the engine answers what no call waits for any more (a sample of the rates, the end of
+// a session).
 class Api {
  public:
   // All references outlive it.
@@ -74,6 +76,7 @@ class Api {
   const v1::GetLimitsResponse limits_shown;
   BackupDoor* const backups;
   ClusterDoor* const cluster;
+  Router* router = nullptr;  // set before the first call; null: there is one partition
   Gate gate;
   AuditLog audit;
   SigningKey signing_key;

@@ -6,6 +6,7 @@
 
 #include "broker/core/command.h"
 #include "broker/model/types.h"
+#include "common/placement.h"
 
 namespace penstock::broker {
 
@@ -27,6 +28,9 @@ struct ApiLimits {
   size_t held_back = 64 << 20;          // frames of all enqueue streams that wait for room in the mailbox
 
   QueueSettings queue_defaults;
+  // A request may name only queues of this partition.
+  Placement placement;
+  uint8_t partition = 0;
 
   size_t name = 256;   // of a queue or type
   size_t key = 256;    // unique keys, header keys

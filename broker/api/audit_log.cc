@@ -147,12 +147,13 @@ void AuditLog::OnStored(const std::vector<Waiting>& stored, uint64_t last, const
     if (const auto wake = follower.lock()) (*wake)();
   }
   for (const Waiting& one : stored) {
-    if (!status.ok()) {
-      LogFor("audit").warn("an entry could not be stored error=\"{}\" {}", ToStd(status.message()),
-                           one.entry.ShortDebugString());
-    }
+    if (!status.ok()) LogUnstored(one.entry, status);
     one.done();
   }
+}
+
+void AuditLog::LogUnstored(const v1::AuditEntry& entry, const absl::Status& why) {
+  LogFor("audit").warn("an entry could not be stored error=\"{}\" {}", ToStd(why.message()), entry.ShortDebugString());
 }
 
 void AuditLog::Expire() {

@@ -35,6 +35,7 @@ class AuditLog {
 
   // Calls `done` when the entry is on disk, or, where it cannot be stored, in the broker's log.
   void Add(v1::AuditEntry entry, std::function<void()> done);
+  static void LogUnstored(const v1::AuditEntry& entry, const absl::Status& why);
   // Deletes what is too old or too much. Once a second, from a thread that may wait for the disk.
   void Expire();
 

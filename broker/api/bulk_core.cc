@@ -96,7 +96,7 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
   // In the order of their beginning.
   uint64_t number = static_cast<uint64_t>(wall);
   do {
-    job->view.set_job_id(fmt::format("b{:014x}", number++));
+    job->view.set_job_id(fmt::format("b{:014x}{}", number++, options_.id_suffix));
   } while (jobs_.contains(job->view.job_id()));
   *job->view.mutable_spec() = order.spec;
   job->view.set_state(v1::BULK_JOB_STATE_RUNNING);

@@ -97,8 +97,9 @@ struct BulkEffects {
 class BulkCore {
  public:
   struct Options {
-    size_t running_max = 16;  // limits.bulk_jobs
-    bool runs = true;         // false: shows the jobs of a broker that is not running (a paused fork)
+    size_t running_max = 16;     // limits.bulk_jobs
+    std::string id_suffix = {};  // keeps the jobs of partitions apart
+    bool runs = true;            // false: shows the jobs of a broker that is not running (a paused fork)
   };
   using Done = BulkJob::Done;
   using Job = std::shared_ptr<BulkJob>;

@@ -1,7 +1,9 @@
 #ifndef PENSTOCK_BROKER_API_CLUSTER_DOOR_H_
 #define PENSTOCK_BROKER_API_CLUSTER_DOOR_H_
 
+#include <cstdint>
 #include <functional>
+#include <string>
 
 #include "absl/status/statusor.h"
 #include "penstock/v1/cluster_service.pb.h"
@@ -19,6 +21,17 @@ class ClusterDoor {
   // OK while this broker leads; otherwise NotLeader (common/status_details.h).
   virtual absl::Status Refusal() const = 0;
 
+  struct Leader {
+    uint64_t cluster = 0;  // ClusterRecord::cluster; 0: not known
+    std::string address;   // its port for brokers; empty: it is this broker, or none is known
+    bool lives = false;    // it is not known to have stopped
+    // Not OK: this broker's placement is not the cluster's, so it cannot tell where a call belongs.
+    absl::Status misplaced;
+  };
+  // The broker that etcd's record names.
+  virtual Leader leader() const = 0;
+
+  // This one is answered at once.
   virtual void Do(const v1::GetClusterRequest& request, Done done) = 0;
   virtual void Do(const v1::BeginClusterRequest& request, Done done) = 0;
   virtual void Do(const v1::HandOverClusterRequest& request, Done done) = 0;

@@ -89,6 +89,7 @@ absl::Status ConvertUniqueKey(const FieldPath& at, const v1::UniqueKey& key, con
 
 absl::Status CheckNames(const FieldPath& at, const v1::TaskSpec& spec, const ApiLimits& limits) {
   RETURN_IF_ERROR(CheckName(FieldPath(at, "queue"), spec.queue(), limits.name));
+  if (limits.placement.divided()) RETURN_IF_ERROR(CheckPartition(FieldPath(at, "queue"), spec.queue(), limits));
   return CheckName(FieldPath(at, "type"), spec.type(), limits.name);
 }
 
@@ -424,6 +425,11 @@ void ToProto(const EnqueueResult& result, v1::EnqueueResult* out) {
   out->set_task_id(result.task.ToString());
   out->set_duplicate(result.duplicate);
   out->set_replaced(result.replaced);
+}
+
+absl::Status CheckPartition(const FieldPath& field, std::string_view queue, const ApiLimits& limits) {
+  if (!limits.placement.divided() || limits.placement.Of(queue) == limits.partition) return absl::OkStatus();
+  return BadField(field, limits.placement.WhyApart(queue, limits.partition));
 }
 
 absl::StatusOr<uint32_t> ToPageSize(int32_t page_size, const ApiLimits& limits) {

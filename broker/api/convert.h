@@ -94,6 +94,9 @@ void ToProto(const ExplainReply& explain, v1::ExplainTaskResponse* out);
 void ToProto(const SpanEstimate& estimate, v1::TimeEstimate* out);
 inline v1::TaskState ToProto(State state) { return static_cast<v1::TaskState>(state); }
 
+// Refuses a queue of another partition than that of `limits`.
+absl::Status CheckPartition(const FieldPath& field, std::string_view queue, const ApiLimits& limits);
+
 // page_size as it counts: the default for 0.
 absl::StatusOr<uint32_t> ToPageSize(int32_t page_size, const ApiLimits& limits);
 // The page of a list in the order of names: its token is the last name of the page before. `method`: that lists them.

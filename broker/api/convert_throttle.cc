@@ -47,6 +47,9 @@ absl::Status ReadCommon(const FieldPath* parent, const Request& request, const A
                         ThrottleChange* change) {
   const auto at = [parent](std::string_view name) { return FieldPath(parent, name); };
   RETURN_IF_ERROR(ReadNames(parent, "queues", request.queues(), false, limits, &change->queues));
+  for (const std::string& queue : request.queues()) {
+    RETURN_IF_ERROR(CheckPartition(at("queues"), queue, limits));
+  }
   RETURN_IF_ERROR(ReadNames(parent, "types", request.types(), false, limits, &change->types));
   RETURN_IF_ERROR(ReadNames(parent, "groups", request.groups(), true, limits, &change->groups));
   RETURN_IF_ERROR(ReadNames(parent, "keys", request.keys(), true, limits, &change->keys));
@@ -62,6 +65,11 @@ absl::Status ReadCommon(const FieldPath* parent, const Request& request, const A
   }
   RETURN_IF_ERROR(CheckSize(at("note"), request.note(), 0, limits.text));
   return absl::OkStatus();
+}
+
+absl::Status NoThrottleForAll(const FieldPath& field) {
+  return BadField(field,
+                  "a throttle cannot count across partitions. Name its queues, and make a throttle for each partition");
 }
 
 ThrottleCommand Finish(ThrottleVerb verb, const std::string& name, ThrottleChange change) {
@@ -80,6 +88,7 @@ absl::StatusOr<ThrottleCommand> ToCommand(const v1::CreateThrottleRequest& reque
   RETURN_IF_ERROR(CheckName(FieldPath(at, "name"), throttle.name(), limits.name));
   ThrottleChange change;
   RETURN_IF_ERROR(ReadCommon(&at, throttle, limits, &change));
+  if (limits.placement.divided() && !change.queues) return NoThrottleForAll(FieldPath(at, "queues"));
   change.note = throttle.note();
   return Finish(ThrottleVerb::kCreate, throttle.name(), std::move(change));
 }
@@ -97,6 +106,7 @@ absl::StatusOr<ThrottleCommand> ToCommand(const v1::UpdateThrottleRequest& reque
     if (all) names->emplace();
     return absl::OkStatus();
   };
+  if (limits.placement.divided() && request.all_queues()) return NoThrottleForAll(FieldPath("all_queues"));
   RETURN_IF_ERROR(give_up(request.all_queues(), "queues", &change.queues));
   RETURN_IF_ERROR(give_up(request.all_types(), "types", &change.types));
   RETURN_IF_ERROR(give_up(request.all_groups(), "groups", &change.groups));

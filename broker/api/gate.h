@@ -4,6 +4,7 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -21,7 +22,14 @@ struct Caller {
   Credentials credentials = {};
   bool read_only = false;                         // the port changes nothing
   absl::Duration max_age = absl::ZeroDuration();  // of an answer that is good enough, where the method has shared ones
-  bool by_link = false;                           // the transport has checked a signed link to what is asked for
+  // It needs no rights: the broker asks for itself, or has checked a signed link to what is asked for.
+  bool vouched = false;
+  // Of a call that another broker has passed on, and that goes no further.
+  struct PassedOn {
+    uint64_t cluster = 0;
+    uint32_t partition = 0;
+  };
+  std::optional<PassedOn> passed_on = std::nullopt;
 };
 
 // A caller that was let in. Where there is none (null), the broker has no access file, and everything is allowed.

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "broker/api/claims.h"
+#include "broker/api/router.h"
 #include "broker/api/withhold.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -21,7 +22,10 @@ absl::Status WithoutRule(const Method& method) {
 }
 
 absl::Status CheckLeads(const Method& method, const Api& api) {
-  return api.cluster == nullptr || !method.of_leader ? absl::OkStatus() : api.cluster->Refusal();
+  if (api.cluster == nullptr || !method.of_leader) return absl::OkStatus();
+  // Only the first request of a stream both ways tells its partition.
+  const bool both_ways = method.run == nullptr && method.open == nullptr;
+  return both_ways && api.router != nullptr ? api.router->Misplaced() : api.cluster->Refusal();
 }
 
 // One call on its way through the check.
@@ -45,7 +49,7 @@ struct Admission {
   }
 
   absl::Status CheckAtOnce(const Message& request) {
-    if (!caller.by_link) {
+    if (!caller.vouched) {
       ASSIGN_OR_RETURN(pass, api.gate.Admit(caller.credentials, WallNow()));
     }
     RETURN_IF_ERROR(CheckLeads(method, api));
@@ -76,7 +80,9 @@ struct Admission {
     std::vector<std::string> queues = of_subject;
     queues.insert(queues.end(), claim.queues.begin(), claim.queues.end());
     if (claim.enqueues_into) queues.push_back(*claim.enqueues_into);
-    api.audit.Add(MakeAuditEntry(method.name, who(), caller, queues, request, response, status), std::move(done));
+    v1::AuditEntry entry = MakeAuditEntry(method.name, who(), caller, queues, request, response, status);
+    if (api.router != nullptr) return api.router->Audit(std::move(entry), std::move(done));
+    api.audit.Add(std::move(entry), std::move(done));
   }
 
   const Method& method;
@@ -161,18 +167,29 @@ class GuardedCall final : public Call {
 }  // namespace
 
 void Run(const Method& method, Api& api, const Message& request, Message* response, Call& call) {
+  if (api.router != nullptr) return api.router->Run(method, request, response, call);
+  RunHere(method, api, request, response, call);
+}
+
+void Open(const Method& method, Api& api, std::shared_ptr<const Message> request, Caller caller,
+          std::shared_ptr<OutStream> stream) {
+  if (api.router != nullptr) return api.router->Open(method, std::move(request), std::move(caller), std::move(stream));
+  OpenHere(method, api, std::move(request), std::move(caller), std::move(stream));
+}
+
+void RunHere(const Method& method, Api& api, const Message& request, Message* response, Call& call) {
   // Enqueues and reads of a broker without an access file pay for none of it.
   const bool plain = !method.audited && !call.has_conditions();
   if (plain && !api.gate.controlled() && CheckLeads(method, api).ok()) return method.run(api, request, response, call);
   (new GuardedCall(method, api, request, response, call))->Start();
 }
 
-void Open(const Method& method, Api& api, std::shared_ptr<const Message> request, Caller caller,
-          std::shared_ptr<OutStream> stream) {
+void OpenHere(const Method& method, Api& api, std::shared_ptr<const Message> request, Caller caller,
+              std::shared_ptr<OutStream> stream) {
   const auto admission = std::make_shared<Admission>(method, api, std::move(caller));
   admission->Check(*request, [admission, request, stream = std::move(stream)](absl::Status status) {
     if (status.ok()) {
-      stream->Begin(admission->pass, admission->queue());
+      stream->Begin(admission->api.calls, admission->pass, admission->queue());
       status = admission->method.open(admission->api, *request, stream);
     }
     admission->Audit(*request, nullptr, status, [stream, status] {

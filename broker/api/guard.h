@@ -19,6 +19,12 @@ void Run(const Method& method, Api& api, const google::protobuf::Message& reques
 void Open(const Method& method, Api& api, std::shared_ptr<const google::protobuf::Message> request, Caller caller,
           std::shared_ptr<OutStream> stream);
 
+// The same two for the router (router.h): the call is this API's, and goes nowhere else.
+void RunHere(const Method& method, Api& api, const google::protobuf::Message& request,
+             google::protobuf::Message* response, Call& call);
+void OpenHere(const Method& method, Api& api, std::shared_ptr<const google::protobuf::Message> request, Caller caller,
+              std::shared_ptr<OutStream> stream);
+
 // For a stream both ways: lets its caller in, if he has the method's right for any queue. Null: without a pass.
 absl::StatusOr<std::shared_ptr<const Pass>> Admit(const Method& method, Api& api, const Caller& caller);
 // And for each of its requests that names queues.

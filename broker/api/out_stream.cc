@@ -6,17 +6,18 @@
 
 namespace penstock::broker {
 
-void OutStream::Begin(std::shared_ptr<const Pass> pass, std::string queue) {
+void OutStream::Begin(OpenCalls& calls, std::shared_ptr<const Pass> pass, std::string queue) {
   queue_ = std::move(queue);
   pass_ = std::move(pass);
-  calls_.Add(shared_from_this(), pass_);
+  calls.Add(shared_from_this(), pass_);
   bool finished = false;
   {
     MutexLock lock(mu_);
     finished = finished_;
+    calls_ = &calls;
   }
   // The caller may have left while its rights were looked up.
-  if (finished) calls_.Remove(this);
+  if (finished) calls.Remove(this);
 }
 
 void OutStream::Attach(std::shared_ptr<Source> source) {
@@ -68,6 +69,7 @@ void OutStream::Go() {
   std::unique_ptr<google::protobuf::Message> message;
   std::shared_ptr<Source> source;
   absl::Status end;
+  OpenCalls* calls = nullptr;
   {
     MutexLock lock(mu_);
     if (writing_ || finished_) return;
@@ -78,6 +80,7 @@ void OutStream::Go() {
       finished_ = true;
       end = *end_;
       source = std::move(source_);
+      calls = calls_;
     } else {
       return;
     }
@@ -85,7 +88,7 @@ void OutStream::Go() {
   // Nobody else does either before the write is done.
   if (message != nullptr) return Write(std::move(message));
   if (source != nullptr) source->OnEnd();
-  calls_.Remove(this);
+  if (calls != nullptr) calls->Remove(this);
   Close(end);
 }
 

@@ -26,10 +26,8 @@ class OutStream : public OpenCall, public std::enable_shared_from_this<OutStream
     virtual void OnEnd() {}
   };
 
-  explicit OutStream(OpenCalls& calls) : calls_(calls) {}
-
   // The caller was let in; `queue` as for WithholdPayloads. Before anything is said.
-  void Begin(std::shared_ptr<const Pass> pass, std::string queue);
+  void Begin(OpenCalls& calls, std::shared_ptr<const Pass> pass, std::string queue);
   const std::shared_ptr<const Pass>& pass() const { return pass_; }
   // Owns a source that has started, until the end, and tells it what it has missed.
   void Attach(std::shared_ptr<Source> source);
@@ -51,12 +49,12 @@ class OutStream : public OpenCall, public std::enable_shared_from_this<OutStream
   // Writes what was said last, if nothing is being written, or ends the call.
   void Go();
 
-  OpenCalls& calls_;
   // Constant after Begin.
   std::shared_ptr<const Pass> pass_;
   std::string queue_;
 
   Mutex mu_;
+  OpenCalls* calls_ ABSL_GUARDED_BY(mu_) = nullptr;  // that it is among
   std::shared_ptr<Source> source_ ABSL_GUARDED_BY(mu_);
   std::unique_ptr<google::protobuf::Message> next_ ABSL_GUARDED_BY(mu_);
   bool writing_ ABSL_GUARDED_BY(mu_) = false;

@@ -20,11 +20,9 @@ constexpr size_t kSignatureBytes = 18;
 
 SigningKey::SigningKey(ApiContext& context) : context_(context), key_(RandomBytes(kSigningKeyBytes)) {}
 
-void SigningKey::EnterEngine() {
-  const std::unique_ptr<StoreReader> store = context_.door.Snapshot();
-  if (store == nullptr) return;
+void SigningKey::Read(const StoreReader& store) {
   const absl::StatusOr<records::SigningKeyRecord> record = GetRecord<records::SigningKeyRecord>(
-      *store, Family::kMeta, Keys(context_.partition).OfApi(ApiRecord::kSigningKey, ""));
+      store, Family::kMeta, Keys(context_.partition).OfApi(ApiRecord::kSigningKey, ""));
   if (!record.ok() && !absl::IsNotFound(record.status())) {
     LogFor("api").error("the signing key cannot be read, so earlier links are void: {}",
                         ToStd(record.status().message()));

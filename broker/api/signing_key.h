@@ -18,7 +18,7 @@ class SigningKey {
   explicit SigningKey(ApiContext& context);
 
   // Takes the key that the store has.
-  void EnterEngine();
+  void Read(const StoreReader& store);
   // Calls `done` as soon as the key is on disk, or cannot be.
   void Keep(std::function<void(const absl::Status&)> done);
 

@@ -20,6 +20,10 @@ void FillBroker(const Api& api, const StatusReply& status, v1::BrokerStatus* out
   if (api.audit.crowded()) {
     out->add_notices("the audit is full (audit.entries): its entries are deleted before audit.retention has passed");
   }
+  if (api.context.limits.placement.divided() && status.cooled_waiting > 0) {
+    out->add_notices(
+        "handlers have asked to leave something alone, which holds only for the queues of their partition");
+  }
   out->set_epoch(status.epoch);
   out->set_throttles_waiting(static_cast<uint32_t>(std::count_if(status.throttles.begin(), status.throttles.end(),
                                                                  [](const ThrottleLoad& t) { return t.waiting > 0; })));

@@ -13,6 +13,6 @@ penstock_library(penstock_cluster_addresses SOURCES addresses.cc DEPENDS penstoc
 
 penstock_library(penstock_member
   SOURCES applier.cc belonging.cc channels.cc cluster_folder.cc cluster_view.cc etcd_client.cc link_client.cc link_server.cc member.cc
-          peers.cc steering.cc store_copy.cc term.cc uplink.cc wire.cc
+          peers.cc steering.cc store_contents.cc store_copy.cc term.cc uplink.cc wire.cc
   DEPENDS penstock_cluster_addresses penstock_engine penstock_link_proto penstock_log_files penstock_replica penstock_rpc
   PRIVATE_DEPENDS RocksDB::rocksdb-shared)

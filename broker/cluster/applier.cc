@@ -19,7 +19,8 @@ constexpr uint64_t kLogFileBytesMin = 64 << 10;
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<Applier>> Applier::Open(const ClusterFolder& folder, Store& store, uint64_t keep_bytes) {
-  ASSIGN_OR_RETURN(const Applied applied, ReadApplied(store, 0));
+  ASSIGN_OR_RETURN(const std::optional<uint8_t> partition, PartitionOf(store));
+  ASSIGN_OR_RETURN(const Applied applied, ReadApplied(store, partition.value_or(0)));
   LogFiles::Options options{.folder = folder.log_path()};
   options.file_bytes = std::clamp(keep_bytes / 4, kLogFileBytesMin, options.file_bytes);
   ASSIGN_OR_RETURN(auto log, LogFiles::Open(std::move(options), {applied.sequence, applied.epoch, applied.hash}));

@@ -26,6 +26,7 @@ class Applier {
   absl::Status MakeRoom() { return TrimTo(keep_bytes_ / 16, UINT64_MAX); }
 
   LogFiles& log() const { return *log_; }
+  const StoreReader& store() const { return store_; }
   // The sequence of the store.
   uint64_t applied() const { return applied_; }
 

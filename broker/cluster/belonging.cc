@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "broker/cluster/store_contents.h"
 #include "common/status.h"
 
 namespace penstock::broker {
@@ -23,7 +24,7 @@ absl::Status Belonging::Look(const RecordWatch& watch, const EntryLog& log, bool
   }
   if (!fits || watch.state() != RecordWatch::State::kKnown) return absl::OkStatus();
   if (IsOf(record) && record.leader == noted_.leader && record.copies == noted_.copies &&
-      record.brokers == noted_.brokers) {
+      record.placement == noted_.placement && record.brokers == noted_.brokers) {
     return absl::OkStatus();
   }
   noted_ = record;

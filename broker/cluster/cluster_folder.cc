@@ -6,7 +6,6 @@
 
 #include "broker/cluster/wire.h"
 #include "broker/storage/disk/storage_files.h"
-#include "broker/storage/keys.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "rocksdb/env.h"
@@ -87,18 +86,6 @@ absl::Status ClusterFolder::BeginCopy() const {
 absl::Status ClusterFolder::CompleteCopy() const {
   RETURN_IF_ERROR(SyncFolder(incoming_path()));
   return RenameSynced(incoming_path(), path_ + "/complete");
-}
-
-absl::StatusOr<bool> IsUsed(const StoreReader& store) {
-  const Keys keys(0);
-  bool used = false;
-  for (const std::string& first : {keys.Queue(QueueId()), keys.Schedule(""), keys.Throttle("")}) {
-    RETURN_IF_ERROR(store.Scan(Family::kMeta, first, keys.Past(first[1]), [&](std::string_view, std::string_view) {
-      used = true;
-      return false;
-    }));
-  }
-  return used;
 }
 
 }  // namespace penstock::broker

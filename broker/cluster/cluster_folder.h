@@ -6,7 +6,6 @@
 #include "absl/status/statusor.h"
 #include "broker/cluster/messages.h"
 #include "broker/storage/disk/data_dir.h"
-#include "broker/storage/store.h"
 
 namespace penstock::broker {
 
@@ -44,10 +43,6 @@ class ClusterFolder {
   const std::string path_;
   const std::string db_path_;
 };
-
-// Whether a store has a queue, a schedule or a throttle. One that has none may be replaced by a cluster's: the package
-// starts every broker standalone once.
-absl::StatusOr<bool> IsUsed(const StoreReader& store);
 
 }  // namespace penstock::broker
 

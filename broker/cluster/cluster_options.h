@@ -7,6 +7,7 @@
 
 #include "absl/time/time.h"
 #include "broker/rpc/guard/tls_files.h"
+#include "common/placement.h"
 
 namespace penstock::broker {
 
@@ -20,9 +21,12 @@ struct ClusterOptions {
   uint32_t copies = 2;
   absl::Duration failover_after = absl::Milliseconds(1'500);
   uint64_t keep_log = uint64_t{1} << 30;
-  TlsOptions tls;  // its client_ca_file is the authority of brokers and of etcd
+  TlsOptions tls;                       // its client_ca_file is the authority of brokers and of etcd
+  std::vector<std::string> partitions;  // as Placement::Make takes them
 
   bool on() const { return !etcd.empty(); }
+  // REQUIRES: the options are valid.
+  Placement placement() const { return *Placement::Make(partitions); }
   bool UsesTls() const { return !tls.certificate_file.empty(); }
 };
 

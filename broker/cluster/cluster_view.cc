@@ -33,6 +33,7 @@ class Describer {
       : parts_(parts),
         now_(now),
         failover_(ToMicros(parts.options.failover_after)),
+        placement_(parts.options.placement().text()),
         replica_(parts.replica),
         found_(replica_.watch().found()),
         trouble_(replica_.trouble(now)) {}
@@ -52,6 +53,7 @@ class Describer {
     if (record.CardOf(parts_.card.id) == nullptr) AddBroker(parts_.card);
     if (leads()) AddLeadersProblems();
     view_.refusal = Refusal();
+    FillLeader();
     return std::move(view_);
   }
 
@@ -74,7 +76,18 @@ class Describer {
       case RecordWatch::State::kKnown:
         break;
     }
-    return parts_.uplink.verdict() == wire::FromLeader::VERDICT_FOREIGN ? Data::STATE_FOREIGN : Data::STATE_FITS;
+    if (parts_.uplink.verdict() == wire::FromLeader::VERDICT_FOREIGN) return Data::STATE_FOREIGN;
+    return found_.placement == placement_ ? Data::STATE_FITS : Data::STATE_OTHER_PARTITIONS;
+  }
+
+  void FillLeader() {
+    ClusterDoor::Leader& leader = view_.leader;
+    leader.cluster = found_.cluster;
+    const BrokerCard* const card = found_.leader == parts_.card.id ? nullptr : found_.CardOf(found_.leader);
+    if (card != nullptr) leader.address = card->address;
+    // A broker that has just started cannot tell yet, and the leader's port will.
+    leader.lives = AnotherLeads(parts_, now_) || (card != nullptr && parts_.moved_at == 0 && view_.problem.empty());
+    if (found_.epoch != 0 && found_.placement != placement_) leader.misplaced = view_.refusal;
   }
 
   void FillData() {
@@ -116,6 +129,12 @@ class Describer {
             parts_.options.name,
             AnotherLeads(parts_, now_) ? "" : "If they are to replace the cluster's: penstock cluster begin --anew. ",
             parts_.data.path());
+      case Data::STATE_OTHER_PARTITIONS:
+        return fmt::format(
+            "its cluster.partitions is [{}], and the cluster was begun with [{}]. Set it so; or, to change the "
+            "cluster's, "
+            "start all brokers with the new one and run: penstock cluster begin --anew",
+            placement_, found_.placement);
       default:
         return leads() ? LeadersTrouble() : FollowersTrouble();
     }
@@ -200,6 +219,9 @@ class Describer {
     shown->set_role(!peer->problem.empty() ? Shown::ROLE_WAITS : copies ? Shown::ROLE_COPIES : Shown::ROLE_FOLLOWS);
     const Span behind = shown->behind_commits() == 0 ? 0 : now_ - peer->level_at;
     SetDuration(behind, shown->mutable_behind());
+    // One of another version may be under way to an upgrade, whose order is the operator's.
+    const bool is_well = peer->problem.empty() && peer->warnings.empty() && !peer->short_of_space;
+    if (is_well && peer->version == kVersion && parts_.peers.IsLevel(card.id, now_)) view_.equals.push_back(card.name);
     if (!peer->problem.empty()) Add("broker {}: {}", card.name, peer->problem);
     for (const std::string& warning : peer->warnings) Add("broker {}: {}", card.name, warning);
     if (peer->short_of_space) Add("the disk of broker {} is nearly full. Free some space", card.name);
@@ -246,6 +268,7 @@ class Describer {
   const MemberParts& parts_;
   const Span now_;
   const Span failover_;
+  const std::string placement_;
   const Replica& replica_;
   const ClusterRecord& found_;
   const Replica::Trouble trouble_;

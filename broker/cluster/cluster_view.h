@@ -2,8 +2,10 @@
 #define PENSTOCK_BROKER_CLUSTER_CLUSTER_VIEW_H_
 
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
+#include "broker/api/cluster_door.h"
 #include "broker/cluster/applier.h"
 #include "broker/cluster/belonging.h"
 #include "broker/cluster/cluster_options.h"
@@ -18,6 +20,7 @@ namespace penstock::broker {
 // What a member consists of. All belong to its thread.
 struct MemberParts {
   const ClusterOptions& options;
+  const uint8_t partition;
   const DataDir& data;
   const BrokerCard& card;
   Applier& applier;
@@ -38,6 +41,9 @@ struct ClusterView {
   std::string problem;
   // What callers are told while no engine runs here: NotLeader (common/status_details.h).
   absl::Status refusal;
+  ClusterDoor::Leader leader;
+  // On the leader: the followers that could lead as well as it does.
+  std::vector<std::string> equals;
   EtcdFigures etcd;
 };
 

@@ -67,8 +67,8 @@ struct EtcdClient::Call {
   etcd::CompactionResponse compacted;
 };
 
-EtcdClient::EtcdClient(const ClusterOptions& options, std::function<void(RecordAnswer)> on_answer)
-    : key_(fmt::format("/penstock/{}/0", options.name)), on_answer_(std::move(on_answer)) {
+EtcdClient::EtcdClient(const ClusterOptions& options, uint8_t partition, std::function<void(RecordAnswer)> on_answer)
+    : key_(fmt::format("/penstock/{}/{}", options.name, partition)), on_answer_(std::move(on_answer)) {
   const auto credentials = ClusterCredentials(options.tls);
   for (const std::string& text : options.etcd) {
     const EtcdAddress member = *ParseEtcdAddress(text, options.UsesTls());

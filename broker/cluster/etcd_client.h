@@ -37,7 +37,7 @@ struct EtcdFigures {
 class EtcdClient {
  public:
   // `on_answer` is called on a thread of gRPC, for the requests that are answered. REQUIRES: the options are valid.
-  EtcdClient(const ClusterOptions& options, std::function<void(RecordAnswer)> on_answer);
+  EtcdClient(const ClusterOptions& options, uint8_t partition, std::function<void(RecordAnswer)> on_answer);
   // Waits for the calls that it cancels.
   ~EtcdClient();
 

@@ -7,8 +7,10 @@
 
 namespace penstock::broker {
 
-LinkClient::LinkClient(std::shared_ptr<grpc::Channel> channel, std::function<void(wire::FromLeader)> on_message)
+LinkClient::LinkClient(std::shared_ptr<grpc::Channel> channel, uint8_t partition,
+                       std::function<void(wire::FromLeader)> on_message)
     : Pipe(std::move(on_message)), channel_(std::move(channel)) {
+  context_.AddMetadata(kPartitionKey, std::to_string(partition));
   wire::Link::NewStub(channel_)->async()->Follow(&context_, this);
   AddHold();  // writes come from other threads than gRPC's
   Read();

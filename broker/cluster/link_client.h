@@ -20,7 +20,8 @@ class LinkClient final
     : public Pipe<grpc::ClientBidiReactor<wire::FromFollower, wire::FromLeader>, wire::FromLeader, wire::FromFollower> {
  public:
   // `on_message` is called on a thread of gRPC.
-  LinkClient(std::shared_ptr<grpc::Channel> channel, std::function<void(wire::FromLeader)> on_message);
+  LinkClient(std::shared_ptr<grpc::Channel> channel, uint8_t partition,
+             std::function<void(wire::FromLeader)> on_message);
   // Ends the stream, and waits for that. Not on a thread of gRPC.
   ~LinkClient() override;
 

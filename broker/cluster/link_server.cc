@@ -1,9 +1,11 @@
 #include "broker/cluster/link_server.h"
 
+#include <algorithm>
 #include <map>
 #include <optional>
 #include <utility>
 
+#include "absl/strings/numbers.h"
 #include "broker/cluster/pipe.h"
 #include "broker/rpc/server_credentials.h"
 #include "common/grpc_time.h"
@@ -33,9 +35,29 @@ class FollowerPipe final : public Pipe<FollowReactor, wire::FromFollower, wire::
   std::function<void()> on_done_;
 };
 
-class GrpcLinkServer final : public LinkServer, private wire::Link::WithCallbackMethod_Follow<wire::Link::Service> {
+grpc::Status NoMember() { return {grpc::StatusCode::UNAVAILABLE, kNoMember}; }
+
+class RefusedFollower final : public FollowReactor {
  public:
-  explicit GrpcLinkServer(Handlers handlers) : handlers_(std::move(handlers)) {}
+  RefusedFollower() { Finish(NoMember()); }
+  void OnDone() override { delete this; }
+};
+
+// A partition that there is not stands for whatever is no number.
+uint32_t PartitionOfCall(const grpc::ServerContextBase& context) {
+  const auto found = context.client_metadata().find(kPartitionKey);
+  uint32_t partition = 0;
+  const bool is_number = found == context.client_metadata().end() ||
+                         absl::SimpleAtoi({found->second.data(), found->second.size()}, &partition);
+  return is_number ? partition : UINT32_MAX;
+}
+
+using LinkService =
+    wire::Link::WithCallbackMethod_Follow<wire::Link::WithCallbackMethod_AddAuditEntry<wire::Link::Service>>;
+
+class GrpcLinkServer final : public LinkServer, private LinkService {
+ public:
+  explicit GrpcLinkServer(PassedOn passed_on) : passed_on_(std::move(passed_on)) {}
   ~GrpcLinkServer() override {
     if (server_ != nullptr) server_->Shutdown(GrpcDeadline(absl::ZeroDuration()));
   }
@@ -45,63 +67,121 @@ class GrpcLinkServer final : public LinkServer, private wire::Link::WithCallback
     grpc::ServerBuilder builder;
     builder.AddListeningPort(address, credentials, &port_);
     builder.AddChannelArgument(GRPC_ARG_ALLOW_REUSEPORT, 0);
-    builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, ping / 2);
+    builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, ping / 4);
     builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
     builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIME_MS, ping);
     builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, ping);
+    builder.SetMaxReceiveMessageSize(-1);  // the broker that passes a call on has checked its size
     builder.RegisterService(this);
+    for (const auto& service : passed_on_.api.services) builder.RegisterService(service.get());
     server_ = builder.BuildAndStart();
     return server_ != nullptr;
   }
 
   int port() const override { return port_; }
 
+  void Attach(uint8_t partition, Handlers handlers) override {
+    MutexLock lock(mu_);
+    handlers_[partition] = std::make_shared<const Handlers>(std::move(handlers));
+  }
+
+  void Detach(uint8_t partition) override {
+    MutexLock lock(mu_);
+    handlers_.erase(partition);
+    const auto is_of_it = [partition](const auto& call) { return call.second.partition == partition; };
+    for (const auto& call : calls_) {
+      if (is_of_it(call)) call.second.context->TryCancel();
+    }
+    while (std::any_of(calls_.begin(), calls_.end(), is_of_it)) ended_.Wait(mu_);
+  }
+
   void Send(StreamId stream, wire::FromLeader message) override {
     std::shared_ptr<FollowerPipe> pipe;
     {
       MutexLock lock(mu_);
-      if (const auto found = pipes_.find(stream); found != pipes_.end()) pipe = found->second;
+      if (const auto found = calls_.find(stream); found != calls_.end()) pipe = found->second.pipe;
     }
     if (pipe != nullptr) pipe->Send(std::move(message));
   }
 
  private:
-  FollowReactor* Follow(grpc::CallbackServerContext*) override {
+  struct LinkCall {
+    uint32_t partition = 0;
+    grpc::ServerContextBase* context = nullptr;
+    std::shared_ptr<FollowerPipe> pipe;  // null: it copies the store
+  };
+
+  // Null handlers: the call is refused.
+  std::pair<StreamId, std::shared_ptr<const Handlers>> Begin(grpc::ServerContextBase* context)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_) {
+    const auto found = handlers_.find(PartitionOfCall(*context));
+    if (found == handlers_.end()) return {};
+    calls_[++last_stream_] = {found->first, context, nullptr};
+    return {last_stream_, found->second};
+  }
+
+  void End(StreamId stream) {
     MutexLock lock(mu_);
-    const StreamId id = ++last_stream_;
-    const auto pipe = pipes_[id] = std::make_shared<FollowerPipe>(
-        [this, id](wire::FromFollower message) { handlers_.on_message(id, std::move(message)); },
-        [this, id] { End(id); });
+    calls_.erase(stream);
+    ended_.SignalAll();
+  }
+
+  FollowReactor* Follow(grpc::CallbackServerContext* context) override {
+    MutexLock lock(mu_);
+    const auto call = Begin(context);
+    if (call.second == nullptr) return new RefusedFollower();
+    const auto pipe = calls_[call.first].pipe = std::make_shared<FollowerPipe>(
+        [call](wire::FromFollower message) { call.second->on_message(call.first, std::move(message)); },
+        [this, call] {
+          call.second->on_end(call.first);
+          End(call.first);
+        });
     pipe->Read();
     return pipe.get();
   }
 
-  void End(StreamId stream) {
-    handlers_.on_end(stream);
-    MutexLock lock(mu_);
-    pipes_.erase(stream);
-  }
-
-  grpc::Status CopyStore(grpc::ServerContext*, const wire::CopyStoreRequest* request,
+  grpc::Status CopyStore(grpc::ServerContext* context, const wire::CopyStoreRequest* request,
                          grpc::ServerWriter<wire::CopyPiece>* writer) override {
-    return ToGrpc(handlers_.send_store(*request, [&](const wire::CopyPiece& piece) { return writer->Write(piece); }));
+    const auto [stream, handlers] = [&] {
+      MutexLock lock(mu_);
+      return Begin(context);
+    }();
+    if (handlers == nullptr) return NoMember();
+    const absl::Status sent =
+        handlers->send_store(*request, [&](const wire::CopyPiece& piece) { return writer->Write(piece); });
+    End(stream);
+    return ToGrpc(sent);
   }
 
-  const Handlers handlers_;
+  grpc::ServerUnaryReactor* AddAuditEntry(grpc::CallbackServerContext* context, const wire::AuditEntry* entry,
+                                          wire::Added*) override {
+    grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+    const auto done = [reactor](const absl::Status& status) { reactor->Finish(ToGrpc(status)); };
+    if (passed_on_.add_audit_entry) {
+      passed_on_.add_audit_entry(*entry, done);
+    } else {
+      done(absl::UnimplementedError("this broker has one partition"));
+    }
+    return reactor;
+  }
+
+  const PassedOn passed_on_;
   int port_ = 0;
   Mutex mu_;
+  CondVar ended_;
+  std::map<uint32_t, std::shared_ptr<const Handlers>> handlers_ ABSL_GUARDED_BY(mu_);
   StreamId last_stream_ ABSL_GUARDED_BY(mu_) = 0;
-  std::map<StreamId, std::shared_ptr<FollowerPipe>> pipes_ ABSL_GUARDED_BY(mu_);
+  std::map<StreamId, LinkCall> calls_ ABSL_GUARDED_BY(mu_);
   std::unique_ptr<grpc::Server> server_;
 };
 
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<LinkServer>> LinkServer::Start(const std::string& address, const TlsOptions& tls,
-                                                              Handlers handlers) {
+                                                              PassedOn passed_on) {
   ASSIGN_OR_RETURN(const auto credentials,
                    ServerCredentials(tls.certificate_file.empty() ? std::nullopt : std::optional(tls)));
-  auto server = std::make_unique<GrpcLinkServer>(std::move(handlers));
+  auto server = std::make_unique<GrpcLinkServer>(std::move(passed_on));
   if (server->Listen(address, credentials)) return server;
   return absl::UnavailableError(
       fmt::format("cannot listen for other brokers on {}: the port is taken, or the address is not this machine's; set "

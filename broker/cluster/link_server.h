@@ -10,28 +10,37 @@
 #include "absl/status/statusor.h"
 #include "broker/cluster/wire.h"
 #include "broker/rpc/guard/tls_files.h"
+#include "broker/rpc/services.h"
 
 namespace penstock::broker {
 
-// The port on which a leader is reached by its followers. Any thread.
+// The port on which a broker is reached by the others, for all its partitions. Any thread.
 class LinkServer {
  public:
   using StreamId = uint64_t;
   using WritePiece = absl::FunctionRef<bool(const wire::CopyPiece&)>;
-  // They are called on threads of gRPC, and only `send_store` may wait.
+  // Of one partition. They are called on threads of gRPC, and only `send_store` may wait.
   struct Handlers {
     std::function<void(StreamId, wire::FromFollower)> on_message;
     std::function<void(StreamId)> on_end;
     std::function<absl::Status(const wire::CopyStoreRequest&, WritePiece)> send_store;
   };
+  // For the calls that brokers pass on to each other; empty where there is one partition.
+  struct PassedOn {
+    ApiServices api;
+    std::function<void(const wire::AuditEntry&, std::function<void(const absl::Status&)> done)> add_audit_entry;
+  };
 
   // With a certificate, callers have to show one too. Unavailable: the address cannot be listened on.
   static absl::StatusOr<std::unique_ptr<LinkServer>> Start(const std::string& address, const TlsOptions& tls,
-                                                           Handlers handlers);
-  // Ends all calls, and waits for the handlers.
+                                                           PassedOn passed_on);
+  // Ends all calls, and waits for that.
   virtual ~LinkServer() = default;
 
   virtual int port() const = 0;
+  // Calls about the partition are refused but between these two. Detach ends them, and waits for the handlers.
+  virtual void Attach(uint8_t partition, Handlers handlers) = 0;
+  virtual void Detach(uint8_t partition) = 0;
   // Does nothing if the stream has ended.
   virtual void Send(StreamId stream, wire::FromLeader message) = 0;
 };

@@ -50,25 +50,25 @@ absl::Status Member::Open() {
   handlers.send_store = [this](const auto& request, LinkServer::WritePiece write) { return SendCopy(request, write); };
   ASSIGN_OR_RETURN(const ListenAddress link, LinkAddress(options, setup_.api_address));
   ASSIGN_OR_RETURN(const ListenAddress api, ParseListenAddress(setup_.api_address));
-  ASSIGN_OR_RETURN(server_, LinkServer::Start(JoinAddress(link.host, link.port), options.tls, std::move(handlers)));
 
   card_.name = BrokerName(options);
   // With the name in it, a machine that was cloned with its data folder is another broker.
   card_.id = BrokerId(NameHash(setup_.data.instance() + card_.name));
-  card_.address = JoinAddress(HostForOthers(options, link), server_->port());
+  card_.address = JoinAddress(HostForOthers(options, link), setup_.link.port());
   card_.endpoint = JoinAddress(HostForOthers(options, api), setup_.api_port);
   Replica::Options rules;
   rules.self = card_.id;
   rules.card = card_;
   rules.life = Decoder(RandomBytes(8)).Big64();
   rules.format = kDataFormat;
+  rules.placement = options.placement().text();
   rules.copies = options.copies;
   rules.failover_after = ToMicros(options.failover_after);
   rules.failover_if_gone = std::min(rules.failover_if_gone, rules.failover_after);
   replica_.emplace(rules, applier_->log(), applier_->applied(), Elapsed());
   peers_.emplace(card_, *replica_, rules.failover_after,
-                 [this](uint64_t stream, wire::FromLeader message) { server_->Send(stream, std::move(message)); });
-  etcd_.emplace(options, [this](RecordAnswer answer) {
+                 [this](uint64_t stream, wire::FromLeader message) { setup_.link.Send(stream, std::move(message)); });
+  etcd_.emplace(options, setup_.partition, [this](RecordAnswer answer) {
     Post([this, answer = std::move(answer)] {
       const auto before = replica_->watch().found().version();
       replica_->OnAnswer(answer, Elapsed());
@@ -77,14 +77,15 @@ absl::Status Member::Open() {
     });
   });
   uplink_.emplace(
-      options, card_.id, folder_,
+      options, setup_.partition, card_.id, folder_,
       [this](wire::FromLeader message) { Post([this, message = std::move(message)]() mutable { OnLeader(message); }); },
       [this] { Post([] {}); });
-  parts_.emplace(
-      MemberParts{options, setup_.data, card_, *applier_, *belonging_, *replica_, *etcd_, *peers_, *uplink_});
+  parts_.emplace(MemberParts{options, setup_.partition, setup_.data, card_, *applier_, *belonging_, *replica_, *etcd_,
+                             *peers_, *uplink_});
   steering_.emplace(*parts_);
-  LogFor("cluster").info("member cluster={} broker={} address={} endpoint={} applied={}", options.name, card_.name,
-                         card_.address, card_.endpoint, applier_->applied());
+  setup_.link.Attach(setup_.partition, std::move(handlers));
+  LogFor("cluster").info("member cluster={} broker={} address={} endpoint={} applied={} partition={}", options.name,
+                         card_.name, card_.address, card_.endpoint, applier_->applied(), setup_.partition);
   return absl::OkStatus();
 }
 
@@ -96,6 +97,7 @@ Member::~Member() {
   posted_.Signal();
   if (thread_.joinable()) thread_.join();
   copy_pace_.Stop();
+  setup_.link.Detach(setup_.partition);
 }
 
 std::shared_ptr<Term> Member::term() const {
@@ -302,13 +304,14 @@ void Member::Publish(Span now) {
   }
   if (before == nullptr) return;
   if (next->cluster.epoch() != before->cluster.epoch() && next->role != v1::ClusterBroker::ROLE_LEADS) {
-    LogFor("cluster").info("leader is broker={} epoch={}", next->cluster.leader(), next->cluster.epoch());
+    LogFor("cluster").info("leader is broker={} epoch={} partition={}", next->cluster.leader(), next->cluster.epoch(),
+                           setup_.partition);
   }
   // The words of a problem change with each member of etcd that is tried.
   const auto gist = [](const std::string& problem) { return problem.substr(0, problem.find('(')); };
   if (gist(next->problem) != gist(before->problem)) {
-    next->problem.empty() ? LogFor("cluster").info("the problem is over")
-                          : LogFor("cluster").warn("problem=\"{}\"", next->problem);
+    next->problem.empty() ? LogFor("cluster").info("the problem is over partition={}", setup_.partition)
+                          : LogFor("cluster").warn("problem=\"{}\" partition={}", next->problem, setup_.partition);
   }
   if (next->refusal != before->refusal) setup_.on_change();
 }

@@ -20,12 +20,14 @@
 
 namespace penstock::broker {
 
-// A broker as a member of its cluster, for as long as its store is open: the thread that runs the replica, connects it
-// with etcd and the other brokers, syncs its log, and alone writes to the store. Any thread may call it.
+// A broker as a member of one partition, for as long as its store is open: the thread that runs the replica, connects
+// it with etcd and the other brokers, syncs its log, and alone writes to the store. Any thread may call it.
 class Member {
  public:
   struct Setup {
     const ClusterOptions& options;
+    uint8_t partition = 0;
+    LinkServer& link;
     const DataDir& data;
     Store& store;
     std::string api_address;  // the option grpc.address
@@ -102,7 +104,6 @@ class Member {
   std::optional<Peers> peers_;
   std::optional<EtcdClient> etcd_;
   std::optional<Uplink> uplink_;
-  std::unique_ptr<LinkServer> server_;
   std::optional<MemberParts> parts_;
   std::optional<Steering> steering_;
   std::shared_ptr<Term> term_;

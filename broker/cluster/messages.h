@@ -39,6 +39,7 @@ struct ClusterRecord {
   uint64_t beat = 0;                // counts the changes of an epoch
   uint64_t cluster = 0;             // a random number, drawn when the cluster is begun
   std::vector<BrokerCard> brokers;  // all that were not forgotten; no rule depends on them
+  std::string placement;            // Placement::text when the cluster was begun
 
   // Null: there is none.
   const BrokerCard* CardOf(BrokerId id) const {

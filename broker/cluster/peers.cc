@@ -102,7 +102,7 @@ bool Peers::IsLevel(BrokerId id, Span now) const {
 const Peers::Peer* Peers::Successor(Span now) const {
   const Peer* best = nullptr;
   for (const auto& [id, peer] : all_) {
-    if (IsLevel(id, now) && (best == nullptr || best->short_of_space)) best = &peer;
+    if (IsLevel(id, now) && peer.problem.empty() && (best == nullptr || best->short_of_space)) best = &peer;
   }
   return best;
 }

@@ -13,6 +13,11 @@ namespace penstock::broker {
 // A link between brokers over which nothing has come for so long is asked whether it lives, and has as long to answer.
 inline constexpr absl::Duration kLinkPing = absl::Seconds(2);
 
+// The metadata that says which partition a call is about.
+inline constexpr char kPartitionKey[] = "partition";
+// What a broker tells a follower while the partition's store is closed.
+inline constexpr char kNoMember[] = "its store is closed";
+
 // One end of a stream both ways that never makes its sender wait; the protocol bounds what is under way. `Reactor` is
 // gRPC's class for a client or a server.
 template <class Reactor, class In, class Out>

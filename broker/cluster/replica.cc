@@ -34,7 +34,8 @@ Replica::Output Replica::Step(Span now, uint64_t least_epoch) {
   if (term_) {
     Lead(now);
   } else if (watch_.state() == RecordWatch::State::kKnown) {
-    const bool may_claim = HasLastCommit() && record().format <= options_.format;  // rule 3
+    const bool understands = record().format <= options_.format && record().placement == options_.placement;
+    const bool may_claim = HasLastCommit() && understands;  // rule 3
     if (may_claim && !watch_.changing() && still_for_ >= Patience()) Claim(record(), least_epoch, now);
     Follow(now);
   }
@@ -165,6 +166,7 @@ bool Replica::BeginAnew(uint64_t least_epoch, Span now, const ClusterRecord& ori
   first.cluster = origin.cluster;
   first.copies = origin.copies;
   first.brokers = origin.brokers;
+  first.placement = options_.placement;
   Claim(std::move(first), least_epoch, now);
   return true;
 }

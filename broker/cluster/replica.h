@@ -24,10 +24,11 @@ class Replica {
 
   struct Options {
     BrokerId self;
-    BrokerCard card;      // of self
-    uint64_t life = 0;    // drawn anew by every process (rule 6)
-    uint32_t format = 0;  // of the data that this broker writes; it reads the older ones
-    uint32_t copies = 2;  // of a commit, once there are so many brokers
+    BrokerCard card;        // of self
+    uint64_t life = 0;      // drawn anew by every process (rule 6)
+    uint32_t format = 0;    // of the data that this broker writes; it reads the older ones
+    std::string placement;  // it leads only a cluster that was begun with the same
+    uint32_t copies = 2;    // of a commit, once there are so many brokers
     Span beat_every = 250 * kMilli;
     Span repeat_after = 500 * kMilli;  // a request that etcd has not answered
     // For how long the record has to stand still before a follower claims, and how long if the leader's port is closed.

@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/cluster/store_contents.h"
 #include "broker/core/state/epochs.h"
 #include "common/coding.h"
 #include "common/logging.h"
@@ -74,6 +75,7 @@ absl::Status Steering::StartBegin(const v1::BeginClusterRequest& request, uint64
   } else if (state != Data::STATE_NOT_BEGUN) {
     return refuse(fmt::format("the cluster {} has been begun already", parts_.options.name));
   }
+  RETURN_IF_ERROR(CheckPlacement(parts_.applier.store(), parts_.options.placement(), parts_.partition));
   if (request.kind() != v1::BeginClusterRequest::KIND_UNSPECIFIED) {
     // Brokers that cannot be asked may have handed out ids and tokens of later epochs.
     least_epoch = kRestoreLeap + std::max({least_epoch, request.seen_epoch(), view.cluster.epoch(),
@@ -136,7 +138,7 @@ void Steering::HandOver(const std::string& name, Span now, Done done) {
   successor_ = *next;
   successor_until_ = now + kLevelTime;
   const std::string& called = parts_.peers.Find(*next, now)->card.name;
-  LogFor("cluster").info("handing over to={}", called);
+  LogFor("cluster").info("handing over to={} partition={}", called, parts_.partition);
   Await([this, next = *next] { return parts_.replica.record().leader == next; }, now,
         fmt::format("broker {} did not take over", called), std::move(done));
 }

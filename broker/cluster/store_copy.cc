@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "broker/cluster/channels.h"
+#include "broker/cluster/pipe.h"
 #include "broker/storage/disk/rocksdb_options.h"
 #include "broker/storage/disk/rocksdb_store.h"
 #include "common/crc32c.h"
@@ -96,10 +97,11 @@ absl::Status SendStore(Store& store, const std::string& scratch, ScrubPace& pace
   return status;
 }
 
-StoreFetch::StoreFetch(std::shared_ptr<grpc::Channel> leader, wire::CopyStoreRequest request,
+StoreFetch::StoreFetch(std::shared_ptr<grpc::Channel> leader, uint8_t partition, wire::CopyStoreRequest request,
                        const ClusterFolder& folder, std::function<void()> on_end)
     : folder_(folder),
-      thread_([this, leader = std::move(leader), request = std::move(request), on_end = std::move(on_end)] {
+      thread_([this, partition, leader = std::move(leader), request = std::move(request), on_end = std::move(on_end)] {
+        context_.AddMetadata(kPartitionKey, std::to_string(partition));
         const absl::Status status = Fetch(leader, request);
         {
           MutexLock lock(mu_);

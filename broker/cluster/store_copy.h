@@ -30,8 +30,8 @@ absl::Status SendStore(Store& store, const std::string& scratch, ScrubPace& pace
 class StoreFetch {
  public:
   // `on_end` is called on that thread.
-  StoreFetch(std::shared_ptr<grpc::Channel> leader, wire::CopyStoreRequest request, const ClusterFolder& folder,
-             std::function<void()> on_end);
+  StoreFetch(std::shared_ptr<grpc::Channel> leader, uint8_t partition, wire::CopyStoreRequest request,
+             const ClusterFolder& folder, std::function<void()> on_end);
   // Gives up what is under way.
   ~StoreFetch();
 

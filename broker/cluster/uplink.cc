@@ -17,9 +17,10 @@ constexpr Span kFetchPause = 5 * kSecond;
 
 }  // namespace
 
-Uplink::Uplink(const ClusterOptions& options, BrokerId self, const ClusterFolder& folder,
+Uplink::Uplink(const ClusterOptions& options, uint8_t partition, BrokerId self, const ClusterFolder& folder,
                std::function<void(wire::FromLeader)> on_message, std::function<void()> wake)
-    : self_(self),
+    : partition_(partition),
+      self_(self),
       folder_(folder),
       credentials_(ClusterCredentials(options.tls)),
       on_message_(std::move(on_message)),
@@ -43,7 +44,8 @@ absl::Status Uplink::Tend(const ClusterRecord& record, absl::FunctionRef<wire::F
     link_.reset();
   }
   if (link_ == nullptr && named != nullptr && now >= connect_at_) {
-    link_ = std::make_unique<LinkClient>(ClusterChannel(leader_.address, credentials_, kLinkPing), on_message_);
+    link_ =
+        std::make_unique<LinkClient>(ClusterChannel(leader_.address, credentials_, kLinkPing), partition_, on_message_);
     connect_at_ = now + kConnectEvery;
     report_at_ = now;
   }
@@ -93,14 +95,15 @@ void Uplink::OnHeard(wire::FromLeader::Verdict verdict, bool may_copy, Span now)
     LogFor("cluster").info("fetching a copy of the store from={}", leader_.name);
     wire::CopyStoreRequest request;
     request.set_cluster(cluster_);
-    request.set_broker(self_.value());
-    fetch_ = std::make_unique<StoreFetch>(ClusterChannel(leader_.address, credentials_, 5 * kLinkPing), request,
-                                          folder_, wake_);
+    fetch_ = std::make_unique<StoreFetch>(ClusterChannel(leader_.address, credentials_, 5 * kLinkPing), partition_,
+                                          request, folder_, wake_);
     fetch_at_ = now;
   }
 }
 
-bool Uplink::leader_is_gone() const { return last_end_.find("Connection refused") != std::string::npos; }
+bool Uplink::leader_is_gone() const {
+  return last_end_ == kNoMember || last_end_.find("Connection refused") != std::string::npos;
+}
 
 std::string Uplink::Silence(Span time, Span now) const {
   if (leader_.address.empty() || now - heard_ < time) return "";

@@ -20,7 +20,7 @@ namespace penstock::broker {
 class Uplink {
  public:
   // `on_message` and `wake` are called on other threads. The references outlive it.
-  Uplink(const ClusterOptions& options, BrokerId self, const ClusterFolder& folder,
+  Uplink(const ClusterOptions& options, uint8_t partition, BrokerId self, const ClusterFolder& folder,
          std::function<void(wire::FromLeader)> on_message, std::function<void()> wake);
 
   // Connects to the record's leader unless that is this broker. `report` is sent now and then. Aborted: a copy is
@@ -30,7 +30,7 @@ class Uplink {
   // A message of the leader has been taken. `may_copy`: the store may be replaced by the cluster's.
   void OnHeard(wire::FromLeader::Verdict verdict, bool may_copy, Span now);
 
-  // The leader's port refuses connections.
+  // The leader's port refuses connections, or its store is closed.
   bool leader_is_gone() const;
   // Why the leader is not heard, if that has been so for `time`; empty otherwise.
   std::string Silence(Span time, Span now) const;
@@ -44,6 +44,7 @@ class Uplink {
  private:
   absl::Status LookAtFetch(Span now);
 
+  const uint8_t partition_;
   const BrokerId self_;
   const ClusterFolder& folder_;
   const std::shared_ptr<grpc::ChannelCredentials> credentials_;

@@ -48,6 +48,7 @@ std::string EncodeRecord(const ClusterRecord& record) {
   out.set_copies(record.copies);
   out.set_beat(record.beat);
   out.set_cluster(record.cluster);
+  out.set_placement(record.placement);
   for (const BrokerCard& card : record.brokers) ToWire(card, out.add_brokers());
   return out.SerializeAsString();
 }
@@ -65,6 +66,7 @@ std::optional<ClusterRecord> DecodeRecord(const std::string& bytes) {
   record.copies = in.copies();
   record.beat = in.beat();
   record.cluster = in.cluster();
+  record.placement = in.placement();
   for (const wire::BrokerCard& card : in.brokers()) record.brokers.push_back(FromWire(card));
   return record;
 }

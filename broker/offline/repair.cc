@@ -7,6 +7,7 @@
 #include <set>
 
 #include "broker/offline/report_text.h"
+#include "broker/storage/applied.h"
 #include "broker/storage/disk/data_dir.h"
 #include "broker/storage/disk/rocksdb_store.h"
 #include "common/clock.h"
@@ -85,7 +86,7 @@ absl::StatusOr<std::unique_ptr<Store>> OpenNew(const std::string& path) {
   return OpenRocksDbStore(options, nullptr);
 }
 
-absl::Status Repair(const std::string& from_db, DataDir& folder, const CoreOptions& options, RepairReport* report) {
+absl::Status Repair(const std::string& from_db, DataDir& folder, CoreOptions options, RepairReport* report) {
   // First everything that can be read; then, from there, a store in which every key is put once.
   const std::string scratch = folder.path() + "/salvage.tmp";
   std::error_code error;
@@ -95,6 +96,8 @@ absl::Status Repair(const std::string& from_db, DataDir& folder, const CoreOptio
     ASSIGN_OR_RETURN(const std::unique_ptr<Store> salvaged, OpenNew(scratch + "/db"));
     ASSIGN_OR_RETURN(report->salvage, SalvageDb(from_db, scratch, salvaged.get()));
     ASSIGN_OR_RETURN(const std::unique_ptr<Store> store, OpenNew(folder.db_path()));
+    ASSIGN_OR_RETURN(const std::optional<uint8_t> partition, PartitionOf(*salvaged));
+    options.partition = partition.value_or(options.partition);
     Lists lists(report);
     ASSIGN_OR_RETURN(report->rebuild, RebuildStore(options, *salvaged, ToMicros(WallNow()), store.get(), &lists));
     lists.AddDamagedBlocks();

@@ -93,6 +93,8 @@ class Restore {
     store_options.path = folder_.db_path();
     store_options.keep_logs_seconds = request_.keep_logs_seconds;
     ASSIGN_OR_RETURN(store_, OpenRocksDbStore(store_options, nullptr));
+    ASSIGN_OR_RETURN(const std::optional<uint8_t> partition, PartitionOf(*store_));
+    options_.partition = partition.value_or(options_.partition);
     ASSIGN_OR_RETURN(report_.applied, ReadApplied(*store_, options_.partition));
     RETURN_IF_ERROR(ReadClock());
     return !request_.until || !IsBeyond(report_.applied, report_.wall_time, *request_.until);
@@ -161,7 +163,7 @@ class Restore {
   }
 
   const RestoreRequest& request_;
-  const CoreOptions& options_;
+  CoreOptions options_;
   BackupRepository& repository_;
   DataDir& folder_;
   std::unique_ptr<Store> store_;

@@ -54,7 +54,10 @@ absl::StatusOr<VerifyReport> VerifyFolder(const DataDir& folder, const CoreOptio
   if (!report.has_database) return report;
   ASSIGN_OR_RETURN(report.storage, CheckStorage(folder.db_path()));
   ASSIGN_OR_RETURN(const std::unique_ptr<Store> store, OpenReadOnlyStore(folder.db_path(), /*damaged_too=*/true));
-  report.audit = AuditStore(options, *store);
+  // A store that cannot tell is damaged, and the audit says how.
+  CoreOptions of_store = options;
+  of_store.partition = PartitionOf(*store).value_or(std::nullopt).value_or(options.partition);
+  report.audit = AuditStore(of_store, *store);
   return report;
 }
 

@@ -328,6 +328,12 @@ void DeclareCluster(ClusterOptions* o, OptionSet* set) {
              "Commits that are kept for a broker that was away; one that has missed more gets a copy of the store.",
              "Raise it if the store is large and restarts take long; a start reads all of it."},
             &o->keep_log, 256 * kKiB, kTiB);
+  set->List({"cluster.partitions",
+             "Queues that get leaders of their own: each entry is a partition, as in \"mail.* sms\"; none: one leader "
+             "has all.",
+             "Set it, alike on all brokers, if one machine's rate is too little. docs/partitions.md says what ends at "
+             "a partition."},
+            &o->partitions);
   set->Text({"cluster.tls.ca", "The authority of the certificates of all brokers and of etcd.",
              "Whoever has one of its certificates can read all tasks, so do not take the clients' authority."},
             &o->tls.client_ca_file);

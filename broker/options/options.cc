@@ -33,6 +33,7 @@ class Validator {
     Tls();
     Access();
     if (options_.cluster.on()) Cluster();
+    Partitions();
     const absl::Status log = ValidateLogLevel(options_.log.level);
     if (!log.ok()) Add("log.level", "{}", ToStd(log.message()));
     Durations();
@@ -167,6 +168,14 @@ class Validator {
     }
   }
 
+  void Partitions() {
+    const absl::Status status = Placement::Make(options_.cluster.partitions).status();
+    if (!status.ok()) Add("cluster.partitions", "{}", ToStd(status.message()));
+    if (!options_.cluster.partitions.empty() && !options_.cluster.on()) {
+      Add("cluster.partitions", "has no effect without cluster.etcd; set that as well");
+    }
+  }
+
   void Readable(std::string option, const std::string& path) {
     std::ifstream file(path);
     if (!path.empty() && (!file.is_open() || file.peek() == std::ifstream::traits_type::eof())) {
@@ -213,6 +222,12 @@ class Validator {
       Add("limits.memory",
           "half of {} is less than limits.mailbox and storage.block_cache together ({}); raise it, or lower those",
           ExactSize(memory), ExactSize(mailbox + storage.block_cache));
+    } else if (const uint64_t partitions = options_.cluster.partitions.size() + 1;
+               memory / 2 < partitions * (mailbox + storage.block_cache)) {
+      Add("limits.memory",
+          "{} is too little for {} partitions, each with limits.mailbox and storage.block_cache; set it to {}, or "
+          "lower those",
+          ExactSize(memory), partitions, ExactSize(2 * partitions * (mailbox + storage.block_cache)));
     }
     if (storage.memtables > storage.block_cache) {
       Add("storage.memtables",

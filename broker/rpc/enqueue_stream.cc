@@ -11,9 +11,12 @@
 #include "broker/api/fields.h"
 #include "broker/api/guard.h"
 #include "broker/rpc/message_bytes.h"
+#include "broker/rpc/stream_seat.h"
 #include "broker/rpc/streams.h"
 #include "common/mutex.h"
+#include "common/status_details.h"
 #include "common/status_grpc.h"
+#include "fmt/format.h"
 
 namespace penstock::broker {
 namespace {
@@ -40,12 +43,11 @@ class EnqueueStream final : public ByteStream,
                             private CommandPoster::Owner,
                             public std::enable_shared_from_this<EnqueueStream> {
  public:
-  EnqueueStream(ApiContext& context, std::shared_ptr<const Pass> pass)
-      : context_(context), pass_(std::move(pass)), poster_(context.door, *this, &context.held_back) {}
+  EnqueueStream(Api& api, std::shared_ptr<const Pass> pass) : seat_(api, std::move(pass), *this, /*holds_back=*/true) {}
 
   void Begin() {
     self_ = shared_from_this();
-    context_.calls.Add(self_, pass_);
+    seat_.Enter(self_);
     Pump();
   }
   void OnReadDone(bool ok) override {
@@ -79,7 +81,7 @@ class EnqueueStream final : public ByteStream,
     Pump();
   }
   void OnDone() override {
-    context_.calls.Remove(this);
+    seat_.Leave(this);
     self_.reset();  // may destroy this
   }
   void OnReply(Reply reply) override {
@@ -110,6 +112,8 @@ class EnqueueStream final : public ByteStream,
     v1::EnqueueStreamResponse response;
   };
 
+  ApiContext& context() const { return seat_.context(); }
+
   void OnAllPosted() override {
     {
       MutexLock lock(mu_);
@@ -125,7 +129,7 @@ class EnqueueStream final : public ByteStream,
       ticket = frames_.back().ticket;
       FillAnswer(status, nullptr, &frames_.back());
     }
-    context_.tickets.Remove(ticket);
+    context().tickets.Remove(ticket);
   }
   // A frame that was cut off comes again on the next stream, under its number.
   bool Wanted() override {
@@ -145,9 +149,13 @@ class EnqueueStream final : public ByteStream,
       }
       if (!status.ok()) return End(status);
       producer_id_ = request_.producer_id();
+      if (request_.has_partition()) named_partition_ = request_.partition();
     }
-    auto sized = ToCommand(request_, producer_id_, context_.limits, context_.WallNow());
-    if (const absl::Status allowed = CheckRequest(pass_.get(), request_); !allowed.ok()) sized = allowed;
+    if (seat_.router() != nullptr) {
+      if (const absl::Status placed = Place(); !placed.ok()) return End(placed);
+    }
+    auto sized = ToCommand(request_, producer_id_, context().limits, context().WallNow());
+    if (const absl::Status allowed = CheckRequest(seat_.pass(), request_); !allowed.ok()) sized = allowed;
     if (!sized.ok()) {
       MutexLock lock(mu_);
       Frame& frame = frames_.emplace_back();
@@ -156,8 +164,8 @@ class EnqueueStream final : public ByteStream,
       taking_ = false;
       return;
     }
-    const Ticket ticket = context_.tickets.Add(shared_from_this());
-    const int window = context_.door.EnqueueWindow();
+    const Ticket ticket = context().tickets.Add(shared_from_this());
+    const int window = context().door.EnqueueWindow();
     sized->command.ticket = ticket;
     {
       MutexLock lock(mu_);
@@ -171,7 +179,30 @@ class EnqueueStream final : public ByteStream,
       window_ = static_cast<size_t>(window);
     }
     if (sized->bytes > kRequestBytesKept) request_ = v1::EnqueueStreamRequest();
-    poster_.Post(std::move(sized->command), sized->bytes, shared_from_this());
+    seat_.poster().Post(std::move(sized->command), sized->bytes, shared_from_this());
+  }
+
+  // Not OK: the stream ends, and the frame belongs on another one.
+  absl::Status Place() {
+    const Placement& placement = seat_.router()->placement();
+    const auto& tasks = request_.tasks();
+    const uint8_t first = tasks.empty() ? 0 : placement.Of(tasks[0].queue());
+    const auto stranger = std::find_if(tasks.begin(), tasks.end(), [&](const v1::TaskSpec& task) {
+      return placement.Of(task.queue()) != named_partition_.value_or(first);
+    });
+    if (named_partition_ && stranger != tasks.end()) {
+      // The client will send frames elsewhere for it, so etcd has to have confirmed the placement.
+      const ClusterDoor& cluster = *seat_.router()->api(0).cluster;
+      if (cluster.leader().cluster == 0) return NotLeader("the broker does not know its cluster yet", "");
+      RETURN_IF_ERROR(seat_.router()->Misplaced());
+      return OtherPartition(fmt::format("the stream is for partition {}, and a task for partition {}",
+                                        *named_partition_, placement.Of(stranger->queue())),
+                            placement.text());
+    }
+    if (!seat_.taken()) return seat_.Take(first, self_);
+    // A frame without tasks, or with those of two partitions, is refused by itself.
+    if (tasks.empty() || stranger != tasks.end() || first == context().partition) return absl::OkStatus();
+    return absl::UnavailableError("this request is for another partition than those before; open a stream for each");
   }
 
   // No further frames; the stream ends with `status` once all are answered.
@@ -231,15 +262,14 @@ class EnqueueStream final : public ByteStream,
     if (finish) Finish(*finish);
   }
 
-  ApiContext& context_;
-  const std::shared_ptr<const Pass> pass_;
-  CommandPoster poster_;
+  StreamSeat seat_;
   std::shared_ptr<EnqueueStream> self_;  // from Begin until OnDone
 
   // Of whoever reads: between OnReadDone and the next StartRead.
   grpc::ByteBuffer request_bytes_;
   v1::EnqueueStreamRequest request_;
   std::string producer_id_;
+  std::optional<uint32_t> named_partition_;
   grpc::ByteBuffer response_;  // of whoever set writing_
 
   Mutex mu_;
@@ -257,8 +287,8 @@ class EnqueueStream final : public ByteStream,
 
 }  // namespace
 
-ByteStream* StartEnqueueStream(ApiContext& context, std::shared_ptr<const Pass> pass) {
-  const auto stream = std::make_shared<EnqueueStream>(context, std::move(pass));
+ByteStream* StartEnqueueStream(Api& api, std::shared_ptr<const Pass> pass) {
+  const auto stream = std::make_shared<EnqueueStream>(api, std::move(pass));
   stream->Begin();
   return stream.get();
 }

@@ -53,19 +53,26 @@ Caller CallerOf(const CallbackServerContext& context, const Api& api) {
   return caller;
 }
 
+// The API that a port hands its calls to, and how it learns who calls.
+struct Entrance {
+  Api& api;
+  CallerReader caller_of;
+};
+
 // A call of a method that is no stream. Owns itself until OnDone.
 class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
  public:
-  UnaryCall(const Method& method, Api& api, const CallbackServerContext& context, ByteBuffer* response)
+  UnaryCall(const Method& method, const Entrance& entrance, const CallbackServerContext& context, ByteBuffer* response)
       : method_(method),
-        api_(api),
+        api_(entrance.api),
+        caller_of_(entrance.caller_of),
         context_(context),
         response_bytes_(*response),
         response_(method.response->New(&arena_)) {}
 
   // An enqueue that would be refused anyway is refused before it is parsed.
   void Start(ByteBuffer request) {
-    if (method_.right == Right::kEnqueue) {
+    if (method_.right == Right::kEnqueue && api_.router == nullptr) {
       const absl::Status refusal = api_.context.door.MayEnqueue(request.Length(), Patience());
       if (!refusal.ok()) {
         // How the broker is, is nothing that a stranger learns.
@@ -90,7 +97,9 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
   void OnDone() override { delete this; }
 
  private:
-  Caller caller() const override { return CallerOf(context_, api_); }
+  Caller caller() const override { return caller_of_(context_, api_); }
+  // A call that is passed on may have come from the web port.
+  bool has_conditions() const override { return caller_of_ != CallerOf; }
   absl::Duration Patience() const override { return TimeUntil(context_.raw_deadline()); }
   bool IsGone() const override { return context_.IsCancelled(); }
   void WakeAfter(absl::Duration time, std::function<void()> wake) override {
@@ -111,6 +120,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
 
   const Method& method_;
   Api& api_;
+  const CallerReader caller_of_;
   const CallbackServerContext& context_;
   ByteBuffer& response_bytes_;
   google::protobuf::Arena arena_;  // of both messages
@@ -125,13 +135,11 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
 // A call of a method that answers with a stream. Owns itself until OnDone.
 class StreamCall final : public grpc::ServerWriteReactor<ByteBuffer>, public OutStream {
  public:
-  using OutStream::OutStream;
-
-  void Start(const Method& method, Api& api, const CallbackServerContext& context, ByteBuffer bytes) {
+  void Start(const Method& method, const Entrance& entrance, const CallbackServerContext& context, ByteBuffer bytes) {
     self_ = shared_from_this();
     std::shared_ptr<Message> request(method.request->New());
     if (const absl::Status parsed = ParseRequest(&bytes, request.get()); !parsed.ok()) return End(parsed);
-    Open(method, api, std::move(request), CallerOf(context, api), self_);
+    Open(method, entrance.api, std::move(request), entrance.caller_of(context, entrance.api), self_);
   }
 
   void OnWriteDone(bool ok) override { Written(ok); }
@@ -156,41 +164,45 @@ class RefusedStream final : public ByteStream {
   void OnDone() override { delete this; }
 };
 
-MethodHandler* ServeBothWays(Api& api, const Method& method,
-                             ByteStream* (*start)(ApiContext& context, std::shared_ptr<const Pass> pass)) {
+MethodHandler* ServeBothWays(const Entrance& entrance, const Method& method,
+                             ByteStream* (*start)(Api& api, std::shared_ptr<const Pass> pass)) {
   return new grpc::internal::CallbackBidiHandler<ByteBuffer, ByteBuffer>(
-      [&api, &method, start](CallbackServerContext* context) -> ByteStream* {
-        absl::StatusOr<std::shared_ptr<const Pass>> pass = Admit(method, api, CallerOf(*context, api));
-        return pass.ok() ? start(api.context, *std::move(pass)) : new RefusedStream(pass.status());
+      [entrance, &method, start](CallbackServerContext* context) -> ByteStream* {
+        Api& api = entrance.api;
+        const Caller caller = entrance.caller_of(*context, api);
+        if (caller.passed_on) return new RefusedStream(absl::UnimplementedError("streams both ways are not passed on"));
+        absl::StatusOr<std::shared_ptr<const Pass>> pass = Admit(method, api, caller);
+        return pass.ok() ? start(api, *std::move(pass)) : new RefusedStream(pass.status());
       });
 }
 
-MethodHandler* Serve(Api& api, const Method& method) {
+MethodHandler* Serve(const Entrance& entrance, const Method& method) {
   if (method.run != nullptr) {
     return new grpc::internal::CallbackUnaryHandler<ByteBuffer, ByteBuffer>(
-        [&api, &method](CallbackServerContext* context, const ByteBuffer* request, ByteBuffer* response) {
-          auto* call = new UnaryCall(method, api, *context, response);
+        [entrance, &method](CallbackServerContext* context, const ByteBuffer* request, ByteBuffer* response) {
+          auto* call = new UnaryCall(method, entrance, *context, response);
           call->Start(*request);
           return call;
         });
   }
   if (method.open != nullptr) {
     return new grpc::internal::CallbackServerStreamingHandler<ByteBuffer, ByteBuffer>(
-        [&api, &method](CallbackServerContext* context, const ByteBuffer* request) {
-          const auto call = std::make_shared<StreamCall>(api.context.calls);
-          call->Start(method, api, *context, *request);
+        [entrance, &method](CallbackServerContext* context, const ByteBuffer* request) {
+          const auto call = std::make_shared<StreamCall>();
+          call->Start(method, entrance, *context, *request);
           return call.get();
         });
   }
-  if (method.name == "penstock.v1.TaskService.EnqueueStream") return ServeBothWays(api, method, StartEnqueueStream);
-  if (method.name == "penstock.v1.WorkerService.Work") return ServeBothWays(api, method, StartWorkStream);
+  if (method.name == "penstock.v1.TaskService.EnqueueStream")
+    return ServeBothWays(entrance, method, StartEnqueueStream);
+  if (method.name == "penstock.v1.WorkerService.Work") return ServeBothWays(entrance, method, StartWorkStream);
   std::abort();  // there is no other stream both ways
 }
 
 // In place of what protoc would make, which has a function for every method.
 class ApiService final : public grpc::Service {
  public:
-  ApiService(Api& api, const google::protobuf::ServiceDescriptor& service) {
+  ApiService(const Entrance& entrance, const google::protobuf::ServiceDescriptor& service) {
     for (int i = 0; i < service.method_count(); ++i) {
       const google::protobuf::MethodDescriptor& method = *service.method(i);
       const RpcMethod::RpcType type = method.client_streaming()   ? RpcMethod::BIDI_STREAMING
@@ -198,7 +210,7 @@ class ApiService final : public grpc::Service {
                                                                   : RpcMethod::NORMAL_RPC;
       const std::string& path = paths_.emplace_back(fmt::format("/{}/{}", service.full_name(), method.name()));
       AddMethod(new grpc::internal::RpcServiceMethod(path.c_str(), type, nullptr));
-      MarkMethodRawCallback(i, Serve(api, *FindMethod(method.full_name())));
+      MarkMethodRawCallback(i, Serve(entrance, *FindMethod(method.full_name())));
     }
   }
 
@@ -207,24 +219,30 @@ class ApiService final : public grpc::Service {
 };
 
 struct Served {
-  std::deque<ApiService> services;
+  ApiServices services;
   std::unique_ptr<GrpcServer> server;
 };
 
 }  // namespace
 
-absl::StatusOr<std::shared_ptr<GrpcServer>> ServeApi(const GrpcServerOptions& options, Api& api) {
-  const auto served = std::make_shared<Served>();
-  std::vector<grpc::Service*> services;
-  std::vector<std::string> names;
+ApiServices MakeApiServices(Api& api, CallerReader caller_of) {
+  ApiServices made;
   for (const Method& method : Methods()) {
     const std::string name(method.name.substr(0, method.name.rfind('.')));
-    if (!names.empty() && names.back() == name) continue;
+    if (!made.names.empty() && made.names.back() == name) continue;
     const auto* service = google::protobuf::DescriptorPool::generated_pool()->FindServiceByName(name);
-    services.push_back(&served->services.emplace_back(api, *service));
-    names.push_back(name);
+    made.services.push_back(std::make_unique<ApiService>(Entrance{api, caller_of}, *service));
+    made.names.push_back(name);
   }
-  ASSIGN_OR_RETURN(served->server, GrpcServer::Start(options, services, std::move(names)));
+  return made;
+}
+
+absl::StatusOr<std::shared_ptr<GrpcServer>> ServeApi(const GrpcServerOptions& options, Api& api) {
+  const auto served = std::make_shared<Served>();
+  served->services = MakeApiServices(api, CallerOf);
+  std::vector<grpc::Service*> services;
+  for (const auto& service : served->services.services) services.push_back(service.get());
+  ASSIGN_OR_RETURN(served->server, GrpcServer::Start(options, services, served->services.names));
   return std::shared_ptr<GrpcServer>(served, served->server.get());
 }
 

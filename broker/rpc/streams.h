@@ -5,16 +5,15 @@
 
 #include <memory>
 
-#include "broker/api/api_context.h"
-#include "broker/api/gate.h"
+#include "broker/api/api.h"
 #include "grpcpp/support/byte_buffer.h"
 #include "grpcpp/support/server_callback.h"
 
 namespace penstock::broker {
 
 using ByteStream = grpc::ServerBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>;
-ByteStream* StartEnqueueStream(ApiContext& context, std::shared_ptr<const Pass> pass);
-ByteStream* StartWorkStream(ApiContext& context, std::shared_ptr<const Pass> pass);
+ByteStream* StartEnqueueStream(Api& api, std::shared_ptr<const Pass> pass);
+ByteStream* StartWorkStream(Api& api, std::shared_ptr<const Pass> pass);
 
 }  // namespace penstock::broker
 

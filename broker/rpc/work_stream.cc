@@ -10,6 +10,7 @@
 #include "broker/api/fields.h"
 #include "broker/api/guard.h"
 #include "broker/rpc/message_bytes.h"
+#include "broker/rpc/stream_seat.h"
 #include "broker/rpc/streams.h"
 #include "broker/rpc/work_stream_outbox.h"
 #include "common/mutex.h"
@@ -37,13 +38,11 @@ class WorkStream final : public ByteStream,
                          private CommandPoster::Owner,
                          public std::enable_shared_from_this<WorkStream> {
  public:
-  WorkStream(ApiContext& context, std::shared_ptr<const Pass> pass)
-      : context_(context), pass_(std::move(pass)), poster_(context.door, *this) {}
+  WorkStream(Api& api, std::shared_ptr<const Pass> pass) : seat_(api, std::move(pass), *this, /*holds_back=*/false) {}
 
   void Begin() {
     self_ = shared_from_this();
-    ticket_ = context_.tickets.AddLasting(self_);
-    context_.calls.Add(self_, pass_);
+    seat_.Enter(self_);
     Pump();
   }
 
@@ -97,8 +96,8 @@ class WorkStream final : public ByteStream,
     Pump();
   }
   void OnDone() override {
-    context_.tickets.Remove(ticket_);
-    context_.calls.Remove(this);
+    if (!ticket_.empty()) context().tickets.Remove(ticket_);
+    seat_.Leave(this);
     self_.reset();  // may destroy this
   }
   void OnSessionMessage(SessionMessage message) override {
@@ -134,6 +133,8 @@ class WorkStream final : public ByteStream,
     kOpen,  // a hello was posted
     kOver,  // ended by the core, or told to it as broken, or left to be resumed after a restart
   };
+
+  ApiContext& context() const { return seat_.context(); }
 
   void OnAllPosted() override {
     {
@@ -176,10 +177,15 @@ class WorkStream final : public ByteStream,
 
   absl::Status TakeHello() {
     if (!request_->has_hello()) return BadField(FieldPath("hello"), "is required in the first request");
-    ASSIGN_OR_RETURN(Sized<OpenSessionCommand> sized, ToCommand(request_->hello(), context_.limits));
-    RETURN_IF_ERROR(CheckRequest(pass_.get(), *request_));
+    if (!seat_.taken()) {
+      const auto& queues = request_->hello().queues();
+      RETURN_IF_ERROR(seat_.Take(queues.empty() ? 0 : seat_.router()->placement().Of(queues[0]), self_));
+    }
+    ASSIGN_OR_RETURN(Sized<OpenSessionCommand> sized, ToCommand(request_->hello(), context().limits));
+    RETURN_IF_ERROR(CheckRequest(seat_.pass(), *request_));
     // Both parts of the first request are checked before either counts.
-    if (HasInput(*request_)) RETURN_IF_ERROR(ToInput(request_, request_size_, context_.limits, 0).status());
+    if (HasInput(*request_)) RETURN_IF_ERROR(ToInput(request_, request_size_, context().limits, 0).status());
+    ticket_ = context().tickets.AddLasting(self_);
     sized.command.stream = ticket_;
     if (!sized.command.resume) sized.command.session_id = RandomHexId();
     {
@@ -195,7 +201,7 @@ class WorkStream final : public ByteStream,
   absl::Status TakeInput() {
     const bool sign_of_life = !HasInput(*request_);
     ASSIGN_OR_RETURN(ConvertedWork work,
-                     ToInput(request_, request_size_, context_.limits, context_.WallNow(), pass_.get()));
+                     ToInput(request_, request_size_, context().limits, context().WallNow(), seat_.pass()));
     work.input.stream = ticket_;
     {
       MutexLock lock(mu_);
@@ -218,7 +224,7 @@ class WorkStream final : public ByteStream,
       MutexLock lock(mu_);
       posting_ = true;
     }
-    poster_.Post(std::move(command), bytes, shared_from_this());
+    seat_.poster().Post(std::move(command), bytes, shared_from_this());
   }
   // Nothing more is read; what waits to be sent is dropped. The first end counts.
   void End(const absl::Status& status) {
@@ -249,7 +255,7 @@ class WorkStream final : public ByteStream,
   grpc::ByteBuffer ToResponse(const WorkStreamOutbox::Frame& frame) const {
     const SessionMessage& message = frame.message;
     v1::WorkResponse rest;
-    if (message.welcome) ToProto(*message.welcome, context_.limits, context_.version, rest.mutable_welcome());
+    if (message.welcome) ToProto(*message.welcome, context().limits, context().version, rest.mutable_welcome());
     rest.set_acknowledged_frame(message.acknowledged_frame);
     for (const Refusal& refusal : message.refusals) ToProto(refusal, rest.add_refusals());
     for (const v1::Refusal& refusal : frame.invalid) *rest.add_refusals() = refusal;
@@ -305,11 +311,9 @@ class WorkStream final : public ByteStream,
     if (finish) Finish(*finish);
   }
 
-  ApiContext& context_;
-  const std::shared_ptr<const Pass> pass_;
-  CommandPoster poster_;
+  StreamSeat seat_;
   std::shared_ptr<WorkStream> self_;  // from Begin until OnDone
-  Ticket ticket_;                     // constant after Begin
+  Ticket ticket_;                     // constant once the session is open
 
   // Of whoever reads: between OnReadDone and the next StartRead.
   grpc::ByteBuffer request_bytes_;
@@ -339,8 +343,8 @@ class WorkStream final : public ByteStream,
 
 }  // namespace
 
-ByteStream* StartWorkStream(ApiContext& context, std::shared_ptr<const Pass> pass) {
-  const auto stream = std::make_shared<WorkStream>(context, std::move(pass));
+ByteStream* StartWorkStream(Api& api, std::shared_ptr<const Pass> pass) {
+  const auto stream = std::make_shared<WorkStream>(api, std::move(pass));
   stream->Begin();
   return stream.get();
 }

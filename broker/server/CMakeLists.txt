@@ -9,10 +9,11 @@ penstock_library(penstock_server
     engine_slot.cc
     memory_broker.cc
     partition.cc
+    partition_keeper.cc
     process_usage.cc
     queue_series.cc
     scrubber.cc
     self_probe.cc
     server.cc
     web_edge.cc
-  DEPENDS penstock_broker_options penstock_engine penstock_http penstock_member penstock_rocksdb_store penstock_rpc penstock_web prometheus-cpp::core)
+  DEPENDS penstock_broker_options penstock_engine penstock_http penstock_member penstock_rocksdb_store penstock_routing penstock_rpc penstock_web prometheus-cpp::core)

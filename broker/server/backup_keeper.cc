@@ -28,7 +28,6 @@ namespace {
 
 constexpr size_t kJobsMax = 16;
 constexpr char kDefaultFolder[] = "default";
-constexpr uint8_t kPartition = 0;
 
 v1::Backup ToProto(const BackupSummary& backup, const std::string& path) {
   v1::Backup out;
@@ -47,8 +46,8 @@ v1::Backup ToProto(const BackupSummary& backup, const std::string& path) {
 
 }  // namespace
 
-BackupKeeper::BackupKeeper(BrokerOptions::Backup options, const DataDir& data)
-    : options_(std::move(options)), data_(data), thread_([this] { Run(); }) {}
+BackupKeeper::BackupKeeper(BrokerOptions::Backup options, const DataDir& data, uint8_t partition)
+    : options_(std::move(options)), data_(data), partition_(partition), thread_([this] { Run(); }) {}
 
 void BackupKeeper::Stop() {
   {
@@ -119,7 +118,10 @@ void BackupKeeper::LookBack() {
   std::error_code error;
   for (std::filesystem::directory_iterator it(options_.dir, error), end; !error && it != end; it.increment(error)) {
     if (!std::filesystem::exists(it->path() / "BACKUPS", error)) continue;
-    const auto repository = Open(it->path().filename().string());
+    const std::string name = it->path().filename().string();
+    const std::string folder = name.substr(0, name.find('@'));
+    if (!PathOf(folder).ends_with("/" + name)) continue;  // another partition's
+    const auto repository = Open(folder);
     if (!repository.ok()) continue;  // another broker's
     const std::vector<BackupSummary> backups = (*repository)->List();
     if (backups.empty()) continue;
@@ -133,7 +135,8 @@ void BackupKeeper::LookBack() {
 }
 
 std::string BackupKeeper::PathOf(const std::string& folder) const {
-  return fmt::format("{}/{}", options_.dir, folder.empty() ? kDefaultFolder : folder);
+  return fmt::format("{}/{}{}", options_.dir, folder.empty() ? kDefaultFolder : folder,
+                     partition_ == 0 ? "" : fmt::format("@{}", partition_));
 }
 
 absl::StatusOr<std::unique_ptr<BackupRepository>> BackupKeeper::Open(const std::string& folder) const {
@@ -198,10 +201,10 @@ absl::StatusOr<BackupSummary> BackupKeeper::Copy(Store& store, const std::string
   note.version = kVersion;
   note.instance = data_.instance();
   note.label = label;
-  const std::string key = AppliedKey(kPartition);
+  const std::string key = AppliedKey(partition_);
   ASSIGN_OR_RETURN(const std::string value, store.Get(Family::kMeta, key));
   ASSIGN_OR_RETURN(note.applied, DecodeApplied(key, value));
-  ASSIGN_OR_RETURN(const ClockNote clock, ReadClockNote(store, kPartition));
+  ASSIGN_OR_RETURN(const ClockNote clock, ReadClockNote(store, partition_));
   note.wall_time = note.applied.time_micros + clock.offset;
   return repository.Create(*db, note, progress);
 }

@@ -36,7 +36,7 @@ struct BackupFigures {
 class BackupKeeper final : public BackupDoor {
  public:
   // Starts the thread. No backup is made before SetStore. `data` outlives it.
-  BackupKeeper(BrokerOptions::Backup options, const DataDir& data);
+  BackupKeeper(BrokerOptions::Backup options, const DataDir& data, uint8_t partition = 0);
   ~BackupKeeper() override { Stop(); }
 
   void Create(std::string folder, std::string label, uint32_t keep, Progress progress,
@@ -82,6 +82,7 @@ class BackupKeeper final : public BackupDoor {
 
   const BrokerOptions::Backup options_;
   const DataDir& data_;
+  const uint8_t partition_;
 
   mutable Mutex mu_;
   CondVar changed_;

@@ -237,19 +237,13 @@ void AddProcess(const ProcessUsage& process, Families* out) {
   out->Set("process_max_fds", "File descriptors that the process may open.", process.max_fds);
 }
 
-}  // namespace
-
-std::vector<MetricFamily> BrokerMetrics::Collect(const MetricsSnapshot& snapshot) {
+std::vector<MetricFamily> OfPartition(const MetricsSnapshot& snapshot, QueueSeries& series) {
   const v1::BrokerStatus& broker = snapshot.broker;
   const StatusReply& status = *snapshot.status;
   Families out;
-  out.Start("penstock_build_info", "Always 1; the version stands in the label.");
-  out.Add({{"version", broker.version()}}, 1);
   out.Set("penstock_epoch", "Grows with every start of the data folder.", snapshot.epoch);
-  out.Set("penstock_uptime_seconds", "Since the broker started.",
-          static_cast<double>(broker.uptime().seconds()) + broker.uptime().nanos() / 1e9);
   out.Set("penstock_queues", "Queues that exist.", status.queues.size());
-  AddQueues(series_.Take(status.queues), snapshot.wall, &out);
+  AddQueues(series.Take(status.queues), snapshot.wall, &out);
   AddThrottles(status, &out);
   AddBulk(snapshot.bulk, &out);
   out.Start("penstock_rejects_total", "Calls that were refused, by reason.");
@@ -272,25 +266,56 @@ std::vector<MetricFamily> BrokerMetrics::Collect(const MetricsSnapshot& snapshot
           broker.enqueues_refused());
   out.Set("penstock_clock_set_total", "How often the machine's clock was set while the broker ran.",
           snapshot.clock_set);
+  if (snapshot.cluster) AddCluster(*snapshot.cluster, &out);
+  if (snapshot.backup) AddBackup(*snapshot.backup, snapshot.elapsed, &out);
+  if (snapshot.scrub) AddScrub(*snapshot.scrub, snapshot.elapsed, &out);
+  return out.Take();
+}
+
+std::vector<MetricFamily> OfProcess(const MetricsSnapshot& snapshot) {
+  const v1::BrokerStatus& broker = snapshot.broker;
+  Families out;
+  out.Start("penstock_build_info", "Always 1; the version stands in the label.");
+  out.Add({{"version", broker.version()}}, 1);
+  out.Set("penstock_uptime_seconds", "Since the broker started.",
+          static_cast<double>(broker.uptime().seconds()) + broker.uptime().nanos() / 1e9);
   AddConnections(snapshot.connections, &out);
   if (snapshot.certificate_left) {
     out.Set("penstock_tls_certificate_left_seconds", "Until the broker's certificate expires; negative: it has.",
             absl::ToDoubleSeconds(*snapshot.certificate_left));
   }
-  if (snapshot.cluster) AddCluster(*snapshot.cluster, &out);
   if (snapshot.probe) AddProbe(*snapshot.probe, &out);
-  if (snapshot.backup) AddBackup(*snapshot.backup, snapshot.elapsed, &out);
-  if (snapshot.scrub) AddScrub(*snapshot.scrub, snapshot.elapsed, &out);
   AddProcess(snapshot.process, &out);
-  std::vector<MetricFamily> families = out.Take();
+  return out.Take();
+}
+
+}  // namespace
+
+std::vector<MetricFamily> BrokerMetrics::Collect(const std::vector<MetricsSnapshot>& snapshots) {
+  std::vector<MetricFamily> families = OfProcess(snapshots.front());
+  for (size_t partition = 0; partition < snapshots.size(); ++partition) {
+    if (series_.size() == partition) series_.emplace_back(kQueuesMax);
+    for (MetricFamily& family : OfPartition(snapshots[partition], series_[partition])) {
+      if (snapshots.size() > 1) {
+        for (ClientMetric& metric : family.metric) metric.label.push_back({"partition", std::to_string(partition)});
+      }
+      const auto same = std::find_if(families.begin(), families.end(),
+                                     [&](const MetricFamily& other) { return other.name == family.name; });
+      if (same == families.end()) {
+        families.push_back(std::move(family));
+      } else {
+        std::move(family.metric.begin(), family.metric.end(), std::back_inserter(same->metric));
+      }
+    }
+  }
   // A family without series would be a heading over nothing.
   std::erase_if(families, [](const MetricFamily& family) { return family.metric.empty(); });
   return families;
 }
 
-std::string BrokerMetrics::Text(const MetricsSnapshot& snapshot) {
+std::string BrokerMetrics::Text(const std::vector<MetricsSnapshot>& snapshots) {
   std::ostringstream text;
-  prometheus::TextSerializer().Serialize(text, Collect(snapshot));
+  prometheus::TextSerializer().Serialize(text, Collect(snapshots));
   return text.str();
 }
 

@@ -58,12 +58,13 @@ class BrokerMetrics {
   // Queues with series of their own.
   static constexpr size_t kQueuesMax = 200;
 
-  std::vector<prometheus::MetricFamily> Collect(const MetricsSnapshot& snapshot);
+  // Of each partition; the first tells of the process, too. With several, the label partition keeps them apart.
+  std::vector<prometheus::MetricFamily> Collect(const std::vector<MetricsSnapshot>& snapshots);
   // In Prometheus's format.
-  std::string Text(const MetricsSnapshot& snapshot);
+  std::string Text(const std::vector<MetricsSnapshot>& snapshots);
 
  private:
-  QueueSeries series_{kQueuesMax};
+  std::vector<QueueSeries> series_;  // by partition
 };
 
 }  // namespace penstock::broker

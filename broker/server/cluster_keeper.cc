@@ -25,7 +25,8 @@ ClusterKeeper::ClusterKeeper(const BrokerOptions& options, Partition& partition,
   });
 }
 
-absl::Status ClusterKeeper::Start(int api_port) {
+absl::Status ClusterKeeper::Start(LinkServer& link, int api_port) {
+  link_ = &link;
   api_port_ = api_port;
   return StartMember();
 }
@@ -35,9 +36,9 @@ uint64_t ClusterKeeper::EpochNow() const {
 }
 
 absl::Status ClusterKeeper::StartMember() {
-  ASSIGN_OR_RETURN(auto member,
-                   Member::Start({options_.cluster, *partition_.folder(), *partition_.store(), options_.grpc.address,
-                                  api_port_, options_.backup.rate, [this] { return EpochNow(); }, hooks_.wake}));
+  ASSIGN_OR_RETURN(auto member, Member::Start({options_.cluster, partition_.number(), *link_, *partition_.folder(),
+                                               *partition_.store(), options_.grpc.address, api_port_,
+                                               options_.backup.rate, [this] { return EpochNow(); }, hooks_.wake}));
   MutexLock lock(mu_);
   member->SetShortOfSpace(short_of_space_);
   member_ = std::move(member);
@@ -55,7 +56,8 @@ void ClusterKeeper::EndEngine(const absl::Status& refusal) {
   if (engine == nullptr) return;
   entered_ = false;
   partition_.Leave(std::move(engine), hooks_.left);
-  LogFor("cluster").info("leading no more epoch={}", std::exchange(term_, nullptr)->epoch());
+  LogFor("cluster").info("leading no more epoch={} partition={}", std::exchange(term_, nullptr)->epoch(),
+                         partition_.number());
 }
 
 absl::Status ClusterKeeper::Look() {
@@ -86,7 +88,7 @@ absl::Status ClusterKeeper::Look() {
   ++takeovers_;
   hooks_.entered();
   entered_ = true;
-  LogFor("cluster").info("leading epoch={}", term_->epoch());
+  LogFor("cluster").info("leading epoch={} partition={}", term_->epoch(), partition_.number());
   return absl::OkStatus();
 }
 
@@ -123,6 +125,11 @@ absl::Status ClusterKeeper::Refusal() const {
   const bool entered = entered_;
   const absl::Status refusal = partition_.door().refusal();
   return entered || !refusal.ok() ? refusal : NotLeader("the broker is about to lead", "");
+}
+
+ClusterDoor::Leader ClusterKeeper::leader() const {
+  const std::shared_ptr<const ClusterView> view = figures().view;
+  return view == nullptr ? Leader() : view->leader;
 }
 
 // --- what operators ask ---

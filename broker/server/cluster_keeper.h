@@ -34,8 +34,8 @@ class ClusterKeeper final : public ClusterDoor {
   // The references outlive it. It is one of the partition's store users.
   ClusterKeeper(const BrokerOptions& options, Partition& partition, Hooks hooks);
 
-  // Joins the cluster. `api_port`: the one that the API has got.
-  absl::Status Start(int api_port);
+  // Joins the cluster. `link` is used until Stop. `api_port`: the one that the API has got.
+  absl::Status Start(LinkServer& link, int api_port);
   // Starts and ends engines. An error is that of the storage, and no engine runs then. REQUIRES: the store is open.
   absl::Status Look();
   // Lets a follower lead if one is level, and waits for that.
@@ -49,6 +49,7 @@ class ClusterKeeper final : public ClusterDoor {
   Figures figures() const;
 
   absl::Status Refusal() const override;
+  Leader leader() const override;
   void Do(const v1::GetClusterRequest& request, Done done) override;
   void Do(const v1::BeginClusterRequest& request, Done done) override;
   void Do(const v1::HandOverClusterRequest& request, Done done) override;
@@ -64,6 +65,7 @@ class ClusterKeeper final : public ClusterDoor {
   const BrokerOptions& options_;
   Partition& partition_;
   const Hooks hooks_;
+  LinkServer* link_ = nullptr;
   int api_port_ = 0;
   std::shared_ptr<Term> term_;         // of the engine that runs
   std::atomic<bool> entered_ = false;  // the API has read what it keeps in the store

@@ -80,7 +80,7 @@ std::unique_ptr<StoreReader> EngineSlot::Snapshot() const {
 
 Span EngineSlot::WallOffset() const {
   MutexLock lock(mu_);
-  return engine_ == nullptr ? 0 : engine_->WallOffset();
+  return engine_ == nullptr ? resting_offset_.load() : engine_->WallOffset();
 }
 
 std::map<std::string, uint64_t> EngineSlot::rejects() const {

@@ -30,6 +30,9 @@ class EngineSlot : public CommandDoor {
   // From now on every command but questions is refused with this status.
   void RefuseChanges(absl::Status status);
 
+  // What WallOffset gives while no engine runs.
+  void SetRestingOffset(Span offset) { resting_offset_ = offset; }
+
   using CommandDoor::Post;
   absl::Status Post(Command&& command, size_t bytes, absl::Duration patience) override;
   absl::Status MayEnqueue(size_t bytes, absl::Duration patience) override;
@@ -47,6 +50,7 @@ class EngineSlot : public CommandDoor {
   // Counts it if it is a refusal.
   absl::Status Noted(absl::Status status);
 
+  std::atomic<Span> resting_offset_ = 0;
   mutable Mutex mu_;
   std::shared_ptr<Engine> engine_ ABSL_GUARDED_BY(mu_);
   absl::Status reason_ ABSL_GUARDED_BY(mu_) = absl::UnavailableError("the broker is starting");

@@ -26,7 +26,7 @@ absl::Status NotOfAnAddress(const absl::Status& status) {
 
 Partition::Partition(const BrokerOptions& options, EffectReceiver& receiver,
                      std::function<void(absl::Status)> on_failure)
-    : options_(options), receiver_(receiver), on_failure_(std::move(on_failure)) {}
+    : options_(options), receiver_(receiver), on_failure_(std::move(on_failure)), number_(options.core.partition) {}
 
 Partition::~Partition() { Close(); }
 
@@ -58,6 +58,7 @@ absl::Status Partition::OpenStore() {
   OpenReport report;
   auto opened = OpenRocksDbStore(store_options, &report);
   if (!opened.ok()) return NotOfAnAddress(opened.status());
+  RETURN_IF_ERROR(TakeNumberOf(**opened, /*has_place=*/options_.cluster.on()));
   own_store_ = *std::move(opened);
   if (report.dropped_bytes > 0) {
     LogFor("storage").warn("dropped unacknowledged bytes={} from={}", report.dropped_bytes, report.dropped_from);
@@ -69,7 +70,9 @@ absl::Status Partition::OpenStore() {
 absl::Status Partition::OpenPausedFork() {
   ASSIGN_OR_RETURN(folder_, DataDir::OpenReadOnly(options_.data_dir));
   ASSIGN_OR_RETURN(own_store_, OpenReadOnlyStore(folder_->db_path(), /*damaged_too=*/false));
+  RETURN_IF_ERROR(TakeNumberOf(*own_store_, /*has_place=*/false));
   CoreOptions core_options;
+  core_options.partition = number_;
   core_options.paused = true;
   ASSIGN_OR_RETURN(const Applied applied, ReadApplied(*own_store_, core_options.partition));
   ASSIGN_OR_RETURN(const ClockNote stored_clock, ReadClockNote(*own_store_, core_options.partition));
@@ -91,6 +94,18 @@ void Partition::Use(Store& store, const Clock& clock) {
   SetStore(&store);
 }
 
+absl::Status Partition::TakeNumberOf(const StoreReader& store, bool has_place) {
+  ASSIGN_OR_RETURN(const std::optional<uint8_t> found, PartitionOf(store));
+  if (!found || *found == number_) return absl::OkStatus();
+  if (has_place) {
+    return absl::FailedPreconditionError(
+        fmt::format("{} is the place of partition {}, and has the data of partition {}; move it", folder_->path(),
+                    number_, *found));
+  }
+  number_ = *found;
+  return absl::OkStatus();
+}
+
 void Partition::SetStore(Store* store) {
   if (clock_ == nullptr) {
     clock_ = std::make_unique<PartitionClock>(*machine_clock_, machine_clock_ == &SystemClock() ? ReadBoot() : 0);
@@ -109,6 +124,7 @@ absl::Status Partition::Lead(std::unique_ptr<CommitLog> log) {
   if (log != nullptr) clock_->Stop();
   EngineOptions engine_options{.core = options_.core, .mailbox = options_.mailbox};
   engine_options.core.young_bytes = std::min<size_t>(options_.core.young_bytes, options_.grpc.memory_max / 8);
+  engine_options.core.partition = number_;
   engine_options.core.paused = !paused_.ok();
   auto engine = std::make_shared<Engine>(engine_options, *store_, receiver_, *clock_, on_failure_, std::move(log));
   if (const absl::Status status = engine->Start(); !status.ok()) return NotOfAnAddress(status);

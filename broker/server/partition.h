@@ -58,6 +58,8 @@ class Partition {
   EngineSlot& door() { return slot_; }
   const EngineSlot& door() const { return slot_; }
   const PartitionClock& clock() const { return *clock_; }
+  // Known once the store has been open. A standalone broker takes that of its data.
+  uint8_t number() const { return number_; }
   // Null: it is closed for a while.
   Store* store() const { return store_; }
   // Null: the store is the caller's.
@@ -66,6 +68,8 @@ class Partition {
   const absl::Status& paused() const { return paused_; }
 
  private:
+  // `has_place`: it has to be the number that the options give.
+  absl::Status TakeNumberOf(const StoreReader& store, bool has_place);
   void SetStore(Store* store);
 
   const BrokerOptions& options_;
@@ -75,6 +79,7 @@ class Partition {
   std::unique_ptr<ManualClock> still_clock_;  // a paused fork's
   std::unique_ptr<PartitionClock> clock_;     // what the broker goes by; made with the first store
   absl::Status paused_;
+  uint8_t number_;
   std::unique_ptr<DataDir> folder_;
   std::unique_ptr<Store> own_store_;
   Store* store_ = nullptr;

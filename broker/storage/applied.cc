@@ -45,6 +45,19 @@ absl::StatusOr<Applied> ReadApplied(const StoreReader& store, uint8_t partition)
   return DecodeApplied(key, *value);
 }
 
+absl::StatusOr<std::optional<uint8_t>> PartitionOf(const StoreReader& store) {
+  std::optional<uint8_t> partition;
+  // A store that was salvaged may have lost whole families. These two begin their keys with the partition.
+  for (const Family family : {Family::kMeta, Family::kBlocks}) {
+    RETURN_IF_ERROR(store.Scan(family, "", "", [&](std::string_view key, std::string_view) {
+      if (!key.empty()) partition = static_cast<uint8_t>(key[0]);
+      return false;
+    }));
+    if (partition) break;
+  }
+  return partition;
+}
+
 uint64_t ChainHash(uint64_t previous, uint64_t sequence, std::string_view operations) {
   std::string head;
   PutBig64(&head, previous);

@@ -7,6 +7,7 @@
 //   body = varint(sequence) varint(epoch) signed(time) hash:8 rest     (the rest is a later version's, and is kept)
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -34,6 +35,9 @@ absl::StatusOr<Applied> DecodeApplied(std::string_view key, std::string_view val
 
 // Of a partition's store; of a new one Applied().
 absl::StatusOr<Applied> ReadApplied(const StoreReader& store, uint8_t partition);
+
+// Whose data a store has. Absent: it is empty.
+absl::StatusOr<std::optional<uint8_t>> PartitionOf(const StoreReader& store);
 
 // The hash after commit `sequence` with these encoded operations (CommitBatch::operations), `previous` being the hash
 // before it: equal hashes mean equal histories, which replicas and replays compare. XXH3, not cryptographic.

@@ -44,7 +44,7 @@ class UnaryOverConnect final : public Call {
 
 class StreamOverConnect final : public OutStream {
  public:
-  StreamOverConnect(OpenCalls& calls, std::shared_ptr<ConnectCall> call) : OutStream(calls), call_(std::move(call)) {}
+  explicit StreamOverConnect(std::shared_ptr<ConnectCall> call) : call_(std::move(call)) {}
 
  private:
   void Write(std::unique_ptr<Message> message) override {
@@ -69,7 +69,7 @@ void ServeOverConnect(const Method& method, Api& api, Caller caller, const std::
     auto* const unary = new UnaryOverConnect(call, std::move(caller), method);
     return Run(method, api, *call->request(), unary->response(), *unary);
   }
-  const auto stream = std::make_shared<StreamOverConnect>(api.context.calls, call);
+  const auto stream = std::make_shared<StreamOverConnect>(call);
   call->OnGone([weak = std::weak_ptr(stream)] {
     if (const auto open = weak.lock()) open->End(CallerIsGone());
   });

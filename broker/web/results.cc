@@ -11,6 +11,7 @@
 #include "broker/api/fields.h"
 #include "broker/api/guard.h"
 #include "broker/api/result_links.h"
+#include "broker/api/router.h"
 #include "broker/web/connect_error.h"
 #include "broker/web/resources.h"
 #include "common/text.h"
@@ -147,6 +148,16 @@ bool BeginResult(Exchange& exchange) {
   return IsRead(exchange);
 }
 
+// Each partition has a key and a time of its own.
+Api& SignerOf(Api& front, std::string_view link) {
+  const size_t partitions = front.context.limits.placement.partitions();
+  for (uint8_t partition = 1; partition < partitions; ++partition) {
+    Api& api = front.router->api(partition);
+    if (ReadResultLink(api.signing_key, link)) return api;
+  }
+  return front;
+}
+
 }  // namespace
 
 std::string CacheControlFor(absl::Duration left, bool link) {
@@ -162,12 +173,13 @@ void ServeResult(Api& api, std::string_view task_id, Caller caller, const std::s
   std::make_shared<ResultCall>(api, std::move(caller), std::nullopt, exchange)->Start(task_id);
 }
 
-void ServeLink(Api& api, std::string_view link, const std::shared_ptr<Exchange>& exchange) {
+void ServeLink(Api& front, std::string_view link, const std::shared_ptr<Exchange>& exchange) {
   if (!BeginResult(*exchange)) return;
+  Api& api = SignerOf(front, link);
   const std::optional<ResultLink> read = ReadResultLink(api.signing_key, link);
   if (!read) return exchange->AnswerText(404, "This is no link of this broker. Has a part of it been cut off?");
   if (api.context.ReadingNow().now >= read->end) return AnswerLinkEnded(*exchange);
-  Caller caller = {.address = exchange->request.address, .via = "web", .by_link = true};
+  Caller caller = {.address = exchange->request.address, .via = "web", .vouched = true};
   std::make_shared<ResultCall>(api, std::move(caller), read, exchange)->Start(read->task.ToString());
 }
 

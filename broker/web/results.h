@@ -15,7 +15,7 @@ namespace penstock::broker {
 
 void ServeResult(Api& api, std::string_view task_id, Caller caller, const std::shared_ptr<Exchange>& exchange);
 // `link`: what follows kLinksPath.
-void ServeLink(Api& api, std::string_view link, const std::shared_ptr<Exchange>& exchange);
+void ServeLink(Api& front, std::string_view link, const std::shared_ptr<Exchange>& exchange);
 
 // The value of Cache-Control for a result that may be shown for `left` more. A shared cache may keep only a link. It
 // asks again in time, so that it can show a stale copy while the broker is away, and still none beyond the end.

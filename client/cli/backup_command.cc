@@ -1,13 +1,33 @@
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
 #include "client/proto_time.h"
+#include "common/status_details.h"
 #include "common/units.h"
 #include "fmt/format.h"
 
 namespace penstock::cli {
 namespace {
 
-absl::Status CreateBackup(CommandContext& context, const v1::CreateBackupRequest& request) {
+// Calls `ask` with the request; if the broker wants a partition named, once for each. True: it did.
+template <class Request, class Ask>
+absl::StatusOr<bool> ForAllPartitions(CommandContext& context, Request request, Ask ask) {
+  const absl::Status status = ask(request);
+  if (status.ok()) return false;
+  if (request.has_partition() || FieldOf(status) != "partition") return status;
+  ASSIGN_OR_RETURN(const v1::GetClusterResponse response,
+                   Call(context, &ClusterStub::GetCluster, v1::GetClusterRequest()));
+  // The others are worth their backups, whatever is wrong with one.
+  absl::Status failure;
+  for (int partition = 0; partition < response.cluster().partitions_size(); ++partition) {
+    request.set_partition(static_cast<uint32_t>(partition));
+    if (const absl::Status one = ask(request); !one.ok())
+      failure.Update(Annotate(one, fmt::format("partition {}", partition)));
+  }
+  RETURN_IF_ERROR(failure);
+  return true;
+}
+
+absl::StatusOr<v1::Backup> CreateOne(CommandContext& context, const v1::CreateBackupRequest& request) {
   ASSIGN_OR_RETURN(Connection * broker, context.Broker());
   v1::CreateBackupResponse last;
   {
@@ -23,26 +43,44 @@ absl::Status CreateBackup(CommandContext& context, const v1::CreateBackupRequest
     };
     RETURN_IF_ERROR(broker->Read(&AdminStub::CreateBackup, request, context.WaitDeadline(), take));
   }
-  const v1::Backup& backup = last.backup();
   if (last.deleted() > 0) context.Note(fmt::format("{} deleted", CountOf(last.deleted(), "older backup")));
-  return PrintMessage(context, backup, std::to_string(backup.backup_id()), [&] {
-    return fmt::format("backup {} in {}: {}, everything up to commit {}\n", backup.backup_id(), backup.path(),
-                       FormatSize(backup.bytes()), FormatCount(backup.commit_sequence()));
-  });
+  return last.backup();
+}
+
+absl::Status CreateBackup(CommandContext& context, const v1::CreateBackupRequest& request) {
+  v1::ListBackupsResponse made;
+  std::string text;
+  const auto create = [&](const v1::CreateBackupRequest& one) {
+    ASSIGN_OR_RETURN(const v1::Backup backup, CreateOne(context, one));
+    text += fmt::format("backup {} in {}: {}, everything up to commit {}\n", backup.backup_id(), backup.path(),
+                        FormatSize(backup.bytes()), FormatCount(backup.commit_sequence()));
+    *made.add_backups() = backup;
+    return absl::OkStatus();
+  };
+  ASSIGN_OR_RETURN(const bool several, ForAllPartitions(context, request, create));
+  const v1::Backup& first = made.backups(0);
+  return PrintMessage(context, several ? made : static_cast<const google::protobuf::Message&>(first),
+                      std::to_string(first.backup_id()), [&] { return text; });
 }
 
 absl::Status ListBackups(CommandContext& context, const v1::ListBackupsRequest& request) {
-  ASSIGN_OR_RETURN(const v1::ListBackupsResponse response, Call(context, &AdminStub::ListBackups, request));
   ListPrinter list(context, "backups");
-  for (const v1::Backup& backup : response.backups()) {
-    list.Add(backup, {{{.title = "ID", .right = true}, {std::to_string(backup.backup_id()), Style::kBold}},
-                      {{.title = "MADE", .right = true}, Relative(FromProto(backup.create_time()), context.Now())},
-                      {{.title = "SIZE", .right = true}, FormatSize(backup.bytes())},
-                      {{.title = "COMMIT", .right = true}, FormatCount(backup.commit_sequence())},
-                      {{.title = "VERSION", .optional = 1}, backup.version()},
-                      {{.title = "LABEL", .shrink_to = 10}, backup.label()},
-                      {{.title = "PATH", .shrink_to = 12, .optional = 1}, backup.path()}});
-  }
+  const auto show = [&](const v1::ListBackupsRequest& one) {
+    ASSIGN_OR_RETURN(const v1::ListBackupsResponse response, Call(context, &AdminStub::ListBackups, one));
+    for (const v1::Backup& backup : response.backups()) {
+      Row row = {{{.title = "ID", .right = true}, {std::to_string(backup.backup_id()), Style::kBold}},
+                 {{.title = "MADE", .right = true}, Relative(FromProto(backup.create_time()), context.Now())},
+                 {{.title = "SIZE", .right = true}, FormatSize(backup.bytes())},
+                 {{.title = "COMMIT", .right = true}, FormatCount(backup.commit_sequence())},
+                 {{.title = "VERSION", .optional = 1}, backup.version()},
+                 {{.title = "LABEL", .shrink_to = 10}, backup.label()},
+                 {{.title = "PATH", .shrink_to = 12, .optional = 1}, backup.path()}};
+      if (one.has_partition()) row.insert(row.begin(), {{.title = "PARTITION"}, std::to_string(one.partition())});
+      list.Add(backup, row);
+    }
+    return absl::OkStatus();
+  };
+  RETURN_IF_ERROR(ForAllPartitions(context, request, show).status());
   list.Finish();
   return absl::OkStatus();
 }
@@ -74,6 +112,7 @@ absl::Status DeleteBackup(CommandContext& context, const DeleteArguments& argume
 void AddFolder(CLI::App& command, google::protobuf::Message* request) {
   AddField(command, request, "--folder NAME", "folder", "Which folder of the broker's option backup.dir")
       ->default_str("default");
+  AddField(command, request, "--partition NUMBER", "partition", "In a cluster with partitions: whose backups", 0, 15);
 }
 
 void AddId(CLI::App& command, google::protobuf::Message* request) {

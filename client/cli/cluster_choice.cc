@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "client/cli/cluster_text.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
@@ -50,7 +51,72 @@ absl::Status CheckEnoughAnswer(const Answers& with_data) {
                   fmt::join(silent, ", ")));
 }
 
+std::string PlacementOf(const v1::Cluster& cluster) {
+  std::string text;
+  for (const v1::Cluster& partition : cluster.partitions())
+    text += fmt::format("{},", fmt::join(partition.queues(), " "));
+  return text;
+}
+
+bool IsInNeed(const std::vector<ClusterAnswer>& answers, v1::BeginClusterRequest::Kind kind) {
+  const auto any_is = [&](Data::State state) {
+    return !Those(answers, [&](const Data& data) { return data.state() == state; }).empty();
+  };
+  if (any_is(Data::STATE_OTHER_PARTITIONS)) return true;
+  if (kind == v1::BeginClusterRequest::KIND_REBUILD)
+    return any_is(Data::STATE_RECORD_LOST) || any_is(Data::STATE_UNSPECIFIED);
+  if (kind != v1::BeginClusterRequest::KIND_ANEW) return !any_is(Data::STATE_FITS);
+  return std::none_of(answers.begin(), answers.end(),
+                      [](const ClusterAnswer& answer) { return IsLed(answer.cluster); });
+}
+
+absl::StatusOr<Beginning> PlanOne(const std::vector<ClusterAnswer>& answers, v1::BeginClusterRequest request) {
+  const auto has_past = [](const Data& data) { return data.used() || data.state() != Data::STATE_NOT_BEGUN; };
+  // A partition that is added has nothing to lose.
+  if (request.partition() != 0 && Those(answers, has_past).empty()) request.clear_kind();
+  ASSIGN_OR_RETURN(const ClusterAnswer* chosen, ChooseBeginner(answers, request));
+  for (const ClusterAnswer& answer : answers) {
+    request.set_seen_epoch(
+        std::max({request.seen_epoch(), answer.cluster.epoch(), answer.cluster.data().last_epoch()}));
+  }
+  return Beginning{*chosen, std::move(request)};
+}
+
 }  // namespace
+
+absl::StatusOr<std::vector<Beginning>> PlanBeginning(const std::vector<ClusterAnswer>& answers,
+                                                     const v1::BeginClusterRequest& request, std::optional<int> only) {
+  const v1::Cluster& first = answers.front().cluster;
+  for (const ClusterAnswer& answer : answers) {
+    if (PlacementOf(answer.cluster) == PlacementOf(first)) continue;
+    return absl::FailedPreconditionError(
+        fmt::format("brokers {} and {} differ in cluster.partitions; set it alike on all", first.seen_by(),
+                    answer.cluster.seen_by()));
+  }
+  if (only && *only >= std::max(first.partitions_size(), 1)) {
+    return absl::InvalidArgumentError(fmt::format("--partition: the cluster has no partition {}", *only));
+  }
+  if (request.accept_loss() && !only && !first.partitions().empty()) {
+    return absl::InvalidArgumentError("--accept-loss is given for each partition by itself: add --partition");
+  }
+  std::vector<Beginning> plan;
+  for (int partition = 0; partition < first.partitions_size(); ++partition) {
+    std::vector<ClusterAnswer> of_partition;
+    // Where it is all the same, each partition is begun by another broker.
+    for (size_t i = 0; i < answers.size(); ++i) {
+      const ClusterAnswer& answer = answers[(i + static_cast<size_t>(partition)) % answers.size()];
+      of_partition.push_back({answer.endpoint, answer.cluster.partitions(partition)});
+    }
+    if (only ? partition != *only : !IsInNeed(of_partition, request.kind())) continue;
+    v1::BeginClusterRequest one = request;
+    one.set_partition(static_cast<uint32_t>(partition));
+    ASSIGN_OR_RETURN(plan.emplace_back(), PlanOne(of_partition, std::move(one)));
+  }
+  if (plan.empty()) {
+    ASSIGN_OR_RETURN(plan.emplace_back(), PlanOne(answers, request));
+  }
+  return plan;
+}
 
 absl::StatusOr<const ClusterAnswer*> ChooseBeginner(const std::vector<ClusterAnswer>& answers,
                                                     const v1::BeginClusterRequest& request) {

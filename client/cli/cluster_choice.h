@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_CLIENT_CLI_CLUSTER_CHOICE_H_
 #define PENSTOCK_CLIENT_CLI_CLUSTER_CHOICE_H_
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -19,6 +20,18 @@ struct ClusterAnswer {
 // REQUIRES: there is an answer.
 absl::StatusOr<const ClusterAnswer*> ChooseBeginner(const std::vector<ClusterAnswer>& answers,
                                                     const v1::BeginClusterRequest& request);
+
+// One partition that is to be begun.
+struct Beginning {
+  ClusterAnswer beginner;
+  v1::BeginClusterRequest request;
+};
+
+// What begins a cluster, in this order. Partitions that are not in need of it are left out, unless that would be all:
+// so a command that was cut short can be repeated, and one partition can be begun anew beside the others. `only`:
+// the partition that the operator has named.
+absl::StatusOr<std::vector<Beginning>> PlanBeginning(const std::vector<ClusterAnswer>& answers,
+                                                     const v1::BeginClusterRequest& request, std::optional<int> only);
 
 }  // namespace penstock::cli
 

@@ -73,44 +73,59 @@ absl::StatusOr<std::vector<ClusterAnswer>> AskBrokers(CommandContext& context, b
   return answers;
 }
 
-absl::Status BeginOn(CommandContext& context, v1::BeginClusterRequest request) {
+absl::Status BeginOn(CommandContext& context, const v1::BeginClusterRequest& request, std::optional<int> only) {
   const bool rebuilds = request.kind() == v1::BeginClusterRequest::KIND_REBUILD;
   ASSIGN_OR_RETURN(const std::vector<ClusterAnswer> answers, AskBrokers(context, rebuilds));
-  ASSIGN_OR_RETURN(const ClusterAnswer* chosen, ChooseBeginner(answers, request));
-  for (const ClusterAnswer& answer : answers) {
-    request.set_seen_epoch(
-        std::max({request.seen_epoch(), answer.cluster.epoch(), answer.cluster.data().last_epoch()}));
+  ASSIGN_OR_RETURN(const std::vector<Beginning> plan, PlanBeginning(answers, request, only));
+  v1::Cluster all = answers.front().cluster;
+  const bool divided = !all.partitions().empty();
+  std::string text;
+  for (const Beginning& one : plan) {
+    ASSIGN_OR_RETURN(const auto broker, ConnectTo(context, one.beginner.endpoint));
+    const auto response = broker->Call(&ClusterStub::BeginCluster, one.request);
+    const uint32_t partition = one.request.partition();
+    const std::string what = divided ? fmt::format("partition {}", partition) : "cluster " + all.name();
+    if (!response.ok()) return divided ? Annotate(response.status(), what) : response.status();
+    const v1::ClusterData& data = one.beginner.cluster.data();
+    text +=
+        Printable(fmt::format("{} {}: {} leads{}", what, rebuilds ? "rebuilt" : "begun", response->cluster().leader(),
+                              data.used() ? ", with its data up to commit " + FormatCount(data.last_sequence())
+                              : divided   ? ", without data"
+                                          : "")) +
+        "\n";
+    auto partitions = std::move(*all.mutable_partitions());
+    if (partition == 0) all = response->cluster();
+    if (divided) partitions[static_cast<int>(partition)] = response->cluster();
+    *all.mutable_partitions() = std::move(partitions);
   }
-  ASSIGN_OR_RETURN(const auto broker, ConnectTo(context, chosen->endpoint));
-  ASSIGN_OR_RETURN(const v1::BeginClusterResponse response, broker->Call(&ClusterStub::BeginCluster, request));
-  const v1::Cluster& cluster = response.cluster();
-  return PrintMessage(context, cluster, cluster.leader(), [&] {
-    const uint64_t last = chosen->cluster.data().last_sequence();
-    return Printable(fmt::format(
-               "cluster {} {}: {} leads{}", cluster.name(), rebuilds ? "rebuilt" : "begun", cluster.leader(),
-               chosen->cluster.data().used() ? ", with its data up to commit " + FormatCount(last) : "")) +
-           "\n";
-  });
+  return PrintMessage(context, all, all.leader(), [&] { return text; });
 }
 
 struct BeginArguments {
   bool anew = false;
   bool accept_loss = false;
+  std::optional<int> partition;
 };
+
+void AddPartition(CLI::App& command, BeginArguments* arguments) {
+  AddNumber(
+      command, "--partition", [arguments](int number) { arguments->partition = number; }, 0, 15,
+      "Only this partition; without it, all that need it");
+}
 
 absl::Status BeginCluster(CommandContext& context, const BeginArguments& arguments) {
   if (arguments.accept_loss && !arguments.anew) return absl::InvalidArgumentError("--accept-loss goes with --anew");
   v1::BeginClusterRequest request;
   if (arguments.anew) request.set_kind(v1::BeginClusterRequest::KIND_ANEW);
   request.set_accept_loss(arguments.accept_loss);
-  return BeginOn(context, request);
+  return BeginOn(context, request, arguments.partition);
 }
 
 absl::Status RebuildCluster(CommandContext& context, const BeginArguments& arguments) {
   v1::BeginClusterRequest request;
   request.set_kind(v1::BeginClusterRequest::KIND_REBUILD);
   request.set_accept_loss(arguments.accept_loss);
-  return BeginOn(context, request);
+  return BeginOn(context, request, arguments.partition);
 }
 
 absl::Status HandOverCluster(CommandContext& context, const v1::HandOverClusterRequest& request) {
@@ -144,11 +159,13 @@ void AddClusterCommands(const CommandGroup& root) {
                                   BeginCluster);
   begin.add_flag("--anew", begun.anew, "Replace a cluster that nobody leads by the newest data among --endpoint");
   begin.add_flag("--accept-loss", begun.accept_loss, "With --anew: even if acknowledged commits are missing");
+  AddPartition(begin, &begun);
 
   auto [lead, handed] =
       group.Add("lead", "Lets another broker lead; workers keep their tasks",
                 "penstock cluster lead b\npenstock cluster lead            any that is level", HandOverCluster);
   AddField(lead, &handed, "BROKER", "broker", "The next leader's name");
+  AddField(lead, &handed, "--partition NUMBER", "partition", "The partition, if the cluster has several", 0, 15);
 
   group.AddForEach("forget", "Takes brokers that have gone for good off the list", "penstock cluster forget c",
                    "BROKER", "Their names", &ClusterStub::ForgetBroker, [](const auto& request, const auto&) {
@@ -163,6 +180,7 @@ void AddClusterCommands(const CommandGroup& root) {
       group.Add("rebuild", "Makes the record anew that etcd has lost, from the newest log of all brokers",
                 "penstock cluster rebuild", RebuildCluster);
   rebuild.add_flag("--accept-loss", rebuilt.accept_loss, "Even if too few brokers answer");
+  AddPartition(rebuild, &rebuilt);
 }
 
 }  // namespace penstock::cli

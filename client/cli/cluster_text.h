@@ -9,10 +9,13 @@
 
 namespace penstock::cli {
 
-// "tasks: b leads since 3d (epoch 391,204), 2 of 2 copies, etcd p99 6ms".
+// "tasks: b leads since 3d (epoch 391,204), 2 of 2 copies, etcd p99 6ms"; or "tasks: 3 partitions, ...".
 std::string ClusterLine(const v1::Cluster& cluster, absl::Time now);
-// A row for each broker.
+// A row for each broker; with partitions, for each broker of each.
 std::string ClusterTable(const v1::Cluster& cluster, const TableOptions& options);
+
+// Some broker leads, as far as the one that tells can see.
+bool IsLed(const v1::Cluster& partition);
 
 }  // namespace penstock::cli
 

@@ -61,29 +61,6 @@ std::string_view ScopeOf(std::string_view action, std::string_view queue) {
   return queue.empty() || word == "throttle" || word == "backup" || word == "access" ? kAllQueues : queue;
 }
 
-bool FitsPattern(std::string_view pattern, std::string_view name) {
-  // Only the last star has to be tried again with more text: whatever an earlier one might take, it can take, too.
-  size_t star = std::string_view::npos;
-  size_t taken = 0;
-  size_t at = 0;
-  for (size_t i = 0; i < name.size();) {
-    if (at < pattern.size() && pattern[at] == '*') {
-      star = at++;
-      taken = i;
-      if (at == pattern.size()) return true;
-    } else if (at < pattern.size() && pattern[at] == name[i]) {
-      ++at;
-      ++i;
-    } else if (star != std::string_view::npos) {
-      at = star + 1;
-      i = ++taken;
-    } else {
-      return false;
-    }
-  }
-  return pattern.find_first_not_of('*', at) == std::string_view::npos;
-}
-
 Rights Rights::All() {
   Rights all;
   all.bits_ = (1U << std::size(kRightNames)) - 1;

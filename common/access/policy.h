@@ -13,6 +13,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "common/names.h"
 
 namespace penstock {
 
@@ -40,9 +41,6 @@ absl::StatusOr<Right> RightFor(std::string_view action);
 // The queues for which an action on `queue` needs its right: all of them, if it concerns the whole broker or no queue
 // is named.
 std::string_view ScopeOf(std::string_view action, std::string_view queue);
-
-// In `pattern`, * stands for any text. `name` may be a pattern, too: it fits if all that fits it does.
-bool FitsPattern(std::string_view pattern, std::string_view name);
 
 class Rights {
  public:

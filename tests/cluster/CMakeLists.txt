@@ -9,12 +9,13 @@ penstock_test(log_files_test
   DEPENDS penstock_log_files RocksDB::rocksdb-shared
   LABELS quick reliability)
 
-penstock_test(member_parts_test SOURCES member_parts_test.cc DEPENDS penstock_member LABELS quick)
+penstock_test(member_parts_test SOURCES member_parts_test.cc routing_test.cc DEPENDS penstock_member penstock_routing LABELS quick)
 
 # Real brokers and a real etcd.
 penstock_program(steady_load SOURCES steady_load.cc DEPENDS penstock_client penstock_worker)
 penstock_unoptimised(steady_load)
 add_test(NAME cluster_run_book COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run_book_test.py)
+add_test(NAME cluster_partitions COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/partitions_test.py)
 add_test(NAME cluster_faults COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/faults.py --faults 26)
-set_tests_properties(cluster_run_book cluster_faults PROPERTIES
+set_tests_properties(cluster_run_book cluster_partitions cluster_faults PROPERTIES
   ENVIRONMENT PENSTOCK_BUILD=${PROJECT_BINARY_DIR} LABELS reliability SKIP_RETURN_CODE 77 TIMEOUT 1200)

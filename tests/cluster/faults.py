@@ -73,7 +73,7 @@ class Faults:
 KINDS = [name for name in vars(Faults) if not name.startswith("_")]
 
 
-def suffer(cluster, load, asked):
+def suffer(cluster, loads, asked):
     """Gives the longest gap of each fault, by its kind and whom it met."""
     draw = random.Random(asked.seed)
     faults, gaps, kinds = Faults(cluster), defaultdict(list), []
@@ -89,13 +89,16 @@ def suffer(cluster, load, asked):
         name = leader if meets_leader else draw.choice([one for one in cluster.brokers if one != leader])
         began = now()
         getattr(faults, kind)(name)
-        load.await_flow()
+        for load in loads:
+            load.await_flow()
         flowed = now()
         cluster.heal()
         cluster.start()
         cluster.await_well()
-        load.await_flow()
-        gap, after = load.longest_gap(began, flowed), load.longest_gap(flowed, now())
+        for load in loads:
+            load.await_flow()
+        gap = max(load.longest_gap(began, flowed) for load in loads)
+        after = max(load.longest_gap(flowed, now()) for load in loads)
         print(
             f"{number + 1:4} {kind} {name}{'' if meets_leader else ' (follower)'}: {gap:.2f} s, then {after:.2f} s",
             flush=True,
@@ -117,20 +120,25 @@ def main():
     parser.add_argument("--minutes", type=float, default=600, help="begin no fault after so long")
     parser.add_argument("--kinds", nargs="+", choices=KINDS, default=KINDS, metavar="KIND", help=", ".join(KINDS))
     parser.add_argument("--followers", type=float, default=0.2, help="the share of faults that meets a follower")
+    parser.add_argument("--partitions", type=int, default=1, choices=(1, 2), help="each has a load of its own")
     parser.add_argument("--seed", type=int, default=1)
     asked = parser.parse_args()
     enter_own_network()
     folder = Path(tempfile.mkdtemp(prefix="penstock_faults_"))
     print(f"logs, kept if something fails: {folder}", flush=True)
-    cluster = Machines(folder, ["--disk.ballast", "0", "--disk.watermark", "1MiB", "--cluster.keep-log", "4MiB"])
+    queues = ["steady", "apart"][: asked.partitions]
+    options = ["--disk.ballast", "0", "--disk.watermark", "1MiB", "--cluster.keep-log", "4MiB"]
+    cluster = Machines(folder, options + (["--cluster.partitions", "apart"] if asked.partitions > 1 else []))
     cluster.start()
     cluster.begin()
-    load = SteadyLoad(cluster, *cluster.tls)
-    gaps = suffer(cluster, load, asked)
-    counts = load.finish()
-    print_gaps(gaps)
-    print(" ".join(f"{name}={count}" for name, count in counts.items()))
-    if broken := broken_promises(counts):
+    loads = [SteadyLoad(cluster, *cluster.tls, queue_name=queue) for queue in queues]
+    print_gaps(suffer(cluster, loads, asked))
+    broken = []
+    for load in loads:
+        counts = load.finish()
+        print(" ".join(f"{name}={count}" for name, count in counts.items()))
+        broken += broken_promises(counts)
+    if broken:
         return f"broken: {', '.join(broken)}"
     cluster.end()
     shutil.rmtree(folder)

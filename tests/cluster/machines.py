@@ -88,7 +88,10 @@ class Machines(LocalCluster):
         return [*there, *broker, "--data-dir", str(self.data(name)), *self.setup["options"]]
 
     def hand_over(self, name):
-        self.penstock("cluster", "lead", at=name).check_returncode()
+        # With partitions the brokers may have handed over by themselves meanwhile.
+        which = ["--partition", "0"] if "--cluster.partitions" in self.setup["options"] else []
+        ran = self.penstock("cluster", "lead", *which, at=name)
+        assert ran.returncode == 0 or which, ran.stderr
 
     def cut(self, senders, receivers):
         """What they send to each other vanishes without a word, in this direction."""

@@ -1,4 +1,4 @@
-// steady_load BROKERS [CA CERT KEY]: a service and a worker that use a cluster until standard input ends.
+// steady_load BROKERS QUEUE [CA CERT KEY]: a service and a worker that use a cluster until standard input ends.
 //
 // It prints "gap FROM TO" for each pause between acknowledgements of more than 100 ms, in seconds of CLOCK_BOOTTIME,
 // and answers each line of input by "flows" once a task that was enqueued after it has been run. At the end it waits
@@ -30,10 +30,12 @@ constexpr absl::Duration kPatience = absl::Minutes(5);
 
 class SteadyLoad {
  public:
+  explicit SteadyLoad(std::string queue) : queue_(std::move(queue)) {}
+
   void Produce(Client& client) {
     while (!ending_) {
       const size_t number = Add();
-      client.EnqueueAsync({"steady", "steady", std::to_string(number) + std::string(200, ' ')},
+      client.EnqueueAsync({queue_, "steady", std::to_string(number) + std::string(200, ' ')},
                           [this, number](const absl::StatusOr<EnqueueResult>& result) { OnAnswer(number, result); });
       absl::SleepFor(kEvery);
     }
@@ -68,7 +70,7 @@ class SteadyLoad {
     QueueInfo stats;
     do {
       absl::SleepFor(kGap);
-      const absl::StatusOr<QueueInfo> queue = client.Queues().Get("steady");
+      const absl::StatusOr<QueueInfo> queue = client.Queues().Get(queue_);
       if (!queue.ok()) return queue.status();
       stats = *queue;
     } while (stats.available + stats.running + stats.retryable > 0 && ElapsedNow() < deadline);
@@ -116,6 +118,7 @@ class SteadyLoad {
     }
   }
 
+  const std::string queue_;
   std::atomic<bool> ending_ = false;
   Mutex mu_;
   CondVar changed_;
@@ -127,15 +130,15 @@ class SteadyLoad {
 };
 
 absl::Status RunLoad(std::vector<std::string> arguments) {
-  arguments.resize(4);
+  arguments.resize(5);
   ClientOptions options;
-  WorkerOptions work = {.queues = {"steady"}, .concurrency = 32};
+  WorkerOptions work = {.queues = {arguments[1]}, .concurrency = 32};
   options.timeout = kPatience;
   work.broker = options.broker = arguments[0];
-  work.ca_file = options.ca_file = arguments[1];
-  work.cert_file = options.cert_file = arguments[2];
-  work.key_file = options.key_file = arguments[3];
-  SteadyLoad load;
+  work.ca_file = options.ca_file = arguments[2];
+  work.cert_file = options.cert_file = arguments[3];
+  work.key_file = options.key_file = arguments[4];
+  SteadyLoad load(arguments[1]);
   const auto client = Client::Connect(options);
   if (!client.ok()) return client.status();
   Worker worker(work);

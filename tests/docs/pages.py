@@ -34,6 +34,7 @@ NOT_TYPED = {
     "api.md": {"sudo apt install": "needs root; deploy/test installs these packages"},
     "backups.md": {"sudo ": "needs root and systemd"},
     "cluster.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_run_book and cluster_faults do it"},
+    "partitions.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_partitions does it"},
     "performance.md": {"cmake ": "a build", ("tests/bench/", "tests/cluster/"): "measurements of many minutes"},
     "reliability.md": {"ctest ": "starts other tests"},
     "tutorial.md": {("cp -r client/examples/greetings", "cmake ", "greetings/build/", "kill $!"): "a build; install_consumer_test does it"},

@@ -109,7 +109,11 @@ void Sessions::Open(const OpenSessionCommand& command) {
                                absl::Seconds(5)));
   }
   auto session = std::make_unique<Session>();
-  session->number = SessionNumber(context_.state.next().session++);
+  // Operators name a worker by its number, whichever partition has it.
+  constexpr uint64_t kNumbersOfPartition = 1'000'000'000;
+  uint64_t& next = context_.state.next().session;
+  next = std::max(next, context_.state.partition() * kNumbersOfPartition + 1);
+  session->number = SessionNumber(next++);
   session->id = command.session_id;
   Session* added = session.get();
   by_id_[added->id] = added;

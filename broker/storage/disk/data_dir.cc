@@ -14,6 +14,7 @@
 #include <string_view>
 
 #include "broker/storage/disk/storage_files.h"
+#include "common/placement.h"
 #include "common/random.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -238,6 +239,19 @@ absl::StatusOr<DiskSpace> GetDiskSpace(const std::string& path) {
     return ErrnoError(errno, fmt::format("cannot ask for the free space of {}", path));
   }
   return DiskSpace{.free = uint64_t{info.f_bavail} * info.f_frsize, .total = uint64_t{info.f_blocks} * info.f_frsize};
+}
+
+std::string FolderOfPartition(const std::string& data_dir, size_t partition) {
+  return partition == 0 ? data_dir : fmt::format("{}/partitions/{}", WithoutSlash(data_dir), partition);
+}
+
+std::vector<size_t> PartitionsIn(const std::string& data_dir) {
+  std::vector<size_t> partitions;
+  for (size_t partition = 1; partition < Placement::kPartitionsMax; ++partition) {
+    std::error_code error;
+    if (std::filesystem::exists(FolderOfPartition(data_dir, partition), error)) partitions.push_back(partition);
+  }
+  return partitions;
 }
 
 }  // namespace penstock::broker

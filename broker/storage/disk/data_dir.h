@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
@@ -72,6 +73,11 @@ struct DiskSpace {
 
 // Of the file system that holds `path`.
 absl::StatusOr<DiskSpace> GetDiskSpace(const std::string& path);
+
+// The data folder of a partition from 1 on lies within that of partition 0, which is `data_dir`.
+std::string FolderOfPartition(const std::string& data_dir, size_t partition);
+// The partitions from 1 on that have a folder there.
+std::vector<size_t> PartitionsIn(const std::string& data_dir);
 
 }  // namespace penstock::broker
 

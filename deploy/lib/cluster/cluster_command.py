@@ -40,6 +40,12 @@ def named(cluster: LocalCluster, names: list[str]) -> list[str]:
     return names
 
 
+def partition_options(partitions: list[str]) -> dict[str, str]:
+    if not partitions:
+        return {}
+    return {"cluster.partitions": ",".join(partitions), "limits.memory": f"{(len(partitions) + 1) * 512}MiB"}
+
+
 def start(asked: argparse.Namespace) -> int:
     is_new = not (asked.dir / "cluster.json").exists()
     if is_new and asked.dir.exists() and any(asked.dir.iterdir()):
@@ -49,7 +55,10 @@ def start(asked: argparse.Namespace) -> int:
         for port in (asked.port + first + offset for first in (0, 10, 20) for offset in offsets):
             if asked.port != 0 and not is_free(port):
                 raise ClusterError(f"port {port} is taken; name the first of 30 others by --port, or 0 for any")
-        LocalCluster.create(asked.dir, find_programs(asked.bin), asked.port)
+        options = [word for pair in partition_options(asked.partition).items() for word in (f"--{pair[0]}", pair[1])]
+        LocalCluster.create(asked.dir, find_programs(asked.bin), asked.port, options=options)
+    elif asked.partition:
+        raise ClusterError(f"--partition is for a new cluster, and {asked.dir} has one")
     cluster = LocalCluster(asked.dir)
     cluster.start(*named(cluster, asked.names))
     if not asked.names:
@@ -135,6 +144,9 @@ def main() -> int:
     local["start"].add_argument("names", nargs="*", metavar="NAME")
     local["start"].add_argument("--port", type=int, default=7420, help="the first of 30; 0: any; default: %(default)s")
     local["start"].add_argument("--bin", type=Path, help="the folder of the programs; default: the build's")
+    local["start"].add_argument(
+        "--partition", action="append", default=[], metavar="QUEUES", help="one more partition, as 'mail.* sms'"
+    )
     local["kill"].add_argument("names", nargs="+", metavar="NAME")
     local["pause"].add_argument("names", nargs="+", metavar="NAME")
     local["stop"].add_argument("--delete", action="store_true", help="delete the folder with all tasks")

@@ -214,24 +214,28 @@ class LocalCluster:
         view: dict[str, Any] = json.loads(self.penstock("cluster", "status", "-o", "json", *own, at=at).stdout or "{}")
         return view
 
+    def partitions(self, at: str = "") -> list[dict[str, Any]]:
+        """As view, for each partition."""
+        view = self.view(at)
+        return list(view.get("partitions") or [view])
+
     def begin(self) -> None:
         """Unless that has been done. Returns when all brokers are level."""
 
         def is_begun() -> bool:
-            state = self.view().get("data", {}).get("state")
-            if state == "STATE_NOT_BEGUN":
+            states = {view.get("data", {}).get("state") for view in self.partitions()}
+            if "STATE_NOT_BEGUN" in states:
                 return self.penstock("cluster", "begin").returncode == 0
-            return bool(state == "STATE_FITS")
+            return states == {"STATE_FITS"}
 
         until("the cluster is begun", is_begun)
         self.await_well()
 
-    def await_well(self, *names: str) -> str:
-        """Until these, or all, lead or follow with as many copies as they can have. Gives the leader's name."""
+    def await_well(self, *names: str, partition: int = 0) -> str:
+        """Until these, or all, lead or follow everywhere with as many copies as they can have. Gives one's leader."""
         names = names or tuple(self.brokers)
 
-        def leader() -> str | None:
-            view = self.view()
+        def leader_of(view: dict[str, Any]) -> str | None:
             well = {
                 broker["name"]
                 for broker in view.get("brokers", [])
@@ -240,5 +244,9 @@ class LocalCluster:
             if "lead_time" not in view or not well >= set(names) or view["leader"] not in names:
                 return None
             return str(view["leader"]) if view["copies"] >= min(len(names), view["wanted_copies"]) else None
+
+        def leader() -> str | None:
+            leaders = [leader_of(view) for view in self.partitions()]
+            return leaders[partition] if all(leaders) else None
 
         return until(f"{', '.join(names)} lead or follow", leader)

@@ -228,6 +228,42 @@ TEST_F(EnqueueStreamTest, FrameThatNeverReachedABrokerMayBeSentHoweverLate) {
   EXPECT_TRUE(results.ok()) << results.status();
 }
 
+TEST_F(EnqueueStreamTest, CallsGoToTheStreamsOfTheirPartitionsOnceAndInOrder) {
+  const Placement placement = *Placement::Make({"b", "c"});
+  Mutex mu;
+  std::map<std::string, std::vector<int>> stored;
+  broker_.on_stream = [&](ScriptedBroker::Stream* stream) {
+    for (v1::EnqueueStreamRequest frame; stream->Read(&frame);) {
+      for (const v1::TaskSpec& task : frame.tasks()) {
+        if (placement.Of(task.queue()) != frame.partition()) return ToGrpc(OtherPartition("no", placement.text()));
+      }
+      MutexLock lock(mu);
+      for (const v1::TaskSpec& task : frame.tasks()) stored[task.queue()].push_back(std::stoi(task.payload()));
+      stream->Write(ScriptedBroker::Accept(frame));
+    }
+    return grpc::Status::OK;
+  };
+  const auto of_queue = [](const char* queue, int number) {
+    v1::TaskSpec spec = Spec(std::to_string(number));
+    spec.set_queue(queue);
+    return spec;
+  };
+  auto stream = Open();
+  auto apart = Add(*stream, {of_queue("a", -1), of_queue("b", -1)});
+  std::vector<std::future<Results>> results;
+  std::vector<int> numbers;
+  for (int i = 0; i < 2'000; ++i) {
+    numbers.push_back(i);
+    for (const char* queue : {"a", "b", "c"}) results.push_back(Add(*stream, {of_queue(queue, i)}));
+  }
+  for (auto& result : results) ASSERT_TRUE(result.get().ok());
+  EXPECT_EQ(FieldOf(apart.get().status()), "tasks[1].queue");
+  EXPECT_EQ(FieldOf(Add(*stream, {of_queue("c", -1), of_queue("b", -1)}).get().status()), "tasks[1].queue");
+  stream.reset();
+  MutexLock lock(mu);
+  for (const char* queue : {"a", "b", "c"}) EXPECT_EQ(stored[queue], numbers) << queue;
+}
+
 TEST_F(EnqueueStreamTest, RefusalTellsItsDetails) {
   broker_.on_stream = [&](ScriptedBroker::Stream* stream) {
     v1::EnqueueStreamRequest frame;

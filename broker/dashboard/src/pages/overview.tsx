@@ -95,6 +95,20 @@ function rolesOf({ brokers = [] }: Cluster): string {
   return brokers.map(({ name = '', role }) => `${name} ${word(role)}`).join(', ');
 }
 
+function Roles({ cluster }: { cluster: Cluster }) {
+  const { partitions = [] } = cluster;
+  if (partitions.length === 0) return <>{rolesOf(cluster)}</>;
+  return (
+    <>
+      {partitions.map((one, number) => (
+        <div key={number}>
+          Partition {number} ({one.queues?.join(' ') ?? 'all other queues'}): {rolesOf(one)}
+        </div>
+      ))}
+    </>
+  );
+}
+
 function Broker({ broker }: { broker: BrokerStatus }) {
   const watermark = broker.diskWatermarkBytes ? `; enqueues stop below ${size(broker.diskWatermarkBytes)}` : '';
   const commits = `${duration(broker.commitLatencyP50)}, 99th percentile ${duration(broker.commitLatencyP99)}`;
@@ -105,7 +119,7 @@ function Broker({ broker }: { broker: BrokerStatus }) {
         <Facts
           rows={[
             ['Version', broker.version],
-            ['Cluster', broker.cluster && rolesOf(broker.cluster)],
+            ['Cluster', broker.cluster && <Roles cluster={broker.cluster} />],
             ['Up for', duration(broker.uptime)],
             ['Memory', broker.memoryBytes && size(broker.memoryBytes)],
             ['A commit takes', seconds(broker.commitLatencyP50) > 0 && commits],

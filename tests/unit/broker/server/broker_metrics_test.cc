@@ -17,7 +17,7 @@ namespace {
 using ::testing::HasSubstr;
 using ::testing::Not;
 
-std::string TextOf(const MetricsSnapshot& snapshot) { return BrokerMetrics().Text(snapshot); }
+std::string TextOf(const MetricsSnapshot& snapshot) { return BrokerMetrics().Text({snapshot}); }
 
 // A snapshot in which the core has answered so.
 MetricsSnapshot WithStatus(StatusReply status) {
@@ -149,7 +149,7 @@ TEST(BrokerMetricsTest, SnapshotIsRenderedWhole) {
 }
 
 TEST(BrokerMetricsTest, FamiliesAreConsistent) {
-  const auto families = BrokerMetrics().Collect(Example());
+  const auto families = BrokerMetrics().Collect({Example()});
   std::set<std::string> names;
   for (const prometheus::MetricFamily& family : families) {
     EXPECT_TRUE(names.insert(family.name).second) << family.name << " stands twice";

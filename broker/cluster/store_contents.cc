@@ -1,0 +1,73 @@
+#include "broker/cluster/store_contents.h"
+
+#include <optional>
+#include <string>
+
+#include "broker/storage/applied.h"
+#include "broker/storage/keys.h"
+#include "broker/storage/records.h"
+#include "common/status.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+namespace {
+
+// Calls `check` with the name in the key and the record, for all of the kind that `first` is of.
+template <class Record, class Check>
+absl::Status CheckAll(const StoreReader& store, const Keys& keys, const std::string& first, Check check) {
+  absl::Status status;
+  RETURN_IF_ERROR(
+      store.Scan(Family::kMeta, first, keys.Past(first[1]), [&](std::string_view key, std::string_view value) {
+        const absl::StatusOr<Record> record = OpenRecord<Record>(key, value);
+        status = record.ok() ? check(key.substr(2), *record) : record.status();
+        return status.ok();
+      }));
+  return status;
+}
+
+}  // namespace
+
+absl::StatusOr<bool> IsUsed(const StoreReader& store) {
+  ASSIGN_OR_RETURN(const std::optional<uint8_t> partition, PartitionOf(store));
+  const Keys keys(partition.value_or(0));
+  bool used = false;
+  for (const std::string& first : {keys.Queue(QueueId()), keys.Schedule(""), keys.Throttle("")}) {
+    RETURN_IF_ERROR(store.Scan(Family::kMeta, first, keys.Past(first[1]), [&](std::string_view, std::string_view) {
+      used = true;
+      return false;
+    }));
+  }
+  return used;
+}
+
+absl::Status CheckPlacement(const StoreReader& store, const Placement& placement, uint8_t partition) {
+  if (!placement.divided()) return absl::OkStatus();
+  const Keys keys(partition);
+  const auto refuse = [](const std::string& what) {
+    return absl::FailedPreconditionError(fmt::format(
+        "{}. Nothing moves between partitions: leave that out of cluster.partitions, or set the option as it was and "
+        "delete it first. If another partition has been begun with the new option, begin anew after each change",
+        what));
+  };
+  const auto stays = [&](const std::string& what, const std::string& queue) {
+    if (placement.Of(queue) == partition) return absl::OkStatus();
+    return refuse(fmt::format("{} {} is in partition {}, and would belong to partition {}", what, queue, partition,
+                              placement.Of(queue)));
+  };
+  RETURN_IF_ERROR(CheckAll<records::QueueRecord>(
+      store, keys, keys.Queue(QueueId()), [&](auto, const auto& queue) { return stays("queue", queue.name()); }));
+  RETURN_IF_ERROR(
+      CheckAll<records::ScheduleRecord>(store, keys, keys.Schedule(""), [&](auto name, const auto& schedule) {
+        return stays(fmt::format("schedule {} of queue", name), schedule.task().queue());
+      }));
+  return CheckAll<records::ThrottleRecord>(store, keys, keys.Throttle(""), [&](auto name, const auto& throttle) {
+    absl::Status status;
+    if (throttle.queues().empty())
+      status = refuse(fmt::format("throttle {} is for all queues, and would count only some", name));
+    for (const std::string& queue : throttle.queues())
+      status.Update(stays(fmt::format("throttle {} of queue", name), queue));
+    return status;
+  });
+}
+
+}  // namespace penstock::broker

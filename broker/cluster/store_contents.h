@@ -1,0 +1,24 @@
+#ifndef PENSTOCK_BROKER_CLUSTER_STORE_CONTENTS_H_
+#define PENSTOCK_BROKER_CLUSTER_STORE_CONTENTS_H_
+
+// What a cluster has to know of a store on which no engine runs.
+
+#include <cstdint>
+
+#include "absl/status/statusor.h"
+#include "broker/storage/store.h"
+#include "common/placement.h"
+
+namespace penstock::broker {
+
+// Whether a store has a queue, a schedule or a throttle. One that has none may be replaced by a cluster's: the package
+// starts every broker standalone once.
+absl::StatusOr<bool> IsUsed(const StoreReader& store);
+
+// FailedPrecondition names the first queue, schedule or throttle of the store that `placement` would not leave in
+// `partition`.
+absl::Status CheckPlacement(const StoreReader& store, const Placement& placement, uint8_t partition);
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_CLUSTER_STORE_CONTENTS_H_

@@ -1,0 +1,206 @@
+#include "broker/routing/forwarder.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "broker/cluster/channels.h"
+#include "common/grpc_time.h"
+#include "common/status_details.h"
+#include "common/status_grpc.h"
+#include "fmt/format.h"
+#include "grpcpp/client_context.h"
+#include "grpcpp/impl/codegen/proto_utils.h"
+#include "grpcpp/support/client_callback.h"
+
+namespace penstock::broker {
+namespace {
+
+using google::protobuf::Message;
+
+constexpr char kCallerKey[] = "caller-bin";
+// A leader that stands still is given up by the time another one has taken over.
+constexpr absl::Duration kForwardPing = absl::Seconds(1);
+constexpr absl::Duration kAuditPatience = absl::Seconds(5);
+
+std::string EncodeCaller(const Caller& caller) {
+  wire::Caller out;
+  out.set_cluster(caller.passed_on->cluster);
+  out.set_partition(caller.passed_on->partition);
+  out.set_address(caller.address);
+  out.set_via_web(caller.via == "web");
+  out.set_token_hash(caller.credentials.token_hash);
+  for (const std::string& name : caller.credentials.certificate_names) out.add_certificate_names(name);
+  out.set_read_only(caller.read_only);
+  out.set_max_age_micros(ToMicros(caller.max_age));
+  out.set_vouched(caller.vouched);
+  return out.SerializeAsString();
+}
+
+std::string PathOf(std::string_view method) {
+  std::string path = fmt::format("/{}", method);
+  path[path.rfind('.')] = '/';
+  return path;
+}
+
+}  // namespace
+
+Caller CallerPassedOn(const grpc::CallbackServerContext& context, const Api&) {
+  const auto found = context.client_metadata().find(kCallerKey);
+  wire::Caller in;
+  // Then it is of no cluster, and the router refuses it.
+  if (found == context.client_metadata().end() ||
+      !in.ParseFromArray(found->second.data(), static_cast<int>(found->second.size()))) {
+    in.Clear();
+  }
+  return {.address = in.address(),
+          .via = in.via_web() ? "web" : "grpc",
+          .credentials = {in.token_hash(), {in.certificate_names().begin(), in.certificate_names().end()}},
+          .read_only = in.read_only(),
+          .max_age = ToDuration(in.max_age_micros()),
+          .vouched = in.vouched(),
+          .passed_on = Caller::PassedOn{in.cluster(), in.partition()}};
+}
+
+// One call, read as a stream, since an answer of one message is the same on the wire. Owns itself until OnDone.
+class Forwarder::Passed final : public grpc::ClientReadReactor<Message>,
+                                public OpenCall,
+                                public OutStream::Source,
+                                public std::enable_shared_from_this<Passed> {
+ public:
+  Passed(Forwarder& forwarder, std::string address, grpc::Channel& channel)
+      : forwarder_(forwarder), address_(std::move(address)), channel_(channel) {}
+
+  // With `on_message`, the next message is read only after OnWritten.
+  void Start(std::string_view method, const Message& request, Message* response, std::function<void()> on_message,
+             Done done) {
+    self_ = shared_from_this();
+    path_ = PathOf(method);
+    response_ = response;
+    on_message_ = std::move(on_message);
+    done_ = std::move(done);
+    forwarder_.calls_.Add(self_);
+    const grpc::internal::RpcMethod rpc(path_.c_str(), grpc::internal::RpcMethod::SERVER_STREAMING);
+    grpc::internal::ClientCallbackReaderFactory<Message>::Create(&channel_, rpc, &context, &request, this);
+    AddHold();  // reads are started from other threads than gRPC's
+    StartRead(response_);
+    StartCall();
+  }
+
+  void Stop() override {
+    {
+      MutexLock lock(mu_);
+      stopped_ = true;
+    }
+    context.TryCancel();
+    OnWritten();
+  }
+  void OnEnd() override { Stop(); }
+  void OnWritten() override {
+    MutexLock lock(mu_);
+    if (std::exchange(paused_, false)) StartRead(response_);
+  }
+
+  // To be called before the message that was read is said.
+  void Pause() {
+    MutexLock lock(mu_);
+    if (stopped_) return StartRead(response_);
+    paused_ = true;
+  }
+
+  grpc::ClientContext context;
+
+ private:
+  void OnReadDone(bool ok) override {
+    if (!ok || on_message_ == nullptr) return RemoveHold();
+    on_message_();
+  }
+
+  void OnDone(const grpc::Status& ended) override {
+    absl::Status status = FromGrpc(ended);
+    if (absl::IsCancelled(status)) status = StoppingError();
+    if (absl::IsUnavailable(status) && ended.error_details().empty()) {
+      const std::string why = fmt::format("the leader at {}: {}", address_, CauseOf(ended));
+      // Without a connection nothing was done, so any call may be made again.
+      status =
+          ended.error_message().starts_with("failed to connect") ? NotLeader(why, "") : absl::UnavailableError(why);
+    }
+    Forwarder& forwarder = forwarder_;
+    forwarder.calls_.Remove(this);
+    on_message_ = nullptr;
+    std::exchange(done_, nullptr)(status);
+    self_.reset();  // may destroy this
+    MutexLock lock(forwarder.mu_);
+    --forwarder.under_way_;
+    forwarder.ended_.SignalAll();
+  }
+
+  Forwarder& forwarder_;
+  const std::string address_;
+  grpc::Channel& channel_;
+  // Constant from Start until OnDone.
+  std::shared_ptr<Passed> self_;
+  std::string path_;
+  Message* response_ = nullptr;
+  std::function<void()> on_message_;
+  Done done_;
+
+  Mutex mu_;
+  bool paused_ ABSL_GUARDED_BY(mu_) = false;
+  bool stopped_ ABSL_GUARDED_BY(mu_) = false;
+};
+
+Forwarder::Forwarder(const TlsOptions& tls, OpenCalls& calls) : credentials_(ClusterCredentials(tls)), calls_(calls) {}
+
+Forwarder::~Forwarder() {
+  calls_.StopAll();
+  MutexLock lock(mu_);
+  while (under_way_ > 0) ended_.Wait(mu_);
+}
+
+std::shared_ptr<Forwarder::Passed> Forwarder::Begin(const std::string& address, const Caller* caller,
+                                                    absl::Duration patience) {
+  MutexLock lock(mu_);
+  std::shared_ptr<grpc::Channel>& channel = channels_[address];
+  if (channel == nullptr) channel = ClusterChannel(address, credentials_, kForwardPing);
+  auto passed = std::make_shared<Passed>(*this, address, *channel);
+  if (caller != nullptr) passed->context.AddMetadata(kCallerKey, EncodeCaller(*caller));
+  if (patience != absl::InfiniteDuration()) passed->context.set_deadline(GrpcDeadline(patience));
+  ++under_way_;
+  return passed;
+}
+
+std::function<void()> Forwarder::Ask(const std::string& address, const Method& method, const Message& request,
+                                     const Caller& caller, absl::Duration patience, Message* response, Done done) {
+  const std::shared_ptr<Passed> passed = Begin(address, &caller, patience);
+  passed->Start(method.name, request, response, nullptr, std::move(done));
+  return [weak = std::weak_ptr(passed)] {
+    if (const auto open = weak.lock()) open->Stop();
+  };
+}
+
+void Forwarder::Open(const std::string& address, const Method& method, std::shared_ptr<const Message> request,
+                     const Caller& caller, const std::shared_ptr<OutStream>& stream) {
+  const std::shared_ptr<Passed> passed = Begin(address, &caller, absl::InfiniteDuration());
+  const std::shared_ptr<Message> read(method.response->New());
+  // The leader has withheld what the caller may not see, and ends the call when the caller's rights change.
+  stream->Begin(calls_, nullptr, "");
+  stream->Attach(passed);
+  const auto say = [stream, read, call = passed.get()] {
+    std::unique_ptr<Message> message(read->New());
+    read->GetReflection()->Swap(read.get(), message.get());
+    call->Pause();
+    stream->Say(std::move(message));
+  };
+  const Message& asked = *request;
+  passed->Start(method.name, asked, read.get(), say,
+                [stream, read, request = std::move(request)](const absl::Status& status) { stream->End(status); });
+}
+
+void Forwarder::AddAuditEntry(const std::string& address, wire::AuditEntry entry, Done done) {
+  const auto messages = std::make_shared<std::pair<wire::AuditEntry, wire::Added>>(std::move(entry), wire::Added());
+  Begin(address, nullptr, kAuditPatience)
+      ->Start("penstock.internal.v1.Link.AddAuditEntry", messages->first, &messages->second, nullptr,
+              [messages, done = std::move(done)](const absl::Status& status) { done(status); });
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,55 @@
+#ifndef PENSTOCK_BROKER_ROUTING_FORWARDER_H_
+#define PENSTOCK_BROKER_ROUTING_FORWARDER_H_
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+
+#include "broker/api/methods.h"
+#include "broker/cluster/wire.h"
+#include "broker/rpc/guard/tls_files.h"
+#include "common/mutex.h"
+#include "grpcpp/channel.h"
+#include "grpcpp/security/credentials.h"
+#include "grpcpp/server_context.h"
+
+namespace penstock::broker {
+
+// Passes calls on to the ports that other brokers have for brokers. Any thread; never blocks.
+class Forwarder {
+ public:
+  // `calls` outlives it, and has all that are under way: stopping those ends them.
+  Forwarder(const TlsOptions& tls, OpenCalls& calls);
+  // Waits until gRPC is done with all calls.
+  ~Forwarder();
+
+  using Done = std::function<void(const absl::Status&)>;
+  // `request` and `response` live until `done` is called. Gives what ends the call early. REQUIRES: caller.passed_on.
+  std::function<void()> Ask(const std::string& address, const Method& method, const google::protobuf::Message& request,
+                            const Caller& caller, absl::Duration patience, google::protobuf::Message* response,
+                            Done done);
+  // The same for a method that answers with a stream; it reads as fast as `stream` is written.
+  void Open(const std::string& address, const Method& method, std::shared_ptr<const google::protobuf::Message> request,
+            const Caller& caller, const std::shared_ptr<OutStream>& stream);
+  void AddAuditEntry(const std::string& address, wire::AuditEntry entry, Done done);
+
+ private:
+  class Passed;
+
+  std::shared_ptr<Passed> Begin(const std::string& address, const Caller* caller, absl::Duration patience);
+
+  const std::shared_ptr<grpc::ChannelCredentials> credentials_;
+  OpenCalls& calls_;
+  Mutex mu_;
+  CondVar ended_;
+  std::map<std::string, std::shared_ptr<grpc::Channel>> channels_ ABSL_GUARDED_BY(mu_);
+  size_t under_way_ ABSL_GUARDED_BY(mu_) = 0;
+};
+
+// Who calls, as the broker that has passed the call on says it. A CallerReader (broker/rpc/services.h).
+Caller CallerPassedOn(const grpc::CallbackServerContext& context, const Api& api);
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_ROUTING_FORWARDER_H_

@@ -1,0 +1,252 @@
+#include "broker/routing/partition_router.h"
+
+#include <algorithm>
+#include <atomic>
+#include <utility>
+
+#include "broker/api/claims.h"
+#include "broker/api/guard.h"
+#include "common/logging.h"
+#include "common/status.h"
+#include "common/text.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+namespace {
+
+using google::protobuf::Message;
+using Kind = Destination::Kind;
+
+// A status is needed most when a leader hangs, and then tells of the other partitions.
+constexpr absl::Duration kStatusPatience = absl::Seconds(2);
+
+// What one partition is asked on behalf of a caller. Owns itself until its end.
+class PartCall final : public Call {
+ public:
+  PartCall(Caller caller, absl::Duration patience, Forwarder::Done done)
+      : caller_(std::move(caller)), patience_(patience), done_(std::move(done)) {}
+
+  Caller caller() const override { return caller_; }
+  bool has_conditions() const override { return caller_.read_only || caller_.max_age > absl::ZeroDuration(); }
+  absl::Duration Patience() const override { return patience_; }
+  bool IsGone() const override { return false; }
+  void WakeAfter(absl::Duration, std::function<void()>) override {}
+  void End(const absl::Status& status) override {
+    const std::unique_ptr<PartCall> self(this);
+    done_(status);
+  }
+
+ private:
+  const Caller caller_;
+  const absl::Duration patience_;
+  const Forwarder::Done done_;
+};
+
+// Ends a call that was passed on when its caller has left, whichever of the two is known first.
+class Abandonment {
+ public:
+  void OnGone() { Meet(nullptr); }
+  void OnPassed(std::function<void()> stop) { Meet(std::move(stop)); }
+
+ private:
+  void Meet(std::function<void()> stop) {
+    {
+      MutexLock lock(mu_);
+      gone_ |= stop == nullptr;
+      if (stop != nullptr) stop_ = std::move(stop);
+      stop = gone_ ? stop_ : nullptr;
+    }
+    if (stop != nullptr) stop();
+  }
+
+  Mutex mu_;
+  bool gone_ ABSL_GUARDED_BY(mu_) = false;
+  std::function<void()> stop_ ABSL_GUARDED_BY(mu_);
+};
+
+}  // namespace
+
+// --- where a call goes ---
+
+absl::Status PartitionRouter::Misplaced() const {
+  for (const Api* api : apis_) RETURN_IF_ERROR(api->cluster->leader().misplaced);
+  return absl::OkStatus();
+}
+
+absl::StatusOr<Destination> PartitionRouter::Admit(const Method& method, const Message& request,
+                                                   const Caller& caller) const {
+  if (!caller.vouched) RETURN_IF_ERROR(front().gate.Admit(caller.credentials, WallNow()).status());
+  if (method.of_leader) RETURN_IF_ERROR(Misplaced());
+  ASSIGN_OR_RETURN(Destination destination, DestinationOf(method, request, placement()));
+  if (destination.kind == Kind::kAny) destination = {Kind::kOne, AnyLed()};
+  return destination;
+}
+
+absl::StatusOr<Api*> PartitionRouter::ApiFor(const Caller::PassedOn& passed_on) const {
+  Api* const api = passed_on.partition < apis_.size() ? apis_[passed_on.partition] : nullptr;
+  if (api != nullptr && passed_on.cluster != 0 && passed_on.cluster == api->cluster->leader().cluster) return api;
+  return absl::UnavailableError("this port is for the brokers of one cluster, and the caller is not known as one");
+}
+
+uint8_t PartitionRouter::AnyLed() const {
+  auto found = std::find_if(apis_.begin(), apis_.end(), [](Api* api) { return api->cluster->Refusal().ok(); });
+  if (found == apis_.end())
+    found = std::find_if(apis_.begin(), apis_.end(), [](Api* api) { return api->cluster->leader().lives; });
+  return found == apis_.end() ? 0 : static_cast<uint8_t>(found - apis_.begin());
+}
+
+std::string PartitionRouter::LeaderFor(const Method& method, uint8_t partition, Caller* caller) const {
+  ClusterDoor::Leader leader = api(partition).cluster->leader();
+  // A leader that waits for a copy gives no sign of life, and only what steers the cluster is of use to it.
+  if (leader.address.empty() || (method.of_leader && !leader.lives)) return "";
+  caller->passed_on = {leader.cluster, partition};
+  return std::move(leader.address);
+}
+
+// --- calls ---
+
+void PartitionRouter::Run(const Method& method, const Message& request, Message* response, Call& call) {
+  const Caller caller = call.caller();
+  if (caller.passed_on) {
+    const absl::StatusOr<Api*> api = ApiFor(*caller.passed_on);
+    return api.ok() ? RunHere(method, **api, request, response, call) : call.End(api.status());
+  }
+  const absl::StatusOr<Destination> destination = Admit(method, request, caller);
+  if (!destination.ok()) return call.End(destination.status());
+  if (destination->kind == Kind::kHere) return RunHere(method, api(destination->partition), request, response, call);
+  if (destination->kind == Kind::kAll) return Gather(request, response, call);
+  if (destination->search != nullptr) return Search(*destination, method, request, response, call);
+  RunIn(destination->partition, method, request, response, call);
+}
+
+void PartitionRouter::Open(const Method& method, std::shared_ptr<const Message> request, Caller caller,
+                           std::shared_ptr<OutStream> stream) {
+  if (caller.passed_on) {
+    const absl::StatusOr<Api*> api = ApiFor(*caller.passed_on);
+    if (!api.ok()) return stream->End(api.status());
+    return OpenHere(method, **api, std::move(request), std::move(caller), std::move(stream));
+  }
+  const absl::StatusOr<Destination> destination = Admit(method, *request, caller);
+  if (!destination.ok()) return stream->End(destination.status());
+  const std::string leader = LeaderFor(method, destination->partition, &caller);
+  if (!leader.empty()) return forwarder_.Open(leader, method, std::move(request), caller, stream);
+  OpenHere(method, api(destination->partition), std::move(request), std::move(caller), std::move(stream));
+}
+
+void PartitionRouter::RunIn(uint8_t partition, const Method& method, const Message& request, Message* response,
+                            Call& call) {
+  Caller caller = call.caller();
+  const std::string leader = LeaderFor(method, partition, &caller);
+  if (leader.empty()) return RunHere(method, api(partition), request, response, call);
+  const auto abandonment = std::make_shared<Abandonment>();
+  // A wait would keep its place among the leader's watchers. No wait lasts for so long, and other calls end soon.
+  if (request.GetDescriptor() == v1::WaitTaskRequest::descriptor()) {
+    call.WakeAfter(2 * ToDuration(front().context.limits.wait_max), [abandonment] { abandonment->OnGone(); });
+  }
+  abandonment->OnPassed(forwarder_.Ask(leader, method, request, caller, call.Patience(), response,
+                                       [&call](const absl::Status& status) { call.End(status); }));
+}
+
+void PartitionRouter::RunInAll(const Message& request, const Caller& caller, absl::Duration patience, bool here,
+                               AllDone done) {
+  struct Gathered {
+    std::vector<PartAnswer> answers;
+    std::atomic<size_t> missing;
+    AllDone done;
+  };
+  const Method& method = MethodFor(request);
+  const size_t partitions = apis_.size();
+  const auto gathered = std::make_shared<Gathered>(std::vector<PartAnswer>(partitions), partitions, std::move(done));
+  for (uint8_t partition = 0; partition < partitions; ++partition) {
+    PartAnswer& answer = gathered->answers[partition];
+    answer.response.reset(method.response->New());
+    auto* const call = new PartCall(caller, patience, [gathered, &answer](const absl::Status& status) {
+      answer.status = status;
+      if (--gathered->missing == 0) gathered->done(std::move(gathered->answers));
+    });
+    Message* const response = answer.response.get();
+    here ? RunHere(method, api(partition), request, response, *call)
+         : RunIn(partition, method, request, response, *call);
+  }
+}
+
+void PartitionRouter::Gather(const Message& request, Message* response, Call& call) {
+  const auto* const of_cluster = google::protobuf::DynamicCastToGenerated<v1::GetClusterRequest>(&request);
+  const bool is_status = of_cluster != nullptr || request.GetDescriptor() == v1::GetStatusRequest::descriptor();
+  const auto merge = [this, is_status, &request, response, &call](std::vector<PartAnswer> answers) {
+    v1::GetClusterRequest own;
+    own.set_own_view(true);
+    for (uint8_t partition = 0; is_status && partition < answers.size(); ++partition) {
+      if (answers[partition].status.ok()) continue;
+      api(partition).cluster->Do(own,
+                                 [&](const auto& view) { answers[partition].own_view = view.value_or(v1::Cluster()); });
+    }
+    call.End(Merge(request, std::move(answers), front().context.limits, response));
+  };
+  RunInAll(request, call.caller(), is_status ? std::min(call.Patience(), kStatusPatience) : call.Patience(),
+           /*here=*/of_cluster != nullptr && of_cluster->own_view(), merge);
+}
+
+void PartitionRouter::Search(const Destination& destination, const Method& method, const Message& request,
+                             Message* response, Call& call) {
+  Caller caller = call.caller();
+  const auto pass = front().gate.Admit(caller.credentials, WallNow());
+  const std::optional<Claim> claim = ClaimOf(method, request);
+  // Such a caller learns nothing of names. The partition refuses him, and notes that.
+  if (!pass.ok() || !claim || (*pass != nullptr && !CheckClaim((*pass)->grant, *claim, nullptr).ok())) {
+    return RunIn(destination.partition, method, request, response, call);
+  }
+  const auto go_on = [this, destination, &method, &request, response, &call](const std::vector<PartAnswer>& answers) {
+    const auto has_it = [](const PartAnswer& answer) { return answer.status.ok(); };
+    const auto holder = std::find_if(answers.begin(), answers.end(), has_it);
+    const auto partition = static_cast<uint8_t>(holder - answers.begin());
+    if (holder != answers.end() && destination.kind == Kind::kNewName && partition != destination.partition) {
+      return call.End(
+          absl::AlreadyExistsError(fmt::format("this name is taken, by one for a queue of partition {}", partition)));
+    }
+    // Two callers may have made it at the same moment.
+    if (holder != answers.end() && std::any_of(holder + 1, answers.end(), has_it)) {
+      if (method.name.find(".Delete") != std::string_view::npos) return Gather(request, response, call);
+      return call.End(
+          absl::FailedPreconditionError("two partitions have one of this name; delete it, and make it again"));
+    }
+    if (holder != answers.end()) return RunIn(partition, method, request, response, call);
+    for (const PartAnswer& answer : answers) {
+      if (!absl::IsNotFound(answer.status) && !absl::IsInvalidArgument(answer.status)) return call.End(answer.status);
+    }
+    RunIn(destination.partition, method, request, response, call);
+  };
+  RunInAll(*destination.search, {.address = caller.address, .via = caller.via, .vouched = true}, call.Patience(),
+           /*here=*/false, go_on);
+}
+
+// --- the audit ---
+
+void PartitionRouter::Audit(v1::AuditEntry entry, std::function<void()> done) {
+  const ClusterDoor::Leader leader = front().cluster->leader();
+  if (leader.address.empty()) {
+    const absl::Status refusal = front().cluster->Refusal();
+    if (refusal.ok()) return front().audit.Add(std::move(entry), std::move(done));
+    AuditLog::LogUnstored(entry, refusal);
+    return done();
+  }
+  wire::AuditEntry passed;
+  passed.set_cluster(leader.cluster);
+  passed.set_entry(entry.SerializeAsString());
+  forwarder_.AddAuditEntry(leader.address, std::move(passed),
+                           [entry = std::move(entry), done = std::move(done)](const absl::Status& status) {
+                             if (!status.ok()) AuditLog::LogUnstored(entry, status);
+                             done();
+                           });
+}
+
+void PartitionRouter::TakeAuditEntry(const wire::AuditEntry& passed, const Forwarder::Done& done) {
+  absl::Status status = ApiFor({passed.cluster(), 0}).status();
+  status.Update(front().cluster->Refusal());
+  v1::AuditEntry entry;
+  if (!entry.ParseFromString(passed.entry())) status.Update(absl::InvalidArgumentError("the entry cannot be read"));
+  if (!status.ok()) return done(status);
+  front().audit.Add(std::move(entry), [done] { done(absl::OkStatus()); });
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,404 @@
+#include "broker/server/partition_keeper.h"
+
+#include <algorithm>
+#include <chrono>
+#include <future>
+#include <utility>
+
+#include "broker/api/fields.h"
+#include "broker/core/state/clock_note.h"
+#include "common/logging.h"
+#include "common/status.h"
+#include "common/status_details.h"
+#include "common/text.h"
+#include "common/units.h"
+#include "common/version.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+namespace {
+
+// How often disk space, storage and rates are looked at.
+constexpr absl::Duration kHousekeeping = absl::Seconds(1);
+// An engine that ran for so long before it failed is started again soon; others after growing pauses.
+constexpr absl::Duration kStable = absl::Seconds(30);
+constexpr absl::Duration kPauseMax = absl::Seconds(5);
+// How long a scrape waits for the core's status.
+constexpr std::chrono::seconds kStatusWait(2);
+
+BrokerOptions OptionsOfPartition(BrokerOptions options, uint8_t number) {
+  options.data_dir = FolderOfPartition(options.data_dir, number);
+  options.core.partition = number;
+  return options;
+}
+
+ApiOptions MakeApiOptions(const BrokerOptions& options, uint8_t partition) {
+  ApiOptions api;
+  api.limits = options.api;
+  // These are the core's and the mailbox's, too.
+  api.limits.queue_defaults = options.core.queue_defaults;
+  api.limits.concurrency = options.core.max_tasks_per_worker;
+  api.limits.log = options.core.max_log_bytes_per_task;
+  api.limits.held_back = options.mailbox.bytes;
+  api.limits.placement = options.cluster.placement();
+  api.limits.partition = partition;
+  api.reads_waiting = options.reads;
+  api.bulk.running_max = options.bulk_jobs;
+  if (partition != 0) api.bulk.id_suffix = fmt::format("p{}", partition);
+  api.audit = options.audit;
+  api.limits_shown = ListLimits(options);
+  api.version = kVersion;
+  return api;
+}
+
+// Every file that cannot be read, each in words; of many the first ones.
+std::string DamageProblem(const std::vector<std::string>& damage, bool in_cluster) {
+  if (damage.empty()) return "";
+  constexpr size_t kNamed = 3;
+  std::string files;
+  for (size_t i = 0; i < std::min(damage.size(), kNamed); ++i) files += (i == 0 ? "" : "; ") + damage[i];
+  if (damage.size() > kNamed) files += fmt::format("; and {} more, see the broker's log", damage.size() - kNamed);
+  return fmt::format("stored files are damaged: {}. {}", files,
+                     in_cluster
+                         ? "Stop that broker, move its data folder and its backups away, and start it: it gets a copy"
+                         : "Keep a copy of the data folder, then restore a backup, or save what can be read: "
+                           "penstock-broker --repair");
+}
+
+// What was done to the machine's clock, while it matters; empty: nothing.
+std::string ClockNotice(const ClockFigures& clock) {
+  constexpr absl::Duration kWorthTelling = absl::Hours(1);
+  auto by = [](absl::Duration ahead) {
+    return fmt::format("{} {}", penstock::FormatDuration(absl::AbsDuration(ahead)),
+                       ahead > absl::ZeroDuration() ? "ahead" : "back");
+  };
+  if (clock.ahead != absl::ZeroDuration()) {
+    return fmt::format("the machine's clock leapt {}; if it stays so, schedules and run times follow it",
+                       by(clock.ahead));
+  }
+  if (clock.times_set == 0 || clock.since_set > kWorthTelling) return "";
+  return fmt::format(
+      "the machine's clock was set {}, {} ago; schedules and run times follow it, delays and retries go on",
+      by(clock.set_by), penstock::FormatDuration(clock.since_set));
+}
+
+}  // namespace
+
+PartitionKeeper::PartitionKeeper(const BrokerOptions& options, uint8_t number, Host& host)
+    : options_(OptionsOfPartition(options, number)),
+      host_(host),
+      partition_(options_, tickets_, [this](const absl::Status& status) { OnEngineFailure(status); }),
+      pause_(kHousekeeping) {}
+
+// --- start and stop ---
+
+absl::Status PartitionKeeper::Open() {
+  RETURN_IF_ERROR(partition_.OpenFolder());
+  disk_guard_ = std::make_unique<DiskGuard>(partition_.folder()->path(), options_);
+  const absl::Status opened = partition_.OpenStore();
+  // What an earlier broker has kept may be enough for this one to finish tasks.
+  return absl::IsResourceExhausted(opened) && disk_guard_->MakeRoom() ? partition_.OpenStore() : opened;
+}
+
+absl::Status PartitionKeeper::Prepare(std::shared_ptr<const AccessPolicy> access) {
+  if (disk_guard_ != nullptr) partition_.AddStoreUser([this](Store* store) { disk_guard_->SetStore(store); });
+  LookAtDisk();
+  if (options_.cluster.on() && disk_guard_ != nullptr) {
+    const auto leave = [this] {
+      host_.TellHealth();
+      api_->LeaveEngine();
+    };
+    cluster_ = std::make_unique<ClusterKeeper>(
+        options_, partition_, ClusterKeeper::Hooks{[this] { api_->EnterEngine(); }, leave, [this] { Wake(); }});
+  } else {
+    RETURN_IF_ERROR(partition_.Lead());
+  }
+  ApiOptions api_options = MakeApiOptions(options_, partition_.number());
+  if (cluster_ == nullptr) api_options.limits.placement = Placement();
+  api_options.access = std::move(access);
+  api_options.cluster = cluster_.get();
+  api_options.bulk.runs = partition_.paused().ok();
+  if (partition_.folder() != nullptr && !options_.backup.dir.empty() && partition_.paused().ok()) {
+    backups_ = std::make_unique<BackupKeeper>(options_.backup, *partition_.folder(), partition_.number());
+    partition_.AddStoreUser([this](Store* store) { backups_->SetStore(store); });
+    api_options.backups = backups_.get();
+  }
+  if (disk_guard_ != nullptr) {
+    scrubber_ = std::make_unique<Scrubber>(options_.storage.scrub_interval, options_.storage.scrub_rate);
+    partition_.AddStoreUser([this](Store* store) { scrubber_->SetStore(store); });
+  }
+  api_ = std::make_unique<Api>(std::move(api_options), partition_.door(), tickets_, *this, partition_.clock());
+  if (partition_.leads()) api_->EnterEngine();
+  return absl::OkStatus();
+}
+
+absl::Status PartitionKeeper::Start(LinkServer* link, int api_port) {
+  if (cluster_ != nullptr) RETURN_IF_ERROR(cluster_->Start(*link, api_port));
+  housekeeper_ = std::thread([this] { Housekeep(); });
+  return absl::OkStatus();
+}
+
+void PartitionKeeper::StopWork() {
+  {
+    MutexLock lock(mu_);
+    stopping_ = true;
+  }
+  changed_.SignalAll();
+  if (housekeeper_.joinable()) housekeeper_.join();
+  if (cluster_ != nullptr) {
+    // No leader hands over to a broker that has a warning.
+    cluster_->SetWarnings({"it is stopping"});
+    cluster_->Resign();
+  }
+  if (std::shared_ptr<Engine> engine = partition_.door().Get()) engine->StopDispatch();
+  // Before the edge, whose calls they answer, and the store.
+  if (backups_ != nullptr) backups_->Stop();
+  if (scrubber_ != nullptr) scrubber_->Stop();
+  if (disk_guard_ != nullptr) disk_guard_->Stop();
+}
+
+void PartitionKeeper::StopEngine() {
+  if (api_ != nullptr) api_->StopReads();
+  partition_.StopEngine();
+  if (cluster_ != nullptr) cluster_->Stop();
+}
+
+void PartitionKeeper::Close() {
+  api_.reset();
+  partition_.Close();
+}
+
+// --- the housekeeper ---
+
+void PartitionKeeper::OnEngineFailure(const absl::Status& status) {
+  {
+    MutexLock lock(mu_);
+    // In a cluster the member says what has failed, if anything has.
+    if (!absl::IsAborted(status)) engine_failure_ = status;
+  }
+  Wake();
+}
+
+void PartitionKeeper::Wake() {
+  {
+    MutexLock lock(mu_);
+    woken_ = true;
+  }
+  changed_.SignalAll();
+}
+
+// Refuses enqueues below the watermark, so that completions still find room.
+void PartitionKeeper::LookAtDisk() {
+  Store::Health health;
+  if (partition_.store() == nullptr) {
+    health.status = absl::ResourceExhaustedError("the disk is full");
+  } else {
+    health = partition_.store()->GetHealth();
+  }
+  DiskSpace space;
+  const absl::Status refuse = disk_guard_ != nullptr ? disk_guard_->Judge(health, &space) : partition_.paused();
+  bool turned;
+  {
+    MutexLock lock(mu_);
+    turned = refuse.ok() != enqueues_refused_.ok();
+    disk_ = space;
+    ballast_bytes_ = disk_guard_ != nullptr ? disk_guard_->ballast_bytes() : 0;
+    storage_ = health;
+    enqueues_refused_ = refuse;
+  }
+  partition_.door().RefuseEnqueues(refuse);
+  if (cluster_ != nullptr) cluster_->SetShortOfSpace(!refuse.ok());
+  if (!turned || !partition_.paused().ok()) return;
+  if (refuse.ok()) {
+    LogFor("server").info("enqueues accepted again free={}", FormatSize(space.free));
+  } else {
+    LogFor("server").error("enqueues refused reason=\"{}\"", ToStd(refuse.message()));
+  }
+}
+
+void PartitionKeeper::LookAtStore() {
+  api_->signing_key.Read(*partition_.store());
+  // What cannot be read, the scrubber reports.
+  const absl::StatusOr<ClockNote> clock = ReadClockNote(*partition_.store(), partition_.number());
+  if (clock.ok()) partition_.door().SetRestingOffset(clock->offset);
+}
+
+void PartitionKeeper::Leave(const absl::Status& failure) {
+  absl::Status reason = absl::IsResourceExhausted(failure)
+                            ? LimitReached("disk.watermark", "the disk is full; free some space", kHousekeeping)
+                            : OutcomeUnknown(failure);
+  if (cluster_ != nullptr) reason = NotLeader(fmt::format("its storage failed: {}", ToStd(failure.message())), "");
+  if (std::shared_ptr<Engine> engine = partition_.Refuse(std::move(reason))) {
+    host_.TellHealth();
+    // Streams and waits belong to the core that is gone: clients come again.
+    partition_.Leave(std::move(engine), [this] { api_->LeaveEngine(); });
+  }
+  partition_.CloseStore();
+}
+
+absl::Status PartitionKeeper::Return() {
+  if (disk_guard_ != nullptr && disk_guard_->MakeRoom()) {
+    // At once: workers wait for their outcomes to be taken. Enqueues have to wait for real space.
+    LookAtDisk();
+  } else {
+    // Not at once, and not again and again: a disk that is full stays so for a while.
+    const absl::Duration now = ElapsedNow();
+    pause_ = now - began_anew_ > kStable ? kHousekeeping : std::min(pause_ * 2, kPauseMax);
+    MutexLock lock(mu_);
+    for (absl::Duration left = pause_; !stopping_ && left > absl::ZeroDuration(); left = now + pause_ - ElapsedNow()) {
+      changed_.WaitFor(mu_, left);
+    }
+  }
+  began_anew_ = ElapsedNow();
+  if (partition_.store() == nullptr) RETURN_IF_ERROR(partition_.OpenStore());
+  if (cluster_ == nullptr) {
+    RETURN_IF_ERROR(partition_.Lead());
+    api_->EnterEngine();
+  } else {
+    Wake();  // the keeper joins the cluster again
+  }
+  LookAtDisk();  // enqueues may be taken again
+  host_.TellHealth();
+  return absl::OkStatus();
+}
+
+void PartitionKeeper::Housekeep() {
+  while (true) {
+    absl::Status failure;
+    {
+      MutexLock lock(mu_);
+      if (!stopping_ && !woken_) changed_.WaitFor(mu_, kHousekeeping);
+      if (stopping_) return;
+      woken_ = false;
+      failure = std::exchange(engine_failure_, absl::OkStatus());
+    }
+    const bool in_cluster = cluster_ != nullptr && partition_.store() != nullptr;
+    if (failure.ok() && in_cluster) failure = cluster_->Look();
+    if (failure.ok()) {
+      LookAtDisk();
+      host_.TellHealth();
+      if (in_cluster && !partition_.leads()) {
+        // A stream may have been let in just before the engine stopped.
+        api_->calls.StopOpen();
+        cluster_->SetWarnings(WatchedProblems());
+        if (api_->router != nullptr) LookAtStore();
+      }
+      if (partition_.leads()) api_->Housekeep();
+      if (partition_.leads() || in_cluster) continue;
+    }
+    // The engine failed. A full disk heals by itself: start a new engine, the same way as at any start. Anything else
+    // needs a new process.
+    if (!failure.ok()) Leave(failure);
+    if (!failure.ok() && !absl::IsResourceExhausted(failure)) return host_.GiveUp(failure);
+    if (const absl::Status status = Return(); absl::IsResourceExhausted(status)) {
+      LogFor("server").error("still no space error=\"{}\"", ToStd(status.message()));
+    } else if (!status.ok()) {
+      return host_.GiveUp(status);
+    }
+  }
+}
+
+// --- what others ask ---
+
+v1::BrokerStatus PartitionKeeper::Read() const {
+  v1::BrokerStatus figures = host_.ReadProcess();
+  figures.set_data_dir(partition_.folder() != nullptr ? partition_.folder()->path() : "(memory)");
+  if (std::shared_ptr<Engine> engine = partition_.door().Get()) {
+    const CommitStats stats = engine->commit_stats();
+    figures.set_commit_count(stats.commits);
+    figures.set_sync_count(stats.syncs);
+    SetDuration(ToMicros(stats.latency_p50), figures.mutable_commit_latency_p50());
+    SetDuration(ToMicros(stats.latency_p99), figures.mutable_commit_latency_p99());
+    figures.set_mailbox_bytes(engine->mailbox_bytes());
+    if (const uint64_t unreadable = engine->unreadable_records(); unreadable > 0) {
+      figures.add_problems(fmt::format(
+          "stored data is damaged: {} records cannot be read since the start, and tasks in them do not run; the "
+          "broker's log names them (\"record unreadable\")",
+          unreadable));
+    }
+  } else if (cluster_ == nullptr) {
+    figures.add_problems("the storage refuses writes; see the broker's log");
+  }
+  if (const auto view = cluster_ != nullptr ? cluster_->figures().view : nullptr) {
+    *figures.mutable_cluster() = view->cluster;
+    figures.mutable_problems()->MergeFrom(view->cluster.problems());
+  }
+  const auto tell = [](std::string text, auto* to) {
+    if (!text.empty()) to->Add(std::move(text));
+  };
+  for (std::string& problem : WatchedProblems()) figures.add_problems(std::move(problem));
+  const std::string backup_problem = backups_ != nullptr ? backups_->figures().problem : "";
+  MutexLock lock(mu_);
+  figures.set_disk_free_bytes(disk_.free);
+  figures.set_disk_watermark_bytes(
+      partition_.folder() != nullptr && partition_.paused().ok() ? options_.DiskWatermark(disk_.total) : 0);
+  figures.set_data_bytes(storage_.data_bytes);
+  figures.set_enqueues_refused(!enqueues_refused_.ok());
+  if (!partition_.paused().ok()) {
+    figures.add_problems(std::string(partition_.paused().message()));
+  } else if (!enqueues_refused_.ok()) {
+    figures.add_problems("enqueues are refused: " + std::string(enqueues_refused_.message()));
+  }
+  if (storage_.stalled) {
+    figures.add_problems(
+        "the disk is too slow: writes wait for compaction; move the data folder to a faster disk or enqueue less");
+  }
+  tell(backup_problem, figures.mutable_problems());
+  tell(ClockNotice(partition_.clock().figures()), figures.mutable_notices());
+  return figures;
+}
+
+std::vector<std::string> PartitionKeeper::WatchedProblems() const {
+  std::vector<std::string> problems = host_.Problems();
+  if (scrubber_ != nullptr) problems.push_back(DamageProblem(scrubber_->figures().damage, cluster_ != nullptr));
+  std::erase(problems, "");
+  return problems;
+}
+
+Health PartitionKeeper::health() const {
+  if (const absl::Status refusal = partition_.door().refusal(); !refusal.ok()) {
+    return {.ready = false,
+            .reason = cluster_ != nullptr ? std::string(refusal.message()) : "the storage refuses writes"};
+  }
+  MutexLock lock(mu_);
+  if (!enqueues_refused_.ok()) return {.ready = false, .reason = std::string(enqueues_refused_.message())};
+  return {};
+}
+
+MetricsSnapshot PartitionKeeper::ReadMetrics() const {
+  const auto asked = std::make_shared<std::promise<StatusFeed::Answer>>();
+  std::future<StatusFeed::Answer> answer = asked->get_future();
+  api_->status.Get([asked](const StatusFeed::Answer& status) { asked->set_value(status); });
+  MetricsSnapshot snapshot;
+  if (answer.wait_for(kStatusWait) == std::future_status::ready) {
+    const StatusFeed::Answer status = answer.get();
+    if (status.ok()) snapshot.status = *status;
+  }
+  snapshot.elapsed = ElapsedNow();
+  snapshot.wall = ToMicros(partition_.clock().Read().wall);
+  snapshot.broker = Read();
+  if (const std::shared_ptr<Engine> engine = partition_.door().Get()) {
+    snapshot.epoch = engine->epoch();
+    snapshot.commits = engine->commit_stats();
+  }
+  snapshot.clock_set = partition_.clock().figures().times_set;
+  snapshot.rejects = partition_.door().rejects();
+  snapshot.bulk = api_->bulk_jobs.figures();
+  if (cluster_ != nullptr) snapshot.cluster = cluster_->figures();
+  if (backups_ != nullptr) snapshot.backup = backups_->figures();
+  if (scrubber_ != nullptr) snapshot.scrub = scrubber_->figures();
+  MutexLock lock(mu_);
+  snapshot.ballast_bytes = ballast_bytes_;
+  return snapshot;
+}
+
+void PartitionKeeper::LookAtClock() {
+  if (std::shared_ptr<Engine> engine = partition_.door().Get()) engine->LookAtClock();
+  api_->bulk_jobs.LookAtClock();
+}
+
+void PartitionKeeper::ScrubNow() {
+  if (scrubber_ != nullptr) scrubber_->ScrubNow();
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,210 @@
+// The decisions about partitions; partitions_test.py has the whole.
+
+#include <algorithm>
+#include <memory>
+#include <random>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "broker/api/convert.h"
+#include "broker/api/convert_worker.h"
+#include "broker/routing/balance.h"
+#include "broker/routing/destination.h"
+#include "broker/routing/merging.h"
+#include "common/placement.h"
+#include "fmt/format.h"
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+#include "penstock/v1/admin_service.pb.h"
+
+namespace penstock::broker {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+
+ApiLimits ThreePartitions() {
+  ApiLimits limits;
+  limits.placement = *Placement::Make({"mail.urgent", "sms  mail.*\r"});
+  return limits;
+}
+
+template <class Response>
+PartAnswer Answered(const Response& response) {
+  return {absl::OkStatus(), std::make_shared<Response>(response)};
+}
+
+TEST(PlacementTest, QueueIsInTheFirstPartitionThatHasAPatternForIt) {
+  const Placement placement = ThreePartitions().placement;
+  EXPECT_EQ(placement.Of("mail.urgent"), 1);
+  EXPECT_EQ(placement.Of("mail.urgent2"), 2);
+  EXPECT_EQ(placement.Of("sms"), 2);
+  EXPECT_EQ(placement.Of("mail"), 0);
+  EXPECT_EQ(placement.text(), "mail.urgent,mail.* sms");
+  EXPECT_EQ(*Placement::Parse(placement.text()), placement);
+  EXPECT_EQ(*Placement::Parse(""), Placement());
+}
+
+TEST(PlacementTest, MistakesAreNamed) {
+  const auto problem = [](const std::vector<std::string>& entries) {
+    return std::string(Placement::Make(entries).status().message());
+  };
+  EXPECT_THAT(problem({"mail.*", "mail.urgent"}), HasSubstr("narrower pattern first"));
+  EXPECT_THAT(problem({"mail, sms"}), HasSubstr("blanks"));
+  EXPECT_THAT(problem({" "}), HasSubstr("without a queue"));
+  EXPECT_THAT(problem({"mail?"}), HasSubstr("* stands for any text"));
+  EXPECT_THAT(problem(std::vector<std::string>(16, "x")), HasSubstr("at most 15"));
+}
+
+TEST(PlacementTest, TasksThatAreStoredTogetherHaveToBeInOnePartition) {
+  v1::EnqueueManyRequest request;
+  for (const char* queue : {"a", "b", "sms"}) {
+    v1::TaskSpec& task = *request.add_tasks();
+    task.set_queue(queue);
+    task.set_type("t");
+  }
+  EXPECT_THAT(std::string(ToCommand(request, ThreePartitions(), 0).status().message()),
+              HasSubstr("tasks[2].queue: sms is in partition 2"));
+  EXPECT_TRUE(ToCommand(request, ApiLimits(), 0).ok());
+}
+
+TEST(PlacementTest, CompletionWithAFollowUpOfAnotherPartitionIsRefused) {
+  const auto request = std::make_shared<v1::WorkRequest>();
+  request->set_frame_number(1);
+  v1::TaskOutcome& outcome = *request->add_outcomes();
+  outcome.set_task_id(TaskId(0, 1, 0).ToString());
+  outcome.set_fencing_token(1);
+  v1::TaskSpec& next = *outcome.mutable_completed()->add_enqueue();
+  next.set_queue("sms");
+  next.set_type("t");
+  const auto work = ToInput(request, request->ByteSizeLong(), ThreePartitions(), 0);
+  ASSERT_TRUE(work.ok()) << work.status();
+  ASSERT_EQ(work->refusals.size(), 1u);
+  EXPECT_THAT(work->refusals[0].message(), HasSubstr("sms is in partition 2"));
+}
+
+// A new method that is about the whole broker must not be left to partition 0 unnoticed.
+TEST(DestinationTest, EveryMethodNamesWhatItIsAboutOrHasARule) {
+  const Placement placement = *Placement::Make({"*"});
+  std::set<std::string_view> of_partition_0;
+  for (const Method& method : Methods()) {
+    const auto destination = DestinationOf(method, *method.request, placement);
+    if (destination.ok() && destination->kind == Destination::Kind::kOne && destination->partition == 0 &&
+        method.request->GetDescriptor()->FindFieldByName("task_id") == nullptr) {
+      of_partition_0.insert(method.name.substr(method.name.rfind('.') + 1));
+    }
+  }
+  // The empty requests of the others name no queue.
+  EXPECT_THAT(of_partition_0, ElementsAre("EnqueueMany", "FollowAudit", "ListAuditEntries", "Work"));
+}
+
+TEST(MergingTest, PagesOfAnySizesGiveEveryQueueOnceAndInOrder) {
+  std::mt19937 random(1);
+  for (int round = 0; round < 300; ++round) {
+    std::vector<std::set<std::string>> partitions(3);
+    std::vector<std::string> all;
+    for (unsigned i = 0, count = random() % 30; i < count; ++i) {
+      partitions[random() % 3].insert(all.emplace_back(fmt::format("q{:02}", i)));
+    }
+    v1::ListQueuesRequest request;
+    request.set_page_size(static_cast<int>(1 + random() % 8));
+    std::vector<std::string> seen;
+    do {
+      std::vector<PartAnswer> answers;
+      for (const std::set<std::string>& names : partitions) {
+        // A page may end early, for its bytes.
+        const int size = 1 + static_cast<int>(random() % static_cast<unsigned>(request.page_size()));
+        v1::ListQueuesResponse page;
+        auto next = names.upper_bound(request.page_token());
+        for (; next != names.end() && page.queues_size() < size; ++next) page.add_queues()->set_name(*next);
+        if (next != names.end()) page.set_next_page_token(*std::prev(next));
+        answers.push_back(Answered(page));
+      }
+      v1::ListQueuesResponse merged;
+      ASSERT_TRUE(Merge(request, answers, ThreePartitions(), &merged).ok());
+      ASSERT_LE(merged.queues_size(), request.page_size());
+      for (const v1::Queue& queue : merged.queues()) seen.push_back(queue.name());
+      request.set_page_token(merged.next_page_token());
+    } while (!request.page_token().empty());
+    ASSERT_EQ(seen, all);
+  }
+}
+
+TEST(MergingTest, StatusAddsUpAndSaysWhoseProblemItIs) {
+  v1::GetStatusResponse first;
+  first.mutable_broker()->add_problems("c is away");
+  first.mutable_totals()->set_available(2);
+  first.add_queues()->set_name("calm");
+  v1::GetStatusResponse second = first;
+  second.mutable_broker()->add_problems("slow");
+  second.mutable_queues(0)->set_name("late");
+  second.mutable_queues(0)->mutable_stats()->mutable_oldest_age()->set_seconds(5);
+  v1::GetStatusRequest request;
+  request.set_max_queues(1);
+
+  v1::GetStatusResponse merged;
+  ASSERT_TRUE(Merge(request, {Answered(first), Answered(second), Answered(first)}, ThreePartitions(), &merged).ok());
+  EXPECT_EQ(merged.totals().available(), 6u);
+  EXPECT_THAT(merged.broker().problems(), ElementsAre("c is away", "partition 1: slow"));
+  ASSERT_EQ(merged.queues_size(), 1);
+  EXPECT_EQ(merged.queues(0).name(), "late");
+
+  const PartAnswer away = {absl::UnavailableError("nobody leads"), nullptr};
+  merged.Clear();
+  ASSERT_TRUE(Merge(request, {away, Answered(first), Answered(first)}, ThreePartitions(), &merged).ok());
+  EXPECT_THAT(merged.broker().problems(0),
+              HasSubstr("partition 0: its queues and workers are missing here: nobody leads"));
+  EXPECT_EQ(merged.broker().cluster().partitions_size(), 3);
+  merged.Clear();
+  EXPECT_TRUE(absl::IsUnavailable(Merge(request, {away, away, away}, ThreePartitions(), &merged)));
+}
+
+TEST(MergingTest, NewestPointOfTheHistoryWaitsForAllPartitions) {
+  v1::GetQueueHistoryResponse behind;
+  v1::QueuePoint& point = *behind.add_points();
+  point.set_number(7);
+  point.set_available(1);
+  v1::GetQueueHistoryResponse ahead = behind;
+  ahead.add_points()->set_number(8);
+  v1::GetQueueHistoryResponse merged;
+  ASSERT_TRUE(Merge(v1::GetQueueHistoryRequest(), {Answered(ahead), Answered(behind), Answered(ahead)},
+                    ThreePartitions(), &merged)
+                  .ok());
+  ASSERT_EQ(merged.points_size(), 1);
+  EXPECT_EQ(merged.points(0).available(), 3);
+}
+
+TEST(BalanceTest, LeadersSpreadFromAnyStartAndThenRest) {
+  const std::vector<std::string> brokers = {"a", "b", "c", "d"};
+  std::mt19937 random(1);
+  for (int round = 0; round < 300; ++round) {
+    std::vector<Leadership> partitions(2 + random() % 15);
+    for (Leadership& partition : partitions) partition = {brokers[random() % brokers.size()], brokers};
+    for (size_t moves = 0;; ++moves) {
+      std::vector<Handover> wanted;
+      for (const std::string& broker : brokers) {
+        if (const auto handover = ChooseHandover(partitions, broker)) wanted.push_back(*handover);
+      }
+      if (wanted.empty()) break;
+      ASSERT_EQ(wanted.size(), 1u);
+      ASSERT_LT(moves, partitions.size());
+      partitions[wanted[0].partition].leader = wanted[0].to;
+    }
+    std::multiset<ptrdiff_t> led;
+    for (const std::string& broker : brokers) {
+      led.insert(std::count_if(partitions.begin(), partitions.end(),
+                               [&](const Leadership& one) { return one.leader == broker; }));
+    }
+    EXPECT_LE(*led.rbegin() - *led.begin(), 1);
+  }
+}
+
+TEST(BalanceTest, NothingMovesWhileAPartitionHasNoLeaderOrNoFollowerIsFit) {
+  EXPECT_EQ(ChooseHandover({{"a", {"b"}}, {"a", {"b"}}}, "a"), (Handover{1, "b"}));
+  EXPECT_EQ(ChooseHandover({{"a", {"b"}}, {"a", {"b"}}, {""}}, "a"), std::nullopt);
+  EXPECT_EQ(ChooseHandover({{"a"}, {"a"}}, "a"), std::nullopt);
+}
+
+}  // namespace
+}  // namespace penstock::broker
