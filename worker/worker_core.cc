@@ -137,6 +137,7 @@ absl::Duration WorkerCore::NextBackoff(double draw) {
 
 bool WorkerCore::OnDelivery(const TaskDelivery& task, absl::Duration now, std::vector<Cancel>* cancels) {
   outstanding_credit_ = std::max(0, outstanding_credit_ - 1);
+  prefetch_.OnDelivery(now);
   const bool limited = options_.type_limits.contains(task.type);
   if (limited && outstanding_types_[task.type] > 0) --outstanding_types_[task.type];
   if (auto cancel = Lose(task.id)) cancels->push_back(*cancel);
@@ -429,6 +430,7 @@ WorkerCore::Frame WorkerCore::BuildFrame(absl::Duration now, size_t bytes) {
   Frame frame;
   last_sent_ = now;
   frame.credit = FreeCredit();
+  prefetch_.OnCredit(outstanding_credit_, frame.credit, now);
   outstanding_credit_ += frame.credit;
   credit_due_ = false;
   if (!draining_) {

@@ -130,6 +130,7 @@ uint64_t LogFiles::bytes() const {
 std::optional<Entry> LogFiles::Read(uint64_t sequence) {
   if (!failure_.ok()) return std::nullopt;
   if (newest_.id == At(sequence)) return newest_;
+  if (before_newest_.id == At(sequence)) return before_newest_;
   auto entry = ReadStored(sequence);
   failure_ = entry.status();
   return entry.ok() ? std::optional(*std::move(entry)) : std::nullopt;
@@ -184,7 +185,7 @@ void LogFiles::Append(const Entry& entry) {
   File& file = files_.back();
   const uint64_t end = file.bytes() + kEntryHeadBytes + entry.operations->size() + kCrcBytes;
   file.entries.push_back({entry.id.epoch, entry.id.hash, end});
-  newest_ = entry;
+  before_newest_ = std::exchange(newest_, entry);
 }
 
 absl::Status LogFiles::Write(const Entry& entry) {

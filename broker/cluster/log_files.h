@@ -99,7 +99,9 @@ class LogFiles final : public EntryLog {
   rocksdb::Env* const env_;
   std::deque<File> files_;  // never empty
   std::unique_ptr<rocksdb::WritableFile> writer_;
-  Entry newest_;  // a leader reads it at once, for each follower
+  // A leader reads the newest at once, for each follower. A follower applies the one before when the newest comes.
+  Entry newest_;
+  Entry before_newest_;
   uint64_t discarded_bytes_ = 0;
   absl::Status failure_;
 };

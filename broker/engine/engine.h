@@ -27,6 +27,7 @@ struct EngineOptions {
   size_t batch_bytes = 1 << 20;
   // See LocalLog.
   absl::Duration seal_after = absl::Milliseconds(100);
+  int tasks_beside_workers = EnqueuePace::kTasksBesideWorkers;
 };
 
 // Drives one partition: takes all that waits in the mailbox, applies it, hands the batch to the commit thread, and
@@ -89,7 +90,7 @@ class Engine : public CommandDoor {
   // Of the engine's thread:
   std::unique_ptr<BrokerCore> core_;
   CoreClock core_clock_;
-  EnqueuePace pace_;
+  EnqueuePace pace_{options_.tasks_beside_workers};
   uint64_t worker_commands_taken_ = 0;  // ever
 };
 

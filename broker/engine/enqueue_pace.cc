@@ -5,9 +5,6 @@
 namespace penstock::broker {
 namespace {
 
-// Measured with producers and workers on two processors: fewer cost throughput, more cost latency and bring none
-// (docs/performance.md).
-constexpr int kTasksBesideWorkers = 256;
 // A commit that takes longer waits for the disk, and not for a processor.
 constexpr absl::Duration kFastCommit = absl::Milliseconds(2);
 // What the last turn or commit counts for.
@@ -23,8 +20,8 @@ void EnqueuePace::OnCommits(int count, absl::Duration took) {
 
 int EnqueuePace::tasks() const {
   if (with_workers_ < 0.5) return kTasksMax;
-  const double tasks = kTasksBesideWorkers * absl::FDivDuration(commit_, kFastCommit);
-  return static_cast<int>(std::clamp<double>(tasks, kTasksBesideWorkers, kTasksMax));
+  const double tasks = tasks_beside_workers_ * absl::FDivDuration(commit_, kFastCommit);
+  return static_cast<int>(std::clamp<double>(tasks, tasks_beside_workers_, kTasksMax));
 }
 
 }  // namespace penstock::broker

@@ -14,6 +14,11 @@ namespace penstock::broker {
 class EnqueuePace {
  public:
   static constexpr int kTasksMax = 4'096;
+  // Measured with producers and workers on two processors: fewer cost throughput, more cost latency and bring none
+  // (docs/performance.md).
+  static constexpr int kTasksBesideWorkers = 256;
+
+  explicit EnqueuePace(int tasks_beside_workers = kTasksBesideWorkers) : tasks_beside_workers_(tasks_beside_workers) {}
 
   // A turn of the engine took commands, some of them from workers or none.
   void OnTurn(bool with_workers);
@@ -23,6 +28,7 @@ class EnqueuePace {
   int tasks() const;
 
  private:
+  const int tasks_beside_workers_;
   double with_workers_ = 0;  // share of the last turns
   absl::Duration commit_;    // how long one takes, of the last ones
 };

@@ -122,7 +122,7 @@ absl::Status Mailbox::Put(Command&& command, size_t bytes, absl::Duration patien
   return absl::OkStatus();
 }
 
-bool Mailbox::Ready() const { return woken_ || (count_ > 0 && (!held_ || bytes_ >= kHeldBytes)); }
+bool Mailbox::Ready() const { return woken_ || (count_ > 0 && (!held_ || bytes_ >= limits_.held_bytes)); }
 
 void Mailbox::Hold() {
   MutexLock lock(mu_);

@@ -28,6 +28,7 @@ struct MailboxLimits {
   absl::Duration wait = absl::Seconds(2);
   // But so much may wait however slow the store is: two batches, one to be written and one to follow.
   size_t bytes_min = 2 << 20;
+  size_t held_bytes = 64 << 10;  // see Mailbox::Hold
 };
 
 // Commands on their way to the engine: many threads put, one takes all at once. What workers say goes first (it ends
@@ -54,13 +55,12 @@ class Mailbox {
   };
   // Waits until there are commands, Wake is called or `timeout` has passed; then takes what there is, up to the first
   // command with which it is `bytes` or more. An eighth of that is kept for each class that has to wait for others.
-  // While the mailbox is held, fewer than kHeldBytes of commands are waited on, too.
+  // While the mailbox is held, fewer than held_bytes of commands are waited on, too.
   Taken Take(absl::Duration timeout, size_t bytes);
   // How many commands of workers were ever put in; those taken out count up to the same numbers, in the same order.
   uint64_t worker_put_count() const;
   // From Hold to Release few commands wait for more: they could only wait behind the commit that is under way, and one
-  // commit of many costs far less than several of a few. From this size on it is worth more to apply them meanwhile.
-  static constexpr size_t kHeldBytes = 64 << 10;
+  // commit of many costs far less than several of a few. From held_bytes on it is worth more to apply them meanwhile.
   void Hold();
   void Release();
   // Ends a Take.

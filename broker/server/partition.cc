@@ -120,12 +120,18 @@ void Partition::AddStoreUser(std::function<void(Store*)> user) {
 }
 
 absl::Status Partition::Lead(std::unique_ptr<CommitLog> log) {
-  // Other brokers may have led since the last engine, and time does not go back behind theirs.
-  if (log != nullptr) clock_->Stop();
   EngineOptions engine_options{.core = options_.core, .mailbox = options_.mailbox};
   engine_options.core.young_bytes = std::min<size_t>(options_.core.young_bytes, options_.grpc.memory_max / 8);
   engine_options.core.partition = number_;
   engine_options.core.paused = !paused_.ok();
+  if (log != nullptr) {
+    // Other brokers may have led since the last engine, and time does not go back behind theirs.
+    clock_->Stop();
+    // A commit costs six processes a sync, whatever its size. So each one takes all that came during the one before,
+    // and producers may get further ahead.
+    engine_options.mailbox.held_bytes = engine_options.batch_bytes;
+    engine_options.tasks_beside_workers *= 4;
+  }
   auto engine = std::make_shared<Engine>(engine_options, *store_, receiver_, *clock_, on_failure_, std::move(log));
   if (const absl::Status status = engine->Start(); !status.ok()) return NotOfAnAddress(status);
   slot_.Set(std::move(engine), absl::OkStatus());

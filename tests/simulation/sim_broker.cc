@@ -71,7 +71,7 @@ absl::Status SimBroker::Post(Command&& command, size_t bytes) {
 // --- the engine's thread ---
 
 bool SimBroker::Ready() const {
-  return closing_ || (mailbox_->bytes() > 0 && (!held_ || mailbox_->bytes() >= Mailbox::kHeldBytes));
+  return closing_ || (mailbox_->bytes() > 0 && (!held_ || mailbox_->bytes() >= MailboxLimits().held_bytes));
 }
 
 void SimBroker::ScheduleTurn(Span when) {

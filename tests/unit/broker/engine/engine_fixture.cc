@@ -70,7 +70,7 @@ std::vector<Ticket> EngineTest::FillPipeline() {
   for (const char* spec : {"waiting", "handed over"}) {
     // Large enough not to be kept waiting for company.
     tickets.push_back(NewTicket());
-    EXPECT_TRUE(Post(Task(tickets.back(), spec), Mailbox::kHeldBytes).ok());
+    EXPECT_TRUE(Post(Task(tickets.back(), spec), MailboxLimits().held_bytes).ok());
     AwaitMailboxEmpty();
   }
   return tickets;

@@ -402,7 +402,7 @@ TEST(MailboxTest, HeldMailboxGivesOutManyBytesAtOnce) {
   Mailbox mailbox({.bytes = 1 << 20}, SystemClock());
   mailbox.Hold();
   std::thread producer([&] {
-    for (uint64_t i = 1; i <= 3; ++i) EXPECT_TRUE(mailbox.Put(Status(i), Mailbox::kHeldBytes / 2).ok());
+    for (uint64_t i = 1; i <= 3; ++i) EXPECT_TRUE(mailbox.Put(Status(i), MailboxLimits().held_bytes / 2).ok());
   });
   EXPECT_GE(mailbox.Take(absl::InfiniteDuration(), kAll).commands.size(), 2u);
   producer.join();
