@@ -25,9 +25,9 @@ struct WorkerOptions {
   // as many as the broker's limits.tasks_per_worker says, at most 10,000.
   int concurrency = 8;
   // Tasks taken beyond the free slots, so that a slot need not wait for the broker. 0 to 64; -1: as many as slots (at
-  // most 64) or as the largest batch, and while tasks are short as many as this worker finishes in 25 ms (at most 1,000
-  // with those that run); what then waits for longer than 1 s goes back. 0 for long tasks that another worker might
-  // start sooner.
+  // most 64) or as the largest batch, and while tasks are short as many as this worker finishes in 25 ms, or in two
+  // round trips to a slow broker (at most 1,000 with those that run); what then waits for longer than 1 s goes back. 0
+  // for long tasks that another worker might start sooner.
   int prefetch = -1;
   // How long the broker waits for a silent worker before others get its tasks. 2 s to 12 h. The runtime renews by
   // itself, however long handlers run.

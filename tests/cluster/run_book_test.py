@@ -69,6 +69,8 @@ class Beginning(ClusterCase):
         self.assertIn("not running: a, etcd-a", script("status").stdout)
         self.assertEqual(script("stop", "--delete").returncode, 0)
         self.assertFalse(folder.exists())
+        divided = script("start", "--port", "0", "--bin", BIN, "--partition", "mail.* sms", "--partition", "reports")
+        self.assertIn("3 partitions, led by", divided.stdout, divided.stderr)
 
 
 class Running(ClusterCase):
@@ -217,6 +219,26 @@ class Missing(ClusterCase):
         cluster.start("c")
         cluster.await_well()
         self.has(*tasks)
+
+    def test_a_part_of_a_store_and_the_third_of_three_copies(self):
+        cluster = self.begin(*PATIENT, "--cluster.copies", "3")
+        task = self.enqueue()
+        damaged = self.others(cluster.await_well())[0]
+        cluster.end(damaged, how=signal.SIGTERM)
+        self.assertNotEqual(cluster.penstock("enqueue", "q", "t", "x", "--timeout", "200ms").returncode, 0)
+        # A start writes the store's log out into table files.
+        cluster.start(damaged)
+        cluster.await_well()
+        for table in (cluster.data(damaged) / "db").glob("*.sst"):
+            with open(table, "r+b") as file:
+                file.write(b"rot")
+        cluster.send(damaged, signal.SIGUSR1)
+        self.await_problem(f"broker {damaged}: stored files are damaged")
+        cluster.lose_disk(damaged)
+        cluster.start(damaged)
+        cluster.await_well()
+        self.ok("cluster", "lead", damaged)
+        self.has(task)
 
     def test_all_disks_with_a_backup_at_hand(self):
         cluster = self.make(*PATIENT, brokers=2)

@@ -50,6 +50,30 @@ class WorkerCoreTest : public ::testing::Test {
   std::vector<WorkerCore::Cancel> cancels_;  // of deliveries
 };
 
+// A worker of instant tasks gives all its credit, and has it used `trip` later: at once, or one delivery after the
+// other.
+int PrefetchAfterRounds(absl::Duration trip, bool at_once) {
+  Prefetch prefetch(16, 1'000);
+  absl::Duration now;
+  for (int round = 0; round < 100; ++round) {
+    const int credit = prefetch.value();
+    prefetch.OnCredit(0, credit, now);
+    for (int i = 1; i <= credit; ++i) {
+      const absl::Duration arrival = now + (at_once ? trip : trip * i / credit);
+      prefetch.OnDelivery(arrival);
+      prefetch.OnFinish(arrival);
+    }
+    now += trip;
+  }
+  return prefetch.value();
+}
+
+TEST(PrefetchTest, GrowsForASlowBrokerAndNotForAQueueThatIsSlowToFill) {
+  EXPECT_EQ(PrefetchAfterRounds(absl::Milliseconds(40), /*at_once=*/true), 1'000);
+  EXPECT_EQ(PrefetchAfterRounds(absl::Milliseconds(40), /*at_once=*/false), 16);
+  EXPECT_EQ(PrefetchAfterRounds(absl::Seconds(1), /*at_once=*/true), 16);
+}
+
 TEST_F(WorkerCoreTest, AsksForSlotsAndPrefetchOnce) {
   ASSERT_TRUE(core_.WantsFrame(kStart));
   WorkerCore::Frame frame = Frame();
