@@ -421,6 +421,11 @@ cluster:
   # Valid: 256 KiB to 1 TiB.
   keep_log: 1 GiB
 
+  # Queues that get leaders of their own: each entry is a partition, as in "mail.* sms"; none: one
+  # leader has all. Set it, alike on all brokers, if one machine's rate is too little.
+  # docs/partitions.md says what ends at a partition.
+  partitions: []
+
   tls:
     # The authority of the certificates of all brokers and of etcd. Whoever has one of its
     # certificates can read all tasks, so do not take the clients' authority.

@@ -35,7 +35,7 @@ CoreBatch CommitAfter(const CommitId& before) {
 
 TEST(WireTest, ARecordComesBackAsItWas) {
   const ClusterRecord record{
-      9, BrokerId(1), 2, 4, {5, 9, 6}, {BrokerId(1), BrokerId(3)}, 2, 8, 11, {{BrokerId(1), "a", "b", "c"}}};
+      9, BrokerId(1), 2, 4, {5, 9, 6}, {BrokerId(1), BrokerId(3)}, 2, 8, 11, {{BrokerId(1), "a", "b", "c"}}, "mail.*"};
   EXPECT_EQ(DecodeRecord(EncodeRecord(record)), record);
   for (const char* other : {"", "somebody else's value"}) EXPECT_EQ(DecodeRecord(other), std::nullopt);
 }
