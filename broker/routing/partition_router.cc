@@ -156,7 +156,10 @@ void PartitionRouter::RunInAll(const Message& request, const Caller& caller, abs
   };
   const Method& method = MethodFor(request);
   const size_t partitions = apis_.size();
-  const auto gathered = std::make_shared<Gathered>(std::vector<PartAnswer>(partitions), partitions, std::move(done));
+  const auto gathered = std::make_shared<Gathered>();
+  gathered->answers.resize(partitions);
+  gathered->missing = partitions;
+  gathered->done = std::move(done);
   for (uint8_t partition = 0; partition < partitions; ++partition) {
     PartAnswer& answer = gathered->answers[partition];
     answer.response.reset(method.response->New());
