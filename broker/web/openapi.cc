@@ -97,6 +97,7 @@ class OpenApiWriter {
       return duration;
     }
     if (document_["components"]["schemas"].contains(type.name())) return Reference(type.name());
+    document_["components"]["schemas"][type.name()] = nullptr;  // it may have fields of its own type
     Schema schema = Typed("object");
     schema["description"] = CommentOf(type);
     for (int i = 0; i < type.field_count(); ++i) {

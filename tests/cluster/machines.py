@@ -88,10 +88,9 @@ class Machines(LocalCluster):
         return [*there, *broker, "--data-dir", str(self.data(name)), *self.setup["options"]]
 
     def hand_over(self, name):
-        # With partitions the brokers may have handed over by themselves meanwhile.
         which = ["--partition", "0"] if "--cluster.partitions" in self.setup["options"] else []
-        ran = self.penstock("cluster", "lead", *which, at=name)
-        assert ran.returncode == 0 or which, ran.stderr
+        # A handover is given up when etcd pauses just then, and an operator would ask again.
+        until(f"{name} has handed over", lambda: self.penstock("cluster", "lead", *which, at=name).returncode == 0)
 
     def cut(self, senders, receivers):
         """What they send to each other vanishes without a word, in this direction."""
