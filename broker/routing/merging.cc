@@ -283,6 +283,8 @@ absl::Status Merge(const Message& request, std::vector<PartAnswer> answers, cons
   if (auto* history = DynamicCastToGenerated<v1::GetQueueHistoryResponse>(response))
     return MergeHistory(answers, history);
   if (auto* cluster = DynamicCastToGenerated<v1::GetClusterResponse>(response)) {
+    // A cluster is begun by what the brokers say of their own data, so nothing of that may be missing.
+    if (static_cast<const v1::GetClusterRequest&>(request).own_view()) RETURN_IF_ERROR(AllAnswered(answers));
     return MergeCluster(answers, limits.placement, cluster);
   }
   // The others answer with nothing but their status.

@@ -168,7 +168,9 @@ class Running(PartitionCase):
                 restored = self.offline(folder, "--restore", cluster.folder / path)
                 self.assertEqual(restored.returncode, 0, restored.stderr)
             cluster.start()
-            until("etcd has answered", lambda: all("state" in view["data"] for view in cluster.partitions(first)))
+            until(
+                "etcd has answered", lambda: all("state" in view.get("data", {}) for view in cluster.partitions(first))
+            )
             self.refused(2, "add --partition", "cluster", "begin", "--anew", "--accept-loss")
             for number in "01":
                 self.assertIn(

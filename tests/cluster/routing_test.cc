@@ -160,6 +160,17 @@ TEST(MergingTest, StatusAddsUpAndSaysWhoseProblemItIs) {
   EXPECT_TRUE(absl::IsUnavailable(Merge(request, {away, away, away}, ThreePartitions(), &merged)));
 }
 
+TEST(MergingTest, OwnViewLacksNoPartition) {
+  const std::vector<PartAnswer> answers = {Answered(v1::GetClusterResponse()),
+                                           Answered(v1::GetClusterResponse()),
+                                           {absl::UnavailableError("opening its store anew"), nullptr}};
+  v1::GetClusterRequest request;
+  v1::GetClusterResponse merged;
+  EXPECT_TRUE(Merge(request, answers, ThreePartitions(), &merged).ok());
+  request.set_own_view(true);
+  EXPECT_TRUE(absl::IsUnavailable(Merge(request, answers, ThreePartitions(), &merged)));
+}
+
 TEST(MergingTest, NewestPointOfTheHistoryWaitsForAllPartitions) {
   v1::GetQueueHistoryResponse behind;
   v1::QueuePoint& point = *behind.add_points();
