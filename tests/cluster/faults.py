@@ -11,6 +11,7 @@ import shutil
 import signal
 import sys
 import tempfile
+import traceback
 from collections import defaultdict
 from pathlib import Path
 
@@ -74,9 +75,9 @@ KINDS = [name for name in vars(Faults) if not name.startswith("_")]
 
 
 def suffer(cluster, loads, asked):
-    """Gives the longest gap of each fault, by its kind and whom it met."""
+    """Yields the kind of each fault, or that it met a follower, with its longest gap."""
     draw = random.Random(asked.seed)
-    faults, gaps, kinds = Faults(cluster), defaultdict(list), []
+    faults, kinds = Faults(cluster), []
     ends = now() + asked.minutes * 60
     for number in range(asked.faults):
         leader = cluster.await_well()
@@ -103,8 +104,7 @@ def suffer(cluster, loads, asked):
             f"{number + 1:4} {kind} {name}{'' if meets_leader else ' (follower)'}: {gap:.2f} s, then {after:.2f} s",
             flush=True,
         )
-        gaps[kind if meets_leader else "any, of a follower"].append(max(gap, after))
-    return gaps
+        yield kind if meets_leader else "any, of a follower", max(gap, after)
 
 
 def print_gaps(gaps):
@@ -132,8 +132,18 @@ def main():
     cluster.start()
     cluster.begin()
     loads = [SteadyLoad(cluster, *cluster.tls, queue_name=queue) for queue in queues]
-    print_gaps(suffer(cluster, loads, asked))
-    broken = []
+    gaps, broken = defaultdict(list), []
+    try:
+        for kind, gap in suffer(cluster, loads, asked):
+            gaps[kind].append(gap)
+    except (Exception, KeyboardInterrupt):
+        # What became of the tasks is worth knowing after a run that ends early, too.
+        traceback.print_exc()
+        broken.append("the run ended early")
+        cluster.heal()
+        cluster.start()
+    print_gaps(gaps)
+    print(f"handovers that were given up and asked for again: {cluster.handovers_given_up}")
     for load in loads:
         counts = load.finish()
         print(" ".join(f"{name}={count}" for name, count in counts.items()))

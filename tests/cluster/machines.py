@@ -44,6 +44,7 @@ class Machines(LocalCluster):
         super().__init__(folder)
         self.holders = {}
         self.cuts = []
+        self.handovers_given_up = 0
         run("ip", "link", "add", "name", "bridge", "type", "bridge")
         self.bring_up(CLIENTS, "bridge")
         for name in self.brokers + self.members:
@@ -89,8 +90,14 @@ class Machines(LocalCluster):
 
     def hand_over(self, name):
         which = ["--partition", "0"] if "--cluster.partitions" in self.setup["options"] else []
+
+        def handed_over():
+            done = self.penstock("cluster", "lead", *which, at=name).returncode == 0
+            self.handovers_given_up += not done
+            return done
+
         # A handover is given up when etcd pauses just then, and an operator would ask again.
-        until(f"{name} has handed over", lambda: self.penstock("cluster", "lead", *which, at=name).returncode == 0)
+        until(f"{name} has handed over", handed_over)
 
     def cut(self, senders, receivers):
         """What they send to each other vanishes without a word, in this direction."""
