@@ -5,13 +5,23 @@ import { command } from '../text/command';
 import { size } from '../text/format';
 import type { Action } from './action';
 
-export const createBackup = (folder: string | undefined): Action => ({
+/** Where backups are. Only a cluster with partitions needs `partition`. */
+export interface Place {
+  folder?: string;
+  partition?: number;
+}
+
+const optionsOf = ({ folder, partition }: Place) => ({ folder, partition: partition?.toString() });
+const nameOf = ({ partition }: Place, backupId = 0) =>
+  partition === undefined ? `${backupId}` : `${backupId} of partition ${partition}`;
+
+export const createBackup = (place: Place): Action => ({
   offered: mayChange('administer'),
   verb: 'Back up now',
-  title: 'Make a backup',
+  title: place.partition === undefined ? 'Make a backup' : `Make a backup of partition ${place.partition}`,
   text: 'The broker copies its data while it works, and reads the copy again. It goes on if this page is closed.',
   fields: [{ name: 'label', label: 'Label', hint: 'kept with the backup' }],
-  line: ({ label }) => command('backup create', [], { folder, label }),
+  line: ({ label }) => command('backup create', [], { ...optionsOf(place), label }),
   async run({ values: { label }, report }) {
     // A browser has six connections for all tabs, so a hidden one gives its own back.
     const watching = new AbortController();
@@ -20,7 +30,7 @@ export const createBackup = (folder: string | undefined): Action => ({
     try {
       for await (const { progress, backup } of stream(
         'AdminService/CreateBackup',
-        { folder, label },
+        { ...place, label },
         watching.signal,
       )) {
         made = backup;
@@ -31,33 +41,35 @@ export const createBackup = (folder: string | undefined): Action => ({
     } finally {
       watching.abort();
     }
-    return { text: made ? `Made backup ${made.backupId ?? ''}.` : 'The backup is listed here when it is done.' };
+    return {
+      text: made ? `Made backup ${nameOf(place, made.backupId)}.` : 'The backup is listed here when it is done.',
+    };
   },
 });
 
-export const verifyBackup = (folder: string | undefined, { backupId = 0 }: Backup): Action => ({
+export const verifyBackup = (place: Place, { backupId = 0 }: Backup): Action => ({
   offered: may('administer'),
   verb: 'Verify',
-  title: `Verify backup ${backupId}`,
+  title: `Verify backup ${nameOf(place, backupId)}`,
   text: 'The broker reads all of its files and compares their checksums.',
-  line: () => command('backup verify', [String(backupId)], { folder }),
+  line: () => command('backup verify', [String(backupId)], optionsOf(place)),
   async run() {
-    await call('AdminService/VerifyBackup', { folder, backupId });
-    return { text: `Backup ${backupId} is whole.` };
+    await call('AdminService/VerifyBackup', { ...place, backupId });
+    return { text: `Backup ${nameOf(place, backupId)} is whole.` };
   },
 });
 
-export const deleteBackup = (folder: string | undefined, { backupId = 0 }: Backup): Action => ({
+export const deleteBackup = (place: Place, { backupId = 0 }: Backup): Action => ({
   offered: mayChange('administer'),
   verb: 'Delete',
-  title: `Delete backup ${backupId}`,
+  title: `Delete backup ${nameOf(place, backupId)}`,
   text: 'It is deleted for good, with the files that no other backup needs.',
   danger: true,
   typed: String(backupId),
   concerns: () => 'No task of the running broker is touched.',
-  line: () => command('backup delete', [String(backupId)], { folder }),
+  line: () => command('backup delete', [String(backupId)], optionsOf(place)),
   async run() {
-    await call('AdminService/DeleteBackup', { folder, backupId });
-    return { text: `Deleted backup ${backupId}.` };
+    await call('AdminService/DeleteBackup', { ...place, backupId });
+    return { text: `Deleted backup ${nameOf(place, backupId)}.` };
   },
 });

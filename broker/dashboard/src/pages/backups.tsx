@@ -1,15 +1,15 @@
-import { createBackup, deleteBackup, verifyBackup } from '../actions/backup';
+import { createBackup, deleteBackup, verifyBackup, type Place } from '../actions/backup';
 import { call } from '../api/connect';
-import type { Backup } from '../gen/api';
-import { Actions, Empty, Heading } from '../parts/bits';
+import type { Backup, Cluster } from '../gen/api';
+import { Actions, Card, Empty, Heading } from '../parts/bits';
 import { Loading } from '../parts/loading';
 import { Table, type Column } from '../parts/table';
 import { When } from '../parts/time';
-import { useLoad } from '../state/load';
+import { useLoad, type Loaded } from '../state/load';
 import { route, setParams } from '../state/route';
 import { sentence, size } from '../text/format';
 
-const columns = (folder: string | undefined): Column<Backup>[] => [
+const columns = (place: Place): Column<Backup>[] => [
   {
     title: 'Backup',
     kind: 'text',
@@ -26,52 +26,87 @@ const columns = (folder: string | undefined): Column<Backup>[] => [
   {
     title: 'Actions',
     kind: 'buttons',
-    cell: (backup) => <Actions of={[verifyBackup(folder, backup), deleteBackup(folder, backup)]} />,
+    cell: (backup) => <Actions of={[verifyBackup(place, backup), deleteBackup(place, backup)]} />,
   },
 ];
 
-export function Backups() {
-  const { folder } = route.value.params;
-  const backups = useLoad<Backup[]>(
+function useBackups(place: Place): Loaded<Backup[]> {
+  return useLoad<Backup[]>(
     {
-      load: async ({ signal }) => (await call('AdminService/ListBackups', { folder }, signal)).backups ?? [],
+      load: async ({ signal }) => (await call('AdminService/ListBackups', place, signal)).backups ?? [],
       every: 10_000,
     },
-    [folder],
+    [place.folder, place.partition],
   );
+}
+
+function List({ place, backups }: { place: Place; backups: Loaded<Backup[]> }) {
+  if (backups.error?.code === 'failed_precondition') {
+    return <Empty title="This broker makes no backups">{sentence(backups.error.message)}</Empty>;
+  }
+  return (
+    <Loading of={backups}>
+      {(all) =>
+        all.length > 0 ? (
+          <Table label="Backups" columns={columns(place)} rows={all.toReversed()} id={({ backupId }) => backupId} />
+        ) : (
+          <Empty title="No backups in this folder" line="penstock backup create --keep 7">
+            A lost disk loses what was enqueued after the last backup.
+          </Empty>
+        )
+      }
+    </Loading>
+  );
+}
+
+const Folder = ({ folder }: Place) => (
+  <input
+    aria-label="Folder"
+    placeholder="Folder: default"
+    defaultValue={folder}
+    onChange={(event) => setParams({ folder: event.currentTarget.value.trim() })}
+  />
+);
+
+function OfBroker(place: Place) {
+  const backups = useBackups(place);
   return (
     <>
       <Heading title="Backups">
-        <input
-          aria-label="Folder"
-          placeholder="Folder: default"
-          defaultValue={folder}
-          onChange={(event) => setParams({ folder: event.currentTarget.value.trim() })}
-        />
-        {backups.data && <Actions main of={[createBackup(folder)]} />}
+        <Folder {...place} />
+        {backups.data && <Actions main of={[createBackup(place)]} />}
       </Heading>
       <div class="card">
-        {backups.error?.code === 'failed_precondition' ? (
-          <Empty title="This broker makes no backups">{sentence(backups.error.message)}</Empty>
-        ) : (
-          <Loading of={backups}>
-            {(all) =>
-              all.length > 0 ? (
-                <Table
-                  label="Backups"
-                  columns={columns(folder)}
-                  rows={all.toReversed()}
-                  id={({ backupId }) => backupId}
-                />
-              ) : (
-                <Empty title="No backups in this folder" line="penstock backup create --keep 7">
-                  A lost disk loses what was enqueued after the last backup.
-                </Empty>
-              )
-            }
-          </Loading>
-        )}
+        <List place={place} backups={backups} />
       </div>
+    </>
+  );
+}
+
+// Each is loaded by itself, so that a partition without a leader hides no other.
+function OfPartition({ place, queues }: { place: Place; queues?: string[] }) {
+  const backups = useBackups(place);
+  return (
+    <Card
+      title={`Partition ${place.partition ?? 0}: ${queues?.join(' ') ?? 'all other queues'}`}
+      tools={backups.data && <Actions of={[createBackup(place)]} />}
+    >
+      <List place={place} backups={backups} />
+    </Card>
+  );
+}
+
+export function Backups({ partitions = [] }: { partitions?: Cluster[] }) {
+  const { folder } = route.value.params;
+  if (partitions.length === 0) return <OfBroker folder={folder} />;
+  return (
+    <>
+      <Heading title="Backups">
+        <Folder folder={folder} />
+      </Heading>
+      {partitions.map(({ queues }, partition) => (
+        <OfPartition key={partition} place={{ folder, partition }} queues={queues} />
+      ))}
     </>
   );
 }

@@ -68,7 +68,7 @@ export const pages: Page[] = [
   },
   {
     ...{ path: 'backups', title: 'Backups', key: 'u', icon: 'M3 4h18v5H3zM5 9v11h14V9M10 13h4' },
-    draw: () => <Backups />,
+    draw: ({ broker }) => <Backups partitions={broker.cluster?.partitions} />,
     offered: () => may('administer'),
   },
   {

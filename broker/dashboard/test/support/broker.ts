@@ -12,10 +12,10 @@ import type { Calls, TaskSpec } from '../../src/gen/api';
 /** No test depends on this time. It only ends one that hangs. */
 export const hangMs = 120_000;
 
-const bin = resolve(process.env.PENSTOCK_BIN ?? '../../build/dev/bin');
+export const bin = resolve(process.env.PENSTOCK_BIN ?? '../../build/dev/bin');
 const run = promisify(execFile);
 // Nothing that the caller has set for Penstock may lead a test to another broker.
-const environment = Object.fromEntries(
+export const environment = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !/^PENSTOCK_|_proxy$/i.test(name)),
 );
 

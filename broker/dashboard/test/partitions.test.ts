@@ -1,0 +1,51 @@
+// A real cluster with two partitions, as deploy/cluster starts it.
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { bin, environment } from './support/broker';
+import { openTab } from './support/browser';
+
+test('each partition has its backups', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'penstock-dashboard-'));
+  const env = { ...environment, PENSTOCK_BACKUP__DIR: join(folder, 'backups'), PENSTOCK_DISK__WATERMARK: '0' };
+  const cluster = (...words: string[]) =>
+    execFileSync('../../deploy/cluster', [...words, '--dir', join(folder, 'cluster')], { env, encoding: 'utf8' });
+  t.after(() => {
+    cluster('stop');
+    rmSync(folder, { recursive: true });
+  });
+  const started = cluster('start', '--port', '0', '--bin', bin, '--partition', 'mail.*');
+  const [, endpoints, port] = /PENSTOCK_ENDPOINT=(127\.0\.0\.1:(\d+)\S+)/.exec(started)!;
+  const tab = await openTab(t, `http://127.0.0.1:${Number(port) + 3}/`);
+
+  await tab.open('');
+  await tab.see(/Partition 1 \(mail\.\*\): .*leads/);
+  await tab.open('backups');
+  const [others, mail] = [tab.region('Partition 0: all other queues'), tab.region('Partition 1: mail.*')];
+  await tab.button('Back up now', mail).click();
+  await tab.fill({ Label: 'by the button' });
+  await tab.confirm();
+  await tab.see('by the button', mail);
+  await tab.see('No backups in this folder', others);
+
+  await tab.button('Back up now', others).click();
+  await tab.fill({ Label: 'by-the-line' });
+  const [, ...words] = (await tab.dialog.locator('code').textContent())!.split(' ');
+  await tab.button('Close', tab.dialog).click();
+  execFileSync(join(bin, 'penstock'), ['--broker', endpoints!, ...words], { env: environment, stdio: 'pipe' });
+  await tab.page.keyboard.press('r');
+  await tab.see('by-the-line', others);
+  await tab.isUsable();
+
+  await tab.button('Verify', others).click();
+  await tab.confirm();
+  await tab.button('Delete', mail).click();
+  await tab.see('Delete backup 1 of partition 1', tab.dialog);
+  await tab.fill({ 'To confirm': '1' });
+  await tab.confirm();
+  await tab.see('No backups in this folder', mail);
+  assert.equal(await tab.row('by-the-line').count(), 1);
+});
