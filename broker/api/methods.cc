@@ -5,41 +5,21 @@
 #include <vector>
 
 #include "broker/api/calls.h"
+#include "broker/api/own_call.h"
 #include "penstock/v1/worker_service.pb.h"
 
 namespace penstock::broker {
-namespace {
-
-// Owns itself until its end.
-class InnerCall final : public Call {
- public:
-  InnerCall(const Method& method, SharedAnswers::Done done)
-      : request(method.request->New()), response(method.response->New()), done_(std::move(done)) {}
-
-  Caller caller() const override { return {}; }
-  absl::Duration Patience() const override { return absl::InfiniteDuration(); }
-  bool IsGone() const override { return false; }
-  void WakeAfter(absl::Duration, std::function<void()>) override {}
-  void End(const absl::Status& status) override {
-    const std::unique_ptr<InnerCall> self(this);
-    done_(status, status.ok() ? response : nullptr);
-  }
-
-  const std::unique_ptr<google::protobuf::Message> request;
-  const std::shared_ptr<google::protobuf::Message> response;
-
- private:
-  const SharedAnswers::Done done_;
-};
-
-}  // namespace
 
 void CallWithin(Api& api, const google::protobuf::Message& request, absl::Duration max_age, SharedAnswers::Done done) {
   const Method& method = MethodFor(request);
   const auto ask = [&](SharedAnswers::Done found) {
-    auto* const call = new InnerCall(method, std::move(found));
-    call->request->CopyFrom(request);
-    method.run(api, *call->request, call->response.get(), *call);
+    const std::shared_ptr<google::protobuf::Message> copy(method.request->New());
+    const std::shared_ptr<google::protobuf::Message> response(method.response->New());
+    copy->CopyFrom(request);
+    auto end = [copy, response, found = std::move(found)](const absl::Status& status) {
+      found(status, status.ok() ? response : nullptr);
+    };
+    method.run(api, *copy, response.get(), *new OwnCall({}, absl::InfiniteDuration(), std::move(end)));
   };
   if (!method.shared || max_age == absl::ZeroDuration()) return ask(std::move(done));
   api.shared_answers.Get(request, max_age, ElapsedNow(), ask, std::move(done));

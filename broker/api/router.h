@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_BROKER_API_ROUTER_H_
 #define PENSTOCK_BROKER_API_ROUTER_H_
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -32,6 +33,9 @@ class Router {
 
   // Those that are passed on, and streams both ways that have not said their partition yet.
   OpenCalls calls;
+  // The elapsed time up to which a worker of this broker has asked to cool a type, group or key. That ends at its
+  // partition, which the status says.
+  std::atomic<Time> cooling_until = 0;
 };
 
 }  // namespace penstock::broker

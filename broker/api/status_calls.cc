@@ -10,6 +10,7 @@
 #include "broker/api/convert_queue.h"
 #include "broker/api/fields.h"
 #include "broker/api/page_token.h"
+#include "broker/api/router.h"
 
 namespace penstock::broker {
 namespace {
@@ -20,9 +21,10 @@ void FillBroker(const Api& api, const StatusReply& status, v1::BrokerStatus* out
   if (api.audit.crowded()) {
     out->add_notices("the audit is full (audit.entries): its entries are deleted before audit.retention has passed");
   }
-  if (api.context.limits.placement.divided() && status.cooled_waiting > 0) {
+  if (api.router != nullptr && ToDuration(api.router->cooling_until) > ElapsedNow()) {
     out->add_notices(
-        "handlers have asked to leave something alone, which holds only for the queues of their partition");
+        "a handler has asked to leave a type, group or key alone, which holds only in its task's partition: keep the "
+        "queues that share one in one partition");
   }
   out->set_epoch(status.epoch);
   out->set_throttles_waiting(static_cast<uint32_t>(std::count_if(status.throttles.begin(), status.throttles.end(),

@@ -84,6 +84,10 @@ std::optional<Destination> OfThrottle(const Message& request, const Placement& p
 
 }  // namespace
 
+bool DeletesByName(const Message& request) {
+  return IsOneOf<v1::DeleteScheduleRequest, v1::DeleteThrottleRequest>(request);
+}
+
 absl::StatusOr<Destination> DestinationOf(const Method& method, const Message& request, const Placement& placement) {
   if (const auto* field = request.GetDescriptor()->FindFieldByName("partition")) {
     return ByField(request, *field, placement.partitions());

@@ -27,6 +27,8 @@ struct Destination {
 // What is wrong with a request is mostly for its partition to say. An error: there is no such partition.
 absl::StatusOr<Destination> DestinationOf(const Method& method, const google::protobuf::Message& request,
                                           const Placement& placement);
+// Such a request goes to all partitions that have the name.
+bool DeletesByName(const google::protobuf::Message& request);
 
 }  // namespace penstock::broker
 

@@ -6,6 +6,7 @@
 
 #include "broker/api/claims.h"
 #include "broker/api/guard.h"
+#include "broker/api/own_call.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "common/text.h"
@@ -19,28 +20,6 @@ using Kind = Destination::Kind;
 
 // A status is needed most when a leader hangs, and then tells of the other partitions.
 constexpr absl::Duration kStatusPatience = absl::Seconds(2);
-
-// What one partition is asked on behalf of a caller. Owns itself until its end.
-class PartCall final : public Call {
- public:
-  PartCall(Caller caller, absl::Duration patience, Forwarder::Done done)
-      : caller_(std::move(caller)), patience_(patience), done_(std::move(done)) {}
-
-  Caller caller() const override { return caller_; }
-  bool has_conditions() const override { return caller_.read_only || caller_.max_age > absl::ZeroDuration(); }
-  absl::Duration Patience() const override { return patience_; }
-  bool IsGone() const override { return false; }
-  void WakeAfter(absl::Duration, std::function<void()>) override {}
-  void End(const absl::Status& status) override {
-    const std::unique_ptr<PartCall> self(this);
-    done_(status);
-  }
-
- private:
-  const Caller caller_;
-  const absl::Duration patience_;
-  const Forwarder::Done done_;
-};
 
 // Ends a call that was passed on when its caller has left, whichever of the two is known first.
 class Abandonment {
@@ -163,7 +142,7 @@ void PartitionRouter::RunInAll(const Message& request, const Caller& caller, abs
   for (uint8_t partition = 0; partition < partitions; ++partition) {
     PartAnswer& answer = gathered->answers[partition];
     answer.response.reset(method.response->New());
-    auto* const call = new PartCall(caller, patience, [gathered, &answer](const absl::Status& status) {
+    auto* const call = new OwnCall(caller, patience, [gathered, &answer](const absl::Status& status) {
       answer.status = status;
       if (--gathered->missing == 0) gathered->done(std::move(gathered->answers));
     });
@@ -209,7 +188,7 @@ void PartitionRouter::Search(const Destination& destination, const Method& metho
     }
     // Two callers may have made it at the same moment.
     if (holder != answers.end() && std::any_of(holder + 1, answers.end(), has_it)) {
-      if (method.name.find(".Delete") != std::string_view::npos) return Gather(request, response, call);
+      if (DeletesByName(request)) return Gather(request, response, call);
       return call.End(
           absl::FailedPreconditionError("two partitions have one of this name; delete it, and make it again"));
     }

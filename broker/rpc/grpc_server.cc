@@ -130,7 +130,7 @@ absl::Status GrpcServer::Probe(absl::Duration time) const {
 }
 
 void GrpcServer::SetServing(bool serving) {
-  server_->GetHealthCheckService()->SetServingStatus(serving);
+  SetServing("", serving);
   for (const std::string& name : service_names_) SetServing(name, serving);
 }
 
@@ -140,7 +140,7 @@ void GrpcServer::SetServing(const std::string& service, bool serving) {
 
 void GrpcServer::Stop(absl::Duration grace) {
   if (std::exchange(stopped_, true)) return;
-  SetServing(false);
+  server_->GetHealthCheckService()->SetServingStatus(false);  // also of names that are no services
   listener_->Stop();
   server_->Shutdown(GrpcDeadline(grace));
   server_->Wait();

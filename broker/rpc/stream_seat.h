@@ -21,7 +21,7 @@ class StreamSeat {
       : front_(front), pass_(std::move(pass)), owner_(owner), holds_back_(holds_back) {}
 
   // Null: there is one partition.
-  const Router* router() const { return front_.router; }
+  Router* router() const { return front_.router; }
 
   // From now on a stopping broker ends the stream.
   void Enter(const std::shared_ptr<OpenCall>& stream) {

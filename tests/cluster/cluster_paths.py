@@ -5,7 +5,8 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-BIN = Path(os.environ.get("PENSTOCK_BUILD", ROOT / "build/dev")).resolve() / "bin"
+BIN = Path(os.environ.setdefault("PENSTOCK_BUILD", str(ROOT / "build/dev"))).resolve() / "bin"
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(ROOT / "deploy/lib/cluster"))
+sys.path.append(str(ROOT / "tests/web"))

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """What docs/partitions.md says, with real brokers and a real etcd."""
 
 import json
@@ -9,8 +9,10 @@ import unittest
 import urllib.error
 import urllib.request
 
+import grpc
 from cluster_paths import BIN
 
+from broker import GrpcStream, Refused, b64
 from cluster_case import PATIENT, ClusterCase
 from local_cluster import LINK, WEB, until
 from steady_load import SteadyLoad, broken_promises
@@ -24,6 +26,7 @@ WORKER = """
 queues: {queues}
 handlers:
   - {{type: t, command: [cat]}}
+  - {{type: cools, command: [sh, -c, "echo 'penstock-snooze: 1h type' >&2; exit 1"]}}
 """
 
 
@@ -71,6 +74,13 @@ class PartitionCase(ClusterCase):
         command = [BIN / "penstock-worker", "--config", config, "--broker", self.cluster.endpoints, *options]
         return self.start(*command, stderr=stderr)
 
+    def channel(self, name):
+        return self.enterContext(grpc.insecure_channel(self.cluster.address(name), [("grpc.enable_http_proxy", 0)]))
+
+    def serves(self, name, service):
+        answer = self.channel(name).unary_unary("/grpc.health.v1.Health/Check")(bytes([10, len(service)]) + service)
+        return answer == b"\x08\x01"
+
     def restart(self, *options):
         """All brokers, with these in place of their partitions."""
         cluster = self.cluster
@@ -115,6 +125,21 @@ class Running(PartitionCase):
             self.assertEqual(workers[0].wait(), 0)
             self.assertIsNone(workers[1].poll())
 
+        with self.subTest("cooling"):
+            self.ok("enqueue", "a", "cools")
+            until("the status tells where it holds", lambda: "alone" in str(self.status(neither)["broker"]))
+
+        with (
+            self.subTest("a stream that names no partition"),
+            GrpcStream(self.channel(second), "EnqueueStream", None) as stream,
+        ):
+            for number, queue in enumerate(("sms", "a"), 1):
+                tasks_of_frame = [{"queue": queue, "type": "t"}]
+                stream.say({"producerId": b64("0123456789abcdef"), "frameNumber": number, "tasks": tasks_of_frame})
+            self.assertEqual(next(stream)["results"][0]["taskId"][:2], OF_1)
+            with self.assertRaisesRegex(Refused, "open a stream for each"):
+                list(stream)
+
         with self.subTest("links, and a port that changes nothing"):
             path = self.ok("task", "link", tasks["sms"], at=first).strip().split("/", 3)[3]
             for name in cluster.brokers:
@@ -154,6 +179,7 @@ class Running(PartitionCase):
             self.assertIn('penstock_tasks_enqueued_total{queue="sms",partition="1"}', metrics)
             self.assertEqual(metrics.count("# TYPE penstock_cluster_role "), 1)
             self.assertEqual(self.http(neither, "/readyz")[0], 200)
+            self.assertEqual([name for name in cluster.brokers if self.serves(name, b"penstock.partition.1")], [second])
 
         with self.subTest("backups"):
             paths = [backup["path"] for backup in self.json("backup", "create", at=neither)["backups"]]
