@@ -23,6 +23,8 @@ constexpr uint64_t kPriceWhenShort = 16;
 constexpr uint64_t kBytesPerSecond = kMiB;
 constexpr uint64_t kBytesPerSecondWhenShort = 16 * kMiB;
 
+// RocksDB keeps a family of up to this size in one level beside level 0.
+constexpr uint64_t kOneLevelMax = 256 * kMiB;
 // Merged files become as large as RocksDB makes them (rocksdb_options.cc).
 constexpr uint64_t kMergedMax = 64 * kMiB;
 constexpr size_t kNeighbours = 8;
@@ -103,7 +105,12 @@ std::vector<Rewrite> FindRewrites(const FamilyFiles& family, const DiskState& di
       add({file.smallest, file.largest}, file.deletions);
     }
   }
+  const size_t deeper = rewrites.size();
   if (newest) add(*newest, deletions);
+  // One key is enough to take level 0 one level down. There its deletions are judged file by file.
+  if (rewrites.size() > deeper && !family.first_living && rewrites.back().reads_bytes > kOneLevelMax) {
+    rewrites.back().end = rewrites.back().begin;
+  }
   return rewrites;
 }
 
@@ -150,6 +157,10 @@ bool IsWorthIt(const Rewrite& rewrite, absl::Duration waited, const DiskState& d
   const double rate = disk.is_short ? kBytesPerSecondWhenShort : kBytesPerSecond;
   return rewrite.reads_bytes / price < rewrite.frees_bytes ||
          static_cast<double>(rewrite.reads_bytes) <= absl::ToDoubleSeconds(waited) * rate;
+}
+
+bool IsNearlyFree(const Rewrite& rewrite) {
+  return rewrite.reads_bytes - std::min(rewrite.reads_bytes, rewrite.frees_bytes) < rewrite.reads_bytes / kPrice;
 }
 
 std::optional<Rewrite> FindSmallNeighbours(const FamilyFiles& family) {

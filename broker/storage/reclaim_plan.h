@@ -71,6 +71,8 @@ struct Rewrite {
 std::optional<Rewrite> FindDeadData(const FamilyFiles& family, const DiskState& disk = {});
 // Whether it should be done now, `waited` after the family's last one.
 bool IsWorthIt(const Rewrite& rewrite, absl::Duration waited, const DiskState& disk);
+// It writes so little that the family's next one need not wait.
+bool IsNearlyFree(const Rewrite& rewrite);
 
 // Neighbours on the last level that are small: RocksDB moves files there as they are when their keys only grow, and
 // never merges them. Each byte is merged twice or three times before its file is large enough.

@@ -31,8 +31,14 @@ void Reclaimer::Work(absl::Duration now, const DiskState& disk) {
   Files files = LookAtAll(disk);
   if (FlushIfTime(files, now, disk)) files = LookAtAll(disk);
   bool changed = false;
-  for (size_t family = 0; family < files.size() && !stopped_.load(); ++family) {
-    changed = RewriteIfWorthIt(family, files[family], now, disk) || changed;
+  for (size_t family = 0; family < files.size(); ++family) {
+    // No more rewrites than it has files, so that the other families and the disk's state get their turn.
+    for (size_t left = files[family].files.size(); left > 0 && !stopped_.load(); --left) {
+      if (!RewriteIfWorthIt(family, files[family], now, disk)) break;
+      changed = true;
+      if (families_[family].waits_since == now) break;
+      files[family] = Look(family);
+    }
   }
   if (changed) LookAtAll(disk);
 }
@@ -126,7 +132,7 @@ bool Reclaimer::RewriteIfWorthIt(size_t family, const FamilyFiles& files, absl::
     if (!rewrite && !dead) state.waits_since = now;
     if (!rewrite || !IsWorthIt(*rewrite, waited, disk)) return false;
   }
-  state.waits_since = now;
+  const absl::Duration waited_since = std::exchange(state.waits_since, now);
   rocksdb::CompactRangeOptions options;
   options.canceled = &stopped_;
   if (rewrite->merges) options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForce;
@@ -134,6 +140,7 @@ bool Reclaimer::RewriteIfWorthIt(size_t family, const FamilyFiles& files, absl::
   const rocksdb::Slice end = ToSlice(rewrite->end);
   const rocksdb::Status status = store_.db->CompactRange(options, store_.families[family], &begin, &end);
   if (!status.ok()) return false;
+  if (IsNearlyFree(*rewrite)) state.waits_since = waited_since;
   LogFor("store").debug("files written anew family={} read={} dead={} merged={}", kFamilyNames[family],
                         rewrite->reads_bytes, rewrite->frees_bytes, rewrite->merges);
   return true;

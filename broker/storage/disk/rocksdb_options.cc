@@ -148,6 +148,9 @@ std::vector<rocksdb::ColumnFamilyDescriptor> MakeFamilies(const RocksDbStoreOpti
   blocks.compression = blocks.bottommost_compression;
   blocks.level0_file_num_compaction_trigger = 6;
   blocks.paranoid_file_checks = true;
+  // What is written out together has the deletions of a backlog's oldest blocks, and its newest blocks. It is cut where
+  // it passes so much of the level below, or all that lies between would be written anew with it.
+  blocks.max_compaction_bytes = blocks.target_file_size_base;
   rocksdb::BlockBasedTableOptions blocks_table = BaseTable(cache, 32 << 10);
   blocks_table.filter_policy = bloom;
   // The core keeps the blocks that it needs. A cache would be filled by paranoid_file_checks, with all that is written.

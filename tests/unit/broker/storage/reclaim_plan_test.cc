@@ -59,6 +59,7 @@ TEST(ReclaimPlanTest, DeletionsOfAllThatAFamilyHasFreeItAtOnceWhenSpaceIsShort) 
   EXPECT_EQ(rewrite->reads_bytes, 129 * kMiB);
   EXPECT_EQ(rewrite->frees_bytes, 129 * kMiB);
   EXPECT_EQ(DeadBytes(family), 129 * kMiB);
+  EXPECT_TRUE(IsNearlyFree(*rewrite));
   EXPECT_FALSE(IsWorthIt(*rewrite, absl::Seconds(10), kRoomy));
   EXPECT_TRUE(IsWorthIt(*rewrite, absl::Seconds(20), kRoomy));
   EXPECT_TRUE(IsWorthIt(*rewrite, absl::ZeroDuration(), kShort));
@@ -73,6 +74,8 @@ TEST(ReclaimPlanTest, FewDeletionsInALargeBacklogAreClearedAtASlowRate) {
   const std::optional<Rewrite> rewrite = FindDeadData(family);
   ASSERT_TRUE(rewrite.has_value());
   EXPECT_EQ(rewrite->reads_bytes, 601 * kMiB);
+  EXPECT_EQ(rewrite->end, rewrite->begin) << "level 0 goes down, and takes no more with it";
+  EXPECT_FALSE(IsNearlyFree(*rewrite));
   EXPECT_NEAR(static_cast<double>(rewrite->frees_bytes), 6.0 * kMiB, kMiB);
   EXPECT_FALSE(IsWorthIt(*rewrite, absl::Seconds(600), kRoomy));
   EXPECT_TRUE(IsWorthIt(*rewrite, absl::Seconds(601), kRoomy));

@@ -22,12 +22,12 @@ constexpr char kSecret[] = "the result that was to be forgotten";
 class ReclaimerTest : public ::testing::Test {
  protected:
   ReclaimerTest() { Open(); }
-  void Open() {
+  void Open(size_t memtable_bytes = 6 * kMebibyte) {
     reclaimer_.reset();
     store_.reset();
     RocksDbStoreOptions options;
     options.path = folder_ / "db";
-    options.memtable_bytes = size_t{6} << 20;
+    options.memtable_bytes = memtable_bytes;
     options.block_cache_bytes = size_t{8} << 20;
     absl::StatusOr<std::unique_ptr<Store>> opened = OpenRocksDbStore(options, nullptr);
     ASSERT_TRUE(opened.ok()) << opened.status();
@@ -52,7 +52,9 @@ class ReclaimerTest : public ::testing::Test {
   uint64_t FolderBytes() const {
     uint64_t bytes = 0;
     for (const auto& entry : std::filesystem::recursive_directory_iterator(folder_.path())) {
-      if (entry.is_regular_file()) bytes += entry.file_size();
+      std::error_code deleted;
+      const uint64_t size = entry.file_size(deleted);
+      if (!deleted) bytes += size;
     }
     return bytes;
   }
@@ -113,6 +115,38 @@ TEST_F(ReclaimerTest, DeadDataOfAnEarlierRunAreFreedAtOnceWhenSpaceIsShort) {
   reclaimer_->Work(now_, {/*free_bytes=*/4 * kMebibyte, /*is_short=*/true});
   EXPECT_LT(FolderBytes(), kMebibyte);
   EXPECT_EQ(reclaimer_->dead_bytes(), 0);
+}
+
+// A queue is worked off at one end while it grows at the other.
+TEST_F(ReclaimerTest, MiddleOfALongBacklogIsNotWrittenAnew) {
+  constexpr int kBlocks = 800;
+  constexpr int kDone = 100;
+  Open(/*memtable_bytes=*/48 * kMebibyte);
+  const std::string block = Value(kMebibyte / 2);
+  const auto commit = [&](int put, int done) {
+    CommitBatch batch;
+    batch.Put(Family::kBlocks, Key(put), block);
+    for (int i = 0; i < done; ++i) batch.SingleDelete(Family::kBlocks, Key(i));
+    Commit(batch);
+  };
+  for (int i = 0; i < kBlocks; ++i) commit(i, 0);
+  const RocksDbView view = ViewOf(*store_);
+  ASSERT_TRUE(view.db->CompactRange({}, view.families[static_cast<size_t>(Family::kBlocks)], nullptr, nullptr).ok());
+  const auto file_of_the_middle = [&] {
+    std::vector<rocksdb::LiveFileMetaData> files;
+    view.db->GetLiveFilesMetaData(&files);
+    std::erase_if(files, [](const auto& file) {
+      return file.level < 6 || file.smallestkey > Key(kBlocks / 2) || file.largestkey < Key(kBlocks / 2);
+    });
+    return files.at(0).name;
+  };
+  const std::string middle = file_of_the_middle();
+
+  commit(kBlocks, kDone);
+  // RocksDB may be at the same files on a thread of its own.
+  while (FolderBytes() > (kBlocks - kDone + 10) * block.size()) Pass(absl::Seconds(5));
+  Pass(absl::Minutes(30));
+  EXPECT_EQ(file_of_the_middle(), middle);
 }
 
 // Results stand in the history, which is deleted in ranges, and in records, which are deleted one by one.
