@@ -294,7 +294,7 @@ std::vector<bool> BrokerSession::OnTurn(std::span<Executor::Ended> ended, std::s
   start.reserve(next.size());
   MutexLock lock(mu_);
   const absl::Duration now = ElapsedNow();
-  for (Executor::Ended& run : ended) core_.OnFinish(run.task, run.token, std::move(run.outcome), now);
+  for (Executor::Ended& run : ended) core_.OnFinish(run.task, run.token, std::move(run.outcome), now, run.ran);
   for (const TaskDelivery& task : next) start.push_back(core_.OnStart(task.id, task.fencing_token, now));
   if (!next.empty() && core_.NextDeadline() < keeper_wakes_at_) keeper_due_.Signal();
   WriteNext();

@@ -271,7 +271,6 @@ void Executor::Shared::Work() {
   std::vector<TaskDelivery> next;
   Runs runs;
   Crew::Member member;
-  absl::Duration ran;  // the last turn
   bool is_new = true;
   while (true) {
     next.clear();
@@ -283,7 +282,7 @@ void Executor::Shared::Work() {
       if (std::exchange(is_new, false)) waking = false;
       if (!done.empty()) {
         --busy;
-        crew.OnEnd(&member, ran);
+        crew.OnEnd(&member, done.front().ran);
         free_slots += static_cast<int>(done.size());
         for (const Ended& run : done) running.erase({run.task, run.token});
       }
@@ -330,9 +329,7 @@ void Executor::Shared::Work() {
       }
       if (CallOne(ElapsedNow())) changed.Signal();  // slots came free
     }
-    const absl::Duration begin = ElapsedNow();
     Run(next, runs, &done);
-    ran = ElapsedNow() - begin;
   }
 }
 
@@ -346,6 +343,7 @@ void Executor::Shared::Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::ve
   }
   const std::string& type = tasks.front().type;
   std::vector<Outcome> outcomes;
+  const absl::Duration begin = ElapsedNow();
   if (const auto batch = batches.find(type); batch != batches.end()) {
     std::vector<RawBatchTask> items;
     items.reserve(tasks.size());
@@ -357,6 +355,7 @@ void Executor::Shared::Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::ve
   } else {
     outcomes.push_back(Outcome::Retry({"no handler", "this worker has no handler for " + type, ""}));
   }
+  const absl::Duration ran = ElapsedNow() - begin;
   for (size_t i = 0; i < tasks.size(); ++i) {
     {
       MutexLock lock(runs[i]->mu);
@@ -366,7 +365,7 @@ void Executor::Shared::Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::ve
         outcomes[i] = EndedEarly(runs[i]->reason);
       }
     }
-    ended_runs->push_back({tasks[i].id, tasks[i].fencing_token, std::move(outcomes[i])});
+    ended_runs->push_back({tasks[i].id, tasks[i].fencing_token, std::move(outcomes[i]), ran});
   }
 }
 

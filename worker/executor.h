@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/time/time.h"
 #include "common/task_id.h"
 #include "worker/handler.h"
 #include "worker/outcome.h"
@@ -31,6 +32,7 @@ class Executor {
     TaskId task;
     uint64_t token = 0;
     Outcome outcome;
+    absl::Duration ran;  // in its handler
   };
 
   // Told by the threads what happens, without any lock of the executor.

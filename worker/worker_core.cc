@@ -203,10 +203,11 @@ bool WorkerCore::OnStart(TaskId id, uint64_t token, absl::Duration now) {
   return true;
 }
 
-void WorkerCore::OnFinish(TaskId id, uint64_t token, Outcome outcome, absl::Duration now) {
+void WorkerCore::OnFinish(TaskId id, uint64_t token, Outcome outcome, absl::Duration now, absl::Duration ran) {
   prefetch_.OnFinish(now);
   if (Task* task = Find(id, token)) {
     --running_;
+    task->start = std::max(task->start, now - ran);
     short_runs_ = now - task->start < kShortRun ? std::min(short_runs_ + 1, kShortRuns) : 0;
     if (task->timed_out && outcome.kind() != Outcome::Kind::kDone) outcome = TimedOut(*task);
     Report(id, *task, std::move(outcome), now);

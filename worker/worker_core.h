@@ -131,7 +131,9 @@ class WorkerCore {
   // False: it shall not start (handed back, lost).
   bool OnStart(TaskId task, uint64_t token, absl::Duration now);
   // The handler returned: its slot is free.
-  void OnFinish(TaskId task, uint64_t token, Outcome outcome, absl::Duration now);
+  // `ran`: the handler's own time, without its thread's waits for the runtime's locks. Its group is charged with it.
+  void OnFinish(TaskId task, uint64_t token, Outcome outcome, absl::Duration now,
+                absl::Duration ran = absl::InfiniteDuration());
   void OnProgress(TaskId task, uint64_t token, double percent, std::string text);
   // InvalidArgument: it is too large, and what was saved stays.
   absl::Status OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint);

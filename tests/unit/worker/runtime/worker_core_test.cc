@@ -94,6 +94,13 @@ TEST(LargeWorkerTest, AsksForNoMoreThanARequestMay) {
   EXPECT_EQ(core.BuildFrame(kStart, 1 << 20).credit, 64);
 }
 
+TEST_F(WorkerCoreTest, WaitsOfItsThreadAreNotTheTasksTime) {
+  Frame();
+  Run(1);
+  core_.OnFinish(Task(1), 101, Outcome::Done(), kStart + absl::Seconds(2), /*ran=*/absl::Microseconds(3));
+  EXPECT_EQ(Frame().outcomes.at(0)->run_duration, absl::Microseconds(3));
+}
+
 TEST_F(WorkerCoreTest, FinishedTaskFreesItsSlot) {
   Frame();
   Run(1);
