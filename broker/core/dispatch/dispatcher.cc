@@ -15,7 +15,7 @@ constexpr size_t kBytesPerRun = 4 << 20;
 // Given to a session in one go when no other priority or session waits.
 constexpr uint32_t kChunk = 256;
 // And where groups share the queue.
-constexpr uint64_t kSharedChunk = 8;
+constexpr uint32_t kSharedChunk = 8;
 constexpr size_t kUnhandledShown = 10;
 // Blocks looked at for the age of a queue's oldest task; the next question goes on from there.
 constexpr int kFrontsLooked = 16;
@@ -298,6 +298,18 @@ Lane* Dispatcher::ChooseLane(Subscription* subscription, const Session& session,
   return oldest != nullptr ? oldest : first;
 }
 
+// Groups that take equal turns need the same blocks at the same time. One whose turn was cut short would need others
+// from then on, and read them alone.
+uint32_t Dispatcher::ResumeTurn(Lane** lane) {
+  const CutTurn cut = std::exchange(cut_turn_, {});
+  Lane* const other = cut.left == 0 ? nullptr : context_.state.FindLane(cut.lane);
+  if (other == nullptr || !other->is_ready() || other->key.fifo || meters_.any()) return kSharedChunk;
+  const LaneClass* lane_class = other->ready->owner;
+  if (lane_class != (*lane)->ready->owner || !ready_.IsCounted(lane_class->type)) return kSharedChunk;
+  *lane = other;
+  return cut.left;
+}
+
 bool Dispatcher::ServeOne(Subscription* subscription) {
   if (!ReadyIndex::HasReady(*subscription)) return false;
   // By position: a session that takes nothing of what is ready is passed over, not served.
@@ -313,6 +325,7 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
       continue;
     }
     const LaneClass& lane_class = *lane->ready->owner;
+    const uint32_t turn = lower_turn ? kSharedChunk : ResumeTurn(&lane);
     const Deliverer::Head head{lane_class.type, static_cast<uint8_t>(kUrgencies - 1 - lane_class.urgency),
                                lane->ready_since};
     uint64_t count = std::min<uint64_t>(session->credit, kChunk);
@@ -322,7 +335,7 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
     const uint64_t sharers = tier == 0 ? subscription->free_takers : subscription->takers.size();
     const uint64_t waiting = lane->fresh_count + lane->timed_due();
     count = std::min(count, std::max<uint64_t>(1, waiting / sharers));
-    if (lane->queue->shared) count = std::min(count, kSharedChunk);
+    if (lane->queue->shared) count = std::min<uint64_t>(count, turn);
     const bool others = ReadyIndex::HasLower(*subscription, lane_class.urgency);
     if (lower_turn) {
       count = 1;
@@ -337,6 +350,7 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
     }
     count = std::min<uint64_t>(count, context_.options.max_tasks_per_worker - running);
     const uint32_t given = deliverer_.Deliver(lane, head, session, static_cast<uint32_t>(count));
+    if (!lower_turn && lane->queue->shared && given > 0 && given < turn) cut_turn_ = {lane->id, turn - given};
     session->credit -= given;
     if (limited != session->type_credits.end()) limited->second -= given;
     subscription->burst = others && !lower_turn ? subscription->burst + given : 0;

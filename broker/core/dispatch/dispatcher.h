@@ -120,6 +120,8 @@ class Dispatcher : public SessionObserver {
   void RefreshChanged(QueueId only);
   // Gives one session tasks of one lane. False: it takes nothing that is ready.
   bool ServeOne(Subscription* subscription);
+  // How many tasks the next turn of a group has. It may be the rest of another lane's, which then replaces `lane`.
+  uint32_t ResumeTurn(Lane** lane);
   // The lane to serve next; null: none that the session takes. `lower_turn`: it is the turn of a lower priority.
   Lane* ChooseLane(Subscription* subscription, const Session& session, bool* lower_turn);
   // `running`: tasks that it holds.
@@ -146,6 +148,11 @@ class Dispatcher : public SessionObserver {
   LaneOrder held_back_;
   Sessions* sessions_ = nullptr;
   absl::btree_map<std::string, std::unique_ptr<Subscription>> subscriptions_;  // by queues and types
+  struct CutTurn {
+    LaneId lane;
+    uint32_t left = 0;
+  };
+  CutTurn cut_turn_;
   uint64_t next_turn_ = 1;
   uint32_t next_subscription_ = 1;
   bool stopped_ = false;

@@ -1,5 +1,7 @@
 #include "broker/core/dispatch/lane_order.h"
 
+#include "broker/core/dispatch/min_set.h"
+
 namespace penstock::broker {
 
 void LaneOrder::Set(const Lane& lane, Time since, TypeId type) {
@@ -13,7 +15,7 @@ void LaneOrder::Set(const Lane& lane, Time since, TypeId type) {
   if (auto known = queue.places.find(lane.id); known != queue.places.end()) {
     const Place before = known->second;
     if (before == place) return;
-    queue.lanes.erase({before.since, lane.id});
+    EraseMostlyFirst(queue.lanes, {before.since, lane.id});
     if (auto count = queue.types.find(before.type); count != queue.types.end() && --count->second == 0) {
       queue.types.erase(count);
     }
@@ -21,7 +23,7 @@ void LaneOrder::Set(const Lane& lane, Time since, TypeId type) {
   }
   if (since == kNever) return;
   queue.places[lane.id] = place;
-  queue.lanes.insert({since, lane.id});
+  InsertMostlyLast(queue.lanes, {since, lane.id});
   if (!type.empty()) ++queue.types[type];
 }
 

@@ -7,6 +7,20 @@
 
 namespace penstock::broker {
 
+// Of a million lanes that wait by age most come at the back and go at the front, which needs no search.
+template <class T>
+void InsertMostlyLast(absl::btree_set<T>& set, const T& value) {
+  set.insert(set.end(), value);
+}
+template <class T>
+void EraseMostlyFirst(absl::btree_set<T>& set, const T& value) {
+  if (!set.empty() && *set.begin() == value) {
+    set.erase(set.begin());
+  } else {
+    set.erase(value);
+  }
+}
+
 // An ordered set that is mostly asked for its least element and mostly has no other: that one stands in the set itself,
 // so a set of one costs no allocation, and 8 bytes beside the element. T() stands for none and is never an element.
 template <class T>
@@ -26,13 +40,13 @@ class MinSet {
       rest_->insert(first_);
       first_ = value;
     } else {
-      rest_->insert(value);
+      InsertMostlyLast(*rest_, value);
     }
   }
   void Erase(const T& value) {
     if (empty()) return;
     if (value < first_ || first_ < value) {
-      if (rest_ != nullptr) rest_->erase(value);
+      if (rest_ != nullptr) EraseMostlyFirst(*rest_, value);
     } else if (rest_ == nullptr || rest_->empty()) {
       first_ = T();
     } else {

@@ -332,6 +332,8 @@ Span ReadyIndex::Expected(TypeId type) const {
   return std::max(usual == usual_run_.end() ? kUsualRun : usual->second, kShortestRun);
 }
 
+bool ReadyIndex::IsCounted(TypeId type) const { return Expected(type) == kShortestRun; }
+
 void ReadyIndex::Charge(Lane* lane, uint32_t tasks, Span expected) {
   GroupAccount* account = lane->ready == nullptr ? nullptr : lane->ready->account;
   QueueGroups& groups = account == nullptr ? GroupsOf(lane->key.queue) : *account->owner;

@@ -252,6 +252,8 @@ class ReadyIndex {
   // --- groups ---
   // What a task of the type will use, as far as is known. Never 0.
   Span Expected(TypeId type) const;
+  // Its tasks are so short that each is charged the least.
+  bool IsCounted(TypeId type) const;
   // Tasks of the lane were delivered: what they are expected to use is charged to its group, to be settled at their
   // end.
   void Charge(Lane* lane, uint32_t tasks, Span expected);

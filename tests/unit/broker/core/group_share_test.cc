@@ -3,6 +3,7 @@
 #include <map>
 #include <random>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "gtest/gtest.h"
@@ -154,6 +155,49 @@ TEST(GroupShareTest, SharesOfAnyTenSecondsAreWithinATenth) {
     }
     EXPECT_LT(most - least, least / 10) << "from second " << begin;
   }
+}
+
+// Otherwise groups drift apart in a long backlog, and each reads its blocks alone.
+TEST(GroupShareTest, ATurnOfShortTasksThatIsCutShortGoesOn) {
+  constexpr int kGroups = 5;
+  CoreDriver driver;
+  EnqueueCommand enqueue;
+  enqueue.ticket = driver.NewTicket();
+  const std::vector<std::string> names = {"a", "b", "c", "d", "e"};
+  for (size_t i = 0; i < 1'000; ++i) {
+    NewTask& task = enqueue.tasks.emplace_back();
+    task.queue = "q";
+    task.type = "t";
+    task.group = names[i % kGroups];
+    task.spec = "spec";
+  }
+  driver.Step(Command(std::move(enqueue)));
+  OpenSessionCommand open;
+  open.stream = driver.NewTicket();
+  open.session_id = "secret";
+  open.worker_name = "w";
+  open.queues = {"q"};
+  open.types = {{"t", 0}};
+  open.concurrency = 64;
+  driver.Step(Command(open));
+
+  std::vector<uint32_t> groups;  // of the tasks in the order of their deliveries
+  std::vector<TaskOutcome> outcomes;
+  while (groups.size() < 300) {
+    SessionInput input;
+    input.stream = open.stream;
+    input.credit = 3;
+    input.outcomes = std::exchange(outcomes, {});
+    const Effects effects = driver.Step(Command(std::move(input)));
+    for (const Delivery& delivery : effects.session_messages.at(0).deliveries) {
+      groups.push_back(delivery.task.slot() % kGroups);
+      TaskOutcome& outcome = outcomes.emplace_back();
+      outcome.task = delivery.task;
+      outcome.token = delivery.token;
+      outcome.run_duration = 5;
+    }
+  }
+  for (size_t i = 0; i < groups.size(); ++i) ASSERT_EQ(groups[i], i / 8 % kGroups) << i;
 }
 
 TEST(GroupShareTest, WeightsAreProportions) {
