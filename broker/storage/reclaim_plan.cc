@@ -89,8 +89,8 @@ std::vector<Rewrite> FindRewrites(const FamilyFiles& family, const DiskState& di
     const Estimate estimate = EstimateRewrite(family, range, deletions);
     // What a file deletes stands in others.
     if (estimate.files < 2 || estimate.busy) return;
-    const Rewrite rewrite = {std::string(range.begin), std::string(range.end), false, estimate.bytes,
-                             estimate.dead_bytes};
+    const Rewrite rewrite = {std::string(range.begin), std::string(range.end), false, false,
+                             estimate.bytes,           estimate.dead_bytes};
     if (HasRoomFor(rewrite, disk)) rewrites.push_back(rewrite);
   };
   std::optional<KeyRange> newest;
@@ -110,6 +110,7 @@ std::vector<Rewrite> FindRewrites(const FamilyFiles& family, const DiskState& di
   // One key is enough to take level 0 one level down. There its deletions are judged file by file.
   if (rewrites.size() > deeper && !family.first_living && rewrites.back().reads_bytes > kOneLevelMax) {
     rewrites.back().end = rewrites.back().begin;
+    rewrites.back().only_level_0 = true;
   }
   return rewrites;
 }
@@ -159,8 +160,10 @@ bool IsWorthIt(const Rewrite& rewrite, absl::Duration waited, const DiskState& d
          static_cast<double>(rewrite.reads_bytes) <= absl::ToDoubleSeconds(waited) * rate;
 }
 
-bool IsNearlyFree(const Rewrite& rewrite) {
-  return rewrite.reads_bytes - std::min(rewrite.reads_bytes, rewrite.frees_bytes) < rewrite.reads_bytes / kPrice;
+absl::Duration WaitUsedBy(const Rewrite& rewrite) {
+  if (rewrite.only_level_0) return absl::ZeroDuration();
+  const uint64_t written = rewrite.reads_bytes - std::min(rewrite.reads_bytes, rewrite.frees_bytes);
+  return absl::Seconds(static_cast<double>(written) / kBytesPerSecond);
 }
 
 std::optional<Rewrite> FindSmallNeighbours(const FamilyFiles& family) {

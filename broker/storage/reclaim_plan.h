@@ -60,9 +60,10 @@ uint64_t BytesDeletedBy(const FamilyFiles& family, uint64_t deletions);
 // A range of keys whose files are to be written anew.
 struct Rewrite {
   std::string begin;
-  std::string end;           // included
-  bool merges = false;       // the files of the last level, too, to have fewer of them
-  uint64_t reads_bytes = 0;  // what is read; without what is freed it is written again
+  std::string end;            // included
+  bool merges = false;        // the files of the last level, too, to have fewer of them
+  bool only_level_0 = false;  // goes down; the bytes are those of the rewrites that follow
+  uint64_t reads_bytes = 0;   // what is read; without what is freed it is written again
   uint64_t frees_bytes = 0;
 };
 
@@ -71,8 +72,8 @@ struct Rewrite {
 std::optional<Rewrite> FindDeadData(const FamilyFiles& family, const DiskState& disk = {});
 // Whether it should be done now, `waited` after the family's last one.
 bool IsWorthIt(const Rewrite& rewrite, absl::Duration waited, const DiskState& disk);
-// It writes so little that the family's next one need not wait.
-bool IsNearlyFree(const Rewrite& rewrite);
+// How much of that wait it uses up. The rest counts for the family's next one.
+absl::Duration WaitUsedBy(const Rewrite& rewrite);
 
 // Neighbours on the last level that are small: RocksDB moves files there as they are when their keys only grow, and
 // never merges them. Each byte is merged twice or three times before its file is large enough.

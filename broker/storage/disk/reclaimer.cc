@@ -140,7 +140,7 @@ bool Reclaimer::RewriteIfWorthIt(size_t family, const FamilyFiles& files, absl::
   const rocksdb::Slice end = ToSlice(rewrite->end);
   const rocksdb::Status status = store_.db->CompactRange(options, store_.families[family], &begin, &end);
   if (!status.ok()) return false;
-  if (IsNearlyFree(*rewrite)) state.waits_since = waited_since;
+  state.waits_since = std::min(now, waited_since + WaitUsedBy(*rewrite));
   LogFor("store").debug("files written anew family={} read={} dead={} merged={}", kFamilyNames[family],
                         rewrite->reads_bytes, rewrite->frees_bytes, rewrite->merges);
   return true;

@@ -59,7 +59,7 @@ TEST(ReclaimPlanTest, DeletionsOfAllThatAFamilyHasFreeItAtOnceWhenSpaceIsShort) 
   EXPECT_EQ(rewrite->reads_bytes, 129 * kMiB);
   EXPECT_EQ(rewrite->frees_bytes, 129 * kMiB);
   EXPECT_EQ(DeadBytes(family), 129 * kMiB);
-  EXPECT_TRUE(IsNearlyFree(*rewrite));
+  EXPECT_EQ(WaitUsedBy(*rewrite), absl::ZeroDuration());
   EXPECT_FALSE(IsWorthIt(*rewrite, absl::Seconds(10), kRoomy));
   EXPECT_TRUE(IsWorthIt(*rewrite, absl::Seconds(20), kRoomy));
   EXPECT_TRUE(IsWorthIt(*rewrite, absl::ZeroDuration(), kShort));
@@ -75,7 +75,7 @@ TEST(ReclaimPlanTest, FewDeletionsInALargeBacklogAreClearedAtASlowRate) {
   ASSERT_TRUE(rewrite.has_value());
   EXPECT_EQ(rewrite->reads_bytes, 601 * kMiB);
   EXPECT_EQ(rewrite->end, rewrite->begin) << "level 0 goes down, and takes no more with it";
-  EXPECT_FALSE(IsNearlyFree(*rewrite));
+  EXPECT_EQ(WaitUsedBy(*rewrite), absl::ZeroDuration()) << "the files below do not wait a second time";
   EXPECT_NEAR(static_cast<double>(rewrite->frees_bytes), 6.0 * kMiB, kMiB);
   EXPECT_FALSE(IsWorthIt(*rewrite, absl::Seconds(600), kRoomy));
   EXPECT_TRUE(IsWorthIt(*rewrite, absl::Seconds(601), kRoomy));
@@ -91,6 +91,7 @@ TEST(ReclaimPlanTest, OfSeveralFilesTheOneThatFreesMostForItsPriceComesFirst) {
   ASSERT_TRUE(rewrite.has_value());
   EXPECT_EQ(rewrite->begin, "m");
   EXPECT_EQ(rewrite->reads_bytes, 74 * kMiB);
+  EXPECT_NEAR(absl::ToDoubleSeconds(WaitUsedBy(*rewrite)), 74.0 / 3, 0.1);
 }
 
 // 10 of 60 MiB are dead, but the other 50 would stand there twice meanwhile.

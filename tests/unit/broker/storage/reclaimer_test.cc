@@ -7,6 +7,7 @@
 #include <random>
 #include <string>
 
+#include "absl/time/clock.h"
 #include "gtest/gtest.h"
 #include "rocksdb/db.h"
 #include "tests/support/file_damage.h"
@@ -144,7 +145,11 @@ TEST_F(ReclaimerTest, MiddleOfALongBacklogIsNotWrittenAnew) {
 
   commit(kBlocks, kDone);
   // RocksDB may be at the same files on a thread of its own.
-  while (FolderBytes() > (kBlocks - kDone + 10) * block.size()) Pass(absl::Seconds(5));
+  for (const absl::Time hangs = absl::Now() + absl::Minutes(5);
+       FolderBytes() > (kBlocks - kDone + 10) * block.size();) {
+    ASSERT_LT(absl::Now(), hangs) << "the space is not freed";
+    Pass(absl::Seconds(5));
+  }
   Pass(absl::Minutes(30));
   EXPECT_EQ(file_of_the_middle(), middle);
 }
