@@ -21,10 +21,11 @@ void FillBroker(const Api& api, const StatusReply& status, v1::BrokerStatus* out
   if (api.audit.crowded()) {
     out->add_notices("the audit is full (audit.entries): its entries are deleted before audit.retention has passed");
   }
-  if (api.router != nullptr && ToDuration(api.router->cooling_until) > ElapsedNow()) {
+  // The router knows of coolings for which nothing waits here; the core also of those from before a takeover.
+  if (api.router != nullptr && (status.cooled_waiting > 0 || ToDuration(api.router->cooling_until) > ElapsedNow())) {
     out->add_notices(
-        "a handler has asked to leave a type, group or key alone, which holds only in its task's partition: keep the "
-        "queues that share one in one partition");
+        "a handler has asked to leave something alone, which holds only in its task's partition: keep the "
+        "queues that share a type, group or key in one partition");
   }
   out->set_epoch(status.epoch);
   out->set_throttles_waiting(static_cast<uint32_t>(std::count_if(status.throttles.begin(), status.throttles.end(),

@@ -16,7 +16,7 @@ penstock_program(steady_load SOURCES steady_load.cc DEPENDS penstock_client pens
 penstock_unoptimised(steady_load)
 add_test(NAME cluster_run_book COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run_book_test.py)
 add_test(NAME cluster_partitions COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/partitions_test.py)
-add_test(NAME cluster_faults COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/faults.py)
+add_test(NAME cluster_faults COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/faults.py --faults 39)
 add_test(NAME cluster_partition_faults COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/faults.py --partitions 2)
 set_tests_properties(cluster_run_book cluster_partitions cluster_faults cluster_partition_faults PROPERTIES
   ENVIRONMENT PENSTOCK_BUILD=${PROJECT_BINARY_DIR} LABELS reliability SKIP_RETURN_CODE 77 TIMEOUT 1200)

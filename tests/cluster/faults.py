@@ -136,7 +136,7 @@ def main():
     try:
         for kind, gap in suffer(cluster, loads, asked):
             gaps[kind].append(gap)
-    except (Exception, KeyboardInterrupt):
+    except Exception:
         # What became of the tasks is worth knowing after a run that ends early, too.
         traceback.print_exc()
         broken.append("the run ended early")
