@@ -16,7 +16,8 @@ from pathlib import Path
 
 from cluster_paths import BIN
 
-from local_cluster import LocalCluster
+from instructions import PLAIN_PROCESSOR
+from local_cluster import LocalCluster, until
 
 QUEUES = ("near", "apart")
 
@@ -24,6 +25,7 @@ QUEUES = ("near", "apart")
 class CountedCluster(LocalCluster):
     def command(self, name):
         counter = ["valgrind", "--tool=callgrind", "--instr-atstart=no", "--fair-sched=yes", "--dump-line=no"]
+        counter = ["env", f"GLIBC_TUNABLES={PLAIN_PROCESSOR}", *counter]
         return (counter if name in self.brokers else []) + super().command(name)
 
     def count(self, state):
@@ -55,6 +57,11 @@ def cost(partitions, asked):
         try:
             cluster.start()
             cluster.begin()
+            until(
+                "the leaders are spread",
+                lambda: len({view.get("leader") for view in cluster.partitions()}) == partitions,
+            )
+            cluster.await_well()
             if not asked.instructions:
                 before = cpu_seconds(cluster)
                 load(cluster, asked.tasks)
