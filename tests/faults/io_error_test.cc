@@ -55,6 +55,9 @@ TEST(IoErrorTest, FormatThatCannotBeLookedAtIsNotReplaced) { RunNamed("again", "
 // RocksDB calls a table file damaged that it cannot look at: the start was refused, and a restore was asked for.
 TEST(IoErrorTest, TableFileThatCannotBeLookedAtIsNoDamage) { RunNamed("again", "eio-read", "stat 0000", 2); }
 
+// A new folder that could not be listed was taken for one with data and without CURRENT.
+TEST(IoErrorTest, FolderThatCannotBeListedIsNoDamage) { RunNamed("first", "eio-read", "open db", 2); }
+
 // It ended with the code for a wrong configuration, at which nobody starts it again.
 TEST(IoErrorTest, FailingDeviceAtTheStartIsForARestart) { RunNamed("first", "eio", "LOCK.penstock", 3); }
 

@@ -62,12 +62,13 @@ absl::StatusOr<std::string> CurrentManifest(const std::string& db_path) {
 }
 
 // Whether nothing is lost without the edits that are damaged.
-bool MayBeCut(const std::string& db_path, rocksdb::Env* env, const ManifestVerdict& verdict,
-              const std::vector<WalScan>& logs) {
+absl::StatusOr<bool> MayBeCut(const std::string& db_path, rocksdb::Env* env, const ManifestVerdict& verdict,
+                              const std::vector<WalScan>& logs) {
   const std::optional<SyncedManifest> synced = ReadSynced(db_path, verdict.manifest);
   if (!synced) {
     // Unless not even the first start has come to its end.
-    return !HasTables(db_path) && std::none_of(logs.begin(), logs.end(), [](const WalScan& scan) {
+    ASSIGN_OR_RETURN(const bool has_tables, HasTables(db_path));
+    return !has_tables && std::none_of(logs.begin(), logs.end(), [](const WalScan& scan) {
       return scan.records + scan.records_behind > 0 || scan.damaged();
     });
   }
@@ -94,17 +95,20 @@ absl::StatusOr<ManifestVerdict> JudgeManifest(const std::string& db_path, rocksd
   ASSIGN_OR_RETURN(const std::string content, ReadWholeFile(path));
   verdict.bytes = content.size();
   verdict.intact_bytes = IntactLogBytes(content);
-  if (!verdict.torn() || MayBeCut(db_path, env, verdict, logs)) return verdict;
+  if (!verdict.torn()) return verdict;
+  ASSIGN_OR_RETURN(const bool may_be_cut, MayBeCut(db_path, env, verdict, logs));
+  if (may_be_cut) return verdict;
   return absl::DataLossError(fmt::format("{} is damaged at byte {}, where it had been on disk. {}", path,
                                          verdict.intact_bytes, kDamageAdvice));
 }
 
-bool HasTables(const std::string& db_path) {
+absl::StatusOr<bool> HasTables(const std::string& db_path) {
   std::error_code error;
   for (std::filesystem::directory_iterator it(db_path, error), end; !error && it != end; it.increment(error)) {
     if (it->path().extension() == ".sst") return true;
   }
-  return error && error != std::errc::no_such_file_or_directory;
+  if (!error || error == std::errc::no_such_file_or_directory) return false;
+  return absl::UnavailableError(fmt::format("cannot list {}: {}", db_path, error.message()));
 }
 
 absl::Status NoteSyncedManifest(const std::string& db_path, rocksdb::Env* env, rocksdb::DB* db) {

@@ -44,8 +44,8 @@ struct ManifestVerdict {
 absl::StatusOr<ManifestVerdict> JudgeManifest(const std::string& db_path, rocksdb::Env* env,
                                               const std::vector<WalScan>& logs);
 
-// Whether the folder has table files, or cannot be looked at.
-bool HasTables(const std::string& db_path);
+// Whether the folder has table files. One that cannot be listed is an error of the device, and no damage.
+absl::StatusOr<bool> HasTables(const std::string& db_path);
 
 // Writes SYNCED.penstock. REQUIRES: compactions are still held back, nothing was committed.
 absl::Status NoteSyncedManifest(const std::string& db_path, rocksdb::Env* env, rocksdb::DB* db);

@@ -76,10 +76,13 @@ absl::StatusOr<WalVerdict> JudgeWal(const std::string& db_path, rocksdb::Env* en
   report.wal_files = scans.size();
   for (const WalScan& scan : scans) report.wal_bytes += scan.bytes;
   ASSIGN_OR_RETURN(verdict.manifest, JudgeManifest(db_path, env, scans));
-  // RocksDB takes a folder without CURRENT for a new database and would delete what lies there.
-  if (verdict.manifest.manifest.empty() && (!scans.empty() || HasTables(db_path))) {
-    return absl::DataLossError(
-        fmt::format("{} holds data, but its file CURRENT is missing. {}", db_path, kDamageAdvice));
+  if (verdict.manifest.manifest.empty()) {
+    // RocksDB takes a folder without CURRENT for a new database and would delete what lies there.
+    ASSIGN_OR_RETURN(const bool has_tables, HasTables(db_path));
+    if (has_tables || !scans.empty()) {
+      return absl::DataLossError(
+          fmt::format("{} holds data, but its file CURRENT is missing. {}", db_path, kDamageAdvice));
+    }
   }
   if (verdict.manifest.torn()) report.manifest_dropped_bytes = verdict.manifest.bytes - verdict.manifest.intact_bytes;
 
