@@ -23,10 +23,6 @@ constexpr uint64_t kPriceWhenShort = 16;
 constexpr uint64_t kBytesPerSecond = kMiB;
 constexpr uint64_t kBytesPerSecondWhenShort = 16 * kMiB;
 
-// RocksDB keeps a family of up to this size in one level beside level 0.
-constexpr uint64_t kOneLevelMax = 256 * kMiB;
-// Merged files become as large as RocksDB makes them (rocksdb_options.cc).
-constexpr uint64_t kMergedMax = 64 * kMiB;
 constexpr size_t kNeighbours = 8;
 
 struct KeyRange {
@@ -108,7 +104,7 @@ std::vector<Rewrite> FindRewrites(const FamilyFiles& family, const DiskState& di
   const size_t deeper = rewrites.size();
   if (newest) add(*newest, deletions);
   // One key is enough to take level 0 one level down. There its deletions are judged file by file.
-  if (rewrites.size() > deeper && !family.first_living && rewrites.back().reads_bytes > kOneLevelMax) {
+  if (rewrites.size() > deeper && !family.first_living && rewrites.back().reads_bytes > family.level_bytes) {
     rewrites.back().end = rewrites.back().begin;
     rewrites.back().only_level_0 = true;
   }
@@ -178,11 +174,11 @@ std::optional<Rewrite> FindSmallNeighbours(const FamilyFiles& family) {
     uint64_t bytes = 0;
     uint64_t largest = 0;
     size_t end = first;
-    for (; end < files.size() && !files[end]->busy && bytes + files[end]->bytes <= kMergedMax; ++end) {
+    for (; end < files.size() && !files[end]->busy && bytes + files[end]->bytes <= family.file_bytes; ++end) {
       bytes += files[end]->bytes;
       largest = std::max(largest, files[end]->bytes);
     }
-    const bool many = end - first >= kNeighbours || bytes >= kMergedMax / 2;
+    const bool many = end - first >= kNeighbours || bytes >= family.file_bytes / 2;
     if (end - first < 2 || !many || largest * 4 > bytes) continue;
     Rewrite merge;
     merge.begin = files[first]->smallest;

@@ -50,6 +50,10 @@ struct FamilyFiles {
   // Of a family that is deleted in ranges from its beginning on: the first key that lives, empty if there is none.
   // Absent for families whose keys are deleted one by one.
   std::optional<std::string> first_living;
+  // RocksDB makes its files so large, merged ones too.
+  uint64_t file_bytes = uint64_t{64} << 20;
+  // It keeps a family of up to this size in one level beside level 0.
+  uint64_t level_bytes = uint64_t{256} << 20;
 };
 
 // An estimate of what compactions will free: those for which there is room.

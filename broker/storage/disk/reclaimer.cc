@@ -57,6 +57,9 @@ Reclaimer::Files Reclaimer::LookAtAll(const DiskState& disk) {
 FamilyFiles Reclaimer::Look(size_t family) {
   rocksdb::ColumnFamilyHandle* const handle = store_.families[family];
   FamilyFiles found;
+  const rocksdb::Options options = store_.db->GetOptions(handle);
+  found.file_bytes = options.target_file_size_base;
+  found.level_bytes = options.max_bytes_for_level_base;
   rocksdb::ColumnFamilyMetaData meta;
   store_.db->GetColumnFamilyMetaData(handle, &meta);
   std::map<std::string, Counts>& counts = families_[family].counts;

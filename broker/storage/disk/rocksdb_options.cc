@@ -138,8 +138,11 @@ std::vector<rocksdb::ColumnFamilyDescriptor> MakeFamilies(const RocksDbStoreOpti
     families.emplace_back(kFamilyNames[families.size()], family);
   };
 
-  // kMeta: few small keys, overwritten all the time.
-  add(ShortLivedFamily(std::min(small, size_t{4} << 20)), BaseTable(cache, 4 << 10));
+  // kMeta: few small keys, overwritten all the time, and between them the pieces of a checkpoint, which may be hundreds
+  // of MiB. Small levels and files let the pieces sink out of the way, or each compaction would write all of them anew.
+  rocksdb::ColumnFamilyOptions meta = ShortLivedFamily(std::min(small, size_t{4} << 20));
+  meta.max_bytes_for_level_base = meta.target_file_size_base = meta.max_compaction_bytes = uint64_t{4} << 20;
+  add(meta, BaseTable(cache, 4 << 10));
 
   // kBlocks: values up to a MiB under growing keys, so that written-out files never overlap; read by exact key, most
   // deleted again soon. Patient with level 0: a block that is finished before its file is compacted is never written a
@@ -151,6 +154,8 @@ std::vector<rocksdb::ColumnFamilyDescriptor> MakeFamilies(const RocksDbStoreOpti
   // What is written out together has the deletions of a backlog's oldest blocks, and its newest blocks. It is cut where
   // it passes so much of the level below, or all that lies between would be written anew with it.
   blocks.max_compaction_bytes = blocks.target_file_size_base;
+  // What stays in the first level is written anew with such a file all the same.
+  blocks.max_bytes_for_level_base = uint64_t{32} << 20;
   rocksdb::BlockBasedTableOptions blocks_table = BaseTable(cache, 32 << 10);
   blocks_table.filter_policy = bloom;
   // The core keeps the blocks that it needs. A cache would be filled by paranoid_file_checks, with all that is written.

@@ -154,6 +154,35 @@ TEST_F(ReclaimerTest, MiddleOfALongBacklogIsNotWrittenAnew) {
   EXPECT_EQ(file_of_the_middle(), middle);
 }
 
+// Keys on both sides of a checkpoint change with every commit.
+TEST_F(ReclaimerTest, LargeCheckpointIsNotWrittenAnewAgainAndAgain) {
+  constexpr int kPieces = 64;
+  Open(/*memtable_bytes=*/48 * kMebibyte);
+  const RocksDbView view = ViewOf(*store_);
+  rocksdb::ColumnFamilyHandle* const meta = view.families[static_cast<size_t>(Family::kMeta)];
+  const std::string piece = Value(kMebibyte);
+  const auto commit = [&](int number) {
+    CommitBatch batch;
+    batch.Put(Family::kMeta, "0", "before");
+    if (number < kPieces) batch.Put(Family::kMeta, Key(number), piece);
+    batch.Put(Family::kMeta, "t", "behind");
+    Commit(batch);
+  };
+  const auto written = [&] {
+    std::map<std::string, std::string> figures;
+    EXPECT_TRUE(view.db->GetMapProperty(meta, rocksdb::DB::Properties::kCFStats, &figures));
+    return std::stod(figures.at("compaction.Sum.WriteGB")) * 1024;
+  };
+  for (int number = 0; number < kPieces; ++number) commit(number);
+  // So many that RocksDB has to compact, or it would stop the flushes.
+  for (int flush = 0; flush < 100; ++flush) {
+    commit(kPieces);
+    ASSERT_TRUE(view.db->Flush({}, meta).ok());
+  }
+  Pass(absl::Minutes(30));
+  EXPECT_LT(written(), 6 * kPieces);
+}
+
 // Results stand in the history, which is deleted in ranges, and in records, which are deleted one by one.
 TEST_F(ReclaimerTest, WhatIsForgottenCannotBeReadInTheFilesAfterAQuarterOfAnHour) {
   Put(Family::kHistory, 0, 10, 2000);
