@@ -22,6 +22,8 @@ class Scratch {
   virtual bool Write(uint64_t place, std::string_view bytes) = 0;
   // False: they are gone, or cannot be read.
   virtual bool Read(uint64_t place, size_t size, char* out) const = 0;
+  // They will be read soon, in pieces and in any order.
+  virtual void Expect(uint64_t /*place*/, uint64_t /*size*/) {}
   // They are not needed any more.
   virtual void Free(uint64_t place, uint64_t size) = 0;
 };

@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_BROKER_CORE_STATE_BLOCK_CACHE_H_
 #define PENSTOCK_BROKER_CORE_STATE_BLOCK_CACHE_H_
 
+#include <algorithm>
 #include <deque>
 #include <list>
 #include <memory>
@@ -63,8 +64,8 @@ class BlockCache {
     Recent recent;  // the most recently used first
     size_t bytes = 0;
   };
-  // Blocks give up half of what the pages of shelves take.
-  size_t room() const { return capacity_ - shelves_.memory_bytes() / 2; }
+  // Blocks give up half of what shelves take in memory, and keep half of their own.
+  size_t room() const { return capacity_ - std::min(shelves_.memory_bytes(), capacity_) / 2; }
   Pool& PoolOf(uint64_t key) { return KindOf(key) == kWhole ? wholes_ : parts_; }
   Block Find(uint64_t key);
   // For who needs no finished task.

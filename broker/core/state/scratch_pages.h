@@ -25,8 +25,10 @@ class ScratchPages {
   bool exists() const { return scratch_ != nullptr; }
   size_t memory_bytes() const { return sets_.empty() ? 0 : memory_; }
 
-  // As in Scratch. REQUIRES: whole pages.
+  // As in Scratch; ReadPast is its Read, past the pages. Write REQUIRES: whole pages.
   bool Write(uint64_t place, std::string_view bytes);
+  void Expect(uint64_t place, uint64_t size) { scratch_->Expect(place, size); }
+  bool ReadPast(uint64_t place, size_t size, char* out) const { return scratch_->Read(place, size, out); }
   void Free(uint64_t place, uint64_t size) { scratch_->Free(place, size); }
   // The bytes are valid until the next call. Empty: they cannot be read.
   std::string_view Read(uint64_t place, size_t size);

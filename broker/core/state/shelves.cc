@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 
 #include "absl/container/flat_hash_set.h"
 #include "broker/storage/envelope.h"
@@ -25,6 +26,19 @@ constexpr size_t kChecksumBytes = 4;
 constexpr size_t kOrderBytes = 8;
 constexpr size_t kRowBytes = 16;
 constexpr size_t kRowsPerMark = 64;
+// With less than the least, a page serves many lanes.
+constexpr size_t kPieceBytesMin = 768;
+constexpr size_t kPieceBytesMax = 8 << 10;
+// Where a shelf has left the kernel's cache, its first reader fetches this much for the others.
+constexpr uint64_t kExtentBytes = 512 << 10;
+
+struct StoredRow {
+  explicit StoredRow(std::string_view row) : StoredRow(Decoder(row)) {}
+  explicit StoredRow(Decoder row) : order(row.Big64()), offset(row.Big32()), size(row.Big32()) {}
+  uint64_t order;
+  uint64_t offset;
+  uint64_t size;
+};
 
 uint64_t OrderOf(LaneEntry entry, uint64_t block) {
   return uint64_t{entry.level} << 60 | uint64_t{entry.lane.value()} << 28 | block << 16 | entry.number;
@@ -36,6 +50,17 @@ LaneEntry EntryOfOrder(uint64_t order) {
   entry.lane = LaneId(static_cast<uint32_t>(order >> 28));
   entry.number = static_cast<uint16_t>(order);
   return entry;
+}
+
+// Empty: none of the rows has that order.
+std::string_view PartOfPiece(std::string_view piece, size_t rows, uint64_t order) {
+  size_t begin = kRowBytes * rows;
+  for (size_t i = 0; i < rows; ++i) {
+    const StoredRow row(piece.substr(kRowBytes * i));
+    if (row.order == order) return piece.substr(begin, row.size);
+    begin += row.size;
+  }
+  return {};
 }
 
 }  // namespace
@@ -148,22 +173,62 @@ void Shelves::Fill(const Block& block, absl::FunctionRef<bool(BlockId)> is_remov
   }
 }
 
-std::string_view Shelves::FindPart(uint64_t place, uint64_t order) {
-  const Shelf& shelf = shelves_.at(place);
+std::string_view Shelves::FindRows(uint64_t place, const Shelf& shelf, uint64_t order) {
   const auto mark = std::upper_bound(shelf.marks.begin(), shelf.marks.end(), order);
   if (mark == shelf.marks.begin()) return {};
   const size_t first = kRowsPerMark * static_cast<size_t>(mark - shelf.marks.begin() - 1);
   std::string_view rows = file_.Read(place + kRowBytes * first, kRowBytes * std::min(kRowsPerMark, shelf.rows - first));
-  while (rows.size() > kRowBytes) {
-    const size_t half = rows.size() / kRowBytes / 2 * kRowBytes;
-    rows = Decoder(rows.substr(half)).Big64() <= order ? rows.substr(half) : rows.substr(0, half);
+  for (size_t count = rows.size() / kRowBytes; count > 1; count -= count / 2) {
+    const std::string_view upper = rows.substr(count / 2 * kRowBytes);
+    if (Decoder(upper).Big64() <= order) rows = upper;
   }
-  Decoder row(rows);
-  if (row.Big64() != order) return {};
-  const uint64_t offset = row.Big32();
-  const uint64_t size = row.Big32();
+  return Decoder(rows).Big64() == order ? rows : std::string_view();
+}
+
+std::string_view Shelves::FindPart(uint64_t place, uint64_t order) {
+  const LaneId lane = EntryOfOrder(order).lane;
+  if (const auto kept = pieces_.find(lane); kept != pieces_.end() && kept->second.shelf == place) {
+    const std::string_view part = PartOfPiece(kept->second.bytes, kept->second.rows, order);
+    if (!part.empty()) return part;
+  }
+  Shelf& shelf = shelves_.at(place);
+  const std::string_view rows = FindRows(place, shelf, order);
+  if (rows.empty()) return {};
+  const StoredRow first(rows);
+  size_t taken = kRowBytes;
+  size_t size = first.size;
+  for (; taken < rows.size(); taken += kRowBytes) {
+    const StoredRow row(rows.substr(taken));
+    if (EntryOfOrder(row.order).lane != lane || size + row.size > kPieceBytesMax) break;
+    size += row.size;
+  }
   // Rows have no checksum.
-  return offset + size <= shelf.size ? file_.Read(place + offset, size) : std::string_view();
+  if (first.offset + size > shelf.size) return {};
+  const uint64_t extent = first.offset / kExtentBytes;
+  if (const uint64_t bit = uint64_t{1} << extent % 64;
+      (std::exchange(shelf.expected, shelf.expected | bit) & bit) == 0) {
+    file_.Expect(place + extent * kExtentBytes, kExtentBytes);
+  }
+  if (taken == kRowBytes || size < kPieceBytesMin) return file_.Read(place + first.offset, first.size);
+  return ReadPiece(place, rows.substr(0, taken), first.offset, size);
+}
+
+std::string_view Shelves::ReadPiece(uint64_t place, std::string_view rows, uint64_t offset, size_t size) {
+  // Pieces of lanes that have run empty go no other way.
+  if (pieces_bytes_ > pieces_bytes_max_) ForgetPieces();
+  std::string bytes(rows.size() + size, '\0');
+  rows.copy(bytes.data(), rows.size());
+  if (!file_.ReadPast(place + offset, size, bytes.data() + rows.size())) return {};
+  const StoredRow first(rows);
+  Piece& piece = pieces_[EntryOfOrder(first.order).lane];
+  pieces_bytes_ = pieces_bytes_ - piece.bytes.size() + bytes.size();
+  piece = {place, rows.size() / kRowBytes, std::move(bytes)};
+  return PartOfPiece(piece.bytes, piece.rows, first.order);
+}
+
+void Shelves::ForgetPieces() {
+  pieces_.clear();
+  pieces_bytes_ = 0;
 }
 
 Shelves::Block Shelves::Read(BlockId block, LaneEntry entry) {
@@ -198,7 +263,8 @@ void Shelves::Remove(BlockId block) {
   blocks_.erase(found);
   if (--shelf->second.blocks > 0) return;
   file_.Free(shelf->first, shelf->second.size);
-  shelves_.erase(shelf);
+  // The next shelf takes the place of the last one.
+  if (const auto next = shelves_.erase(shelf); next == shelves_.end()) ForgetPieces();
   if (shelves_.empty()) file_.FreeMemory();
 }
 
@@ -207,6 +273,7 @@ void Shelves::Clear() {
   shelves_.clear();
   blocks_.clear();
   near_end_ = BlockId();
+  ForgetPieces();
   file_.FreeMemory();
 }
 

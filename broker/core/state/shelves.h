@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -49,11 +50,11 @@ class Shelves {
  public:
   using Block = std::shared_ptr<const TaskBlock>;
 
-  // While there are shelves, up to `memory` bytes of them are kept in memory.
+  // While there are shelves, up to `memory` bytes of their pages are kept in memory, and as many of lanes' pieces.
   Shelves(const StoreReader& store, const Keys& keys, size_t memory)
-      : store_(store), keys_(keys), file_(store.MakeScratch(), memory) {}
+      : store_(store), keys_(keys), file_(store.MakeScratch(), memory), pieces_bytes_max_(memory) {}
 
-  size_t memory_bytes() const { return file_.memory_bytes(); }
+  size_t memory_bytes() const { return file_.memory_bytes() + pieces_bytes_; }
 
   bool Has(BlockId block) const { return blocks_.contains(block); }
   // The block comes soon after those that were shelved last.
@@ -75,6 +76,14 @@ class Shelves {
     uint32_t blocks = 0;  // that are still needed
     uint32_t rows = 0;
     std::vector<uint64_t> marks;  // the order of every kRowsPerMark-th row
+    uint64_t expected = 0;        // a bit for each extent that the file was told of
+  };
+  // A lane's next parts on one shelf. The heads of lanes drift apart with the length of a backlog, until pages leave
+  // the memory before a second lane comes to them. A piece is read once, however far its lane is from the others.
+  struct Piece {
+    uint64_t shelf = 0;
+    size_t rows = 0;
+    std::string bytes;  // their rows, then the parts
   };
   struct Place {
     uint64_t shelf = 0;
@@ -87,12 +96,20 @@ class Shelves {
   void Collect(BlockId from, absl::FunctionRef<bool(BlockId)> is_removed, Builder* builder) const;
   // The bytes of a part, as ScratchPages::Read gives them.
   std::string_view FindPart(uint64_t place, uint64_t order);
+  // The row of that order, and some that follow it. Empty: there is none.
+  std::string_view FindRows(uint64_t place, const Shelf& shelf, uint64_t order);
+  // Gives the first part. `rows` are of one lane, and its parts are `size` bytes from `offset` on.
+  std::string_view ReadPiece(uint64_t place, std::string_view rows, uint64_t offset, size_t size);
+  void ForgetPieces();
   // The scratch file has given up.
   void Clear();
 
   const StoreReader& store_;
   const Keys& keys_;
   ScratchPages file_;
+  const size_t pieces_bytes_max_;
+  size_t pieces_bytes_ = 0;
+  absl::flat_hash_map<LaneId, Piece> pieces_;
   absl::flat_hash_map<BlockId, Place> blocks_;
   absl::btree_map<uint64_t, Shelf> shelves_;  // by where they begin
   BlockId next_;

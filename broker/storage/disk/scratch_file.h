@@ -37,6 +37,10 @@ class ScratchFile final : public Scratch {
   bool Read(uint64_t place, size_t size, char* out) const override {
     return pread(fd_, out, size, static_cast<off_t>(place)) == static_cast<ssize_t>(size);
   }
+  // It is only a hint: without it each piece is a read of the disk.
+  void Expect(uint64_t place, uint64_t size) override {
+    (void)posix_fadvise(fd_, static_cast<off_t>(place), static_cast<off_t>(size), POSIX_FADV_WILLNEED);
+  }
   // Where holes cannot be made, the file's end gives the space back.
   void Free(uint64_t place, uint64_t size) override {
     (void)fallocate(fd_, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(place),

@@ -38,12 +38,19 @@ class BlockCacheTest : public ::testing::Test {
     bool Write(uint64_t place, std::string_view bytes) override {
       return place + bytes.size() <= room && memory.Write(place, bytes);
     }
-    bool Read(uint64_t place, size_t size, char* out) const override { return ++reads, memory.Read(place, size, out); }
+    bool Read(uint64_t place, size_t size, char* out) const override {
+      ++reads;
+      read_bytes += size;
+      return memory.Read(place, size, out);
+    }
+    void Expect(uint64_t /*place*/, uint64_t size) override { expected_bytes += size; }
     void Free(uint64_t place, uint64_t size) override { memory.Free(place, size); }
 
     MemoryScratch memory;
     uint64_t room = UINT64_MAX;
     mutable uint64_t reads = 0;
+    mutable uint64_t read_bytes = 0;
+    uint64_t expected_bytes = 0;
   };
 
   // Counts what is read, and may lose its scratch.
@@ -257,6 +264,27 @@ TEST_F(ManyLanesTest, AReadServesSeveralTasksOfALaneThatIsAloneWhereItIs) {
   WorkOff(kLanes);
   EXPECT_LE(store_.reads(Family::kBlocks), 4 * kLanes * kEach / kBlockLanes);
   EXPECT_LE(store_.scratch().reads, kLanes * kEach / 2);
+}
+
+// They take turns, each some pages from the next: together those are more than the memory for pages.
+TEST_F(ManyLanesTest, LanesThatAreApartReadTheirTasksOnce) {
+  BlockCache cache(store_, keys_, state_, 2 << 20);
+  const auto take_turns = [&](uint32_t first_lane) {
+    for (uint32_t round = 0; round < kEach; ++round) {
+      for (uint32_t lane = first_lane; lane < kLanes; lane += 23) {
+        const LaneEntry entry(EntryOf(lane).lane, EntryOf(lane).lane_key(), lane % kBlockLanes);
+        const uint32_t task = round * kLanes + lane;
+        ASSERT_EQ((*cache.LoadEntry(BlockOf(task), entry, false))->spec(entry.number), SpecOf(task));
+      }
+    }
+  };
+  for (uint32_t lane = 0; lane < 5; ++lane) take_turns(lane);  // makes the shelves
+  const uint64_t before = store_.scratch().read_bytes;
+  take_turns(7);
+  EXPECT_LE(store_.scratch().read_bytes - before, uint64_t{kLanes} / 23 * kEach * 1'500);
+  // The disk is asked for each byte once.
+  EXPECT_GT(store_.scratch().expected_bytes, 0u);
+  EXPECT_LE(store_.scratch().expected_bytes, uint64_t{kLanes} * kEach * 450);
 }
 
 TEST_F(ManyLanesTest, SlotsAreFoundOnEveryShelf) {
