@@ -175,9 +175,9 @@ void Checkpointer::StorePiece() {
   for (auto it = state.lanes().lower_bound(first); it != state.lanes().end() && it->first < next_->lane; ++it) {
     Lane* lane = it->second.get();
     LaneRuns& runs = lane->runs;
-    if (runs.segment_deleted() < runs.segment_begin()) {
-      next_->segments.push_back({lane->id, runs.segment_deleted(), runs.segment_begin()});
-      runs.set_segment_deleted(runs.segment_begin());
+    if (const uint64_t deleted = runs.segment_deleted_next(); runs.segment_deleted() < deleted) {
+      next_->segments.push_back({lane->id, runs.segment_deleted(), deleted});
+      runs.set_segment_deleted(deleted);
     }
     if (lane->is_over()) over.push_back(lane);
   }

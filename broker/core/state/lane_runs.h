@@ -78,6 +78,12 @@ class LaneRuns {
   uint64_t segment_end() const { return more_ == nullptr ? 0 : more_->end; }
   // Segments below are deleted from the store, or will be with the checkpoint that is being written.
   uint64_t segment_deleted() const { return more_ == nullptr ? 0 : more_->deleted; }
+  // What a checkpoint makes of that. The store has the segments lane by lane, so it writes all of them anew to be rid
+  // of one of each: those that were read stay until they are a third.
+  uint64_t segment_deleted_next() const {
+    const bool is_worth_it = 2 * (segment_begin() - segment_deleted()) >= segment_end() - segment_begin();
+    return is_worth_it ? segment_begin() : segment_deleted();
+  }
   void set_segment_deleted(uint64_t segment) { more_->deleted = segment; }
 
   void Append(const FreshRun& run);

@@ -138,11 +138,11 @@ void PutRuns(std::string* out, const std::vector<FreshRun>& runs, bool fifo) {
   }
 }
 
-// As a recovery finds it: with the segments that were read, a checkpoint deletes them from the store.
+// As a recovery finds it: without the segments that this checkpoint deletes.
 void PutLane(std::string* out, const Lane& lane) {
   PutSection(out, kLane, lane.id.value());
   PutLaneKey(out, lane.key, lane.group);
-  PutVarints(out, lane.runs.segment_begin(), lane.runs.segment_end(), lane.runs.segment_begin());
+  PutVarints(out, lane.runs.segment_begin(), lane.runs.segment_end(), lane.runs.segment_deleted_next());
   std::vector<FreshRun> first, back;
   lane.runs.VisitFirst([&](const FreshRun& run) { first.push_back(run); });
   lane.runs.VisitBack([&](const FreshRun& run) { back.push_back(run); });

@@ -94,6 +94,19 @@ TEST_F(LongLaneTest, SpillsAndComesBackInOrder) {
   EXPECT_EQ(Segments(), 0);
 }
 
+TEST_F(LongLaneTest, SegmentsThatWereReadGoTogether) {
+  Enqueue(9 * 256 + 10);
+  Connect();
+  Take(300);
+  driver_.Crash();
+  EXPECT_EQ(Segments(), 9);
+  Connect();
+  Take(300);
+  driver_.Crash();
+  EXPECT_EQ(Segments(), 6);
+  EXPECT_EQ(driver_.Recount(), "");
+}
+
 TEST_F(LongLaneTest, SurvivesCrashesAtEveryStageWithMoreComingIn) {
   for (int round = 0; round < 12; ++round) {
     Connect();
