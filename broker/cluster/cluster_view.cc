@@ -210,8 +210,11 @@ class Describer {
     if (peer == nullptr) {
       shown->set_role(Shown::ROLE_AWAY);
       if (shown->behind_commits() > 0) SetDuration(now_ - follower->heard, shown->mutable_behind());
-      Add("broker {0} is away{1} it, or if it has gone for good: penstock cluster forget {0}", card.name,
-          parts_.peers.WasShortOfSpace(card.id) ? ", and its disk was nearly full. Free some space for" : ". Start");
+      // A disk that fills between two reports takes its broker away without a word.
+      const char* const advice = parts_.peers.WasShortOfSpace(card.id)
+                                     ? ", and its disk was nearly full. Free some space"
+                                     : ". Start it; if it runs, look at its disk and its log";
+      Add("broker {0} is away{1}. If it has gone for good: penstock cluster forget {0}", card.name, advice);
       return;
     }
     shown->set_version(peer->version);

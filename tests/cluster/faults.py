@@ -59,7 +59,7 @@ class Faults:
 
     def power(self, name):
         """The machine goes with its member of etcd, and closes no connection."""
-        both = [name, f"etcd-{name}"]
+        both = [name, *(member for member in self.cluster.members if member == f"etcd-{name}")]
         self.cluster.cut(both, self.everybody)
         self.cluster.end(*both)
 

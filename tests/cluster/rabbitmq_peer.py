@@ -27,7 +27,7 @@ from steady_load import SteadyLoad, now
 PROGRAMS = "/usr/lib/rabbitmq/bin"
 LOAD = ROOT / "build/rabbitmq_load"
 NO_BUSY_WAITING = "+sbwt none +sbwtdcpu none +sbwtdio none"
-KINDS = ["kill", "pause", "cut", "stop", "handover"]
+KINDS = ["kill", "pause", "cut", "power", "stop", "handover"]
 REPEATS = ["stored_twice", "run_again", "run_again_connected"]
 
 # Erlang that names the queue's leader if all nodes run, agree on it, and are less than 200 entries apart.

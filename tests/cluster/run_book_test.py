@@ -2,6 +2,7 @@
 """What docs/cluster.md tells an operator to do, with real brokers and a real etcd."""
 
 import json
+import os
 import shutil
 import signal
 import subprocess
@@ -152,6 +153,46 @@ class Running(ClusterCase):
         until("it has handed over", lambda: "handing over" in cluster.log(short).rsplit("--- start", 1)[1])
         cluster.await_well(*self.others(short))
         self.enqueue()
+
+    def test_a_follower_with_a_full_disk_stops_confirming(self):
+        cluster = self.make(brokers=2)
+        cluster.data("b").mkdir()
+        mount = 'mount -t tmpfs -o size=256m,mode=700 tmpfs "$0" && exec "$@"'
+        small_disk = ["unshare", "--mount", *(["-r"] if os.geteuid() else []), "sh", "-c", mount, cluster.data("b")]
+        if subprocess.run([*small_disk, "true"]).returncode != 0:
+            self.skipTest("this machine makes no mount namespaces")
+        cluster.launch("b", [*small_disk, *cluster.command("b")])
+        cluster.start()
+        cluster.begin()
+        self.ok("cluster", "lead", "a")
+        cluster.await_well("a")
+        filler = Path(f"/proc/{cluster.pid('b')}/root{cluster.data('b')}/filler")
+        payload = cluster.folder / "payload"
+        payload.write_bytes(os.urandom(900_000))
+        acknowledged = []
+
+        def enqueue():
+            ran = cluster.penstock("enqueue", "q", "t", "--file", str(payload), "-o", "name", "--timeout", "2s")
+            acknowledged.extend(ran.stdout.split())
+            return ran.returncode
+
+        def is_full():
+            # Its files have room that they took before, and give that back when they are closed.
+            with open(filler, "ab", buffering=0) as file, self.assertRaisesRegex(OSError, "No space"):
+                while True:
+                    file.write(bytes(1 << 20))
+            return enqueue() != 0 and "still no space" in cluster.log("b")
+
+        until("its store does not open any more", is_full)
+        self.assertEqual(enqueue(), 5)
+        self.await_problem("commits wait for a second copy")
+        self.await_problem("its disk")
+
+        filler.unlink()
+        cluster.await_well()
+        acknowledged.append(self.enqueue())
+        self.ok("cluster", "lead", "b")
+        self.has(*acknowledged)
 
 
 class Missing(ClusterCase):
