@@ -1,3 +1,5 @@
+penstock_program(shares SOURCES shares.cc DEPENDS penstock_client penstock_worker)
+
 # Instruction counts mean something with one compiler and its flags only: those of the preset dev, which sets this.
 if(PENSTOCK_INSTRUCTION_BUDGET)
   find_path(VALGRIND_INCLUDE_DIR valgrind/callgrind.h REQUIRED)
