@@ -192,16 +192,19 @@ std::vector<TaskId> Dispatcher::DropOldest(QueueState* queue, uint64_t tasks, ui
   std::vector<TaskId> dropped;
   const uint64_t tasks_before = queue->waiting();
   const uint64_t bytes_before = queue->waiting_bytes;
-  while (tasks_before - queue->waiting() < tasks || bytes_before - queue->waiting_bytes < bytes) {
+  const auto first = [&] {
     const LaneOrder::Lanes& lanes = drop_order_.Of(queue->id);
-    if (lanes.empty()) break;  // only after damage: CanDrop has found them
-    const LaneId oldest = lanes.begin()->second;
+    return lanes.empty() ? LaneId() : lanes.begin()->second;
+  };
+  while (tasks_before - queue->waiting() < tasks || bytes_before - queue->waiting_bytes < bytes) {
+    const LaneId oldest = first();
+    if (oldest.empty()) break;  // only after damage: CanDrop has found them
     Lane* lane = context_.state.FindLane(oldest);
     // Those at its front may have left it out of turn (cancelled, expired, changed): since when the first of the others
     // has waited shows only once they are looked at.
     (void)deliverer_.FirstOf(lane);
     Refresh(lane);
-    if (lanes.empty() || lanes.begin()->second != oldest) continue;
+    if (first() != oldest) continue;
     if (const std::optional<TaskId> task = deliverer_.DropHead(lane)) dropped.push_back(*task);
     Refresh(lane);
   }

@@ -3,6 +3,12 @@
 #include "broker/core/dispatch/min_set.h"
 
 namespace penstock::broker {
+namespace {
+
+// So many are sorted in well under a millisecond.
+constexpr size_t kUnsortedMax = 2'048;
+
+}  // namespace
 
 void LaneOrder::Set(const Lane& lane, Time since, TypeId type) {
   auto found = queues_.find(lane.key.queue);
@@ -21,20 +27,29 @@ void LaneOrder::Set(const Lane& lane, Time since, TypeId type) {
     }
     queue.places.erase(known);
   }
-  if (since == kNever) return;
-  queue.places[lane.id] = place;
-  InsertMostlyLast(queue.lanes, {since, lane.id});
-  if (!type.empty()) ++queue.types[type];
+  if (since == kNever) {
+    queue.unsorted.erase(lane.id);
+    return;
+  }
+  queue.unsorted[lane.id] = place;
+  if (queue.unsorted.size() > kUnsortedMax) Sort(&queue);
 }
 
-const LaneOrder::Queue& LaneOrder::Find(QueueId queue) const {
+void LaneOrder::Sort(Queue* queue) {
+  for (const auto& [lane, place] : queue->unsorted) {
+    queue->places[lane] = place;
+    InsertMostlyLast(queue->lanes, {place.since, lane});
+    if (!place.type.empty()) ++queue->types[place.type];
+  }
+  queue->unsorted.clear();
+}
+
+const LaneOrder::Queue& LaneOrder::Sorted(QueueId queue) {
   static const Queue kNone;
   auto found = queues_.find(queue);
-  return found == queues_.end() ? kNone : found->second;
+  if (found == queues_.end()) return kNone;
+  Sort(&found->second);
+  return found->second;
 }
-
-const LaneOrder::Lanes& LaneOrder::Of(QueueId queue) const { return Find(queue).lanes; }
-
-const LaneOrder::Types& LaneOrder::TypesOf(QueueId queue) const { return Find(queue).types; }
 
 }  // namespace penstock::broker

@@ -24,11 +24,11 @@ class LaneOrder {
   void Forget(QueueId queue) { queues_.erase(queue); }
 
   using Lanes = absl::btree_set<std::pair<Time, LaneId>>;
-  // Oldest first.
-  const Lanes& Of(QueueId queue) const;
+  // Oldest first. Valid until the next change.
+  const Lanes& Of(QueueId queue) { return Sorted(queue).lanes; }
   // Of a queue's lanes, with how many there are of each.
   using Types = absl::btree_map<TypeId, uint32_t>;
-  const Types& TypesOf(QueueId queue) const;
+  const Types& TypesOf(QueueId queue) { return Sorted(queue).types; }
 
  private:
   struct Place {
@@ -40,8 +40,11 @@ class LaneOrder {
     Lanes lanes;
     absl::flat_hash_map<LaneId, Place> places;
     Types types;
+    // Lanes that are in none of the above yet. Most leave before anybody asks: a FIFO key is held for one run.
+    absl::flat_hash_map<LaneId, Place> unsorted;
   };
-  const Queue& Find(QueueId queue) const;
+  const Queue& Sorted(QueueId queue);
+  static void Sort(Queue* queue);
 
   absl::btree_map<QueueId, Queue> queues_;
 };
