@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "broker/api/router.h"
+
 namespace penstock::broker {
 
 // Reads wait for the disk, not for a processor; two keep one slow read from stopping the others.
@@ -50,6 +52,7 @@ void Api::EnterEngine() {
   if (const std::unique_ptr<StoreReader> store = context.door.Snapshot()) signing_key.Read(*store);
   // The other brokers need the key before a link or a cookie comes. Whoever makes one learns of a failure.
   if (router != nullptr) signing_key.Keep([](const absl::Status&) {});
+  if (router != nullptr) router->EnterEngine(context.partition);
   bulk_jobs.EnterEngine();
 }
 

@@ -1,7 +1,6 @@
 #ifndef PENSTOCK_BROKER_API_ROUTER_H_
 #define PENSTOCK_BROKER_API_ROUTER_H_
 
-#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -24,6 +23,8 @@ class Router {
                     std::shared_ptr<OutStream> stream) = 0;
   // As AuditLog::Add. Partition 0 keeps the audit of all.
   virtual void Audit(v1::AuditEntry entry, std::function<void()> done) = 0;
+  // An engine has begun to run the partition on this broker.
+  virtual void EnterEngine(uint8_t partition) = 0;
 
   virtual const Placement& placement() const = 0;
   // Not OK: that placement is not the cluster's, and callers are to try another broker.
@@ -33,9 +34,6 @@ class Router {
 
   // Those that are passed on, and streams both ways that have not said their partition yet.
   OpenCalls calls;
-  // The elapsed time up to which a worker of this broker has asked to cool a type, group or key. That ends at its
-  // partition, which the status says.
-  std::atomic<Time> cooling_until = 0;
 };
 
 }  // namespace penstock::broker

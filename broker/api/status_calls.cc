@@ -10,7 +10,6 @@
 #include "broker/api/convert_queue.h"
 #include "broker/api/fields.h"
 #include "broker/api/page_token.h"
-#include "broker/api/router.h"
 
 namespace penstock::broker {
 namespace {
@@ -20,12 +19,6 @@ void FillBroker(const Api& api, const StatusReply& status, v1::BrokerStatus* out
   SetTimestamp(api.context.WallNow(), out->mutable_time());
   if (api.audit.crowded()) {
     out->add_notices("the audit is full (audit.entries): its entries are deleted before audit.retention has passed");
-  }
-  // The router knows of coolings for which nothing waits here; the core also of those from before a takeover.
-  if (api.router != nullptr && (status.cooled_waiting > 0 || ToDuration(api.router->cooling_until) > ElapsedNow())) {
-    out->add_notices(
-        "a handler has asked to leave something alone, which holds only in its task's partition: keep the "
-        "queues that share a type, group or key in one partition");
   }
   out->set_epoch(status.epoch);
   out->set_throttles_waiting(static_cast<uint32_t>(std::count_if(status.throttles.begin(), status.throttles.end(),

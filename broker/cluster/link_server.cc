@@ -52,8 +52,8 @@ uint32_t PartitionOfCall(const grpc::ServerContextBase& context) {
   return is_number ? partition : UINT32_MAX;
 }
 
-using LinkService =
-    wire::Link::WithCallbackMethod_Follow<wire::Link::WithCallbackMethod_AddAuditEntry<wire::Link::Service>>;
+using LinkService = wire::Link::WithCallbackMethod_Follow<
+    wire::Link::WithCallbackMethod_AddAuditEntry<wire::Link::WithCallbackMethod_AddCoolings<wire::Link::Service>>>;
 
 class GrpcLinkServer final : public LinkServer, private LinkService {
  public:
@@ -155,10 +155,21 @@ class GrpcLinkServer final : public LinkServer, private LinkService {
 
   grpc::ServerUnaryReactor* AddAuditEntry(grpc::CallbackServerContext* context, const wire::AuditEntry* entry,
                                           wire::Added*) override {
+    return Add(context, passed_on_.add_audit_entry, *entry);
+  }
+
+  grpc::ServerUnaryReactor* AddCoolings(grpc::CallbackServerContext* context, const wire::Coolings* coolings,
+                                        wire::Added*) override {
+    return Add(context, passed_on_.add_coolings, *coolings);
+  }
+
+  template <class Request>
+  static grpc::ServerUnaryReactor* Add(grpc::CallbackServerContext* context, const PassedOn::Add<Request>& add,
+                                       const Request& request) {
     grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
     const auto done = [reactor](const absl::Status& status) { reactor->Finish(ToGrpc(status)); };
-    if (passed_on_.add_audit_entry) {
-      passed_on_.add_audit_entry(*entry, done);
+    if (add) {
+      add(request, done);
     } else {
       done(absl::UnimplementedError("this broker has one partition"));
     }

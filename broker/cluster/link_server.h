@@ -27,8 +27,11 @@ class LinkServer {
   };
   // For the calls that brokers pass on to each other; empty where there is one partition.
   struct PassedOn {
+    template <class Request>
+    using Add = std::function<void(const Request&, std::function<void(const absl::Status&)> done)>;
     ApiServices api;
-    std::function<void(const wire::AuditEntry&, std::function<void(const absl::Status&)> done)> add_audit_entry;
+    Add<wire::AuditEntry> add_audit_entry;
+    Add<wire::Coolings> add_coolings;
   };
 
   // With a certificate, callers have to show one too. Unavailable: the address cannot be listened on.

@@ -7,6 +7,7 @@ penstock_library(penstock_core
     admin/queue_admin.cc
     admin/records.cc
     admin/schedules.cc
+    admin/shared_coolings.cc
     admin/throttles.cc
     answers/estimator.cc
     answers/explainer.cc

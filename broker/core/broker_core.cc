@@ -8,6 +8,7 @@
 
 #include "broker/core/admin/queue_admin.h"
 #include "broker/core/admin/schedules.h"
+#include "broker/core/admin/shared_coolings.h"
 #include "broker/core/admin/throttles.h"
 #include "broker/core/answers/estimator.h"
 #include "broker/core/answers/explainer.h"
@@ -61,6 +62,7 @@ struct BrokerCore::Parts {
         estimator(context, timers, dispatcher),
         explainer(context, lifecycle, dispatcher, estimator),
         queue_admin(context, enqueuer, lifecycle, timers, dispatcher, estimator),
+        coolings(context, enqueuer, throttles.meters()),
         janitor(context, lifecycle),
         queries(context, lifecycle, sessions, dispatcher, explainer, queue_admin),
         schedules(context, enqueuer, lifecycle,
@@ -109,6 +111,7 @@ struct BrokerCore::Parts {
   Estimator estimator;
   Explainer explainer;
   QueueAdmin queue_admin;
+  SharedCoolings coolings;
   Janitor janitor;
   Queries queries;
   Schedules schedules;
@@ -259,6 +262,8 @@ void BrokerCore::Parts::Apply(Command& command) {
                  [&](ListSchedulesCommand& list) { schedules.Answer(list); },
                  [&](ThrottleCommand& throttle) { throttles.Apply(throttle); },
                  [&](ListThrottlesCommand& list) { throttles.Answer(list); },
+                 [&](FollowCoolingsCommand& follow) { coolings.Apply(follow); },
+                 [&](CoolCommand& cool) { coolings.Apply(cool); },
              },
              command);
 }

@@ -13,6 +13,7 @@
 #include <variant>
 #include <vector>
 
+#include "broker/model/cooling.h"
 #include "broker/model/queue_settings.h"
 #include "broker/model/task_terms.h"
 #include "broker/model/types.h"
@@ -325,6 +326,18 @@ struct ListThrottlesCommand {
   uint32_t limit = 100;
 };
 
+// Answered with the coolings that hold, and then again for those that this partition's handlers and operators begin or
+// end: see CoolingsReply. A core has one such ticket, the latest.
+struct FollowCoolingsCommand {
+  Ticket ticket;
+};
+
+// What other partitions have told, in its order.
+struct CoolCommand {
+  Ticket ticket;
+  std::vector<Cooling> coolings;
+};
+
 // Queues, then workers, then totals; see StatusReply. At most `limit` of queues and workers in one step: the next
 // command goes on after the last one of either.
 struct StatusCommand {
@@ -337,12 +350,12 @@ struct StatusCommand {
 // What is asked for at once, so that other commands do not wait long behind a status: about a millisecond.
 inline constexpr uint32_t kStatusPart = 256;
 
-using Command =
-    std::variant<EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
-                 WatchTaskCommand, UnwatchCommand, CancelTaskCommand, RetryTaskCommand, UpdateTaskCommand,
-                 DeleteTaskCommand, ExplainTaskCommand, SubscribeCommand, PutRecordsCommand, ListLanesCommand,
-                 ListRunningCommand, QueueCommand, DeadTasksCommand, ListKeysCommand, ReleaseKeyCommand, StatusCommand,
-                 ScheduleCommand, ListSchedulesCommand, ThrottleCommand, ListThrottlesCommand>;
+using Command = std::variant<EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand,
+                             GetTaskCommand, WatchTaskCommand, UnwatchCommand, CancelTaskCommand, RetryTaskCommand,
+                             UpdateTaskCommand, DeleteTaskCommand, ExplainTaskCommand, SubscribeCommand,
+                             PutRecordsCommand, ListLanesCommand, ListRunningCommand, QueueCommand, DeadTasksCommand,
+                             ListKeysCommand, ReleaseKeyCommand, StatusCommand, ScheduleCommand, ListSchedulesCommand,
+                             ThrottleCommand, ListThrottlesCommand, FollowCoolingsCommand, CoolCommand>;
 
 // Whether a command only asks, and changes nothing that is stored.
 inline bool IsQuestion(const Command& command) {
@@ -354,7 +367,7 @@ inline bool IsQuestion(const Command& command) {
          std::holds_alternative<ListSchedulesCommand>(command) || std::holds_alternative<GetTaskCommand>(command) ||
          std::holds_alternative<WatchTaskCommand>(command) || std::holds_alternative<UnwatchCommand>(command) ||
          std::holds_alternative<ListLanesCommand>(command) || std::holds_alternative<ListRunningCommand>(command) ||
-         std::holds_alternative<StatusCommand>(command);
+         std::holds_alternative<StatusCommand>(command) || std::holds_alternative<FollowCoolingsCommand>(command);
 }
 
 }  // namespace penstock::broker

@@ -278,6 +278,10 @@ struct ThrottlesReply {
   bool more = false;
 };
 
+struct CoolingsReply {
+  std::vector<Cooling> coolings;
+};
+
 struct EnqueueReply {
   std::vector<EnqueueResult> results;
 };
@@ -288,7 +292,7 @@ struct Reply {
   absl::Status status;
   std::variant<std::monostate, EnqueueReply, TaskReply, CancelReply, RetryReply, UpdateReply, ExplainReply, LanesReply,
                RunningReply, QueueReply, DeadTasksReply, KeysReply, StatusReply, ScheduleReply, SchedulesReply,
-               ThrottleReply, ThrottlesReply>
+               ThrottleReply, ThrottlesReply, CoolingsReply>
       value;
 };
 

@@ -24,6 +24,7 @@ class Shifter {
   void operator()(CancelReply&) const {}
   void operator()(LanesReply&) const {}
   void operator()(DeadTasksReply&) const {}
+  void operator()(CoolingsReply&) const {}
   void operator()(TaskReply& reply) const { Shift(&reply.snapshot); }
   void operator()(RetryReply& reply) const { Shift(&reply.run_time); }
   void operator()(UpdateReply& reply) const { Shift(&reply.run_time); }

@@ -20,7 +20,7 @@ using google::protobuf::Message;
 constexpr char kCallerKey[] = "caller-bin";
 // A leader that stands still is given up by the time another one has taken over.
 constexpr absl::Duration kForwardPing = absl::Seconds(1);
-constexpr absl::Duration kAuditPatience = absl::Seconds(5);
+constexpr absl::Duration kAddPatience = absl::Seconds(5);
 
 std::string EncodeCaller(const Caller& caller) {
   wire::Caller out;
@@ -196,11 +196,20 @@ void Forwarder::Open(const std::string& address, const Method& method, std::shar
                 [stream, read, request = std::move(request)](const absl::Status& status) { stream->End(status); });
 }
 
-void Forwarder::AddAuditEntry(const std::string& address, wire::AuditEntry entry, Done done) {
-  const auto messages = std::make_shared<std::pair<wire::AuditEntry, wire::Added>>(std::move(entry), wire::Added());
-  Begin(address, nullptr, kAuditPatience)
-      ->Start("penstock.internal.v1.Link.AddAuditEntry", messages->first, &messages->second, nullptr,
+template <class Request>
+void Forwarder::Add(const std::string& address, std::string_view method, Request request, Done done) {
+  const auto messages = std::make_shared<std::pair<Request, wire::Added>>(std::move(request), wire::Added());
+  Begin(address, nullptr, kAddPatience)
+      ->Start(method, messages->first, &messages->second, nullptr,
               [messages, done = std::move(done)](const absl::Status& status) { done(status); });
+}
+
+void Forwarder::AddAuditEntry(const std::string& address, wire::AuditEntry entry, Done done) {
+  Add(address, "penstock.internal.v1.Link.AddAuditEntry", std::move(entry), std::move(done));
+}
+
+void Forwarder::AddCoolings(const std::string& address, wire::Coolings coolings, Done done) {
+  Add(address, "penstock.internal.v1.Link.AddCoolings", std::move(coolings), std::move(done));
 }
 
 }  // namespace penstock::broker

@@ -5,6 +5,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <string_view>
 
 #include "broker/api/methods.h"
 #include "broker/cluster/wire.h"
@@ -33,10 +34,13 @@ class Forwarder {
   void Open(const std::string& address, const Method& method, std::shared_ptr<const google::protobuf::Message> request,
             const Caller& caller, const std::shared_ptr<OutStream>& stream);
   void AddAuditEntry(const std::string& address, wire::AuditEntry entry, Done done);
+  void AddCoolings(const std::string& address, wire::Coolings coolings, Done done);
 
  private:
   class Passed;
 
+  template <class Request>
+  void Add(const std::string& address, std::string_view method, Request request, Done done);
   std::shared_ptr<Passed> Begin(const std::string& address, const Caller* caller, absl::Duration patience);
 
   const std::shared_ptr<grpc::ChannelCredentials> credentials_;

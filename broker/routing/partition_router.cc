@@ -202,7 +202,7 @@ void PartitionRouter::Search(const Destination& destination, const Method& metho
            /*here=*/false, go_on);
 }
 
-// --- the audit ---
+// --- the audit, and coolings ---
 
 void PartitionRouter::Audit(v1::AuditEntry entry, std::function<void()> done) {
   const ClusterDoor::Leader leader = front().cluster->leader();
@@ -229,6 +229,12 @@ void PartitionRouter::TakeAuditEntry(const wire::AuditEntry& passed, const Forwa
   if (!entry.ParseFromString(passed.entry())) status.Update(absl::InvalidArgumentError("the entry cannot be read"));
   if (!status.ok()) return done(status);
   front().audit.Add(std::move(entry), [done] { done(absl::OkStatus()); });
+}
+
+void PartitionRouter::TakeCoolings(const wire::Coolings& passed, const Forwarder::Done& done) {
+  const auto partition = static_cast<uint8_t>(std::min<uint32_t>(passed.partition(), UINT8_MAX));
+  const absl::StatusOr<Api*> api = ApiFor({passed.cluster(), partition});
+  api.ok() ? CoolingSpreader::Take(**api, passed, done) : done(api.status());
 }
 
 }  // namespace penstock::broker

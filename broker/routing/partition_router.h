@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "broker/api/router.h"
+#include "broker/routing/cooling_spreader.h"
 #include "broker/routing/destination.h"
 #include "broker/routing/forwarder.h"
 #include "broker/routing/merging.h"
@@ -16,19 +17,23 @@ namespace penstock::broker {
 class PartitionRouter final : public Router {
  public:
   // The APIs, by their partitions, outlive it. `tls`: that among brokers.
-  PartitionRouter(std::vector<Api*> apis, const TlsOptions& tls) : apis_(std::move(apis)), forwarder_(tls, calls) {}
+  PartitionRouter(std::vector<Api*> apis, const TlsOptions& tls)
+      : apis_(std::move(apis)), coolings_(apis_, forwarder_), forwarder_(tls, calls) {}
 
   void Run(const Method& method, const google::protobuf::Message& request, google::protobuf::Message* response,
            Call& call) override;
   void Open(const Method& method, std::shared_ptr<const google::protobuf::Message> request, Caller caller,
             std::shared_ptr<OutStream> stream) override;
   void Audit(v1::AuditEntry entry, std::function<void()> done) override;
+  void EnterEngine(uint8_t partition) override { coolings_.Follow(partition); }
   const Placement& placement() const override { return front().context.limits.placement; }
   absl::Status Misplaced() const override;
   Api& api(uint8_t partition) const override { return *apis_[partition]; }
 
-  // An entry of the audit that another broker has passed on.
+  // What another broker has passed on.
   void TakeAuditEntry(const wire::AuditEntry& passed, const Forwarder::Done& done);
+  void TakeCoolings(const wire::Coolings& passed, const Forwarder::Done& done);
+  CoolingSpreader& coolings() { return coolings_; }
 
  private:
   using AllDone = std::function<void(std::vector<PartAnswer>)>;
@@ -53,6 +58,7 @@ class PartitionRouter final : public Router {
               google::protobuf::Message* response, Call& call);
 
   const std::vector<Api*> apis_;
+  CoolingSpreader coolings_;  // outlives the calls of the forwarder, which end in it
   Forwarder forwarder_;
 };
 

@@ -24,14 +24,6 @@ namespace {
 // A worker keeps what is not acknowledged: acknowledgements of more than this do not wait.
 constexpr size_t kUnacknowledgedBytesMax = 64 << 10;
 
-void NoteCooling(const std::vector<TaskOutcome>& outcomes, Router* router) {
-  for (const TaskOutcome& outcome : outcomes) {
-    if (outcome.cool == CoolScope::kNone || outcome.cool == CoolScope::kQueue) continue;
-    const Time until = absl::ToInt64Microseconds(ElapsedNow()) + outcome.delay.value_or(0);
-    if (until > router->cooling_until) router->cooling_until = until;
-  }
-}
-
 // One Work call: a worker's session as long as this stream lives. Requests become SessionInputs, in order and none
 // lost: with a full mailbox it stops reading. What the core has for the session goes out in frames.
 //
@@ -211,7 +203,6 @@ class WorkStream final : public ByteStream,
     ASSIGN_OR_RETURN(ConvertedWork work,
                      ToInput(request_, request_size_, context().limits, context().WallNow(), seat_.pass()));
     work.input.stream = ticket_;
-    if (seat_.router() != nullptr) NoteCooling(work.input.outcomes, seat_.router());
     {
       MutexLock lock(mu_);
       if (session_ != Session::kOpen) return absl::OkStatus();

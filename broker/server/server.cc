@@ -213,7 +213,8 @@ absl::Status Server::Parts::StartLink() {
     router = std::make_unique<PartitionRouter>(apis, options.cluster.tls);
     for (Api* api : apis) api->router = router.get();
     passed_on = {MakeApiServices(front(), CallerPassedOn),
-                 [this](const auto& entry, const auto& done) { router->TakeAuditEntry(entry, done); }};
+                 [this](const auto& entry, const auto& done) { router->TakeAuditEntry(entry, done); },
+                 [this](const auto& coolings, const auto& done) { router->TakeCoolings(coolings, done); }};
   }
   ASSIGN_OR_RETURN(const ListenAddress address, LinkAddress(options.cluster, options.grpc.address));
   ASSIGN_OR_RETURN(
@@ -284,7 +285,10 @@ void Server::Parts::Watch() {
         router->calls.RevokeUnless([this](const Pass& pass) { return front().gate.StillHolds(pass, WallNow()); });
       }
     }
-    if (router != nullptr) Balance();
+    if (router != nullptr) {
+      router->coolings().Retry();
+      Balance();
+    }
   }
 }
 
@@ -335,6 +339,9 @@ std::vector<std::string> Server::Parts::Problems() const {
     if (watch != nullptr) problems.push_back(watch->figures().problem);
   }
   if (access != nullptr) problems.push_back(access->problem());
+  if (router != nullptr) {
+    for (std::string& problem : router->coolings().Problems()) problems.push_back(std::move(problem));
+  }
   return problems;
 }
 

@@ -74,6 +74,9 @@ class PartitionCase(ClusterCase):
         command = [BIN / "penstock-worker", "--config", config, "--broker", self.cluster.endpoints, *options]
         return self.start(*command, stderr=stderr)
 
+    def is_cooled(self, task):
+        return "CODE_COOLING" in self.ok("explain", task, "-o", "json")
+
     def channel(self, name):
         return self.enterContext(grpc.insecure_channel(self.cluster.address(name), [("grpc.enable_http_proxy", 0)]))
 
@@ -127,7 +130,11 @@ class Running(PartitionCase):
 
         with self.subTest("cooling"):
             self.ok("enqueue", "a", "cools")
-            until("the status tells where it holds", lambda: "alone" in str(self.status(neither)["broker"]))
+            elsewhere = self.ok("enqueue", "sms", "cools", "-o", "name").strip()
+            until("it holds in the other partition", lambda: self.is_cooled(elsewhere))
+            self.ok("queue", "resume", "a", "--type", "cools")
+            until("it has ended there", lambda: not self.is_cooled(elsewhere))
+            self.ok("task", "cancel", elsewhere)
 
         with (
             self.subTest("a stream that names no partition"),
@@ -271,11 +278,17 @@ class Running(PartitionCase):
         self.assertIn("partition 1: its queues and workers are missing here", status)
         self.assertIn("steady", status)
         self.refused(5, "partition 1", "queue", "list", "--timeout", "1s", at=first)
+        # A cooling outlasts both that and the end of the leader that was to pass it on.
+        worker = self.start_worker("a")
+        self.ok("enqueue", "a", "cools", at=first)
+        until("it is told", lambda: "cooled has not reached partition 1" in cluster.penstock("status", at=first).stdout)
+        worker.kill()
         cluster.end(first)
         (cluster.data(first) / "partitions/1").rename(cluster.folder / "empty")
         (cluster.folder / "aside").rename(cluster.data(first) / "partitions/1")
         cluster.start(first)
-        self.enqueue(first, "sms")
+        elsewhere = self.ok("enqueue", "sms", "cools", "-o", "name", "--timeout", "2m").strip()
+        until("it has arrived", lambda: self.is_cooled(elsewhere))
         self.ok("cluster", "forget", second)
         self.assertEqual([len(view["brokers"]) for view in cluster.partitions(first)], [1, 1])
 

@@ -10,6 +10,7 @@
 #include "broker/api/convert.h"
 #include "broker/api/convert_worker.h"
 #include "broker/routing/balance.h"
+#include "broker/routing/cooling_outbox.h"
 #include "broker/routing/destination.h"
 #include "broker/routing/merging.h"
 #include "common/placement.h"
@@ -215,6 +216,42 @@ TEST(BalanceTest, NothingMovesWhileAPartitionHasNoLeaderOrNoFollowerIsFit) {
   EXPECT_EQ(ChooseHandover({{"a", {"b"}}, {"a", {"b"}}}, "a"), (Handover{1, "b"}));
   EXPECT_EQ(ChooseHandover({{"a", {"b"}}, {"a", {"b"}}, {""}}, "a"), std::nullopt);
   EXPECT_EQ(ChooseHandover({{"a"}, {"a"}}, "a"), std::nullopt);
+}
+
+Cooling OfType(Span left) { return {{CoolScope::kType, "t"}, left}; }
+
+TEST(CoolingOutboxTest, LaterEndIsSentAsWhatIsLeftOfIt) {
+  CoolingOutbox outbox;
+  outbox.Add(OfType(100), 0);
+  outbox.Add(OfType(20), 10);
+  outbox.Add({{CoolScope::kGroup, "", 7}, 30}, 10);
+  EXPECT_THAT(outbox.Take(40), ElementsAre(OfType(60)));
+  outbox.Sent(true);
+  EXPECT_TRUE(outbox.empty());
+}
+
+TEST(CoolingOutboxTest, WhatHasNotArrivedIsSentAgainUnlessItWasResumedMeanwhile) {
+  CoolingOutbox outbox;
+  outbox.Add(OfType(100), 0);
+  EXPECT_THAT(outbox.Take(0), ElementsAre(OfType(100)));
+  outbox.Add(OfType(20), 0);
+  EXPECT_THAT(outbox.Take(0), ElementsAre()) << "one call at a time keeps the order";
+  outbox.Sent(false);
+  EXPECT_THAT(outbox.Take(10), ElementsAre(OfType(90)));
+  outbox.Add(OfType(0), 10);
+  outbox.Sent(false);
+  EXPECT_THAT(outbox.Take(10), ElementsAre(OfType(0)));
+  outbox.Add(OfType(5), 10);
+  outbox.Sent(false);
+  EXPECT_THAT(outbox.Take(10), ElementsAre(OfType(0), OfType(5)));
+}
+
+TEST(CoolingOutboxTest, ManyGoInParts) {
+  CoolingOutbox outbox;
+  for (uint64_t key = 0; key <= CoolingOutbox::kAtOnce; ++key) outbox.Add({{CoolScope::kKey, "", key + 1}, 100}, 0);
+  EXPECT_EQ(outbox.Take(0).size(), CoolingOutbox::kAtOnce);
+  outbox.Sent(true);
+  EXPECT_EQ(outbox.Take(0).size(), 1u);
 }
 
 }  // namespace

@@ -46,7 +46,9 @@ void Pauses::Resume(QueueState* queue, const QueuePart& part) {
   End(queue, part);
   const uint64_t name = NameHash(part.name);
   const auto cooled = Meters::CoolKey(part.scope, {queue->id, context_.state.FindBaseType(part.name), name, name});
-  if (cooled) meters_.Resume(*cooled);
+  if (!cooled) return;
+  meters_.Resume(*cooled);
+  context_.tell_cooling(*cooled, 0);
 }
 
 void Pauses::Forget(QueueState* queue) {

@@ -374,7 +374,9 @@ void Dispatcher::Settle(const Lease& lease) {
 void Dispatcher::HandlerCools(const Lease& lease, CoolScope scope, Time until) {
   if (until <= context_.now.wall) return;
   const auto key = Meters::CoolKey(scope, Meters::PlaceOf(context_.state, lease));
-  if (key) meters_.Cool(*key, until);
+  if (!key) return;
+  meters_.Cool(*key, until);
+  context_.tell_cooling(*key, until);
 }
 
 // --- views ---

@@ -56,6 +56,8 @@ struct CoreContext {
   std::function<void(Lane*)> drop_lane;
   // A task that was charged to its group, or counted by throttles, is not running any more.
   std::function<void(const Lease&)> settle;
+  // A handler of this partition has cooled a meter until then; 0: an operator has resumed it.
+  std::function<void(const MeterKey&, Time until)> tell_cooling = [](const MeterKey&, Time) {};
   size_t delivered_bytes = 0;  // since the core was made
   std::string sealed;          // PutUntil keeps its memory from call to call
 

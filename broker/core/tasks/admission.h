@@ -48,6 +48,8 @@ class Admission {
 
   // The queue, made if need be. ResourceExhausted: too many queues.
   absl::StatusOr<QueueState*> QueueFor(std::string_view name);
+  // The same for a type.
+  absl::StatusOr<TypeId> TypeFor(std::string_view name, std::string_view labels);
   // The queue is going away.
   void Forget(std::string_view queue) {
     if (queue == last_queue_) last_.queue = nullptr;
@@ -70,7 +72,6 @@ class Admission {
     bool full() const;
   };
 
-  absl::StatusOr<TypeId> TypeFor(std::string_view name, std::string_view labels);
   absl::StatusOr<Place> FindPlace(const NewTask& task);
   absl::Status LookAtKey(const NewTask& task, TaskId ending, Candidate* candidate);
   // NotFound: the unique key is free, or will be once `ending` is over.

@@ -34,6 +34,7 @@ class Enqueuer {
   void CloseBlock() { block_.Close(); }
   // The queue, made if need be. ResourceExhausted: too many queues.
   absl::StatusOr<QueueState*> QueueFor(std::string_view name) { return admission_.QueueFor(name); }
+  absl::StatusOr<TypeId> TypeFor(std::string_view name) { return admission_.TypeFor(name, ""); }
   // The queue is going away.
   void Forget(std::string_view queue) { admission_.Forget(queue); }
 
