@@ -6,6 +6,7 @@ manual advises for three nodes.
 """
 
 import argparse
+import contextlib
 import queue
 import shutil
 import statistics
@@ -20,7 +21,7 @@ from pathlib import Path
 from cluster_paths import ROOT
 
 from faults import Faults
-from local_cluster import until
+from local_cluster import ClusterError, until
 from machines import Machines, enter_own_network
 from steady_load import SteadyLoad, now
 
@@ -77,7 +78,15 @@ class Nodes(Machines):
         return self.program(name, "rabbitmq-server")
 
     def await_start(self, name):
-        until(f"{name} runs", lambda: "startup complete" in self.log(name).rsplit("--- start\n", 1)[-1], 300)
+        """After a power loss Erlang may hang while the node joins the others. An operator would start it again."""
+        for _ in range(5):
+            with contextlib.suppress(ClusterError):
+                until(f"{name} runs", lambda: "startup complete" in self.log(name).rsplit("--- start\n", 1)[-1], 60)
+                return
+            print(f"{name} has not started within a minute, and is started again")
+            self.end(name)
+            self.launch(name)
+        raise ClusterError(f"{name} does not start")
 
     def tool(self, name, *command):
         return subprocess.run(self.program(name, *command), capture_output=True, text=True, timeout=180)
