@@ -175,12 +175,13 @@ TEST_F(ReclaimerTest, LargeCheckpointIsNotWrittenAnewAgainAndAgain) {
   };
   for (int number = 0; number < kPieces; ++number) commit(number);
   // So many that RocksDB has to compact, or it would stop the flushes.
-  for (int flush = 0; flush < 100; ++flush) {
+  for (int flush = 0; flush < 200; ++flush) {
     commit(kPieces);
     ASSERT_TRUE(view.db->Flush({}, meta).ok());
   }
   Pass(absl::Minutes(30));
-  EXPECT_LT(written(), 6 * kPieces);
+  // It is 3 to 5 times, by when RocksDB gets to work. With one level it is once more for every few flushes.
+  EXPECT_LT(written(), 10 * kPieces);
 }
 
 // Results stand in the history, which is deleted in ranges, and in records, which are deleted one by one.
