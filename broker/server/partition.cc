@@ -58,7 +58,7 @@ absl::Status Partition::OpenStore() {
   OpenReport report;
   auto opened = OpenRocksDbStore(store_options, &report);
   if (!opened.ok()) return NotOfAnAddress(opened.status());
-  RETURN_IF_ERROR(TakeNumberOf(**opened, /*has_place=*/options_.cluster.on()));
+  RETURN_IF_ERROR(NotOfAnAddress(TakeNumberOf(**opened, /*has_place=*/options_.cluster.on())));
   own_store_ = *std::move(opened);
   if (report.dropped_bytes > 0) {
     LogFor("storage").warn("dropped unacknowledged bytes={} from={}", report.dropped_bytes, report.dropped_from);
