@@ -10,7 +10,8 @@
 namespace penstock::broker {
 
 // The core's end of coolings that hold in all partitions: it tells of this partition's, and takes those of the others.
-// What it has taken it does not tell, so nothing goes round in circles. broker/routing/cooling_spreader.h carries them.
+// What it has taken it tells only once, to a new follower, so nothing goes round in circles.
+// broker/routing/cooling_spreader.h carries them.
 class SharedCoolings {
  public:
   SharedCoolings(CoreContext& context, Enqueuer& enqueuer, Meters& meters)
