@@ -30,6 +30,22 @@ inline void PutBig16(std::string* out, uint16_t value) { PutBigEndian(out, value
 inline void PutBig32(std::string* out, uint32_t value) { PutBigEndian(out, value, 4); }
 inline void PutBig64(std::string* out, uint64_t value) { PutBigEndian(out, value, 8); }
 
+inline constexpr size_t kVarintBytesMax = 10;
+// Returns the varint's end. REQUIRES: there is room for kVarintBytesMax, which it may all write to.
+inline char* WriteVarint(char* out, uint64_t value) {
+  for (; value >> 56 != 0; value >>= 7) *out++ = static_cast<char>(value | 0x80);
+  // Seven bits go into each byte, all at once: bytes that were stored one by one would hold up their copy.
+  const auto size = static_cast<size_t>(std::bit_width(value | 1) + 6) / 7;
+  value = (value & 0x000000000fffffff) | (value & 0x00fffffff0000000) << 4;
+  value = (value & 0x00003fff00003fff) | (value & 0x0fffc0000fffc000) << 2;
+  value = (value & 0x007f007f007f007f) | (value & 0x3f803f803f803f80) << 1;
+  value |= uint64_t{0x0080808080808080} >> 8 * (8 - size);
+  WriteBigEndian(out, __builtin_bswap64(value), sizeof value);
+  return out + size;
+}
+// For numbers that may be negative.
+inline uint64_t ZigZag(int64_t value) { return static_cast<uint64_t>(value) << 1 ^ static_cast<uint64_t>(value >> 63); }
+
 // One byte, mostly: that costs no call.
 void PutLongVarint(std::string* out, uint64_t value);
 inline void PutVarint(std::string* out, uint64_t value) {
@@ -39,10 +55,7 @@ inline void PutVarint(std::string* out, uint64_t value) {
     PutLongVarint(out, value);
   }
 }
-// ZigZag, for numbers that may be negative.
-inline void PutSigned(std::string* out, int64_t value) {
-  PutVarint(out, static_cast<uint64_t>(value) << 1 ^ static_cast<uint64_t>(value >> 63));
-}
+inline void PutSigned(std::string* out, int64_t value) { PutVarint(out, ZigZag(value)); }
 // Length and bytes.
 inline void PutBytes(std::string* out, std::string_view bytes) {
   PutVarint(out, bytes.size());

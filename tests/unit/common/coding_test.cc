@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <limits>
+#include <random>
 #include <string>
 #include <vector>
 
@@ -53,6 +54,22 @@ TEST(CodingTest, VarintsOfEveryLengthComeBack) {
     Decoder decoder(text);
     EXPECT_EQ(decoder.Varint(), value);
     EXPECT_TRUE(decoder.ok() && decoder.done());
+  }
+}
+
+// With eight bytes left they are read in another way.
+TEST(CodingTest, VarintsComeBackWhateverFollowsThem) {
+  std::mt19937_64 random(1);
+  for (int round = 0; round < 5'000; ++round) {
+    const uint64_t value = random() >> round % 64;
+    std::string behind(random() % 10, '\0');
+    for (char& byte : behind) byte = static_cast<char>(random());
+    std::string text;
+    PutVarint(&text, value);
+    text += behind;
+    Decoder decoder(text);
+    ASSERT_EQ(decoder.Varint(), value);
+    ASSERT_EQ(decoder.rest(), behind);
   }
 }
 
