@@ -10,6 +10,7 @@
 #include "rocksdb/env.h"
 #include "rocksdb/filter_policy.h"
 #include "rocksdb/table.h"
+#include "rocksdb/table_properties.h"
 #include "rocksdb/utilities/table_properties_collectors.h"
 #include "rocksdb/write_buffer_manager.h"
 
@@ -20,6 +21,38 @@ class SilentLogger final : public rocksdb::Logger {
  public:
   using rocksdb::Logger::Logv;
   void Logv(const char*, va_list) override {}
+};
+
+// Sends the new blocks that a compaction has written on to the last level, where they mostly arrive without being read.
+// In the level above it they would be written anew with each compaction that brings deletions of older blocks.
+class NewBlocksSink final : public rocksdb::TablePropertiesCollectorFactory {
+ public:
+  const char* Name() const override { return kName; }
+  rocksdb::TablePropertiesCollector* CreateTablePropertiesCollector(Context context) override {
+    return new Counter(context.level_at_creation > 0);
+  }
+
+ private:
+  static constexpr char kName[] = "penstock.NewBlocksSink";
+
+  class Counter final : public rocksdb::TablePropertiesCollector {
+   public:
+    explicit Counter(bool is_compacted) : is_compacted_(is_compacted) {}
+    const char* Name() const override { return kName; }
+    rocksdb::Status AddUserKey(const rocksdb::Slice&, const rocksdb::Slice&, rocksdb::EntryType type,
+                               rocksdb::SequenceNumber, uint64_t) override {
+      ++(type == rocksdb::kEntryPut ? blocks_ : deletions_);
+      return rocksdb::Status::OK();
+    }
+    bool NeedCompact() const override { return is_compacted_ && blocks_ > deletions_; }
+    rocksdb::Status Finish(rocksdb::UserCollectedProperties*) override { return rocksdb::Status::OK(); }
+    rocksdb::UserCollectedProperties GetReadableProperties() const override { return {}; }
+
+   private:
+    const bool is_compacted_;
+    uint64_t blocks_ = 0;
+    uint64_t deletions_ = 0;
+  };
 };
 
 // Recovery that loses nothing silently, and what version 7.8 gets wrong. Stated even where it is the default: a later
@@ -153,11 +186,15 @@ std::vector<rocksdb::ColumnFamilyDescriptor> MakeFamilies(const RocksDbStoreOpti
   blocks.paranoid_file_checks = true;
   // What is written out together has the deletions of a backlog's oldest blocks, and its newest blocks. It is cut where
   // it passes so much of the level below, or all that lies between would be written anew with it.
-  blocks.max_compaction_bytes = blocks.target_file_size_base;
-  // What stays in the first level is written anew with such a file all the same.
-  blocks.max_bytes_for_level_base = uint64_t{32} << 20;
+  blocks.max_compaction_bytes = uint64_t{64} << 20;
+  // Only a smaller file is moved down as it is, and above the last level files grow to twice this size.
+  blocks.target_file_size_base = uint64_t{28} << 20;
+  blocks.table_properties_collector_factories.push_back(std::make_shared<NewBlocksSink>());
   rocksdb::BlockBasedTableOptions blocks_table = BaseTable(cache, 32 << 10);
   blocks_table.filter_policy = bloom;
+  // A scan makes a shelf of some MiB, and each request to the disk has its price.
+  blocks_table.initial_auto_readahead_size = 256 << 10;
+  blocks_table.max_auto_readahead_size = 2 << 20;
   // The core keeps the blocks that it needs. A cache would be filled by paranoid_file_checks, with all that is written.
   blocks_table.no_block_cache = true;
   blocks_table.block_cache = nullptr;
@@ -193,6 +230,8 @@ std::vector<rocksdb::ColumnFamilyDescriptor> MakeFamilies(const RocksDbStoreOpti
   // kTasks.
   rocksdb::ColumnFamilyOptions index = tasks;
   index.paranoid_file_checks = false;
+  // Every file of level 0 spans the segments of all lanes, which a long backlog has by the hundred MiB.
+  index.max_bytes_for_level_base = uint64_t{64} << 20;
   add(index, tasks_table);
 
   // kHistory: written once, read seldom, deleted in ranges when its retention ends: as small on disk as is cheap.

@@ -81,6 +81,37 @@ class ReclaimerTest : public ::testing::Test {
         std::count_if(files.begin(), files.end(), [&](const auto& file) { return file.column_family_name == name; }));
   }
 
+  double WrittenMebibytes(Family family) {
+    const RocksDbView view = ViewOf(*store_);
+    std::map<std::string, std::string> figures;
+    EXPECT_TRUE(view.db->GetMapProperty(view.families[static_cast<size_t>(family)], rocksdb::DB::Properties::kCFStats,
+                                        &figures));
+    return std::stod(figures.at("compaction.Sum.WriteGB")) * 1024;
+  }
+  // Blocks of half a MiB. For each that comes, the one goes that came `backlog` before it. RocksDB keeps pace.
+  void Flow(int first, int end, int backlog) {
+    const std::string block = Value(kMebibyte / 2);
+    const absl::Time hangs = absl::Now() + absl::Minutes(5);
+    for (int i = first; i < end; ++i) {
+      CommitBatch batch;
+      batch.Put(Family::kBlocks, Key(i), block);
+      if (i >= backlog) batch.SingleDelete(Family::kBlocks, Key(i - backlog));
+      Commit(batch);
+      while (Counts("rocksdb.num-immutable-mem-table") + Counts("rocksdb.compaction-pending") +
+                 Counts("rocksdb.num-running-compactions") >
+             0) {
+        ASSERT_LT(absl::Now(), hangs) << "RocksDB does not come to an end";
+        absl::SleepFor(absl::Milliseconds(1));  // it has no call that waits for its work
+      }
+    }
+  }
+  uint64_t Counts(const std::string& property) {
+    const RocksDbView view = ViewOf(*store_);
+    uint64_t count = 0;
+    EXPECT_TRUE(view.db->GetIntProperty(view.families[static_cast<size_t>(Family::kBlocks)], property, &count));
+    return count;
+  }
+
   penstock::testing::TempFolder folder_;
   std::mt19937 random_{7};
   absl::Duration now_ = absl::Hours(5);
@@ -154,6 +185,28 @@ TEST_F(ReclaimerTest, MiddleOfALongBacklogIsNotWrittenAnew) {
   EXPECT_EQ(file_of_the_middle(), middle);
 }
 
+// As under retries, or workers that are some seconds behind.
+TEST_F(ReclaimerTest, MostBlocksOfAShortBacklogAreWrittenToOneFileOnly) {
+  Open(/*memtable_bytes=*/48 * kMebibyte);
+  Flow(0, 420, /*backlog=*/80);
+  EXPECT_LT(WrittenMebibytes(Family::kBlocks), 1.8 * 210);
+}
+
+TEST_F(ReclaimerTest, NewBlocksOfALongBacklogDoNotWaitWhereDeletionsPass) {
+  constexpr int kBacklog = 640;
+  Open(/*memtable_bytes=*/48 * kMebibyte);
+  Flow(0, kBacklog, kBacklog);
+  const RocksDbView view = ViewOf(*store_);
+  rocksdb::ColumnFamilyHandle* const blocks = view.families[static_cast<size_t>(Family::kBlocks)];
+  // So it has as many levels as one of some GiB.
+  ASSERT_TRUE(view.db->SetOptions(blocks, {{"max_bytes_for_level_multiplier", "1.2"}}).ok());
+  ASSERT_TRUE(view.db->CompactRange({}, blocks, nullptr, nullptr).ok());
+  const double before = WrittenMebibytes(Family::kBlocks);
+  Flow(kBacklog, kBacklog + 600, kBacklog);
+  // Once to level 0, and once to be parted from the deletions.
+  EXPECT_LT(WrittenMebibytes(Family::kBlocks) - before, 2.3 * 300);
+}
+
 // Keys on both sides of a checkpoint change with every commit.
 TEST_F(ReclaimerTest, LargeCheckpointIsNotWrittenAnewAgainAndAgain) {
   constexpr int kPieces = 64;
@@ -168,11 +221,6 @@ TEST_F(ReclaimerTest, LargeCheckpointIsNotWrittenAnewAgainAndAgain) {
     batch.Put(Family::kMeta, "t", "behind");
     Commit(batch);
   };
-  const auto written = [&] {
-    std::map<std::string, std::string> figures;
-    EXPECT_TRUE(view.db->GetMapProperty(meta, rocksdb::DB::Properties::kCFStats, &figures));
-    return std::stod(figures.at("compaction.Sum.WriteGB")) * 1024;
-  };
   for (int number = 0; number < kPieces; ++number) commit(number);
   // So many that RocksDB has to compact, or it would stop the flushes.
   for (int flush = 0; flush < 200; ++flush) {
@@ -181,7 +229,7 @@ TEST_F(ReclaimerTest, LargeCheckpointIsNotWrittenAnewAgainAndAgain) {
   }
   Pass(absl::Minutes(30));
   // It is 3 to 5 times, by when RocksDB gets to work. With one level it is once more for every few flushes.
-  EXPECT_LT(written(), 10 * kPieces);
+  EXPECT_LT(WrittenMebibytes(Family::kMeta), 10 * kPieces);
 }
 
 // Results stand in the history, which is deleted in ranges, and in records, which are deleted one by one.
