@@ -10,18 +10,9 @@
 namespace penstock::broker {
 namespace {
 
-// Five numbers of at most ten bytes.
-constexpr uint32_t kRunBytesMax = 50;
+constexpr uint32_t kRunBytesMax = 5 * kVarintBytesMax;
 
-char* WriteVarint(char* out, uint64_t value) {
-  for (; value >= 0x80; value >>= 7) *out++ = static_cast<char>(value | 0x80);
-  *out++ = static_cast<char>(value);
-  return out;
-}
-
-char* WriteSigned(char* out, uint64_t difference) {
-  return WriteVarint(out, difference << 1 ^ static_cast<uint64_t>(static_cast<int64_t>(difference) >> 63));
-}
+char* WriteSigned(char* out, uint64_t difference) { return WriteVarint(out, ZigZag(static_cast<int64_t>(difference))); }
 
 char* PutRun(char* out, const FreshRun& run, const FreshRun& base) {
   out = WriteSigned(out, run.block.value() - base.block.value());
@@ -45,6 +36,22 @@ FreshRun GetRun(Decoder& decoder, const FreshRun& base) {
 
 // --- packed runs ---
 
+PackedRuns::PackedRuns(absl::Span<const FreshRun> runs) {
+  if (runs.empty()) return;
+  const auto packed = std::make_unique_for_overwrite<char[]>(kRunBytesMax * runs.size());
+  char* end = PutRun(packed.get(), runs.front(), FreshRun());
+  for (const FreshRun& run : runs.subspan(1)) end = PutRun(end, run, runs.front());
+  Append({packed.get(), end}, static_cast<uint32_t>(runs.size()));
+}
+
+void PackedRuns::Append(std::string_view packed, uint32_t runs) {
+  const auto size = static_cast<uint32_t>(packed.size());
+  Reserve(size);
+  packed.copy(row_->bytes() + row_->end, size);
+  row_->end += size;
+  row_->count += runs;
+}
+
 void PackedRuns::Reserve(uint32_t bytes) {
   const uint32_t used = row_ == nullptr ? 0 : row_->end;
   if (row_ != nullptr && row_->capacity - used >= bytes) return;
@@ -67,11 +74,7 @@ void PackedRuns::PushBack(const FreshRun& run) {
     first = GetRun(decoder, first);
   }
   char packed[kRunBytesMax];
-  const auto size = static_cast<uint32_t>(PutRun(packed, run, first) - packed);
-  Reserve(size);
-  std::memcpy(row_->bytes() + row_->end, packed, size);
-  row_->end += size;
-  ++row_->count;
+  Append({packed, PutRun(packed, run, first)}, 1);
 }
 
 FreshRun PackedRuns::PopFront() {
@@ -125,7 +128,7 @@ void LaneRuns::Pop() {
 }
 
 void LaneRuns::LoadSegment(const std::vector<FreshRun>& runs) {
-  for (const FreshRun& run : runs) more_->next.PushBack(run);
+  more_->next = PackedRuns(runs);
   ++more_->begin;
   Advance();
 }
@@ -176,8 +179,8 @@ void LaneRuns::Restore(const std::vector<FreshRun>& first, uint64_t segment_begi
     more.deleted = segment_deleted;
   }
   if (!first.empty()) front_ = first.front();
-  for (size_t i = 1; i < first.size(); ++i) MakeMore().next.PushBack(first[i]);
-  for (const FreshRun& run : back) back_.PushBack(run);
+  if (first.size() > 1) MakeMore().next = PackedRuns(absl::MakeSpan(first).subspan(1));
+  back_ = PackedRuns(back);
   if (!has_front()) Advance();
 }
 

@@ -5,10 +5,12 @@
 
 #include <cstdint>
 #include <memory>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
+#include "absl/types/span.h"
 #include "broker/model/types.h"
 
 namespace penstock::broker {
@@ -37,6 +39,9 @@ inline constexpr uint64_t kSegmentRuns = 256;
 // Runs one behind the other in some ten bytes each, where a FreshRun takes 24. A million lanes have millions of them.
 class PackedRuns {
  public:
+  PackedRuns() = default;
+  explicit PackedRuns(absl::Span<const FreshRun> runs);
+
   bool empty() const { return row_ == nullptr; }
   uint32_t size() const { return row_ == nullptr ? 0 : row_->count; }
   void PushBack(const FreshRun& run);
@@ -58,6 +63,7 @@ class PackedRuns {
   struct Free {
     void operator()(Row* row) const { ::operator delete(row); }
   };
+  void Append(std::string_view packed, uint32_t runs);
   // Makes room for `bytes` more.
   void Reserve(uint32_t bytes);
 

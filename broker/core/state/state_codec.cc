@@ -131,10 +131,12 @@ void GetLaneCounts(Decoder& decoder, Lane* lane) {
 void PutRuns(std::string* out, const std::vector<FreshRun>& runs, bool fifo) {
   PutVarint(out, runs.size());
   for (const FreshRun& run : runs) {
-    PutVarint(out, run.block.value());
-    PutSigned(out, run.since);
-    PutVarints(out, run.entry, run.position);
-    if (fifo) PutVarint(out, run.kind);
+    // A checkpoint has millions of them: each is appended in one piece.
+    char bytes[5 * kVarintBytesMax];
+    char* end = WriteVarint(WriteVarint(bytes, run.block.value()), ZigZag(run.since));
+    end = WriteVarint(WriteVarint(end, run.entry), run.position);
+    if (fifo) end = WriteVarint(end, run.kind);
+    out->append(bytes, static_cast<size_t>(end - bytes));
   }
 }
 
@@ -154,6 +156,7 @@ void PutLane(std::string* out, const Lane& lane) {
 std::vector<FreshRun> GetRuns(Decoder& decoder, bool fifo) {
   std::vector<FreshRun> runs;
   const uint64_t count = decoder.Varint();
+  runs.reserve(std::min(count, kSegmentRuns));
   for (uint64_t i = 0; i < count && decoder.ok(); ++i) {
     FreshRun run{BlockId(decoder.Varint()), decoder.Signed(), static_cast<uint16_t>(decoder.Varint()),
                  static_cast<uint16_t>(decoder.Varint())};
