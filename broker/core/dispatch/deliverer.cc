@@ -128,10 +128,8 @@ bool Deliverer::LoadFront(Lane* lane) {
     if (!lane->runs.has_front()) return false;
     const FreshRun run = lane->runs.front();
     LaneHead& head = context_.heads.Of(lane);
-    const BlockState* state = context_.state.FindBlock(run.block);
     if (head.block == nullptr || head.block->id() != run.block) {
-      auto block =
-          context_.blocks.LoadEntry(run.block, {lane->id, lane->key, run.entry}, state != nullptr && state->compacted);
+      auto block = context_.blocks.LoadEntry(run.block, {lane->id, lane->key, run.entry});
       if (!block.ok()) {
         // Every task of it is finished, or it is damaged: then it is reported, and the lane goes on behind it.
         if (!absl::IsNotFound(block.status())) {
@@ -147,6 +145,7 @@ bool Deliverer::LoadFront(Lane* lane) {
       }
       head.block = *std::move(block);
     }
+    const BlockState* state = context_.state.FindBlock(run.block);
     const auto slots = head.block->FreshSlots(run.entry);
     uint16_t position = run.position;
     while (position < slots.size() && state != nullptr && state->is_gone(slots[position])) ++position;
@@ -240,7 +239,7 @@ uint32_t Deliverer::DeliverNext(Lane* lane, const Head& head, Session* session, 
 void Deliverer::AdvanceFront(Lane* lane, size_t position, uint32_t count) {
   const TaskBlock& block = *lane->head->block;
   taken_ += count;
-  context_.state.TouchBlock(block.id(), block.slot_count())->create_time = block.create_time();
+  context_.state.TouchBlock(block.id(), block.slot_count())->used_time = context_.now.wall;
   context_.state.SetFrontPosition(lane, static_cast<uint16_t>(position));
   context_.state.ChangeFresh(lane, -int64_t{count});
   context_.state.Count(lane->queue, Counter::kAvailable, -int64_t{count});

@@ -340,6 +340,10 @@ void Sessions::Input(const SessionInput& input) {
   }
   for (const ProgressReport& report : input.progress_reports) ApplyProgress(session, report, message);
   for (const LogReport& report : input.log_reports) ApplyLog(session, report, message);
+  if (context_.blocks.has_shelves()) {
+    for (const TaskOutcome& outcome : input.outcomes) context_.state.ExpectBlock(BlockId(outcome.task.block()));
+    for (const TaskOutcome& outcome : input.outcomes) context_.state.ExpectEnd(outcome.task);
+  }
   for (const TaskOutcome& outcome : input.outcomes) ApplyOutcome(session, outcome, message);
   if (input.frame_number != 0) message.acknowledged_frame = input.frame_number;
   if (input.stuck_changed) {

@@ -52,33 +52,46 @@ absl::StatusOr<std::shared_ptr<const TaskBlock>> BlockCache::Load(BlockId id, bo
   return block;
 }
 
-absl::StatusOr<std::shared_ptr<const TaskBlock>> BlockCache::LoadEntry(BlockId id, LaneEntry entry, bool compacted) {
+absl::StatusOr<std::shared_ptr<const TaskBlock>> BlockCache::LoadEntry(BlockId id, LaneEntry entry) {
+  if (has_shelves()) {
+    state_.ExpectBlock(id);
+    // A block that has a state was not removed.
+    if (Block part = shelves_.ReadNext(id, entry); part != nullptr && state_.FindBlock(id) != nullptr) {
+      KeepPart(part, entry);
+      return part;
+    }
+  }
   if (Block block = FindUsable(id)) return block;
   // Of a block that was removed no part is looked for: it is on no shelf.
   if (Block part = shelves_.Has(id) ? LoadShelved(id, entry) : nullptr) return part;
-  return LoadAndShelve(id, compacted);
+  return LoadAndShelve(id);
 }
 
-absl::StatusOr<std::shared_ptr<const TaskBlock>> BlockCache::LoadSlot(BlockId id, uint32_t slot, bool compacted) {
+absl::StatusOr<std::shared_ptr<const TaskBlock>> BlockCache::LoadSlot(BlockId id, uint32_t slot) {
   if (Block block = FindUsable(id); block != nullptr && block->Knows(slot)) return block;
   if (const std::optional<LaneEntry> entry = shelves_.EntryOf(id, slot)) {
     if (Block part = LoadShelved(id, *entry); part != nullptr && part->Knows(slot)) return part;
   }
-  return LoadAndShelve(id, compacted);
+  return LoadAndShelve(id);
 }
 
 BlockCache::Block BlockCache::LoadShelved(BlockId id, LaneEntry entry) {
   if (Block part = Find(KeyOf(id, entry.number))) return part;
-  ++reads_;
   Block part = shelves_.Read(id, entry);
-  // The part of a few tasks is needed once or twice, and its page is still there then.
-  if (part != nullptr && part->part_slots().size() > kSlotsToKeep) Add(KeyOf(id, entry.number), part);
+  if (part != nullptr) KeepPart(part, entry);
   return part;
 }
 
-absl::StatusOr<BlockCache::Block> BlockCache::LoadAndShelve(BlockId id, bool compacted) {
+void BlockCache::KeepPart(const Block& part, LaneEntry entry) {
+  ++reads_;
+  // The part of a few tasks is needed once or twice, and its page is still there then.
+  if (part->part_slots().size() > kSlotsToKeep) Add(KeyOf(part->id(), entry.number), part);
+}
+
+absl::StatusOr<BlockCache::Block> BlockCache::LoadAndShelve(BlockId id) {
   const uint64_t reads = reads_;
-  ASSIGN_OR_RETURN(Block block, Load(id, compacted));
+  const BlockState* state = state_.FindBlock(id);
+  ASSIGN_OR_RETURN(Block block, Load(id, state != nullptr && state->compacted));
   if (reads_ > reads && block->entries().size() > 1 &&
       ++times_read_[id] >= (shelves_.IsNext(id) ? kReadsToShelveNext : kReadsToShelve)) {
     shelves_.Fill(block, [this](BlockId other) { return IsRemoved(other); });

@@ -31,9 +31,9 @@ class BlockCache {
   // NotFound: the block's last task is finished. DataLoss: it cannot be read.
   absl::StatusOr<std::shared_ptr<const TaskBlock>> Load(BlockId id, bool compacted);
   // The same for who needs the tasks of one of its entries: it may be a part.
-  absl::StatusOr<std::shared_ptr<const TaskBlock>> LoadEntry(BlockId id, LaneEntry entry, bool compacted);
+  absl::StatusOr<std::shared_ptr<const TaskBlock>> LoadEntry(BlockId id, LaneEntry entry);
   // The same for who needs one slot.
-  absl::StatusOr<std::shared_ptr<const TaskBlock>> LoadSlot(BlockId id, uint32_t slot, bool compacted);
+  absl::StatusOr<std::shared_ptr<const TaskBlock>> LoadSlot(BlockId id, uint32_t slot);
   // A block of the batch being built.
   void Insert(std::shared_ptr<const TaskBlock> block);
   // The block was replaced by a compacted one.
@@ -41,6 +41,8 @@ class BlockCache {
   // The block leaves the store with this batch: from now on it is NotFound, though the store still has it for a moment.
   void Remove(BlockId id);
 
+  // Tasks are taken from blocks far apart.
+  bool has_shelves() const { return !shelves_.empty(); }
   // How many were read from the store.
   uint64_t reads() const { return reads_; }
 
@@ -79,8 +81,10 @@ class BlockCache {
   bool IsRemoved(BlockId id) const;
   // Null: the shelf is lost. REQUIRES: the block is on one.
   Block LoadShelved(BlockId id, LaneEntry entry);
+  // Of a part that was read from a shelf.
+  void KeepPart(const Block& part, LaneEntry entry);
   // As Load. A block with tasks of several lanes that was read often goes onto a shelf.
-  absl::StatusOr<Block> LoadAndShelve(BlockId id, bool compacted);
+  absl::StatusOr<Block> LoadAndShelve(BlockId id);
 
   const StoreReader& store_;
   const Keys& keys_;

@@ -250,6 +250,13 @@ BlockState* CoreState::TouchBlock(BlockId id, uint32_t total) {
   return blocks_.Add(std::move(block));
 }
 
+void CoreState::ExpectEnd(TaskId task) {
+  const BlockState* block = FindBlock(BlockId(task.block()));
+  if (block == nullptr || task.slot() / 64 >= block->finished.size()) return;
+  __builtin_prefetch(&block->finished[task.slot() / 64]);
+  __builtin_prefetch(block->finishes.body().data() + block->finishes.body().size());
+}
+
 void CoreState::MarkGone(BlockState* block, uint32_t slot) {
   SetBit(block->gone, slot, block->total);
   changes_.gone.push_back(TaskId(partition_, block->id.value(), slot));

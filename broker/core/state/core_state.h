@@ -87,7 +87,7 @@ struct BlockState {
   std::vector<uint64_t> gone;      // left their lane out of turn; empty until one has
   AddressList finishes;
   // What was seen of the block since the core began, so that the janitor need not read it to leave it alone.
-  Time create_time = 0;
+  Time used_time = 0;               // when it was made, or a task of it last left its lane in turn
   uint32_t droppable = UINT32_MAX;  // slots that still have their spec; 0 if the block is too small to be compacted
 
   static bool Test(const std::vector<uint64_t>& bits, uint32_t slot) {
@@ -273,6 +273,10 @@ class CoreState {
 
   // --- blocks ---
   BlockState* FindBlock(BlockId id) { return blocks_.Find(id); }
+  // In a long backlog of many lanes each task has another block, whose state is far from the processor. These two
+  // change nothing; they let such reads wait at the same time. The first comes before FindBlock, the second before End.
+  void ExpectBlock(BlockId id) { blocks_.Expect(id); }
+  void ExpectEnd(TaskId task);
   // The state of a block that has `total` slots; made at the first call.
   BlockState* TouchBlock(BlockId id, uint32_t total);
   void MarkGone(BlockState* block, uint32_t slot);
@@ -426,7 +430,7 @@ class CoreState {
     }
   };
   absl::flat_hash_set<Lane*, HashLane, SameLane> lanes_by_key_;
-  IdMap<BlockState, 4'096> blocks_;
+  IdMap<BlockState, 32'768> blocks_;
   std::vector<Lease> leases_;
   std::vector<uint32_t> free_leases_;
   absl::flat_hash_map<TaskId, uint32_t> lease_index_;

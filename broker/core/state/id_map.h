@@ -21,6 +21,12 @@ class IdMap {
     T* known = Shortcut(id);
     return known != nullptr && known->id == id ? known : Search(id);
   }
+  // Find will soon be called: what it gives is fetched into the processor's cache meanwhile.
+  void Expect(Key id) {
+    const char* bytes = reinterpret_cast<const char*>(Shortcut(id));
+    if (bytes == nullptr) return;
+    for (size_t offset = 0; offset < sizeof(T); offset += kCacheLineBytes) __builtin_prefetch(bytes + offset);
+  }
   T* Add(std::unique_ptr<T> value) {
     T* added = value.get();
     // Mostly it is the newest.
@@ -33,6 +39,8 @@ class IdMap {
   }
 
  private:
+  static constexpr size_t kCacheLineBytes = 64;
+
   T*& Shortcut(Key id) { return shortcuts_[id.value() % kShortcuts]; }
   T* Search(Key id) {
     const auto found = all_.find(id);

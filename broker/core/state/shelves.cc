@@ -52,18 +52,38 @@ LaneEntry EntryOfOrder(uint64_t order) {
   return entry;
 }
 
-// Empty: none of the rows has that order.
-std::string_view PartOfPiece(std::string_view piece, size_t rows, uint64_t order) {
-  size_t begin = kRowBytes * rows;
-  for (size_t i = 0; i < rows; ++i) {
-    const StoredRow row(piece.substr(kRowBytes * i));
-    if (row.order == order) return piece.substr(begin, row.size);
-    begin += row.size;
-  }
-  return {};
+// Null: it is damaged, or another part.
+Shelves::Block OpenPart(std::string_view stored, BlockId block, LaneEntry entry) {
+  Decoder decoder(stored);
+  if (const uint32_t checksum = decoder.Big32(); !decoder.ok() || checksum != Crc32c(decoder.rest())) return nullptr;
+  auto part = TaskBlock::ParsePart(std::string(decoder.rest()));
+  if (!part.ok() || (*part)->id() != block) return nullptr;
+  return (*part)->entry_of((*part)->part_slots().front()) == entry.number ? *std::move(part) : nullptr;
 }
 
 }  // namespace
+
+BlockId Shelves::Piece::next_block() const {
+  Decoder part(std::string_view(bytes).substr(next_part));
+  part.Raw(kChecksumBytes);
+  return BlockId(part.Varint());  // a part begins with it
+}
+
+std::string_view Shelves::Piece::TakeNext() {
+  const size_t size = StoredRow(std::string_view(bytes).substr(kRowBytes * next_row++)).size;
+  return std::string_view(bytes).substr(std::exchange(next_part, next_part + size), size);
+}
+
+std::string_view Shelves::Piece::Find(uint64_t order) {
+  next_row = 0;
+  next_part = kRowBytes * rows;
+  while (next_row < rows) {
+    const bool found = StoredRow(std::string_view(bytes).substr(kRowBytes * next_row)).order == order;
+    const std::string_view part = TakeNext();
+    if (found) return part;
+  }
+  return {};
+}
 
 // Cuts blocks into parts while they are in the processor's cache, and writes the parts in their order.
 class Shelves::Builder {
@@ -188,7 +208,7 @@ std::string_view Shelves::FindRows(uint64_t place, const Shelf& shelf, uint64_t 
 std::string_view Shelves::FindPart(uint64_t place, uint64_t order) {
   const LaneId lane = EntryOfOrder(order).lane;
   if (const auto kept = pieces_.find(lane); kept != pieces_.end() && kept->second.shelf == place) {
-    const std::string_view part = PartOfPiece(kept->second.bytes, kept->second.rows, order);
+    const std::string_view part = kept->second.Find(order);
     if (!part.empty()) return part;
   }
   Shelf& shelf = shelves_.at(place);
@@ -223,7 +243,7 @@ std::string_view Shelves::ReadPiece(uint64_t place, std::string_view rows, uint6
   Piece& piece = pieces_[EntryOfOrder(first.order).lane];
   pieces_bytes_ = pieces_bytes_ - piece.bytes.size() + bytes.size();
   piece = {place, rows.size() / kRowBytes, std::move(bytes)};
-  return PartOfPiece(piece.bytes, piece.rows, first.order);
+  return piece.Find(first.order);
 }
 
 void Shelves::ForgetPieces() {
@@ -234,15 +254,15 @@ void Shelves::ForgetPieces() {
 Shelves::Block Shelves::Read(BlockId block, LaneEntry entry) {
   const auto found = blocks_.find(block);
   if (found == blocks_.end()) return nullptr;
-  Decoder stored(FindPart(found->second.shelf, OrderOf(entry, found->second.number)));
-  if (const uint32_t checksum = stored.Big32(); stored.ok() && checksum == Crc32c(stored.rest())) {
-    auto part = TaskBlock::ParsePart(std::string(stored.rest()));
-    if (part.ok() && (*part)->id() == block && (*part)->entry_of((*part)->part_slots().front()) == entry.number) {
-      return *std::move(part);
-    }
-  }
-  Clear();
-  return nullptr;
+  Block part = OpenPart(FindPart(found->second.shelf, OrderOf(entry, found->second.number)), block, entry);
+  if (part == nullptr) Clear();
+  return part;
+}
+
+Shelves::Block Shelves::ReadNext(BlockId block, LaneEntry entry) {
+  const auto piece = pieces_.find(entry.lane);
+  if (piece == pieces_.end() || piece->second.next_block() != block) return nullptr;
+  return OpenPart(piece->second.TakeNext(), block, entry);
 }
 
 std::optional<LaneEntry> Shelves::EntryOf(BlockId block, uint32_t slot) {

@@ -56,6 +56,7 @@ class Shelves {
 
   size_t memory_bytes() const { return file_.memory_bytes() + pieces_bytes_; }
 
+  bool empty() const { return shelves_.empty(); }
   bool Has(BlockId block) const { return blocks_.contains(block); }
   // The block comes soon after those that were shelved last.
   bool IsNext(BlockId block) const { return next_ <= block && block < near_end_; }
@@ -64,6 +65,9 @@ class Shelves {
   void Fill(const Block& block, absl::FunctionRef<bool(BlockId)> is_removed);
   // The part of a block's entry. Null: it is on no shelf, or cannot be read.
   Block Read(BlockId block, LaneEntry entry);
+  // The same without a search, if the part follows the one that its lane read last; else null. Its block may have
+  // been removed since.
+  Block ReadNext(BlockId block, LaneEntry entry);
   // The entry that a slot belongs to; nullopt: no shelf has the slot.
   std::optional<LaneEntry> EntryOf(BlockId block, uint32_t slot);
   // Its last task is finished.
@@ -84,6 +88,15 @@ class Shelves {
     uint64_t shelf = 0;
     size_t rows = 0;
     std::string bytes;  // their rows, then the parts
+    size_t next_row = 0;
+    size_t next_part = 0;  // where that row's part begins
+
+    // Empty: none of the rows has that order.
+    std::string_view Find(uint64_t order);
+    // Empty: the last part was taken.
+    BlockId next_block() const;
+    // REQUIRES: there is one.
+    std::string_view TakeNext();
   };
   struct Place {
     uint64_t shelf = 0;

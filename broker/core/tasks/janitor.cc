@@ -16,9 +16,10 @@ constexpr int kBlocksPerTick = 4;
 constexpr int kListsPerTick = 16;
 constexpr int kPurgedRunsPerTick = 64;
 constexpr int kQueuesPerLook = 256;
-// A block is worth compacting when it is at least this large, this old, and less than half alive.
+// A block is worth compacting when it is at least this large, less than half alive, and its used_time is so long ago.
+// One that is being worked off will soon go, and its deletion would make the store write its whole file anew.
 constexpr size_t kCompactBytes = 4 << 10;
-constexpr Span kCompactAge = kMinute;
+constexpr Span kCompactRest = kMinute;
 constexpr Span kCompactPause = kSecond;
 constexpr int kBlocksPerLook = 64;
 
@@ -319,12 +320,12 @@ void Janitor::CompactBlock() {
     BlockState* state = it->second.get();
     const auto is_worth_it = [&] {
       return state->alive * 2 < std::min(state->total, state->droppable) &&
-             state->create_time + kCompactAge <= context_.now.wall;
+             state->used_time + kCompactRest <= context_.now.wall;
     };
     if (!is_worth_it()) continue;
     auto block = context_.blocks.Load(state->id, state->compacted);
     if (!block.ok()) continue;
-    state->create_time = (*block)->create_time();
+    state->used_time = std::max(state->used_time, (*block)->create_time());
     state->droppable = 0;
     if ((*block)->body().size() < kCompactBytes) continue;
     for (uint32_t slot = 0; slot < state->total; ++slot) state->droppable += !(*block)->dropped(slot);

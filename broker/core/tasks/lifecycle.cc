@@ -46,9 +46,8 @@ absl::StatusOr<Lifecycle::StoredTask> Lifecycle::Load(TaskId task, std::unique_p
   if (!stored.record && state != nullptr && state->is_finished(task.slot())) {
     return absl::NotFoundError("the task is finished");
   }
-  auto block = stored.record && !stored.record->slot().empty()
-                   ? TaskBlock::ParsePart(stored.record->slot())
-                   : context_.blocks.LoadSlot(id, task.slot(), state != nullptr && state->compacted);
+  auto block = stored.record && !stored.record->slot().empty() ? TaskBlock::ParsePart(stored.record->slot())
+                                                               : context_.blocks.LoadSlot(id, task.slot());
   if (block.ok() && task.slot() < (*block)->slot_count()) {
     stored.block = *std::move(block);
     const TaskBlock::Entry& entry = stored.block->lane_of(task.slot());

@@ -153,8 +153,8 @@ TEST_F(BlockCacheTest, OfABlockThatIsMostlyDoneTheRestStays) {
   for (uint32_t slot = 0; slot < 19; ++slot) state_.End(TaskId(0, 1, slot), {false, true, 0}, state, 1);
   for (uint64_t id = 2; id <= 40; ++id) cache_.Insert(Make(id, 800));
   const uint64_t reads = cache_.reads();
-  EXPECT_EQ((*cache_.LoadSlot(BlockId(1), 19, false))->spec(19), std::string(100, 't'));
-  EXPECT_EQ((*cache_.LoadEntry(BlockId(1), Entry(0), false))->spec(19), std::string(100, 't'));
+  EXPECT_EQ((*cache_.LoadSlot(BlockId(1), 19))->spec(19), std::string(100, 't'));
+  EXPECT_EQ((*cache_.LoadEntry(BlockId(1), Entry(0)))->spec(19), std::string(100, 't'));
   EXPECT_EQ(cache_.reads(), reads);
   EXPECT_EQ((*cache_.Load(BlockId(1), false))->spec(0), std::string(100, 'a')) << "who asks for a block gets all of it";
   EXPECT_EQ(cache_.reads(), reads + 1);
@@ -178,7 +178,7 @@ class ShelvesTest : public BlockCacheTest {
   void ExpectAllIsThere(uint64_t from = 1) {
     for (uint32_t lane = 0; lane < kLanes; ++lane) {
       for (uint64_t id = from; id <= kBlocks; ++id) {
-        const auto block = cache_.LoadEntry(BlockId(id), Entry(lane), false);
+        const auto block = cache_.LoadEntry(BlockId(id), Entry(lane));
         ASSERT_TRUE(block.ok()) << block.status();
         ASSERT_EQ((*block)->FreshSlots(lane).size(), 10u);
         for (const uint16_t slot : (*block)->FreshSlots(lane)) ASSERT_EQ((*block)->spec(slot), SpecOf(id, slot));
@@ -191,7 +191,7 @@ TEST_F(ShelvesTest, ABlockIsReadFourTimesHoweverManyLanesNeedIt) {
   ExpectAllIsThere();
   // Without shelves it would be a thousand reads of blocks.
   EXPECT_LE(store_.reads(Family::kBlocks), 4 * kBlocks);
-  const auto one = cache_.LoadSlot(BlockId(7), 321, false);
+  const auto one = cache_.LoadSlot(BlockId(7), 321);
   ASSERT_TRUE(one.ok());
   EXPECT_EQ((*one)->spec(321), SpecOf(7, 321));
 }
@@ -200,7 +200,7 @@ TEST_F(ShelvesTest, ABlockIsReadFourTimesHoweverManyLanesNeedIt) {
 TEST_F(ShelvesTest, ABlockThatIsNeededSlotBySlotIsShelvedToo) {
   for (uint32_t slot = 0; slot < 10 * kLanes; slot += 7) {
     for (uint64_t id = 1; id <= kBlocks; ++id) {
-      ASSERT_EQ((*cache_.LoadSlot(BlockId(id), slot, false))->spec(slot), SpecOf(id, slot));
+      ASSERT_EQ((*cache_.LoadSlot(BlockId(id), slot))->spec(slot), SpecOf(id, slot));
     }
   }
   EXPECT_LE(store_.reads(Family::kBlocks), 4 * kBlocks);
@@ -209,8 +209,8 @@ TEST_F(ShelvesTest, ABlockThatIsNeededSlotBySlotIsShelvedToo) {
 TEST_F(ShelvesTest, ABlockThatIsDoneIsGoneFromItsShelf) {
   ExpectAllIsThere();
   cache_.Remove(BlockId(1));
-  EXPECT_TRUE(absl::IsNotFound(cache_.LoadEntry(BlockId(1), Entry(3), false).status()));
-  EXPECT_TRUE(absl::IsNotFound(cache_.LoadSlot(BlockId(1), 3, false).status()));
+  EXPECT_TRUE(absl::IsNotFound(cache_.LoadEntry(BlockId(1), Entry(3)).status()));
+  EXPECT_TRUE(absl::IsNotFound(cache_.LoadSlot(BlockId(1), 3).status()));
   ExpectAllIsThere(2);
 }
 
@@ -250,7 +250,7 @@ class ManyLanesTest : public BlockCacheTest {
       const uint32_t lane = turn * 1'237 % kLanes;
       const LaneEntry entry(EntryOf(lane).lane, EntryOf(lane).lane_key(), lane % kBlockLanes);
       for (uint32_t task = lane; task < kLanes * kEach; task += kLanes) {
-        const auto block = small_.LoadEntry(BlockOf(task), entry, false);
+        const auto block = small_.LoadEntry(BlockOf(task), entry);
         ASSERT_TRUE(block.ok()) << block.status();
         ASSERT_EQ((*block)->spec(entry.number), SpecOf(task));
       }
@@ -274,7 +274,7 @@ TEST_F(ManyLanesTest, LanesThatAreApartReadTheirTasksOnce) {
       for (uint32_t lane = first_lane; lane < kLanes; lane += 23) {
         const LaneEntry entry(EntryOf(lane).lane, EntryOf(lane).lane_key(), lane % kBlockLanes);
         const uint32_t task = round * kLanes + lane;
-        ASSERT_EQ((*cache.LoadEntry(BlockOf(task), entry, false))->spec(entry.number), SpecOf(task));
+        ASSERT_EQ((*cache.LoadEntry(BlockOf(task), entry))->spec(entry.number), SpecOf(task));
       }
     }
   };
@@ -287,11 +287,26 @@ TEST_F(ManyLanesTest, LanesThatAreApartReadTheirTasksOnce) {
   EXPECT_LE(store_.scratch().expected_bytes, uint64_t{kLanes} * kEach * 450);
 }
 
+TEST_F(ManyLanesTest, ABlockThatIsDoneIsGoneFromThePieceOfALane) {
+  for (uint32_t task = 0; task < kLanes * kEach; task += kBlockLanes) state_.TouchBlock(BlockOf(task), kBlockLanes);
+  WorkOff(kLanes / 5);
+  const LaneEntry entry(EntryOf(1).lane, EntryOf(1).lane_key(), 1);
+  for (uint32_t task = 1; task < kLanes * kEach; task += kLanes) {
+    if (task / kLanes % 3 != 1) {
+      EXPECT_EQ((*small_.LoadEntry(BlockOf(task), entry))->spec(1), SpecOf(task));
+      continue;
+    }
+    small_.Remove(BlockOf(task));
+    state_.RemoveBlock(state_.FindBlock(BlockOf(task)));
+    EXPECT_TRUE(absl::IsNotFound(small_.LoadEntry(BlockOf(task), entry).status())) << task;
+  }
+}
+
 TEST_F(ManyLanesTest, SlotsAreFoundOnEveryShelf) {
   WorkOff(kLanes / 5);
   const uint64_t reads = store_.reads(Family::kBlocks);
   for (uint32_t task = 0; task < kLanes * kEach; task += 13) {
-    ASSERT_EQ((*small_.LoadSlot(BlockOf(task), task % kBlockLanes, false))->spec(task % kBlockLanes), SpecOf(task));
+    ASSERT_EQ((*small_.LoadSlot(BlockOf(task), task % kBlockLanes))->spec(task % kBlockLanes), SpecOf(task));
   }
   EXPECT_EQ(store_.reads(Family::kBlocks), reads);
 }
@@ -300,7 +315,7 @@ TEST_F(ManyLanesTest, AShelfThatIsWrittenInPartIsNotRead) {
   store_.scratch().room = 2 << 20;
   for (uint32_t slot = 0; slot < 6; ++slot) {
     for (const uint32_t task : {slot, kBlockLanes + slot}) {
-      ASSERT_EQ((*small_.LoadSlot(BlockOf(task), slot, false))->spec(slot), SpecOf(task));
+      ASSERT_EQ((*small_.LoadSlot(BlockOf(task), slot))->spec(slot), SpecOf(task));
     }
   }
   EXPECT_GT(store_.scans(), 0u);
