@@ -11,6 +11,8 @@ namespace penstock {
 struct Now {
   absl::Time wall;
   absl::Duration elapsed;
+  // How much of the elapsed time never passed, because a user's test has skipped it (broker/test_broker.h).
+  absl::Duration skipped = absl::ZeroDuration();
 };
 
 // Any thread may ask.

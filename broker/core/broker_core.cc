@@ -186,6 +186,7 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   context.sequence = parts_->applied.sequence + 1;
   if (!context.options.paused) {
     if (parts_->new_clock) parts_->TakeClock();
+    if (now.follows_skip) parts_->sessions.RenewConnected();
     parts_->queue_admin.Tick();
   }
   for (Command& command : commands) {

@@ -2,6 +2,7 @@
 #define PENSTOCK_BROKER_ENGINE_CORE_CLOCK_H_
 
 #include <cstdint>
+#include <utility>
 
 #include "absl/time/time.h"
 #include "broker/model/types.h"
@@ -32,7 +33,8 @@ class CoreClock {
       mark_elapsed_ = elapsed_;
       if (taken == mark_count_) core_elapsed_ = ToMicros(elapsed_);  // nothing waits
     }
-    return {ToMicros(now.wall), core_elapsed_, ToMicros(elapsed_) - core_elapsed_};
+    const bool follows_skip = std::exchange(skipped_, now.skipped) != now.skipped;
+    return {ToMicros(now.wall), core_elapsed_, ToMicros(elapsed_) - core_elapsed_, follows_skip};
   }
 
  private:
@@ -41,6 +43,7 @@ class CoreClock {
 
   absl::Duration last_elapsed_;
   absl::Duration elapsed_;  // without what was lost
+  absl::Duration skipped_;
   // When so many commands of workers are applied, it is at least so late for the core.
   uint64_t mark_count_ = 0;
   absl::Duration mark_elapsed_;

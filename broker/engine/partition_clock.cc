@@ -80,13 +80,15 @@ bool PartitionClock::Look() {
 }
 
 Now PartitionClock::Read() const {
-  const absl::Duration elapsed = machine_.Read().elapsed;
-  return {ToTime(base_ + offset_) + elapsed, elapsed};
+  Now now = ReadPartition();
+  now.wall += ToDuration(offset_);
+  return now;
 }
 
 Now PartitionClock::ReadPartition() const {
-  const absl::Duration elapsed = machine_.Read().elapsed;
-  return {ToTime(base_) + elapsed, elapsed};
+  Now now = machine_.Read();
+  now.wall = ToTime(base_) + now.elapsed;
+  return now;
 }
 
 ClockFigures PartitionClock::figures() const {

@@ -43,6 +43,7 @@ struct CoreNow {
   Time wall = 0;
   Span elapsed = 0;
   Span ahead = 0;
+  bool follows_skip = false;  // a test has skipped time since the last step (Now::skipped)
 
   Span begin() const { return elapsed + ahead; }
 };

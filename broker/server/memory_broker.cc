@@ -7,7 +7,7 @@ namespace penstock::broker {
 Now MemoryBroker::MovedClock::Read() const {
   const Now from = runs_ ? SystemClock().Read() : start_;
   MutexLock lock(mu_);
-  return {from.wall + moved_, from.elapsed + moved_};
+  return {from.wall + moved_, from.elapsed + moved_, moved_};
 }
 
 void MemoryBroker::MovedClock::Advance(absl::Duration by) {

@@ -45,6 +45,17 @@ void Sessions::SetDeadline(Session* session, Span deadline) {
   deadlines_.insert({deadline, session->number});
 }
 
+void Sessions::Renew(Session* session) {
+  session->last_heard = context_.now.begin();
+  SetDeadline(session, context_.now.begin() + session->lease);
+}
+
+void Sessions::RenewConnected() {
+  for (const auto& [number, session] : sessions_) {
+    if (session->connected()) Renew(session.get());
+  }
+}
+
 void Sessions::ForgetDeadline(const Session& session) { deadlines_.erase({session.noted_deadline, session.number}); }
 
 void Sessions::Record(const Session& session) {
@@ -149,8 +160,7 @@ void Sessions::Resume(Session* session, const OpenSessionCommand& command) {
   for (const HandledType& type : session->types) {
     if (type.max_concurrency > 0) session->type_credits[type.type] = 0;
   }
-  session->last_heard = context_.now.begin();
-  SetDeadline(session, context_.now.begin() + session->lease);
+  Renew(session);
 
   SessionWelcome welcome;
   welcome.number = session->number;
@@ -316,8 +326,7 @@ void Sessions::Input(const SessionInput& input) {
   auto found = by_stream_.find(input.stream);
   if (found == by_stream_.end()) return;  // the stream was replaced or ended; it has been told
   Session* session = found->second;
-  session->last_heard = context_.now.begin();
-  SetDeadline(session, context_.now.begin() + session->lease);
+  Renew(session);
   SessionMessage discarded;
   const bool answers = !input.starts.empty() || !input.outcomes.empty() || !input.progress_reports.empty() ||
                        !input.log_reports.empty() || input.frame_number != 0 || input.goodbye;

@@ -85,6 +85,8 @@ class Sessions {
   // A recorded session, after a restart of the broker: it has the reclaim window to come back.
   void Restore(const records::SessionRecord& record, SessionNumber number);
 
+  // As if each connected worker had just been heard: in time that was skipped, none could speak.
+  void RenewConnected();
   // Ends sessions whose time has run out; bounded work. False: there is more to do.
   bool Tick();
   // Elapsed time of the next deadline, or kNever.
@@ -98,6 +100,7 @@ class Sessions {
 
  private:
   void SetDeadline(Session* session, Span deadline);
+  void Renew(Session* session);
   void ForgetDeadline(const Session& session);
   void Record(const Session& session);
   void Resume(Session* session, const OpenSessionCommand& command);

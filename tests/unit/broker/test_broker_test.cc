@@ -69,11 +69,11 @@ TEST_F(TestBrokerTest, BackoffEndsWhenTimeMoves) {
   EXPECT_EQ(runs_, 2);
 }
 
-TEST_F(TestBrokerTest, DayThatIsSkippedTakesNothingFromAWorker) {
+TEST_F(TestBrokerTest, TimeThatIsSkippedTakesNothingFromAWorker) {
   std::promise<void> entered, leave;
   Worker worker({.broker = broker_->address(), .queues = {"q"}, .concurrency = 1});
   worker.RegisterRaw("t", [&](TaskContext&, std::string_view) {
-    ++runs_;
+    if (++runs_ > 1) return Outcome::Done("ran again");
     entered.set_value();
     leave.get_future().wait();
     return Outcome::Done("ran");
@@ -82,6 +82,11 @@ TEST_F(TestBrokerTest, DayThatIsSkippedTakesNothingFromAWorker) {
   const TaskId id = client_->Enqueue("q", "t", std::string("x")).value();
   entered.get_future().wait();
   broker_->Advance(absl::Hours(24));
+  // Nor do small steps that add up to more than a lease. The broker has seen each step when it answers.
+  for (int second = 0; second < 100; ++second) {
+    broker_->Advance(absl::Seconds(1));
+    EXPECT_EQ(StateOf(id), TaskState::kRunning);
+  }
   leave.set_value();
   EXPECT_EQ(client_->WaitTask(id, kLong).value().state, TaskState::kCompleted);
   EXPECT_EQ(runs_, 1);
