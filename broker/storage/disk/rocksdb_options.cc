@@ -142,6 +142,8 @@ rocksdb::DBOptions MakeDbOptions(const RocksDbStoreOptions& options, const std::
   // Spreads the writing of a large file, so that a commit's sync does not wait behind it.
   db.bytes_per_sync = uint64_t{1} << 20;
   db.compaction_readahead_size = size_t{2} << 20;
+  // The kernel sees for itself what is read in order, as a backlog is, and then asks the disk for more at once.
+  db.advise_random_on_open = false;
   db.skip_stats_update_on_db_open = true;
   db.stats_persist_period_sec = 0;
   db.write_dbid_to_manifest = true;
@@ -192,9 +194,8 @@ std::vector<rocksdb::ColumnFamilyDescriptor> MakeFamilies(const RocksDbStoreOpti
   blocks.table_properties_collector_factories.push_back(std::make_shared<NewBlocksSink>());
   rocksdb::BlockBasedTableOptions blocks_table = BaseTable(cache, 32 << 10);
   blocks_table.filter_policy = bloom;
-  // A scan makes a shelf of some MiB, and each request to the disk has its price.
-  blocks_table.initial_auto_readahead_size = 256 << 10;
-  blocks_table.max_auto_readahead_size = 2 << 20;
+  // The kernel reads ahead for the scans that make shelves.
+  blocks_table.max_auto_readahead_size = 0;
   // The core keeps the blocks that it needs. A cache would be filled by paranoid_file_checks, with all that is written.
   blocks_table.no_block_cache = true;
   blocks_table.block_cache = nullptr;
@@ -232,6 +233,8 @@ std::vector<rocksdb::ColumnFamilyDescriptor> MakeFamilies(const RocksDbStoreOpti
   index.paranoid_file_checks = false;
   // Every file of level 0 spans the segments of all lanes, which a long backlog has by the hundred MiB.
   index.max_bytes_for_level_base = uint64_t{64} << 20;
+  // Segments are packed already: compressing them takes most of a compaction's time, and saves a tenth at best.
+  index.bottommost_compression = rocksdb::kNoCompression;
   add(index, tasks_table);
 
   // kHistory: written once, read seldom, deleted in ranges when its retention ends: as small on disk as is cheap.
