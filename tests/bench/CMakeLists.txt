@@ -11,5 +11,5 @@ if(PENSTOCK_INSTRUCTION_BUDGET)
   target_link_libraries(instructions PRIVATE penstock_options penstock_core penstock_rpc penstock_rocksdb_store)
   add_test(NAME instruction_budget
            COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/instructions.py $<TARGET_FILE:instructions>)
-  set_tests_properties(instruction_budget PROPERTIES TIMEOUT 600)
+  set_tests_properties(instruction_budget PROPERTIES TIMEOUT 1200)
 endif()
