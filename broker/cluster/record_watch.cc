@@ -19,17 +19,17 @@ RecordWatch::News RecordWatch::OnAnswer(const RecordAnswer& answer) {
   News news{.answered = true, .succeeded = change_ && change_->request.change == record};
   slot.reset();
   if (answer.revision == 0 || behind) {
-    // A poll may have been answered before this broker made the first record.
-    if (!behind && record_.epoch != 0) return news;
+    // A change of the record that has gone must not be repeated. One that is to replace what was found waits on.
+    if (state_ == State::kKnown) change_.reset();
     state_ = answer.revision == 0 ? State::kAbsent : State::kBehind;
     found_ = record;
     revision_ = answer.revision;
-    if (record_.epoch != 0) change_.reset();
     return news;
   }
   if (record.version() < record_.version()) return {.answered = true};
   news.moved = record != record_;
-  state_ = State::kKnown;
+  // A poll that is under way may still tell of what this record has replaced.
+  if (std::exchange(state_, State::kKnown) != State::kKnown) poll_.reset();
   record_ = record;
   revision_ = answer.revision;
   // A change of the record before this one has succeeded, or never will.

@@ -237,6 +237,60 @@ TEST(ReplicaTest, AClaimThatIsAnsweredAfterALaterLeadersEntriesBeginsNoTerm) {
   EXPECT_EQ(log.last(), later.id);
 }
 
+// A broker that has followed a record finds an older one in etcd, or none. Its operator rebuilds while a poll is under
+// way.
+class RebuildTest : public ::testing::TestWithParam<bool> {
+ protected:
+  void SetUp() override {
+    ClusterRecord record;
+    record.epoch = 3;
+    record.leader = BrokerId(2);
+    if (GetParam()) stale_ = {0, 4, record};
+    record.beat = 9;
+    replica_.OnAnswer({Request().number, 13, record}, now_);
+    now_ += kSecond;
+    AnswerStale(Request());
+    now_ += kSecond;
+    poll_ = Request();
+    ASSERT_TRUE(replica_.BeginAnew(100, now_, record));
+    claim_ = Request();
+    ASSERT_TRUE(claim_.change);
+  }
+  RecordRequest Request() { return replica_.Step(now_, 0).requests.at(0); }
+  void AnswerStale(const RecordRequest& poll) {
+    replica_.OnAnswer({poll.number, stale_.revision, stale_.record}, now_);
+  }
+  void AnswerClaim() { replica_.OnAnswer({claim_.number, 5, *claim_.change}, now_); }
+
+  static Replica::Options Options() {
+    Replica::Options options;
+    options.self = BrokerId(1);
+    return options;
+  }
+
+  MemoryLog log_;
+  Span now_ = 0;
+  Replica replica_{Options(), log_, 0, 0};
+  RecordAnswer stale_;
+  RecordRequest poll_;
+  RecordRequest claim_;
+};
+
+TEST_P(RebuildTest, ThePollIsAnsweredBeforeTheClaim) {
+  AnswerStale(poll_);
+  AnswerClaim();
+  EXPECT_EQ(replica_.led_epoch(), 100u);
+}
+
+TEST_P(RebuildTest, ThePollIsAnsweredAfterTheClaim) {
+  AnswerClaim();
+  AnswerStale(poll_);
+  EXPECT_EQ(replica_.led_epoch(), 100u);
+}
+
+INSTANTIATE_TEST_SUITE_P(Etcd, RebuildTest, ::testing::Bool(),
+                         [](const auto& one) { return one.param ? "HasAnOldRecord" : "HasNoRecord"; });
+
 class FollowersTest : public ::testing::Test {
  protected:
   using State = Followers::Follower::State;
