@@ -173,11 +173,13 @@ void AuditLog::Expire() {
   if (store == nullptr) return;
   const Keys keys(context_.partition);
   PutRecordsCommand command = {{}, ApiRecord::kAuditEntry, {}};
+  bool found = false;
   // The newest entry always stays, so that no position is given twice.
   const absl::Status read = store->Scan(
       Family::kMeta, keys.OfApi(ApiRecord::kAuditEntry, IdOfPosition(first_kept_)),
       keys.OfApi(ApiRecord::kAuditEntry, IdOfPosition(last)), [&](std::string_view key, std::string_view value) {
         const absl::StatusOr<records::AuditRecord> record = OpenRecord<records::AuditRecord>(key, value);
+        found = true;
         first_kept_ = PositionOfKey(key);
         next_expiry_ = record.ok() ? record->time() + options_.retention : now;
         if (first_kept_ > too_many && now < next_expiry_) return false;
@@ -189,6 +191,9 @@ void AuditLog::Expire() {
   if (!read.ok()) {
     LogFor("audit").error("the audit cannot be read: {}", ToStd(read.message()));
     next_expiry_ = now + kMinute;
+  } else if (!found) {
+    // It must not look every second: RocksDB writes the new files of a backlog anew when a snapshot is released.
+    first_kept_ = last;
   }
   if (command.records.empty()) return;
   const size_t bytes = kSmallCommandBytes + command.records.size() * sizeof(PutRecordsCommand::Record);
