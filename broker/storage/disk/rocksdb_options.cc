@@ -186,6 +186,10 @@ std::vector<rocksdb::ColumnFamilyDescriptor> MakeFamilies(const RocksDbStoreOpti
   blocks.compression = blocks.bottommost_compression;
   blocks.level0_file_num_compaction_trigger = 6;
   blocks.paranoid_file_checks = true;
+  // A search in a memtable verifies the entry at which it ends, even if that has another key. Without a filter, each
+  // block that is read from a file would cost the checksum of one in memory.
+  blocks.memtable_prefix_bloom_size_ratio = 0.002;
+  blocks.memtable_whole_key_filtering = true;
   // What is written out together has the deletions of a backlog's oldest blocks, and its newest blocks. It is cut where
   // it passes so much of the level below, or all that lies between would be written anew with it.
   blocks.max_compaction_bytes = uint64_t{64} << 20;

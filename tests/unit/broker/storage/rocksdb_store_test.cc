@@ -14,6 +14,7 @@
 #include "gtest/gtest.h"
 #include "rocksdb/db.h"
 #include "rocksdb/env.h"
+#include "rocksdb/perf_context.h"
 #include "tests/support/file_damage.h"
 #include "tests/support/power_loss_fs.h"
 #include "tests/support/temp_folder.h"
@@ -206,6 +207,22 @@ TEST_F(RocksDbStoreTest, DamagedManifestIsDataLoss) {
     file.put('!');
   }
   EXPECT_TRUE(absl::IsDataLoss(Open()));
+}
+
+TEST_F(RocksDbStoreTest, BlockInAFileIsReadWithoutASearchAmongThoseInMemory) {
+  const auto put = [&](std::string_view key) {
+    CommitBatch batch;
+    batch.Put(Family::kBlocks, key, "block");
+    return store_->Commit(batch, /*sync=*/true);
+  };
+  ASSERT_TRUE(Open().ok());
+  ASSERT_TRUE(put("older").ok());
+  ASSERT_TRUE(Open().ok());
+  ASSERT_TRUE(put("younger").ok());
+  rocksdb::get_perf_context()->Reset();
+  EXPECT_TRUE(store_->Get(Family::kBlocks, "older").ok());
+  EXPECT_EQ(rocksdb::get_perf_context()->bloom_memtable_miss_count, 1u);
+  EXPECT_TRUE(store_->Get(Family::kBlocks, "younger").ok());
 }
 
 TEST_F(RocksDbStoreTest, ClosingWaitsForSnapshots) {
