@@ -3,8 +3,17 @@
 #include "common/coding.h"
 
 namespace penstock::broker {
+namespace {
+
+// Kind, family, and the two sizes.
+constexpr size_t kFramingBytesMax = 2 + 2 * 5;
+
+}  // namespace
 
 void CommitBatch::Add(const Operation& operation) {
+  // A string that has grown for a block has no room left, and the next operation would copy the block once more.
+  const size_t bytes = operations_.size() + kFramingBytesMax + operation.key.size() + operation.value.size();
+  if (bytes > operations_.capacity()) operations_.reserve(2 * bytes);
   operations_.push_back(static_cast<char>(operation.kind));
   operations_.push_back(static_cast<char>(operation.family));
   PutBytes(&operations_, operation.key);

@@ -349,6 +349,13 @@ void Sessions::Input(const SessionInput& input) {
   }
   for (const ProgressReport& report : input.progress_reports) ApplyProgress(session, report, message);
   for (const LogReport& report : input.log_reports) ApplyLog(session, report, message);
+  // Much has passed through the processor's cache since the leases were made. This lets their reads wait together.
+  for (const TaskOutcome& outcome : input.outcomes) {
+    if (const Lease* lease = context_.state.FindLease(outcome.task)) {
+      __builtin_prefetch(lease);
+      __builtin_prefetch(&lease->charged);
+    }
+  }
   if (context_.blocks.has_shelves()) {
     for (const TaskOutcome& outcome : input.outcomes) context_.state.ExpectBlock(BlockId(outcome.task.block()));
     for (const TaskOutcome& outcome : input.outcomes) context_.state.ExpectEnd(outcome.task);
