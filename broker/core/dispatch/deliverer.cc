@@ -174,6 +174,7 @@ TaskPlace Deliverer::PlaceOf(const Lane& lane, TypeId type) const {
 }
 
 uint32_t Deliverer::Deliver(Lane* lane, const Head& head, Session* session, uint32_t count) {
+  lane->runs.ExpectMore();
   SessionMessage& message = context_.MessageFor(session->stream);
   context_.Promise(*lane->queue);
   if (lane->key.fifo) count = std::min<uint32_t>(count, 1);
@@ -238,6 +239,9 @@ uint32_t Deliverer::DeliverNext(Lane* lane, const Head& head, Session* session, 
 
 void Deliverer::AdvanceFront(Lane* lane, size_t position, uint32_t count) {
   const TaskBlock& block = *lane->head->block;
+  // Only its block tells whether a run is empty, and in a long backlog that would be read once more when its turn
+  // comes.
+  const bool may_have_gaps = block.id() < first_new_block_ || (lane->rest != nullptr && lane->rest->has_gaps);
   taken_ += count;
   context_.state.TouchBlock(block.id(), block.slot_count())->used_time = context_.now.wall;
   context_.state.SetFrontPosition(lane, static_cast<uint16_t>(position));
@@ -248,7 +252,7 @@ void Deliverer::AdvanceFront(Lane* lane, size_t position, uint32_t count) {
     lane->head->block = nullptr;
   }
   // What is left of the front run, or the run behind it, may have left out of turn before.
-  if (lane->key.fifo) lane->MakeRest().left_out_of_turn = true;
+  if (lane->key.fifo && may_have_gaps) lane->MakeRest().left_out_of_turn = true;
 }
 
 Lifecycle::StoredTask Deliverer::TakeFront(Lane* lane) {
@@ -267,6 +271,7 @@ Lifecycle::StoredTask Deliverer::TakeFront(Lane* lane) {
 
 // The tasks of a run have much in common: what they share is looked up once.
 uint32_t Deliverer::DeliverFresh(Lane* lane, Session* session, SessionMessage& message, uint32_t count, bool* others) {
+  lane->runs.ExpectPop();
   const FreshRun run = lane->runs.front();
   // The lane lets go of it when its run is taken; nothing is read of it after that.
   const std::shared_ptr<const TaskBlock>& block = lane->head->block;

@@ -20,6 +20,8 @@ class Deliverer {
   Deliverer(CoreContext& context, Lifecycle& lifecycle, Timers& timers, Meters& meters, ReadyIndex& ready)
       : context_(context), lifecycle_(lifecycle), timers_(timers), meters_(meters), ready_(ready) {}
 
+  // After a recovery.
+  void Restore() { first_new_block_ = BlockId(context_.state.next().block); }
   void set_epoch(uint64_t epoch) { next_token_ = epoch << 40 | 1; }
 
   // The task that is next in a lane.
@@ -104,6 +106,7 @@ class Deliverer {
   Meters& meters_;
   ReadyIndex& ready_;
   uint64_t next_token_ = 1;
+  BlockId first_new_block_;  // what has left earlier ones out of turn is not known
   // What each task of the lane that is being served is charged with, and how many have been lent.
   Span expected_ = 0;
   uint32_t charged_ = 0;

@@ -115,6 +115,7 @@ void Dispatcher::Delist(Session* session) {
 // --- lanes ---
 
 void Dispatcher::Restore() {
+  deliverer_.Restore();
   for (const auto& [id, lane] : context_.state.lanes()) {
     Refresh(lane.get());
     context_.heads.Rest();

@@ -55,6 +55,8 @@ struct LaneRest {
   // Of a FIFO key's lane: a task left it out of turn, perhaps the last of the front run, which tells the next task's
   // type.
   bool left_out_of_turn = false;
+  // One has left it so since the core started, which may have emptied a later run, too.
+  bool has_gaps = false;
 
   friend bool operator==(const LaneRest&, const LaneRest&) = default;
 };

@@ -47,6 +47,10 @@ class PackedRuns {
   void PushBack(const FreshRun& run);
   // REQUIRES: !empty().
   FreshRun PopFront();
+  void ExpectPopFront() const {
+    __builtin_prefetch(row_.get());
+    if (row_ != nullptr) __builtin_prefetch(row_->bytes() + kFirstLineBytes);
+  }
   void Visit(absl::FunctionRef<void(const FreshRun&)> visit) const;
 
  private:
@@ -60,6 +64,7 @@ class PackedRuns {
     char* bytes() { return reinterpret_cast<char*>(this + 1); }
     const char* bytes() const { return reinterpret_cast<const char*>(this + 1); }
   };
+  static constexpr size_t kFirstLineBytes = 64 - sizeof(Row);
   struct Free {
     void operator()(Row* row) const { ::operator delete(row); }
   };
@@ -98,6 +103,9 @@ class LaneRuns {
   std::vector<FreshRun> SpillBack();
   // The front is done with. REQUIRES: has_front().
   void Pop();
+  // Among a million lanes, what Pop reads is two steps away from the processor's cache. These fetch them meanwhile.
+  void ExpectMore() const { __builtin_prefetch(more_.get()); }
+  void ExpectPop() const { (more_ == nullptr ? back_ : more_->next).ExpectPopFront(); }
   // Segment number segment_begin has been read. REQUIRES: !has_front().
   void LoadSegment(const std::vector<FreshRun>& runs);
 

@@ -44,6 +44,7 @@ absl::Status Lifecycle::LeaveLane(const StoredTask& task) {
     context_.state.ChangeFresh(lane, -1);
     context_.state.Count(lane->queue, Counter::kAvailable, -1);
     lane->MakeRest().left_out_of_turn = true;
+    lane->rest->has_gaps = lane->key.fifo;
     lane->queue->front_seen = {};
   }
   return absl::OkStatus();

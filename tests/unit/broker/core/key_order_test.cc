@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "broker/storage/keys.h"
 #include "gtest/gtest.h"
 #include "tests/support/core_driver.h"
 #include "tests/support/seeds.h"
@@ -201,6 +202,52 @@ TEST(KeyOrderTest, OneAtATimeAndInOrderWhateverHappens) {
     EXPECT_GT(order.first_attempts(), 200);
     if (::testing::Test::HasFailure()) return;
   }
+}
+
+// In a long backlog it would have left the cache by its turn, and be read twice.
+TEST(KeyOrderTest, TheNextTasksBlockIsNotReadBeforeItsTurn) {
+  CoreOptions options;
+  options.block_cache_bytes = 1;
+  CoreDriver driver(options);
+  std::vector<TaskId> tasks;
+  for (int i = 0; i < 3; ++i) {
+    EnqueueCommand command;
+    command.ticket = driver.NewTicket();
+    NewTask& task = command.tasks.emplace_back();
+    task.queue = "q";
+    task.type = "x";
+    task.key = "k";
+    const Effects effects = driver.Step(Command(std::move(command)));
+    tasks.push_back(std::get<EnqueueReply>(effects.replies.at(0).value).results.at(0).task);
+  }
+  // While the first task is delivered, a read of the second one's block would take that task for finished.
+  const std::string key = Keys(0).Block(BlockId(tasks[1].block()));
+  CommitBatch hide;
+  CommitBatch show;
+  hide.Delete(Family::kBlocks, key);
+  show.Put(Family::kBlocks, key, driver.store().Get(Family::kBlocks, key).value());
+  ASSERT_TRUE(driver.store().Commit(hide, /*sync=*/true).ok());
+
+  OpenSessionCommand open;
+  open.stream = driver.NewTicket();
+  open.session_id = "secret";
+  open.queues = {"q"};
+  open.types = {{"x", 0}};
+  open.concurrency = 1;
+  driver.Step(Command(open));
+  SessionInput input;
+  input.stream = open.stream;
+  input.credit = 1;
+  const Delivery first = driver.Step(Command(input)).session_messages.at(0).deliveries.at(0);
+  ASSERT_EQ(first.task, tasks[0]);
+  driver.Step();
+  ASSERT_TRUE(driver.store().Commit(show, /*sync=*/true).ok());
+
+  TaskOutcome& outcome = input.outcomes.emplace_back();
+  outcome.task = first.task;
+  outcome.token = first.token;
+  outcome.kind = OutcomeKind::kCompleted;
+  EXPECT_EQ(driver.Step(Command(input)).session_messages.at(0).deliveries.at(0).task, tasks[1]);
 }
 
 }  // namespace
