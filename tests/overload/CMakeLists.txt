@@ -15,4 +15,5 @@ target_include_directories(penstock-overload SYSTEM PRIVATE ${CLI11_INCLUDE_DIR}
 add_dependencies(penstock-overload penstock-broker penstock_slow_disk_shim)
 
 add_test(NAME overload COMMAND penstock-overload --seconds 6)
-set_tests_properties(overload PROPERTIES LABELS reliability TIMEOUT 1200)
+# Callers that wait for a second give up when another test takes the processors.
+set_tests_properties(overload PROPERTIES LABELS reliability TIMEOUT 1200 RUN_SERIAL ON)
