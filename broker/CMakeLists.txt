@@ -12,7 +12,7 @@ penstock_public(test_broker HEADERS broker/test_broker.h)
 
 if(PENSTOCK_BUILD_PROGRAMS)
   penstock_program(penstock-broker
-    SOURCES allocator.cc dev_main.cc main.cc offline_main.cc
+    SOURCES dev_main.cc main.cc offline_main.cc
     DEPENDS penstock_offline penstock_server)
-  penstock_jemalloc(penstock-broker)
+  penstock_jemalloc(penstock-broker allocator.cc)
 endif()

@@ -90,11 +90,12 @@ function(penstock_embed function output input)
   set_source_files_properties(${output} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 endfunction()
 
-# penstock_jemalloc(PROGRAM): memory that one thread allocates and another frees, as a task's is, is slow with glibc's
-# allocator and leaves holes in its heaps, which it keeps. Sanitizers bring their own.
+# penstock_jemalloc(PROGRAM SOURCES...): memory that one thread allocates and another frees, as a task's is, is slow with glibc's
+# allocator and leaves holes in its heaps, which it keeps. SOURCES set jemalloc up. Sanitizers bring their own allocator.
 function(penstock_jemalloc program)
   if(NOT PENSTOCK_SANITIZE)
     target_link_libraries(${program} PRIVATE PkgConfig::PENSTOCK_JEMALLOC)
+    target_sources(${program} PRIVATE ${ARGN})
   endif()
 endfunction()
 

@@ -5,3 +5,8 @@ penstock_test(test_broker_test
   SOURCES test_broker_test.cc
   DEPENDS penstock_client penstock_test_broker penstock_worker
   LABELS quick)
+if(NOT PENSTOCK_SANITIZE AND PENSTOCK_BUILD_PROGRAMS)
+  penstock_test(allocator_test
+    SOURCES allocator_test.cc ${PROJECT_SOURCE_DIR}/broker/allocator.cc
+    DEPENDS PkgConfig::PENSTOCK_JEMALLOC)
+endif()

@@ -1,0 +1,80 @@
+// This program is linked as the broker is: with broker/allocator.cc and jemalloc.
+
+#include <jemalloc/jemalloc.h>
+#include <sys/mman.h>
+
+#include <cstdint>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <sstream>
+#include <string>
+#include <vector>
+
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+
+namespace penstock::broker {
+namespace {
+
+using ::testing::HasSubstr;
+
+constexpr size_t kPieceBytes = 256 << 10;
+constexpr char kHugePages[] = " hg";
+constexpr char kNoHugePages[] = " nh";
+
+// What the kernel was advised of the mapping that holds the address: proc(5), "VmFlags".
+std::string FlagsAt(const void* address) {
+  const auto at = reinterpret_cast<uintptr_t>(address);
+  std::ifstream mappings("/proc/self/smaps");
+  bool is_it = false;
+  for (std::string line; std::getline(mappings, line);) {
+    if (is_it && line.starts_with("VmFlags:")) return line;
+    uintptr_t begin = 0;
+    uintptr_t end = 0;
+    char dash = 0;
+    std::istringstream words(line);
+    if (words >> std::hex >> begin >> dash >> end && dash == '-') is_it = begin <= at && at < end;
+  }
+  return "no mapping";
+}
+
+bool IsResident(void* page) {
+  unsigned char state = 0;
+  EXPECT_EQ(mincore(page, 1, &state), 0);
+  return (state & 1) != 0;
+}
+
+TEST(AllocatorTest, HugePagesEndWhereMemoryWasGivenBack) {
+  if (!std::filesystem::exists("/sys/kernel/mm/transparent_hugepage")) GTEST_SKIP() << "the kernel has no huge pages";
+  unsigned arenas = 0;
+  size_t size = sizeof(arenas);
+  ASSERT_EQ(mallctl("opt.narenas", &arenas, &size, nullptr, 0), 0);
+  ASSERT_GT(arenas, 1u);
+  for (unsigned arena = 0; arena < arenas; ++arena) {
+    SCOPED_TRACE(arena);
+    const int flags = MALLOCX_ARENA(arena) | MALLOCX_TCACHE_NONE | MALLOCX_ALIGN(64 << 10);
+    std::vector<char*> pieces(128);
+    for (char*& piece : pieces) {
+      piece = static_cast<char*>(mallocx(kPieceBytes, flags));
+      ASSERT_NE(piece, nullptr);
+      std::memset(piece, 1, kPieceBytes);
+    }
+    char* const freed = pieces[64];
+    EXPECT_THAT(FlagsAt(freed), HasSubstr(kHugePages));
+
+    dallocx(freed, flags);
+    ASSERT_EQ(mallctl(("arena." + std::to_string(arena) + ".purge").c_str(), nullptr, nullptr, nullptr, 0), 0);
+
+    EXPECT_FALSE(IsResident(freed));
+    EXPECT_THAT(FlagsAt(freed), HasSubstr(kNoHugePages));
+    EXPECT_THAT(FlagsAt(pieces[96]), HasSubstr(kHugePages));
+    for (char* piece : pieces) {
+      if (piece == freed) continue;
+      EXPECT_EQ(std::string(piece, kPieceBytes).find_first_not_of('\1'), std::string::npos);
+    }
+  }
+}
+
+}  // namespace
+}  // namespace penstock::broker
