@@ -2,10 +2,11 @@
 
 #include <jemalloc/jemalloc.h>
 #include <sys/mman.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
+#include <cerrno>
 #include <cstdint>
-#include <cstdio>
-#include <string>
 
 // jemalloc reads this at its start (jemalloc(3), "TUNING"), and MALLOC_CONF in the environment goes before it. Threads
 // of its own give back what has not been used for two seconds, also while the broker is idle. Four arenas waste less
@@ -13,51 +14,20 @@
 // spend half of its time on page faults.
 const char* malloc_conf = "background_thread:true,dirty_decay_ms:2000,muzzy_decay_ms:0,narenas:4,thp:always";
 
-namespace penstock::broker {
-namespace {
-
-constexpr uintptr_t kHugePageBytes = 2 << 20;
-
-extent_hooks_t* jemalloc_hooks = nullptr;
-extent_hooks_t our_hooks;
-
 // The kernel makes a huge page again of any 2 MiB of which one page is in use. So it would fill the holes that jemalloc
-// has given back, and jemalloc would never know. The advice covers whole huge pages, which keeps the mappings few.
-bool GiveBackForGood(extent_hooks_t*, void* extent, size_t size, size_t offset, size_t length, unsigned arena) {
-  const uintptr_t hole = reinterpret_cast<uintptr_t>(extent) + offset;
-  const uintptr_t begin = hole & ~(kHugePageBytes - 1);
-  const uintptr_t end = (hole + length + kHugePageBytes - 1) & ~(kHugePageBytes - 1);
-  // It fails on a kernel without huge pages, and reports a part of the range that is not mapped. Neither matters.
-  madvise(reinterpret_cast<void*>(begin), end - begin, MADV_NOHUGEPAGE);
-  return jemalloc_hooks->purge_forced(jemalloc_hooks, extent, size, offset, length, arena);
-}
-
-bool SetHooks(unsigned arena, extent_hooks_t* hooks) {
-  const std::string name = "arena." + std::to_string(arena) + ".extent_hooks";
-  return mallctl(name.c_str(), nullptr, nullptr, static_cast<void*>(&hooks), sizeof(extent_hooks_t*)) == 0;
-}
-
-template <class T>
-bool ReadSetting(const char* name, T* value) {
-  size_t size = sizeof(*value);  // NOLINT(bugprone-sizeof-expression): a setting may be a pointer
-  return mallctl(name, static_cast<void*>(value), &size, nullptr, 0) == 0;
-}
-
-bool HookArenas() {
-  unsigned arenas = 0;
-  if (!ReadSetting("opt.narenas", &arenas) || !ReadSetting("arena.0.extent_hooks", &jemalloc_hooks)) return false;
-  our_hooks = *jemalloc_hooks;
-  our_hooks.purge_forced = GiveBackForGood;
-  for (unsigned arena = 0; arena < arenas; ++arena) {
-    // The first call makes the arena. With our hooks, its few records would take a huge page.
-    if (!SetHooks(arena, jemalloc_hooks) || !SetHooks(arena, &our_hooks)) return false;
+// has given back, and jemalloc would never know. This takes the place of the C library's function, with which jemalloc
+// gives back. Extent hooks are no way: with them, jemalloc 5.3 deadlocks in a thread that frees before it allocates.
+extern "C" int madvise(void* addr, size_t len, int advice) noexcept {
+  if (advice == MADV_DONTNEED) {
+    // The advice covers whole huge pages, which keeps the mappings few.
+    constexpr uintptr_t kHugePageBytes = 2 << 20;
+    const auto hole = reinterpret_cast<uintptr_t>(addr);
+    const uintptr_t begin = hole & ~(kHugePageBytes - 1);
+    const uintptr_t end = (hole + len + kHugePageBytes - 1) & ~(kHugePageBytes - 1);
+    // It fails on a kernel without huge pages, and reports a part of the range that is not mapped. Neither matters.
+    const int earlier_error = errno;
+    syscall(SYS_madvise, begin, end - begin, MADV_NOHUGEPAGE);
+    errno = earlier_error;
   }
-  return true;
+  return static_cast<int>(syscall(SYS_madvise, addr, len, advice));
 }
-
-[[gnu::constructor]] void SetUpAllocator() {
-  if (!HookArenas()) std::fputs("penstock-broker: jemalloc takes no hooks; the broker may need more memory\n", stderr);
-}
-
-}  // namespace
-}  // namespace penstock::broker

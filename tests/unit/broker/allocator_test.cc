@@ -4,11 +4,13 @@
 #include <sys/mman.h>
 
 #include <cstdint>
+#include <cstdlib>
 #include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <sstream>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "gmock/gmock.h"
@@ -74,6 +76,28 @@ TEST(AllocatorTest, HugePagesEndWhereMemoryWasGivenBack) {
       EXPECT_EQ(std::string(piece, kPieceBytes).find_first_not_of('\1'), std::string::npos);
     }
   }
+}
+
+// Threads of gRPC do this. jemalloc 5.3 would wait for its own lock here, if an arena had extent hooks.
+TEST(AllocatorTest, AThreadThatHasNeverAllocatedCanFree) {
+  const int flags = MALLOCX_ARENA(0) | MALLOCX_TCACHE_NONE;
+  std::vector<void*> pieces(16);
+  for (void*& piece : pieces) piece = mallocx(kPieceBytes, flags);
+  const auto allocated_pieces = [&] {
+    uint64_t epoch = 0;
+    size_t bytes = 0;
+    size_t size = sizeof(bytes);
+    EXPECT_EQ(mallctl("epoch", nullptr, nullptr, &epoch, sizeof(epoch)), 0);
+    EXPECT_EQ(mallctl("stats.arenas.0.large.allocated", &bytes, &size, nullptr, 0), 0);
+    return bytes / kPieceBytes;
+  };
+  const size_t before = allocated_pieces();
+
+  std::thread([&] {
+    for (void* piece : pieces) std::free(piece);
+  }).join();
+
+  EXPECT_EQ(allocated_pieces(), before - pieces.size());
 }
 
 }  // namespace
