@@ -23,6 +23,8 @@ constexpr size_t kNearShelves = 16;
 // A shelf is written in pieces that stay in the processor's cache.
 constexpr size_t kWriteBytes = 64 * ScratchPages::kPageBytes;
 constexpr size_t kChecksumBytes = 4;
+// A part is about so much larger than its share of the block.
+constexpr size_t kPartHeadBytes = 32;
 constexpr size_t kOrderBytes = 8;
 constexpr size_t kRowBytes = 16;
 constexpr size_t kRowsPerMark = 64;
@@ -43,6 +45,8 @@ struct StoredRow {
 uint64_t OrderOf(LaneEntry entry, uint64_t block) {
   return uint64_t{entry.level} << 60 | uint64_t{entry.lane.value()} << 28 | block << 16 | entry.number;
 }
+
+size_t BlockOfOrder(uint64_t order) { return (order >> 16) % kShelfBlocks; }
 
 LaneEntry EntryOfOrder(uint64_t order) {
   LaneEntry entry;
@@ -88,13 +92,10 @@ std::string_view Shelves::Piece::Find(uint64_t order) {
 // Cuts blocks into parts while they are in the processor's cache, and writes the parts in their order.
 class Shelves::Builder {
  public:
-  // Memory that is only reserved costs nothing, and a string that grows is there twice for a moment.
-  Builder() { parts_.reserve(kShelfBytesMax + kShelfBytesMin); }
-
   const std::vector<std::pair<BlockId, Place>>& blocks() const { return blocks_; }
   bool HasRoom(size_t bytes) const {
     const size_t room = std::clamp(lanes_.size() * ScratchPages::kPageBytes, kShelfBytesMin, kShelfBytesMax);
-    return parts_.size() + bytes <= room && rows_.size() < kShelfParts && blocks_.size() < kShelfBlocks;
+    return parts_bytes_ + bytes <= room && rows_.size() < kShelfParts && blocks_.size() < kShelfBlocks;
   }
 
   void Add(const TaskBlock& block) {
@@ -102,16 +103,19 @@ class Shelves::Builder {
     blocks_.push_back({block.id(), {0, number, static_cast<uint32_t>(slots_.size()), block.slot_count()}});
     const TaskBlock::SlotIndex slots = block.IndexSlots();
     const size_t first_row = rows_.size();
+    std::string& parts = parts_.emplace_back();
+    parts.reserve(block.body().size() + kPartHeadBytes * block.entries().size());
     for (uint32_t i = 0; i < block.entries().size(); ++i) {
       const TaskBlock::Entry& entry = block.entry(i);
       if (lanes_.size() < kShelfBytesMax / ScratchPages::kPageBytes) lanes_.insert(entry.lane);
-      const size_t begin = parts_.size();
-      parts_.append(kChecksumBytes, '\0');
-      block.AppendPart(i, slots.Of(i), &parts_);
-      WriteBigEndian(&parts_[begin], Crc32c(std::string_view(parts_).substr(begin + kChecksumBytes)), kChecksumBytes);
+      const size_t begin = parts.size();
+      parts.append(kChecksumBytes, '\0');
+      block.AppendPart(i, slots.Of(i), &parts);
+      WriteBigEndian(&parts[begin], Crc32c(std::string_view(parts).substr(begin + kChecksumBytes)), kChecksumBytes);
       rows_.push_back({OrderOf({entry.lane, entry.lane_key(), i}, number), static_cast<uint32_t>(begin),
-                       static_cast<uint32_t>(parts_.size() - begin)});
+                       static_cast<uint32_t>(parts.size() - begin)});
     }
+    parts_bytes_ += parts.size();
     for (uint32_t slot = 0; slot < block.slot_count(); ++slot) {
       slots_.push_back(rows_[first_row + block.entry_of(slot)].order);
     }
@@ -140,7 +144,7 @@ class Shelves::Builder {
     };
     for (const Row& row : rows_) {
       if (out.size() >= kWriteBytes && !write_pages()) return false;
-      out.append(parts_, row.offset, row.size);
+      out.append(parts_[BlockOfOrder(row.order)], row.offset, row.size);
     }
     out.append(ScratchPages::kPageBytes - 1, '\0');  // fills the last page
     return write_pages();
@@ -149,14 +153,17 @@ class Shelves::Builder {
  private:
   struct Row {
     uint64_t order = 0;
-    uint32_t offset = 0;  // in parts_
+    uint32_t offset = 0;  // in its block's parts
     uint32_t size = 0;
   };
 
   std::vector<std::pair<BlockId, Place>> blocks_;
   std::vector<Row> rows_;
   std::vector<uint64_t> slots_;
-  std::string parts_;                  // as they came
+  // Each block has a string of its own. The allocator gives one of a shelf's size back to the kernel at once, so every
+  // shelf would pay for all of its pages anew.
+  std::vector<std::string> parts_;
+  size_t parts_bytes_ = 0;
   absl::flat_hash_set<LaneId> lanes_;  // as many as make a difference
 };
 
