@@ -78,6 +78,27 @@ TEST(AllocatorTest, HugePagesEndWhereMemoryWasGivenBack) {
   }
 }
 
+TEST(AllocatorTest, MuchMemoryThatIsFreedAtOnceStaysForItsNextUse) {
+  // In this arena nothing is given back by age while the test runs.
+  unsigned arena = 0;
+  size_t size = sizeof(arena);
+  ASSERT_EQ(mallctl("arenas.create", &arena, &size, nullptr, 0), 0);
+  ssize_t a_day = 86'400'000;
+  const std::string decay = "arena." + std::to_string(arena) + ".dirty_decay_ms";
+  ASSERT_EQ(mallctl(decay.c_str(), nullptr, nullptr, &a_day, sizeof(a_day)), 0);
+  const int flags = MALLOCX_ARENA(arena) | MALLOCX_TCACHE_NONE | MALLOCX_ALIGN(4 << 10);
+  std::vector<void*> pieces(128);
+  for (void*& piece : pieces) {
+    piece = mallocx(kPieceBytes, flags);
+    ASSERT_NE(piece, nullptr);
+    std::memset(piece, 1, kPieceBytes);
+  }
+
+  for (void* piece : pieces) dallocx(piece, flags);
+
+  EXPECT_THAT(pieces, ::testing::Each(::testing::Truly(IsResident)));
+}
+
 // Threads of gRPC do this. jemalloc 5.3 would wait for its own lock here, if an arena had extent hooks.
 TEST(AllocatorTest, AThreadThatHasNeverAllocatedCanFree) {
   const int flags = MALLOCX_ARENA(0) | MALLOCX_TCACHE_NONE;
