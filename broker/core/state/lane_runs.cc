@@ -101,6 +101,34 @@ void PackedRuns::Visit(absl::FunctionRef<void(const FreshRun&)> visit) const {
   while (!decoder.done()) visit(GetRun(decoder, first));
 }
 
+void PackedRuns::Encode(std::string* out) const {
+  PutVarint(out, size());
+  if (row_ == nullptr) return;
+  const std::string_view bytes(row_->bytes(), row_->end);
+  Decoder behind_base(bytes);
+  if (row_->begin != 0) GetRun(behind_base, FreshRun());
+  const std::string_view base = bytes.substr(0, bytes.size() - behind_base.rest().size());
+  PutVarint(out, base.size());
+  PutVarint(out, base.size() + bytes.size() - row_->begin);
+  out->append(base).append(bytes.substr(row_->begin));
+}
+
+std::optional<PackedRuns> PackedRuns::Decode(Decoder& decoder) {
+  const uint64_t count = decoder.Varint();
+  if (count == 0) return PackedRuns();
+  const uint64_t base_bytes = decoder.Varint();
+  const std::string_view bytes = decoder.Bytes();
+  Decoder check(bytes);
+  if (base_bytes != 0) GetRun(check, FreshRun());
+  if (bytes.size() - check.rest().size() != base_bytes) return std::nullopt;
+  for (uint64_t i = 0; i < count && check.ok(); ++i) GetRun(check, FreshRun());
+  if (!check.ok() || !check.done()) return std::nullopt;
+  PackedRuns runs;
+  runs.Append(bytes, static_cast<uint32_t>(count));
+  runs.row_->begin = static_cast<uint32_t>(base_bytes);
+  return runs;
+}
+
 // --- a lane's runs ---
 
 void LaneRuns::Append(const FreshRun& run) {
@@ -169,8 +197,14 @@ void LaneRuns::VisitFirst(absl::FunctionRef<void(const FreshRun&)> visit) const 
 
 void LaneRuns::VisitBack(absl::FunctionRef<void(const FreshRun&)> visit) const { back_.Visit(visit); }
 
-void LaneRuns::Restore(const std::vector<FreshRun>& first, uint64_t segment_begin, uint64_t segment_end,
-                       uint64_t segment_deleted, const std::vector<FreshRun>& back) {
+void LaneRuns::EncodeBehindFront(std::string* out) const {
+  const PackedRuns none;
+  (more_ == nullptr ? none : more_->next).Encode(out);
+  back_.Encode(out);
+}
+
+void LaneRuns::Restore(const FreshRun& front, PackedRuns next, uint64_t segment_begin, uint64_t segment_end,
+                       uint64_t segment_deleted, PackedRuns back) {
   *this = LaneRuns();
   if (segment_end != 0) {
     More& more = MakeMore();
@@ -178,9 +212,9 @@ void LaneRuns::Restore(const std::vector<FreshRun>& first, uint64_t segment_begi
     more.end = segment_end;
     more.deleted = segment_deleted;
   }
-  if (!first.empty()) front_ = first.front();
-  if (first.size() > 1) MakeMore().next = PackedRuns(absl::MakeSpan(first).subspan(1));
-  back_ = PackedRuns(back);
+  front_ = front;
+  if (!next.empty()) MakeMore().next = std::move(next);
+  back_ = std::move(back);
   if (!has_front()) Advance();
 }
 

@@ -5,6 +5,8 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -12,6 +14,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/types/span.h"
 #include "broker/model/types.h"
+#include "common/coding.h"
 
 namespace penstock::broker {
 
@@ -52,6 +55,11 @@ class PackedRuns {
     if (row_ != nullptr) __builtin_prefetch(row_->bytes() + kFirstLineBytes);
   }
   void Visit(absl::FunctionRef<void(const FreshRun&)> visit) const;
+
+  // `packed` of state_codec.h. A checkpoint has millions of runs, so it takes their bytes as they are.
+  void Encode(std::string* out) const;
+  // Nullopt: it is broken.
+  static std::optional<PackedRuns> Decode(Decoder& decoder);
 
  private:
   // The head of an allocation whose rest is the runs, as differences to the first that was put into it.
@@ -115,9 +123,11 @@ class LaneRuns {
   // Those before the stored segments, and those behind them.
   void VisitFirst(absl::FunctionRef<void(const FreshRun&)> visit) const;
   void VisitBack(absl::FunctionRef<void(const FreshRun&)> visit) const;
-  // For recovery.
-  void Restore(const std::vector<FreshRun>& first, uint64_t segment_begin, uint64_t segment_end,
-               uint64_t segment_deleted, const std::vector<FreshRun>& back);
+  // For checkpoints: those between the front and the segments, then the back, as PackedRuns::Encode writes them.
+  void EncodeBehindFront(std::string* out) const;
+  // For recovery. `front` may have no block.
+  void Restore(const FreshRun& front, PackedRuns next, uint64_t segment_begin, uint64_t segment_end,
+               uint64_t segment_deleted, PackedRuns back);
 
  private:
   // What long lanes have, and those whose front is done with while several runs follow it.

@@ -24,7 +24,7 @@ enum Section : char {
   kEndings = 9,
   kLanePurged = 10,
   kPurgeProgress = 11,
-  kLane = 12,
+  kLaneOfFormat3 = 12,
   kBlock = 13,
   kSegmentGarbage = 14,
   kMeter = 15,
@@ -32,6 +32,7 @@ enum Section : char {
   kLanesKnown = 17,
   kRunTimes = 18,
   kYoungKeys = 19,
+  kLane = 20,
 };
 
 enum LeaseFlag : uint8_t {
@@ -128,7 +129,7 @@ void GetLaneCounts(Decoder& decoder, Lane* lane) {
   lane->SetHold(hold);
 }
 
-void PutRuns(std::string* out, const std::vector<FreshRun>& runs, bool fifo) {
+void PutRuns(std::string* out, absl::Span<const FreshRun> runs, bool fifo) {
   PutVarint(out, runs.size());
   for (const FreshRun& run : runs) {
     // A checkpoint has millions of them: each is appended in one piece.
@@ -145,11 +146,8 @@ void PutLane(std::string* out, const Lane& lane) {
   PutSection(out, kLane, lane.id.value());
   PutLaneKey(out, lane.key, lane.group);
   PutVarints(out, lane.runs.segment_begin(), lane.runs.segment_end(), lane.runs.segment_deleted_next());
-  std::vector<FreshRun> first, back;
-  lane.runs.VisitFirst([&](const FreshRun& run) { first.push_back(run); });
-  lane.runs.VisitBack([&](const FreshRun& run) { back.push_back(run); });
-  PutRuns(out, first, lane.key.fifo);
-  PutRuns(out, back, lane.key.fifo);
+  PutRuns(out, {&lane.runs.front(), lane.runs.has_front() ? 1u : 0u}, lane.key.fifo);
+  lane.runs.EncodeBehindFront(out);
   PutLaneCounts(out, lane);
 }
 
@@ -164,6 +162,27 @@ std::vector<FreshRun> GetRuns(Decoder& decoder, bool fifo) {
     runs.push_back(run);
   }
   return runs;
+}
+
+absl::Status GetLane(Decoder& decoder, Section section, CoreState* state) {
+  const LaneId id(GetVarint32(decoder));
+  uint64_t group = 0;
+  const LaneKey key = GetLaneKey(decoder, &group);
+  if (state->FindLane(id) != nullptr) return absl::DataLossError("a checkpoint names a lane twice");
+  Lane* lane = state->RestoreLane(id, key, group);
+  const uint64_t segment_begin = decoder.Varint();
+  const uint64_t segment_end = decoder.Varint();
+  const uint64_t segment_deleted = decoder.Varint();
+  const std::vector<FreshRun> first = GetRuns(decoder, key.fifo);
+  const bool is_packed = section == kLane;
+  auto next =
+      is_packed ? PackedRuns::Decode(decoder) : PackedRuns(absl::MakeSpan(first).subspan(first.empty() ? 0 : 1));
+  auto back = is_packed ? PackedRuns::Decode(decoder) : PackedRuns(GetRuns(decoder, key.fifo));
+  if (!next || !back) return absl::DataLossError("the runs of a checkpoint's lane are broken");
+  lane->runs.Restore(first.empty() ? FreshRun() : first.front(), *std::move(next), segment_begin, segment_end,
+                     segment_deleted, *std::move(back));
+  GetLaneCounts(decoder, lane);
+  return absl::OkStatus();
 }
 
 void PutBits(std::string* out, const std::vector<uint64_t>& words) {
@@ -495,7 +514,7 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
   state->next() = {decoder.Varint(), GetVarint32(decoder), GetVarint32(decoder), GetVarint32(decoder),
                    decoder.Varint()};
   while (decoder.ok() && !decoder.done()) {
-    switch (decoder.Byte()) {
+    switch (const auto section = static_cast<Section>(decoder.Byte())) {
       case kQueueCounters: {
         QueueCounters counters;
         QueueState* queue = state->FindQueue(QueueId(GetVarint32(decoder)));
@@ -602,20 +621,10 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
       case kPurgeProgress:
         RETURN_IF_ERROR(ReplayPurge(decoder.Bytes(), read_segment, state));
         break;
-      case kLane: {
-        const LaneId id(GetVarint32(decoder));
-        uint64_t group = 0;
-        const LaneKey key = GetLaneKey(decoder, &group);
-        if (state->FindLane(id) != nullptr) return absl::DataLossError("a checkpoint names a lane twice");
-        Lane* lane = state->RestoreLane(id, key, group);
-        const uint64_t segment_begin = decoder.Varint();
-        const uint64_t segment_end = decoder.Varint();
-        const uint64_t segment_deleted = decoder.Varint();
-        const std::vector<FreshRun> first = GetRuns(decoder, key.fifo);
-        lane->runs.Restore(first, segment_begin, segment_end, segment_deleted, GetRuns(decoder, key.fifo));
-        GetLaneCounts(decoder, lane);
+      case kLane:
+      case kLaneOfFormat3:
+        RETURN_IF_ERROR(GetLane(decoder, section, state));
         break;
-      }
       case kBlock: {
         const BlockId id(decoder.Varint());
         const uint64_t total = decoder.Varint();

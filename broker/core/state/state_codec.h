@@ -33,8 +33,9 @@
 //    18  run times        varint(type) varint(runs) varint(mean) varint(deviation)
 //    19  young keys       bytes(changes, see young_keys.h)
 //   and in checkpoints only:
-//    12  lane             varint(lane) lane-key varint(first segment) varint(end segment)
-//                         varint(deleted segments) runs(first) runs(back) counts
+//    20  lane             varint(lane) lane-key varint(first segment) varint(end segment)
+//                         varint(deleted segments) runs(front, or none) packed(before the segments) packed(back) counts
+//    12  lane, format 3   the same, with runs(front and before the segments) runs(back)
 //    13  block            varint(block) varint(slots) compacted:1 bits(finished) bits(gone) bytes(finishes)
 //    14  segment garbage  varint(lane) varint(first) varint(end)
 //    17  lanes known      varint(lane) varint(commit): of the lanes from where the section 17 before it ended (from 1
@@ -42,6 +43,9 @@
 //   lane-key = varint(queue) varint(type) priority [group:8 of a FIFO key]
 //   priority = byte:1 [name:8]      byte: priority, 0x10 a name follows, 0x20 it is that of a FIFO key, else of a group
 //   runs = varint(n) n x (varint(block) signed(since) varint(entry) varint(position) [varint(kind), of a FIFO key])
+//   packed = varint(n) [varint(size of base) bytes([base] n x run)]      base: a run that is done with
+//   run  = signed(block) signed(since) varint(entry) varint(position) varint(kind); from the second on, the base
+//          included, block and since are differences to the first one's, and kind is xored with its kind
 //   bits = varint(words) words x 8 bytes
 
 #include <cstdint>

@@ -252,6 +252,49 @@ TEST(StateCodecTest, BrokenBytesAreDataLossNotACrash) {
   }
 }
 
+TEST(StateCodecTest, PackedRunsComeBackWithoutThoseThatWerePopped) {
+  std::vector<FreshRun> runs;
+  for (uint16_t i = 0; i < 20; ++i) runs.push_back({BlockId(900 + 70 * i), 1'800'000'000'000'000 + 999 * i, i, 0, 7});
+  PackedRuns packed(runs);
+  for (size_t size_before = SIZE_MAX; !runs.empty(); runs.erase(runs.begin()), packed.PopFront()) {
+    std::string bytes;
+    packed.Encode(&bytes);
+    EXPECT_LE(bytes.size(), std::exchange(size_before, bytes.size()));
+    Decoder decoder(bytes);
+    std::optional<PackedRuns> decoded = PackedRuns::Decode(decoder);
+    ASSERT_TRUE(decoded && decoder.done());
+    std::vector<FreshRun> popped;
+    while (!decoded->empty()) popped.push_back(decoded->PopFront());
+    EXPECT_EQ(popped, runs);
+
+    ++bytes[0];  // it names a run more than it has
+    Decoder broken(bytes);
+    EXPECT_FALSE(PackedRuns::Decode(broken));
+  }
+}
+
+TEST(StateCodecTest, ALaneOfFormat3KeepsAllItsRuns) {
+  const std::vector<FreshRun> first = {{BlockId(3), 30, 1, 0, 0}, {BlockId(4), 40, 0, 0, 0}, {BlockId(5), 50, 2, 0, 0}};
+  const std::vector<FreshRun> back = {{BlockId(900), 90, 0, 0, 0}, {BlockId(901), 91, 4, 0, 0}};
+  const std::string next_numbers = {1, 8, 2, 2, 1};
+  const std::string head = {12, /*lane*/ 7, /*key*/ 1, 1, 5, /*segments*/ 1, 2, 0};
+  const std::string counts = {9, 0, 0, 0, 0, 0};
+  const auto no_segment = [](LaneId, uint64_t, bool) { return absl::StatusOr<std::vector<FreshRun>>(); };
+  CoreState state(0);
+  KnownLanes known;
+  const std::string checkpoint = next_numbers + head + EncodeRuns(first, false) + EncodeRuns(back, false) + counts;
+  ASSERT_TRUE(ApplyDelta(checkpoint, 1, no_segment, &known, &state).ok());
+
+  const Lane* lane = state.FindLane(LaneId(7));
+  ASSERT_NE(lane, nullptr);
+  std::vector<FreshRun> found;
+  lane->runs.VisitFirst([&](const FreshRun& run) { found.push_back(run); });
+  EXPECT_EQ(std::exchange(found, {}), first);
+  lane->runs.VisitBack([&](const FreshRun& run) { found.push_back(run); });
+  EXPECT_EQ(found, back);
+  EXPECT_EQ(lane->fresh_count, 9u);
+}
+
 TEST(StateCodecTest, RunsComeBack) {
   const std::vector<FreshRun> runs = {
       {BlockId(1), 2, 3, 4, 0}, {BlockId(1ull << 41), kNever, 65'535, 16'383, 0}, {BlockId(0), -1, 0, 0, 0}};
