@@ -46,11 +46,14 @@ class StoreReader {
   // first living key is known to be.
   virtual absl::Status Scan(Family family, std::string_view begin, std::string_view end, Visit visit) const = 0;
 
+  // The same in descending order, from the last key before `end`.
+  virtual absl::Status ScanBackward(Family family, std::string_view begin, std::string_view end, Visit visit) const = 0;
+
   // Room for who reads the same again and again in another order; null: there is none.
   virtual std::shared_ptr<Scratch> MakeScratch() const { return nullptr; }
 
-  // The same in descending order, from the last key before `end`.
-  virtual absl::Status ScanBackward(Family family, std::string_view begin, std::string_view end, Visit visit) const = 0;
+  // A hint: [begin, end) was read in order, and it and what came just before will hardly be read again.
+  virtual void Uncache(Family /*family*/, std::string_view /*begin*/, std::string_view /*end*/) const {}
 };
 
 // A partition's data on disk, or its twin in memory. Commits come from one thread; reads from any.

@@ -160,8 +160,7 @@ class Shelves::Builder {
   std::vector<std::pair<BlockId, Place>> blocks_;
   std::vector<Row> rows_;
   std::vector<uint64_t> slots_;
-  // Each block has a string of its own. The allocator gives one of a shelf's size back to the kernel at once, so every
-  // shelf would pay for all of its pages anew.
+  // Each block has a string of its own, so that nothing is copied as the shelf grows.
   std::vector<std::string> parts_;
   size_t parts_bytes_ = 0;
   absl::flat_hash_set<LaneId> lanes_;  // as many as make a difference
@@ -193,6 +192,8 @@ void Shelves::Fill(const Block& block, absl::FunctionRef<bool(BlockId)> is_remov
   }
   next_ = BlockId(builder.blocks().back().first.value() + 1);
   near_end_ = BlockId(next_.value() + kNearShelves * builder.blocks().size());
+  // The kernel can then give the blocks' pages to the shelf, and does not hold the backlog twice.
+  store_.Uncache(Family::kBlocks, keys_.Block(builder.blocks().front().first), keys_.Block(next_));
   if (!builder.Write(file_, begin, &shelves_[begin])) return Clear();
   for (auto [id, place] : builder.blocks()) {
     place.shelf = begin;

@@ -1,5 +1,8 @@
 #include "broker/storage/disk/rocksdb_store.h"
 
+#include <fcntl.h>
+#include <unistd.h>
+
 #include <array>
 #include <filesystem>
 #include <utility>
@@ -20,6 +23,7 @@
 #include "fmt/format.h"
 #include "rocksdb/cache.h"
 #include "rocksdb/db.h"
+#include "rocksdb/metadata.h"
 #include "rocksdb/transaction_log.h"
 #include "rocksdb/write_batch.h"
 
@@ -105,6 +109,7 @@ class RocksDbStore final : public DbReader<Store> {
     scratch_ = scratch;
     return scratch;
   }
+  void Uncache(Family family, std::string_view begin, std::string_view end) const override;
   Health GetHealth() const override;
   RocksDbView View() { return {db_, families_, &deletions_}; }
 
@@ -137,6 +142,21 @@ class RocksDbStore final : public DbReader<Store> {
   mutable int snapshots_ ABSL_GUARDED_BY(mu_) = 0;
   mutable std::weak_ptr<ScratchFile> scratch_ ABSL_GUARDED_BY(mu_);
 };
+
+// The kernel forgets the files that end in the range: the reader has come through them.
+void RocksDbStore::Uncache(Family family, std::string_view begin, std::string_view end) const {
+  rocksdb::ColumnFamilyMetaData meta;
+  db_->GetColumnFamilyMetaData(families_[static_cast<size_t>(family)], &meta);
+  for (const rocksdb::LevelMetaData& level : meta.levels) {
+    for (const rocksdb::SstFileMetaData& file : level.files) {
+      if (file.largestkey < begin || file.largestkey >= end || file.being_compacted) continue;
+      const int fd = open((file.db_path + file.name).c_str(), O_RDONLY | O_CLOEXEC);
+      if (fd < 0) continue;  // a compaction has deleted it meanwhile
+      (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+      close(fd);
+    }
+  }
+}
 
 class RocksDbStore::SnapshotReader final : public DbReader<StoreReader> {
  public:

@@ -3,6 +3,10 @@
 
 #include "broker/storage/disk/rocksdb_store.h"
 
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
 #include <filesystem>
 #include <fstream>
 #include <memory>
@@ -57,6 +61,43 @@ class RocksDbStoreTest : public ::testing::Test {
   size_t block_cache_bytes_ = size_t{8} << 20;
   std::unique_ptr<Store> store_;
 };
+
+// Whether the kernel has the file's first page in memory; with `forget`, after it was asked not to.
+bool IsCached(const std::string& path, bool forget = false) {
+  const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
+  if (forget) posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+  void* page = mmap(nullptr, 1, PROT_READ, MAP_SHARED, fd, 0);
+  unsigned char state = 0;
+  EXPECT_EQ(mincore(page, 1, &state), 0);
+  munmap(page, 1);
+  close(fd);
+  return (state & 1) != 0;
+}
+
+TEST_F(RocksDbStoreTest, AFileLeavesTheKernelsCacheWhenItsReaderHasComeThrough) {
+  ASSERT_TRUE(Open().ok());
+  ASSERT_TRUE(Put("b").ok());
+  ASSERT_TRUE(Put("d").ok());
+  ASSERT_TRUE(Open().ok());  // writes them out
+  const RocksDbView view = ViewOf(*store_);
+  rocksdb::ColumnFamilyMetaData meta;
+  view.db->GetColumnFamilyMetaData(view.families[static_cast<size_t>(Family::kTasks)], &meta);
+  ASSERT_EQ(meta.levels[0].files.size(), 1u);
+  const std::string table = meta.levels[0].files[0].db_path + meta.levels[0].files[0].name;
+  const int fd = open(table.c_str(), O_RDONLY | O_CLOEXEC);
+  ASSERT_EQ(fsync(fd), 0);
+  close(fd);
+  if (IsCached(table, /*forget=*/true)) GTEST_SKIP() << "this file system keeps its files in memory";
+  ASSERT_NE(std::ifstream(table).get(), EOF);
+
+  store_->Uncache(Family::kTasks, "a", "d");
+  store_->Uncache(Family::kTasks, "e", "f");
+  store_->Uncache(Family::kBlocks, "a", "f");
+  EXPECT_TRUE(IsCached(table));
+  store_->Uncache(Family::kTasks, "c", "e");
+  EXPECT_FALSE(IsCached(table));
+  EXPECT_TRUE(Has("b"));
+}
 
 TEST_F(RocksDbStoreTest, FailedSyncIsFinalUntilReopened) {
   ASSERT_TRUE(Open().ok());
