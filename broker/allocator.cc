@@ -16,6 +16,12 @@
 const char* malloc_conf =
     "background_thread:true,dirty_decay_ms:2000,muzzy_decay_ms:0,narenas:4,thp:always,oversize_threshold:0";
 
+// The first arena is made before that threshold is read. If this fails, the broker only faults in more pages.
+[[gnu::constructor]] static void LiftThresholdOfFirstArena() {
+  size_t never = SIZE_MAX;
+  (void)mallctl("arena.0.oversize_threshold", nullptr, nullptr, &never, sizeof(never));
+}
+
 // The kernel makes a huge page again of any 2 MiB of which one page is in use. So it would fill the holes that jemalloc
 // has given back, and jemalloc would never know. This takes the place of the C library's function, with which jemalloc
 // gives back. Extent hooks are no way: with them, jemalloc 5.3 deadlocks in a thread that frees before it allocates.

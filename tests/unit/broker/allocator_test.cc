@@ -87,6 +87,8 @@ TEST(AllocatorTest, MuchMemoryThatIsFreedAtOnceStaysForItsNextUse) {
   const std::string decay = "arena." + std::to_string(arena) + ".dirty_decay_ms";
   ASSERT_EQ(mallctl(decay.c_str(), nullptr, nullptr, &a_day, sizeof(a_day)), 0);
   const int flags = MALLOCX_ARENA(arena) | MALLOCX_TCACHE_NONE | MALLOCX_ALIGN(4 << 10);
+  // The pieces are cut from this range, so that they are neighbours.
+  dallocx(mallocx(256 * kPieceBytes, flags), flags);
   std::vector<void*> pieces(128);
   for (void*& piece : pieces) {
     piece = mallocx(kPieceBytes, flags);
@@ -97,6 +99,10 @@ TEST(AllocatorTest, MuchMemoryThatIsFreedAtOnceStaysForItsNextUse) {
   for (void* piece : pieces) dallocx(piece, flags);
 
   EXPECT_THAT(pieces, ::testing::Each(::testing::Truly(IsResident)));
+  size_t threshold = 0;
+  size = sizeof(threshold);
+  ASSERT_EQ(mallctl("arena.0.oversize_threshold", &threshold, &size, nullptr, 0), 0);
+  EXPECT_GT(threshold, size_t{1} << 40) << "of the arena that is made before the options count";
 }
 
 // Threads of gRPC do this. jemalloc 5.3 would wait for its own lock here, if an arena had extent hooks.
