@@ -132,7 +132,7 @@ void GetLaneCounts(Decoder& decoder, Lane* lane) {
 void PutRuns(std::string* out, absl::Span<const FreshRun> runs, bool fifo) {
   PutVarint(out, runs.size());
   for (const FreshRun& run : runs) {
-    // A checkpoint has millions of them: each is appended in one piece.
+    // A backlog has millions of them: each is appended in one piece.
     char bytes[5 * kVarintBytesMax];
     char* end = WriteVarint(WriteVarint(bytes, run.block.value()), ZigZag(run.since));
     end = WriteVarint(WriteVarint(end, run.entry), run.position);

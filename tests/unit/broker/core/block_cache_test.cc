@@ -72,6 +72,13 @@ class BlockCacheTest : public ::testing::Test {
       return store_.ScanBackward(family, begin, end, visit);
     }
     std::shared_ptr<Scratch> MakeScratch() const override { return scratch_; }
+    void Uncache(Family family, std::string_view begin, std::string_view end) const override {
+      if (family == Family::kBlocks) uncached_.emplace_back(begin, end);
+    }
+    bool IsUncached(const std::string& key) const {
+      return std::ranges::any_of(uncached_,
+                                 [&](const auto& range) { return range.first <= key && key < range.second; });
+    }
     uint64_t reads(Family family) const { return reads_[static_cast<size_t>(family)]; }
     uint64_t scans() const { return scans_; }
     CountingScratch& scratch() { return *scratch_; }
@@ -81,6 +88,7 @@ class BlockCacheTest : public ::testing::Test {
     MemoryStore store_;
     const std::shared_ptr<CountingScratch> scratch_ = std::make_shared<CountingScratch>();
     mutable uint64_t scans_ = 0;
+    mutable std::vector<std::pair<std::string, std::string>> uncached_;
     mutable std::array<uint64_t, kFamilyCount> reads_ = {};
   };
 
@@ -212,6 +220,13 @@ TEST_F(ShelvesTest, ABlockThatIsDoneIsGoneFromItsShelf) {
   EXPECT_TRUE(absl::IsNotFound(cache_.LoadEntry(BlockId(1), Entry(3)).status()));
   EXPECT_TRUE(absl::IsNotFound(cache_.LoadSlot(BlockId(1), 3).status()));
   ExpectAllIsThere(2);
+}
+
+TEST_F(ShelvesTest, TheStoreIsToldWhichBlocksAreShelved) {
+  ExpectAllIsThere();
+  EXPECT_TRUE(store_.IsUncached(keys_.Block(BlockId(1))));
+  EXPECT_TRUE(store_.IsUncached(keys_.Block(BlockId(kBlocks))));
+  EXPECT_FALSE(store_.IsUncached(keys_.Block(BlockId(kBlocks + 1))));
 }
 
 TEST_F(ShelvesTest, WhatTheScratchFileLosesIsReadAnew) {
