@@ -143,16 +143,23 @@ class RocksDbStore final : public DbReader<Store> {
   mutable std::weak_ptr<ScratchFile> scratch_ ABSL_GUARDED_BY(mu_);
 };
 
-// The kernel forgets the files that end in the range: the reader has come through them.
+// The kernel forgets the files of the range as far as the reader has come through them.
 void RocksDbStore::Uncache(Family family, std::string_view begin, std::string_view end) const {
+  rocksdb::ColumnFamilyHandle* const handle = families_[static_cast<size_t>(family)];
   rocksdb::ColumnFamilyMetaData meta;
-  db_->GetColumnFamilyMetaData(families_[static_cast<size_t>(family)], &meta);
+  db_->GetColumnFamilyMetaData(handle, &meta);
   for (const rocksdb::LevelMetaData& level : meta.levels) {
     for (const rocksdb::SstFileMetaData& file : level.files) {
-      if (file.largestkey < begin || file.largestkey >= end || file.being_compacted) continue;
+      if (file.largestkey < begin || file.smallestkey >= end || file.being_compacted) continue;
+      uint64_t bytes = file.size;
+      if (file.largestkey >= end) {
+        // The size counts other files of these keys, too. Where that shows, this one is left alone.
+        const rocksdb::Range read(file.smallestkey, ToSlice(end));
+        if (!db_->GetApproximateSizes(handle, &read, 1, &bytes).ok() || bytes == 0 || bytes >= file.size) continue;
+      }
       const int fd = open((file.db_path + file.name).c_str(), O_RDONLY | O_CLOEXEC);
       if (fd < 0) continue;  // a compaction has deleted it meanwhile
-      (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+      (void)posix_fadvise(fd, 0, static_cast<off_t>(bytes), POSIX_FADV_DONTNEED);
       close(fd);
     }
   }

@@ -62,11 +62,11 @@ class RocksDbStoreTest : public ::testing::Test {
   std::unique_ptr<Store> store_;
 };
 
-// Whether the kernel has the file's first page in memory; with `forget`, after it was asked not to.
-bool IsCached(const std::string& path, bool forget = false) {
+// Whether the kernel has the file's page at `offset` in memory; with `forget`, after it was asked not to.
+bool IsCached(const std::string& path, off_t offset, bool forget = false) {
   const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (forget) posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
-  void* page = mmap(nullptr, 1, PROT_READ, MAP_SHARED, fd, 0);
+  void* page = mmap(nullptr, 1, PROT_READ, MAP_SHARED, fd, offset);
   unsigned char state = 0;
   EXPECT_EQ(mincore(page, 1, &state), 0);
   munmap(page, 1);
@@ -74,10 +74,14 @@ bool IsCached(const std::string& path, bool forget = false) {
   return (state & 1) != 0;
 }
 
-TEST_F(RocksDbStoreTest, AFileLeavesTheKernelsCacheWhenItsReaderHasComeThrough) {
+TEST_F(RocksDbStoreTest, AFileLeavesTheKernelsCacheAsFarAsItsReaderHasCome) {
+  // The kernel may keep and forget 2 MiB as one page.
+  constexpr size_t kValueBytes = 3 << 20;
+  constexpr off_t kInSecondValue = 4 << 20;
   ASSERT_TRUE(Open().ok());
-  ASSERT_TRUE(Put("b").ok());
-  ASSERT_TRUE(Put("d").ok());
+  CommitBatch batch;
+  for (const char* key : {"b", "d"}) batch.Put(Family::kTasks, key, std::string(kValueBytes, 'x'));
+  ASSERT_TRUE(store_->Commit(batch, true).ok());
   ASSERT_TRUE(Open().ok());  // writes them out
   const RocksDbView view = ViewOf(*store_);
   rocksdb::ColumnFamilyMetaData meta;
@@ -87,15 +91,18 @@ TEST_F(RocksDbStoreTest, AFileLeavesTheKernelsCacheWhenItsReaderHasComeThrough) 
   const int fd = open(table.c_str(), O_RDONLY | O_CLOEXEC);
   ASSERT_EQ(fsync(fd), 0);
   close(fd);
-  if (IsCached(table, /*forget=*/true)) GTEST_SKIP() << "this file system keeps its files in memory";
-  ASSERT_NE(std::ifstream(table).get(), EOF);
+  if (IsCached(table, 0, /*forget=*/true)) GTEST_SKIP() << "this file system keeps its files in memory";
+  ASSERT_TRUE(std::ifstream(table).ignore(3 * kValueBytes).eof());
 
-  store_->Uncache(Family::kTasks, "a", "d");
+  store_->Uncache(Family::kTasks, "a", "b");
   store_->Uncache(Family::kTasks, "e", "f");
   store_->Uncache(Family::kBlocks, "a", "f");
-  EXPECT_TRUE(IsCached(table));
+  EXPECT_TRUE(IsCached(table, 0));
+  store_->Uncache(Family::kTasks, "a", "d");
+  EXPECT_FALSE(IsCached(table, 0));
+  EXPECT_TRUE(IsCached(table, kInSecondValue));
   store_->Uncache(Family::kTasks, "c", "e");
-  EXPECT_FALSE(IsCached(table));
+  EXPECT_FALSE(IsCached(table, kInSecondValue));
   EXPECT_TRUE(Has("b"));
 }
 
