@@ -77,18 +77,20 @@ struct QueueState {
   }
 };
 
-// A block of which something has been taken, and which still holds living tasks.
+// A block of which something has been taken, and which still holds living tasks. In this order its members fill two
+// lines of the processor's cache, and a delivery needs the first one only.
 struct BlockState {
   BlockId id;
   uint32_t total = 0;
   uint32_t alive = 0;  // slots whose task is not finished
-  bool compacted = false;
-  std::vector<uint64_t> finished;  // bitmaps over slots
-  std::vector<uint64_t> gone;      // left their lane out of turn; empty until one has
-  AddressList finishes;
   // What was seen of the block since the core began, so that the janitor need not read it to leave it alone.
   Time used_time = 0;               // when it was made, or a task of it last left its lane in turn
   uint32_t droppable = UINT32_MAX;  // slots that still have their spec; 0 if the block is too small to be compacted
+  bool compacted = false;
+  // Bitmaps over slots.
+  std::vector<uint64_t> gone;  // left their lane out of turn; empty until one has
+  std::vector<uint64_t> finished;
+  AddressList finishes;
 
   static bool Test(const std::vector<uint64_t>& bits, uint32_t slot) {
     return slot / 64 < bits.size() && (bits[slot / 64] >> slot % 64 & 1) != 0;
