@@ -32,6 +32,7 @@ penstock_library(penstock_core
     state/lane_head.cc
     state/lane_runs.cc
     state/scratch_pages.cc
+    state/shelf.cc
     state/shelves.cc
     state/state_codec.cc
     state/young_keys.cc

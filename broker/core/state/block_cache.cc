@@ -99,6 +99,11 @@ absl::StatusOr<BlockCache::Block> BlockCache::LoadAndShelve(BlockId id) {
   return block;
 }
 
+void BlockCache::Seal() {
+  if (has_shelves()) shelves_.BuildAhead([this](BlockId id) { return IsRemoved(id); });
+  batches_.emplace_back();
+}
+
 void BlockCache::Insert(std::shared_ptr<const TaskBlock> block) {
   batches_.back().added.push_back(block);
   const uint64_t key = KeyOf(block->id());

@@ -47,7 +47,7 @@ class BlockCache {
   uint64_t reads() const { return reads_; }
 
   // As CommitBuilder::Seal and Committed: blocks are pinned while their batch is in flight.
-  void Seal() { batches_.emplace_back(); }
+  void Seal();
   void Committed() { batches_.pop_front(); }
 
  private:

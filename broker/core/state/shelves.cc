@@ -4,7 +4,6 @@
 #include <string>
 #include <utility>
 
-#include "absl/container/flat_hash_set.h"
 #include "broker/storage/envelope.h"
 #include "common/coding.h"
 #include "common/crc32c.h"
@@ -12,48 +11,27 @@
 namespace penstock::broker {
 namespace {
 
-// A shelf is read and written in one go, while nobody is served. So it grows beyond the least size only as long as its
-// lanes have less than a page each: the heads of lanes drift apart, and then a read serves one lane alone.
-constexpr size_t kShelfBytesMin = 4 << 20;
+// A shelf that a lane waits for is built in one go, while nobody is served.
 constexpr size_t kShelfBytesMax = 16 << 20;
-constexpr size_t kShelfParts = 1 << 16;
-constexpr size_t kShelfBlocks = 1 << 12;
+// One that is built ahead holds nobody up, but it takes memory, and may be in vain. So it is larger only as a small
+// share of those that there are.
+constexpr size_t kAheadBytesMax = 40 << 20;
+constexpr size_t kAheadShare = 16;
+// So much of a shelf is read, or written, in a step.
+constexpr size_t kShelfStepBytes = 4 << 20;
+// Each level reads a block in its own time: with so many, the blocks that follow will need shelves too.
+constexpr size_t kLevelsToGoOn = 4;
 // How many shelves ahead a block counts as next.
 constexpr size_t kNearShelves = 16;
-// A shelf is written in pieces that stay in the processor's cache.
-constexpr size_t kWriteBytes = 64 * ScratchPages::kPageBytes;
-constexpr size_t kChecksumBytes = 4;
-// A part is about so much larger than its share of the block.
-constexpr size_t kPartHeadBytes = 32;
-constexpr size_t kOrderBytes = 8;
-constexpr size_t kRowBytes = 16;
-constexpr size_t kRowsPerMark = 64;
 // With less than the least, a page serves many lanes.
 constexpr size_t kPieceBytesMin = 768;
 constexpr size_t kPieceBytesMax = 8 << 10;
-// Where a shelf has left the kernel's cache, its first reader fetches this much for the others.
-constexpr uint64_t kExtentBytes = 512 << 10;
+// The foremost lane may cross several shelves in one turn.
+constexpr size_t kShelvesAhead = 4;
 
-struct StoredRow {
-  explicit StoredRow(std::string_view row) : StoredRow(Decoder(row)) {}
-  explicit StoredRow(Decoder row) : order(row.Big64()), offset(row.Big32()), size(row.Big32()) {}
-  uint64_t order;
-  uint64_t offset;
-  uint64_t size;
-};
-
-uint64_t OrderOf(LaneEntry entry, uint64_t block) {
-  return uint64_t{entry.level} << 60 | uint64_t{entry.lane.value()} << 28 | block << 16 | entry.number;
-}
-
-size_t BlockOfOrder(uint64_t order) { return (order >> 16) % kShelfBlocks; }
-
-LaneEntry EntryOfOrder(uint64_t order) {
-  LaneEntry entry;
-  entry.level = static_cast<uint8_t>(order >> 60);
-  entry.lane = LaneId(static_cast<uint32_t>(order >> 28));
-  entry.number = static_cast<uint16_t>(order);
-  return entry;
+// Whether lanes that have so many parts and bytes together are better served by pieces than by pages.
+bool AreWorthPieces(size_t lanes, size_t parts, size_t bytes) {
+  return parts >= 2 * lanes && bytes >= kPieceBytesMin * lanes;
 }
 
 // Null: it is damaged, or another part.
@@ -89,116 +67,102 @@ std::string_view Shelves::Piece::Find(uint64_t order) {
   return {};
 }
 
-// Cuts blocks into parts while they are in the processor's cache, and writes the parts in their order.
-class Shelves::Builder {
- public:
-  const std::vector<std::pair<BlockId, Place>>& blocks() const { return blocks_; }
-  bool HasRoom(size_t bytes) const {
-    const size_t room = std::clamp(lanes_.size() * ScratchPages::kPageBytes, kShelfBytesMin, kShelfBytesMax);
-    return parts_bytes_ + bytes <= room && rows_.size() < kShelfParts && blocks_.size() < kShelfBlocks;
-  }
+bool Shelves::Begin(BlockId first, size_t bytes_max) {
+  const uint64_t place = shelves_.empty() ? 0 : shelves_.rbegin()->first + shelves_.rbegin()->second.size;
+  // While the disk is short, every read of a block comes here. One page finds that out before a shelf is built in vain.
+  if (!file_.Write(place, std::string(ScratchPages::kPageBytes, '\0'))) return Clear(), false;
+  builder_ = std::make_unique<ShelfBuilder>(place, bytes_max);
+  uncollected_ = first;
+  goes_on_ = false;
+  return true;
+}
 
-  void Add(const TaskBlock& block) {
-    const auto number = static_cast<uint32_t>(blocks_.size());
-    blocks_.push_back({block.id(), {0, number, static_cast<uint32_t>(slots_.size()), block.slot_count()}});
-    const TaskBlock::SlotIndex slots = block.IndexSlots();
-    const size_t first_row = rows_.size();
-    std::string& parts = parts_.emplace_back();
-    parts.reserve(block.body().size() + kPartHeadBytes * block.entries().size());
-    for (uint32_t i = 0; i < block.entries().size(); ++i) {
-      const TaskBlock::Entry& entry = block.entry(i);
-      if (lanes_.size() < kShelfBytesMax / ScratchPages::kPageBytes) lanes_.insert(entry.lane);
-      const size_t begin = parts.size();
-      parts.append(kChecksumBytes, '\0');
-      block.AppendPart(i, slots.Of(i), &parts);
-      WriteBigEndian(&parts[begin], Crc32c(std::string_view(parts).substr(begin + kChecksumBytes)), kChecksumBytes);
-      rows_.push_back({OrderOf({entry.lane, entry.lane_key(), i}, number), static_cast<uint32_t>(begin),
-                       static_cast<uint32_t>(parts.size() - begin)});
-    }
-    parts_bytes_ += parts.size();
-    for (uint32_t slot = 0; slot < block.slot_count(); ++slot) {
-      slots_.push_back(rows_[first_row + block.entry_of(slot)].order);
-    }
-  }
-
-  // False: the file has not taken all of it. The shelf's size says how far it may have come.
-  bool Write(ScratchPages& file, uint64_t place, Shelf* shelf) {
-    std::sort(rows_.begin(), rows_.end(), [](const Row& a, const Row& b) { return a.order < b.order; });
-    shelf->blocks = static_cast<uint32_t>(blocks_.size());
-    shelf->rows = static_cast<uint32_t>(rows_.size());
-    std::string out;
-    uint64_t offset = kRowBytes * rows_.size() + kOrderBytes * slots_.size();
-    for (size_t i = 0; i < rows_.size(); ++i) {
-      if (i % kRowsPerMark == 0) shelf->marks.push_back(rows_[i].order);
-      PutBig64(&out, rows_[i].order);
-      PutBig64(&out, offset << 32 | rows_[i].size);
-      offset += rows_[i].size;
-    }
-    for (const uint64_t order : slots_) PutBig64(&out, order);
-    const auto write_pages = [&] {
-      const size_t size = out.size() - out.size() % ScratchPages::kPageBytes;
-      const bool written = file.Write(place + shelf->size, std::string_view(out).substr(0, size));
-      shelf->size += size;
-      out.erase(0, size);
-      return written;
-    };
-    for (const Row& row : rows_) {
-      if (out.size() >= kWriteBytes && !write_pages()) return false;
-      out.append(parts_[BlockOfOrder(row.order)], row.offset, row.size);
-    }
-    out.append(ScratchPages::kPageBytes - 1, '\0');  // fills the last page
-    return write_pages();
-  }
-
- private:
-  struct Row {
-    uint64_t order = 0;
-    uint32_t offset = 0;  // in its block's parts
-    uint32_t size = 0;
-  };
-
-  std::vector<std::pair<BlockId, Place>> blocks_;
-  std::vector<Row> rows_;
-  std::vector<uint64_t> slots_;
-  // Each block has a string of its own, so that nothing is copied as the shelf grows.
-  std::vector<std::string> parts_;
-  size_t parts_bytes_ = 0;
-  absl::flat_hash_set<LaneId> lanes_;  // as many as make a difference
-};
-
-void Shelves::Collect(BlockId from, absl::FunctionRef<bool(BlockId)> is_removed, Builder* builder) const {
-  const std::string begin = keys_.Block(from);
+bool Shelves::Collect(IsRemoved is_removed) {
+  size_t bytes = 0;
   // What cannot be read is reported when its turn comes.
-  (void)store_.Scan(Family::kBlocks, begin, {}, [&](std::string_view key, std::string_view value) {
-    if (!builder->HasRoom(value.size())) return false;
+  (void)store_.Scan(Family::kBlocks, keys_.Block(uncollected_), {}, [&](std::string_view key, std::string_view value) {
+    if (!builder_->HasRoom(value.size())) {
+      goes_on_ = builder_->levels() >= kLevelsToGoOn;
+      return false;
+    }
     const auto body = OpenValue(key, value);
     const auto block = body.ok() ? TaskBlock::Parse(std::string(*body)) : body.status();
     if (!block.ok() || Has((*block)->id())) return false;
-    if (!is_removed((*block)->id())) builder->Add(**block);
-    return true;
+    if (!is_removed((*block)->id())) builder_->Add(**block);
+    uncollected_ = BlockId((*block)->id().value() + 1);
+    bytes += value.size();
+    return bytes < kShelfStepBytes;
   });
+  return bytes >= kShelfStepBytes;
 }
 
-void Shelves::Fill(const Block& block, absl::FunctionRef<bool(BlockId)> is_removed) {
+void Shelves::Build(IsRemoved is_removed) {
+  if (!builder_->is_closed() && Collect(is_removed)) return;
+  const auto& blocks = builder_->blocks();
+  if (blocks.empty()) return Abandon();
+  if (!builder_->is_closed()) {
+    // The kernel can then give the blocks' pages to the shelf, and does not hold the backlog twice.
+    store_.Uncache(Family::kBlocks, keys_.Block(blocks.begin()->first), keys_.Block(uncollected_));
+    return builder_->Close();
+  }
+  if (!builder_->Write(file_, kShelfStepBytes)) return Clear();
+  if (!builder_->is_written()) return;
+  Shelf& shelf = shelves_[builder_->place()] = std::move(builder_->shelf());
+  shelf.blocks = static_cast<uint32_t>(blocks.size());
+  blocks_.insert(blocks.begin(), blocks.end());
+  next_ = uncollected_;
+  near_end_ = BlockId(next_.value() + kNearShelves * blocks.size());
+  builder_.reset();
+}
+
+void Shelves::Abandon() {
+  if (builder_ != nullptr && builder_->shelf().size > 0) file_.Free(builder_->place(), builder_->shelf().size);
+  builder_.reset();
+  goes_on_ = false;
+}
+
+void Shelves::Fill(const Block& block, IsRemoved is_removed) {
   if (!file_.exists() || Has(block->id())) return;
-  const uint64_t begin = shelves_.empty() ? 0 : shelves_.rbegin()->first + shelves_.rbegin()->second.size;
-  // While the disk is short, every read of a block comes here. One page finds that out before a shelf is built in vain.
-  if (!file_.Write(begin, std::string(ScratchPages::kPageBytes, '\0'))) return Clear();
-  Builder builder;
-  if (IsNext(block->id())) Collect(next_, is_removed, &builder);
-  if (builder.blocks().empty()) {
-    builder.Add(*block);
-    Collect(BlockId(block->id().value() + 1), is_removed, &builder);
+  if (builder_ != nullptr) return Build(is_removed);
+  if (!Begin(next_, kShelfBytesMax)) return;
+  if (IsNext(block->id())) Collect(is_removed);
+  if (builder_->blocks().empty()) {
+    builder_->Add(*block);
+    uncollected_ = BlockId(block->id().value() + 1);
   }
-  next_ = BlockId(builder.blocks().back().first.value() + 1);
-  near_end_ = BlockId(next_.value() + kNearShelves * builder.blocks().size());
-  // The kernel can then give the blocks' pages to the shelf, and does not hold the backlog twice.
-  store_.Uncache(Family::kBlocks, keys_.Block(builder.blocks().front().first), keys_.Block(next_));
-  if (!builder.Write(file_, begin, &shelves_[begin])) return Clear();
-  for (auto [id, place] : builder.blocks()) {
-    place.shelf = begin;
-    blocks_[id] = place;
+  while (builder_ != nullptr) Build(is_removed);
+}
+
+void Shelves::BuildAhead(IsRemoved is_removed) {
+  if (builder_ != nullptr) return Build(is_removed);
+  if (!goes_on_) return;
+  size_t ahead = 0;
+  for (auto last = shelves_.rbegin(); last != shelves_.rend() && !last->second.is_entered; ++last) {
+    if (++ahead == kShelvesAhead) return;
   }
+  size_t bytes = 0;
+  for (const auto& [place, shelf] : shelves_) bytes += shelf.size;
+  if (Begin(next_, std::clamp(bytes / kAheadShare, kShelfBytesMax, kAheadBytesMax))) Build(is_removed);
+}
+
+void Shelves::Expect(uint64_t place, Extent* extent) {
+  if (extent == nullptr || std::exchange(extent->is_expected, true)) return;
+  // FindRows reads from mark to mark.
+  const size_t before = extent->first_row % kRowsPerMark;
+  file_.Expect(place + kRowBytes * (extent->first_row - before), kRowBytes * (before + extent->rows + kRowsPerMark));
+  file_.Expect(place + extent->offset, extent->size);
+}
+
+const Shelves::Extent* Shelves::Enter(uint64_t place, Shelf& shelf, uint64_t order) {
+  Extent* extent = shelf.ExtentOf(order);
+  if (extent == nullptr || std::exchange(extent->is_entered, true)) return extent;
+  shelf.is_entered = true;
+  Expect(place, extent);
+  auto next = shelves_.upper_bound(place);
+  for (size_t i = 0; i < kShelvesAhead && next != shelves_.end(); ++i, ++next) {
+    Expect(next->first, next->second.ExtentOf(order));
+  }
+  return extent;
 }
 
 std::string_view Shelves::FindRows(uint64_t place, const Shelf& shelf, uint64_t order) {
@@ -220,25 +184,24 @@ std::string_view Shelves::FindPart(uint64_t place, uint64_t order) {
     if (!part.empty()) return part;
   }
   Shelf& shelf = shelves_.at(place);
+  const Extent* extent = Enter(place, shelf, order);
   const std::string_view rows = FindRows(place, shelf, order);
-  if (rows.empty()) return {};
+  if (extent == nullptr || rows.empty()) return {};
   const StoredRow first(rows);
   size_t taken = kRowBytes;
   size_t size = first.size;
   for (; taken < rows.size(); taken += kRowBytes) {
     const StoredRow row(rows.substr(taken));
-    if (EntryOfOrder(row.order).lane != lane || size + row.size > kPieceBytesMax) break;
+    if (!HaveOneLane(row.order, order) || size + row.size > kPieceBytesMax) break;
     size += row.size;
   }
   // Rows have no checksum.
   if (first.offset + size > shelf.size) return {};
-  const uint64_t extent = first.offset / kExtentBytes;
-  if (const uint64_t bit = uint64_t{1} << extent % 64;
-      (std::exchange(shelf.expected, shelf.expected | bit) & bit) == 0) {
-    file_.Expect(place + extent * kExtentBytes, kExtentBytes);
+  // Where its neighbours read pieces, a page would serve this lane alone, and push rows out of memory.
+  if (AreWorthPieces(1, taken / kRowBytes, size) || AreWorthPieces(extent->lanes, extent->rows, extent->size)) {
+    return ReadPiece(place, rows.substr(0, taken), first.offset, size);
   }
-  if (taken == kRowBytes || size < kPieceBytesMin) return file_.Read(place + first.offset, first.size);
-  return ReadPiece(place, rows.substr(0, taken), first.offset, size);
+  return file_.Read(place + first.offset, first.size);
 }
 
 std::string_view Shelves::ReadPiece(uint64_t place, std::string_view rows, uint64_t offset, size_t size) {
@@ -269,7 +232,10 @@ Shelves::Block Shelves::Read(BlockId block, LaneEntry entry) {
 
 Shelves::Block Shelves::ReadNext(BlockId block, LaneEntry entry) {
   const auto piece = pieces_.find(entry.lane);
-  if (piece == pieces_.end() || piece->second.next_block() != block) return nullptr;
+  if (piece == pieces_.end() || piece->second.next_block() != block) {
+    blocks_.prefetch(block);  // Read comes next, and a long backlog's table is far from the processor
+    return nullptr;
+  }
   return OpenPart(piece->second.TakeNext(), block, entry);
 }
 
@@ -285,6 +251,7 @@ std::optional<LaneEntry> Shelves::EntryOf(BlockId block, uint32_t slot) {
 }
 
 void Shelves::Remove(BlockId block) {
+  if (builder_ != nullptr) builder_->Remove(block);
   const auto found = blocks_.find(block);
   if (found == blocks_.end()) return;
   const auto shelf = shelves_.find(found->second.shelf);
@@ -293,10 +260,13 @@ void Shelves::Remove(BlockId block) {
   file_.Free(shelf->first, shelf->second.size);
   // The next shelf takes the place of the last one.
   if (const auto next = shelves_.erase(shelf); next == shelves_.end()) ForgetPieces();
-  if (shelves_.empty()) file_.FreeMemory();
+  if (!shelves_.empty()) return;
+  Abandon();
+  file_.FreeMemory();
 }
 
 void Shelves::Clear() {
+  Abandon();
   for (const auto& [place, shelf] : shelves_) file_.Free(place, shelf.size);
   shelves_.clear();
   blocks_.clear();

@@ -6,13 +6,12 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/functional/function_ref.h"
 #include "broker/core/state/scratch_pages.h"
-#include "broker/model/lane_key.h"
+#include "broker/core/state/shelf.h"
 #include "broker/model/types.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/store.h"
@@ -20,41 +19,24 @@
 
 namespace penstock::broker {
 
-// An entry of a block's directory, with what shelves sort it by.
-struct LaneEntry {
-  LaneEntry(LaneId of, const LaneKey& key, uint32_t entry)
-      : lane(of), level(key.fifo ? kFifoLevel : key.priority), number(static_cast<uint16_t>(entry)) {}
-  LaneEntry() = default;
-
-  // A FIFO key's lane has tasks of all priorities.
-  static constexpr uint8_t kFifoLevel = 0xf;
-
-  LaneId lane;
-  uint8_t level = 0;  // its priority, or kFifoLevel
-  uint16_t number = 0;
-};
-
 // The same tasks in another order. A block has the tasks that came together, of a thousand lanes and ten priorities
 // perhaps; who works off one lane needs a few of each. So blocks that are read again and again are put on a shelf: some
 // MiB of neighbours, whose tasks stand there priority by priority, and lane by lane. Then a read brings what a lane
 // needs now and next, and what the lanes need that take turns with it.
 //
 // Shelves stand in a scratch file, and are lost with it: the blocks remain what counts. Engine's thread only.
-//
-//   shelf = row* slot* part* padding   zeros up to a whole page
-//   row   = order:8 offset:4 size:4    one for each part, sorted as they are: a lane's rows stand together too
-//   slot  = order:8                    block by block: the part that has each slot
-//   order = level:4 lane:32 block:12 entry:16, in bits; blocks are numbered on their shelf
-//   part  = crc32c:4 bytes             see TaskBlock::AppendPart
 class Shelves {
  public:
   using Block = std::shared_ptr<const TaskBlock>;
+  using IsRemoved = absl::FunctionRef<bool(BlockId)>;
 
   // While there are shelves, up to `memory` bytes of their pages are kept in memory, and as many of lanes' pieces.
   Shelves(const StoreReader& store, const Keys& keys, size_t memory)
       : store_(store), keys_(keys), file_(store.MakeScratch(), memory), pieces_bytes_max_(memory) {}
 
-  size_t memory_bytes() const { return file_.memory_bytes() + pieces_bytes_; }
+  size_t memory_bytes() const {
+    return file_.memory_bytes() + pieces_bytes_ + (builder_ == nullptr ? 0 : builder_->bytes());
+  }
 
   bool empty() const { return shelves_.empty(); }
   bool Has(BlockId block) const { return blocks_.contains(block); }
@@ -62,7 +44,11 @@ class Shelves {
   bool IsNext(BlockId block) const { return next_ <= block && block < near_end_; }
   // Makes a shelf of the block and those that follow it in the store, but for those of which `is_removed` is true. If
   // IsNext, the shelf begins behind the last one instead: gaps would become small shelves, with few tasks in a read.
-  void Fill(const Block& block, absl::FunctionRef<bool(BlockId)> is_removed);
+  // While one is being built ahead, that goes a step further instead.
+  void Fill(const Block& block, IsRemoved is_removed);
+  // Once a batch. Where blocks have many priorities, the next shelves are built step by step before a lane comes to
+  // them.
+  void BuildAhead(IsRemoved is_removed);
   // The part of a block's entry. Null: it is on no shelf, or cannot be read.
   Block Read(BlockId block, LaneEntry entry);
   // The same without a search, if the part follows the one that its lane read last; else null. Its block may have
@@ -74,14 +60,8 @@ class Shelves {
   void Remove(BlockId block);
 
  private:
-  class Builder;
-  struct Shelf {
-    uint64_t size = 0;
-    uint32_t blocks = 0;  // that are still needed
-    uint32_t rows = 0;
-    std::vector<uint64_t> marks;  // the order of every kRowsPerMark-th row
-    uint64_t expected = 0;        // a bit for each extent that the file was told of
-  };
+  using Extent = Shelf::Extent;
+  using Place = Shelf::Place;
   // A lane's next parts on one shelf. The heads of lanes drift apart with the length of a backlog, until pages leave
   // the memory before a second lane comes to them. A piece is read once, however far its lane is from the others.
   struct Piece {
@@ -98,17 +78,20 @@ class Shelves {
     // REQUIRES: there is one.
     std::string_view TakeNext();
   };
-  struct Place {
-    uint64_t shelf = 0;
-    uint32_t number = 0;      // of the block on it
-    uint32_t first_slot = 0;  // among the shelf's
-    uint32_t slots = 0;
-  };
 
-  // Adds blocks of the store until the shelf is full.
-  void Collect(BlockId from, absl::FunctionRef<bool(BlockId)> is_removed, Builder* builder) const;
+  // Makes the builder. False: the file takes nothing.
+  bool Begin(BlockId first, size_t bytes_max);
+  // Gives the builder a step's worth of the store's blocks. False: the shelf is full, or none follows.
+  bool Collect(IsRemoved is_removed);
+  // The builder's next step. After its last one it is gone.
+  void Build(IsRemoved is_removed);
+  // What was begun is given up, and nothing more is built ahead.
+  void Abandon();
   // The bytes of a part, as ScratchPages::Read gives them.
   std::string_view FindPart(uint64_t place, uint64_t order);
+  // Tells the file of the extent that has a part, and of those to which its lane comes next. Null: there is none.
+  const Extent* Enter(uint64_t place, Shelf& shelf, uint64_t order);
+  void Expect(uint64_t place, Extent* extent);
   // The row of that order, and some that follow it. Empty: there is none.
   std::string_view FindRows(uint64_t place, const Shelf& shelf, uint64_t order);
   // Gives the first part. `rows` are of one lane, and its parts are `size` bytes from `offset` on.
@@ -127,6 +110,9 @@ class Shelves {
   absl::btree_map<uint64_t, Shelf> shelves_;  // by where they begin
   BlockId next_;
   BlockId near_end_;
+  std::unique_ptr<ShelfBuilder> builder_;
+  BlockId uncollected_;   // where the builder goes on
+  bool goes_on_ = false;  // the blocks behind the last shelf are worth building ahead
 };
 
 }  // namespace penstock::broker

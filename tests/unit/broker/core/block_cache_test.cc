@@ -34,6 +34,7 @@ class BlockCacheTest : public ::testing::Test {
     ASSERT_TRUE(store_.Commit(batch, true).ok());
   }
 
+  using Range = std::pair<uint64_t, uint64_t>;
   struct CountingScratch final : Scratch {
     bool Write(uint64_t place, std::string_view bytes) override {
       return place + bytes.size() <= room && memory.Write(place, bytes);
@@ -41,9 +42,13 @@ class BlockCacheTest : public ::testing::Test {
     bool Read(uint64_t place, size_t size, char* out) const override {
       ++reads;
       read_bytes += size;
+      read.emplace_back(place, place + size);
       return memory.Read(place, size, out);
     }
-    void Expect(uint64_t /*place*/, uint64_t size) override { expected_bytes += size; }
+    void Expect(uint64_t place, uint64_t size) override {
+      expected_bytes += size;
+      expected.emplace_back(place, place + size);
+    }
     void Free(uint64_t place, uint64_t size) override { memory.Free(place, size); }
 
     MemoryScratch memory;
@@ -51,6 +56,8 @@ class BlockCacheTest : public ::testing::Test {
     mutable uint64_t reads = 0;
     mutable uint64_t read_bytes = 0;
     uint64_t expected_bytes = 0;
+    std::vector<Range> expected;
+    mutable std::vector<Range> read;
   };
 
   // Counts what is read, and may lose its scratch.
@@ -335,6 +342,153 @@ TEST_F(ManyLanesTest, AShelfThatIsWrittenInPartIsNotRead) {
   }
   EXPECT_GT(store_.scans(), 0u);
   EXPECT_EQ(store_.scratch().reads, 0u);
+}
+
+// Some shelves of blocks with a task in each of 400 lanes. The last tenth of them have tasks in few blocks only.
+class SeveralShelvesTest : public BlockCacheTest {
+ protected:
+  static constexpr uint32_t kLanes = 400;
+  static constexpr uint32_t kBusyLanes = kLanes - kLanes / 10;
+  static constexpr uint64_t kBlocks = 180;
+  static constexpr uint64_t kRareEvery = 40;
+
+  // Stores the blocks, and reads the first ones until they are on a shelf.
+  void Begin(uint32_t priorities) {
+    priorities_ = priorities;
+    for (uint64_t id = 1; id <= kBlocks; ++id) {
+      TaskBlockBuilder builder;
+      for (uint32_t lane = 0; lane < (id % kRareEvery == 1 ? kLanes : kBusyLanes); ++lane) {
+        builder.AddPlain(builder.AddEntry(EntryOf(lane)), SpecOf(id, lane));
+      }
+      Store(*builder.Finish(BlockId(id), 0));
+    }
+    for (uint32_t turn = 0; turn < 8; ++turn) Take(1 + turn % 2, 0);
+    ASSERT_EQ(store_.scans(), 1u);
+  }
+  TaskBlock::Entry EntryOf(uint32_t lane) const {
+    return {LaneId(lane + 1), QueueId(1), TypeId(1), static_cast<uint8_t>(lane % priorities_), false, lane + 1u};
+  }
+  static std::string SpecOf(uint64_t block, uint32_t lane) { return fmt::format("{:150}{:150}", block, lane); }
+  void Take(uint64_t id, uint32_t lane) {
+    const auto block = small_.LoadEntry(BlockId(id), {EntryOf(lane).lane, EntryOf(lane).lane_key(), lane});
+    ASSERT_TRUE(block.ok()) << block.status();
+    ASSERT_EQ((*block)->spec(lane), SpecOf(id, lane));
+  }
+  void EndBatch() {
+    small_.Seal();
+    small_.Committed();
+  }
+  void WorkOff(uint32_t lane, uint64_t last = kBlocks) {
+    for (uint64_t id = 1; id <= last; ++id) {
+      Take(id, lane);
+      EndBatch();
+    }
+  }
+
+  uint32_t priorities_ = 1;
+  BlockCache small_{store_, keys_, state_, 128 << 10};
+};
+
+TEST_F(SeveralShelvesTest, BlocksOfManyPrioritiesAreShelvedBeforeALaneComes) {
+  Begin(10);
+  const uint64_t before = store_.reads(Family::kBlocks);
+  WorkOff(0);
+  EXPECT_EQ(store_.reads(Family::kBlocks), before);
+}
+
+TEST_F(SeveralShelvesTest, BlocksOfFewPrioritiesAreNot) {
+  Begin(2);
+  WorkOff(0);
+  EXPECT_EQ(store_.scans(), 1u);
+}
+
+TEST_F(SeveralShelvesTest, ShelvesStayNearTheForemostLane) {
+  Begin(10);
+  for (int batch = 0; batch < 100; ++batch) EndBatch();
+  EXPECT_TRUE(store_.IsUncached(keys_.Block(BlockId(kBlocks / 2))));
+  EXPECT_FALSE(store_.IsUncached(keys_.Block(BlockId(kBlocks))));
+}
+
+TEST_F(SeveralShelvesTest, ABlockThatIsDoneWhileItsShelfIsBuiltIsGone) {
+  Begin(10);
+  EndBatch();
+  const BlockId done(40);
+  ASSERT_TRUE(store_.IsUncached(keys_.Block(done))) << "it is collected";
+  small_.Remove(done);
+  for (int batch = 0; batch < 3; ++batch) small_.Seal();
+  const uint64_t before = store_.reads(Family::kBlocks);
+  Take(39, 0);
+  EXPECT_TRUE(absl::IsNotFound(small_.LoadEntry(done, {LaneId(1), EntryOf(0).lane_key(), 0}).status()));
+  Take(41, 0);
+  EXPECT_EQ(store_.reads(Family::kBlocks), before);
+}
+
+TEST_F(SeveralShelvesTest, ALaneMayOvertakeTheShelfThatIsBuilt) {
+  Begin(10);
+  EndBatch();
+  for (uint32_t lane = 0; lane < 10; ++lane) {
+    for (uint64_t id = 1; id <= kBlocks; ++id) Take(id, lane);
+  }
+  EXPECT_LE(store_.reads(Family::kBlocks), 2 * kBlocks);
+}
+
+TEST_F(SeveralShelvesTest, ADiskThatFillsUpEndsTheBuilding) {
+  Begin(10);
+  store_.scratch().room = 6 << 20;
+  for (int batch = 0; batch < 10; ++batch) EndBatch();
+  EXPECT_FALSE(small_.has_shelves());
+  EXPECT_EQ(store_.scans(), 2u);
+  Take(40, 0);
+}
+
+TEST_F(SeveralShelvesTest, TheDiskIsAskedAheadForAPriorityAndNoOther) {
+  Begin(10);
+  WorkOff(0);
+  CountingScratch& scratch = store_.scratch();
+  scratch.expected.clear();
+  scratch.expected_bytes = 0;
+  scratch.read.clear();
+  Take(3, 3);
+  const std::vector<Range> ahead = scratch.expected;
+  for (uint32_t lane = 3; lane < kBusyLanes; lane += 10) WorkOff(lane, kBlocks / 2);
+  ASSERT_FALSE(scratch.read.empty());
+  for (const Range& read : scratch.read) {
+    const auto overlaps = [&](const Range& told) { return told.first < read.second && read.first < told.second; };
+    ASSERT_TRUE(std::ranges::any_of(ahead, overlaps)) << read.first;
+  }
+  EXPECT_LE(scratch.expected_bytes, kBlocks * kBusyLanes / 10 * 400);
+}
+
+TEST_F(SeveralShelvesTest, ASingleTaskAmongPiecesIsReadWithoutItsPage) {
+  Begin(10);
+  WorkOff(0);
+  Take(kRareEvery + 1, kLanes - 1);
+  const auto [begin, end] = store_.scratch().read.back();
+  EXPECT_LT(end - begin, 400u);
+}
+
+TEST(ShelfBuilderTest, AShelfIsTheSameHoweverManyStepsWriteIt) {
+  const auto write = [](size_t step_bytes) {
+    ShelfBuilder shelf(0, 16 << 20);
+    for (uint64_t id = 1; id <= 10; ++id) {
+      TaskBlockBuilder block;
+      for (uint32_t lane = 1; lane <= 100; ++lane) {
+        block.AddPlain(block.AddEntry({LaneId(lane), QueueId(1), TypeId(1), 5}), fmt::format("{:2000}", id * lane));
+      }
+      shelf.Add(*block.Finish(BlockId(id), 0));
+    }
+    shelf.Close();
+    ScratchPages file(std::make_shared<MemoryScratch>(), 0);
+    int steps = 0;
+    while (!shelf.is_written() && shelf.Write(file, step_bytes)) ++steps;
+    return std::pair(steps, std::string(file.Read(0, shelf.shelf().size)));
+  };
+  const auto [one, whole] = write(16 << 20);
+  const auto [several, stepwise] = write(512 << 10);
+  EXPECT_EQ(one, 1);
+  EXPECT_EQ(several, 4);
+  EXPECT_GT(whole.size(), 2'000'000u);
+  EXPECT_TRUE(whole == stepwise);
 }
 
 TEST(ScratchPagesTest, ReadsGiveWhatWasWrittenLastWhateverIsInMemory) {
