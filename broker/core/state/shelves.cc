@@ -13,8 +13,8 @@ namespace {
 
 // A shelf that a lane waits for is built in one go, while nobody is served.
 constexpr size_t kShelfBytesMax = 16 << 20;
-// One that is built ahead holds nobody up, but it takes memory, and may be in vain. So it is larger only as a small
-// share of those that there are.
+// One that is built ahead holds a batch up for a step only, but it takes memory, and may be in vain. So it is larger
+// only as a small share of those that there are.
 constexpr size_t kAheadBytesMax = 40 << 20;
 constexpr size_t kAheadShare = 16;
 // So much of a shelf is read, or written, in a step.
