@@ -32,17 +32,6 @@ constexpr double kShortRun = 20'000;
 // One that takes so many times as long as a usual run is stuck, or something else: nobody can tell when it ends.
 constexpr double kLongestRun = 12;
 constexpr uint32_t kLeasesLooked = 256;
-// A rate is that of so many ends at least, over so long, and is believed for so long.
-constexpr uint64_t kRatedMin = 16;
-constexpr Span kRatedOver = kSecond / 2;
-constexpr Span kRatedFor = 5 * kSecond;
-constexpr double kRateLeap = 3;
-// Half a second of a busy machine says little about an hour. So each rate is counted over twice as long as the one
-// before it, up to this part of the time that is left.
-constexpr double kRatedPart = 1.0 / 16;
-constexpr Span kRatedOverMax = 30 * kSecond;
-// How far, in proportion, a rate may be off: a standard deviation.
-constexpr double kRateError = 0.25;
 
 Span ToSpan(double micros) { return static_cast<Span>(std::clamp(micros, 0.0, 1e17)); }
 
@@ -109,25 +98,17 @@ void Estimator::Work::Add(const RunSketch& sketch, double count) {
 }
 
 double Estimator::RateOf(const QueueState& queue) {
-  Seen& seen = seen_[queue.id];
-  const Span now = context_.now.elapsed;
-  const uint64_t ended = queue.counters.completed_total + queue.counters.failed_total;
+  const QueueCounters& counters = queue.counters;
   // A time in which nobody works on the queue says nothing of how fast that goes.
-  if (queue.counters.available == 0 || queue.paused()) {
-    seen = {};
-  } else if (seen.time < 0 || (queue.counters.running == 0 && ended == seen.ended)) {
-    seen.time = now;
-    seen.ended = ended;
-  } else if (now - seen.time >= kRatedOver + seen.longer && ended - seen.ended >= kRatedMin) {
-    const double rate = static_cast<double>(ended - seen.ended) / static_cast<double>(now - seen.time);
-    // A disk or a worker may have stood still: such a change is believed when it is seen again.
-    const bool leaps = seen.rate > 0 && std::max(rate, seen.rate) > kRateLeap * std::min(rate, seen.rate);
-    const Span part = ToSpan(kRatedPart * static_cast<double>(queue.counters.available) / rate);
-    const Span over = std::clamp(std::min(2 * (kRatedOver + seen.longer), part), kRatedOver, kRatedOverMax);
-    const Span longer = leaps ? seen.longer : over - kRatedOver;
-    seen = {now, ended, rate, longer, leaps ? -1 : now + longer + kRatedFor};
+  if (counters.available == 0 || queue.paused()) {
+    Forget(queue.id);
+    return 0;
   }
-  return now <= seen.believed ? seen.rate : 0;
+  return rates_[queue.id].Update({.time = context_.now.elapsed,
+                                  .available = counters.available,
+                                  .running = counters.running,
+                                  .ended = counters.completed_total + counters.failed_total,
+                                  .shelved = context_.blocks.shelved_tasks()});
 }
 
 Estimator::Place Estimator::PlaceOf(Lane* lane, const Lifecycle::StoredTask& task, Time since) {
@@ -251,7 +232,7 @@ Estimator::Place Estimator::PlaceOf(Lane* lane, const Lifecycle::StoredTask& tas
     const double rate = elsewhere > 0 ? 0 : RateOf(queue);
     if (rate == 0 || paced) return place;
     const double wait = before / rate;
-    place.starts_in = Around(wait, wait * wait * kRateError * kRateError, earliest);
+    place.starts_in = Around(wait, wait * wait * DrainRate::kError * DrainRate::kError, earliest);
     return place;
   }
   const double part = before > 0 ? std::max(before - free, 0.0) / usual.tasks : 0;
@@ -428,7 +409,7 @@ SpanEstimate Estimator::DrainedIn(const QueueState& queue) {
   if (mean < kShortRun && work.tasks > slots) {
     if (rate == 0) return {};
     const double drained = std::max(work.tasks / rate, interval) + static_cast<double>(last_wait);
-    return Around(drained, drained * drained * kRateError * kRateError, interval);
+    return Around(drained, drained * drained * DrainRate::kError * DrainRate::kError, interval);
   }
   const double residual = work.residual();
   slots = std::max(slots, 1e-3);

@@ -5,6 +5,7 @@
 
 #include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_map.h"
+#include "broker/core/answers/drain_rate.h"
 #include "broker/core/answers/lane_position.h"
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/state/core_context.h"
@@ -34,7 +35,7 @@ class Estimator {
   // When all that waits in the queue and is due will have run. REQUIRES: CountWorkers was called.
   SpanEstimate DrainedIn(const QueueState& queue);
   // The queue was deleted.
-  void Forget(QueueId queue) { seen_.erase(queue); }
+  void Forget(QueueId queue) { rates_.erase(queue); }
   // The same of a FIFO key that a task holds. REQUIRES: as above.
   SpanEstimate DrainedIn(const Lane& lane);
 
@@ -71,15 +72,7 @@ class Estimator {
   CoreContext& context_;
   Timers& timers_;
   Dispatcher& dispatcher_;
-  // What was found when somebody asked for a queue's drain.
-  struct Seen {
-    Span time = -1;  // elapsed; negative: nothing waited
-    uint64_t ended = 0;
-    double rate = 0;
-    Span longer = 0;     // the next rate is counted over so much more than the least time
-    Span believed = -1;  // the rate holds until then
-  };
-  absl::flat_hash_map<QueueId, Seen> seen_;
+  absl::flat_hash_map<QueueId, DrainRate> rates_;
 };
 
 }  // namespace penstock::broker

@@ -43,6 +43,7 @@ class BlockCache {
 
   // Tasks are taken from blocks far apart.
   bool has_shelves() const { return !shelves_.empty(); }
+  uint64_t shelved_tasks() const { return shelves_.collected_tasks(); }
   // How many were read from the store.
   uint64_t reads() const { return reads_; }
 

@@ -90,6 +90,7 @@ bool Shelves::Collect(IsRemoved is_removed) {
     if (!block.ok() || Has((*block)->id())) return false;
     if (!is_removed((*block)->id())) builder_->Add(**block);
     uncollected_ = BlockId((*block)->id().value() + 1);
+    collected_tasks_ += (*block)->slot_count();
     bytes += value.size();
     return bytes < kShelfStepBytes;
   });

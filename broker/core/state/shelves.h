@@ -38,6 +38,9 @@ class Shelves {
     return file_.memory_bytes() + pieces_bytes_ + (builder_ == nullptr ? 0 : builder_->bytes());
   }
 
+  // How many tasks were read for shelves so far.
+  uint64_t collected_tasks() const { return collected_tasks_; }
+
   bool empty() const { return shelves_.empty(); }
   bool Has(BlockId block) const { return blocks_.contains(block); }
   // The block comes soon after those that were shelved last.
@@ -108,6 +111,7 @@ class Shelves {
   absl::flat_hash_map<LaneId, Piece> pieces_;
   absl::flat_hash_map<BlockId, Place> blocks_;
   absl::btree_map<uint64_t, Shelf> shelves_;  // by where they begin
+  uint64_t collected_tasks_ = 0;
   BlockId next_;
   BlockId near_end_;
   std::unique_ptr<ShelfBuilder> builder_;

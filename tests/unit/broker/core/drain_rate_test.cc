@@ -1,0 +1,45 @@
+#include "broker/core/answers/drain_rate.h"
+
+#include "gtest/gtest.h"
+
+namespace penstock::broker {
+namespace {
+
+// A backlog of which somebody asks once a second.
+class DrainRateTest : public ::testing::Test {
+ protected:
+  DrainRateTest() { rate_.Update(counts_); }
+
+  // What is told, in tasks a second, after a second in which so many tasks ended and so many were shelved.
+  double After(uint64_t ended, uint64_t shelved = 0) {
+    counts_.time += kSecond;
+    counts_.available -= ended;
+    counts_.ended += ended;
+    counts_.shelved += shelved;
+    return rate_.Update(counts_) * kSecond;
+  }
+
+  DrainRate::Counts counts_{.available = 1'000'000, .running = 64};
+  DrainRate rate_;
+};
+
+TEST_F(DrainRateTest, ARateIsToldWhileShelvesKeepPaceWithTheWork) {
+  EXPECT_DOUBLE_EQ(After(100'000, 100'000), 100'000);
+  EXPECT_DOUBLE_EQ(After(80'000), 80'000);
+}
+
+TEST_F(DrainRateTest, NoneIsToldWhileUrgentTasksPayForTheShelvesOfOthers) {
+  EXPECT_EQ(After(50'000, 450'000), 0);
+  EXPECT_EQ(After(50'000, 450'000), 0);
+  After(140'000);  // by now a rate is counted over more than a second
+  EXPECT_DOUBLE_EQ(After(140'000), 140'000);
+}
+
+TEST_F(DrainRateTest, HalfTheRateIsBelievedWhenItIsSeenAgain) {
+  EXPECT_DOUBLE_EQ(After(200'000), 200'000);
+  EXPECT_EQ(After(100'000), 0);
+  EXPECT_DOUBLE_EQ(After(100'000), 100'000);
+}
+
+}  // namespace
+}  // namespace penstock::broker
