@@ -21,12 +21,6 @@ constexpr size_t kExtentBytes = 2 << 20;
 // Parts that follow each other come from all over the memory, so they are fetched this many ahead.
 constexpr size_t kPartsAhead = 4;
 
-void FetchPart(std::string_view part) {
-  constexpr size_t kLineBytes = 64;
-  constexpr size_t kBytesMax = 8 * kLineBytes;
-  for (size_t at = 0; at < std::min(part.size(), kBytesMax); at += kLineBytes) __builtin_prefetch(&part[at]);
-}
-
 }  // namespace
 
 Shelf::Extent* Shelf::ExtentOf(uint64_t order) {
@@ -111,7 +105,7 @@ bool ShelfBuilder::Write(ScratchPages& file, size_t bytes) {
   for (const uint64_t end = shelf_.size + bytes; next_row_ < rows_.size(); ++next_row_) {
     if (unwritten_.size() >= kWriteBytes && !WritePages(file)) return false;
     if (shelf_.size >= end) return true;
-    if (next_row_ + kPartsAhead < rows_.size()) FetchPart(PartOf(rows_[next_row_ + kPartsAhead]));
+    if (next_row_ + kPartsAhead < rows_.size()) FetchParts(PartOf(rows_[next_row_ + kPartsAhead]));
     unwritten_ += PartOf(rows_[next_row_]);
   }
   unwritten_.append(ScratchPages::kPageBytes - 1, '\0');  // fills the last page

@@ -9,6 +9,7 @@
 //   order = level:4 lane:32 block:12 entry:16, in bits; blocks are numbered on their shelf
 //   part  = crc32c:4 bytes             see TaskBlock::AppendPart
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -70,6 +71,13 @@ inline bool HaveOneLevel(uint64_t order, uint64_t other) {
   return EntryOfOrder(order).level == EntryOfOrder(other).level;
 }
 inline bool HaveOneLane(uint64_t order, uint64_t other) { return EntryOfOrder(order).lane == EntryOfOrder(other).lane; }
+
+// Brings their beginning into the processor's cache, while other work goes on.
+inline void FetchParts(std::string_view parts) {
+  constexpr size_t kLineBytes = 64;
+  constexpr size_t kBytesMax = 12 * kLineBytes;
+  for (size_t at = 0; at < std::min(parts.size(), kBytesMax); at += kLineBytes) __builtin_prefetch(&parts[at]);
+}
 
 // What stays in memory of a shelf.
 struct Shelf {

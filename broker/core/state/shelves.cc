@@ -233,6 +233,8 @@ Shelves::Block Shelves::Read(BlockId block, LaneEntry entry) {
 
 Shelves::Block Shelves::ReadNext(BlockId block, LaneEntry entry) {
   const auto piece = pieces_.find(entry.lane);
+  // The piece has waited for its lane's turn since a thousand others had theirs.
+  if (piece != pieces_.end()) FetchParts(std::string_view(piece->second.bytes).substr(piece->second.next_part));
   if (piece == pieces_.end() || piece->second.next_block() != block) {
     blocks_.prefetch(block);  // Read comes next, and a long backlog's table is far from the processor
     return nullptr;
