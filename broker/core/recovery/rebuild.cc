@@ -722,11 +722,13 @@ class Rebuilder {
     ++applied.sequence;
     applied.epoch = EpochOfRestore(wall_, new_.options.numbers_begin, epoch_seen_);
     applied.time_micros = time_seen_;
+    const auto blocks = EncodeBlocks(new_.state, new_.options.checkpoint_piece_bytes);
     LaneId lane;
     for (uint32_t number = 0; lane != kPastLanes; ++number) {
       std::string piece = EncodePiece(new_.state, /*first=*/number == 0);
+      if (number < blocks.size()) piece += blocks[number];
       const size_t piece_bytes = piece.size() + new_.options.checkpoint_piece_bytes;
-      lane = AddLanes(new_.state, lane, applied.sequence, piece_bytes, &piece);
+      if (number + 1 >= blocks.size()) lane = AddLanes(new_.state, lane, applied.sequence, piece_bytes, &piece);
       new_.PutBody(Family::kMeta, keys_.CheckpointPiece(applied.sequence, number), piece);
       RETURN_IF_ERROR(FlushIfFull());
     }

@@ -141,6 +141,7 @@ void Checkpointer::Store() {
 void Checkpointer::Begin() {
   next_ = Next();
   next_->sequence = context_.sequence;
+  next_->blocks = EncodeBlocks(context_.state, context_.options.checkpoint_piece_bytes);
   demanded_ = false;
   delta_bytes_ = 0;
   // Of lanes that are gone: only a replay of what came before could still read them, and whoever clears a purged one.
@@ -159,9 +160,13 @@ void Checkpointer::StorePiece() {
   CoreState& state = context_.state;
   const LaneId first = next_->lane;
   std::string piece = EncodePiece(state, /*first=*/next_->keys.empty());
+  if (!next_->blocks.empty()) {
+    piece += next_->blocks.front();
+    next_->blocks.pop_front();
+  }
   // One lane at least, however much else there is.
   const size_t piece_bytes = std::max(context_.options.checkpoint_piece_bytes, piece.size() + 1);
-  if (!next_->has_young) {
+  if (next_->blocks.empty() && !next_->has_young) {
     next_->young = AddYoungKeys(state, next_->young, piece_bytes, &piece);
     next_->has_young = next_->young.empty();
   }

@@ -2,6 +2,7 @@
 #define PENSTOCK_BROKER_CORE_STATE_CHECKPOINT_H_
 
 #include <cstdint>
+#include <deque>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -56,10 +57,11 @@ class Checkpointer {
  private:
   // The one that is being stored.
   struct Next {
-    uint64_t sequence = 0;   // of the commit with its first piece
-    bool has_young = false;  // all young keys; before that, no lanes
-    std::string young;       // where the next piece goes on with them
-    LaneId lane;             // and with lanes
+    uint64_t sequence = 0;           // of the commit with its first piece
+    std::deque<std::string> blocks;  // as they were then, for the next pieces; before that, no young keys
+    bool has_young = false;          // all young keys; before that, no lanes
+    std::string young;               // where the next piece goes on with them
+    LaneId lane;                     // and with lanes
     std::vector<std::string> keys;
     size_t bytes = 0;
     std::vector<CoreState::SegmentGarbage> segments;  // that nobody reads any more once it counts

@@ -455,6 +455,7 @@ std::string EncodeDelta(CoreState& state) {
 
 std::string EncodeCheckpoint(CoreState& state) {
   std::string out = EncodePiece(state, /*first=*/true);
+  for (const std::string& blocks : EncodeBlocks(state, SIZE_MAX)) out += blocks;
   AddYoungKeys(state, {}, SIZE_MAX, &out);
   AddLanes(state, LaneId(), 0, SIZE_MAX, &out);
   return out;
@@ -466,18 +467,26 @@ std::string EncodePiece(CoreState& state, bool first) {
   if (!first) return out;
   for (const auto& [name, queue] : state.queues()) PutQueue(&out, *queue);
   for (const auto& purged : state.purged_lanes()) PutPurgedLane(&out, purged);
-  for (const auto& [id, block] : state.blocks()) {
-    PutSection(&out, kBlock, id.value(), block->total);
-    out.push_back(block->compacted);
-    PutBits(&out, block->finished);
-    PutBits(&out, block->gone);
-    PutBytes(&out, block->finishes.body());
-  }
   LeaseWriter leases(&out, state.lease_count());
   state.ForEachLease([&](const Lease& lease) { leases.Put(lease); });
   for (const auto& [key, times] : state.meter_times()) PutMeter(&out, key, times);
   for (const auto& [type, texts] : state.types()) PutRunTimes(&out, state, type);
   return out;
+}
+
+std::deque<std::string> EncodeBlocks(const CoreState& state, size_t piece_bytes) {
+  std::deque<std::string> pieces;
+  for (const auto& [id, block] : state.blocks()) {
+    if (pieces.empty() || pieces.back().size() >= piece_bytes) pieces.emplace_back();
+    std::string& out = pieces.back();
+    PutSection(&out, kBlock, id.value(), block->total);
+    out.push_back(block->compacted);
+    PutBits(&out, block->finished);
+    PutBits(&out, block->gone);
+    PutBytes(&out, block->finishes.body());
+    if (out.size() >= piece_bytes) out.shrink_to_fit();
+  }
+  return pieces;
 }
 
 std::string AddYoungKeys(const CoreState& state, const std::string& first, size_t piece_bytes, std::string* piece) {

@@ -49,6 +49,7 @@
 //   bits = varint(words) words x 8 bytes
 
 #include <cstdint>
+#include <deque>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -65,11 +66,13 @@ namespace penstock::broker {
 
 std::string EncodeDelta(CoreState& state);
 
-// A checkpoint consists of pieces, each a delta of its own. The first has all that is no lane; lanes may follow in any
-// of them, later ones in later commits (checkpoint.h). This is all of it in one piece.
+// A checkpoint consists of pieces, each a delta of its own. Blocks, young keys and lanes may stand in any of them,
+// later ones in later commits (checkpoint.h); the first has all else. This is all of it in one piece.
 std::string EncodeCheckpoint(CoreState& state);
-// A piece without lanes yet.
+// A piece without blocks, young keys and lanes yet.
 std::string EncodePiece(CoreState& state, bool first);
+// What pieces are to say of blocks, about `piece_bytes` for each. REQUIRES: the state is that of the first piece.
+std::deque<std::string> EncodeBlocks(const CoreState& state, size_t piece_bytes);
 // Adds young keys from `first` on to a piece, about `piece_bytes` of them. Returns where to go on; empty: that is all.
 std::string AddYoungKeys(const CoreState& state, const std::string& first, size_t piece_bytes, std::string* piece);
 // Adds lanes from `first` on to a piece of commit `sequence`, until it has `piece_bytes`. Returns the next lane;

@@ -1,4 +1,4 @@
-// A checkpoint of so many lanes that it takes many commits.
+// A checkpoint of so many lanes or blocks that it takes many commits.
 
 #include <algorithm>
 #include <string>
@@ -18,10 +18,12 @@ constexpr size_t kPieceBytes = 4'000;
 
 class CheckpointTest : public ::testing::Test {
  protected:
-  CheckpointTest() : driver_(Options()) {
+  CheckpointTest() : driver_(Options()) { Connect("secret"); }
+
+  void Connect(std::string session) {
     OpenSessionCommand open;
     open.stream = stream_ = driver_.NewTicket();
-    open.session_id = "secret";
+    open.session_id = std::move(session);
     open.worker_name = "w";
     open.queues = {"q"};
     open.types = {{"t", 0}};
@@ -109,20 +111,40 @@ TEST_F(CheckpointTest, IsStoredInPiecesOfABoundedSize) {
   EXPECT_EQ(driver_.Recount(), "");
 }
 
+// With many priorities, every block of a backlog is begun long before the first one is done.
+TEST_F(CheckpointTest, ManyBegunBlocksAreStoredInPiecesTooAndMayChangeMeanwhile) {
+  constexpr int kBlocks = 600;
+  for (int block = 0; block < kBlocks; ++block) {
+    EnqueueCommand command;
+    command.ticket = driver_.NewTicket();
+    for (const uint8_t priority : {9, 0}) {
+      NewTask& task = command.tasks.emplace_back();
+      task.queue = "q";
+      task.type = "t";
+      task.spec = "spec";
+      task.priority = priority;
+    }
+    driver_.Step(Command(std::move(command)));
+  }
+  Take(kBlocks);
+  driver_.Crash();
+  driver_.set_check_every(1);
+  Connect("again");
+  ASSERT_TRUE(Writing());
+  while (Writing()) Take(100);
+  EXPECT_GT(taken_, size_t{kBlocks});
+  EXPECT_LT(StoredPieces().largest, kPieceBytes + 200);
+  EXPECT_EQ(driver_.core().DebugState(), driver_.RecoveredState());
+  EXPECT_EQ(driver_.Recount(), "");
+}
+
 // While it is being stored, lanes before and behind the last piece come, change and go.
 TEST_F(CheckpointTest, CountsOnlyAsAWholeWhateverHappensMeanwhile) {
   Enqueue(0, kLanes);
   for (int stop = 1; stop < 30; stop += 4) {
     driver_.Crash();
     driver_.set_check_every(1);
-    OpenSessionCommand open;
-    open.stream = stream_ = driver_.NewTicket();
-    open.session_id = fmt::format("secret {}", stop);
-    open.worker_name = "w";
-    open.queues = {"q"};
-    open.types = {{"t", 0}};
-    open.concurrency = 10'000;
-    driver_.Step(Command(std::move(open)));
+    Connect(fmt::format("secret {}", stop));
     for (int commit = 0; commit < stop && Writing(); ++commit) {
       if (commit % 3 == 0) Enqueue(stop * 100 + commit, 3);
       if (commit % 3 == 1) Take(5);
