@@ -176,7 +176,9 @@ std::vector<rocksdb::ColumnFamilyDescriptor> MakeFamilies(const RocksDbStoreOpti
   // kMeta: few small keys, overwritten all the time, and between them the pieces of a checkpoint, which may be hundreds
   // of MiB. Small levels and files let the pieces sink out of the way, or each compaction would write all of them anew.
   rocksdb::ColumnFamilyOptions meta = ShortLivedFamily(std::min(small, size_t{4} << 20));
-  meta.max_bytes_for_level_base = meta.target_file_size_base = meta.max_compaction_bytes = uint64_t{4} << 20;
+  meta.max_bytes_for_level_base = meta.target_file_size_base = uint64_t{4} << 20;
+  // Only a smaller file is moved down as it is, and above the last level files grow to twice their size and a piece.
+  meta.max_compaction_bytes = 3 * meta.target_file_size_base;
   add(meta, BaseTable(cache, 4 << 10));
 
   // kBlocks: values up to a MiB under growing keys, so that written-out files never overlap; read by exact key, most

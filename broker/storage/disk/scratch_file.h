@@ -31,6 +31,8 @@ class ScratchFile final : public Scratch {
 
   // A file on a disk takes and gives all at once, unless the disk is full or the file ends.
   bool Write(uint64_t place, std::string_view bytes) override {
+    if (unsent_bytes_ >= kSendBytes) SendToDisk();
+    unsent_bytes_ += bytes.size();
     return HasRoom() &&
            pwrite(fd_, bytes.data(), bytes.size(), static_cast<off_t>(place)) == static_cast<ssize_t>(bytes.size());
   }
@@ -54,14 +56,27 @@ class ScratchFile final : public Scratch {
   }
 
  private:
+  static constexpr size_t kSendBytes = 2 << 20;
+  // A smaller file may be gone before the kernel writes it.
+  static constexpr int64_t kSmallBytes = 32 << 20;
+
   ScratchFile(int fd, uint64_t spares) : fd_(fd), spares_(spares) {}
   bool HasRoom() const {
     struct statvfs disk;
     return fstatvfs(fd_, &disk) == 0 && uint64_t{disk.f_bavail} * disk.f_frsize >= spares_;
   }
+  // The kernel would collect GiB and write them at once, while every commit's sync waits behind them. This is only a
+  // hint, and does not wait for the disk.
+  void SendToDisk() {
+    unsent_bytes_ = 0;
+    struct stat file;
+    if (fstat(fd_, &file) == 0 && file.st_blocks * S_BLKSIZE < kSmallBytes) return;
+    (void)sync_file_range(fd_, 0, 0, SYNC_FILE_RANGE_WRITE);
+  }
 
   const int fd_;
   const uint64_t spares_;
+  size_t unsent_bytes_ = 0;
 };
 
 }  // namespace penstock::broker
