@@ -86,8 +86,21 @@ void RocksDbWatch::OnStallConditionsChanged(const rocksdb::WriteStallInfo& info)
            : condition == rocksdb::WriteStallCondition::kDelayed ? "delayed"
                                                                  : "stopped";
   };
-  LogFor("store").warn("write stall changed family={} from={} to={}", info.cf_name, name(info.condition.prev),
-                       name(info.condition.cur));
+  const rocksdb::WriteStallCondition from = info.condition.prev;
+  const rocksdb::WriteStallCondition to = info.condition.cur;
+  const bool begins = from == rocksdb::WriteStallCondition::kNormal;
+  const bool ends = to == rocksdb::WriteStallCondition::kNormal;
+  int stalls = 0;
+  {
+    MutexLock lock(mu_);
+    stalls = stalls_[info.cf_name] += int{begins} - int{ends};
+  }
+  // RocksDB tells of a stop when the write that it held up is done, which is mostly after it has told of the end.
+  if (begins && stalls <= 0) {
+    LogFor("store").warn("write stall came and went family={} was={}", info.cf_name, name(to));
+  } else if (stalls >= 0) {
+    LogFor("store").warn("write stall changed family={} from={} to={}", info.cf_name, name(from), name(to));
+  }
 }
 
 void RocksDbWatch::OnMemTableSealed(const rocksdb::MemTableInfo&) { wal_switched_.store(true); }

@@ -2,6 +2,8 @@
 #define PENSTOCK_BROKER_STORAGE_DISK_ROCKSDB_WATCH_H_
 
 #include <atomic>
+#include <map>
+#include <string>
 
 #include "absl/status/status.h"
 #include "common/mutex.h"
@@ -44,6 +46,7 @@ class RocksDbWatch final : public rocksdb::EventListener {
   bool compactions_allowed_ ABSL_GUARDED_BY(mu_) = false;
   absl::Status fatal_ ABSL_GUARDED_BY(mu_);
   absl::Status disk_full_ ABSL_GUARDED_BY(mu_);
+  std::map<std::string, int> stalls_ ABSL_GUARDED_BY(mu_);  // by family: how many began, less how many ended
 };
 
 }  // namespace penstock::broker
