@@ -9,7 +9,7 @@ penstock_library(penstock_core
     admin/schedules.cc
     admin/shared_coolings.cc
     admin/throttles.cc
-    answers/drain_rate.cc
+    answers/backlog_rate.cc
     answers/estimator.cc
     answers/explainer.cc
     answers/lane_position.cc

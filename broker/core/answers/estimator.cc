@@ -232,7 +232,7 @@ Estimator::Place Estimator::PlaceOf(Lane* lane, const Lifecycle::StoredTask& tas
     const double rate = elsewhere > 0 ? 0 : RateOf(queue);
     if (rate == 0 || paced) return place;
     const double wait = before / rate;
-    place.starts_in = Around(wait, wait * wait * DrainRate::kError * DrainRate::kError, earliest);
+    place.starts_in = Around(wait, wait * wait * BacklogRate::kError * BacklogRate::kError, earliest);
     return place;
   }
   const double part = before > 0 ? std::max(before - free, 0.0) / usual.tasks : 0;
@@ -409,7 +409,7 @@ SpanEstimate Estimator::DrainedIn(const QueueState& queue) {
   if (mean < kShortRun && work.tasks > slots) {
     if (rate == 0) return {};
     const double drained = std::max(work.tasks / rate, interval) + static_cast<double>(last_wait);
-    return Around(drained, drained * drained * DrainRate::kError * DrainRate::kError, interval);
+    return Around(drained, drained * drained * BacklogRate::kError * BacklogRate::kError, interval);
   }
   const double residual = work.residual();
   slots = std::max(slots, 1e-3);

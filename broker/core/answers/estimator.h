@@ -5,7 +5,7 @@
 
 #include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_map.h"
-#include "broker/core/answers/drain_rate.h"
+#include "broker/core/answers/backlog_rate.h"
 #include "broker/core/answers/lane_position.h"
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/state/core_context.h"
@@ -72,7 +72,7 @@ class Estimator {
   CoreContext& context_;
   Timers& timers_;
   Dispatcher& dispatcher_;
-  absl::flat_hash_map<QueueId, DrainRate> rates_;
+  absl::flat_hash_map<QueueId, BacklogRate> rates_;
 };
 
 }  // namespace penstock::broker

@@ -31,6 +31,6 @@ penstock_test(throttles_test
   LABELS quick)
 
 penstock_test(explain_test
-  SOURCES drain_rate_test.cc explain_test.cc estimate_test.cc
+  SOURCES backlog_rate_test.cc explain_test.cc estimate_test.cc
   DEPENDS penstock_test_core
   LABELS quick)

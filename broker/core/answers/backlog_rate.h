@@ -1,5 +1,5 @@
-#ifndef PENSTOCK_BROKER_CORE_ANSWERS_DRAIN_RATE_H_
-#define PENSTOCK_BROKER_CORE_ANSWERS_DRAIN_RATE_H_
+#ifndef PENSTOCK_BROKER_CORE_ANSWERS_BACKLOG_RATE_H_
+#define PENSTOCK_BROKER_CORE_ANSWERS_BACKLOG_RATE_H_
 
 #include <cstdint>
 #include <optional>
@@ -9,7 +9,7 @@
 namespace penstock::broker {
 
 // How fast a queue's backlog is worked off, counted between the times at which somebody asks.
-class DrainRate {
+class BacklogRate {
  public:
   // How far, in proportion, a rate may be off: a standard deviation.
   static constexpr double kError = 0.25;
@@ -35,4 +35,4 @@ class DrainRate {
 
 }  // namespace penstock::broker
 
-#endif  // PENSTOCK_BROKER_CORE_ANSWERS_DRAIN_RATE_H_
+#endif  // PENSTOCK_BROKER_CORE_ANSWERS_BACKLOG_RATE_H_

@@ -1,4 +1,4 @@
-#include "broker/core/answers/drain_rate.h"
+#include "broker/core/answers/backlog_rate.h"
 
 #include <algorithm>
 
@@ -21,7 +21,7 @@ constexpr uint64_t kShelvedMax = 2;
 
 }  // namespace
 
-double DrainRate::Update(const Counts& now) {
+double BacklogRate::Update(const Counts& now) {
   if (!begin_ || (now.running == 0 && now.ended == begin_->ended)) {
     begin_ = now;
   } else if (now.time - begin_->time >= kRatedOver + longer_ && now.ended - begin_->ended >= kRatedMin) {
@@ -31,7 +31,7 @@ double DrainRate::Update(const Counts& now) {
   return now.time <= believed_ ? rate_ : 0;
 }
 
-void DrainRate::Measure(const Counts& begin, const Counts& end) {
+void BacklogRate::Measure(const Counts& begin, const Counts& end) {
   const uint64_t ended = end.ended - begin.ended;
   const double rate = static_cast<double>(ended) / static_cast<double>(end.time - begin.time);
   const double faster = std::max(rate, rate_);
