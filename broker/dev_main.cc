@@ -8,10 +8,10 @@
 
 #include "broker/api/fields.h"
 #include "broker/server/memory_broker.h"
-#include "common/grpc_time.h"
+#include "common/grpc/grpc_time.h"
+#include "common/grpc/status_grpc.h"
 #include "common/logging.h"
 #include "common/mutex.h"
-#include "common/status_grpc.h"
 #include "common/text.h"
 #include "grpcpp/server.h"
 #include "grpcpp/server_builder.h"

@@ -16,7 +16,7 @@
 #include "broker/rpc/grpc_process.h"
 #include "broker/server/server.h"
 #include "common/config/loader.h"
-#include "common/grpc_log.h"
+#include "common/grpc/grpc_log.h"
 #include "common/lock_checks.h"
 #include "common/logging.h"
 #include "common/service_manager.h"

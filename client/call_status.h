@@ -4,7 +4,7 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "common/status_grpc.h"
+#include "common/grpc/status_grpc.h"
 
 namespace penstock {
 

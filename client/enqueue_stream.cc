@@ -11,7 +11,7 @@
 #include "client/callback_scope.h"
 #include "client/proto_time.h"
 #include "common/clock.h"
-#include "common/grpc_threads.h"
+#include "common/grpc/grpc_threads.h"
 #include "common/random.h"
 #include "common/units.h"
 #include "fmt/format.h"

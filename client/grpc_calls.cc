@@ -7,7 +7,7 @@
 #include "client/call_status.h"
 #include "client/callback_scope.h"
 #include "common/clock.h"
-#include "common/grpc_time.h"
+#include "common/grpc/grpc_time.h"
 #include "common/status_details.h"
 #include "common/text.h"
 #include "fmt/format.h"

@@ -6,7 +6,7 @@
 
 #include "client/client.h"
 #include "client/client_options.h"
-#include "common/route.h"
+#include "common/grpc/route.h"
 
 namespace penstock {
 

@@ -10,8 +10,8 @@
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "common/clock.h"
-#include "common/grpc_threads.h"
-#include "common/grpc_time.h"
+#include "common/grpc/grpc_threads.h"
+#include "common/grpc/grpc_time.h"
 #include "common/status.h"
 
 namespace penstock {

@@ -12,8 +12,8 @@
 #include "client/backoff.h"
 #include "client/client_options.h"
 #include "client/task.h"
+#include "common/grpc/route.h"
 #include "common/mutex.h"
-#include "common/route.h"
 #include "grpcpp/client_context.h"
 #include "penstock/v1/task_service.grpc.pb.h"
 

@@ -11,12 +11,7 @@ penstock_library(penstock_status_details
   SOURCES status_details.cc
   DEPENDS penstock_common penstock_messages)
 
-penstock_library(penstock_grpc
-  SOURCES certificates.cc channel.cc grpc_log.cc grpc_threads.cc grpc_time.cc route.cc status_grpc.cc timed_wire.cc tls_problem.cc
-          token.cc
-  DEPENDS penstock_status_details penstock_proto
-  PRIVATE_DEPENDS OpenSSL::SSL)
-
+add_subdirectory(grpc)
 if(NOT missing_for_broker)
   add_subdirectory(config)
   add_subdirectory(access)

@@ -7,11 +7,11 @@
 
 #include "client/proto_time.h"
 #include "common/clock.h"
-#include "common/grpc_threads.h"
+#include "common/grpc/grpc_threads.h"
+#include "common/grpc/status_grpc.h"
 #include "common/logging.h"
 #include "common/random.h"
 #include "common/status.h"
-#include "common/status_grpc.h"
 #include "common/text.h"
 #include "worker/frame_convert.h"
 

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "common/grpc/route.h"
 #include "common/mutex.h"
-#include "common/route.h"
 #include "penstock/v1/worker_service.grpc.pb.h"
 #include "worker/executor.h"
 #include "worker/options.h"

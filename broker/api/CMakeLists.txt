@@ -1,55 +1,55 @@
 # What callers may ask, in the core's words and back; no transport. The simulation runs a part of it, too.
 penstock_library(penstock_api
   SOURCES
-    access_calls.cc
     api.cc
-    audit_choice.cc
-    audit_log.cc
-    backup_calls.cc
-    bulk_calls.cc
-    bulk_core.cc
-    bulk_job.cc
-    bulk_jobs.cc
-    claims.cc
-    cluster_calls.cc
     command_poster.cc
-    convert.cc
-    convert_queue.cc
-    convert_schedule.cc
-    convert_throttle.cc
-    convert_worker.cc
-    delivery_wire.cc
     fields.cc
-    gate.cc
-    guard.cc
     methods.cc
     open_calls.cc
     out_stream.cc
     page_token.cc
-    queue_calls.cc
-    queue_history.cc
-    rate_meter.cc
     read_pool.cc
-    rerun.cc
-    result_links.cc
-    schedule_calls.cc
     shared_answers.cc
-    signing_key.cc
-    status_calls.cc
-    status_feed.cc
-    subscribe_tasks.cc
-    task_calls.cc
-    task_filter.cc
-    task_reader.cc
-    task_walk.cc
-    task_watch.cc
-    throttle_calls.cc
     ticket_table.cc
-    update_task.cc
-    wait_task.cc
-    watch_task.cc
-    where.cc
-    withhold.cc
+    access/access_calls.cc
+    access/audit_choice.cc
+    access/audit_log.cc
+    access/claims.cc
+    access/gate.cc
+    access/guard.cc
+    access/signing_key.cc
+    access/withhold.cc
+    admin/backup_calls.cc
+    admin/cluster_calls.cc
+    admin/convert_queue.cc
+    admin/convert_schedule.cc
+    admin/convert_throttle.cc
+    admin/queue_calls.cc
+    admin/queue_history.cc
+    admin/rate_meter.cc
+    admin/schedule_calls.cc
+    admin/status_calls.cc
+    admin/status_feed.cc
+    admin/throttle_calls.cc
+    bulk/bulk_calls.cc
+    bulk/bulk_core.cc
+    bulk/bulk_job.cc
+    bulk/bulk_jobs.cc
+    tasks/convert.cc
+    tasks/rerun.cc
+    tasks/result_links.cc
+    tasks/subscribe_tasks.cc
+    tasks/task_calls.cc
+    tasks/task_filter.cc
+    tasks/task_reader.cc
+    tasks/task_walk.cc
+    tasks/task_watch.cc
+    tasks/update_task.cc
+    tasks/wait_task.cc
+    tasks/watch_task.cc
+    tasks/where.cc
+    workers/convert_worker.cc
+    workers/delivery_wire.cc
   DEPENDS penstock_access penstock_common penstock_messages penstock_status_details absl::flat_hash_map absl::flat_hash_set
   PRIVATE_DEPENDS penstock_storage penstock_records absl::strings fmt::fmt OpenSSL::Crypto PkgConfig::PENSTOCK_XXHASH)
 target_include_directories(penstock_api SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})

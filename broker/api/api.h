@@ -4,17 +4,17 @@
 #include <cstdint>
 #include <string>
 
+#include "broker/api/access/audit_log.h"
+#include "broker/api/access/gate.h"
+#include "broker/api/access/signing_key.h"
+#include "broker/api/admin/backup_door.h"
+#include "broker/api/admin/cluster_door.h"
+#include "broker/api/admin/queue_history.h"
+#include "broker/api/admin/rate_meter.h"
+#include "broker/api/admin/status_feed.h"
 #include "broker/api/api_context.h"
-#include "broker/api/audit_log.h"
-#include "broker/api/backup_door.h"
-#include "broker/api/bulk_jobs.h"
-#include "broker/api/cluster_door.h"
-#include "broker/api/gate.h"
-#include "broker/api/queue_history.h"
-#include "broker/api/rate_meter.h"
+#include "broker/api/bulk/bulk_jobs.h"
 #include "broker/api/shared_answers.h"
-#include "broker/api/signing_key.h"
-#include "broker/api/status_feed.h"
 #include "penstock/v1/admin_service.pb.h"
 
 namespace penstock::broker {

@@ -9,7 +9,7 @@
 #include "broker/api/command_poster.h"
 #include "broker/api/open_calls.h"
 #include "broker/api/read_pool.h"
-#include "broker/api/task_reader.h"
+#include "broker/api/tasks/task_reader.h"
 #include "broker/api/ticket_table.h"
 #include "broker/engine/door.h"
 #include "broker/model/types.h"

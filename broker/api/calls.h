@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "broker/api/convert.h"
 #include "broker/api/methods.h"
+#include "broker/api/tasks/convert.h"
 #include "google/protobuf/descriptor.h"
 #include "penstock/v1/task_service.pb.h"
 

@@ -10,8 +10,8 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "absl/types/span.h"
+#include "broker/api/access/gate.h"
 #include "broker/api/api.h"
-#include "broker/api/gate.h"
 #include "broker/api/out_stream.h"
 #include "google/protobuf/message.h"
 

@@ -7,7 +7,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
-#include "broker/api/gate.h"
+#include "broker/api/access/gate.h"
 #include "common/mutex.h"
 
 namespace penstock::broker {

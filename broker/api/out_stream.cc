@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "broker/api/withhold.h"
+#include "broker/api/access/withhold.h"
 
 namespace penstock::broker {
 

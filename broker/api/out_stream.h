@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "broker/api/gate.h"
+#include "broker/api/access/gate.h"
 #include "broker/api/open_calls.h"
 #include "common/mutex.h"
 #include "google/protobuf/message.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/grpc_threads.h"
+#include "common/grpc/grpc_threads.h"
 #include "grpcpp/create_channel.h"
 #include "grpcpp/security/tls_certificate_provider.h"
 #include "grpcpp/security/tls_credentials_options.h"

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "broker/api/cluster_door.h"
+#include "broker/api/admin/cluster_door.h"
 #include "broker/cluster/applier.h"
 #include "broker/cluster/belonging.h"
 #include "broker/cluster/cluster_options.h"

@@ -8,7 +8,7 @@
 #include "broker/cluster/channels.h"
 #include "broker/cluster/wire.h"
 #include "common/clock.h"
-#include "common/grpc_time.h"
+#include "common/grpc/grpc_time.h"
 #include "common/logging.h"
 #include "fmt/format.h"
 #include "grpcpp/generic/generic_stub.h"

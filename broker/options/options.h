@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "broker/api/access/audit_options.h"
 #include "broker/api/api_limits.h"
-#include "broker/api/audit_options.h"
 #include "broker/cluster/cluster_options.h"
 #include "broker/core/options.h"
 #include "broker/engine/mailbox.h"

@@ -3,7 +3,7 @@
 #include <optional>
 #include <string>
 
-#include "broker/api/claims.h"
+#include "broker/api/access/claims.h"
 #include "broker/api/fields.h"
 #include "common/status.h"
 #include "fmt/format.h"

@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "broker/cluster/channels.h"
-#include "common/grpc_time.h"
+#include "common/grpc/grpc_time.h"
+#include "common/grpc/status_grpc.h"
 #include "common/status_details.h"
-#include "common/status_grpc.h"
 #include "fmt/format.h"
 #include "grpcpp/client_context.h"
 #include "grpcpp/impl/codegen/proto_utils.h"

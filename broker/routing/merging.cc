@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "absl/strings/numbers.h"
-#include "broker/api/convert.h"
-#include "broker/api/convert_queue.h"
+#include "broker/api/admin/convert_queue.h"
 #include "broker/api/page_token.h"
+#include "broker/api/tasks/convert.h"
 #include "common/status.h"
 #include "common/text.h"
 #include "fmt/format.h"

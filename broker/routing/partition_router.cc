@@ -4,8 +4,8 @@
 #include <atomic>
 #include <utility>
 
-#include "broker/api/claims.h"
-#include "broker/api/guard.h"
+#include "broker/api/access/claims.h"
+#include "broker/api/access/guard.h"
 #include "broker/api/own_call.h"
 #include "common/logging.h"
 #include "common/status.h"

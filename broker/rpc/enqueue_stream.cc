@@ -6,16 +6,16 @@
 #include <string>
 #include <utility>
 
+#include "broker/api/access/guard.h"
 #include "broker/api/command_poster.h"
-#include "broker/api/convert.h"
 #include "broker/api/fields.h"
-#include "broker/api/guard.h"
+#include "broker/api/tasks/convert.h"
 #include "broker/rpc/message_bytes.h"
 #include "broker/rpc/stream_seat.h"
 #include "broker/rpc/streams.h"
+#include "common/grpc/status_grpc.h"
 #include "common/mutex.h"
 #include "common/status_details.h"
-#include "common/status_grpc.h"
 #include "fmt/format.h"
 
 namespace penstock::broker {

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "common/grpc_threads.h"
+#include "common/grpc/grpc_threads.h"
 #include "grpc/support/cpu.h"
 
 namespace penstock::broker {

@@ -12,7 +12,7 @@ namespace penstock::broker {
 // - Its threads for callbacks are half of the machine's processors, but at least two, and hand the connections to each
 //   other at every event. With two processors one thread does more alone (docs/performance.md). So those beyond half of
 //   the processors that we may use are kept in a callback that does not return.
-// - They are kept awake: common/grpc_threads.h.
+// - They are kept awake: common/grpc/grpc_threads.h.
 // - What only its environment tells it: see the source.
 //
 // One, in main: after the signals are blocked, which its threads inherit, and before any other thread or use of gRPC;

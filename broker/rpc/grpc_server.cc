@@ -4,9 +4,9 @@
 
 #include "broker/rpc/guard/probe.h"
 #include "broker/rpc/server_credentials.h"
-#include "common/channel.h"
-#include "common/grpc_log.h"
-#include "common/grpc_time.h"
+#include "common/grpc/channel.h"
+#include "common/grpc/grpc_log.h"
+#include "common/grpc/grpc_time.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "grpcpp/ext/proto_server_reflection_plugin.h"

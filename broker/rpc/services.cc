@@ -8,15 +8,15 @@
 #include <utility>
 #include <vector>
 
-#include "broker/api/guard.h"
+#include "broker/api/access/guard.h"
 #include "broker/api/methods.h"
 #include "broker/rpc/message_bytes.h"
 #include "broker/rpc/streams.h"
-#include "common/grpc_time.h"
+#include "common/grpc/grpc_time.h"
+#include "common/grpc/status_grpc.h"
 #include "common/mutex.h"
 #include "common/peer.h"
 #include "common/status.h"
-#include "common/status_grpc.h"
 #include "fmt/format.h"
 #include "google/protobuf/arena.h"
 #include "google/protobuf/descriptor.h"

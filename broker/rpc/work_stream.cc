@@ -4,19 +4,19 @@
 #include <optional>
 #include <utility>
 
+#include "broker/api/access/guard.h"
 #include "broker/api/command_poster.h"
-#include "broker/api/convert_worker.h"
-#include "broker/api/delivery_wire.h"
 #include "broker/api/fields.h"
-#include "broker/api/guard.h"
+#include "broker/api/workers/convert_worker.h"
+#include "broker/api/workers/delivery_wire.h"
 #include "broker/rpc/message_bytes.h"
 #include "broker/rpc/stream_seat.h"
 #include "broker/rpc/streams.h"
 #include "broker/rpc/work_stream_outbox.h"
+#include "common/grpc/status_grpc.h"
 #include "common/mutex.h"
 #include "common/random.h"
 #include "common/status.h"
-#include "common/status_grpc.h"
 
 namespace penstock::broker {
 namespace {

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "common/access/access_file.h"
-#include "common/certificates.h"
+#include "common/grpc/certificates.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "common/text.h"

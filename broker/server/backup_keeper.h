@@ -10,7 +10,7 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
-#include "broker/api/backup_door.h"
+#include "broker/api/admin/backup_door.h"
 #include "broker/options/options.h"
 #include "broker/storage/disk/backup_repository.h"
 #include "broker/storage/disk/data_dir.h"

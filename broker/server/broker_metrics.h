@@ -13,7 +13,7 @@
 
 #include "absl/time/time.h"
 #include "broker/api/api.h"
-#include "broker/api/bulk_jobs.h"
+#include "broker/api/bulk/bulk_jobs.h"
 #include "broker/core/effects.h"
 #include "broker/engine/commit_pipeline.h"
 #include "broker/rpc/guard/listener.h"

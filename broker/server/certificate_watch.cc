@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/certificates.h"
+#include "common/grpc/certificates.h"
 #include "common/input.h"
 #include "common/logging.h"
 #include "common/units.h"

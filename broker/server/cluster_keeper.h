@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "broker/api/cluster_door.h"
+#include "broker/api/admin/cluster_door.h"
 #include "broker/cluster/member.h"
 #include "broker/options/options.h"
 #include "broker/server/partition.h"

@@ -7,7 +7,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/strip.h"
-#include "broker/api/guard.h"
+#include "broker/api/access/guard.h"
 #include "common/text.h"
 
 namespace penstock::broker {

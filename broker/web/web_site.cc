@@ -1,6 +1,6 @@
 #include "broker/web/web_site.h"
 
-#include "broker/api/result_links.h"
+#include "broker/api/tasks/result_links.h"
 #include "broker/web/connect_api.h"
 #include "broker/web/openapi.h"
 #include "broker/web/resources.h"

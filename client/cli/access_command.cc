@@ -14,7 +14,7 @@
 #include "client/proto_time.h"
 #include "common/access/access_file.h"
 #include "common/access/rule_message.h"
-#include "common/certificates.h"
+#include "common/grpc/certificates.h"
 #include "common/text.h"
 #include "fmt/format.h"
 #include "nlohmann/json.hpp"

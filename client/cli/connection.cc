@@ -8,7 +8,7 @@
 #include "absl/time/clock.h"
 #include "client/call_status.h"
 #include "client/cli/exit_code.h"
-#include "common/grpc_time.h"
+#include "common/grpc/grpc_time.h"
 #include "common/status_details.h"
 #include "common/units.h"
 #include "fmt/format.h"

@@ -11,7 +11,7 @@
 #include "absl/time/time.h"
 #include "client/client_options.h"
 #include "common/clock.h"
-#include "common/route.h"
+#include "common/grpc/route.h"
 #include "common/status.h"
 #include "grpcpp/client_context.h"
 #include "penstock/v1/access_service.grpc.pb.h"

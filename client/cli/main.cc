@@ -1,7 +1,7 @@
 // penstock: the program for operators.
 
 #include "client/cli/app.h"
-#include "common/grpc_log.h"
+#include "common/grpc/grpc_log.h"
 #include "common/lock_checks.h"
 #include "common/logging.h"
 

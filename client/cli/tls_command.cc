@@ -13,7 +13,7 @@
 #include "absl/strings/ascii.h"
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
-#include "common/certificates.h"
+#include "common/grpc/certificates.h"
 #include "common/random.h"
 #include "fmt/format.h"
 #include "nlohmann/json.hpp"

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """How long calls take that come when the broker has had nothing to do for a second, which is when gRPC's threads would
-sleep for 100 ms (common/grpc_threads.h). Each is a `penstock queue list`; its program's start is part of the time."""
+sleep for 100 ms (common/grpc/grpc_threads.h). Each is a `penstock queue list`; its program's start is part of the time."""
 
 import argparse
 import random

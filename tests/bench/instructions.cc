@@ -20,9 +20,9 @@
 #include <vector>
 
 #include "absl/types/span.h"
-#include "broker/api/convert.h"
-#include "broker/api/convert_worker.h"
-#include "broker/api/delivery_wire.h"
+#include "broker/api/tasks/convert.h"
+#include "broker/api/workers/convert_worker.h"
+#include "broker/api/workers/delivery_wire.h"
 #include "broker/core/broker_core.h"
 #include "broker/model/throttle.h"
 #include "broker/storage/disk/rocksdb_store.h"

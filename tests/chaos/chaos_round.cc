@@ -11,8 +11,8 @@
 #include <utility>
 
 #include "absl/time/clock.h"
+#include "common/grpc/status_grpc.h"
 #include "common/status.h"
-#include "common/status_grpc.h"
 #include "fmt/format.h"
 #include "grpcpp/create_channel.h"
 #include "tests/chaos/producer_actor.h"

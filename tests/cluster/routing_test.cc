@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "broker/api/convert.h"
-#include "broker/api/convert_worker.h"
+#include "broker/api/tasks/convert.h"
+#include "broker/api/workers/convert_worker.h"
 #include "broker/routing/balance.h"
 #include "broker/routing/cooling_outbox.h"
 #include "broker/routing/destination.h"

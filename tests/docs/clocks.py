@@ -12,7 +12,7 @@ EXAMPLES = ("client/examples/", "worker/examples/")
 
 ALLOWED = {
     "common/clock.cc": "the two clocks",
-    "common/grpc_time.cc": "gRPC counts deadlines on a clock of its own",
+    "common/grpc/grpc_time.cc": "gRPC counts deadlines on a clock of its own",
     "common/mutex.h": "a condition's clock is told to pthread, and everything includes this file",
     "client/cli/bench/producer.h": "nanoseconds that travel in payloads, on the steady clock",
     "worker/plugin_cpp.h": "a type for users: the deadline, which is a moment",
@@ -53,7 +53,7 @@ def main():
             unused.discard(name)
         if name not in ALLOWED:
             wrong += [f"{name}:{number}: {line}\n    take ElapsedNow() for a span, WallNow() for a moment that people read, "
-                      "GrpcDeadline() for gRPC (common/clock.h, common/grpc_time.h)" for number, line in found]
+                      "GrpcDeadline() for gRPC (common/clock.h, common/grpc/grpc_time.h)" for number, line in found]
     wrong += [f"{name} needs no exception" for name in sorted(unused)]
     print(f"{looked_at} files, {len(ALLOWED)} may ask")
     for what in wrong:

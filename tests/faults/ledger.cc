@@ -3,7 +3,7 @@
 #include <cstdlib>
 #include <utility>
 
-#include "broker/api/task_reader.h"
+#include "broker/api/tasks/task_reader.h"
 #include "broker/core/broker_core.h"
 #include "broker/storage/applied.h"
 #include "broker/storage/envelope.h"

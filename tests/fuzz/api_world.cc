@@ -4,10 +4,10 @@
 #include <type_traits>
 #include <variant>
 
-#include "broker/api/convert_queue.h"
-#include "broker/api/convert_schedule.h"
-#include "broker/api/convert_throttle.h"
-#include "broker/api/convert_worker.h"
+#include "broker/api/admin/convert_queue.h"
+#include "broker/api/admin/convert_schedule.h"
+#include "broker/api/admin/convert_throttle.h"
+#include "broker/api/workers/convert_worker.h"
 #include "common/status_details.h"
 #include "tests/fuzz/fuzz_input.h"
 

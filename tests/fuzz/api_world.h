@@ -9,9 +9,9 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "broker/api/bulk_calls.h"
-#include "broker/api/convert.h"
-#include "broker/api/task_walk.h"
+#include "broker/api/bulk/bulk_calls.h"
+#include "broker/api/tasks/convert.h"
+#include "broker/api/tasks/task_walk.h"
 #include "broker/core/command.h"
 #include "broker/core/effects.h"
 #include "penstock/v1/worker_service.pb.h"

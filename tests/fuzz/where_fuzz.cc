@@ -9,7 +9,7 @@
 #include <string_view>
 
 #include "absl/strings/match.h"
-#include "broker/api/where.h"
+#include "broker/api/tasks/where.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using penstock::broker::Where;

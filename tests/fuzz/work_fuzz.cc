@@ -1,7 +1,7 @@
 // What a worker sends over its stream: one request. It ends the stream with the name of a field, or is an input within
 // the limits of the session; what of it is wrong is refused one by one.
 
-#include "broker/api/convert_worker.h"
+#include "broker/api/workers/convert_worker.h"
 #include "common/status_details.h"
 #include "tests/fuzz/fuzz_input.h"
 

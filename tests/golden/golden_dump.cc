@@ -3,7 +3,7 @@
 #include <memory>
 #include <set>
 
-#include "broker/api/task_reader.h"
+#include "broker/api/tasks/task_reader.h"
 #include "broker/core/broker_core.h"
 #include "broker/model/labels.h"
 #include "broker/model/schedule.h"

@@ -4,7 +4,7 @@
 #include <iostream>
 #include <utility>
 
-#include "broker/api/convert.h"
+#include "broker/api/tasks/convert.h"
 
 namespace penstock::broker {
 namespace {

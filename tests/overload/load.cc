@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "absl/time/clock.h"
-#include "common/status_grpc.h"
+#include "common/grpc/status_grpc.h"
 #include "grpcpp/grpcpp.h"
 
 namespace penstock::overload {

@@ -11,7 +11,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "broker/api/page_token.h"
-#include "broker/api/task_walk.h"
+#include "broker/api/tasks/task_walk.h"
 #include "broker/core/broker_core.h"
 #include "broker/storage/history.h"
 #include "penstock/v1/bulk_service.pb.h"

@@ -6,9 +6,9 @@
 #include <memory>
 #include <string>
 
-#include "broker/api/bulk_core.h"
-#include "broker/api/rerun.h"
-#include "broker/api/task_walk.h"
+#include "broker/api/bulk/bulk_core.h"
+#include "broker/api/tasks/rerun.h"
+#include "broker/api/tasks/task_walk.h"
 #include "tests/support/core_driver.h"
 
 namespace penstock::broker {

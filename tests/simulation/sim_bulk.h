@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "broker/api/bulk_core.h"
-#include "broker/api/task_walk.h"
+#include "broker/api/bulk/bulk_core.h"
+#include "broker/api/tasks/task_walk.h"
 #include "tests/checker/history.h"
 #include "tests/simulation/sim_loop.h"
 

@@ -5,7 +5,7 @@
 #include <memory>
 
 #include "absl/status/statusor.h"
-#include "broker/api/task_walk.h"
+#include "broker/api/tasks/task_walk.h"
 #include "tests/simulation/sim_loop.h"
 
 namespace penstock::broker {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <set>
 
-#include "broker/api/task_walk.h"
+#include "broker/api/tasks/task_walk.h"
 #include "broker/storage/history.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/records.h"

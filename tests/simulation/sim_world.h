@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "broker/api/bulk_job.h"
+#include "broker/api/bulk/bulk_job.h"
 #include "tests/checker/checker.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/sim_broker.h"

@@ -4,8 +4,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "common/grpc/status_grpc.h"
 #include "common/status_details.h"
-#include "common/status_grpc.h"
 #include "common/task_id.h"
 #include "fmt/format.h"
 #include "grpcpp/server_builder.h"

@@ -8,7 +8,7 @@
 #include <iostream>
 
 #include "common/config/loader.h"
-#include "common/grpc_log.h"
+#include "common/grpc/grpc_log.h"
 #include "common/lock_checks.h"
 #include "common/logging.h"
 #include "common/version.h"

@@ -7,8 +7,8 @@
 #include <string_view>
 
 #include "common/coding.h"
+#include "common/grpc/timed_wire.h"
 #include "common/status.h"
-#include "common/timed_wire.h"
 #include "fmt/format.h"
 
 namespace penstock::broker {

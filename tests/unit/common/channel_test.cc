@@ -1,4 +1,4 @@
-#include "common/channel.h"
+#include "common/grpc/channel.h"
 
 #include <openssl/pem.h>
 #include <openssl/x509.h>
@@ -8,10 +8,10 @@
 #include <memory>
 #include <utility>
 
-#include "common/certificates.h"
 #include "common/clock.h"
-#include "common/grpc_time.h"
-#include "common/status_grpc.h"
+#include "common/grpc/certificates.h"
+#include "common/grpc/grpc_time.h"
+#include "common/grpc/status_grpc.h"
 #include "gmock/gmock.h"
 #include "grpcpp/generic/generic_stub.h"
 #include "grpcpp/grpcpp.h"

@@ -1,4 +1,4 @@
-#include "common/status_grpc.h"
+#include "common/grpc/status_grpc.h"
 
 #include <set>
 #include <string>

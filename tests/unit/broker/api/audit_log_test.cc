@@ -1,6 +1,6 @@
 // When the audit looks for what has expired. What it records: tests/web/access_test.py.
 
-#include "broker/api/audit_log.h"
+#include "broker/api/access/audit_log.h"
 
 #include <memory>
 #include <string>

@@ -1,7 +1,7 @@
 // The core of bulk jobs, step by step. What jobs do as a whole shows bulk_jobs_test.cc, and in virtual time the
 // simulation.
 
-#include "broker/api/bulk_core.h"
+#include "broker/api/bulk/bulk_core.h"
 
 #include <string>
 #include <utility>

@@ -1,6 +1,6 @@
 // Bulk jobs in front of a FakeDoor: what they post, keep and count.
 
-#include "broker/api/bulk_jobs.h"
+#include "broker/api/bulk/bulk_jobs.h"
 
 #include <memory>
 #include <optional>

@@ -1,4 +1,4 @@
-#include "broker/api/convert_queue.h"
+#include "broker/api/admin/convert_queue.h"
 
 #include <limits>
 #include <map>

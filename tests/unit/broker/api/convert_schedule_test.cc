@@ -1,4 +1,4 @@
-#include "broker/api/convert_schedule.h"
+#include "broker/api/admin/convert_schedule.h"
 
 #include <functional>
 #include <memory>

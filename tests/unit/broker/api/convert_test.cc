@@ -1,4 +1,4 @@
-#include "broker/api/convert.h"
+#include "broker/api/tasks/convert.h"
 
 #include <functional>
 #include <limits>

@@ -1,4 +1,4 @@
-#include "broker/api/convert_throttle.h"
+#include "broker/api/admin/convert_throttle.h"
 
 #include <string>
 

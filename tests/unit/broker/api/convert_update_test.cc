@@ -1,7 +1,7 @@
 #include <string>
 #include <vector>
 
-#include "broker/api/update_task.h"
+#include "broker/api/tasks/update_task.h"
 #include "common/status_details.h"
 #include "gtest/gtest.h"
 #include "tests/unit/broker/api/convert_inputs.h"

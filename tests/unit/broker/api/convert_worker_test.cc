@@ -1,4 +1,4 @@
-#include "broker/api/convert_worker.h"
+#include "broker/api/workers/convert_worker.h"
 
 #include <functional>
 #include <memory>

@@ -1,6 +1,6 @@
 // The bytes that a worker's stream carries are those that Protobuf would have written.
 
-#include "broker/api/delivery_wire.h"
+#include "broker/api/workers/delivery_wire.h"
 
 #include <cstdint>
 #include <string>

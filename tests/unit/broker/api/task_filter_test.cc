@@ -1,6 +1,6 @@
 // Walks by filters, over a store that holds what the core would have written.
 
-#include "broker/api/task_filter.h"
+#include "broker/api/tasks/task_filter.h"
 
 #include <memory>
 #include <optional>
@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "broker/api/task_walk.h"
+#include "broker/api/tasks/task_walk.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "fmt/format.h"

@@ -1,4 +1,4 @@
-#include "broker/api/where.h"
+#include "broker/api/tasks/where.h"
 
 #include <random>
 #include <string>

@@ -3,9 +3,9 @@
 #include <string>
 #include <vector>
 
-#include "broker/api/convert_queue.h"
+#include "broker/api/admin/convert_queue.h"
 #include "broker/api/page_token.h"
-#include "common/status_grpc.h"
+#include "common/grpc/status_grpc.h"
 #include "gtest/gtest.h"
 #include "penstock/v1/admin_service.grpc.pb.h"
 #include "tests/unit/broker/rpc/edge_fixture.h"

@@ -3,7 +3,7 @@
 #include <deque>
 #include <functional>
 
-#include "broker/api/backup_door.h"
+#include "broker/api/admin/backup_door.h"
 #include "gmock/gmock.h"
 #include "google/protobuf/text_format.h"
 #include "penstock/v1/admin_service.grpc.pb.h"

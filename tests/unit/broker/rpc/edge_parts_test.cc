@@ -7,12 +7,12 @@
 #include <utility>
 #include <vector>
 
+#include "broker/api/admin/rate_meter.h"
+#include "broker/api/admin/status_feed.h"
 #include "broker/api/command_poster.h"
 #include "broker/api/open_calls.h"
 #include "broker/api/page_token.h"
-#include "broker/api/rate_meter.h"
 #include "broker/api/read_pool.h"
-#include "broker/api/status_feed.h"
 #include "broker/api/ticket_table.h"
 #include "broker/rpc/work_stream_outbox.h"
 #include "common/status_details.h"

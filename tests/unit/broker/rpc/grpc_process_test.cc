@@ -5,7 +5,7 @@
 #include <thread>
 #include <utility>
 
-#include "common/grpc_threads.h"
+#include "common/grpc/grpc_threads.h"
 #include "common/mutex.h"
 #include "gtest/gtest.h"
 

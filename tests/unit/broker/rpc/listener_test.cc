@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "absl/time/clock.h"
-#include "common/timed_wire.h"
+#include "common/grpc/timed_wire.h"
 #include "fmt/format.h"
 #include "gtest/gtest.h"
 #include "tests/support/tcp_client.h"

@@ -4,8 +4,8 @@
 #include <vector>
 
 #include "broker/model/schedule.h"
+#include "common/grpc/status_grpc.h"
 #include "common/status_details.h"
-#include "common/status_grpc.h"
 #include "gtest/gtest.h"
 #include "penstock/v1/schedule_service.grpc.pb.h"
 #include "tests/unit/broker/rpc/edge_fixture.h"

@@ -6,8 +6,8 @@
 #include <variant>
 #include <vector>
 
+#include "common/grpc/status_grpc.h"
 #include "common/status_details.h"
-#include "common/status_grpc.h"
 #include "penstock/v1/task_service.grpc.pb.h"
 #include "tests/unit/broker/rpc/edge_fixture.h"
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/time/clock.h"
-#include "common/status_grpc.h"
+#include "common/grpc/status_grpc.h"
 #include "grpcpp/generic/generic_stub.h"
 #include "gtest/gtest.h"
 #include "penstock/v1/task_service.grpc.pb.h"

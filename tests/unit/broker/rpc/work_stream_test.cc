@@ -2,7 +2,7 @@
 #include <string>
 #include <utility>
 
-#include "common/status_grpc.h"
+#include "common/grpc/status_grpc.h"
 #include "gtest/gtest.h"
 #include "penstock/v1/worker_service.grpc.pb.h"
 #include "tests/unit/broker/rpc/edge_fixture.h"

@@ -5,11 +5,11 @@
 #include <string>
 
 #include "absl/strings/str_replace.h"
-#include "broker/api/claims.h"
-#include "broker/api/gate.h"
+#include "broker/api/access/claims.h"
+#include "broker/api/access/gate.h"
 #include "broker/server/access_watch.h"
 #include "common/access/access_file.h"
-#include "common/token.h"
+#include "common/grpc/token.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 

@@ -2,9 +2,9 @@
 
 #include <string>
 
-#include "broker/api/queue_history.h"
+#include "broker/api/admin/queue_history.h"
+#include "broker/api/admin/status_feed.h"
 #include "broker/api/shared_answers.h"
-#include "broker/api/status_feed.h"
 #include "gtest/gtest.h"
 
 namespace penstock::broker {

@@ -1,0 +1,214 @@
+#include "broker/api/access/guard.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "broker/api/access/claims.h"
+#include "broker/api/access/withhold.h"
+#include "broker/api/router.h"
+#include "common/logging.h"
+#include "common/status.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+namespace {
+
+using google::protobuf::Message;
+
+absl::Status WithoutRule(const Method& method) {
+  return absl::PermissionDeniedError(fmt::format("{} has no rule, so nobody may call it", method.name));
+}
+
+absl::Status CheckLeads(const Method& method, const Api& api) {
+  if (api.cluster == nullptr || !method.of_leader) return absl::OkStatus();
+  // Only the first request of a stream both ways tells its partition.
+  const bool both_ways = method.run == nullptr && method.open == nullptr;
+  return both_ways && api.router != nullptr ? api.router->Misplaced() : api.cluster->Refusal();
+}
+
+// One call on its way through the check.
+struct Admission {
+  Admission(const Method& its_method, Api& its_api, Caller its_caller)
+      : method(its_method), api(its_api), caller(std::move(its_caller)) {}
+
+  // Calls `done` once, from any thread.
+  void Check(const Message& request, const std::function<void(const absl::Status&)>& done) {
+    if (const absl::Status status = CheckAtOnce(request); !status.ok() || !claim.subject) return done(status);
+    const std::vector<std::string> any = {std::string(kAllQueues)};
+    const bool anywhere = pass == nullptr || CheckClaim(pass->grant, claim, &any).ok();
+    if (anywhere && !audited()) return done(absl::OkStatus());
+    FindQueuesOf(api, *claim.subject, max_age(),
+                 [this, anywhere, done](const absl::StatusOr<std::vector<std::string>>& found) {
+                   if (found.ok()) of_subject = *found;
+                   // Then only the audit wanted to know, and the method says itself what is wrong.
+                   if (anywhere) return done(absl::OkStatus());
+                   done(found.ok() ? CheckClaim(pass->grant, claim, &of_subject) : found.status());
+                 });
+  }
+
+  absl::Status CheckAtOnce(const Message& request) {
+    if (!caller.vouched) {
+      ASSIGN_OR_RETURN(pass, api.gate.Admit(caller.credentials, WallNow()));
+    }
+    RETURN_IF_ERROR(CheckLeads(method, api));
+    if (caller.read_only && method.changes) {
+      return absl::PermissionDeniedError("this port changes nothing (the broker's option web.read_only)");
+    }
+    std::optional<Claim> found = ClaimOf(method, request);
+    if (!found) return WithoutRule(method);
+    claim = *std::move(found);
+    if (pass != nullptr) RETURN_IF_ERROR(CheckClaim(pass->grant, claim, nullptr));
+    if (method.changes && method.right == Right::kAdminister) {
+      LogFor("api").info("called method={} caller={} who={}", method.name, caller.address, who());
+    }
+    return absl::OkStatus();
+  }
+
+  std::string_view who() const { return pass == nullptr ? kAnonymous : std::string_view(pass->grant.name); }
+  // What changes something is never decided by an old answer.
+  absl::Duration max_age() const { return method.shared ? caller.max_age : absl::ZeroDuration(); }
+  std::string queue() const { return of_subject.empty() ? "" : of_subject.front(); }
+  bool audited() const { return claim.audited && api.audit.on(); }
+
+  void Audit(const Message& request, const Message* response, const absl::Status& status, std::function<void()> done) {
+    // Such a call has changed nothing, and nobody was kept from anything.
+    const bool idle = absl::IsInvalidArgument(status) || absl::IsNotFound(status) || absl::IsAlreadyExists(status) ||
+                      absl::IsFailedPrecondition(status) || absl::IsResourceExhausted(status);
+    if (!audited() || idle) return done();
+    std::vector<std::string> queues = of_subject;
+    queues.insert(queues.end(), claim.queues.begin(), claim.queues.end());
+    if (claim.enqueues_into) queues.push_back(*claim.enqueues_into);
+    v1::AuditEntry entry = MakeAuditEntry(method.name, who(), caller, queues, request, response, status);
+    if (api.router != nullptr) return api.router->Audit(std::move(entry), std::move(done));
+    api.audit.Add(std::move(entry), std::move(done));
+  }
+
+  const Method& method;
+  Api& api;
+  const Caller caller;
+  std::shared_ptr<const Pass> pass;
+  Claim claim;
+  std::vector<std::string> of_subject;
+};
+
+// Stands between a method and the transport's call. Owns itself until that has ended.
+class GuardedCall final : public Call {
+ public:
+  GuardedCall(const Method& method, Api& api, const Message& request, Message* response, Call& call)
+      : admission_(method, api, call.caller()), request_(&request), response_(*response), call_(call) {}
+
+  void Start() {
+    admission_.Check(*request_, [this](const absl::Status& status) { status.ok() ? RunMethod() : End(status); });
+  }
+
+  Caller caller() const override { return admission_.caller; }
+  std::shared_ptr<const Pass> pass() const override { return admission_.pass; }
+  absl::Duration Patience() const override { return call_.Patience(); }
+  bool IsGone() const override { return call_.IsGone(); }
+  void WakeAfter(absl::Duration time, std::function<void()> wake) override { call_.WakeAfter(time, std::move(wake)); }
+  void End(const absl::Status& status) override {
+    const Pass* const pass = admission_.pass.get();
+    if (status.ok() && pass != nullptr) {
+      WithholdItems(*pass, &response_);
+      if (!pass->grant.Allows(Right::kRead, kAllQueues) && TurnPage()) return RunMethod();
+      if (const absl::Status shown = WithholdPayloads(pass, admission_.queue(), &response_); !shown.ok())
+        return End(shown);
+    }
+    admission_.Audit(*request_, status.ok() ? &response_ : nullptr, status, [this, status] {
+      const std::unique_ptr<GuardedCall> self(this);
+      call_.End(status);
+    });
+  }
+
+ private:
+  void RunMethod() {
+    if (admission_.max_age() == absl::ZeroDuration())
+      return admission_.method.run(admission_.api, *request_, &response_, *this);
+    CallWithin(admission_.api, *request_, admission_.max_age(), [this](const absl::Status& status, const auto& shared) {
+      if (status.ok()) response_.CopyFrom(*shared);
+      End(status);
+    });
+  }
+
+  // The token of a list of named things is the last name of its page, which may be one that is withheld. So it becomes
+  // the last name that is shown. True: none is, and the request is for the next page now.
+  bool TurnPage() {
+    const google::protobuf::Descriptor& page = *response_.GetDescriptor();
+    const auto* token = page.FindFieldByName("next_page_token");
+    if (token == nullptr) return false;
+    const auto* items = page.field(0);
+    const auto* name = items->message_type()->field(0);
+    const google::protobuf::Reflection& fields = *response_.GetReflection();
+    const std::string next = fields.GetString(response_, token);
+    if (name->name() != "name" || next.empty()) return false;
+    if (const int shown = fields.FieldSize(response_, items); shown > 0) {
+      const Message& last = fields.GetRepeatedMessage(response_, items, shown - 1);
+      fields.SetString(&response_, token, last.GetReflection()->GetString(last, name));
+      return false;
+    }
+    std::unique_ptr<Message> request(request_->New());
+    request->CopyFrom(*request_);
+    request->GetReflection()->SetString(request.get(), request->GetDescriptor()->FindFieldByName("page_token"), next);
+    next_request_ = std::move(request);
+    request_ = next_request_.get();
+    response_.Clear();
+    return true;
+  }
+
+  Admission admission_;
+  const Message* request_;
+  std::unique_ptr<Message> next_request_;
+  Message& response_;
+  Call& call_;
+};
+
+}  // namespace
+
+void Run(const Method& method, Api& api, const Message& request, Message* response, Call& call) {
+  if (api.router != nullptr) return api.router->Run(method, request, response, call);
+  RunHere(method, api, request, response, call);
+}
+
+void Open(const Method& method, Api& api, std::shared_ptr<const Message> request, Caller caller,
+          std::shared_ptr<OutStream> stream) {
+  if (api.router != nullptr) return api.router->Open(method, std::move(request), std::move(caller), std::move(stream));
+  OpenHere(method, api, std::move(request), std::move(caller), std::move(stream));
+}
+
+void RunHere(const Method& method, Api& api, const Message& request, Message* response, Call& call) {
+  // Enqueues and reads of a broker without an access file pay for none of it.
+  const bool plain = !method.audited && !call.has_conditions();
+  if (plain && !api.gate.controlled() && CheckLeads(method, api).ok()) return method.run(api, request, response, call);
+  (new GuardedCall(method, api, request, response, call))->Start();
+}
+
+void OpenHere(const Method& method, Api& api, std::shared_ptr<const Message> request, Caller caller,
+              std::shared_ptr<OutStream> stream) {
+  const auto admission = std::make_shared<Admission>(method, api, std::move(caller));
+  admission->Check(*request, [admission, request, stream = std::move(stream)](absl::Status status) {
+    if (status.ok()) {
+      stream->Begin(admission->api.calls, admission->pass, admission->queue());
+      status = admission->method.open(admission->api, *request, stream);
+    }
+    admission->Audit(*request, nullptr, status, [stream, status] {
+      if (!status.ok()) stream->End(status);
+    });
+  });
+}
+
+absl::StatusOr<std::shared_ptr<const Pass>> Admit(const Method& method, Api& api, const Caller& caller) {
+  Admission admission(method, api, caller);
+  RETURN_IF_ERROR(admission.CheckAtOnce(*method.request));
+  return admission.pass;
+}
+
+absl::Status CheckRequest(const Pass* pass, const Message& request) {
+  if (pass == nullptr) return absl::OkStatus();
+  const Method& method = MethodFor(request);
+  const std::optional<Claim> claim = ClaimOf(method, request);
+  return claim ? CheckClaim(pass->grant, *claim, nullptr) : WithoutRule(method);
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,35 @@
+#ifndef PENSTOCK_BROKER_API_ACCESS_GUARD_H_
+#define PENSTOCK_BROKER_API_ACCESS_GUARD_H_
+
+// The one way from a transport to the table of methods: it checks the caller's rights, takes out of the answer what the
+// caller may not see, and writes the audit.
+
+#include <memory>
+
+#include "absl/status/statusor.h"
+#include "broker/api/methods.h"
+
+namespace penstock::broker {
+
+// For a method that is no stream. The call ends when its entry in the audit is on disk.
+void Run(const Method& method, Api& api, const google::protobuf::Message& request, google::protobuf::Message* response,
+         Call& call);
+
+// For one that answers with a stream.
+void Open(const Method& method, Api& api, std::shared_ptr<const google::protobuf::Message> request, Caller caller,
+          std::shared_ptr<OutStream> stream);
+
+// The same two for the router (router.h): the call is this API's, and goes nowhere else.
+void RunHere(const Method& method, Api& api, const google::protobuf::Message& request,
+             google::protobuf::Message* response, Call& call);
+void OpenHere(const Method& method, Api& api, std::shared_ptr<const google::protobuf::Message> request, Caller caller,
+              std::shared_ptr<OutStream> stream);
+
+// For a stream both ways: lets its caller in, if he has the method's right for any queue. Null: without a pass.
+absl::StatusOr<std::shared_ptr<const Pass>> Admit(const Method& method, Api& api, const Caller& caller);
+// And for each of its requests that names queues.
+absl::Status CheckRequest(const Pass* pass, const google::protobuf::Message& request);
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_API_ACCESS_GUARD_H_

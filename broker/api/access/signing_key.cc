@@ -1,0 +1,77 @@
+#include "broker/api/access/signing_key.h"
+
+#include <openssl/crypto.h>
+#include <openssl/hmac.h>
+
+#include <utility>
+
+#include "absl/strings/escaping.h"
+#include "common/logging.h"
+#include "common/random.h"
+#include "common/text.h"
+
+namespace penstock::broker {
+namespace {
+
+constexpr size_t kSigningKeyBytes = 32;
+constexpr size_t kSignatureBytes = 18;
+
+}  // namespace
+
+SigningKey::SigningKey(ApiContext& context) : context_(context), key_(RandomBytes(kSigningKeyBytes)) {}
+
+void SigningKey::Read(const StoreReader& store) {
+  const absl::StatusOr<records::SigningKeyRecord> record = GetRecord<records::SigningKeyRecord>(
+      store, Family::kMeta, Keys(context_.partition).OfApi(ApiRecord::kSigningKey, ""));
+  if (!record.ok() && !absl::IsNotFound(record.status())) {
+    LogFor("api").error("the signing key cannot be read, so earlier links are void: {}",
+                        ToStd(record.status().message()));
+  }
+  MutexLock lock(mu_);
+  stored_ = record.ok();
+  if (stored_) key_ = record->key();
+}
+
+void SigningKey::Keep(std::function<void(const absl::Status&)> done) {
+  records::SigningKeyRecord record;
+  {
+    MutexLock lock(mu_);
+    if (!stored_) record.set_key(key_);
+  }
+  if (record.key().empty()) return done(absl::OkStatus());
+  Ask(context_.door, context_.tickets,
+      PutRecordsCommand{{}, ApiRecord::kSigningKey, {{"", record.SerializeAsString()}}}, kSmallCommandBytes,
+      [this, done = std::move(done)](const Reply& reply) {
+        {
+          MutexLock lock(mu_);
+          stored_ |= reply.status.ok();
+        }
+        done(reply.status);
+      });
+}
+
+std::string SigningKey::Sign(std::string_view purpose, std::string_view text) const {
+  const std::string whole = std::string(purpose) + '\0' + std::string(text);
+  unsigned char signature[EVP_MAX_MD_SIZE];
+  MutexLock lock(mu_);
+  // If OpenSSL fails, nothing must fit: random bytes are a signature that nobody has.
+  if (HMAC(EVP_sha256(), key_.data(), static_cast<int>(key_.size()),
+           reinterpret_cast<const unsigned char*>(whole.data()), whole.size(), signature, nullptr) == nullptr) {
+    return RandomBytes(kSignatureBytes);
+  }
+  return {reinterpret_cast<const char*>(signature), kSignatureBytes};
+}
+
+std::string SigningKey::Seal(std::string_view purpose, std::string_view text) const {
+  return absl::WebSafeBase64Escape(Sign(purpose, text) + std::string(text));
+}
+
+std::optional<std::string> SigningKey::Unseal(std::string_view purpose, std::string_view sealed) const {
+  std::string bytes;
+  if (!absl::WebSafeBase64Unescape(ToAbsl(sealed), &bytes) || bytes.size() < kSignatureBytes) return std::nullopt;
+  std::string text = bytes.substr(kSignatureBytes);
+  if (CRYPTO_memcmp(bytes.data(), Sign(purpose, text).data(), kSignatureBytes) != 0) return std::nullopt;
+  return text;
+}
+
+}  // namespace penstock::broker

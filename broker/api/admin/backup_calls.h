@@ -1,0 +1,27 @@
+#ifndef PENSTOCK_BROKER_API_ADMIN_BACKUP_CALLS_H_
+#define PENSTOCK_BROKER_API_ADMIN_BACKUP_CALLS_H_
+
+// What AdminService is asked about backups, checked.
+
+#include "absl/status/status.h"
+#include "broker/api/admin/backup_door.h"
+#include "penstock/v1/admin_service.pb.h"
+
+namespace penstock::broker {
+
+absl::Status CheckBackupRequest(const v1::CreateBackupRequest& request);
+absl::Status CheckBackupRequest(const v1::ListBackupsRequest& request);
+absl::Status CheckBackupRequest(const v1::VerifyBackupRequest& request);
+absl::Status CheckBackupRequest(const v1::DeleteBackupRequest& request);
+
+// Whether this broker makes backups, and the request is right.
+template <class Request>
+absl::Status CheckBackupCall(const BackupDoor* door, const Request& request) {
+  if (door != nullptr) return CheckBackupRequest(request);
+  return absl::FailedPreconditionError(
+      "this broker makes no backups: set its option backup.dir to a folder on another disk, and start it anew");
+}
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_API_ADMIN_BACKUP_CALLS_H_

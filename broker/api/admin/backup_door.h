@@ -1,0 +1,35 @@
+#ifndef PENSTOCK_BROKER_API_ADMIN_BACKUP_DOOR_H_
+#define PENSTOCK_BROKER_API_ADMIN_BACKUP_DOOR_H_
+
+// Where the edge asks for backups. Implemented by the server (broker/server/backup_keeper.h).
+
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "penstock/v1/admin_service.pb.h"
+
+namespace penstock::broker {
+
+// Any thread; never blocks. Each `done` is called exactly once, from a thread that must not be blocked, or at once.
+// `folder` is a checked name, or empty for the default.
+class BackupDoor {
+ public:
+  template <class Value>
+  using Done = std::function<void(absl::StatusOr<Value>)>;
+
+  using Progress = std::function<void(uint64_t copied_bytes, bool verifying)>;
+
+  virtual ~BackupDoor() = default;
+  // `keep` 0: deletes none.
+  virtual void Create(std::string folder, std::string label, uint32_t keep, Progress progress,
+                      Done<v1::CreateBackupResponse> done) = 0;
+  virtual void List(std::string folder, Done<v1::ListBackupsResponse> done) = 0;
+  virtual void Verify(std::string folder, uint32_t id, Done<v1::Backup> done) = 0;
+  virtual void Delete(std::string folder, uint32_t id, Done<v1::Backup> done) = 0;
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_API_ADMIN_BACKUP_DOOR_H_

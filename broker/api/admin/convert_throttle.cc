@@ -1,0 +1,151 @@
+#include "broker/api/admin/convert_throttle.h"
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "broker/api/fields.h"
+#include "common/status.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+namespace {
+
+// Names that are given replace all. `any_text`: they are groups or keys, which may hold any characters.
+absl::Status ReadNames(const FieldPath* parent, std::string_view field,
+                       const google::protobuf::RepeatedPtrField<std::string>& names, bool any_text,
+                       const ApiLimits& limits, std::optional<std::vector<std::string>>* out) {
+  if (names.empty()) return absl::OkStatus();
+  const FieldPath list(parent, field);
+  RETURN_IF_ERROR(CheckCount(list, static_cast<size_t>(names.size()), limits.throttle_names));
+  for (int i = 0; i < names.size(); ++i) {
+    const FieldPath at = list.At(i);
+    RETURN_IF_ERROR(any_text ? CheckSize(at, names[i], 1, limits.key) : CheckName(at, names[i], limits.name));
+  }
+  out->emplace(names.begin(), names.end());
+  return absl::OkStatus();
+}
+
+absl::StatusOr<ThrottleRate> ToRate(const FieldPath& at, const v1::ThrottleRate& request, const ApiLimits& limits) {
+  ThrottleRate rate;
+  RETURN_IF_ERROR(CheckNumber(FieldPath(at, "tasks"), request.tasks(), 1, limits.throttle_units));
+  rate.tasks = request.tasks();
+  ASSIGN_OR_RETURN(rate.period, CheckSpan(FieldPath(at, "period"), request.period(), kMilli, kDay));
+  if (request.burst() != 0) {
+    RETURN_IF_ERROR(CheckNumber(FieldPath(at, "burst"), request.burst(), 1, limits.throttle_units));
+  }
+  rate.burst = request.burst();
+  return rate;
+}
+
+// What a new throttle and a changed one have in common. `parent`: where the fields stand; null: in the request itself.
+template <class Request>
+absl::Status ReadCommon(const FieldPath* parent, const Request& request, const ApiLimits& limits,
+                        ThrottleChange* change) {
+  const auto at = [parent](std::string_view name) { return FieldPath(parent, name); };
+  RETURN_IF_ERROR(ReadNames(parent, "queues", request.queues(), false, limits, &change->queues));
+  for (const std::string& queue : request.queues()) {
+    RETURN_IF_ERROR(CheckPartition(at("queues"), queue, limits));
+  }
+  RETURN_IF_ERROR(ReadNames(parent, "types", request.types(), false, limits, &change->types));
+  RETURN_IF_ERROR(ReadNames(parent, "groups", request.groups(), true, limits, &change->groups));
+  RETURN_IF_ERROR(ReadNames(parent, "keys", request.keys(), true, limits, &change->keys));
+  RETURN_IF_ERROR(CheckEnum(at("per"), v1::ThrottlePer_IsValid, request.per(),
+                            "nothing to count by; valid are all, queue, type, group and key"));
+  if (request.per() != v1::THROTTLE_PER_UNSPECIFIED) change->per = static_cast<ThrottlePer>(request.per());
+  if (request.has_max_running()) {
+    RETURN_IF_ERROR(CheckNumber(at("max_running"), request.max_running(), 1, limits.throttle_units));
+    change->max_running = request.max_running();
+  }
+  if (request.has_rate()) {
+    ASSIGN_OR_RETURN(change->rate, ToRate(at("rate"), request.rate(), limits));
+  }
+  RETURN_IF_ERROR(CheckSize(at("note"), request.note(), 0, limits.text));
+  return absl::OkStatus();
+}
+
+absl::Status NoThrottleForAll(const FieldPath& field) {
+  return BadField(field,
+                  "a throttle cannot count across partitions. Name its queues, and make a throttle for each partition");
+}
+
+ThrottleCommand Finish(ThrottleVerb verb, const std::string& name, ThrottleChange change) {
+  ThrottleCommand command;
+  command.verb = verb;
+  command.name = name;
+  command.change = std::make_shared<const ThrottleChange>(std::move(change));
+  return command;
+}
+
+}  // namespace
+
+absl::StatusOr<ThrottleCommand> ToCommand(const v1::CreateThrottleRequest& request, const ApiLimits& limits) {
+  const FieldPath at("throttle");
+  const v1::Throttle& throttle = request.throttle();
+  RETURN_IF_ERROR(CheckName(FieldPath(at, "name"), throttle.name(), limits.name));
+  ThrottleChange change;
+  RETURN_IF_ERROR(ReadCommon(&at, throttle, limits, &change));
+  if (limits.placement.divided() && !change.queues) return NoThrottleForAll(FieldPath(at, "queues"));
+  change.note = throttle.note();
+  return Finish(ThrottleVerb::kCreate, throttle.name(), std::move(change));
+}
+
+absl::StatusOr<ThrottleCommand> ToCommand(const v1::UpdateThrottleRequest& request, const ApiLimits& limits) {
+  RETURN_IF_ERROR(CheckName(FieldPath("name"), request.name(), limits.name));
+  if (request.no_max_running() && request.has_max_running()) {
+    return BadField(FieldPath("max_running"), "must be left out with no_max_running");
+  }
+  if (request.no_rate() && request.has_rate()) return BadField(FieldPath("rate"), "must be left out with no_rate");
+  ThrottleChange change;
+  RETURN_IF_ERROR(ReadCommon(nullptr, request, limits, &change));
+  const auto give_up = [](bool all, std::string_view field, auto* names) {
+    if (all && *names) return BadField(FieldPath(field), fmt::format("must be empty with all_{}", field));
+    if (all) names->emplace();
+    return absl::OkStatus();
+  };
+  if (limits.placement.divided() && request.all_queues()) return NoThrottleForAll(FieldPath("all_queues"));
+  RETURN_IF_ERROR(give_up(request.all_queues(), "queues", &change.queues));
+  RETURN_IF_ERROR(give_up(request.all_types(), "types", &change.types));
+  RETURN_IF_ERROR(give_up(request.all_groups(), "groups", &change.groups));
+  RETURN_IF_ERROR(give_up(request.all_keys(), "keys", &change.keys));
+  if (request.no_max_running()) change.max_running = 0;
+  if (request.no_rate()) change.rate.emplace();
+  if (request.has_note()) change.note = request.note();
+  return Finish(ThrottleVerb::kUpdate, request.name(), std::move(change));
+}
+
+void ToProto(const ThrottleView& throttle, v1::Throttle* out) {
+  const ThrottleDefinition& definition = throttle.definition;
+  out->set_name(throttle.name);
+  out->mutable_queues()->Assign(definition.queues.begin(), definition.queues.end());
+  out->mutable_types()->Assign(definition.types.begin(), definition.types.end());
+  out->mutable_groups()->Assign(definition.groups.begin(), definition.groups.end());
+  out->mutable_keys()->Assign(definition.keys.begin(), definition.keys.end());
+  out->set_per(static_cast<v1::ThrottlePer>(definition.per));
+  if (definition.max_running > 0) out->set_max_running(definition.max_running);
+  if (definition.rate.tasks > 0) {
+    out->mutable_rate()->set_tasks(definition.rate.tasks);
+    SetDuration(definition.rate.period, out->mutable_rate()->mutable_period());
+    out->mutable_rate()->set_burst(MakeBucket(definition.rate).burst);
+  }
+  out->set_note(definition.note);
+  SetTimestamp(throttle.create_time, out->mutable_create_time());
+  SetTimestamp(throttle.update_time, out->mutable_update_time());
+  out->set_running(throttle.running);
+  out->set_waiting_meters(throttle.waiting_meters);
+  for (const MeterView& meter : throttle.meters) {
+    v1::ThrottleMeter* view = out->add_meters();
+    view->set_scope(meter.scope);
+    view->set_running(meter.running);
+    view->set_available(meter.available);
+    view->set_state(static_cast<v1::MeterState>(meter.state));
+    if (meter.opens != 0) SetTimestamp(meter.opens, view->mutable_open_time());
+    view->set_waiting(meter.waiting);
+  }
+  out->set_more_meters(throttle.more_meters);
+}
+
+}  // namespace penstock::broker

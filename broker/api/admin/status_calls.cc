@@ -1,0 +1,122 @@
+// AdminService: the broker as a whole.
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "broker/api/admin/convert_queue.h"
+#include "broker/api/calls.h"
+#include "broker/api/fields.h"
+#include "broker/api/page_token.h"
+#include "broker/api/tasks/convert.h"
+
+namespace penstock::broker {
+namespace {
+
+void FillBroker(const Api& api, const StatusReply& status, v1::BrokerStatus* out) {
+  *out = api.facts.Read();
+  SetTimestamp(api.context.WallNow(), out->mutable_time());
+  if (api.audit.crowded()) {
+    out->add_notices("the audit is full (audit.entries): its entries are deleted before audit.retention has passed");
+  }
+  out->set_epoch(status.epoch);
+  out->set_throttles_waiting(static_cast<uint32_t>(std::count_if(status.throttles.begin(), status.throttles.end(),
+                                                                 [](const ThrottleLoad& t) { return t.waiting > 0; })));
+  out->set_cooled_waiting(status.cooled_waiting);
+  out->set_bulk_jobs_running(static_cast<uint32_t>(api.bulk_jobs.figures().running));
+}
+
+void FillStatus(const Api& api, const StatusReply& status, const StatusSizes& most, const Pass* pass,
+                v1::GetStatusResponse* out) {
+  const Time now = api.context.WallNow();
+  FillBroker(api, status, out->mutable_broker());
+  std::vector<const QueueView*> queues;
+  const bool reads_all = Allows(pass, Right::kRead, kAllQueues);
+  const auto may_read = [&](const std::string& queue) { return reads_all || Allows(pass, Right::kRead, queue); };
+  Rates rates = reads_all ? api.rates.OfAll() : Rates();
+  for (const QueueView& queue : status.queues) {
+    if (!may_read(queue.name)) continue;
+    queues.push_back(&queue);
+    AddToTotals(queue, now, out->mutable_totals());
+    if (reads_all) continue;
+    const Rates own = api.rates.OfQueue(queue.id);
+    rates = {rates.enqueue + own.enqueue, rates.finish + own.finish};
+  }
+  out->set_queue_count(static_cast<int32_t>(queues.size()));
+  out->mutable_totals()->set_enqueue_rate(rates.enqueue);
+  out->mutable_totals()->set_finish_rate(rates.finish);
+  // What is wrong comes first, or a few of many might look healthy. Stable: queues without waiting tasks stay in the
+  // order of their names.
+  const auto queue_order = [](const QueueView* queue) {
+    return std::pair(queue->unhandled_types.empty(), queue->oldest_available);
+  };
+  std::stable_sort(queues.begin(), queues.end(),
+                   [&](const QueueView* a, const QueueView* b) { return queue_order(a) < queue_order(b); });
+  queues.resize(std::min(queues.size(), most.queues));
+  FillPage(
+      queues, out->mutable_queues(),
+      [&](const QueueView* queue, v1::Queue* view) { ToProto(*queue, api.rates.OfQueue(queue->id), now, view); },
+      kPageBytes / 2);
+  std::vector<const WorkerView*> workers;
+  for (const WorkerView& worker : status.workers) {
+    if (reads_all || std::any_of(worker.queues.begin(), worker.queues.end(), may_read)) workers.push_back(&worker);
+  }
+  out->set_worker_count(static_cast<int32_t>(workers.size()));
+  std::stable_partition(workers.begin(), workers.end(),
+                        [](const WorkerView* worker) { return !worker->stuck_tasks.empty(); });
+  workers.resize(std::min(workers.size(), most.workers));
+  FillPage(
+      workers, out->mutable_workers(), [](const WorkerView* worker, v1::Worker* view) { ToProto(*worker, view); },
+      kPageBytes / 2);
+}
+
+void GetStatus(Api& api, const v1::GetStatusRequest& request, v1::GetStatusResponse* response, Call& call) {
+  const auto most = ToStatusSizes(request, api.context.limits);
+  if (!most.ok()) return call.End(most.status());
+  Span max_age = 0;
+  const absl::Status read =
+      ReadSpan(FieldPath("max_age"), request.has_max_age(), request.max_age(), 0, kMinute, &max_age);
+  if (!read.ok()) return call.End(read);
+  const auto show = [&api, response, &call, most = *most](const StatusFeed::Answer& answer) {
+    if (answer.ok()) FillStatus(api, **answer, most, call.pass().get(), response);
+    call.End(answer.status());
+  };
+  max_age == 0 ? api.status.Get(show) : api.status.GetRecent(ToDuration(max_age), ElapsedNow(), show);
+}
+
+void GetQueueHistory(Api& api, const v1::GetQueueHistoryRequest& request, v1::GetQueueHistoryResponse* response,
+                     Call& call) {
+  const std::string& name = request.queue();
+  if (const absl::Status named = CheckName(FieldPath("queue"), name, api.context.limits.name);
+      !name.empty() && !named.ok()) {
+    return call.End(named);
+  }
+  const std::shared_ptr<const Pass> pass = call.pass();
+  const auto wanted = [&](std::string_view queue) {
+    return name.empty() ? Allows(pass.get(), Right::kRead, queue) : queue == name;
+  };
+  if (wanted(kAllQueues)) {
+    api.history.ShowAll(request.after_number(), api.context.clock.Read(), response);
+  } else {
+    api.history.Show(wanted, request.after_number(), api.context.clock.Read(), response);
+  }
+  call.End(absl::OkStatus());
+}
+
+void GetLimits(Api& api, const v1::GetLimitsRequest&, v1::GetLimitsResponse* response, Call& call) {
+  *response = api.limits_shown;
+  call.End(absl::OkStatus());
+}
+
+}  // namespace
+
+std::vector<Method> StatusMethods() {
+  return {
+      Unary<v1::GetStatusRequest, v1::GetStatusResponse>(kAsks, Right::kRead, GetStatus),
+      Unary<v1::GetQueueHistoryRequest, v1::GetQueueHistoryResponse>(kAsks, Right::kRead, GetQueueHistory),
+      Unary<v1::GetLimitsRequest, v1::GetLimitsResponse>(kAsks, Right::kRead, GetLimits),
+  };
+}
+
+}  // namespace penstock::broker

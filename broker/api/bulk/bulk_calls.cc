@@ -1,0 +1,151 @@
+#include "broker/api/bulk/bulk_calls.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_join.h"
+#include "broker/api/calls.h"
+#include "broker/api/fields.h"
+#include "common/status.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+namespace {
+
+// The longest that a client may send; the broker's own are shorter.
+constexpr size_t kJobIdMax = 64;
+constexpr double kRateMin = 0.001;
+constexpr double kRateMax = 1'000'000;
+
+// "running, dead" of TASK_STATE_RUNNING and TASK_STATE_DEAD.
+std::string WordsOf(const std::vector<v1::TaskState>& states) {
+  return absl::StrJoin(states, ", ", [](std::string* out, v1::TaskState state) {
+    *out += absl::AsciiStrToLower(v1::TaskState_Name(state).substr(std::string_view("TASK_STATE_").size()));
+  });
+}
+
+absl::Status CheckStates(const v1::BulkJobSpec& spec) {
+  const std::vector<v1::TaskState> valid = StatesOf(spec.action());
+  for (int i = 0; i < spec.filter().states_size(); ++i) {
+    const v1::TaskState state = spec.filter().states(i);
+    if (std::find(valid.begin(), valid.end(), state) != valid.end()) continue;
+    return absl::FailedPreconditionError(fmt::format("spec.filter.states[{}]: {} is not for {} tasks; it is for {}", i,
+                                                     WordOf(spec.action()), WordsOf({state}), WordsOf(valid)));
+  }
+  return absl::OkStatus();
+}
+
+// Answers with the job, once it comes.
+template <class Response>
+BulkJobs::Done AnswerWith(Response* response, Call& call) {
+  return [response, &call](absl::StatusOr<v1::BulkJob> job) {
+    if (job.ok()) *response->mutable_job() = *std::move(job);
+    call.End(job.status());
+  };
+}
+
+void StartBulkJob(Api& api, const v1::StartBulkJobRequest& request, v1::StartBulkJobResponse* response, Call& call) {
+  absl::StatusOr<BulkOrder> order = ToOrder(request, api.context.limits, api.context.ReadingNow().now);
+  if (!order.ok()) return call.End(order.status());
+  api.bulk_jobs.Start(*std::move(order), AnswerWith(response, call));
+}
+
+void GetBulkJob(Api& api, const v1::GetBulkJobRequest& request, v1::GetBulkJobResponse* response, Call& call) {
+  const absl::Status checked = CheckJobId(request.job_id());
+  AnswerWith(response, call)(checked.ok() ? api.bulk_jobs.Get(request.job_id()) : checked);
+}
+
+void ListBulkJobs(Api& api, const v1::ListBulkJobsRequest&, v1::ListBulkJobsResponse* response, Call& call) {
+  absl::StatusOr<std::vector<v1::BulkJob>> jobs = api.bulk_jobs.List();
+  if (jobs.ok()) {
+    for (v1::BulkJob& job : *jobs) *response->add_jobs() = std::move(job);
+  }
+  call.End(jobs.status());
+}
+
+void StopBulkJob(Api& api, const v1::StopBulkJobRequest& request, v1::StopBulkJobResponse* response, Call& call) {
+  const absl::Status checked = CheckJobId(request.job_id());
+  if (!checked.ok()) return call.End(checked);
+  api.bulk_jobs.End(request.job_id(), AnswerWith(response, call));
+}
+
+}  // namespace
+
+std::vector<v1::TaskState> StatesOf(v1::BulkAction action) {
+  switch (action) {
+    case v1::BULK_ACTION_CANCEL:
+      return {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RUNNING, v1::TASK_STATE_RETRYABLE};
+    case v1::BULK_ACTION_RETRY:
+      return {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_DEAD};
+    case v1::BULK_ACTION_DELETE:
+      return {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_DEAD,
+              v1::TASK_STATE_CANCELLED};
+    case v1::BULK_ACTION_RERUN:
+      return {v1::TASK_STATE_COMPLETED, v1::TASK_STATE_CANCELLED, v1::TASK_STATE_DEAD};
+    default:
+      return {};
+  }
+}
+
+std::string WordOf(v1::BulkAction action) {
+  return absl::AsciiStrToLower(v1::BulkAction_Name(action).substr(std::string_view("BULK_ACTION_").size()));
+}
+
+absl::Status CheckJobId(std::string_view id) { return CheckSize(FieldPath("job_id"), id, 1, kJobIdMax); }
+
+absl::StatusOr<std::shared_ptr<const TaskFilter>> ToBulkFilter(const v1::BulkJobSpec& spec, const ApiLimits& limits,
+                                                               Time begin) {
+  const FieldPath at("spec");
+  ASSIGN_OR_RETURN(TaskFilter filter, TaskFilter::Make(FieldPath(at, "filter"), spec.filter(), limits));
+  // What a retry did not help is not retried again and again by the same job, and a task that dies later is not
+  // deleted. One that failed meanwhile is cancelled all the same.
+  if (spec.action() != v1::BULK_ACTION_CANCEL) filter.set_settled_by(begin);
+  return std::make_shared<const TaskFilter>(std::move(filter));
+}
+
+absl::StatusOr<BulkOrder> ToOrder(const v1::StartBulkJobRequest& request, const ApiLimits& limits, Time now) {
+  const FieldPath at("spec");
+  BulkOrder order;
+  order.spec = request.spec();
+  v1::BulkJobSpec& spec = order.spec;
+  if (StatesOf(spec.action()).empty()) {
+    return BadField(FieldPath(at, "action"),
+                    "must be BULK_ACTION_CANCEL, BULK_ACTION_RETRY, BULK_ACTION_DELETE or "
+                    "BULK_ACTION_RERUN");
+  }
+  if (!spec.has_filter()) return BadField(FieldPath(at, "filter"), "is required");
+  if (spec.rate() != 0) RETURN_IF_ERROR(CheckReal(FieldPath(at, "rate"), spec.rate(), kRateMin, kRateMax));
+  RETURN_IF_ERROR(CheckSize(FieldPath(at, "reason"), spec.reason(), 0, limits.text));
+  if (!spec.reason().empty() && spec.action() != v1::BULK_ACTION_CANCEL) {
+    return BadField(FieldPath(at, "reason"), "is kept with cancelled tasks only: leave it out");
+  }
+  RETURN_IF_ERROR(CheckSize(FieldPath("request_id"), request.request_id(), 0, limits.request_id));
+  // First what is wrong with the filter itself.
+  RETURN_IF_ERROR(ToBulkFilter(spec, limits, now).status());
+  RETURN_IF_ERROR(CheckStates(spec));
+  if (spec.filter().states().empty()) {
+    for (v1::TaskState state : StatesOf(spec.action())) spec.mutable_filter()->add_states(state);
+  }
+  ASSIGN_OR_RETURN(order.filter, ToBulkFilter(spec, limits, now));
+  const auto& states = spec.filter().states();
+  if (std::none_of(states.begin(), states.end(),
+                   [&](int state) { return order.filter->MayFit(static_cast<v1::TaskState>(state)); })) {
+    return absl::FailedPreconditionError("spec.filter: nothing can fit: completed tasks have no error");
+  }
+  if (!request.request_id().empty()) order.request = HashId("b" + request.request_id());
+  return order;
+}
+
+std::vector<Method> BulkMethods() {
+  return {
+      Unary<v1::StartBulkJobRequest, v1::StartBulkJobResponse>(kChanges, Right::kOperate, StartBulkJob),
+      Unary<v1::GetBulkJobRequest, v1::GetBulkJobResponse>(kAsks, Right::kRead, GetBulkJob),
+      Unary<v1::ListBulkJobsRequest, v1::ListBulkJobsResponse>(kAsks, Right::kRead, ListBulkJobs),
+      Unary<v1::StopBulkJobRequest, v1::StopBulkJobResponse>(kChanges, Right::kOperate, StopBulkJob),
+  };
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,98 @@
+#include "broker/api/tasks/rerun.h"
+
+#include <string>
+#include <utility>
+#include <variant>
+
+#include "absl/strings/match.h"
+#include "broker/api/calls.h"
+#include "broker/api/fields.h"
+#include "common/status.h"
+#include "common/status_details.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+namespace {
+
+constexpr char kHeader[] = "penstock-rerun-of";
+constexpr char kQueueRefuses[] = "the new task is refused: ";
+
+// What is enqueued of a finished task: all but what belonged to its first run.
+absl::StatusOr<v1::TaskSpec> SpecToRerun(v1::Task task) {
+  if (!IsFinal(static_cast<State>(task.state()))) {
+    return absl::FailedPreconditionError("the task is not finished: a task that waits is run at once by RetryTask");
+  }
+  if (task.spec().queue().empty()) return absl::NotFoundError("the queue of the task was deleted");
+  if (task.state() != v1::TASK_STATE_DEAD && !task.input_kept()) {
+    return absl::FailedPreconditionError(fmt::format(
+        "the input of the task was not kept; `penstock queue update {} --keep-input yes` keeps that of tasks "
+        "that finish from then on",
+        task.spec().queue()));
+  }
+  v1::TaskSpec spec = std::move(*task.mutable_spec());
+  spec.clear_start();
+  spec.clear_expire_time();
+  // The old task may still have such a key.
+  if (spec.unique_key().window().seconds() != 0 || spec.unique_key().window().nanos() != 0) spec.clear_unique_key();
+  (*spec.mutable_headers())[kHeader] = task.task_id();
+  return spec;
+}
+
+absl::StatusOr<TaskId> TaskOf(const Reply& reply) {
+  if (absl::IsFailedPrecondition(reply.status)) {
+    return absl::FailedPreconditionError(kQueueRefuses + std::string(reply.status.message()));
+  }
+  const auto* enqueued = std::get_if<EnqueueReply>(&reply.value);
+  if (enqueued == nullptr) return reply.status;
+  const EnqueueResult& result = enqueued->results.front();
+  if (!result.duplicate) return result.task;
+  return absl::AlreadyExistsError(fmt::format("task {} has its unique key", result.task.ToString()));
+}
+
+}  // namespace
+
+absl::StatusOr<Sized<EnqueueCommand>> ToRerun(v1::Task task, ApiLimits limits) {
+  ASSIGN_OR_RETURN(const v1::TaskSpec spec, SpecToRerun(std::move(task)));
+  limits.headers += sizeof(kHeader) + 16;
+  auto sized = ToTasks(FieldPath("task"), spec, limits, /*now=*/0);
+  // The caller has not sent these fields.
+  if (!sized.ok()) {
+    return absl::FailedPreconditionError(
+        fmt::format("its input is not taken any more: {}", ToStd(sized.status().message())));
+  }
+  sized->command.single = true;
+  // Old input must not take the place of a task that waits with the same unique key.
+  sized->command.tasks.front().unique_conflict = UniqueConflict::kKeep;
+  return sized;
+}
+
+void Rerun(std::shared_ptr<TaskSource> source, const ApiLimits& limits, TaskId task, RequestId request,
+           std::function<void(absl::StatusOr<TaskId>)> done) {
+  ReadTaskNow(source, task, {.payload = true}, [source, &limits, request, done](absl::StatusOr<v1::Task> found) {
+    if (!found.ok()) return done(found.status());
+    auto sized = ToRerun(*std::move(found), limits);
+    if (!sized.ok()) return done(sized.status());
+    sized->command.request_id = request;
+    source->Ask(std::move(sized->command), sized->bytes, [done](const Reply& reply) { done(TaskOf(reply)); });
+  });
+}
+
+bool RerunNeedsOperator(const absl::Status& status) {
+  if (absl::IsFailedPrecondition(status)) return absl::StartsWith(status.message(), kQueueRefuses);
+  return LimitOf(status) == "max_waiting_bytes" &&
+         RetryAfterOf(status).value_or(absl::ZeroDuration()) == absl::ZeroDuration();
+}
+
+void RerunTask(Api& api, const v1::RerunTaskRequest& request, v1::RerunTaskResponse* response, Call& call) {
+  const ApiLimits& limits = api.context.limits;
+  const auto task = CheckTaskId(FieldPath("task_id"), request.task_id());
+  if (!task.ok()) return call.End(task.status());
+  const auto id = CallId(request.request_id(), limits);
+  if (!id.ok()) return call.End(id.status());
+  Rerun(TaskSourceOf(api.context), limits, *task, *id, [response, &call](const absl::StatusOr<TaskId>& made) {
+    if (made.ok()) response->set_task_id(made->ToString());
+    call.End(made.status());
+  });
+}
+
+}  // namespace penstock::broker

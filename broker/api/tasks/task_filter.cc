@@ -1,0 +1,104 @@
+#include "broker/api/tasks/task_filter.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "common/name_hash.h"
+#include "common/status.h"
+#include "common/text.h"
+#include "fmt/format.h"
+#include "google/protobuf/util/time_util.h"
+#include "xxhash.h"
+
+namespace penstock::broker {
+namespace {
+
+using google::protobuf::util::TimeUtil;
+
+bool Contains(std::string_view text, std::string_view small_letters) {
+  return absl::StrContains(absl::AsciiStrToLower(ToAbsl(text)), ToAbsl(small_letters));
+}
+
+}  // namespace
+
+absl::StatusOr<TaskFilter> TaskFilter::Make(const FieldPath& at, const v1::TaskFilter& fields,
+                                            const ApiLimits& limits) {
+  RETURN_IF_ERROR(CheckName(FieldPath(at, "queue"), fields.queue(), limits.name));
+  if (!fields.type().empty()) RETURN_IF_ERROR(CheckName(FieldPath(at, "type"), fields.type(), limits.name));
+  for (int i = 0; i < fields.states_size(); ++i) {
+    if (!v1::TaskState_IsValid(fields.states(i)) || fields.states(i) == v1::TASK_STATE_UNSPECIFIED) {
+      return BadField(FieldPath(at, "states", i), "is no state of a task");
+    }
+  }
+  RETURN_IF_ERROR(CheckSize(FieldPath(at, "tag"), fields.tag(), 0, limits.tag));
+  RETURN_IF_ERROR(CheckSize(FieldPath(at, "key"), fields.key(), 0, limits.key));
+  RETURN_IF_ERROR(CheckSize(FieldPath(at, "group"), fields.group(), 0, limits.key));
+  RETURN_IF_ERROR(CheckSize(FieldPath(at, "error"), fields.error(), 0, limits.label));
+  TaskFilter filter;
+  filter.fields_ = fields;
+  if (fields.has_start_create_time()) {
+    ASSIGN_OR_RETURN(filter.start_create_time_,
+                     CheckTime(FieldPath(at, "start_create_time"), fields.start_create_time()));
+  }
+  if (fields.has_end_create_time()) {
+    const FieldPath field(at, "end_create_time");
+    ASSIGN_OR_RETURN(filter.end_create_time_, CheckTime(field, fields.end_create_time()));
+    if (filter.end_create_time_ <= filter.start_create_time_) return BadField(field, "must be after start_create_time");
+  }
+  if (!fields.where().empty()) {
+    auto where = Where::Parse(fields.where());
+    if (!where.ok()) return BadField(FieldPath(at, "where"), ToStd(where.status().message()));
+    filter.where_ = *std::move(where);
+  }
+  filter.error_ = absl::AsciiStrToLower(fields.error());
+  if (!fields.key().empty()) filter.key_ = NameHash(fields.key());
+  if (!fields.group().empty()) filter.group_ = NameHash(fields.group());
+  // It has no map, so equal filters have equal bytes.
+  const std::string bytes = fields.SerializeAsString();
+  filter.hash_ = XXH3_64bits(bytes.data(), bytes.size());
+  return filter;
+}
+
+bool TaskFilter::Wants(v1::TaskState state) const {
+  const auto& states = fields_.states();
+  return states.empty() || std::find(states.begin(), states.end(), static_cast<int>(state)) != states.end();
+}
+
+bool TaskFilter::MayFit(v1::TaskState state) const {
+  return Wants(state) && (error_.empty() || state != v1::TASK_STATE_COMPLETED);
+}
+
+absl::StatusOr<bool> TaskFilter::Fits(const v1::Task& task, TaskReader* reader) const {
+  const v1::TaskSpec& spec = task.spec();
+  if (!MayFit(task.state()) || !FitsCreateTime(TimeUtil::TimestampToMicroseconds(task.create_time()))) return false;
+  const bool keeps_little = task.state() == v1::TASK_STATE_COMPLETED || task.state() == v1::TASK_STATE_CANCELLED;
+  if (keeps_little && !task.input_kept() && NeedsInput()) return false;
+  if (!fields_.type().empty() && spec.type() != fields_.type()) return false;
+  if (!fields_.key().empty() && spec.key() != fields_.key()) return false;
+  if (!fields_.group().empty() && spec.group() != fields_.group()) return false;
+  if (!fields_.tag().empty() && std::find(spec.tags().begin(), spec.tags().end(), fields_.tag()) == spec.tags().end()) {
+    return false;
+  }
+  if (settled_by_ && task.has_end_time() &&
+      TimeUtil::TimestampToMicroseconds(task.end_time()) > reader->ToWall(*settled_by_))
+    return false;
+  ASSIGN_OR_RETURN(const bool fits, FitsLastAttempt(task, reader));
+  return fits && (!where_ || where_->Fits(spec.payload()));
+}
+
+absl::StatusOr<bool> TaskFilter::FitsLastAttempt(const v1::Task& task, TaskReader* reader) const {
+  const bool must_be_settled = settled_by_ && task.state() == v1::TASK_STATE_RETRYABLE;
+  if (error_.empty() && !must_be_settled) return true;
+  const std::optional<TaskId> id = TaskId::Parse(task.task_id());
+  if (!id) return absl::InternalError("a task without an id");
+  ASSIGN_OR_RETURN(const std::optional<records::AttemptRecord> last, reader->LastAttempt(*id));
+  if (!last) return error_.empty();
+  if (must_be_settled && last->end_time() > *settled_by_) return false;
+  if (error_.empty()) return true;
+  const bool failed = last->outcome() == v1::ATTEMPT_OUTCOME_FAILED || last->outcome() == v1::ATTEMPT_OUTCOME_LOST;
+  return failed && (Contains(last->error_type(), error_) || Contains(last->error_message(), error_));
+}
+
+}  // namespace penstock::broker

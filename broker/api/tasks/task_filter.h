@@ -1,0 +1,73 @@
+#ifndef PENSTOCK_BROKER_API_TASKS_TASK_FILTER_H_
+#define PENSTOCK_BROKER_API_TASKS_TASK_FILTER_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "broker/api/api_limits.h"
+#include "broker/api/fields.h"
+#include "broker/api/tasks/task_reader.h"
+#include "broker/api/tasks/where.h"
+#include "broker/model/types.h"
+#include "penstock/v1/task.pb.h"
+
+namespace penstock::broker {
+
+// Which tasks are meant: a penstock.v1.TaskFilter whose fields have been checked. Lists and bulk jobs share it; who
+// goes through the tasks is task_walk.h. Immutable; any thread.
+class TaskFilter {
+ public:
+  // InvalidArgument names the field below `at`.
+  static absl::StatusOr<TaskFilter> Make(const FieldPath& at, const v1::TaskFilter& filter, const ApiLimits& limits);
+
+  const v1::TaskFilter& fields() const { return fields_; }
+  const std::string& queue() const { return fields_.queue(); }
+  const std::string& type() const { return fields_.type(); }
+  // NameHash of the FIFO key and of the group; 0: all.
+  uint64_t key() const { return key_; }
+  uint64_t group() const { return group_; }
+  // Tells one filter from another, always alike.
+  uint64_t hash() const { return hash_; }
+
+  // Whether the state is asked for.
+  bool Wants(v1::TaskState state) const;
+  // Whether a task in this state can fit.
+  bool MayFit(v1::TaskState state) const;
+  // Whether it looks at what completed and cancelled tasks only have if their input is kept.
+  bool NeedsInput() const { return !fields_.tag().empty() || key_ != 0 || group_ != 0 || where_; }
+  // Whether a task that no worker ever had can fit.
+  bool MayFitUntouched() const { return error_.empty(); }
+  bool FitsCreateTime(Time time) const { return time >= start_create_time_ && time < end_create_time_; }
+  // What has to be read of a task for Fits.
+  TaskParts parts() const { return {.payload = where_.has_value()}; }
+  // Looks at what costs least first. `task` was read with parts(); `reader` reads what else it takes.
+  absl::StatusOr<bool> Fits(const v1::Task& task, TaskReader* reader) const;
+
+  // Only tasks that have been as they are since this partition time: for whoever changes what fits, and must not meet
+  // again what failed a second time. Counts for retryable and dead tasks.
+  void set_settled_by(Time time) { settled_by_ = time; }
+  // Whether the tasks that fit are shown with their last error.
+  bool shows_last_error() const { return shows_last_error_; }
+  void set_shows_last_error(bool shows) { shows_last_error_ = shows; }
+
+ private:
+  TaskFilter() = default;
+  absl::StatusOr<bool> FitsLastAttempt(const v1::Task& task, TaskReader* reader) const;
+
+  v1::TaskFilter fields_;
+  Time start_create_time_ = INT64_MIN;
+  Time end_create_time_ = INT64_MAX;
+  std::string error_;  // in small letters
+  std::optional<Where> where_;
+  uint64_t key_ = 0;
+  uint64_t group_ = 0;
+  uint64_t hash_ = 0;
+  std::optional<Time> settled_by_;
+  bool shows_last_error_ = false;
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_API_TASKS_TASK_FILTER_H_

@@ -1,0 +1,163 @@
+#include "broker/api/tasks/update_task.h"
+
+#include <algorithm>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "broker/api/calls.h"
+#include "broker/api/fields.h"
+#include "broker/api/tasks/task_walk.h"
+#include "broker/api/tasks/task_watch.h"
+#include "common/status.h"
+#include "fmt/format.h"
+#include "google/protobuf/field_mask.pb.h"
+#include "google/protobuf/util/field_mask_util.h"
+
+namespace penstock::broker {
+namespace {
+
+// What of a TaskSpec may change while the task waits: all but what it is known by.
+const std::vector<std::string_view>& Changeable() {
+  static const auto* const fields = [] {
+    auto* const all = new std::vector<std::string_view>;
+    const google::protobuf::Descriptor& spec = *v1::TaskSpec::descriptor();
+    for (int i = 0; i < spec.field_count(); ++i) {
+      const std::string_view name = spec.field(i)->name();
+      if (name != "type" && name != "unique_key" && name != "key") all->push_back(name);
+    }
+    return all;
+  }();
+  return *fields;
+}
+
+bool IsStart(std::string_view field) { return field == "run_time" || field == "delay"; }
+
+// One UpdateTask call: reads what the task is, changes what the caller named, and hands the whole to the core. If the
+// task was changed in between, it begins again, unless the caller named a revision. Lives until it has answered.
+class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
+ public:
+  TaskUpdater(ApiContext& context, const v1::UpdateTaskRequest& request, v1::UpdateTaskResponse* response, Call& call)
+      : context_(context), request_(request), response_(*response), call_(call) {}
+
+  absl::Status Start() {
+    ASSIGN_OR_RETURN(task_, CheckTaskId(FieldPath("task_id"), request_.task_id()));
+    ASSIGN_OR_RETURN(fields_, ChangedFields(request_));
+    Try();
+    return absl::OkStatus();
+  }
+
+ private:
+  void Try() {
+    ReadTaskNow(TaskSourceOf(context_), task_, {.payload = true},
+                [self = shared_from_this()](absl::StatusOr<v1::Task> task) {
+                  const absl::Status status = task.ok() ? self->Change(*std::move(task)) : task.status();
+                  if (!status.ok()) self->call_.End(status);
+                });
+  }
+
+  absl::Status Change(v1::Task task) {
+    switch (task.state()) {
+      case v1::TASK_STATE_SCHEDULED:
+      case v1::TASK_STATE_AVAILABLE:
+      case v1::TASK_STATE_RETRYABLE:
+        break;
+      case v1::TASK_STATE_RUNNING:
+        return absl::FailedPreconditionError("the task is running, and cannot be changed any more");
+      default:
+        return absl::FailedPreconditionError("the task is finished");
+    }
+    if (request_.has_revision() && request_.revision() != task.revision()) {
+      return absl::AbortedError(fmt::format("the task is at revision {}, not {}: it was changed meanwhile",
+                                            task.revision(), request_.revision()));
+    }
+    ASSIGN_OR_RETURN(Sized<UpdateTaskCommand> sized, ToCommand(request_, fields_, std::move(*task.mutable_spec()),
+                                                               context_.limits, context_.WallNow()));
+    sized.command.task = task_;
+    sized.command.revision = task.revision();
+    Ask(context_.door, context_.tickets, std::move(sized.command), sized.bytes,
+        [self = shared_from_this()](const Reply& reply) { self->OnReply(reply); });
+    return absl::OkStatus();
+  }
+
+  void OnReply(const Reply& reply) {
+    if (absl::IsAborted(reply.status) && !request_.has_revision() && --tries_left_ > 0) return Try();
+    if (!reply.status.ok()) return call_.End(reply.status);
+    const auto* update = std::get_if<UpdateReply>(&reply.value);
+    if (update == nullptr) return call_.End(absl::InternalError("the core gave another answer"));
+    response_.set_revision(update->revision);
+    SetTimestamp(update->run_time, response_.mutable_run_time());
+    call_.End(absl::OkStatus());
+  }
+
+  ApiContext& context_;
+  const v1::UpdateTaskRequest& request_;
+  v1::UpdateTaskResponse& response_;
+  Call& call_;
+  TaskId task_;
+  std::vector<std::string> fields_;
+  int tries_left_ = 10;
+};
+
+}  // namespace
+
+absl::StatusOr<std::vector<std::string>> ChangedFields(const v1::UpdateTaskRequest& request) {
+  std::vector<std::string> fields;
+  const FieldPath mask("update_mask");
+  for (int i = 0; i < request.update_mask().paths_size(); ++i) {
+    const std::string& path = request.update_mask().paths(i);
+    if (std::find(Changeable().begin(), Changeable().end(), path) == Changeable().end()) {
+      return BadField(FieldPath(mask, "paths", i),
+                      fmt::format("'{}' cannot be changed; {} can", CutEnd(path, 128), fmt::join(Changeable(), ", ")));
+    }
+    if (std::find(fields.begin(), fields.end(), path) == fields.end()) fields.push_back(path);
+  }
+  if (!fields.empty()) return fields;
+  for (std::string_view field : Changeable()) {
+    if (IsSet(request.spec(), field)) fields.emplace_back(field);
+  }
+  if (fields.empty()) return BadField(FieldPath("spec"), "changes nothing; set a field, or name one in update_mask");
+  return fields;
+}
+
+absl::StatusOr<Sized<UpdateTaskCommand>> ToCommand(const v1::UpdateTaskRequest& request,
+                                                   const std::vector<std::string>& fields, v1::TaskSpec spec,
+                                                   const ApiLimits& limits, Time now) {
+  google::protobuf::FieldMask mask;
+  bool starts_anew = false;
+  for (const std::string& field : fields) {
+    if (IsStart(field)) {
+      starts_anew = true;
+    } else {
+      mask.add_paths(field);
+    }
+  }
+  if (starts_anew) {
+    spec.clear_start();
+    mask.add_paths(request.spec().has_delay() ? "delay" : "run_time");
+  }
+  // Likewise of the two ways to expire, unless both are named: then both have to be right together.
+  const auto named = [&](std::string_view field) {
+    return std::find(fields.begin(), fields.end(), field) != fields.end();
+  };
+  if (named("expire_time") && request.spec().has_expire_time()) spec.clear_start_within();
+  if (named("start_within") && request.spec().has_start_within()) spec.clear_expire_time();
+  google::protobuf::util::FieldMaskUtil::MergeOptions options;
+  options.set_replace_message_fields(true);
+  options.set_replace_repeated_fields(true);
+  google::protobuf::util::FieldMaskUtil::MergeMessageTo(request.spec(), mask, options, &spec);
+  ASSIGN_OR_RETURN(const Sized<EnqueueCommand> converted, ToTasks(FieldPath("spec"), spec, limits, now));
+  Sized<UpdateTaskCommand> sized;
+  sized.command.changed = converted.command.tasks.front();
+  sized.command.keep_start = !starts_anew;
+  sized.command.keepalive = converted.command.keepalive;
+  sized.bytes = sizeof(UpdateTaskCommand) + converted.bytes;
+  return sized;
+}
+
+void UpdateTask(Api& api, const v1::UpdateTaskRequest& request, v1::UpdateTaskResponse* response, Call& call) {
+  const absl::Status status = std::make_shared<TaskUpdater>(api.context, request, response, call)->Start();
+  if (!status.ok()) call.End(status);
+}
+
+}  // namespace penstock::broker

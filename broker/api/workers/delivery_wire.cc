@@ -1,0 +1,63 @@
+#include "broker/api/workers/delivery_wire.h"
+
+#include <algorithm>
+#include <string_view>
+
+#include "broker/api/wire_writer.h"
+
+namespace penstock::broker {
+namespace {
+
+using Wire = v1::Delivery;
+
+// Of a delivery everything but spec and checkpoint: seven tags, four varints, an id, two times.
+constexpr size_t kFixedBytesMax = 128;
+// Tags and lengths of the delivery, its spec and its checkpoint.
+constexpr size_t kFramingBytesMax = 24;
+// Where lanes take turns, each spec lies in another block, and in no cache of the processor. So the memory is asked for
+// a spec so many deliveries before it is copied.
+constexpr size_t kAhead = 4;
+constexpr size_t kLineBytes = 64;
+constexpr size_t kAheadBytes = 8 * kLineBytes;
+
+void Write(const Delivery& delivery, WireWriter* out) {
+  char fixed[kFixedBytesMax];
+  WireWriter writer(fixed);
+  writer.Bytes(Wire::kTaskIdFieldNumber, delivery.task.ToString());
+  writer.Number(Wire::kFencingTokenFieldNumber, delivery.token.value());
+  writer.Number(Wire::kAttemptFieldNumber, delivery.attempt);
+  writer.Number(Wire::kMaxAttemptsFieldNumber, delivery.max_attempts);
+  writer.Time(Wire::kCreateTimeFieldNumber, delivery.create_time);
+  writer.Time(Wire::kRunTimeoutFieldNumber, delivery.run_timeout);
+  const std::string_view written(fixed, static_cast<size_t>(writer.at() - fixed));
+  size_t size = written.size() + WireWriter::SizeOfBytes(Wire::kSpecFieldNumber, delivery.spec.size());
+  if (!delivery.checkpoint.empty()) {
+    size += WireWriter::SizeOfBytes(Wire::kCheckpointFieldNumber, delivery.checkpoint.size());
+  }
+  out->Message(v1::WorkResponse::kDeliveriesFieldNumber, size);
+  out->Raw(written);
+  out->Bytes(Wire::kSpecFieldNumber, delivery.spec);
+  if (!delivery.checkpoint.empty()) out->Bytes(Wire::kCheckpointFieldNumber, delivery.checkpoint);
+}
+
+}  // namespace
+
+std::string SerializeResponse(const v1::WorkResponse& rest, absl::Span<const Delivery> deliveries) {
+  size_t size_max = rest.ByteSizeLong();
+  for (const Delivery& delivery : deliveries) {
+    size_max += kFixedBytesMax + kFramingBytesMax + delivery.spec.size() + delivery.checkpoint.size();
+  }
+  std::string bytes;
+  bytes.resize(size_max);
+  WireWriter writer(
+      reinterpret_cast<char*>(rest.SerializeWithCachedSizesToArray(reinterpret_cast<uint8_t*>(bytes.data()))));
+  for (size_t i = 0; i < deliveries.size(); ++i) {
+    const std::string_view soon = i + kAhead < deliveries.size() ? deliveries[i + kAhead].spec : "";
+    for (size_t at = 0; at < std::min(soon.size(), kAheadBytes); at += kLineBytes) __builtin_prefetch(&soon[at]);
+    Write(deliveries[i], &writer);
+  }
+  bytes.resize(static_cast<size_t>(writer.at() - bytes.data()));
+  return bytes;
+}
+
+}  // namespace penstock::broker

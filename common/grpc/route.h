@@ -1,0 +1,83 @@
+#ifndef PENSTOCK_COMMON_GRPC_ROUTE_H_
+#define PENSTOCK_COMMON_GRPC_ROUTE_H_
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <typeindex>
+#include <utility>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "common/grpc/channel.h"
+#include "common/leader_search.h"
+#include "common/mutex.h"
+
+namespace penstock {
+
+// A connection to one broker. Any thread.
+class Way {
+ public:
+  explicit Way(std::shared_ptr<ChannelMaker> maker) : maker_(std::move(maker)), channel_(maker_->Make()) {}
+
+  const std::string& broker() const { return maker_->broker(); }
+  ChannelMaker& maker() const { return *maker_; }
+  grpc::Channel& channel() const { return *channel_; }
+
+  // It lives as long as the way.
+  template <class Stub>
+  Stub& stub() {
+    MutexLock lock(mu_);
+    std::shared_ptr<void>& found = stubs_[typeid(Stub)];
+    if (found == nullptr) found = std::make_shared<Stub>(channel_);
+    return *static_cast<Stub*>(found.get());
+  }
+
+  // Waits until an attempt to connect has ended, for `time` at most. True: it is connected.
+  bool AwaitAttempt(absl::Duration time) const;
+
+ private:
+  const std::shared_ptr<ChannelMaker> maker_;
+  const std::shared_ptr<grpc::Channel> channel_;
+  Mutex mu_;
+  std::map<std::type_index, std::shared_ptr<void>> stubs_ ABSL_GUARDED_BY(mu_);
+};
+
+// The way to a standalone broker, or to the one that leads a cluster. Any thread.
+class Route {
+ public:
+  // Where one call goes.
+  struct Attempt {
+    std::shared_ptr<Way> way;
+    uint64_t turn = 0;
+    Way* operator->() const { return way.get(); }
+  };
+  using Next = LeaderSearch::Next;
+
+  // `options.broker` may be a list. Errors as SplitBrokers and ChannelMaker::Open.
+  static absl::StatusOr<std::shared_ptr<Route>> Open(ChannelOptions options);
+  // The same brokers, over connections of its own.
+  std::shared_ptr<Route> Another() const;
+
+  Attempt Current();
+  // The call has found its broker away, or not leading.
+  Next OnFailure(const Attempt& attempt, const absl::Status& status);
+  bool in_cluster() const;
+  // See ChannelMaker.
+  std::string Token() const { return maker_->Token(); }
+
+ private:
+  Route(std::shared_ptr<ChannelMaker> maker, std::vector<std::string> brokers)
+      : maker_(std::move(maker)), search_(std::move(brokers)) {}
+
+  const std::shared_ptr<ChannelMaker> maker_;
+  mutable Mutex mu_;
+  LeaderSearch search_ ABSL_GUARDED_BY(mu_);
+  std::map<std::string, std::shared_ptr<Way>> ways_ ABSL_GUARDED_BY(mu_);  // of the listed brokers and the last detour
+};
+
+}  // namespace penstock
+
+#endif  // PENSTOCK_COMMON_GRPC_ROUTE_H_
