@@ -1,19 +1,19 @@
-// run.mjs [OPTIONS OF NODE] FILE...: runs files of test/, which are TypeScript. Those named *.test.ts run as tests.
+// run.mjs [--filter=NAME] [OPTIONS OF NODE] FILE...: runs TypeScript files of test/; those named *.test.ts as tests.
 import { spawnSync } from 'node:child_process';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
+import { runTests } from '../../../client/typescript/scripts/run_tests.mjs';
 
 const outdir = join(dirname(fileURLToPath(import.meta.url)), '../build');
-const given = process.argv.slice(2);
+const filterOption = process.argv.find((word) => word.startsWith('--filter='));
+const given = process.argv.slice(2).filter((word) => word !== filterOption);
 const files = given.filter((word) => word.endsWith('.ts'));
 const options = given.filter((word) => !word.endsWith('.ts'));
-if (files.every((file) => file.endsWith('.test.ts'))) {
-  options.push('--test', '--test-concurrency=2', '--test-reporter=spec');
-}
 
 await build({
   entryPoints: files,
+  entryNames: '[name]',
   outdir,
   bundle: true,
   packages: 'external',
@@ -22,5 +22,9 @@ await build({
   sourcemap: 'inline',
 });
 const built = files.map((file) => join(outdir, basename(file).replace(/\.ts$/, '.js')));
-const { status } = spawnSync(process.execPath, ['--enable-source-maps', ...options, ...built], { stdio: 'inherit' });
-process.exit(status ?? 1);
+if (files.every((file) => file.endsWith('.test.ts'))) {
+  process.exitCode = runTests('dashboard', built, filterOption?.slice('--filter='.length) ?? '', options);
+} else {
+  const { status } = spawnSync(process.execPath, ['--enable-source-maps', ...options, ...built], { stdio: 'inherit' });
+  process.exitCode = status ?? 1;
+}

@@ -7,6 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
+pytest_plugins = ["check_plugin"]
+
 
 @pytest.fixture
 def refusing_endpoint() -> Iterator[str]:

@@ -171,9 +171,13 @@ def test_bytes_that_are_no_text_do_not_fit_a_str() -> None:
         payload.decode(b"\xff", "", str)
 
 
-@pytest.mark.skipif(sys.version_info < (3, 12), reason="the statement `type` came with Python 3.12")
 def test_a_type_alias_is_what_it_stands_for() -> None:
     names: dict[str, Any] = {"Ordered": Ordered}
-    exec("type Tree = Ordered | list[Tree]", names)
+    if sys.version_info >= (3, 12):
+        exec("type Tree = Ordered | list[Tree]", names)
+    else:
+        # The backport is not evaluated lazily, so its recursive value is set afterwards.
+        exec("from typing_extensions import TypeAliasType; Tree = TypeAliasType('Tree', None)", names)
+        object.__setattr__(names["Tree"], "__value__", eval("Ordered | list[Tree]", names))
     tree = [Ordered(1), [Ordered(2)]]
     assert payload.decode(*payload.encode(tree), names["Tree"]) == tree

@@ -258,16 +258,16 @@ def test_a_new_attempt_goes_on_where_the_last_one_was(penstock_broker: TestBroke
 
 def test_code_that_keeps_the_interpreter_to_itself_does_not_lose_its_task(penstock_broker: TestBroker) -> None:
     """The lock of the interpreter is held for longer than a third of the lease, and for less than two."""
-    worker = Worker(queues=["mail"], lease=3)
+    worker = Worker(queues=["mail"], lease=6)
 
     @worker.task("stubborn")
     async def stubborn(context: Context) -> int:
-        ctypes.PyDLL(None).usleep(1_800_000)  # PyDLL does not let go of the lock
+        ctypes.PyDLL(None).usleep(3_600_000)  # PyDLL does not let go of the lock
         return context.attempt
 
     @worker.task("blocking")
     async def blocking(context: Context) -> int:
-        time.sleep(3.5)  # noqa: ASYNC251 - blocks the event loop
+        time.sleep(7)  # noqa: ASYNC251 - blocks the event loop
         return context.attempt
 
     with worker:

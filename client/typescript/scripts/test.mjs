@@ -1,10 +1,11 @@
-// Runs the tests: node scripts/test.mjs [NAME...]. Penstock's programs are in PENSTOCK_BIN, or in build/dev/bin.
-import { spawnSync } from 'node:child_process';
+// Runs the tests: node scripts/test.mjs [--full] [FILTER]. Penstock's programs are in PENSTOCK_BIN or build/dev/bin.
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
 import { build } from 'esbuild';
 import { bundleSession, generate } from './generate.mjs';
+import { runTests } from './run_tests.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const out = join(root, 'build/test');
@@ -15,14 +16,11 @@ if (!existsSync(broker)) {
   process.exit(2);
 }
 
-const names = process.argv.slice(2);
+const { values, positionals } = parseArgs({ options: { full: { type: 'boolean' } }, allowPositionals: true });
+const fullTierOnly = ['package_test.ts'];
 const tests = readdirSync(join(root, 'test')).filter(
-  (file) => file.endsWith('_test.ts') && (names.length === 0 || names.some((name) => file.includes(name))),
+  (file) => file.endsWith('_test.ts') && (values.full || !fullTierOnly.includes(file)),
 );
-if (tests.length === 0) {
-  console.error(`no test is called ${names.join(' or ')}`);
-  process.exit(2);
-}
 const programs = readdirSync(join(root, 'test/programs')).map((file) => `programs/${file}`);
 
 generate();
@@ -41,8 +39,5 @@ await build({
   logLevel: 'warning',
 });
 const files = tests.map((file) => join(out, file.replace(/ts$/, 'js')));
-const { status } = spawnSync(process.execPath, ['--enable-source-maps', '--test', '--test-concurrency=2', ...files], {
-  stdio: 'inherit',
-  env: { ...process.env, PENSTOCK_BROKER_PROGRAM: broker, PENSTOCK_TOKEN: '', PENSTOCK_TOKEN_FILE: '' },
-});
-process.exit(status ?? 1);
+Object.assign(process.env, { PENSTOCK_BROKER_PROGRAM: broker, PENSTOCK_TOKEN: '', PENSTOCK_TOKEN_FILE: '' });
+process.exitCode = runTests('typescript', files, positionals.join(' '));

@@ -54,7 +54,7 @@ test('a handler gets its task, and its result comes back', async (t) => {
 test('a handler that blocks the event loop for longer than the lease keeps its task', async (t) => {
   const { worker, queue } = makeWorker(t, { lease: '2s' });
   worker.handle('block', (millis: number) => {
-    for (const end = performance.now() + millis; performance.now() < end;);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, millis);
     return 'done';
   });
   worker.start();

@@ -65,7 +65,7 @@ func addAll(archive *zip.Writer, prefix string) error {
 		}
 		if entry.IsDir() {
 			switch path {
-			case "build", "bench", "internal/driver", "internal/pack":
+			case "build", "bench", "internal/driver", "internal/pack", "internal/testreport":
 				return fs.SkipDir
 			}
 			return nil

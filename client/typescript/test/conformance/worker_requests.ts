@@ -146,8 +146,7 @@ export async function workerRequest(request: Request, send: Send): Promise<unkno
   else if (request.do === 'log') task.log(r.text);
   else if (request.do === 'checkpoint') task.saveCheckpoint(r.checkpoint);
   else if (request.do === 'block') {
-    const until = performance.now() + request.seconds * 1000;
-    while (performance.now() < until);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, request.seconds * 1000);
   } else return end(run, request);
   return {};
 }

@@ -1,0 +1,13 @@
+// A reporter for node:test that writes one JSON line per selected test, for run_tests.mjs.
+export default async function* reportResults(events) {
+  for await (const { type, data } of events) {
+    if (type !== 'test:pass' && type !== 'test:fail') continue;
+    // Node 20 reports tests that a filter excludes as skipped. A file without selected tests is reported as one test.
+    if (data.skip === 'test name does not match pattern' || data.file?.endsWith(`/${data.name}`)) continue;
+    if (data.name === data.file) continue;
+    const skip = data.skip ?? data.todo ?? false;
+    if (skip === false && data.details.type === 'suite') continue;
+    const skipReason = skip === false ? undefined : (skip !== true && skip) || 'no reason given';
+    yield `${JSON.stringify({ file: data.file ?? '', name: data.name, skipReason })}\n`;
+  }
+}
