@@ -3,8 +3,9 @@ penstock_library(penstock_task_spec
   SOURCES task_spec.cc trace_context.cc
   DEPENDS penstock_status_details)
 penstock_library(penstock_client
-  SOURCES backoff.cc client.cc enqueue_stream.cc fake_bulk.cc fake_client.cc fake_queues.cc fake_schedules.cc fake_throttles.cc
-          grpc_bulk.cc grpc_calls.cc grpc_client.cc grpc_queues.cc grpc_schedules.cc grpc_throttles.cc task_streams.cc wait_calls.cc
+  SOURCES backoff.cc client.cc enqueue_stream.cc grpc_bulk.cc grpc_calls.cc grpc_client.cc grpc_queues.cc grpc_schedules.cc
+          grpc_throttles.cc task_streams.cc wait_calls.cc
+  UNIT    fake_bulk.cc fake_client.cc fake_queues.cc fake_schedules.cc fake_throttles.cc
   DEPENDS penstock_task_spec penstock_grpc)
 penstock_public(client HEADERS client/client.h client/fake_client.h client/trace_context.h)
 

@@ -24,7 +24,7 @@ constexpr absl::Duration kAnswer = absl::Seconds(2);
 // Half of what a broker takes, so that there is room for all other calls.
 constexpr int kWaitsPerConnection = 500;
 
-absl::Status Gone() { return absl::CancelledError("the client was destroyed while it waited for the task"); }
+absl::Status WaitAbandoned() { return absl::CancelledError("the client was destroyed while it waited for the task"); }
 
 }  // namespace
 
@@ -46,7 +46,7 @@ void WaitCalls::Stop() {
     paused_.Signal();
   }
   if (keeper.joinable()) keeper.join();
-  for (Waits::iterator wait : pausing) Finish(wait, Gone());
+  for (Waits::iterator wait : pausing) Finish(wait, WaitAbandoned());
   MutexLock lock(mu_);
   while (!waits_.empty()) ended_.Wait(mu_);
 }
@@ -67,7 +67,7 @@ void WaitCalls::Add(TaskId task, absl::Duration deadline, Done done) {
     }
   }
   CallbackScope scope;
-  done(Gone());
+  done(WaitAbandoned());
 }
 
 WaitCalls::Connection* WaitCalls::FindConnection() {
@@ -107,7 +107,7 @@ std::optional<absl::StatusOr<TaskInfo>> WaitCalls::ResultOf(Waits::iterator wait
   if (status.ok() && (wait->response.finished() || now >= wait->deadline)) {
     return ToTaskInfo(std::move(*wait->response.mutable_task()));
   }
-  if (stopping_) return Gone();
+  if (stopping_) return WaitAbandoned();
   if (status.ok()) {
     wait->failures = 0;
     Call(wait);

@@ -76,11 +76,20 @@ if(PROJECT_IS_TOP_LEVEL)
   configure_file(${CMAKE_CURRENT_LIST_DIR}/PenstockUninstall.cmake ${PROJECT_BINARY_DIR}/uninstall.cmake COPYONLY)
 endif()
 
+# penstock_install_doc(COMPONENT ARGUMENT...): also installs into the extra component "manual", which needs no build, so that
+# tests/lint can check its links first.
+function(penstock_install_doc component)
+  cmake_parse_arguments(ARG "" "PATTERN" "" ${ARGN})
+  list(TRANSFORM ARG_PATTERN PREPEND "FILES_MATCHING;PATTERN;")
+  install(${ARG_UNPARSED_ARGUMENTS} COMPONENT ${component} ${ARG_PATTERN})
+  install(${ARG_UNPARSED_ARGUMENTS} COMPONENT manual EXCLUDE_FROM_ALL ${ARG_PATTERN})
+endfunction()
+
 # The contract and examples.
-install(FILES client/python/examples/django_orders.py DESTINATION ${PENSTOCK_DOC_DIR}/client/python/examples COMPONENT cli)
+penstock_install_doc(cli FILES client/python/examples/django_orders.py DESTINATION ${PENSTOCK_DOC_DIR}/client/python/examples)
 install(DIRECTORY proto/penstock/v1 DESTINATION ${CMAKE_INSTALL_DATADIR}/penstock/proto/penstock COMPONENT dev
   FILES_MATCHING PATTERN *.proto)
-install(DIRECTORY client/examples/greetings DESTINATION ${PENSTOCK_DOC_DIR}/client/examples COMPONENT dev)
+penstock_install_doc(dev DIRECTORY client/examples/greetings DESTINATION ${PENSTOCK_DOC_DIR}/client/examples)
 
 # The programs.
 if(NOT PENSTOCK_BUILD_PROGRAMS)
@@ -107,11 +116,11 @@ foreach(component broker worker)
 endforeach()
 
 # The manual, each file where it is in the sources, so that the links lead somewhere.
-install(FILES README.md CHANGELOG.md CONTRIBUTING.md LICENSE DESTINATION ${PENSTOCK_DOC_DIR} COMPONENT cli)
-install(DIRECTORY docs DESTINATION ${PENSTOCK_DOC_DIR} COMPONENT cli)
-install(FILES deploy/README.md deploy/broker.yaml deploy/worker.yaml DESTINATION ${PENSTOCK_DOC_DIR}/deploy COMPONENT cli)
+penstock_install_doc(cli FILES README.md CHANGELOG.md CONTRIBUTING.md LICENSE DESTINATION ${PENSTOCK_DOC_DIR})
+penstock_install_doc(cli DIRECTORY docs DESTINATION ${PENSTOCK_DOC_DIR})
+penstock_install_doc(cli FILES deploy/README.md deploy/broker.yaml deploy/worker.yaml DESTINATION ${PENSTOCK_DOC_DIR}/deploy)
 foreach(folder broker/cluster broker/core broker/storage client/python client/typescript client/go tests tests/checker tests/languages tests/mutations)
-  install(FILES ${folder}/README.md DESTINATION ${PENSTOCK_DOC_DIR}/${folder} COMPONENT cli)
+  penstock_install_doc(cli FILES ${folder}/README.md DESTINATION ${PENSTOCK_DOC_DIR}/${folder})
 endforeach()
-install(DIRECTORY proto/penstock/v1 DESTINATION ${PENSTOCK_DOC_DIR}/proto/penstock COMPONENT cli FILES_MATCHING PATTERN *.proto)
-install(FILES tests/promises.md DESTINATION ${PENSTOCK_DOC_DIR}/tests COMPONENT cli)
+penstock_install_doc(cli DIRECTORY proto/penstock/v1 DESTINATION ${PENSTOCK_DOC_DIR}/proto/penstock PATTERN *.proto)
+penstock_install_doc(cli FILES tests/promises.md DESTINATION ${PENSTOCK_DOC_DIR}/tests)

@@ -1,5 +1,6 @@
 # How every target of this project is compiled. Nothing here leaks into a project that includes Penstock.
 include(PenstockHeaders)
+include(PenstockUnity)
 
 add_library(penstock_options INTERFACE)
 target_compile_features(penstock_options INTERFACE cxx_std_20)
@@ -13,7 +14,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
 else()
   # GCC 12 reports copies of std::string at -O2 that cannot happen (GCC bug 105329).
   target_compile_options(penstock_options INTERFACE -Wno-restrict)
-  if(CMAKE_UNITY_BUILD)
+  if(PENSTOCK_UNITY)
     # It is for headers, and takes each source that a unity file includes for one.
     target_compile_options(penstock_options INTERFACE -Wno-subobject-linkage)
   endif()
@@ -63,7 +64,8 @@ endfunction()
 # penstock_library(NAME SOURCES... DEPENDS...): a static library of this project; includes are written from the project's root.
 function(penstock_library name)
   cmake_parse_arguments(ARG "" "" "SOURCES;DEPENDS;PRIVATE_DEPENDS" ${ARGN})
-  add_library(${name} STATIC ${ARG_SOURCES})
+  add_library(${name} STATIC)
+  penstock_sources(${name} ${ARG_SOURCES})
   set_target_properties(${name} PROPERTIES POSITION_INDEPENDENT_CODE ON)
   penstock_include_inside(${name} ${PROJECT_SOURCE_DIR})
   target_link_libraries(${name} PUBLIC ${ARG_DEPENDS} PRIVATE $<BUILD_INTERFACE:penstock_options> ${ARG_PRIVATE_DEPENDS})
@@ -73,7 +75,8 @@ endfunction()
 # penstock_program(NAME SOURCES... DEPENDS...): a program in ${PROJECT_BINARY_DIR}/bin.
 function(penstock_program name)
   cmake_parse_arguments(ARG "" "" "SOURCES;DEPENDS" ${ARGN})
-  add_executable(${name} ${ARG_SOURCES})
+  add_executable(${name})
+  penstock_sources(${name} ${ARG_SOURCES})
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
   target_link_libraries(${name} PRIVATE penstock_options ${ARG_DEPENDS})
   penstock_precompiled(${name} program)
@@ -87,7 +90,6 @@ function(penstock_embed function output input)
     OUTPUT ${output}
     COMMAND ${CMAKE_COMMAND} -DFUNCTION=${function} -DOUTPUT=${output} -DINPUT=${input} -P ${script}
     DEPENDS ${script} ${ARG_DEPENDS} VERBATIM)
-  set_source_files_properties(${output} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 endfunction()
 
 # penstock_jemalloc(PROGRAM SOURCES...): memory that one thread allocates and another frees, as a task's is, is slow with glibc's
@@ -96,6 +98,16 @@ function(penstock_jemalloc program)
   if(NOT PENSTOCK_SANITIZE)
     target_link_libraries(${program} PRIVATE PkgConfig::PENSTOCK_JEMALLOC)
     target_sources(${program} PRIVATE ${ARGN})
+  endif()
+endfunction()
+
+# penstock_cold_code(TARGET...): for code that does not run per task. The dev preset optimizes it less, which saves a third of its
+# compile time.
+function(penstock_cold_code)
+  if(PENSTOCK_BUILD_TESTS)
+    foreach(target ${ARGN})
+      target_compile_options(${target} PRIVATE $<$<CONFIG:RelWithDebInfo>:-Og>)
+    endforeach()
   endif()
 endfunction()
 
@@ -108,24 +120,4 @@ function(penstock_unoptimised)
     set_target_properties(${target} PROPERTIES POSITION_INDEPENDENT_CODE OFF)
     penstock_precompiled(${target} test)
   endforeach()
-endfunction()
-
-# penstock_test(NAME SOURCES... DEPENDS... LABELS...): a GoogleTest program. Label "quick" tests also run under sanitizers.
-function(penstock_test name)
-  cmake_parse_arguments(ARG "" "TIMEOUT" "SOURCES;DEPENDS;LABELS" ${ARGN})
-  if(NOT ARG_TIMEOUT)
-    set(ARG_TIMEOUT 1200)  # Not a pass/fail limit for speed: only so that a hung test ends.
-  endif()
-  add_executable(${name} ${ARG_SOURCES})
-  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
-  target_include_directories(${name} PRIVATE ${PROJECT_SOURCE_DIR})
-  target_link_libraries(${name} PRIVATE penstock_options ${ARG_DEPENDS} penstock_project_paths GTest::gtest_main)
-  penstock_unoptimised(${name})
-  add_test(NAME ${name} COMMAND ${name})
-  foreach(label quick tsan)
-    if(label IN_LIST ARG_LABELS)
-      add_dependencies(${label}_tests ${name})
-    endif()
-  endforeach()
-  set_tests_properties(${name} PROPERTIES LABELS "${ARG_LABELS}" TIMEOUT ${ARG_TIMEOUT})
 endfunction()

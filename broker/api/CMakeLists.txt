@@ -19,6 +19,7 @@ penstock_library(penstock_api
     access/guard.cc
     access/signing_key.cc
     access/withhold.cc
+  UNIT
     admin/backup_calls.cc
     admin/cluster_calls.cc
     admin/convert_queue.cc
@@ -31,10 +32,14 @@ penstock_library(penstock_api
     admin/status_calls.cc
     admin/status_feed.cc
     admin/throttle_calls.cc
+  UNIT
     bulk/bulk_calls.cc
     bulk/bulk_core.cc
     bulk/bulk_job.cc
     bulk/bulk_jobs.cc
+    workers/convert_worker.cc
+    workers/delivery_wire.cc
+  UNIT
     tasks/convert.cc
     tasks/rerun.cc
     tasks/result_links.cc
@@ -48,8 +53,6 @@ penstock_library(penstock_api
     tasks/wait_task.cc
     tasks/watch_task.cc
     tasks/where.cc
-    workers/convert_worker.cc
-    workers/delivery_wire.cc
   DEPENDS penstock_access penstock_common penstock_messages penstock_status_details absl::flat_hash_map absl::flat_hash_set
   PRIVATE_DEPENDS penstock_storage penstock_records absl::strings fmt::fmt OpenSSL::Crypto PkgConfig::PENSTOCK_XXHASH)
 target_include_directories(penstock_api SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})

@@ -14,6 +14,7 @@ penstock_library(penstock_core
     answers/explainer.cc
     answers/lane_position.cc
     answers/queries.cc
+  UNIT
     dispatch/deliverer.cc
     dispatch/dispatcher.cc
     dispatch/lane_order.cc
@@ -23,6 +24,7 @@ penstock_library(penstock_core
     dispatch/throttle_rules.cc
     recovery/audit.cc
     recovery/rebuild.cc
+  UNIT
     state/block_cache.cc
     state/checkpoint.cc
     state/clock_note.cc
@@ -37,6 +39,7 @@ penstock_library(penstock_core
     state/shelves.cc
     state/state_codec.cc
     state/young_keys.cc
+  UNIT
     tasks/admission.cc
     tasks/backoff.cc
     tasks/enqueuer.cc

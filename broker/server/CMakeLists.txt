@@ -9,6 +9,7 @@ penstock_library(penstock_server
     engine_slot.cc
     memory_broker.cc
     partition.cc
+  UNIT
     partition_keeper.cc
     process_usage.cc
     queue_series.cc

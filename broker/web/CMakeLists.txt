@@ -10,7 +10,7 @@ penstock_embed(ApiDescriptorFiles ${CMAKE_CURRENT_BINARY_DIR}/api_descriptors.cc
 # What the broker serves with them.
 penstock_library(penstock_web
   SOURCES connect_api.cc dashboard.cc openapi.cc origin_guard.cc resources.cc results.cc sign_in.cc web_site.cc
-          ${CMAKE_CURRENT_BINARY_DIR}/api_descriptors.cc
+  UNIT    ${CMAKE_CURRENT_BINARY_DIR}/api_descriptors.cc
   DEPENDS penstock_api penstock_web_server
   PRIVATE_DEPENDS penstock_dashboard penstock_storage penstock_records PkgConfig::PENSTOCK_XXHASH)
 foreach(target penstock_web_server penstock_web)

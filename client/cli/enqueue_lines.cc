@@ -22,7 +22,7 @@
 namespace penstock::cli {
 namespace {
 
-constexpr absl::Duration kRedraw = absl::Milliseconds(100);
+constexpr absl::Duration kProgressInterval = absl::Milliseconds(100);
 // Refused lines that are named one by one.
 constexpr uint64_t kRefusedShown = 10;
 // The most that any broker takes in one call (its limits.tasks_per_call and limits.message).
@@ -93,7 +93,7 @@ class LineEnqueuer {
     ASSIGN_OR_RETURN(client_, Client::Connect(context_.MakeClientOptions()));
     ReadAndEnqueue();
     while (answered() < sent_ && !Hopeless()) {
-      answers_.WaitFor(kRedraw);
+      answers_.WaitFor(kProgressInterval);
       TakeAnswers();
     }
     // Answers what is still under way, so that it is known which line is the first that was lost.
@@ -205,7 +205,7 @@ class LineEnqueuer {
   const NewTask& model_;
   ListPrinter list_;
   const absl::Duration start_ = context_.console.clock->Read().elapsed;
-  ProgressLine progress_{context_.console, kRedraw};
+  ProgressLine progress_{context_.console, kProgressInterval};
   Answers answers_;
   Payloads payloads_;
   uint64_t sent_ = 0;

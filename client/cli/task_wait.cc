@@ -15,7 +15,7 @@
 namespace penstock::cli {
 namespace {
 
-constexpr absl::Duration kPause = absl::Seconds(1);
+constexpr absl::Duration kRetryDelay = absl::Seconds(1);
 // The first call is answered at once: the broker is there, and knows the task. What goes wrong later is waited out.
 constexpr absl::Duration kFirst = absl::Milliseconds(1);
 
@@ -44,7 +44,7 @@ absl::StatusOr<v1::Task> WaitUntilFinished(CommandContext& context, const std::s
     } else if (!answered || ExitCodeOf(response.status()) != kExitUnavailable) {
       return response.status();
     } else {
-      absl::SleepFor(std::clamp(deadline - ElapsedNow(), absl::ZeroDuration(), kPause));
+      absl::SleepFor(std::clamp(deadline - ElapsedNow(), absl::ZeroDuration(), kRetryDelay));
     }
     if (ElapsedNow() >= deadline) {
       return absl::DeadlineExceededError(

@@ -34,3 +34,6 @@ penstock_program(queues_example
 penstock_program(maintenance_example
   SOURCES maintenance.cc
   DEPENDS penstock_client penstock_worker)
+
+get_directory_property(examples BUILDSYSTEM_TARGETS)
+penstock_cold_code(${examples})

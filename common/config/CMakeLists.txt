@@ -3,3 +3,4 @@ penstock_library(penstock_config
   DEPENDS penstock_common absl::status absl::statusor absl::time
   PRIVATE_DEPENDS yaml-cpp)
 target_include_directories(penstock_config SYSTEM PRIVATE ${CLI11_INCLUDE_DIR})
+penstock_cold_code(penstock_config)

@@ -69,33 +69,6 @@ build_preset() {
   return "$status"
 }
 
-ahead_group=''  # of the processes of build_ahead
-
-# build_ahead PRESET...: builds in the background with the time that nothing else wants, since many tests mostly wait. It tells
-# nothing: build_preset, after stop_ahead, builds the rest and shows what fails.
-build_ahead() {
-  local preset
-  (($(free_memory_gb) >= 2 * jobs)) || return 0  # tests need as much as the compilers beside them
-  for preset in "$@"; do configure "$preset" 2>/dev/null || return 0; done
-  set -m  # a process group of its own, which can be ended as a whole
-  for preset in "$@"; do
-    (cd -- "$root" && nice -n 19 cmake --build --preset "$preset" --parallel "$jobs")
-  done </dev/null >/dev/null 2>&1 &
-  ahead_group=$!
-  set +m
-  trap stop_ahead EXIT
-}
-
-stop_ahead() {
-  # If it has ended by itself, its number may be another's.
-  [[ -n "$ahead_group" && "$(jobs -pr)" == "$ahead_group" ]] || return 0
-  # Its ninja ends the compilers and deletes their unfinished files, which takes a moment.
-  kill -- "-$ahead_group" 2>/dev/null || true
-  wait "$ahead_group" 2>/dev/null || true
-  while pgrep --pgroup "$ahead_group" --runstates D,R,S >/dev/null; do sleep 0.1; done
-  ahead_group=''
-}
-
 # every_tenth: of ninja's "[done/total]" lines passes on one every 10 %, and of CMake's none; everything else is passed on as it is.
 every_tenth() {
   local line tenth last=0 total=0

@@ -20,7 +20,7 @@ build_packages=(
 # The dashboard. Any Node.js from 18 on builds it, so one that did not come from Debian will do.
 command -v npm >/dev/null || build_packages+=(nodejs npm)
 
-# To run all tests.
+# For the default tier of deploy/test.
 # shellcheck disable=SC2034  # deploy/demo does not need them.
 test_packages=(
   openssl                                                         # certificates for the tests of TLS
@@ -30,6 +30,10 @@ test_packages=(
   curl jq                                                         # examples of the manual
   git                                                             # a project that fetches Penstock
   etcd-server iproute2                                            # a cluster, and its network
+  chromium                                                        # the dashboard
+  fish zsh                                                        # shell completion
+  systemd procps                                                  # systemd-analyze checks the units; pgrep
+  clang-format clang-tidy shellcheck                              # linters
 )
 
 # For deploy/package: what CPack asks for, to find what programs depend on.
@@ -40,13 +44,9 @@ packaging_packages=(dpkg-dev file)
 # shellcheck disable=SC2034
 clean_debian_packages=(mmdebstrap systemd-container lintian)
 
-# For the rest of deploy/test.
-# shellcheck disable=SC2034  # deploy/demo does not need them.
-check_packages=(
-  clang llvm libclang-rt-14-dev clang-format clang-tidy shellcheck  # sanitizers (with names for what they find) and checks
-  chromium                                                          # the dashboard
-  procps                                                            # to see that a build in the background has ended
-)
+# For the sanitizers; llvm symbolizes their reports.
+# shellcheck disable=SC2034
+sanitizer_packages=(clang llvm libclang-rt-14-dev)
 
 # missing_packages NAME...: those that are not installed, one a line.
 missing_packages() {

@@ -1,4 +1,5 @@
 penstock_program(shares SOURCES shares.cc DEPENDS penstock_client penstock_worker)
+penstock_tool(shares)
 
 # Instruction counts mean something with one compiler and its flags only: those of the preset dev, which sets this.
 if(PENSTOCK_INSTRUCTION_BUDGET)
@@ -9,7 +10,7 @@ if(PENSTOCK_INSTRUCTION_BUDGET)
   set_target_properties(instructions PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
   target_include_directories(instructions PRIVATE ${PROJECT_SOURCE_DIR} SYSTEM ${VALGRIND_INCLUDE_DIR})
   target_link_libraries(instructions PRIVATE penstock_options penstock_core penstock_rpc penstock_rocksdb_store)
-  add_test(NAME instruction_budget
-           COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/instructions.py $<TARGET_FILE:instructions>)
-  set_tests_properties(instruction_budget PROPERTIES TIMEOUT 1200)
+  penstock_tool(instructions)
+  penstock_check(instruction_budget COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/instructions.py $<TARGET_FILE:instructions>
+    FULL_ONLY BUILDS instructions COST 240 PROCESSORS 2)
 endif()

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Counts the instructions that a task costs in the core, the wire and the store, and compares them with a budget.
 
-  instructions.py PROGRAM              compares; fails if a scenario needs over 3 % more, or less, than its budget
+  instructions.py PROGRAM              compares; fails if a scenario needs over 3 % more than its budget
   instructions.py PROGRAM --rewrite    writes what was counted as the new budget: a commit changes it knowingly
 
 Callgrind's counts are the same on every machine for the same program, so this is a guard where a time would be noise.
@@ -65,10 +65,12 @@ def main():
     for name, number in counts.items():
         share = number / budget.get(name, number) - 1
         print(f"{name:28}{number:8.0f} instructions a task, budget {budget.get(name, 0):6} ({share:+.1%})")
-        if abs(share) > TOLERANCE:
+        if share > TOLERANCE:
             wrong.append(name)
+        elif share < -TOLERANCE:
+            print(f"warning: {name} is well below its budget. To keep the gain: instructions.py --rewrite")
     if wrong:
-        print(f"not as in {BUDGET.name}: {', '.join(wrong)}. If that is meant, or better: instructions.py --rewrite")
+        print(f"not as in {BUDGET.name}: {', '.join(wrong)}. If that is intended: instructions.py --rewrite")
     return 1 if wrong else 0
 
 

@@ -15,8 +15,8 @@ target_include_directories(penstock-chaos SYSTEM PRIVATE ${CLI11_INCLUDE_DIR})
 add_dependencies(penstock-chaos penstock-broker penstock-chaos-actor penstock-histcheck)
 penstock_unoptimised(penstock_chaos_round penstock-chaos-actor penstock-chaos)
 
-add_test(NAME chaos_60 COMMAND penstock-chaos --count 60)
-set_tests_properties(chaos_60 PROPERTIES LABELS reliability TIMEOUT 1200)
+penstock_check(chaos_rounds COMMAND penstock-chaos DEFAULT --count 15 FULL --count 60
+  BUILDS penstock-chaos LABELS reliability COST 20 PROCESSORS 2)
 
 penstock_test(chaos_test
   SOURCES chaos_test.cc tcp_relay_test.cc

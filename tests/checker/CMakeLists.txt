@@ -1,9 +1,10 @@
 # Judges histories; knows nothing of the broker.
-set(CMAKE_UNITY_BUILD OFF)  # Its headers are light, and each rule has its own Judge.
+set(PENSTOCK_UNITY_LOCAL_NAMES Judge Group)
 penstock_library(penstock_histcheck_rules
   SOURCES brought.cc bulk.cc changes.cc checker.cc counters.cc filter.cc history.cc index.cc keys.cc places.cc
           priorities.cc reports.cc searches.cc shares.cc throttles.cc ticks.cc unique.cc waiting.cc)
 target_include_directories(penstock_histcheck_rules SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})
+unset(PENSTOCK_UNITY_LOCAL_NAMES)
 penstock_program(penstock-histcheck SOURCES main.cc DEPENDS penstock_histcheck_rules)
 
 penstock_test(checker_test SOURCES checker_test.cc keys_test.cc reports_test.cc rules_test.cc ticks_test.cc DEPENDS penstock_histcheck_rules LABELS quick reliability)

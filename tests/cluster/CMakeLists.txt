@@ -14,9 +14,10 @@ penstock_test(member_parts_test SOURCES member_parts_test.cc routing_test.cc DEP
 # Real brokers and a real etcd.
 penstock_program(steady_load SOURCES steady_load.cc DEPENDS penstock_client penstock_worker)
 penstock_unoptimised(steady_load)
-add_test(NAME cluster_run_book COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run_book_test.py)
-add_test(NAME cluster_partitions COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/partitions_test.py)
-add_test(NAME cluster_faults COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/faults.py --faults 39)
-add_test(NAME cluster_partition_faults COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/faults.py --partitions 2)
-set_tests_properties(cluster_run_book cluster_partitions cluster_faults cluster_partition_faults PROPERTIES
-  ENVIRONMENT PENSTOCK_BUILD=${PROJECT_BINARY_DIR} LABELS reliability SKIP_RETURN_CODE 77 TIMEOUT 1200)
+set(here ${CMAKE_CURRENT_SOURCE_DIR})
+set(options AREA failover BUILDS programs steady_load REQUIRES etcd python-grpc LABELS reliability COST 60)
+penstock_check(cluster_run_book COMMAND ${here}/run_book_test.py FILTER unittest TIMEOUT 900 ${options})
+penstock_check(cluster_partitions COMMAND ${here}/partitions_test.py FILTER unittest TIMEOUT 900 ${options})
+penstock_check(cluster_faults COMMAND ${here}/faults.py DEFAULT --faults 4 --kinds kill pause cut lost_disk FULL --faults 39
+  REQUIRES ip ${options})
+penstock_check(cluster_partition_faults COMMAND ${here}/faults.py --partitions 2 FULL_ONLY REQUIRES ip ${options})

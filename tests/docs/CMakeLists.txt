@@ -1,8 +1,5 @@
-# Tests, scripts, files and pages that the documentation names are there.
-add_test(NAME docs_names_exist
-         COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/names_exist.py ${PROJECT_SOURCE_DIR})
-# Time is asked of common/clock.h.
-add_test(NAME docs_clocks COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/clocks.py ${PROJECT_SOURCE_DIR})
-# What the pages tell to type works.
-add_test(NAME docs_pages
-         COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/pages.py ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}/bin)
+# The commands in the manual work. Static checks of the manual are registered in tests/lint.
+penstock_check(docs_pages
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/with_grpcurl ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/pages.py ${PROJECT_SOURCE_DIR}
+          ${PROJECT_BINARY_DIR}/bin
+  BUILDS programs examples REQUIRES python-grpc openssl COST 90 TIMEOUT 900)

@@ -31,7 +31,7 @@ def programs_of(root):
         for name, rest in re.findall(r"penstock_test\((\S+)([^)]*)\)", text):
             sources = [cmake.parent / word for word in re.findall(r"\S+\.cc\b", rest)]
             programs[name] = tests_of([source for source in sources if source.exists()])
-        for name in re.findall(r"add_test\(NAME\s+(\S+)", text):
+        for name in re.findall(r"penstock_check\((\S+)", text):
             programs.setdefault(name, set())
     return programs
 

@@ -36,7 +36,7 @@ NOT_TYPED = {
     "cluster.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_run_book and cluster_faults do it"},
     "partitions.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_partitions does it"},
     "performance.md": {"cmake ": "a build", ("tests/bench/", "tests/cluster/"): "measurements of many minutes"},
-    "reliability.md": {"ctest ": "starts other tests"},
+    "reliability.md": {"deploy/test": "starts other tests"},
     "tutorial.md": {("cp -r client/examples/greetings", "cmake ", "greetings/build/", "kill $!"): "a build; install_consumer_test does it"},
 }
 # A command with one of these programs is left out where that is missing, and the test says so: a fresh Debian has none of them.
@@ -92,7 +92,7 @@ def without_left_out(page: pathlib.Path, steps: list[Step]) -> list[Step]:
     for program in OPTIONAL_PROGRAMS:
         rest = [step for step in steps if shutil.which(program) or not re.search(rf"\b{program} ", step.typed)]
         if len(rest) < len(steps):
-            print(f"{page.name}: {program} is not installed, so its commands are NOT typed")
+            print(f"SKIPPED: {page.name}/{program}: needs {program}\n", end="")
         steps = rest
     return steps
 

@@ -1,7 +1,8 @@
 # What faults of the storage do: docs/reliability.md.
 set(support ${PROJECT_SOURCE_DIR}/tests/support)
 
-add_library(penstock_faults STATIC ledger.cc power_loss_life.cc workload.cc ${support}/power_loss_fs.cc)
+add_library(penstock_faults STATIC)
+penstock_sources(penstock_faults ledger.cc power_loss_life.cc workload.cc ${support}/power_loss_fs.cc)
 target_link_libraries(penstock_faults PUBLIC penstock_recount penstock_engine penstock_rocksdb_store penstock_rpc penstock_records
                                              RocksDB::rocksdb-shared
                                       PRIVATE penstock_options)
@@ -10,7 +11,8 @@ penstock_precompiled(penstock_faults program)
 penstock_test(power_loss_test
   SOURCES power_loss_test.cc
   DEPENDS penstock_faults
-  LABELS reliability)
+  LABELS reliability
+  COST 30 TIMEOUT 1200)
 
 penstock_program(penstock-powerloss
   SOURCES power_loss_main.cc
@@ -41,7 +43,7 @@ foreach(test backup_power_test crash_test flip_test io_error_test)
     SOURCES ${test}.cc
     DEPENDS penstock_broker_faults
     LABELS reliability
-    TIMEOUT 900)
+    COST 30 PROCESSORS 2 TIMEOUT 900)
 endforeach()
 
 penstock_program(penstock-faults
@@ -49,3 +51,5 @@ penstock_program(penstock-faults
   DEPENDS penstock_broker_faults)
 target_include_directories(penstock-faults SYSTEM PRIVATE ${CLI11_INCLUDE_DIR})
 penstock_unoptimised(penstock-faults penstock-powerloss)
+penstock_tool(penstock-faults penstock-powerloss)
+penstock_cold_code(penstock_broker_faults)

@@ -1,5 +1,6 @@
 # Data folders of released versions (tests/testdata/golden), and the program that makes those of this one.
-add_library(penstock_golden STATIC golden_dump.cc stepped_broker.cc)
+add_library(penstock_golden STATIC)
+penstock_sources(penstock_golden golden_dump.cc stepped_broker.cc)
 target_include_directories(penstock_golden PUBLIC ${PROJECT_SOURCE_DIR})
 target_link_libraries(penstock_golden PUBLIC penstock_core penstock_rocksdb_store PRIVATE penstock_options penstock_rpc)
 
@@ -7,6 +8,7 @@ add_executable(make_golden make_golden.cc)
 set_target_properties(make_golden PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 target_link_libraries(make_golden PRIVATE penstock_options penstock_golden)
 penstock_unoptimised(penstock_golden make_golden)
+penstock_tool(make_golden)
 
 penstock_test(golden_test
   SOURCES golden_test.cc

@@ -5,7 +5,8 @@ penstock_program(penstock-hostile
   DEPENDS penstock_chaos_round penstock_client penstock_worker)
 target_include_directories(penstock-hostile SYSTEM PRIVATE ${CLI11_INCLUDE_DIR})
 add_dependencies(penstock-hostile penstock-broker)
+penstock_tool(penstock-hostile)
 
 # Beside the crowd an honest call may wait for a minute on a busy machine: by hand.
-add_test(NAME hostile_clients COMMAND penstock-hostile --seconds 1.5 --without rapid_reset_crowd)
-set_tests_properties(hostile_clients PROPERTIES LABELS reliability TIMEOUT 1200)
+penstock_check(hostile_clients COMMAND penstock-hostile --seconds 1.5 --without rapid_reset_crowd
+  FULL_ONLY BUILDS penstock-hostile LABELS reliability COST 90 PROCESSORS 2)

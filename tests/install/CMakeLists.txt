@@ -1,37 +1,36 @@
+set(here ${CMAKE_CURRENT_SOURCE_DIR})
+
 # What is installed from this build, and Penstock built with others, each used from another project. Sanitized libraries need a
 # sanitized project, so not those.
 if(NOT PENSTOCK_SANITIZE)
   set(folder ${PROJECT_BINARY_DIR}/tests/installed)
   # One installation for all who use it.
-  add_test(NAME install_test COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/install_test.py ${PROJECT_BINARY_DIR} ${folder})
-  add_test(NAME install_consumer_test
-    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install_consumer_test.sh "${folder}/pre fix" ${CMAKE_CXX_COMPILER})
-  add_test(NAME find_package_test
-    COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/find_package_test.py "${folder}/pre fix" ${folder}/found
-            ${CMAKE_CXX_COMPILER})
-  add_test(NAME uninstall_test COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/uninstall_test.py ${PROJECT_BINARY_DIR} ${folder})
-  set_tests_properties(install_test PROPERTIES FIXTURES_SETUP installed)
-  set_tests_properties(install_consumer_test find_package_test PROPERTIES FIXTURES_REQUIRED installed)
-  set_tests_properties(uninstall_test PROPERTIES FIXTURES_CLEANUP installed)
-
-  add_test(NAME embed_test
-    COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/embed_test.py ${PROJECT_BINARY_DIR} ${PROJECT_BINARY_DIR}/tests/embedded
-            ${CMAKE_CXX_COMPILER})
+  penstock_check(install_test COMMAND Python3::Interpreter ${here}/install_test.py ${PROJECT_BINARY_DIR} ${folder}
+    BUILDS installable COST 60 PROPERTIES FIXTURES_SETUP installed)
+  penstock_check(install_consumer_test COMMAND ${here}/install_consumer_test.sh "${folder}/pre fix" ${CMAKE_CXX_COMPILER}
+    BUILDS installable COST 30 PROPERTIES FIXTURES_REQUIRED installed)
+  penstock_check(find_package_test
+    COMMAND Python3::Interpreter ${here}/find_package_test.py "${folder}/pre fix" ${folder}/found ${CMAKE_CXX_COMPILER}
+    BUILDS installable COST 40 TIMEOUT 900 PROPERTIES FIXTURES_REQUIRED installed)
+  penstock_check(uninstall_test COMMAND Python3::Interpreter ${here}/uninstall_test.py ${PROJECT_BINARY_DIR} ${folder}
+    BUILDS installable PROPERTIES FIXTURES_CLEANUP installed)
+  penstock_check(embed_test
+    COMMAND Python3::Interpreter ${here}/embed_test.py ${PROJECT_BINARY_DIR} ${PROJECT_BINARY_DIR}/tests/embedded ${CMAKE_CXX_COMPILER}
+    BUILDS installable REQUIRES git COST 60 TIMEOUT 900)
 endif()
 
-add_test(NAME units_test
-  COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/units_test.py ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}/bin ${CMAKE_COMMAND})
+penstock_check(units_test
+  COMMAND Python3::Interpreter ${here}/units_test.py ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}/bin ${CMAKE_COMMAND} BUILDS programs)
+penstock_check(quick_start_test
+  COMMAND Python3::Interpreter ${PROJECT_SOURCE_DIR}/tests/docs/readme.py ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}/bin "Any program"
+  BUILDS programs)
+penstock_check(build_folder_test COMMAND ${here}/build_folder_test.sh ${PROJECT_SOURCE_DIR})
+penstock_check(man_page_test COMMAND ${here}/man_page_test.sh ${PROJECT_SOURCE_DIR})
 
-add_test(NAME quick_start_test
-  COMMAND ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/tests/docs/readme.py ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}/bin "Any program")
-
-add_test(NAME build_folder_test
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/build_folder_test.sh ${PROJECT_SOURCE_DIR})
-
-add_test(NAME man_page_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/man_page_test.sh ${PROJECT_SOURCE_DIR})
-
-# The demo uses what the preset dev builds.
+# These scripts run ninja in build/dev.
 if(PROJECT_BINARY_DIR STREQUAL "${PROJECT_SOURCE_DIR}/build/dev")
-  add_test(NAME demo_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/demo_test.sh ${PROJECT_SOURCE_DIR})
-  set_tests_properties(demo_test PROPERTIES TIMEOUT 900 RUN_SERIAL ON)  # it calls ninja in this folder
+  penstock_check(demo_test COMMAND ${here}/demo_test.sh ${PROJECT_SOURCE_DIR} BUILDS programs report_demo COST 15
+    PROPERTIES RESOURCE_LOCK ninja)
+  penstock_check(debian_packages COMMAND ${here}/debian_packages ${PROJECT_SOURCE_DIR}
+    FULL_ONLY AREA packages BUILDS all REQUIRES root mmdebstrap systemd-nspawn lintian COST 200 PROPERTIES RESOURCE_LOCK ninja)
 endif()

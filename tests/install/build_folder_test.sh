@@ -58,5 +58,7 @@ if ((EUID == 0)); then
     source "$root/deploy/lib/say.sh"
     source "$root/deploy/lib/build.sh"
     require_build_folder' bash "$project"
+else
+  echo 'SKIPPED: files_of_another_user: needs root'
 fi
 echo 'both scripts say what keeps them from building'

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # packages_test.sh SOURCE_FOLDER PACKAGES_FOLDER ARCHIVE: installs the Debian packages in a Debian of its own, which is kept in
 # ARCHIVE for the next time, and does there what administrators do: first with systemd not running, as in a container, then with
-# it. Exit code 3: this machine does not let it, and why.
+# it. Exit code 77: this machine does not let it, and why.
 # shellcheck disable=SC2016  # What stands in single quotes is for a shell there.
 set -euo pipefail
 
@@ -11,13 +11,13 @@ source "$source_folder/deploy/lib/clean_debian.sh"
 
 if ((EUID != 0)); then
   echo 'another system in a folder takes root: not tested'
-  exit 3
+  exit 77
 fi
 folder=$(mktemp -d -- "$(roomy_folder)/penstock-packages.XXXXXX")
 clean_up() {
   local status=$?
   trap - EXIT
-  if ((status != 0 && status != 3)) && [[ -n "$debian_init" ]]; then
+  if ((status != 0 && status != 77)) && [[ -n "$debian_init" ]]; then
     in_debian journalctl --no-pager --output=cat --lines=60 -u 'penstock*' >&2 || true
   fi
   stop_debian
@@ -115,7 +115,7 @@ if ! start_debian; then
   cat "$folder.log" >&2
   rm -f -- "$folder.log"
   say 'no systemd starts on this machine: services are not tested'
-  exit 3
+  exit 77
 fi
 rm -f -- "$folder.log"
 until_true in_debian systemctl is-active penstock-broker penstock-worker@reports

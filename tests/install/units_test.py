@@ -65,6 +65,7 @@ def verify(prefix, folder):
     if f"plugin: '{plugin}'\n" not in (prefix / "share/penstock/worker.yaml").read_text():
         problems.append(f"worker.yaml does not name the plug-in {plugin}")
     if not shutil.which("systemd-analyze"):
+        print("SKIPPED: verify: needs systemd-analyze")
         return
     for file, instance in units.items():
         # Here, as the name of a unit's folder is nothing that systemd would have to understand.

@@ -5,7 +5,6 @@ add_library(crashing_plugin MODULE crashing_plugin.cc)
 target_include_directories(crashing_plugin PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(crashing_plugin PRIVATE penstock_options)
 set_target_properties(crashing_plugin PROPERTIES PREFIX "" CXX_VISIBILITY_PRESET hidden)
-target_compile_definitions(daemons_test PRIVATE CRASHING_PLUGIN="$<TARGET_FILE:crashing_plugin>")
 add_dependencies(daemons_test penstock-broker penstock-worker penstock_report_plugin crashing_plugin)
 
 penstock_test(keys_and_groups_test
@@ -49,10 +48,10 @@ penstock_test(edge_test
 add_dependencies(edge_test penstock-broker)
 
 # The API must be pleasant without our library: Debian's python3-grpcio and generated stubs.
-add_test(NAME python_example_test
-         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/python_example_test.sh $<TARGET_FILE:penstock-broker> $<TARGET_FILE:penstock-worker>
-                 ${PROJECT_SOURCE_DIR})
-set_tests_properties(python_example_test PROPERTIES TIMEOUT 120)
+penstock_check(python_example_test
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/python_example_test.sh $<TARGET_FILE:penstock-broker> $<TARGET_FILE:penstock-worker>
+          ${PROJECT_SOURCE_DIR}
+  BUILDS programs REQUIRES python-grpc)
 
 penstock_test(examples_test
   SOURCES examples_test.cc

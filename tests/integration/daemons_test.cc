@@ -7,6 +7,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/integration/daemons_fixture.h"
+#include "tests/support/plugin_paths.h"
 #include "worker/worker.h"
 
 namespace penstock {
@@ -142,7 +143,7 @@ TEST_F(DaemonsTest, PluginThatCrashesItsWorkerUsesUpItsOwnAttemptsAndOtherTasksR
   };
   const std::string held = MakePipe("held");
   const std::string trigger = MakePipe("trigger");
-  const std::string handlers = "  - plugin: " CRASHING_PLUGIN "\n";
+  const std::string handlers = "  - plugin: " + CrashingPluginPath() + "\n";
   auto worker = StartWorker(handlers);
   const TaskId hold = client->Enqueue("q", "hold", held).value();
   await_run(hold, 1);

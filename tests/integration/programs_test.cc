@@ -3,6 +3,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/integration/daemons_fixture.h"
+#include "tests/support/plugin_paths.h"
 
 namespace penstock {
 namespace {
@@ -112,12 +113,12 @@ TEST_F(ProgramsTest, FirstProcessLeavesNoZombiesAndPassesSignalsOn) {
   if (Process(probe).Wait() != 0) GTEST_SKIP() << "this user may not make a PID namespace";
   StartBroker();
   auto client = Connect();
-  auto worker =
-      StartWorker("  - plugin: " CRASHING_PLUGIN
-                  "\n"
-                  "  - type: litter\n    command: [/bin/sh, -c, \"(setsid sleep 0 &); (sleep 0 &); (sleep 1000 &)\"]\n"
-                  "  - type: zombies\n    command: [/bin/sh, -c, \"cat /proc/[0-9]*/stat | grep -c ') Z '; true\"]\n",
-                  "", container);
+  auto worker = StartWorker(
+      "  - plugin: " + CrashingPluginPath() +
+          "\n"
+          "  - type: litter\n    command: [/bin/sh, -c, \"(setsid sleep 0 &); (sleep 0 &); (sleep 1000 &)\"]\n"
+          "  - type: zombies\n    command: [/bin/sh, -c, \"cat /proc/[0-9]*/stat | grep -c ') Z '; true\"]\n",
+      "", container);
   const auto run = [&](const std::string& type) {
     return client->Wait<std::string>(client->Enqueue("q", type, "").value(), kLong).value();
   };

@@ -4,8 +4,9 @@ target_include_directories(language_driver SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUD
 penstock_unoptimised(language_driver)
 
 set(bin ${PROJECT_BINARY_DIR}/bin)
-add_test(NAME languages_kit COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/kit_test.py)
-add_test(NAME languages_cpp COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --bin ${bin} -- ${bin}/language_driver)
-add_test(NAME languages_cpp_soak COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/soak --bin ${bin} --seconds 5 -- ${bin}/language_driver)
-set_tests_properties(languages_cpp languages_cpp_soak PROPERTIES TIMEOUT 600)  # ends what hangs
-set_tests_properties(languages_cpp_soak PROPERTIES LABELS reliability)
+set(options BUILDS programs language_driver REQUIRES python-grpc openssl etcd)
+penstock_check(languages_kit COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/kit_test.py FILTER unittest REQUIRES python-grpc)
+penstock_check(languages_cpp COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --bin ${bin}
+  DEFAULT -- ${bin}/language_driver FULL --slow -- ${bin}/language_driver COST 40 ${options})
+penstock_check(languages_cpp_soak COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/soak --bin ${bin} --seconds 5 -- ${bin}/language_driver
+  LABELS reliability COST 10 ${options})

@@ -1,8 +1,7 @@
-# So that mutations do not rot: each still fits the tree. mutate.py itself, which builds each, is run by hand.
-add_test(NAME mutations_fit COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/mutate.py --check)
-set_tests_properties(mutations_fit PROPERTIES LABELS reliability)
-
+# tests/lint checks that every mutation applies. These tests plant some; mutate.py without arguments plants all.
 if(CMAKE_GENERATOR STREQUAL "Ninja")
-  add_test(NAME cluster_mutations COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/mutate_replica.py ${PROJECT_BINARY_DIR})
-  set_tests_properties(cluster_mutations PROPERTIES LABELS reliability)
+  penstock_check(cluster_mutations COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/mutate_replica.py ${PROJECT_BINARY_DIR}
+    FULL_ONLY BUILDS replica_test LABELS reliability COST 70)
 endif()
+penstock_check(sample_mutations COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/mutate.py --sample 4
+  FULL_ONLY REQUIRES checkout LABELS reliability COST 300 PROCESSORS 2 TIMEOUT 3600)

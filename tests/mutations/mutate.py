@@ -31,6 +31,7 @@ import datetime
 import json
 import os
 import pathlib
+import random
 import re
 import shutil
 import subprocess
@@ -112,12 +113,7 @@ class Copy:
 
     def configure(self):
         """None, or what is wrong."""
-        # Of the libraries with most of the mutations, each file is compiled by itself: an edit costs one.
-        apart = self.tree.parent / "apart.cmake"
-        apart.write_text("".join(f"cmake_language(DEFER CALL set_property TARGET {library} PROPERTY UNITY_BUILD OFF)\n"
-                                 for library in ("penstock_core", "penstock_engine", "penstock_storage")))
-        result = run(["cmake", "--preset", "dev", "-DPENSTOCK_INSTRUCTION_BUDGET=OFF",
-                      f"-DCMAKE_PROJECT_Penstock_INCLUDE={apart}"], cwd=self.tree)
+        result = run(["cmake", "--preset", "dev"], cwd=self.tree)
         return None if result.returncode == 0 else result.stdout
 
     def build(self, targets):
@@ -240,6 +236,7 @@ def main():
     parser = argparse.ArgumentParser(description="Plants mistakes and shows that the tests find them.")
     parser.add_argument("names", nargs="*", help="only these")
     parser.add_argument("--check", action="store_true", help="only look whether all fit the tree; builds nothing")
+    parser.add_argument("--sample", type=int, metavar="N", help="plant N of them, drawn with the current commit as the seed")
     parser.add_argument("--seeds", type=int, default=4000, help="of the simulation")
     parser.add_argument("--jobs", type=int, default=os.cpu_count())
     parser.add_argument("--timeout", type=int, default=1800,
@@ -257,6 +254,10 @@ def main():
         mutations = [mutation for mutation in mutations if mutation.name in arguments.names]
     if arguments.check:
         return check(mutations)
+    if arguments.sample:
+        commit = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=ROOT, text=True)
+        mutations = random.Random(commit).sample(mutations, min(arguments.sample, len(mutations)))
+        print("the sample:", *(mutation.name for mutation in mutations), flush=True)
 
     folder = pathlib.Path(arguments.folder or tempfile.mkdtemp(prefix="penstock-mutations-")).resolve()
     copy = Copy(folder, arguments.jobs)

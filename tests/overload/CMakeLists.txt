@@ -13,7 +13,7 @@ penstock_program(penstock-overload
   DEPENDS penstock_client penstock_proto penstock_project_paths penstock_grpc)
 target_include_directories(penstock-overload SYSTEM PRIVATE ${CLI11_INCLUDE_DIR})
 add_dependencies(penstock-overload penstock-broker penstock_slow_disk_shim)
+penstock_tool(penstock-overload)
 
-add_test(NAME overload COMMAND penstock-overload --seconds 6)
 # Callers that wait for a second give up when another test takes the processors.
-set_tests_properties(overload PROPERTIES LABELS reliability TIMEOUT 1200 RUN_SERIAL ON)
+penstock_check(overload COMMAND penstock-overload --seconds 6 FULL_ONLY BUILDS penstock-overload LABELS reliability PROPERTIES RUN_SERIAL ON)

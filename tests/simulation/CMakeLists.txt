@@ -12,13 +12,6 @@ penstock_test(simulation_test
   DEPENDS penstock_scenario penstock_simulation
   LABELS quick reliability tsan)
 
-# At most three minutes on two cores: 20,000 worlds where it is optimised and the machine is not busy, a few elsewhere.
-if(CMAKE_BUILD_TYPE STREQUAL "Debug")
-  set(sim_seeds 300)
-else()
-  set(sim_seeds 20000)
-endif()
-set(PENSTOCK_SIM_SEEDS ${sim_seeds} CACHE STRING "Worlds that the test simulation_seeds runs")
-add_test(NAME simulation_seeds
-  COMMAND penstock-sim --seeds ${PENSTOCK_SIM_SEEDS} --seconds 60 --jobs 2 --shrink)
-set_tests_properties(simulation_seeds PROPERTIES LABELS reliability TIMEOUT 1800 PROCESSORS 2)
+# From 2,000 seeds on, a coverage point that is never reached fails the run.
+penstock_check(simulation_seeds COMMAND penstock-sim --jobs 2 --shrink DEFAULT --seeds 2000 FULL --seeds 20000
+  BUILDS penstock-sim LABELS reliability COST 40 PROCESSORS 2)

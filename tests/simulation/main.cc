@@ -26,7 +26,6 @@ struct Arguments {
   uint64_t seeds = 1'000;
   uint64_t first = 1;
   double hours = 0;
-  double seconds = 0;
   int jobs = 1;
   bool shrink = false;
   bool coverage = false;
@@ -107,7 +106,7 @@ struct Totals {
 // `next` counts the worlds that were begun.
 void RunSeeds(const Arguments& arguments, std::atomic<uint64_t>* next, std::atomic<bool>* stop, Totals* totals) {
   const auto begin = std::chrono::steady_clock::now();
-  const double most = arguments.hours > 0 ? arguments.hours * 3600 : arguments.seconds;
+  const double most = arguments.hours * 3600;
   while (!*stop) {
     if (most > 0 && std::chrono::steady_clock::now() - begin > std::chrono::duration<double>(most)) return;
     const uint64_t number = (*next)++;
@@ -168,7 +167,6 @@ int Main(int argc, char** argv) {
   app.add_option("--seeds", arguments.seeds, "so many worlds")->capture_default_str();
   app.add_option("--first", arguments.first, "the first of their seeds")->capture_default_str();
   app.add_option("--hours", arguments.hours, "worlds for so long, instead of a number of them");
-  app.add_option("--seconds", arguments.seconds, "with --seeds: begin no more worlds after so long");
   app.add_option("--jobs", arguments.jobs, "threads")->capture_default_str();
   app.add_flag("--shrink", arguments.shrink, "shrink what fails, and print it as a script");
   app.add_flag("--coverage", arguments.coverage, "print how often each point was reached");

@@ -1,8 +1,11 @@
 # The web port, rights and the audit, against the real broker. Those that are quick need no other program.
-foreach(name http access commands states)
-  add_test(NAME web_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
-  set_tests_properties(web_${name} PROPERTIES ENVIRONMENT PENSTOCK_BUILD=${PROJECT_BINARY_DIR} TIMEOUT 1200)
+set(options FILTER unittest REQUIRES python-grpc COST 10)
+foreach(name http access)
+  penstock_check(web_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py BUILDS penstock-broker LABELS quick ${options})
 endforeach()
-set_tests_properties(web_http web_access PROPERTIES LABELS quick)
-add_test(NAME web_caches COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/caches_test.py ${PROJECT_BINARY_DIR}/bin)
+foreach(name commands states)
+  penstock_check(web_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py BUILDS programs REQUIRES openssl ${options})
+endforeach()
+penstock_check(web_caches COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/caches_test.py ${PROJECT_BINARY_DIR}/bin
+  BUILDS programs REQUIRES nginx varnishd COST 30 TIMEOUT 900)
 add_subdirectory(conformance)

@@ -9,3 +9,6 @@ penstock_program(handlers_example
   SOURCES handlers.cc
   DEPENDS penstock_worker)
 target_include_directories(handlers_example SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})
+
+get_directory_property(examples BUILDSYSTEM_TARGETS)
+penstock_cold_code(${examples})

@@ -138,7 +138,7 @@ const FieldDescriptor* SettingField(const char* name) { return v1::QueueSettings
 
 absl::Status CheckMask(const google::protobuf::FieldMask& mask) {
   std::vector<std::string> valid = {"settings"};
-  VisitSettings([&](const char* name, auto...) { valid.push_back(std::string("settings.") + name); });
+  VisitSettings([&](const char* name, auto...) { valid.push_back(fmt::format("settings.{}", name)); });
   for (int i = 0; i < mask.paths_size(); ++i) {
     if (std::find(valid.begin(), valid.end(), mask.paths(i)) != valid.end()) continue;
     return BadField(

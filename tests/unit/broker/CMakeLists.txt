@@ -1,6 +1,7 @@
 foreach(part storage core engine options api rpc http web server)
   add_subdirectory(${part})
 endforeach()
+set(PENSTOCK_AREA server)
 penstock_test(test_broker_test
   SOURCES test_broker_test.cc
   DEPENDS penstock_client penstock_test_broker penstock_worker

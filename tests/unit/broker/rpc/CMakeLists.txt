@@ -18,6 +18,3 @@ penstock_test(rpc_server_test
   SOURCES connection_guard_test.cc grpc_process_test.cc grpc_server_test.cc listener_test.cc unfinished_budget_test.cc ${PROJECT_SOURCE_DIR}/tests/support/tcp_client.cc
   DEPENDS penstock_rpc
   LABELS quick)
-
-add_test(NAME proto_comments_test
-         COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/proto_comments_test.py ${PROJECT_SOURCE_DIR})

@@ -5,5 +5,4 @@ penstock_test(worker_daemon_test
   DEPENDS penstock_worker_daemon
   LABELS quick)
 # A plug-in of ../report.
-target_compile_definitions(worker_daemon_test PRIVATE LAMBDA_PLUGIN="$<TARGET_FILE:test_lambda_plugin>")
 add_dependencies(worker_daemon_test test_lambda_plugin)

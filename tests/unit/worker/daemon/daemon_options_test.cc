@@ -7,6 +7,7 @@
 #include "common/config/loader.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "tests/support/plugin_paths.h"
 #include "tests/support/project_paths.h"
 #include "tests/support/temp_folder.h"
 
@@ -185,7 +186,7 @@ TEST(DaemonOptionsTest, PluginsHaveToLoadAndToBeSome) {
   EXPECT_THAT(CheckOf("  - plugin: /no/such.so\n"), HasSubstr("handlers[0]: cannot load the plug-in /no/such.so"));
   EXPECT_THAT(CheckOf("  - plugin: " + SourcePath("README.md") + "\n"), HasSubstr("cannot load the plug-in"));
   EXPECT_THAT(CheckOf("  - plugin: libm.so.6\n"), HasSubstr("is no plug-in: it defines no penstock_plugin_init"));
-  EXPECT_EQ(CheckOf("  - plugin: " LAMBDA_PLUGIN "\n"), "");
+  EXPECT_EQ(CheckOf("  - plugin: " + LambdaPluginPath() + "\n"), "");
 }
 
 TEST(DaemonOptionsTest, MistakesNameTheirLine) {

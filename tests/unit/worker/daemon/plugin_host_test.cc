@@ -5,6 +5,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/support/fake_worker_service.h"
+#include "tests/support/plugin_paths.h"
 #include "worker/worker.h"
 
 namespace penstock {
@@ -24,7 +25,7 @@ class PluginHostTest : public ::testing::Test {
                  .queues = {"q"},
                  .concurrency = 4,
                  .drain_grace = absl::Minutes(1)}) {
-    EXPECT_TRUE(LoadPlugin(LAMBDA_PLUGIN, "{}", {}, &worker_).ok());
+    EXPECT_TRUE(LoadPlugin(LambdaPluginPath(), "{}", {}, &worker_).ok());
     EXPECT_TRUE(worker_.Start().ok());
     v1::Welcome welcome;
     welcome.set_session_id("session");

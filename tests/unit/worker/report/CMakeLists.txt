@@ -16,8 +16,6 @@ foreach(plugin test_plain_c_plugin test_lambda_plugin)
 endforeach()
 
 penstock_test(plugin_abi_test SOURCES plugin_abi_test.cc DEPENDS ${CMAKE_DL_LIBS} Threads::Threads LABELS quick)
-target_compile_definitions(plugin_abi_test PRIVATE PLAIN_C_PLUGIN="$<TARGET_FILE:test_plain_c_plugin>"
-                                                   LAMBDA_PLUGIN="$<TARGET_FILE:test_lambda_plugin>")
 add_dependencies(plugin_abi_test test_plain_c_plugin test_lambda_plugin)
 
 penstock_test(report_reader_test
@@ -29,5 +27,4 @@ penstock_test(report_handler_test
           ${PROJECT_SOURCE_DIR}/client/examples/report_demo_pages.cc
   DEPENDS penstock_report ${CMAKE_DL_LIBS} LABELS quick)
 target_include_directories(report_handler_test PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})
-target_compile_definitions(report_handler_test PRIVATE REPORT_PLUGIN="$<TARGET_FILE:penstock_report_plugin>")
 add_dependencies(report_handler_test penstock_report_plugin)

@@ -5,6 +5,7 @@
 #include <thread>
 #include <vector>
 
+#include "tests/support/plugin_paths.h"
 #include "tests/unit/worker/report/fake_host.h"
 
 namespace penstock {
@@ -13,10 +14,10 @@ namespace {
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 
-FakeHost LoadLambdas(const std::string& options = "{}") { return FakeHost(LAMBDA_PLUGIN, options); }
+FakeHost LoadLambdas(const std::string& options = "{}") { return FakeHost(LambdaPluginPath(), options); }
 
 TEST(PluginAbiTest, PlainCPluginRunsTasks) {
-  const FakeHost host(PLAIN_C_PLUGIN, R"({"a":1})");
+  const FakeHost host(PlainCPluginPath(), R"({"a":1})");
   ASSERT_EQ(host.result(), 0) << host.error();
   EXPECT_EQ(host.name(), "counter");
   EXPECT_EQ(host.plugin().abi_version, PENSTOCK_PLUGIN_ABI_VERSION);
@@ -44,7 +45,7 @@ TEST(PluginAbiTest, PlainCPluginRunsTasks) {
 }
 
 TEST(PluginAbiTest, HandlerSeesCancellation) {
-  const FakeHost host(PLAIN_C_PLUGIN);
+  const FakeHost host(PlainCPluginPath());
   FakeTask task;
   task.type = "count";
   FakeRun run;
@@ -54,7 +55,7 @@ TEST(PluginAbiTest, HandlerSeesCancellation) {
 }
 
 TEST(PluginAbiTest, PluginsRefuseAHostOfAnotherVersion) {
-  for (const char* path : {PLAIN_C_PLUGIN, LAMBDA_PLUGIN}) {
+  for (const std::string& path : {PlainCPluginPath(), LambdaPluginPath()}) {
     const FakeHost host(path, "{}", PENSTOCK_PLUGIN_ABI_VERSION + 1);
     EXPECT_EQ(host.result(), 1);
     EXPECT_EQ(host.plugin().abi_version, PENSTOCK_PLUGIN_ABI_VERSION);

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "fmt/format.h"
+#include "tests/support/plugin_paths.h"
 #include "tests/support/project_paths.h"
 #include "tests/unit/worker/report/fake_host.h"
 #include "tests/unit/worker/report/temp_folder.h"
@@ -44,7 +45,7 @@ class ReportHandlerTest : public ::testing::Test {
     return run.outcome + " " + run.label + ": " + run.text;
   }
 
-  const FakeHost host_{REPORT_PLUGIN};
+  const FakeHost host_{ReportPluginPath()};
   const TempFolder folder_;
 };
 
@@ -260,7 +261,7 @@ TEST_F(ReportHandlerTest, OptionsLimitTheFolders) {
   const std::string inside = folder_.path() + "/in";
   std::filesystem::create_directories(inside);
   std::filesystem::copy(Sample("ctest.xml"), inside + "/a.xml");
-  const FakeHost limited(REPORT_PLUGIN, json({{"folders", {inside}}}).dump());
+  const FakeHost limited(ReportPluginPath(), json({{"folders", {inside}}}).dump());
   ASSERT_EQ(limited.result(), 0) << limited.error();
   const auto outcome = [&](const std::string& file, const std::string& output) {
     FakeTask task;
@@ -275,7 +276,7 @@ TEST_F(ReportHandlerTest, OptionsLimitTheFolders) {
 }
 
 TEST(ReportPluginTest, WrongOptionsRefuseThePlugin) {
-  const FakeHost host(REPORT_PLUGIN, R"({"folders":"/srv"})");
+  const FakeHost host(ReportPluginPath(), R"({"folders":"/srv"})");
   EXPECT_NE(host.result(), 0);
   EXPECT_EQ(host.error(), "folders: must be a list of strings, not string");
 }

@@ -1,0 +1,80 @@
+# Registers tests with CTest. deploy/test reads the labels that are set here (tests/runner/catalog.py).
+
+# penstock_check(NAME COMMAND ARGUMENT... [OPTION...]): a test.
+#
+#   DEFAULT ARGUMENT...   more arguments in the default tier; the full tier then runs a second entry, NAME.full
+#   FULL ARGUMENT...      more arguments for NAME.full
+#   FULL_ONLY             not part of the default tier
+#   AREA NAME             for `deploy/test AREA`; default: the variable PENSTOCK_AREA, or the directory's name
+#   BUILDS TARGET...      what must be built first
+#   REQUIRES NAME...      programs or conditions (tests/runner/requirements.py) without which it is reported as skipped
+#   FILTER STYLE          how the command takes a filter: gtest, unittest or argument
+#   COST SECONDS          long tests start first
+#   PROCESSORS N          slots that it takes; there are two per core
+#   TIMEOUT SECONDS       only ends a test that hangs; default: 300, or 1,200 for entries of the full tier alone
+#   LABELS LABEL...       "quick" also runs under AddressSanitizer, "tsan" under ThreadSanitizer
+#   PROPERTIES NAME VALUE...
+function(penstock_check name)
+  cmake_parse_arguments(ARG "FULL_ONLY" "AREA;FILTER;COST;PROCESSORS;TIMEOUT" "COMMAND;DEFAULT;FULL;BUILDS;REQUIRES;LABELS;PROPERTIES" ${ARGN})
+  if(ARG_UNPARSED_ARGUMENTS)
+    message(FATAL_ERROR "penstock_check(${name}): unknown arguments: ${ARG_UNPARSED_ARGUMENTS}")
+  endif()
+  cmake_path(GET CMAKE_CURRENT_SOURCE_DIR FILENAME directory)
+  set(areas ${ARG_AREA} ${PENSTOCK_AREA} ${directory})
+  list(GET areas 0 area)
+  list(TRANSFORM ARG_BUILDS PREPEND builds:)
+  list(TRANSFORM ARG_REQUIRES PREPEND requires:)
+  list(TRANSFORM ARG_FILTER PREPEND filter:)
+  list(APPEND ARG_LABELS area:${area} ${ARG_BUILDS} ${ARG_REQUIRES} ${ARG_FILTER})
+  foreach(property COST PROCESSORS TIMEOUT)
+    if(ARG_${property})
+      list(APPEND ARG_PROPERTIES ${property} ${ARG_${property}})
+    endif()
+  endforeach()
+  if(ARG_FULL_ONLY)
+    penstock_add_entry(${name} tier:full 1200)
+  elseif(ARG_DEFAULT OR ARG_FULL)
+    penstock_add_entry(${name} tier:default 300 ${ARG_DEFAULT})
+    penstock_add_entry(${name}.full tier:full 1200 ${ARG_FULL})
+  else()
+    penstock_add_entry(${name} "tier:default;tier:full" 300)
+  endif()
+endfunction()
+
+# A part of penstock_check, whose variables it reads.
+function(penstock_add_entry name tiers timeout)
+  add_test(NAME ${name} COMMAND ${ARG_COMMAND} ${ARGN})
+  set_tests_properties(${name} PROPERTIES LABELS "${tiers};${ARG_LABELS}" TIMEOUT ${timeout} SKIP_RETURN_CODE 77
+                                          ENVIRONMENT "PENSTOCK_BUILD=${PROJECT_BINARY_DIR};PENSTOCK_BIN=${PROJECT_BINARY_DIR}/bin")
+  if(ARG_PROPERTIES)
+    set_tests_properties(${name} PROPERTIES ${ARG_PROPERTIES})
+  endif()
+endfunction()
+
+# penstock_test(NAME SOURCES... DEPENDS... [LABELS...] [REQUIRES...] [COST N] [PROCESSORS N] [TIMEOUT N]): a GoogleTest program.
+function(penstock_test name)
+  cmake_parse_arguments(ARG "" "COST;PROCESSORS;TIMEOUT" "SOURCES;DEPENDS;LABELS;REQUIRES" ${ARGN})
+  add_executable(${name})
+  penstock_sources(${name} ${ARG_SOURCES})
+  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+  target_include_directories(${name} PRIVATE ${PROJECT_SOURCE_DIR})
+  target_link_libraries(${name} PRIVATE penstock_options ${ARG_DEPENDS} penstock_project_paths GTest::gtest_main)
+  penstock_unoptimised(${name})
+  foreach(label quick tsan)
+    if(label IN_LIST ARG_LABELS)
+      add_dependencies(${label}_tests ${name})
+    endif()
+  endforeach()
+  if(PENSTOCK_SANITIZE)
+    set(ARG_TIMEOUT 1200)
+  endif()
+  penstock_check(${name} COMMAND ${name} BUILDS ${name} FILTER gtest LABELS ${ARG_LABELS} REQUIRES ${ARG_REQUIRES}
+                 COST ${ARG_COST} PROCESSORS ${ARG_PROCESSORS} TIMEOUT ${ARG_TIMEOUT})
+endfunction()
+
+# penstock_tool(TARGET...): programs that the default tier does not run. The target `tools` builds them, as deploy/test --full does.
+add_custom_target(tools)
+function(penstock_tool)
+  set_target_properties(${ARGN} PROPERTIES EXCLUDE_FROM_ALL ON)
+  add_dependencies(tools ${ARGN})
+endfunction()

@@ -1,0 +1,99 @@
+"""tidy.py SOURCE_DIR BUILD_DIR: runs clang-tidy on every C++ source and header that differs from the base commit.
+
+The base is in tests/lint/tidy_base. Parsing headers takes most of the time, so the changed files of one translation
+unit are checked together. A pass is cached per file, for all checkouts of the machine, until the file, a project
+header that it includes, its flags, the checks or clang-tidy change.
+"""
+
+import functools
+import hashlib
+import os
+import re
+import subprocess
+import sys
+import tempfile
+from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from checkout import changed_cpp_files, has_commit
+from translation_units import Unit, read_units, with_includes
+
+SKIP_EXIT_CODE = 77
+
+
+class Tidy:
+    def __init__(self, root: Path, build: Path) -> None:
+        self.root, self.build = root, build
+        self.directories = (root, build / "proto", build / "generated", build / "include")
+        self.units = read_units(root, build)
+        self.cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "penstock/clang-tidy"
+        self.cache.mkdir(parents=True, exist_ok=True)
+        self.version = subprocess.check_output(["clang-tidy", "--version"], text=True)
+
+    def inputs(self, file: str) -> set[Path]:
+        return with_includes(self.root / file, self.directories)
+
+    def unit_for(self, file: str) -> Unit:
+        """The unit that compiles the file, or else the nearest one that includes it."""
+        for unit in self.units:
+            if str(Path(file).with_suffix(".cc")) in unit.sources:
+                return unit
+        for unit in sorted(self.units, key=lambda unit: -len(os.path.commonprefix([unit.sources[0], file]))):
+            if any(self.root / file in self.inputs(source) for source in unit.sources):
+                return unit
+        # Not in this build: an example project that uses the installed headers, for instance.
+        paths = [f"-I{(self.root / file).parent}", *(f"-isystem{directory}" for directory in self.directories[1:])]
+        return Unit(("-std=gnu++20", *paths), f'#include "{file}"\n')
+
+    def cache_entry(self, file: str, unit: Unit) -> Path:
+        paths = sorted(self.inputs(file) | {self.root / ".clang-tidy"})
+        key = "\n".join([self.version, file, *unit.flags, *map(_digest, paths)]).replace(str(self.root), "")
+        return self.cache / hashlib.sha256(key.encode()).hexdigest()
+
+    def check(self, unit: Unit, files: set[str]) -> bool:
+        with tempfile.NamedTemporaryFile("w", suffix=".cc", dir=self.build) as source:
+            source.write(unit.reduced_to(files).replace("\n", "  // NOLINT\n"))
+            source.flush()
+            command = [
+                *("clang-tidy", "--quiet", f"--config-file={self.root}/.clang-tidy", "--warnings-as-errors=*"),
+                f"--header-filter=/({'|'.join(map(re.escape, files))})$",
+                *(source.name, "--", *unit.flags, f"-I{self.root}", "-w"),
+            ]
+            done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
+        if done.returncode != 0:
+            print(f"{done.stdout}clang-tidy exited with {done.returncode} for {' '.join(sorted(files))}", flush=True)
+            return False
+        for file in files:
+            self.cache_entry(file, unit).touch()
+        return True
+
+
+@functools.cache
+def _digest(path: Path) -> str:
+    """Read once, before the check, so that an edit during the run is not recorded as passed."""
+    return hashlib.sha256(path.read_bytes()).hexdigest()
+
+
+def main() -> int:
+    root, build = (Path(argument).resolve() for argument in sys.argv[1:3])
+    base = re.sub(r"#.*", "", (root / "tests/lint/tidy_base").read_text()).strip()
+    if not has_commit(root, base):
+        print(f"this clone lacks the commit {base} of tests/lint/tidy_base; try git fetch --unshallow")
+        return SKIP_EXIT_CODE
+    tidy = Tidy(root, build)
+    changed = changed_cpp_files(root, base)
+    batches: dict[Unit, set[str]] = defaultdict(set)
+    for file in sorted(changed):
+        unit = tidy.unit_for(file)
+        if not tidy.cache_entry(file, unit).exists():
+            batches[unit].add(file)
+    cached = len(changed) - sum(map(len, batches.values()))
+    print(f"{len(changed)} files changed since {base[:7]}, {cached} cached; {len(batches)} units to check", flush=True)
+    with ThreadPoolExecutor(int(os.environ.get("PENSTOCK_JOBS") or os.cpu_count() or 1)) as pool:
+        passed = list(pool.map(tidy.check, batches, batches.values()))
+    return 0 if all(passed) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,51 @@
+"""The tests of a preset, as cmake/PenstockTests.cmake has registered them."""
+
+import json
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+
+@dataclass(frozen=True)
+class Test:
+    name: str
+    command: list[str]  # empty until its program is built
+    properties: dict[str, Any]
+
+    def labels(self, kind: str) -> list[str]:
+        """The values of its labels "kind:value"."""
+        return [label.partition(":")[2] for label in self.properties["LABELS"] if label.startswith(f"{kind}:")]
+
+    @property
+    def area(self) -> str:
+        return self.labels("area")[0]
+
+    @property
+    def base_name(self) -> str:
+        """The same in both tiers."""
+        return self.name.removesuffix(".full")
+
+
+class CatalogError(Exception):
+    pass
+
+
+def load(root: Path, *selection: str) -> list[Test]:
+    """The tests that these arguments of ctest select."""
+    listing = subprocess.run(["ctest", *selection, "--show-only=json-v1"], cwd=root, capture_output=True, text=True)
+    if listing.returncode != 0:
+        raise CatalogError(f"ctest cannot list the tests: {listing.stderr}")
+    tests = []
+    for entry in json.loads(listing.stdout)["tests"]:
+        properties = {"LABELS": []} | {item["name"]: item["value"] for item in entry.get("properties", [])}
+        test = Test(entry["name"], entry.get("command", []), properties)
+        if not test.labels("tier"):
+            raise CatalogError(f"{test.name} is in no tier; register it with penstock_check or penstock_test")
+        tests.append(test)
+    return tests
+
+
+def preset_environment(root: Path, preset: str) -> dict[str, str]:
+    presets = json.loads((root / "CMakePresets.json").read_text())["testPresets"]
+    return dict(next(one for one in presets if one["name"] == preset).get("environment", {}))
