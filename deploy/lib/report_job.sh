@@ -1,26 +1,7 @@
 # shellcheck shell=bash
-# The demo's job: JUnit XML from the project's own tests, reports from that.
+# The demo's job: reports from JUnit XML files.
 
 job_pid=''
-
-# run_suites FOLDER PROGRAM...: runs each suite of GoogleTest programs by itself, so that each has a file in FOLDER.
-run_suites() {
-  local folder=$1 program suite name count=0 failed=0
-  shift
-  mkdir -p "$folder"
-  for program in "$@"; do
-    while IFS= read -r suite; do
-      count=$((count + 1))
-      name=${suite%.}
-      name=${program##*/}.${name//\//-}
-      # A failed test is a fact for the report, not the end of the demo.
-      "$program" --gtest_filter="$suite*" "--gtest_output=xml:$folder/$name.xml" >>"$folder/../tests.log" 2>&1 </dev/null ||
-        failed=$((failed + 1))
-    done < <("$program" --gtest_list_tests | sed -n 's/^\([A-Za-z0-9_/]*\.\).*/\1/p')
-  done
-  ((count > 0)) || fail "the test programs have no tests; the reason may be in $folder/../tests.log."
-  note "$count suites ran, $failed of them with failures"
-}
 
 # write_worker_config FILE BROKER PLUGIN
 write_worker_config() {
@@ -33,11 +14,11 @@ handlers:
 TEXT
 }
 
-# start_report_job PROGRAMS BROKER OUT RUN: starts the client; returns when its tasks are enqueued.
+# start_report_job PROGRAMS BROKER OUT RUN FILE...: starts the client; returns when its tasks are enqueued.
 start_report_job() {
   local log="$4/report_demo.log"
   : >"$log"
-  "$1/report_demo" --broker "$2" --out "$3" "$4"/junit/*.xml >>"$log" 2>&1 </dev/null &
+  "$1/report_demo" --broker "$2" --out "$3" "${@:5}" >>"$log" 2>&1 </dev/null &
   job_pid=$!
   until grep -q 'tasks are enqueued' "$log"; do
     if ! kill -0 "$job_pid" 2>/dev/null; then

@@ -45,6 +45,17 @@ suites=$(find "$folder/my reports" -name '*.html' | wc -l)
 ((suites > 2))
 [[ -z "$(port_owner "$port")" ]]
 
+# The user's own files replace the samples. A missing file is rejected before the build, and an invalid one is named.
+echo '<testsuite name="mine"><testcase name="my_own_case"><failure/></testcase></testsuite>' >"$folder/my results.xml"
+run 0 --out mine 'my results.xml'
+grep -qF my_own_case "$folder"/mine/*.html
+(($(find "$folder/mine" -name '*.html' | wc -l) <= 2))
+run 64 missing.xml
+says errors '"missing.xml" is not a readable file'
+echo 'not XML' >"$folder/invalid.xml"
+TMPDIR=$folder run 1 --out invalid invalid.xml
+says out invalid.xml
+
 # A terminal shows `penstock status` in place while the reports are made.
 (cd -- "$folder" && script --quiet --return --command "$(printf '%q ' "$demo" --port "$port")" terminal >/dev/null </dev/null)
 says terminal $'\e[?7l'
