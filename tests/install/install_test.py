@@ -20,6 +20,18 @@ def brought_by(packages):
     return found
 
 
+def libraries_of(file):
+    """The paths from which the loader takes the libraries that FILE names. Other architectures have libraries of the same names."""
+    loaded = {path.name: path for path in map(pathlib.Path, re.findall(r"(/\S+) \(0x", run("ldd", file)))}
+    return [loaded[name].resolve() for name in re.findall(r"NEEDED\s+(\S+)", run("objdump", "-p", file))]
+
+
+def owner_of(library):
+    # /lib is a link to /usr/lib, and dpkg knows each file by only one of the two paths.
+    found = subprocess.run(["dpkg-query", "--search", library, str(library).removeprefix("/usr")], capture_output=True, text=True)
+    return found.stdout.partition(":")[0] or sys.exit(f"no package owns {library}")
+
+
 build, folder = pathlib.Path(sys.argv[1]), pathlib.Path(sys.argv[2])
 shutil.rmtree(folder, ignore_errors=True)
 prefix = folder / "first place"
@@ -43,6 +55,8 @@ if shutil.which("systemd-analyze"):
     verified = subprocess.run(["systemd-analyze", "verify", "--man=no", units / "penstock-broker.service", instance], capture_output=True, text=True)
     if "penstock" in verified.stderr:
         sys.exit(verified.stderr)
+else:
+    print("SKIPPED: units: needs systemd-analyze")
 
 # The manual lists the packages that each program needs, but for those that they bring, and no other.
 manual = (SOURCE / "deploy/README.md").read_text()
@@ -53,8 +67,7 @@ def listed_to(what):
 
 
 for program, more in {"penstock-broker": [], "penstock-worker": ["lib/penstock/plugins/penstock-report.so"], "penstock": []}.items():
-    needed = re.findall(r"NEEDED\s+(\S+)", run("objdump", "-p", prefix / "bin" / program, *(prefix / file for file in more)))
-    owners = set(re.findall(r"^([^:\s]+)(?::\w+)?: (?!\S*/libx?32/)", run("dpkg-query", "--search", *(f"*/{library}" for library in needed)), re.M))
+    owners = {owner_of(library) for file in (f"bin/{program}", *more) for library in libraries_of(prefix / file)}
     listed = listed_to(f"run `{program}`") - {"tzdata"}
     if listed - owners or owners - brought_by(listed):
         sys.exit(f"{program} needs {' '.join(sorted(owners))}, and deploy/README.md lists {' '.join(sorted(listed))}")
