@@ -5,6 +5,7 @@
 
 #include "broker/api/tasks/task_reader.h"
 #include "broker/core/broker_core.h"
+#include "broker/core/state/commit_builder.h"
 #include "broker/model/labels.h"
 #include "broker/model/schedule.h"
 #include "broker/model/throttle.h"
@@ -78,6 +79,7 @@ std::string LimitsOf(const QueueView& queue) {
                        settings.drop_oldest ? " drop_oldest" : "");
   }
   if (settings.cancelled_retention) out += fmt::format(" cancelled_retention={}", *settings.cancelled_retention);
+  if (settings.keep_input) out += " keep_input";
   if (policy.backoff != Backoff::kExponential) {
     out += fmt::format(" backoff={} from {} to {}", static_cast<int>(policy.backoff), policy.initial_backoff,
                        policy.max_backoff);
@@ -117,11 +119,29 @@ absl::StatusOr<std::string> BulkJobsOf(const StoreReader& store) {
   return out;
 }
 
+template <class Record>
+absl::Status AppendRecords(const StoreReader& store, ApiRecord kind, std::string* out) {
+  absl::Status failed;
+  const Keys keys(0);
+  const char prefix = static_cast<char>(kind);
+  RETURN_IF_ERROR(store.Scan(Family::kMeta, keys.First(prefix), keys.Past(prefix),
+                             [&](std::string_view key, std::string_view value) {
+                               const auto record = OpenRecord<Record>(key, value);
+                               failed = record.status();
+                               if (!record.ok()) return false;
+                               std::string text;
+                               google::protobuf::TextFormat::PrintToString(*record, &text);
+                               *out += fmt::format("{}\n{}", Record::descriptor()->name(), text);
+                               return true;
+                             }));
+  return failed;
+}
+
 }  // namespace
 
 absl::StatusOr<std::string> DumpDataDir(const std::string& path) {
   ASSIGN_OR_RETURN(const std::unique_ptr<DataDir> folder, DataDir::OpenReadOnly(path));
-  ASSIGN_OR_RETURN(const std::unique_ptr<Store> store, OpenReadOnlyStore(folder->db_path(), false));
+  ASSIGN_OR_RETURN(std::unique_ptr<Store> store, OpenReadOnlyStore(folder->db_path(), false));
   const std::string key = AppliedKey(0);
   ASSIGN_OR_RETURN(const std::string value, store->Get(Family::kMeta, key));
   ASSIGN_OR_RETURN(const Applied applied, DecodeApplied(key, value));
@@ -129,6 +149,7 @@ absl::StatusOr<std::string> DumpDataDir(const std::string& path) {
   options.paused = true;
   const CoreNow now{applied.time_micros, 0};
   ASSIGN_OR_RETURN(const std::unique_ptr<BrokerCore> core, BrokerCore::Recover(options, *store, now));
+  store = WithYoungKeys(std::move(store), core->young());
   std::string out = fmt::format("commit {} epoch {} time {} hash {:016x}\n", applied.sequence, applied.epoch,
                                 applied.time_micros, applied.hash);
   out += core->DebugState();
@@ -149,9 +170,12 @@ absl::StatusOr<std::string> DumpDataDir(const std::string& path) {
   for (const ThrottleView& throttle :
        Ask<ThrottlesReply>(core.get(), now, ListThrottlesCommand{Ticket(1), "", 100}).throttles) {
     out += Render(throttle);
+    for (const std::string& group : throttle.definition.groups) out += fmt::format("  for group {}\n", group);
   }
   ASSIGN_OR_RETURN(const std::string bulk_jobs, BulkJobsOf(*store));
   out += bulk_jobs;
+  RETURN_IF_ERROR(AppendRecords<records::AuditRecord>(*store, ApiRecord::kAuditEntry, &out));
+  RETURN_IF_ERROR(AppendRecords<records::SigningKeyRecord>(*store, ApiRecord::kSigningKey, &out));
   ASSIGN_OR_RETURN(const std::set<TaskId> tasks, AllTasks(*store));
   google::protobuf::TextFormat::Printer printer;
   printer.SetSingleLineMode(true);

@@ -16,7 +16,9 @@
 #include "broker/storage/disk/data_dir.h"
 #include "broker/storage/disk/rocksdb_store.h"
 #include "broker/storage/records.h"
+#include "common/coding.h"
 #include "fmt/format.h"
+#include "penstock/v1/access_service.pb.h"
 #include "penstock/v1/bulk_service.pb.h"
 #include "tests/golden/golden_dump.h"
 #include "tests/golden/stepped_broker.h"
@@ -342,6 +344,50 @@ void MakeBulkJobs(SteppedBroker& broker) {
   Put(broker, "running", job, {broker.Enqueue(Spec("limited", "work", "about to be cancelled"))});
 }
 
+// Kept inputs, a paused group, a throttle for named groups, an audit entry and the signing key.
+void UseFormat4(SteppedBroker& broker) {
+  QueueCommand queue;
+  queue.ticket = Ticket(3);
+  queue.queue = "kept";
+  queue.settings.keep_input = true;
+  broker.Do(queue);
+  broker.Connect({"kept"}, {"work"}, 1);
+  broker.End(broker.Enqueue(Spec("kept", "work", "kept after completion")), OutcomeKind::kCompleted, "done");
+  broker.Do(CancelTaskCommand{Ticket(5), broker.Enqueue(Spec("kept", "other", "kept after cancellation")), "unwanted"});
+
+  queue.verb = QueueVerb::kPause;
+  queue.part = {CoolScope::kGroup, "trial"};
+  queue.duration = kHour;
+  broker.Do(queue);
+  auto throttle = std::make_shared<ThrottleChange>();
+  throttle->queues = {"kept"};
+  throttle->groups = {"trial"};
+  throttle->max_running = 2;
+  broker.Do(ThrottleCommand{Ticket(8), ThrottleVerb::kCreate, "trial", throttle});
+  v1::TaskSpec spec = Spec("kept", "work", "in a paused group");
+  spec.set_group("trial");
+  spec.set_keep_input(false);
+  broker.Enqueue(spec);
+
+  v1::AuditEntry entry;
+  entry.set_method("PauseQueue");
+  records::AuditRecord audit;
+  audit.set_time(broker.now().wall);
+  audit.set_entry(entry.SerializeAsString());
+  std::string position;
+  PutBig64(&position, 1);
+  broker.Do(PutRecordsCommand{Ticket(9), ApiRecord::kAuditEntry, {{position, audit.SerializeAsString()}}});
+  records::SigningKeyRecord key;
+  key.set_key(std::string(32, 'k'));
+  broker.Do(PutRecordsCommand{Ticket(9), ApiRecord::kSigningKey, {{"", key.SerializeAsString()}}});
+}
+
+// The record and the timer of a retry that is due soon exist only in deltas (broker/core/state/young_keys.h).
+void LeaveAPendingRetry(SteppedBroker& broker) {
+  broker.Connect({"retries"}, {"work"}, 1);
+  broker.End(broker.Enqueue(Spec("retries", "work", "retried soon")), OutcomeKind::kFailed, "once more");
+}
+
 // A lane so long that pieces of it are stored away; and one that was purged.
 void MakeLongLane(SteppedBroker& broker) {
   for (int i = 0; i < 600; ++i) broker.Enqueue(Spec("long", "work", fmt::format("{}", i)));
@@ -411,6 +457,7 @@ void Make(const std::string& to) {
   LiveALittle(first);
   MakeLongLane(first);
   CompactABlock(first);
+  UseFormat4(first);
   MakeThrottles(first);
   MakeLimits(first);
   RunWithCheckpoints(first);
@@ -426,6 +473,7 @@ void Make(const std::string& to) {
   second.Enqueue(Spec("q", "work", "after the start"));
   for (int i = 0; i < 10; ++i) second.Enqueue(Spec("long", "work", fmt::format("more {}", i)));
   second.Advance(kSecond);
+  LeaveAPendingRetry(second);
   CopyFolder(work, to + "/live");
   // The commit after it never came to be synced, and only the beginning of it was written.
   second.set_sync(false);
