@@ -39,7 +39,7 @@ class Tidy:
         for unit in self.units:
             if str(Path(file).with_suffix(".cc")) in unit.sources:
                 return unit
-        for unit in sorted(self.units, key=lambda unit: -len(os.path.commonprefix([unit.sources[0], file]))):
+        for unit in sorted(self.units, key=lambda unit: -len(os.path.commonpath([unit.sources[0], file]))):
             if any(self.root / file in self.inputs(source) for source in unit.sources):
                 return unit
         # Not in this build: an example project that uses the installed headers, for instance.

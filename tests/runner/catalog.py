@@ -15,7 +15,8 @@ class Test:
 
     def labels(self, kind: str) -> list[str]:
         """The values of its labels "kind:value"."""
-        return [label.partition(":")[2] for label in self.properties["LABELS"] if label.startswith(f"{kind}:")]
+        labels = self.properties.get("LABELS", [])
+        return [label.partition(":")[2] for label in labels if label.startswith(f"{kind}:")]
 
     @property
     def area(self) -> str:
@@ -38,7 +39,7 @@ def load(root: Path, *selection: str) -> list[Test]:
         raise CatalogError(f"ctest cannot list the tests: {listing.stderr}")
     tests = []
     for entry in json.loads(listing.stdout)["tests"]:
-        properties = {"LABELS": []} | {item["name"]: item["value"] for item in entry.get("properties", [])}
+        properties = {item["name"]: item["value"] for item in entry.get("properties", [])}
         test = Test(entry["name"], entry.get("command", []), properties)
         if not test.labels("tier"):
             raise CatalogError(f"{test.name} is in no tier; register it with penstock_check or penstock_test")

@@ -1,0 +1,129 @@
+"""The linters find what they are for, in a small repository."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+FINDING = "struct Implicit {\n  Implicit(int value);\n};\n"
+
+
+class Repository(unittest.TestCase):
+    def setUp(self):
+        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
+        self.root = self.directory / "first"
+        self.write(".gitignore", "/build\n")
+        for name in (".clang-format", ".clang-tidy"):
+            shutil.copy(HERE.parents[1] / name, self.root)
+        self.git("init", "--quiet")
+
+    def write(self, name, text):
+        (self.root / name).parent.mkdir(parents=True, exist_ok=True)
+        (self.root / name).write_text(text)
+
+    def git(self, *arguments):
+        options = ["-c", "user.name=test", "-c", "user.email=test@localhost", "-c", "commit.gpgsign=false"]
+        return subprocess.check_output(["git", *options, *arguments], cwd=self.root, text=True)
+
+    def commit(self):
+        self.git("add", "--all")
+        self.git("commit", "--quiet", "--allow-empty", "--message=test")
+
+    def make_crash(self, program):
+        self.write(f"../bin/{program}", '#!/bin/sh\n[ "$1" = --version ] || kill -KILL $$\n')
+        (self.directory / "bin" / program).chmod(0o755)
+
+    def expect(self, code, words=""):
+        path = f"{self.directory}/bin:{os.environ['PATH']}"
+        environment = {**os.environ, "XDG_CACHE_HOME": str(self.directory), "PATH": path}
+        done = subprocess.run(self.command(), env=environment, capture_output=True, text=True)
+        self.assertEqual(done.returncode, code, done.stdout + done.stderr)
+        self.assertIn(words, done.stdout + done.stderr)
+
+
+class FormatTest(Repository):
+    def command(self):
+        return [HERE / "style", "cpp", self.root]
+
+    def test_an_unformatted_file_fails(self):
+        self.write("a.h", "int  a ;\n")
+        self.expect(1, "a.h:1")
+
+    def test_a_crash_fails(self):
+        self.write("a.h", "int a;\n")
+        self.expect(0)
+        self.make_crash("clang-format")
+        self.expect(1, "clang-format failed")
+
+
+class DuplicateTypesTest(Repository):
+    def command(self):
+        return [sys.executable, HERE / "duplicate_types.py", self.root]
+
+    def test_only_external_definitions_in_one_namespace_collide(self):
+        self.write("a.h", "namespace x {\nclass Rate;\n}\nnamespace a::b {\n\nclass Rate {};\n}  // namespace a::b\n")
+        self.write("b.h", "namespace a {\n\nclass Rate {};\n}  // namespace a\n")
+        self.write("c.cc", "namespace a {\nnamespace {\nclass Rate {};\n}  // namespace\n}  // namespace a\n")
+        self.expect(0, "2 types")
+        self.write("d.cc", "namespace a {\nnamespace b {\nstruct [[nodiscard]] Rate final : Base {};\n")
+        self.expect(1, "a::b::Rate is defined in a.h and d.cc")
+
+
+class TidyTest(Repository):
+    def setUp(self):
+        super().setUp()
+        self.write("broker/old.cc", FINDING)
+        self.write("broker/used.h", "using Value = int;\n")
+        self.write("tests/a_test.cc", '#include "broker/used.h"\n')
+        self.commit()
+        self.write("tests/lint/tidy_base", self.git("rev-parse", "HEAD"))
+
+    def command(self):
+        self.write("build/all.unity.cc", '#include "broker/old.cc"\n#include "tests/a_test.cc"\n')
+        entry = {"file": f"{self.root}/build/all.unity.cc", "command": f"c++ -I{self.root} -std=gnu++20"}
+        self.write("build/compile_commands.json", json.dumps([entry]))
+        return [sys.executable, HERE / "tidy.py", self.root, self.root / "build"]
+
+    def test_a_header_changed_before_the_last_commit_is_checked(self):
+        self.write("broker/used.h", FINDING)
+        self.commit()
+        self.commit()
+        self.expect(1, "used.h:2:3: error")
+        self.expect(1, "used.h:2:3: error")
+
+    def test_a_source_in_a_unity_file_is_checked(self):
+        self.write("tests/a_test.cc", FINDING)
+        self.expect(1, "a_test.cc:2:3: error")
+
+    def test_all_new_files_are_checked_even_if_nothing_builds_them(self):
+        for number in range(20):
+            self.write(f"worker/{number}.cc", "int Fine();\n")
+        self.write("worker/last.h", FINDING)
+        self.expect(1, "last.h:2:3: error")
+        self.expect(1, "20 cached")
+
+    def test_a_pass_is_cached_for_other_checkouts_until_an_include_changes(self):
+        self.write("tests/a_test.cc", '#include "broker/used.h"\nValue value = 1;\n')
+        self.expect(0, "0 cached")
+        self.root = self.root.rename(self.directory / "second")
+        self.expect(0, "1 cached")
+        self.write("broker/used.h", "using Value = bool;\n")
+        self.expect(1, "modernize-use-bool-literals")
+
+    def test_a_crash_fails(self):
+        self.write("tests/a_test.cc", "int Fine();\n")
+        self.make_crash("clang-tidy")
+        self.expect(1, "exited with -9")
+
+    def test_a_missing_base_is_a_skip(self):
+        self.write("tests/lint/tidy_base", "0" * 40)
+        self.expect(77, "--unshallow")
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
