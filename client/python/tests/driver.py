@@ -456,6 +456,7 @@ CALLS: dict[str, Callable[[Any, Json], Any]] = {
     "enqueue_many": lambda c, r: [
         show_id(task) for task in now(c.enqueue_many(map(new_task, r["tasks"]), timeout=r.get("timeout")))
     ],
+    "call": lambda c, r: now(c.call(r["method"], r["request"])),
     "wait": wait,
     "get": lambda c, r: show_task(now(c.get(r["task_id"], include_payload=r.get("include_payload", False)))),
     "cancel": lambda c, r: {"cancelled": now(c.cancel(r["task_id"], r.get("reason", "")))},

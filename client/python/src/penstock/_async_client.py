@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import uuid
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Iterable, Mapping
 from typing import Any, Unpack
 
 from penstock import _models as models
@@ -13,6 +13,7 @@ from penstock._admin_async import AsyncBulk, AsyncQueues, AsyncSchedules, AsyncT
 from penstock._async_stream import AsyncStream
 from penstock._connection import Endpoint, Tls
 from penstock._core import Core, NewTask
+from penstock._generic_call import generic_call
 from penstock._loop import waiter
 from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
 from penstock._options import EnqueueOptions
@@ -166,6 +167,12 @@ class AsyncClient:
     async def delete(self, task: str) -> None:
         """Deletes a task that waits, is dead or is cancelled."""
         await self._do(operations.delete(task))
+
+    async def call(
+        self, method: str, request: Mapping[str, Any] | None = None, *, timeout: Seconds | None = None
+    ) -> dict[str, Any]:
+        """Calls any unary RPC by name, with dicts in proto3 JSON form. Errors and retries as in `Client.call`."""
+        return await self._do(generic_call(method, request), timeout)
 
     async def _do(self, operation: Operation[T], timeout: Seconds | None = None) -> T:
         future, done = waiter()

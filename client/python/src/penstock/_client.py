@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import uuid
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from typing import Any, Unpack
 
@@ -14,6 +14,7 @@ from penstock._async_client import AsyncClient
 from penstock._connection import Endpoint, Tls
 from penstock._core import Core, NewTask
 from penstock._enqueue import Waiter
+from penstock._generic_call import generic_call
 from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
 from penstock._options import EnqueueOptions
 from penstock._proto import task_service_pb2 as pb
@@ -199,6 +200,19 @@ class Client:
     def delete(self, task: str) -> None:
         """Deletes a task that waits, is dead or is cancelled."""
         self._do(operations.delete(task))
+
+    # Operator calls.
+
+    def call(
+        self, method: str, request: Mapping[str, Any] | None = None, *, timeout: Seconds | None = None
+    ) -> dict[str, Any]:
+        """Calls any unary RPC by name, such as "AdminService.ListWorkers", with dicts in proto3 JSON form.
+
+        An unknown or streaming method and an invalid request raise `errors.InvalidArgument` before anything is sent.
+        If the connection breaks during the call, only a method that the API declares idempotent is retried. Any other
+        raises `errors.Unavailable` and may have taken effect.
+        """
+        return self._do(generic_call(method, request), timeout)
 
     def _do(self, operation: Operation[T], timeout: Seconds | None = None) -> T:
         deadline = self._core.deadline(timeout)

@@ -27,14 +27,25 @@ def load(file: str) -> dict[str, Any]:
     names: dict[str, Any] = {}
     descriptor = _pool.FindFileByName(file)
     for name, message in descriptor.message_types_by_name.items():
-        names[name] = _class_of(message)
+        names[name] = class_of(message)
     for name, enum in descriptor.enum_types_by_name.items():
         names[name] = enum_type_wrapper.EnumTypeWrapper(enum)
         names.update({value.name: value.number for value in enum.values})
     return names
 
 
-def _class_of(message: Any) -> Any:
+def find_service(full_name: str) -> tuple[Any, descriptor_pb2.ServiceDescriptorProto]:
+    """Returns a service's descriptor and declaration, or raises KeyError.
+
+    In Protobuf 4 only the declaration says which methods stream.
+    """
+    service = _pool.FindServiceByName(full_name)
+    declaration = descriptor_pb2.ServiceDescriptorProto()
+    service.CopyToProto(declaration)
+    return service, declaration
+
+
+def class_of(message: Any) -> Any:
     if hasattr(message_factory, "GetMessageClass"):
         return message_factory.GetMessageClass(message)
     return message_factory.MessageFactory(_pool).GetPrototype(message)  # type: ignore[attr-defined]  # before 4.22

@@ -1,0 +1,42 @@
+"""The generic call: any unary RPC by name, with request and response in proto3 JSON form."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from google.protobuf import json_format
+from google.protobuf.descriptor_pb2 import MethodOptions
+
+from penstock._calls import Method
+from penstock._json_request import parse_request
+from penstock._operations import Operation
+from penstock._proto._pool import class_of, find_service
+from penstock.errors import InvalidArgument
+
+_PACKAGE = "penstock.v1."
+
+
+def generic_call(name: str, request: Mapping[str, Any] | None) -> Operation[dict[str, Any]]:
+    method = _find_unary_method(name)
+    idempotent = method.GetOptions().idempotency_level != MethodOptions.IDEMPOTENCY_UNKNOWN
+    return Operation(
+        Method(f"{method.containing_service.name}/{method.name}", class_of(method.output_type), once=not idempotent),
+        parse_request(method.input_type, {} if request is None else request),
+        json_format.MessageToDict,
+    )
+
+
+def _find_unary_method(name: str) -> Any:
+    service_name, _, method_name = str(name).removeprefix("/").removeprefix(_PACKAGE).replace("/", ".").partition(".")
+    try:
+        service, declaration = find_service(_PACKAGE + service_name)
+        method = service.methods_by_name[method_name]
+    except KeyError:
+        problem = f"unknown method {name!r}; expected a name such as 'AdminService.ListQueues'"
+        raise InvalidArgument(f"method: {problem}", field="method") from None
+    declared = declaration.method[method.index]
+    if declared.client_streaming or declared.server_streaming:
+        problem = f"{name!r} is a streaming method; only unary methods can be called"
+        raise InvalidArgument(f"method: {problem}", field="method")
+    return method
