@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import protobuf from 'protobufjs';
+import { schemaText } from './schema.mjs';
 
 const here = dirname(fileURLToPath(import.meta.url));
 
@@ -236,6 +237,7 @@ export function generate() {
   }
   mkdirSync(join(here, '../src/gen'), { recursive: true });
   writeFileSync(join(here, '../src/gen/messages.ts'), generator.text());
+  writeFileSync(join(here, '../src/gen/schema.ts'), schemaText(generator, camel));
 }
 
 /** The thread of a worker is one text, so that it is found wherever a program was bundled to. */

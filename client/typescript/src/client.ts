@@ -19,6 +19,8 @@ import {
   type EnqueueResult,
   type TaskSpecInit,
 } from './gen/messages';
+import { findUnaryMethod } from './generic/method';
+import type { JsonObject } from './generic/types';
 import type { Links } from './links';
 import { Pages, type PageOptions } from './pages';
 import { decodeValue, encodeValue, type Codecs } from './payload';
@@ -307,6 +309,25 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   log(taskId: string, options: CallSettings & { afterPosition?: number } = {}): Promise<TaskLog> {
     const request = { taskId, afterPosition: options.afterPosition };
     return this.calls.ask(taskServiceListTaskLogLines, request, this.settings(options));
+  }
+
+  /**
+   * Calls any unary RPC by name, such as `AdminService.ListWorkers`, with objects in proto3 JSON form.
+   *
+   * An unknown or streaming method and an invalid request reject with `INVALID_ARGUMENT` before anything is sent. If the
+   * connection breaks during the call, only a method that the API declares idempotent is retried. Any other rejects with
+   * `UNAVAILABLE` and may have taken effect.
+   */
+  async call<Response = JsonObject>(
+    method: string,
+    request: JsonObject = {},
+    options: CallSettings = {},
+  ): Promise<Response> {
+    checkOptions(options, ['timeout', 'signal']);
+    const found = findUnaryMethod(method);
+    // Any method may wait in the broker, as WaitTask does, and must not hold up other calls meanwhile.
+    const settings = { ...this.settings(options), once: !found.idempotent, waits: true };
+    return (await this.calls.ask(found, request, settings)) as Response;
   }
 
   /** Disconnects. Calls that are under way fail with `CANCELLED`. */

@@ -210,7 +210,7 @@ export class Writer {
     this.moment(seconds, nanos, field);
   }
 
-  private moment(seconds: number, nanos: number, field: string): void {
+  moment(seconds: number, nanos: number, field: string): void {
     const at = this.begin();
     if (seconds !== 0) {
       this.tag(8);
@@ -321,7 +321,7 @@ export class Reader {
     return new Date(seconds * 1000 + Math.floor(nanos / 1e6));
   }
 
-  private moment(): { seconds: number; nanos: number } {
+  moment(): { seconds: number; nanos: number } {
     let seconds = 0;
     let nanos = 0;
     for (const end = this.uint32() + this.pos; this.pos < end;) {

@@ -68,6 +68,8 @@ export async function clientRequest(request: Request, send: Send): Promise<unkno
     }
     case 'enqueue_many':
       return (await client.enqueueMany(request.tasks.map(newTask), options)).map(enqueued);
+    case 'call':
+      return client.call(request.method, request.request);
     case 'wait':
       return kitTask(await client.wait(id, options));
     case 'get':
