@@ -2,6 +2,7 @@ package penstock_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -213,6 +214,20 @@ func TestReadmeServer(t *testing.T) {
 	cancel()
 	if err := <-ended; err != nil {
 		t.Error(err)
+	}
+}
+
+func TestReadmeGenericCall(t *testing.T) {
+	client, ctx := penstocktest.Start(t).Client(), t.Context()
+	must(client.Enqueue(ctx, "mail", "mail.welcome", nil))(t)
+	response, err := client.Call(ctx, "AdminService.ListQueues", map[string]any{"pageSize": 10})
+	if err != nil {
+		log.Fatal(err)
+	}
+	var page struct{ Queues []struct{ Name string } }
+	err = json.Unmarshal(response, &page)
+	if err != nil || len(page.Queues) != 1 || page.Queues[0].Name != "mail" {
+		t.Errorf("got %s, %v", response, err)
 	}
 }
 

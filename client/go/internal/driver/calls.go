@@ -48,6 +48,9 @@ var calls = map[string]call{
 	"enqueue_many": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
 		return shown(c.EnqueueMany(ctx, tasksOf(r["tasks"])))
 	},
+	"call": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		return c.Call(ctx, text(r, "method"), r["request"])
+	},
 	"wait": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
 		return task(c.Wait(ctx, text(r, "task_id")))
 	},
