@@ -37,6 +37,7 @@ struct EnqueueCommand {
   // The request has no list `tasks`, but a `task`: so errors name its fields.
   bool single = false;
   std::shared_ptr<const void> keepalive;
+  static bool read_only() { return false; }
 };
 
 // --- workers ---
@@ -67,6 +68,7 @@ struct OpenSessionCommand {
   std::string version;
   std::map<std::string, std::string> labels;
   std::vector<HeldTask> held_tasks;
+  static bool read_only() { return false; }
 };
 
 struct TaskStart {
@@ -136,16 +138,19 @@ struct SessionInput {
   bool draining = false;
   bool goodbye = false;
   std::shared_ptr<const void> keepalive;
+  static bool read_only() { return false; }
 };
 
 // The stream ended without a goodbye: the session's grace begins.
 struct SessionBroken {
   Ticket stream;
+  static bool read_only() { return false; }
 };
 
 struct DrainWorkerCommand {
   Ticket ticket;
   std::string worker;  // "w7" or a name
+  static bool read_only() { return false; }
 };
 
 // --- tasks ---
@@ -153,6 +158,7 @@ struct DrainWorkerCommand {
 struct GetTaskCommand {
   Ticket ticket;
   TaskId task;
+  static bool read_only() { return true; }
 };
 
 // Answers at once with the task as it is, then after each change until it is finished or UnwatchCommand comes.
@@ -160,21 +166,25 @@ struct WatchTaskCommand {
   Ticket ticket;
   TaskId task;
   bool only_end = false;  // Wait: nothing between the first answer and the end
+  static bool read_only() { return true; }
 };
 
 struct UnwatchCommand {
   Ticket ticket;
+  static bool read_only() { return true; }
 };
 
 struct CancelTaskCommand {
   Ticket ticket;
   TaskId task;
   std::string reason;
+  static bool read_only() { return false; }
 };
 
 struct RetryTaskCommand {
   Ticket ticket;
   TaskId task;
+  static bool read_only() { return false; }
 };
 
 // A waiting task becomes another: everything but its queue's unique key, its FIFO key and its type. Answered by an
@@ -187,18 +197,21 @@ struct UpdateTaskCommand {
   NewTask changed;
   bool keep_start = true;
   std::shared_ptr<const void> keepalive;
+  static bool read_only() { return false; }
 };
 
 // A task that waits, is dead or is cancelled is forgotten. FailedPrecondition: it is none of these.
 struct DeleteTaskCommand {
   Ticket ticket;
   TaskId task;
+  static bool read_only() { return false; }
 };
 
 // See ExplainReply.
 struct ExplainTaskCommand {
   Ticket ticket;
   TaskId task;
+  static bool read_only() { return true; }
 };
 
 // Tells `ticket` of each task of the queue that finishes, by TaskEvents, until UnwatchCommand comes. Answered at once.
@@ -206,6 +219,7 @@ struct SubscribeCommand {
   Ticket ticket;
   std::string queue;
   std::string type;  // empty: all
+  static bool read_only() { return true; }
 };
 
 // Keeps records of the API's, of which the core knows nothing: bulk jobs, the audit, the signing key.
@@ -217,6 +231,7 @@ struct PutRecordsCommand {
   Ticket ticket;
   ApiRecord kind = ApiRecord::kBulkJob;
   std::vector<Record> records;
+  static bool read_only() { return false; }
 };
 
 // The waiting tasks of a queue, lane by lane; the edge reads their blocks. See LanesReply.
@@ -229,6 +244,7 @@ struct ListLanesCommand {
   // Only lanes that may hold tasks of this FIFO key, or group: its NameHash; 0: all.
   uint64_t key = 0;
   uint64_t group = 0;
+  static bool read_only() { return true; }
 };
 
 // Where a running task stands in a list of them: it keeps that until its attempt ends, also over a restart.
@@ -243,6 +259,7 @@ struct ListRunningCommand {
   std::string queue;
   RunningPlace after;
   uint32_t limit = 100;
+  static bool read_only() { return true; }
 };
 
 // --- queues ---
@@ -257,6 +274,7 @@ struct QueueCommand {
   bool force = false;            // delete
   QueuePart part = {};           // pause, resume
   Span duration = 0;             // pause; 0: until it is resumed
+  bool read_only() const { return verb == QueueVerb::kGet; }
 };
 
 enum class DeadVerb : uint8_t { kRedrive, kPurge };
@@ -267,6 +285,7 @@ struct DeadTasksCommand {
   std::string queue;
   std::string type;  // empty: all
   uint32_t limit = 1'000;
+  static bool read_only() { return false; }
 };
 
 // FIFO keys of a queue that a task holds. See KeysReply.
@@ -275,6 +294,7 @@ struct ListKeysCommand {
   std::string queue;
   LaneId from_lane;  // lanes with this number or higher
   uint32_t limit = 100;
+  static bool read_only() { return true; }
 };
 
 // Takes a key from the task that holds it, unless that is running. FailedPrecondition: it is. NotFound: nobody holds
@@ -283,6 +303,7 @@ struct ReleaseKeyCommand {
   Ticket ticket;
   std::string queue;
   std::string key;
+  static bool read_only() { return false; }
 };
 
 // --- schedules: see schedule.h ---
@@ -296,6 +317,7 @@ struct ScheduleCommand {
   ScheduleVerb verb = ScheduleVerb::kGet;
   std::string name;
   std::shared_ptr<const ScheduleChange> change;  // create, update
+  bool read_only() const { return verb == ScheduleVerb::kGet; }
 };
 
 // In the order of their names.
@@ -303,6 +325,7 @@ struct ListSchedulesCommand {
   Ticket ticket;
   std::string after;  // names after this one
   uint32_t limit = 100;
+  static bool read_only() { return true; }
 };
 
 // --- throttles: see throttle.h ---
@@ -317,6 +340,7 @@ struct ThrottleCommand {
   std::string name;
   std::shared_ptr<const ThrottleChange> change;  // create, update
   uint32_t max_meters = 100;                     // get: told of at most
+  bool read_only() const { return verb == ThrottleVerb::kGet; }
 };
 
 // In the order of their names.
@@ -324,18 +348,21 @@ struct ListThrottlesCommand {
   Ticket ticket;
   std::string after;  // names after this one
   uint32_t limit = 100;
+  static bool read_only() { return true; }
 };
 
 // Answered with the coolings that hold, and then again for those that this partition's handlers and operators begin or
 // end: see CoolingsReply. A core has one such ticket, the latest.
 struct FollowCoolingsCommand {
   Ticket ticket;
+  static bool read_only() { return true; }
 };
 
 // What other partitions have told, in its order.
 struct CoolCommand {
   Ticket ticket;
   std::vector<Cooling> coolings;
+  static bool read_only() { return false; }
 };
 
 // Queues, then workers, then totals; see StatusReply. At most `limit` of queues and workers in one step: the next
@@ -346,29 +373,18 @@ struct StatusCommand {
   std::optional<SessionNumber> after_worker = {};  // no queues any more: workers whose numbers follow this one
   uint32_t limit = UINT32_MAX;
   bool with_workers = true;
+  static bool read_only() { return true; }
 };
 // What is asked for at once, so that other commands do not wait long behind a status: about a millisecond.
 inline constexpr uint32_t kStatusPart = 256;
 
+// Every command must declare read_only(): true if it changes no stored data. A paused fork accepts only such commands.
 using Command = std::variant<EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand,
                              GetTaskCommand, WatchTaskCommand, UnwatchCommand, CancelTaskCommand, RetryTaskCommand,
                              UpdateTaskCommand, DeleteTaskCommand, ExplainTaskCommand, SubscribeCommand,
                              PutRecordsCommand, ListLanesCommand, ListRunningCommand, QueueCommand, DeadTasksCommand,
                              ListKeysCommand, ReleaseKeyCommand, StatusCommand, ScheduleCommand, ListSchedulesCommand,
                              ThrottleCommand, ListThrottlesCommand, FollowCoolingsCommand, CoolCommand>;
-
-// Whether a command only asks, and changes nothing that is stored.
-inline bool IsQuestion(const Command& command) {
-  if (const auto* queue = std::get_if<QueueCommand>(&command)) return queue->verb == QueueVerb::kGet;
-  if (const auto* schedule = std::get_if<ScheduleCommand>(&command)) return schedule->verb == ScheduleVerb::kGet;
-  if (const auto* throttle = std::get_if<ThrottleCommand>(&command)) return throttle->verb == ThrottleVerb::kGet;
-  return std::holds_alternative<ListThrottlesCommand>(command) || std::holds_alternative<ListKeysCommand>(command) ||
-         std::holds_alternative<ExplainTaskCommand>(command) || std::holds_alternative<SubscribeCommand>(command) ||
-         std::holds_alternative<ListSchedulesCommand>(command) || std::holds_alternative<GetTaskCommand>(command) ||
-         std::holds_alternative<WatchTaskCommand>(command) || std::holds_alternative<UnwatchCommand>(command) ||
-         std::holds_alternative<ListLanesCommand>(command) || std::holds_alternative<ListRunningCommand>(command) ||
-         std::holds_alternative<StatusCommand>(command) || std::holds_alternative<FollowCoolingsCommand>(command);
-}
 
 }  // namespace penstock::broker
 

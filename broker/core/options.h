@@ -13,8 +13,8 @@ namespace penstock::broker {
 // and documents them.
 struct CoreOptions {
   uint8_t partition = 0;
-  // For looking only: nothing is written, handed out, expired or forgotten, whatever the time. REQUIRES: only commands
-  // that ask come (IsQuestion).
+  // For looking only: nothing is written, handed out, expired or forgotten, whatever the time. REQUIRES: every command
+  // is read_only().
   bool paused = false;
   Span lease = 30 * kSecond;  // of a session that names none
   Span session_grace = 3 * kSecond;

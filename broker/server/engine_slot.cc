@@ -53,7 +53,8 @@ absl::StatusOr<std::shared_ptr<Engine>> EngineSlot::Admit(bool enqueue, bool que
 }
 
 absl::Status EngineSlot::Post(Command&& command, size_t bytes, absl::Duration patience) {
-  const auto engine = Admit(std::holds_alternative<EnqueueCommand>(command), IsQuestion(command));
+  const bool read_only = std::visit([](const auto& one) { return one.read_only(); }, command);
+  const auto engine = Admit(std::holds_alternative<EnqueueCommand>(command), read_only);
   return Noted(engine.ok() ? (*engine)->Post(std::move(command), bytes, patience) : engine.status());
 }
 
