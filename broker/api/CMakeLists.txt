@@ -4,6 +4,7 @@ penstock_library(penstock_api
     api.cc
     command_poster.cc
     fields.cc
+    merge.cc
     methods.cc
     open_calls.cc
     out_stream.cc
@@ -25,6 +26,7 @@ penstock_library(penstock_api
     admin/convert_queue.cc
     admin/convert_schedule.cc
     admin/convert_throttle.cc
+    admin/merge_status.cc
     admin/queue_calls.cc
     admin/queue_history.cc
     admin/rate_meter.cc

@@ -1,10 +1,11 @@
 #ifndef PENSTOCK_BROKER_API_CALLS_H_
 #define PENSTOCK_BROKER_API_CALLS_H_
 
-// What the files *_calls.cc are made of. Each has a table of methods: their messages, whether they change something
-// that is stored, the right that callers need, and how they are answered: by a function that checks the request, has
-// the core or the store answer it, and ends the call. It blocks nobody. The caller may be gone when an answer comes:
-// the call is there until its end.
+// Building blocks of the method tables in *_calls.cc. A row declares everything about a method: its messages, whether
+// it changes stored data, the required permission, its scope (access/scope.h), its route (route.h) and its handler.
+//
+// A handler validates the request, queries the core or the store, and ends the call. It never blocks. The call object
+// lives until End, even if the caller has disconnected.
 
 #include <memory>
 #include <string_view>
@@ -13,7 +14,9 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "broker/api/access/scope.h"
 #include "broker/api/methods.h"
+#include "broker/api/route.h"
 #include "broker/api/tasks/convert.h"
 #include "google/protobuf/descriptor.h"
 #include "penstock/v1/task_service.pb.h"
@@ -50,10 +53,12 @@ inline constexpr bool kChanges = true;
 std::string_view MethodOf(const google::protobuf::Descriptor& request);
 
 template <class Request, class Response>
-Method BothWays(bool changes, Right right) {
+Method BothWays(bool changes, Right right, auto scope, auto route) {
   return {MethodOf(*Request::descriptor()),
           changes,
           right,
+          scope.template Rule<Request, Response>(),
+          route.template Rule<Request, Response>(),
           /*audited=*/changes,
           /*shared=*/false,
           &Request::default_instance(),
@@ -61,9 +66,9 @@ Method BothWays(bool changes, Right right) {
 }
 
 template <class Request, class Response>
-Method Stream(bool changes, Right right,
+Method Stream(bool changes, Right right, auto scope, auto route,
               absl::Status (*open)(Api& api, const Request& request, const std::shared_ptr<OutStream>& stream)) {
-  Method method = BothWays<Request, Response>(changes, right);
+  Method method = BothWays<Request, Response>(changes, right, scope, route);
   method.open = [open](Api& api, const google::protobuf::Message& request, const std::shared_ptr<OutStream>& stream) {
     return open(api, static_cast<const Request&>(request), stream);
   };
@@ -71,17 +76,18 @@ Method Stream(bool changes, Right right,
 }
 
 template <class Request, class Response, class Run>
-Method Row(bool changes, Right right, Run run) {
+Method Row(bool changes, Right right, auto scope, auto route, Run run) {
   using google::protobuf::Message;
-  Method method = BothWays<Request, Response>(changes, right);
+  Method method = BothWays<Request, Response>(changes, right, scope, route);
   method.run = [run](Api& api, const Message& request, Message* response, Call& call) {
     run(api, static_cast<const Request&>(request), static_cast<Response*>(response), call);
   };
   return method;
 }
 template <class Request, class Response>
-Method Unary(bool changes, Right right, void (*run)(Api& api, const Request& request, Response* response, Call& call)) {
-  return Row<Request, Response>(changes, right, run);
+Method Unary(bool changes, Right right, auto scope, auto route,
+             void (*run)(Api& api, const Request& request, Response* response, Call& call)) {
+  return Row<Request, Response>(changes, right, scope, route, run);
 }
 
 // For the way of every task, which is no matter for the audit.
@@ -93,6 +99,12 @@ inline Method Unaudited(Method method) {
 // For one that pages poll, and that neither waits nor looks at its caller (shared_answers.h).
 inline Method Shared(Method method) {
   method.shared = true;
+  return method;
+}
+
+// For a method that waits up to ApiLimits::wait_max for an event.
+inline Method LongPoll(Method method) {
+  method.long_poll = true;
   return method;
 }
 
@@ -128,8 +140,9 @@ void AskThen(Api& api, Call& call, const Request& request, Answer answer) {
 
 // A method that the core answers with a value, of which `fill` makes the response.
 template <class Request, class Response, class Value>
-Method ByCore(bool changes, Right right, void (*fill)(const Api& api, const Value& value, Response* response)) {
-  return Row<Request, Response>(changes, right,
+Method ByCore(bool changes, Right right, auto scope, auto route,
+              void (*fill)(const Api& api, const Value& value, Response* response)) {
+  return Row<Request, Response>(changes, right, scope, route,
                                 [fill](Api& api, const Request& request, Response* response, Call& call) {
                                   AskThen<Value>(api, call, request, [&api, &call, response, fill](const Value& value) {
                                     fill(api, value, response);
@@ -139,10 +152,11 @@ Method ByCore(bool changes, Right right, void (*fill)(const Api& api, const Valu
 }
 // One that has nothing to answer but its status.
 template <class Request, class Response>
-Method ByCore(bool changes, Right right) {
-  return Row<Request, Response>(changes, right, [](Api& api, const Request& request, Response*, Call& call) {
-    AskCore(api, call, request, [&call](const Reply& reply) { call.End(reply.status); });
-  });
+Method ByCore(bool changes, Right right, auto scope, auto route) {
+  return Row<Request, Response>(changes, right, scope, route,
+                                [](Api& api, const Request& request, Response*, Call& call) {
+                                  AskCore(api, call, request, [&call](const Reply& reply) { call.End(reply.status); });
+                                });
 }
 
 // --- what is read ---

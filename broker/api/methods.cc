@@ -9,6 +9,13 @@
 #include "penstock/v1/worker_service.pb.h"
 
 namespace penstock::broker {
+namespace {
+
+void ClaimWork(const v1::WorkRequest& request, Claim* claim) {
+  claim->queues.assign(request.hello().queues().begin(), request.hello().queues().end());
+}
+
+}  // namespace
 
 void CallWithin(Api& api, const google::protobuf::Message& request, absl::Duration max_age, SharedAnswers::Done done) {
   const Method& method = MethodFor(request);
@@ -27,7 +34,8 @@ void CallWithin(Api& api, const google::protobuf::Message& request, absl::Durati
 
 absl::Span<const Method> Methods() {
   static const std::vector<Method> methods = [] {
-    std::vector<Method> all = {Unaudited(BothWays<v1::WorkRequest, v1::WorkResponse>(kChanges, Right::kWork))};
+    std::vector<Method> all = {Unaudited(
+        BothWays<v1::WorkRequest, v1::WorkResponse>(kChanges, Right::kWork, scope::Of<ClaimWork>(), route::ByQueue()))};
     for (const std::vector<Method>& part :
          {TaskMethods(), StatusMethods(), QueueMethods(), BackupMethods(), ScheduleMethods(), ThrottleMethods(),
           BulkMethods(), AccessMethods(), ClusterMethods()}) {

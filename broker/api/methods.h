@@ -6,6 +6,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
@@ -38,13 +39,55 @@ class Call {
   virtual void End(const absl::Status& status) = 0;
 };
 
+struct Claim;
+struct NameLookup;
+struct PartAnswer;
+
+// The queues for which a caller needs the method's permission. Built by access/scope.h.
+struct ScopeRule {
+  // Why the response reveals no queue that the caller may not see.
+  enum class Visibility { kClaimedQueues, kFiltered, kFilteredByHandler, kNoQueueData };
+
+  Visibility visibility;
+  // Completes a claim that holds the method's own permission.
+  void (*claim)(const google::protobuf::Message& request, Claim* claim);
+  // Runs for callers who may not read every queue.
+  void (*filter)(const Grant& grant, google::protobuf::Message* response) = nullptr;
+};
+
+// The partitions that serve a request. Built by route.h, which describes each kind.
+struct RouteRule {
+  enum class Kind {
+    kQueue,
+    kTask,
+    kFirstPartition,
+    kAnyPartition,
+    kPartitionField,
+    kLocalMember,
+    kExistingName,
+    kNewName,
+    kFanOut,
+    kQueueOrFanOut,
+  };
+
+  Kind kind;
+  NameLookup (*lookup)(const google::protobuf::Message& request) = nullptr;
+  absl::Status (*merge)(const google::protobuf::Message& request, const std::vector<PartAnswer>& answers,
+                        const ApiLimits& limits, google::protobuf::Message* response) = nullptr;
+  // See route::StatusFanOut.
+  bool partial = false;
+  bool (*is_local)(const google::protobuf::Message& request) = nullptr;
+};
+
 // One method of the API. Every transport answers what Methods has, and nothing else.
 struct Method {
   std::string_view name;             // as in "penstock.v1.TaskService.GetTask"
   bool changes = false;              // something that is stored
-  Right right = Right::kAdminister;  // claims.cc says for which queues
-  bool audited = false;              // all that changes something, but for the coming and going of tasks
-  bool shared = false;               // its answer is the same for all who may ask, but for what the guard withholds
+  Right right = Right::kAdminister;  // for the queues of `scope`
+  ScopeRule scope;
+  RouteRule route;
+  bool audited = false;  // all that changes something, but for the coming and going of tasks
+  bool shared = false;   // its answer is the same for all who may ask, but for what the guard withholds
   // To make messages of.
   const google::protobuf::Message* request = nullptr;
   const google::protobuf::Message* response = nullptr;
@@ -56,7 +99,8 @@ struct Method {
   std::function<absl::Status(Api& api, const google::protobuf::Message& request,
                              const std::shared_ptr<OutStream>& stream)>
       open = nullptr;
-  bool of_leader = true;  // the other brokers of a cluster refuse it
+  bool of_leader = true;   // the other brokers of a cluster refuse it
+  bool long_poll = false;  // a forwarded call is cancelled when its caller disconnects
 };
 
 absl::Span<const Method> Methods();

@@ -14,7 +14,7 @@ struct Destination {
   enum class Kind {
     kOne,      // the leader of `partition`
     kAny,      // each partition gives the same answer
-    kAll,      // the leader of each; merging.h makes one answer of theirs
+    kAll,      // the leader of each; RouteRule::merge combines their responses
     kHere,     // this broker's member of `partition`, whether it leads or not
     kHolder,   // the partition in which `search` finds something; if none does, `partition`
     kNewName,  // `partition`, unless `search` finds something in another one
@@ -27,8 +27,6 @@ struct Destination {
 // What is wrong with a request is mostly for its partition to say. An error: there is no such partition.
 absl::StatusOr<Destination> DestinationOf(const Method& method, const google::protobuf::Message& request,
                                           const Placement& placement);
-// Such a request goes to all partitions that have the name.
-bool DeletesByName(const google::protobuf::Message& request);
 
 }  // namespace penstock::broker
 

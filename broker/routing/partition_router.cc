@@ -93,7 +93,7 @@ void PartitionRouter::Run(const Method& method, const Message& request, Message*
   const absl::StatusOr<Destination> destination = Admit(method, request, caller);
   if (!destination.ok()) return call.End(destination.status());
   if (destination->kind == Kind::kHere) return RunHere(method, api(destination->partition), request, response, call);
-  if (destination->kind == Kind::kAll) return Gather(request, response, call);
+  if (destination->kind == Kind::kAll) return Gather(method, request, response, call);
   if (destination->search != nullptr) return Search(*destination, method, request, response, call);
   RunIn(destination->partition, method, request, response, call);
 }
@@ -119,7 +119,7 @@ void PartitionRouter::RunIn(uint8_t partition, const Method& method, const Messa
   if (leader.empty()) return RunHere(method, api(partition), request, response, call);
   const auto abandonment = std::make_shared<Abandonment>();
   // A wait would keep its place among the leader's watchers. No wait lasts for so long, and other calls end soon.
-  if (request.GetDescriptor() == v1::WaitTaskRequest::descriptor()) {
+  if (method.long_poll) {
     call.WakeAfter(2 * ToDuration(front().context.limits.wait_max), [abandonment] { abandonment->OnGone(); });
   }
   abandonment->OnPassed(forwarder_.Ask(leader, method, request, caller, call.Patience(), response,
@@ -152,30 +152,28 @@ void PartitionRouter::RunInAll(const Message& request, const Caller& caller, abs
   }
 }
 
-void PartitionRouter::Gather(const Message& request, Message* response, Call& call) {
-  const auto* const of_cluster = google::protobuf::DynamicCastToGenerated<v1::GetClusterRequest>(&request);
-  const bool is_status = of_cluster != nullptr || request.GetDescriptor() == v1::GetStatusRequest::descriptor();
-  const auto merge = [this, is_status, &request, response, &call](std::vector<PartAnswer> answers) {
+void PartitionRouter::Gather(const Method& method, const Message& request, Message* response, Call& call) {
+  const RouteRule& rule = method.route;
+  const auto merge = [this, &rule, &request, response, &call](std::vector<PartAnswer> answers) {
     v1::GetClusterRequest own;
     own.set_own_view(true);
-    for (uint8_t partition = 0; is_status && partition < answers.size(); ++partition) {
+    for (uint8_t partition = 0; rule.partial && partition < answers.size(); ++partition) {
       if (answers[partition].status.ok()) continue;
       api(partition).cluster->Do(own,
                                  [&](const auto& view) { answers[partition].own_view = view.value_or(v1::Cluster()); });
     }
-    call.End(Merge(request, std::move(answers), front().context.limits, response));
+    call.End(rule.merge(request, answers, front().context.limits, response));
   };
-  RunInAll(request, call.caller(), is_status ? std::min(call.Patience(), kStatusPatience) : call.Patience(),
-           /*here=*/of_cluster != nullptr && of_cluster->own_view(), merge);
+  RunInAll(request, call.caller(), rule.partial ? std::min(call.Patience(), kStatusPatience) : call.Patience(),
+           /*here=*/rule.is_local != nullptr && rule.is_local(request), merge);
 }
 
 void PartitionRouter::Search(const Destination& destination, const Method& method, const Message& request,
                              Message* response, Call& call) {
   Caller caller = call.caller();
   const auto pass = front().gate.Admit(caller.credentials, WallNow());
-  const std::optional<Claim> claim = ClaimOf(method, request);
   // Such a caller learns nothing of names. The partition refuses him, and notes that.
-  if (!pass.ok() || !claim || (*pass != nullptr && !CheckClaim((*pass)->grant, *claim, nullptr).ok())) {
+  if (!pass.ok() || (*pass != nullptr && !CheckClaim((*pass)->grant, ClaimOf(method, request), nullptr).ok())) {
     return RunIn(destination.partition, method, request, response, call);
   }
   const auto go_on = [this, destination, &method, &request, response, &call](const std::vector<PartAnswer>& answers) {
@@ -188,7 +186,7 @@ void PartitionRouter::Search(const Destination& destination, const Method& metho
     }
     // Two callers may have made it at the same moment.
     if (holder != answers.end() && std::any_of(holder + 1, answers.end(), has_it)) {
-      if (DeletesByName(request)) return Gather(request, response, call);
+      if (method.route.merge != nullptr) return Gather(method, request, response, call);
       return call.End(
           absl::FailedPreconditionError("two partitions have one of this name; delete it, and make it again"));
     }

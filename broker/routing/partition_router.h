@@ -5,11 +5,11 @@
 #include <memory>
 #include <vector>
 
+#include "broker/api/merge.h"
 #include "broker/api/router.h"
 #include "broker/routing/cooling_spreader.h"
 #include "broker/routing/destination.h"
 #include "broker/routing/forwarder.h"
-#include "broker/routing/merging.h"
 
 namespace penstock::broker {
 
@@ -53,7 +53,8 @@ class PartitionRouter final : public Router {
   // `request` lives until `done` is called. `here`: by this broker's members.
   void RunInAll(const google::protobuf::Message& request, const Caller& caller, absl::Duration patience, bool here,
                 AllDone done);
-  void Gather(const google::protobuf::Message& request, google::protobuf::Message* response, Call& call);
+  void Gather(const Method& method, const google::protobuf::Message& request, google::protobuf::Message* response,
+              Call& call);
   void Search(const Destination& destination, const Method& method, const google::protobuf::Message& request,
               google::protobuf::Message* response, Call& call);
 

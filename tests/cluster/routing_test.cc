@@ -7,12 +7,12 @@
 #include <string>
 #include <vector>
 
+#include "broker/api/merge.h"
 #include "broker/api/tasks/convert.h"
 #include "broker/api/workers/convert_worker.h"
 #include "broker/routing/balance.h"
 #include "broker/routing/cooling_outbox.h"
 #include "broker/routing/destination.h"
-#include "broker/routing/merging.h"
 #include "common/placement.h"
 #include "fmt/format.h"
 #include "gmock/gmock.h"
@@ -34,6 +34,11 @@ ApiLimits ThreePartitions() {
 template <class Response>
 PartAnswer Answered(const Response& response) {
   return {absl::OkStatus(), std::make_shared<Response>(response)};
+}
+
+absl::Status Merge(const google::protobuf::Message& request, const PartAnswers& answers, const ApiLimits& limits,
+                   google::protobuf::Message* response) {
+  return MethodFor(request).route.merge(request, answers, limits, response);
 }
 
 TEST(PlacementTest, QueueIsInTheFirstPartitionThatHasAPatternForIt) {
@@ -98,6 +103,37 @@ TEST(DestinationTest, EveryMethodNamesWhatItIsAboutOrHasARule) {
   }
   // The empty requests of the others name no queue.
   EXPECT_THAT(of_partition_0, ElementsAre("EnqueueMany", "FollowAudit", "ListAuditEntries", "Work"));
+}
+
+TEST(MergingTest, EveryFanOutKeepsTheDataOfItsPartitions) {
+  const ApiLimits limits = ThreePartitions();
+  for (const Method& method : Methods()) {
+    SCOPED_TRACE(method.name);
+    const auto destination = DestinationOf(method, *method.request, limits.placement);
+    if (method.route.merge == nullptr) {
+      EXPECT_FALSE(destination.ok() && destination->kind == Destination::Kind::kAll);
+      continue;
+    }
+    const std::shared_ptr<google::protobuf::Message> part(method.response->New());
+    const google::protobuf::Descriptor& type = *part->GetDescriptor();
+    for (int i = 0; i < type.field_count(); ++i) {
+      if (!type.field(i)->is_repeated() || type.field(i)->message_type() == nullptr) continue;
+      google::protobuf::Message* item = part->GetReflection()->AddMessage(part.get(), type.field(i));
+      const google::protobuf::FieldDescriptor* id = item->GetDescriptor()->field(0);
+      if (id->type() == google::protobuf::FieldDescriptor::TYPE_STRING)
+        item->GetReflection()->SetString(item, id, "w1");
+    }
+    const std::unique_ptr<google::protobuf::Message> merged(method.response->New());
+    EXPECT_EQ(Merge(*method.request, PartAnswers(3, {absl::OkStatus(), part}), limits, merged.get()), absl::OkStatus());
+    EXPECT_EQ(merged->ByteSizeLong() > 0, type.field_count() > 0);
+    const absl::Status denied = absl::PermissionDeniedError("denied");
+    EXPECT_EQ(Merge(*method.request, PartAnswers(3, {denied, part}), limits, merged.get()), denied);
+  }
+}
+
+TEST(MergingTest, MergeEmptyRejectsAResponseWithFields) {
+  v1::ListQueuesResponse merged;
+  EXPECT_TRUE(absl::IsInternal(MergeEmpty(v1::ListQueuesRequest(), {Answered(merged)}, ThreePartitions(), &merged)));
 }
 
 TEST(MergingTest, PagesOfAnySizesGiveEveryQueueOnceAndInOrder) {

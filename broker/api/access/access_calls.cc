@@ -117,6 +117,10 @@ absl::Status FollowAudit(Api& api, const v1::FollowAuditRequest& request, const 
   return absl::OkStatus();
 }
 
+// --- scopes and routes ---
+
+void ClaimNoPermission(const v1::GetCallerRequest&, Claim* claim) { claim->rights.clear(); }
+
 }  // namespace
 
 absl::Status FindRules(const AccessPolicy* policy, const v1::CheckAccessRequest& request,
@@ -139,10 +143,15 @@ absl::Status FindRules(const AccessPolicy* policy, const v1::CheckAccessRequest&
 
 std::vector<Method> AccessMethods() {
   return {
-      Unary<v1::GetCallerRequest, v1::GetCallerResponse>(kAsks, Right::kRead, GetCaller),
-      Unary<v1::CheckAccessRequest, v1::CheckAccessResponse>(kAsks, Right::kAdminister, CheckAccess),
-      Unary<v1::ListAuditEntriesRequest, v1::ListAuditEntriesResponse>(kAsks, Right::kOperate, ListAuditEntries),
-      Stream<v1::FollowAuditRequest, v1::FollowAuditResponse>(kAsks, Right::kOperate, FollowAudit),
+      Unary<v1::GetCallerRequest, v1::GetCallerResponse>(
+          kAsks, Right::kRead, scope::Of<ClaimNoPermission, ScopeRule::Visibility::kFilteredByHandler>(),
+          route::AnyPartition(), GetCaller),
+      Unary<v1::CheckAccessRequest, v1::CheckAccessResponse>(kAsks, Right::kAdminister, scope::Broker(),
+                                                             route::AnyPartition(), CheckAccess),
+      Unary<v1::ListAuditEntriesRequest, v1::ListAuditEntriesResponse>(
+          kAsks, Right::kOperate, scope::AnyQueueFilteredByHandler(), route::FirstPartition(), ListAuditEntries),
+      Stream<v1::FollowAuditRequest, v1::FollowAuditResponse>(
+          kAsks, Right::kOperate, scope::AnyQueueFilteredByHandler(), route::FirstPartition(), FollowAudit),
   };
 }
 

@@ -1,25 +1,36 @@
 #ifndef PENSTOCK_BROKER_API_ACCESS_CLAIMS_H_
 #define PENSTOCK_BROKER_API_ACCESS_CLAIMS_H_
 
-// What each method needs of its caller's rights. A method that is not named in claims.cc is denied to everybody.
+// What each method needs of its caller's rights. The method's row declares it with scope.h.
 
 #include <functional>
 #include <optional>
 #include <string>
+#include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "broker/api/methods.h"
+#include "penstock/v1/task_service.pb.h"
 
 namespace penstock::broker {
 
-// What a request names by an id, and whose queues only the broker knows.
-struct Subject {
-  enum class Kind { kTask, kSchedule, kThrottle, kBulkJob, kWorker };
-  Kind kind;
-  std::string id;
+using QueueNames = std::vector<std::string>;
+using FoundQueues = std::function<void(absl::StatusOr<QueueNames> queues)>;
 
-  std::string_view word() const;
+// A type of resource that requests name by id, and whose queues only the broker knows.
+struct ResourceType {
+  std::string_view name;  // for error messages
+  // The result may be up to `max_age` old. Calls `done` once, from any thread.
+  void (*find_queues)(Api& api, const std::string& id, absl::Duration max_age, FoundQueues done);
+};
+
+extern const ResourceType kTaskResource;
+
+struct Subject {
+  const ResourceType* type;
+  std::string id;
 };
 
 // What one call needs: each of `rights` for each of `queues`, and for the queues of its subject. With neither, it needs
@@ -32,16 +43,28 @@ struct Claim {
   bool audited = false;
 };
 
-// Nothing: the method has no rule.
-std::optional<Claim> ClaimOf(const Method& method, const google::protobuf::Message& request);
+// REQUIRES: `request` has the type of method.request.
+Claim ClaimOf(const Method& method, const google::protobuf::Message& request);
 
 // PermissionDenied names the first right that is missing, but no queue of the subject. `of_subject` null: as far as
 // that can be told without them.
 absl::Status CheckClaim(const Grant& grant, const Claim& claim, const std::vector<std::string>* of_subject);
 
-// As they were up to `max_age` ago. Calls `done` once, from any thread.
-void FindQueuesOf(Api& api, const Subject& subject, absl::Duration max_age,
-                  std::function<void(absl::StatusOr<std::vector<std::string>> queues)> done);
+// Claims the filter's queue. A condition on payloads reveals their content, so it also needs read-payloads.
+void ClaimTaskFilter(const v1::TaskFilter& filter, Claim* claim);
+
+// Implements ResourceType::find_queues with a request that reads the resource. `queues_of` returns at least one name.
+template <class Response>
+void FindQueuesBy(Api& api, const google::protobuf::Message& request, absl::Duration max_age,
+                  QueueNames (*queues_of)(const Response& response), FoundQueues done) {
+  CallWithin(api, request, max_age,
+             [queues_of, done = std::move(done)](const absl::Status& status, const auto& response) {
+               if (!status.ok()) return done(status);
+               QueueNames queues = queues_of(static_cast<const Response&>(*response));
+               if (queues.front().empty()) return done(absl::NotFoundError("it is finished and forgotten"));
+               done(std::move(queues));
+             });
+}
 
 }  // namespace penstock::broker
 

@@ -10,16 +10,11 @@
 #include "broker/api/router.h"
 #include "common/logging.h"
 #include "common/status.h"
-#include "fmt/format.h"
 
 namespace penstock::broker {
 namespace {
 
 using google::protobuf::Message;
-
-absl::Status WithoutRule(const Method& method) {
-  return absl::PermissionDeniedError(fmt::format("{} has no rule, so nobody may call it", method.name));
-}
 
 absl::Status CheckLeads(const Method& method, const Api& api) {
   if (api.cluster == nullptr || !method.of_leader) return absl::OkStatus();
@@ -39,13 +34,13 @@ struct Admission {
     const std::vector<std::string> any = {std::string(kAllQueues)};
     const bool anywhere = pass == nullptr || CheckClaim(pass->grant, claim, &any).ok();
     if (anywhere && !audited()) return done(absl::OkStatus());
-    FindQueuesOf(api, *claim.subject, max_age(),
-                 [this, anywhere, done](const absl::StatusOr<std::vector<std::string>>& found) {
-                   if (found.ok()) of_subject = *found;
-                   // Then only the audit wanted to know, and the method says itself what is wrong.
-                   if (anywhere) return done(absl::OkStatus());
-                   done(found.ok() ? CheckClaim(pass->grant, claim, &of_subject) : found.status());
-                 });
+    claim.subject->type->find_queues(api, claim.subject->id, max_age(),
+                                     [this, anywhere, done](const absl::StatusOr<std::vector<std::string>>& found) {
+                                       if (found.ok()) of_subject = *found;
+                                       // Then only the audit wanted to know, and the method says itself what is wrong.
+                                       if (anywhere) return done(absl::OkStatus());
+                                       done(found.ok() ? CheckClaim(pass->grant, claim, &of_subject) : found.status());
+                                     });
   }
 
   absl::Status CheckAtOnce(const Message& request) {
@@ -56,9 +51,7 @@ struct Admission {
     if (caller.read_only && method.changes) {
       return absl::PermissionDeniedError("this port changes nothing (the broker's option web.read_only)");
     }
-    std::optional<Claim> found = ClaimOf(method, request);
-    if (!found) return WithoutRule(method);
-    claim = *std::move(found);
+    claim = ClaimOf(method, request);
     if (pass != nullptr) RETURN_IF_ERROR(CheckClaim(pass->grant, claim, nullptr));
     if (method.changes && method.right == Right::kAdminister) {
       LogFor("api").info("called method={} caller={} who={}", method.name, caller.address, who());
@@ -111,8 +104,10 @@ class GuardedCall final : public Call {
   void End(const absl::Status& status) override {
     const Pass* const pass = admission_.pass.get();
     if (status.ok() && pass != nullptr) {
-      WithholdItems(*pass, &response_);
-      if (!pass->grant.Allows(Right::kRead, kAllQueues) && TurnPage()) return RunMethod();
+      if (!pass->grant.Allows(Right::kRead, kAllQueues)) {
+        if (const auto filter = admission_.method.scope.filter) filter(pass->grant, &response_);
+        if (TurnPage()) return RunMethod();
+      }
       if (const absl::Status shown = WithholdPayloads(pass, admission_.queue(), &response_); !shown.ok())
         return End(shown);
     }
@@ -206,9 +201,7 @@ absl::StatusOr<std::shared_ptr<const Pass>> Admit(const Method& method, Api& api
 
 absl::Status CheckRequest(const Pass* pass, const Message& request) {
   if (pass == nullptr) return absl::OkStatus();
-  const Method& method = MethodFor(request);
-  const std::optional<Claim> claim = ClaimOf(method, request);
-  return claim ? CheckClaim(pass->grant, *claim, nullptr) : WithoutRule(method);
+  return CheckClaim(pass->grant, ClaimOf(MethodFor(request), request), nullptr);
 }
 
 }  // namespace penstock::broker

@@ -3,8 +3,11 @@
 
 // Takes out of answers what their callers may not see.
 
+#include <algorithm>
+
 #include "broker/api/access/gate.h"
 #include "google/protobuf/message.h"
+#include "penstock/v1/admin_service.pb.h"
 
 namespace penstock::broker {
 
@@ -15,9 +18,14 @@ absl::Status WithholdPayloads(const Pass* pass, std::string_view queue, google::
 // The same of all queues, of any message.
 void WithholdAllPayloads(google::protobuf::Message* message);
 
-// Of a list: queues, schedules, throttles, bulk jobs and workers of queues that may not be read. Of an explanation: the
-// tasks that fill a throttle.
-void WithholdItems(const Pass& pass, google::protobuf::Message* response);
+// For response filters (scope.h).
+template <class Items, class Keep>
+void KeepItems(Items* items, Keep keep) {
+  items->erase(std::remove_if(items->begin(), items->end(), [&](auto& item) { return !keep(item); }), items->end());
+}
+
+// Who may read some of a worker's queues sees those. Its types and stuck tasks may be of the others.
+void WithholdWorkers(const Grant& grant, google::protobuf::RepeatedPtrField<v1::Worker>* workers);
 
 }  // namespace penstock::broker
 

@@ -90,10 +90,14 @@ absl::Status CheckBackupRequest(const v1::DeleteBackupRequest& request) { return
 
 std::vector<Method> BackupMethods() {
   return {
-      Stream<v1::CreateBackupRequest, v1::CreateBackupResponse>(kChanges, Right::kAdminister, CreateBackup),
-      Unary<v1::ListBackupsRequest, v1::ListBackupsResponse>(kAsks, Right::kAdminister, ListBackups),
-      Unary<v1::VerifyBackupRequest, v1::VerifyBackupResponse>(kAsks, Right::kAdminister, VerifyBackup),
-      Unary<v1::DeleteBackupRequest, v1::DeleteBackupResponse>(kChanges, Right::kAdminister, DeleteBackup),
+      Stream<v1::CreateBackupRequest, v1::CreateBackupResponse>(kChanges, Right::kAdminister, scope::Broker(),
+                                                                route::ByPartitionField(), CreateBackup),
+      Unary<v1::ListBackupsRequest, v1::ListBackupsResponse>(kAsks, Right::kAdminister, scope::Broker(),
+                                                             route::ByPartitionField(), ListBackups),
+      Unary<v1::VerifyBackupRequest, v1::VerifyBackupResponse>(kAsks, Right::kAdminister, scope::Broker(),
+                                                               route::ByPartitionField(), VerifyBackup),
+      Unary<v1::DeleteBackupRequest, v1::DeleteBackupResponse>(kChanges, Right::kAdminister, scope::Broker(),
+                                                               route::ByPartitionField(), DeleteBackup),
   };
 }
 

@@ -2,6 +2,7 @@
 
 #include <vector>
 
+#include "broker/api/admin/merge_status.h"
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
 #include "common/status.h"
@@ -32,11 +33,13 @@ void AskCluster(Api& api, const Request& request, Response* response, Call& call
 
 // They are needed when no commit counts, so the audit cannot have them. The broker's log does.
 template <class Request, class Response>
-Method OfCluster(bool changes, Right right) {
-  Method method = Unaudited(Unary<Request, Response>(changes, right, AskCluster<Request, Response>));
+Method OfCluster(bool changes, Right right, auto scope, auto route) {
+  Method method = Unaudited(Unary<Request, Response>(changes, right, scope, route, AskCluster<Request, Response>));
   method.of_leader = false;
   return method;
 }
+
+bool WantsOwnView(const v1::GetClusterRequest& request) { return request.own_view(); }
 
 }  // namespace
 
@@ -61,11 +64,16 @@ absl::Status CheckClusterRequest(const v1::LowerCopiesRequest& request) {
 
 std::vector<Method> ClusterMethods() {
   return {
-      OfCluster<v1::GetClusterRequest, v1::GetClusterResponse>(kAsks, Right::kRead),
-      OfCluster<v1::BeginClusterRequest, v1::BeginClusterResponse>(kChanges, Right::kAdminister),
-      OfCluster<v1::HandOverClusterRequest, v1::HandOverClusterResponse>(kChanges, Right::kAdminister),
-      OfCluster<v1::ForgetBrokerRequest, v1::ForgetBrokerResponse>(kChanges, Right::kAdminister),
-      OfCluster<v1::LowerCopiesRequest, v1::LowerCopiesResponse>(kChanges, Right::kAdminister),
+      OfCluster<v1::GetClusterRequest, v1::GetClusterResponse>(kAsks, Right::kRead, scope::AnyQueueUnfiltered(),
+                                                               route::StatusFanOut<MergeCluster, WantsOwnView>()),
+      OfCluster<v1::BeginClusterRequest, v1::BeginClusterResponse>(kChanges, Right::kAdminister, scope::Broker(),
+                                                                   route::LocalMember()),
+      OfCluster<v1::HandOverClusterRequest, v1::HandOverClusterResponse>(kChanges, Right::kAdminister, scope::Broker(),
+                                                                         route::ByPartitionField()),
+      OfCluster<v1::ForgetBrokerRequest, v1::ForgetBrokerResponse>(kChanges, Right::kAdminister, scope::Broker(),
+                                                                   route::FanOut<MergeEmpty>()),
+      OfCluster<v1::LowerCopiesRequest, v1::LowerCopiesResponse>(kChanges, Right::kAdminister, scope::Broker(),
+                                                                 route::FanOut<MergeEmpty>()),
   };
 }
 

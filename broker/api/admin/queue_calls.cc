@@ -3,11 +3,14 @@
 #include <type_traits>
 #include <utility>
 
+#include "absl/strings/numbers.h"
+#include "broker/api/access/withhold.h"
 #include "broker/api/admin/convert_queue.h"
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
 #include "broker/api/page_token.h"
 #include "common/status.h"
+#include "fmt/format.h"
 
 namespace penstock::broker {
 namespace {
@@ -77,28 +80,91 @@ void ListKeys(Api& api, const v1::ListKeysRequest& request, v1::ListKeysResponse
   });
 }
 
+// --- scopes and routes ---
+
+constexpr auto kClaimQueueName = [](const auto& request, Claim* claim) { claim->queues = {request.name()}; };
+constexpr auto kClaimQueueMessage = [](const auto& request, Claim* claim) { claim->queues = {request.queue().name()}; };
+
+void FilterQueues(const Grant& grant, v1::ListQueuesResponse* response) {
+  KeepItems(response->mutable_queues(),
+            [&](const v1::Queue& queue) { return grant.Allows(Right::kRead, queue.name()); });
+}
+
+absl::Status MergeQueues(const v1::ListQueuesRequest& request, const PartAnswers& answers, const ApiLimits& limits,
+                         v1::ListQueuesResponse* out) {
+  return MergePages(request, answers, limits, &v1::ListQueuesResponse::mutable_queues, kNameAsToken, out);
+}
+
+// Of all workers that DrainWorker might take the text for.
+void FindQueuesOfWorker(Api& api, const std::string& id, absl::Duration, FoundQueues done) {
+  api.status.Get([id, done = std::move(done)](const StatusFeed::Answer& status) {
+    if (!status.ok()) return done(status.status());
+    QueueNames queues;
+    for (const WorkerView& worker : (*status)->workers) {
+      if (worker.name != id && fmt::format("w{}", worker.number.value()) != id) continue;
+      queues.insert(queues.end(), worker.queues.begin(), worker.queues.end());
+    }
+    if (queues.empty()) return done(absl::NotFoundError("there is no such worker"));
+    done(std::move(queues));
+  });
+}
+
+constexpr ResourceType kWorkerResource = {"worker", FindQueuesOfWorker};
+
+void ClaimDrainWorker(const v1::DrainWorkerRequest& request, Claim* claim) {
+  claim->subject = {&kWorkerResource, request.worker()};
+}
+
+void FilterWorkers(const Grant& grant, v1::ListWorkersResponse* response) {
+  WithholdWorkers(grant, response->mutable_workers());
+}
+
+std::string WorkerPageToken(const v1::Worker& worker) {
+  uint64_t number = 0;
+  if (!absl::SimpleAtoi(worker.worker_id().substr(1), &number)) return "";
+  return PageToken{.phase = kWorkersPage, .place = {number}}.ToString();
+}
+
+absl::Status MergeWorkers(const v1::ListWorkersRequest& request, const PartAnswers& answers, const ApiLimits& limits,
+                          v1::ListWorkersResponse* out) {
+  return MergePages(request, answers, limits, &v1::ListWorkersResponse::mutable_workers, WorkerPageToken, out);
+}
+
 }  // namespace
 
 std::vector<Method> QueueMethods() {
   return {
-      ByCore<v1::CreateQueueRequest, v1::CreateQueueResponse, QueueReply>(kChanges, Right::kAdminister, ShowQueue),
-      Shared(ByCore<v1::GetQueueRequest, v1::GetQueueResponse, QueueReply>(kAsks, Right::kRead, ShowQueue)),
-      Shared(ByCore<v1::ListQueuesRequest, v1::ListQueuesResponse, StatusReply>(kAsks, Right::kRead, ShowQueues)),
-      ByCore<v1::UpdateQueueRequest, v1::UpdateQueueResponse, QueueReply>(kChanges, Right::kAdminister, ShowQueue),
-      ByCore<v1::PauseQueueRequest, v1::PauseQueueResponse>(kChanges, Right::kOperate),
-      ByCore<v1::ResumeQueueRequest, v1::ResumeQueueResponse>(kChanges, Right::kOperate),
-      ByCore<v1::DrainQueueRequest, v1::DrainQueueResponse>(kChanges, Right::kOperate),
+      ByCore<v1::CreateQueueRequest, v1::CreateQueueResponse, QueueReply>(
+          kChanges, Right::kAdminister, scope::Of<kClaimQueueMessage>(), route::ByQueue(), ShowQueue),
+      Shared(ByCore<v1::GetQueueRequest, v1::GetQueueResponse, QueueReply>(
+          kAsks, Right::kRead, scope::Of<kClaimQueueName>(), route::ByQueue(), ShowQueue)),
+      Shared(ByCore<v1::ListQueuesRequest, v1::ListQueuesResponse, StatusReply>(
+          kAsks, Right::kRead, scope::AnyQueue<FilterQueues>(), route::FanOut<MergeQueues>(), ShowQueues)),
+      ByCore<v1::UpdateQueueRequest, v1::UpdateQueueResponse, QueueReply>(
+          kChanges, Right::kAdminister, scope::Of<kClaimQueueMessage>(), route::ByQueue(), ShowQueue),
+      ByCore<v1::PauseQueueRequest, v1::PauseQueueResponse>(kChanges, Right::kOperate, scope::Of<kClaimQueueName>(),
+                                                            route::ByQueue()),
+      ByCore<v1::ResumeQueueRequest, v1::ResumeQueueResponse>(kChanges, Right::kOperate, scope::Of<kClaimQueueName>(),
+                                                              route::ByQueue()),
+      ByCore<v1::DrainQueueRequest, v1::DrainQueueResponse>(kChanges, Right::kOperate, scope::Of<kClaimQueueName>(),
+                                                            route::ByQueue()),
       ByCore<v1::PurgeQueueRequest, v1::PurgeQueueResponse, QueueReply>(
-          kChanges, Right::kAdminister, [](auto&, auto& reply, auto* out) { out->set_purged(reply.purged); }),
-      ByCore<v1::DeleteQueueRequest, v1::DeleteQueueResponse>(kChanges, Right::kAdminister),
-      Shared(ByCore<v1::ListWorkersRequest, v1::ListWorkersResponse, StatusReply>(kAsks, Right::kRead, ShowWorkers)),
-      ByCore<v1::DrainWorkerRequest, v1::DrainWorkerResponse>(kChanges, Right::kOperate),
-      ByCore<v1::RedriveDeadTasksRequest, v1::RedriveDeadTasksResponse, DeadTasksReply>(kChanges, Right::kOperate,
-                                                                                        ShowDeadTasks),
-      ByCore<v1::PurgeDeadTasksRequest, v1::PurgeDeadTasksResponse, DeadTasksReply>(kChanges, Right::kAdminister,
-                                                                                    ShowDeadTasks),
-      Shared(Unary<v1::ListKeysRequest, v1::ListKeysResponse>(kAsks, Right::kRead, ListKeys)),
-      ByCore<v1::ReleaseKeyRequest, v1::ReleaseKeyResponse>(kChanges, Right::kOperate),
+          kChanges, Right::kAdminister, scope::Of<kClaimQueueName>(), route::ByQueue(),
+          [](auto&, auto& reply, auto* out) { out->set_purged(reply.purged); }),
+      ByCore<v1::DeleteQueueRequest, v1::DeleteQueueResponse>(kChanges, Right::kAdminister,
+                                                              scope::Of<kClaimQueueName>(), route::ByQueue()),
+      Shared(ByCore<v1::ListWorkersRequest, v1::ListWorkersResponse, StatusReply>(
+          kAsks, Right::kRead, scope::AnyQueue<FilterWorkers>(), route::FanOut<MergeWorkers>(), ShowWorkers)),
+      ByCore<v1::DrainWorkerRequest, v1::DrainWorkerResponse>(kChanges, Right::kOperate, scope::Of<ClaimDrainWorker>(),
+                                                              route::FanOut<MergeEmpty>()),
+      ByCore<v1::RedriveDeadTasksRequest, v1::RedriveDeadTasksResponse, DeadTasksReply>(
+          kChanges, Right::kOperate, scope::Queue(), route::ByQueue(), ShowDeadTasks),
+      ByCore<v1::PurgeDeadTasksRequest, v1::PurgeDeadTasksResponse, DeadTasksReply>(
+          kChanges, Right::kAdminister, scope::Queue(), route::ByQueue(), ShowDeadTasks),
+      Shared(Unary<v1::ListKeysRequest, v1::ListKeysResponse>(kAsks, Right::kRead, scope::Queue(), route::ByQueue(),
+                                                              ListKeys)),
+      ByCore<v1::ReleaseKeyRequest, v1::ReleaseKeyResponse>(kChanges, Right::kOperate, scope::Queue(),
+                                                            route::ByQueue()),
   };
 }
 

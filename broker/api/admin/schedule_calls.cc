@@ -1,6 +1,7 @@
 // ScheduleService.
 
 #include "absl/types/span.h"
+#include "broker/api/access/withhold.h"
 #include "broker/api/admin/convert_schedule.h"
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
@@ -39,25 +40,75 @@ void PreviewSchedule(Api& api, const v1::PreviewScheduleRequest& request, v1::Pr
   call.End(ticks.status());
 }
 
+// --- scopes and routes ---
+
+NameLookup LookUpSchedule(const std::string& name) {
+  auto request = std::make_shared<v1::GetScheduleRequest>();
+  request->set_name(name);
+  return {std::move(request)};
+}
+
+void FindQueuesOfSchedule(Api& api, const std::string& id, absl::Duration max_age, FoundQueues done) {
+  const auto queues_of = [](const v1::GetScheduleResponse& found) {
+    return QueueNames{found.schedule().task().queue()};
+  };
+  FindQueuesBy<v1::GetScheduleResponse>(api, *LookUpSchedule(id).request, max_age, queues_of, std::move(done));
+}
+
+constexpr ResourceType kScheduleResource = {"schedule", FindQueuesOfSchedule};
+constexpr auto kLookUpSchedule = [](const auto& request) { return LookUpSchedule(request.name()); };
+
+NameLookup LookUpNewSchedule(const v1::CreateScheduleRequest& request) {
+  return LookUpSchedule(request.schedule().name());
+}
+
+void ClaimCreateSchedule(const v1::CreateScheduleRequest& request, Claim* claim) {
+  claim->queues = {request.schedule().task().queue()};
+}
+
+void ClaimUpdateSchedule(const v1::UpdateScheduleRequest& request, Claim* claim) {
+  claim->subject = {&kScheduleResource, request.name()};
+  if (!request.has_task()) return;
+  claim->queues = {request.task().queue()};
+  // The task is replaced as a whole: who was shown it without its payload would wipe that out.
+  claim->rights.push_back(Right::kReadPayloads);
+}
+
+void FilterSchedules(const Grant& grant, v1::ListSchedulesResponse* response) {
+  KeepItems(response->mutable_schedules(),
+            [&](const v1::Schedule& schedule) { return grant.Allows(Right::kRead, schedule.task().queue()); });
+}
+
+absl::Status MergeSchedules(const v1::ListSchedulesRequest& request, const PartAnswers& answers,
+                            const ApiLimits& limits, v1::ListSchedulesResponse* out) {
+  return MergePages(request, answers, limits, &v1::ListSchedulesResponse::mutable_schedules, kNameAsToken, out);
+}
+
 }  // namespace
 
 std::vector<Method> ScheduleMethods() {
   return {
-      ByCore<v1::CreateScheduleRequest, v1::CreateScheduleResponse, ScheduleReply>(kChanges, Right::kAdminister,
-                                                                                   ShowSchedule),
-      ByCore<v1::UpdateScheduleRequest, v1::UpdateScheduleResponse, ScheduleReply>(kChanges, Right::kAdminister,
-                                                                                   ShowSchedule),
-      Shared(ByCore<v1::GetScheduleRequest, v1::GetScheduleResponse, ScheduleReply>(kAsks, Right::kRead, ShowSchedule)),
-      Shared(ByCore<v1::ListSchedulesRequest, v1::ListSchedulesResponse, SchedulesReply>(kAsks, Right::kRead,
-                                                                                         ShowSchedules)),
-      ByCore<v1::DeleteScheduleRequest, v1::DeleteScheduleResponse>(kChanges, Right::kAdminister),
-      ByCore<v1::PauseScheduleRequest, v1::PauseScheduleResponse, ScheduleReply>(kChanges, Right::kOperate,
-                                                                                 ShowSchedule),
-      ByCore<v1::ResumeScheduleRequest, v1::ResumeScheduleResponse, ScheduleReply>(kChanges, Right::kOperate,
-                                                                                   ShowSchedule),
+      ByCore<v1::CreateScheduleRequest, v1::CreateScheduleResponse, ScheduleReply>(
+          kChanges, Right::kAdminister, scope::Of<ClaimCreateSchedule>(), route::CreateByName<LookUpNewSchedule>(),
+          ShowSchedule),
+      ByCore<v1::UpdateScheduleRequest, v1::UpdateScheduleResponse, ScheduleReply>(
+          kChanges, Right::kAdminister, scope::Of<ClaimUpdateSchedule>(), route::ByName<kLookUpSchedule>(),
+          ShowSchedule),
+      Shared(ByCore<v1::GetScheduleRequest, v1::GetScheduleResponse, ScheduleReply>(
+          kAsks, Right::kRead, scope::Named<kScheduleResource>(), route::ByName<kLookUpSchedule>(), ShowSchedule)),
+      Shared(ByCore<v1::ListSchedulesRequest, v1::ListSchedulesResponse, SchedulesReply>(
+          kAsks, Right::kRead, scope::AnyQueue<FilterSchedules>(), route::FanOut<MergeSchedules>(), ShowSchedules)),
+      ByCore<v1::DeleteScheduleRequest, v1::DeleteScheduleResponse>(
+          kChanges, Right::kAdminister, scope::Named<kScheduleResource>(), route::DeleteByName<kLookUpSchedule>()),
+      ByCore<v1::PauseScheduleRequest, v1::PauseScheduleResponse, ScheduleReply>(
+          kChanges, Right::kOperate, scope::Named<kScheduleResource>(), route::ByName<kLookUpSchedule>(), ShowSchedule),
+      ByCore<v1::ResumeScheduleRequest, v1::ResumeScheduleResponse, ScheduleReply>(
+          kChanges, Right::kOperate, scope::Named<kScheduleResource>(), route::ByName<kLookUpSchedule>(), ShowSchedule),
       ByCore<v1::RunScheduleNowRequest, v1::RunScheduleNowResponse, ScheduleReply>(
-          kChanges, Right::kOperate, [](auto&, auto& reply, auto* out) { out->set_task_id(reply.task.ToString()); }),
-      Unary<v1::PreviewScheduleRequest, v1::PreviewScheduleResponse>(kAsks, Right::kRead, PreviewSchedule),
+          kChanges, Right::kOperate, scope::Named<kScheduleResource>(), route::ByName<kLookUpSchedule>(),
+          [](auto&, auto& reply, auto* out) { out->set_task_id(reply.task.ToString()); }),
+      Unary<v1::PreviewScheduleRequest, v1::PreviewScheduleResponse>(kAsks, Right::kRead, scope::AnyQueueUnfiltered(),
+                                                                     route::AnyPartition(), PreviewSchedule),
   };
 }
 

@@ -5,7 +5,9 @@
 #include <utility>
 #include <vector>
 
+#include "broker/api/access/withhold.h"
 #include "broker/api/admin/convert_queue.h"
+#include "broker/api/admin/merge_status.h"
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
 #include "broker/api/page_token.h"
@@ -109,13 +111,28 @@ void GetLimits(Api& api, const v1::GetLimitsRequest&, v1::GetLimitsResponse* res
   call.End(absl::OkStatus());
 }
 
+// --- scopes and routes ---
+
+// FillStatus has already left out the queues that the caller may not read.
+void FilterStatus(const Grant& grant, v1::GetStatusResponse* response) {
+  WithholdWorkers(grant, response->mutable_workers());
+}
+
+void ClaimGetQueueHistory(const v1::GetQueueHistoryRequest& request, Claim* claim) {
+  if (!request.queue().empty()) claim->queues = {request.queue()};
+}
+
 }  // namespace
 
 std::vector<Method> StatusMethods() {
   return {
-      Unary<v1::GetStatusRequest, v1::GetStatusResponse>(kAsks, Right::kRead, GetStatus),
-      Unary<v1::GetQueueHistoryRequest, v1::GetQueueHistoryResponse>(kAsks, Right::kRead, GetQueueHistory),
-      Unary<v1::GetLimitsRequest, v1::GetLimitsResponse>(kAsks, Right::kRead, GetLimits),
+      Unary<v1::GetStatusRequest, v1::GetStatusResponse>(kAsks, Right::kRead, scope::AnyQueue<FilterStatus>(),
+                                                         route::StatusFanOut<MergeStatus>(), GetStatus),
+      Unary<v1::GetQueueHistoryRequest, v1::GetQueueHistoryResponse>(
+          kAsks, Right::kRead, scope::Of<ClaimGetQueueHistory, ScopeRule::Visibility::kFilteredByHandler>(),
+          route::ByQueueOrFanOut<MergeHistory>(), GetQueueHistory),
+      Unary<v1::GetLimitsRequest, v1::GetLimitsResponse>(kAsks, Right::kRead, scope::AnyQueueUnfiltered(),
+                                                         route::AnyPartition(), GetLimits),
   };
 }
 

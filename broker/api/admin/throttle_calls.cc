@@ -1,7 +1,9 @@
 // ThrottleService.
 
+#include <algorithm>
 #include <utility>
 
+#include "broker/api/access/withhold.h"
 #include "broker/api/admin/convert_throttle.h"
 #include "broker/api/calls.h"
 #include "broker/api/page_token.h"
@@ -41,16 +43,63 @@ void ShowThrottles(const Api&, const ThrottlesReply& reply, v1::ListThrottlesRes
   if (reply.more || shown < reply.throttles.size()) response->set_next_page_token(reply.throttles[shown - 1].name);
 }
 
+// --- scopes and routes ---
+
+NameLookup LookUpThrottle(const std::string& name) {
+  auto request = std::make_shared<v1::GetThrottleRequest>();
+  request->set_name(name);
+  return {std::move(request)};
+}
+
+void FindQueuesOfThrottle(Api& api, const std::string& id, absl::Duration max_age, FoundQueues done) {
+  const auto queues_of = [](const v1::GetThrottleResponse& found) {
+    const auto& queues = found.throttle().queues();
+    return queues.empty() ? QueueNames{std::string(kAllQueues)} : QueueNames(queues.begin(), queues.end());
+  };
+  FindQueuesBy<v1::GetThrottleResponse>(api, *LookUpThrottle(id).request, max_age, queues_of, std::move(done));
+}
+
+constexpr ResourceType kThrottleResource = {"throttle", FindQueuesOfThrottle};
+constexpr auto kLookUpThrottle = [](const auto& request) { return LookUpThrottle(request.name()); };
+
+// A throttle is stored in the partition of its first queue.
+constexpr auto kLookUpThrottleWithQueues = [](const auto& throttle) {
+  NameLookup lookup = LookUpThrottle(throttle.name());
+  if (!throttle.queues().empty()) lookup.queue = throttle.queues(0);
+  return lookup;
+};
+
+NameLookup LookUpNewThrottle(const v1::CreateThrottleRequest& request) {
+  return kLookUpThrottleWithQueues(request.throttle());
+}
+
+void FilterThrottles(const Grant& grant, v1::ListThrottlesResponse* response) {
+  const auto may_read = [&](std::string_view queue) { return grant.Allows(Right::kRead, queue); };
+  KeepItems(response->mutable_throttles(), [&](const v1::Throttle& one) {
+    return !one.queues().empty() && std::all_of(one.queues().begin(), one.queues().end(), may_read);
+  });
+}
+
+absl::Status MergeThrottles(const v1::ListThrottlesRequest& request, const PartAnswers& answers,
+                            const ApiLimits& limits, v1::ListThrottlesResponse* out) {
+  return MergePages(request, answers, limits, &v1::ListThrottlesResponse::mutable_throttles, kNameAsToken, out);
+}
+
 }  // namespace
 
+// A throttle can delay any queue, so changing one needs the permission for the whole broker.
 std::vector<Method> ThrottleMethods() {
   return {
-      Unary<v1::CreateThrottleRequest, v1::CreateThrottleResponse>(kChanges, Right::kAdminister, AnswerThrottle),
-      Unary<v1::UpdateThrottleRequest, v1::UpdateThrottleResponse>(kChanges, Right::kAdminister, AnswerThrottle),
-      Shared(Unary<v1::GetThrottleRequest, v1::GetThrottleResponse>(kAsks, Right::kRead, AnswerThrottle)),
-      Shared(ByCore<v1::ListThrottlesRequest, v1::ListThrottlesResponse, ThrottlesReply>(kAsks, Right::kRead,
-                                                                                         ShowThrottles)),
-      ByCore<v1::DeleteThrottleRequest, v1::DeleteThrottleResponse>(kChanges, Right::kAdminister),
+      Unary<v1::CreateThrottleRequest, v1::CreateThrottleResponse>(
+          kChanges, Right::kAdminister, scope::Broker(), route::CreateByName<LookUpNewThrottle>(), AnswerThrottle),
+      Unary<v1::UpdateThrottleRequest, v1::UpdateThrottleResponse>(
+          kChanges, Right::kAdminister, scope::Broker(), route::ByName<kLookUpThrottleWithQueues>(), AnswerThrottle),
+      Shared(Unary<v1::GetThrottleRequest, v1::GetThrottleResponse>(
+          kAsks, Right::kRead, scope::Named<kThrottleResource>(), route::ByName<kLookUpThrottle>(), AnswerThrottle)),
+      Shared(ByCore<v1::ListThrottlesRequest, v1::ListThrottlesResponse, ThrottlesReply>(
+          kAsks, Right::kRead, scope::AnyQueue<FilterThrottles>(), route::FanOut<MergeThrottles>(), ShowThrottles)),
+      ByCore<v1::DeleteThrottleRequest, v1::DeleteThrottleResponse>(kChanges, Right::kAdminister, scope::Broker(),
+                                                                    route::DeleteByName<kLookUpThrottle>()),
   };
 }
 

@@ -7,6 +7,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_join.h"
+#include "broker/api/access/withhold.h"
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
 #include "common/status.h"
@@ -70,6 +71,54 @@ void StopBulkJob(Api& api, const v1::StopBulkJobRequest& request, v1::StopBulkJo
   const absl::Status checked = CheckJobId(request.job_id());
   if (!checked.ok()) return call.End(checked);
   api.bulk_jobs.End(request.job_id(), AnswerWith(response, call));
+}
+
+// --- scopes and routes ---
+
+NameLookup LookUpBulkJob(const std::string& job_id) {
+  auto request = std::make_shared<v1::GetBulkJobRequest>();
+  request->set_job_id(job_id);
+  return {std::move(request)};
+}
+
+void FindQueuesOfBulkJob(Api& api, const std::string& id, absl::Duration max_age, FoundQueues done) {
+  const auto queues_of = [](const v1::GetBulkJobResponse& found) {
+    return QueueNames{found.job().spec().filter().queue()};
+  };
+  FindQueuesBy<v1::GetBulkJobResponse>(api, *LookUpBulkJob(id).request, max_age, queues_of, std::move(done));
+}
+
+constexpr ResourceType kBulkJobResource = {"bulk job", FindQueuesOfBulkJob};
+constexpr auto kLookUpBulkJob = [](const auto& request) { return LookUpBulkJob(request.job_id()); };
+constexpr auto kClaimBulkJob = [](const auto& request, Claim* claim) {
+  claim->subject = {&kBulkJobResource, request.job_id()};
+};
+
+void ClaimStartBulkJob(const v1::StartBulkJobRequest& request, Claim* claim) {
+  const v1::BulkJobSpec& spec = request.spec();
+  if (spec.dry_run()) {
+    claim->rights = {Right::kRead};
+    claim->audited = false;
+  } else if (spec.action() == v1::BULK_ACTION_DELETE) {
+    claim->rights = {Right::kAdminister};
+  } else if (spec.action() == v1::BULK_ACTION_RERUN) {
+    claim->rights.push_back(Right::kEnqueue);
+  }
+  ClaimTaskFilter(spec.filter(), claim);
+}
+
+void FilterBulkJobs(const Grant& grant, v1::ListBulkJobsResponse* response) {
+  KeepItems(response->mutable_jobs(),
+            [&](const v1::BulkJob& job) { return grant.Allows(Right::kRead, job.spec().filter().queue()); });
+}
+
+absl::Status MergeBulkJobs(const v1::ListBulkJobsRequest&, const PartAnswers& answers, const ApiLimits&,
+                           v1::ListBulkJobsResponse* out) {
+  RETURN_IF_ERROR(AllAnswered(answers));
+  for (const PartAnswer& answer : answers) out->MergeFrom(*answer.response);
+  std::sort(out->mutable_jobs()->pointer_begin(), out->mutable_jobs()->pointer_end(),
+            [](const v1::BulkJob* a, const v1::BulkJob* b) { return a->job_id() > b->job_id(); });
+  return absl::OkStatus();
 }
 
 }  // namespace
@@ -141,10 +190,14 @@ absl::StatusOr<BulkOrder> ToOrder(const v1::StartBulkJobRequest& request, const 
 
 std::vector<Method> BulkMethods() {
   return {
-      Unary<v1::StartBulkJobRequest, v1::StartBulkJobResponse>(kChanges, Right::kOperate, StartBulkJob),
-      Unary<v1::GetBulkJobRequest, v1::GetBulkJobResponse>(kAsks, Right::kRead, GetBulkJob),
-      Unary<v1::ListBulkJobsRequest, v1::ListBulkJobsResponse>(kAsks, Right::kRead, ListBulkJobs),
-      Unary<v1::StopBulkJobRequest, v1::StopBulkJobResponse>(kChanges, Right::kOperate, StopBulkJob),
+      Unary<v1::StartBulkJobRequest, v1::StartBulkJobResponse>(
+          kChanges, Right::kOperate, scope::Of<ClaimStartBulkJob>(), route::ByQueue(), StartBulkJob),
+      Unary<v1::GetBulkJobRequest, v1::GetBulkJobResponse>(kAsks, Right::kRead, scope::Of<kClaimBulkJob>(),
+                                                           route::ByName<kLookUpBulkJob>(), GetBulkJob),
+      Unary<v1::ListBulkJobsRequest, v1::ListBulkJobsResponse>(kAsks, Right::kRead, scope::AnyQueue<FilterBulkJobs>(),
+                                                               route::FanOut<MergeBulkJobs>(), ListBulkJobs),
+      Unary<v1::StopBulkJobRequest, v1::StopBulkJobResponse>(kChanges, Right::kOperate, scope::Of<kClaimBulkJob>(),
+                                                             route::ByName<kLookUpBulkJob>(), StopBulkJob),
   };
 }
 

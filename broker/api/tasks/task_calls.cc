@@ -1,5 +1,6 @@
 // TaskService.
 
+#include <algorithm>
 #include <utility>
 
 #include "broker/api/calls.h"
@@ -67,32 +68,84 @@ void ListTaskLogLines(Api& api, const v1::ListTaskLogLinesRequest& request, v1::
   });
 }
 
+// --- scopes and routes ---
+
+void ClaimEnqueue(const v1::EnqueueRequest& request, Claim* claim) { claim->queues = {request.task().queue()}; }
+
+constexpr auto kClaimQueuesOfTasks = [](const auto& request, Claim* claim) {
+  for (const v1::TaskSpec& task : request.tasks()) {
+    if (claim->queues.empty() || claim->queues.back() != task.queue()) claim->queues.push_back(task.queue());
+  }
+};
+
+void ClaimListTasks(const v1::ListTasksRequest& request, Claim* claim) { ClaimTaskFilter(request.filter(), claim); }
+
+void ClaimGetTask(const v1::GetTaskRequest& request, Claim* claim) {
+  claim->subject = {&kTaskResource, request.task_id()};
+  if (request.include_payload()) claim->rights.push_back(Right::kReadPayloads);
+}
+
+void ClaimUpdateTask(const v1::UpdateTaskRequest& request, Claim* claim) {
+  claim->subject = {&kTaskResource, request.task_id()};
+  const v1::TaskSpec& spec = request.spec();
+  const auto& paths = request.update_mask().paths();
+  const auto named = [&](const char* field) { return std::count(paths.begin(), paths.end(), field) > 0; };
+  // Another payload makes another task.
+  if (!spec.payload().empty() || !spec.headers().empty() || named("payload") || named("headers")) {
+    claim->rights.push_back(Right::kEnqueue);
+  }
+  // In another queue its payload might be read.
+  if (!spec.queue().empty()) {
+    claim->rights.push_back(Right::kReadPayloads);
+    claim->enqueues_into = spec.queue();
+  }
+}
+
+// The tasks that fill a throttle may belong to other queues.
+void FilterExplanation(const Grant&, v1::ExplainTaskResponse* response) {
+  for (v1::WaitReason& reason : *response->mutable_reasons()) {
+    if (reason.code() == v1::WaitReason::CODE_THROTTLED) reason.clear_task_ids();
+  }
+}
+
 }  // namespace
 
 std::vector<Method> TaskMethods() {
   return {
-      Unaudited(ByCore<v1::EnqueueRequest, v1::EnqueueResponse, EnqueueReply>(kChanges, Right::kEnqueue, ShowResult)),
-      Unaudited(ByCore<v1::EnqueueManyRequest, v1::EnqueueManyResponse, EnqueueReply>(kChanges, Right::kEnqueue,
-                                                                                      ShowResults)),
-      Unaudited(BothWays<v1::EnqueueStreamRequest, v1::EnqueueStreamResponse>(kChanges, Right::kEnqueue)),
-      Shared(Unary<v1::GetTaskRequest, v1::GetTaskResponse>(kAsks, Right::kRead, GetTask)),
-      Shared(Unary<v1::ListTasksRequest, v1::ListTasksResponse>(kAsks, Right::kRead, ListTasks)),
-      Unary<v1::WaitTaskRequest, v1::WaitTaskResponse>(kAsks, Right::kReadPayloads, WaitTask),
-      Stream<v1::WatchTaskRequest, v1::WatchTaskResponse>(kAsks, Right::kRead, WatchTask),
-      Shared(Unary<v1::ListTaskLogLinesRequest, v1::ListTaskLogLinesResponse>(kAsks, Right::kRead, ListTaskLogLines)),
-      Unary<v1::UpdateTaskRequest, v1::UpdateTaskResponse>(kChanges, Right::kOperate, UpdateTask),
-      ByCore<v1::DeleteTaskRequest, v1::DeleteTaskResponse>(kChanges, Right::kOperate),
+      Unaudited(ByCore<v1::EnqueueRequest, v1::EnqueueResponse, EnqueueReply>(
+          kChanges, Right::kEnqueue, scope::Of<ClaimEnqueue>(), route::ByQueue(), ShowResult)),
+      Unaudited(ByCore<v1::EnqueueManyRequest, v1::EnqueueManyResponse, EnqueueReply>(
+          kChanges, Right::kEnqueue, scope::Of<kClaimQueuesOfTasks>(), route::ByQueue(), ShowResults)),
+      Unaudited(BothWays<v1::EnqueueStreamRequest, v1::EnqueueStreamResponse>(
+          kChanges, Right::kEnqueue, scope::Of<kClaimQueuesOfTasks>(), route::ByPartitionField())),
+      Shared(Unary<v1::GetTaskRequest, v1::GetTaskResponse>(kAsks, Right::kRead, scope::Of<ClaimGetTask>(),
+                                                            route::ByTask(), GetTask)),
+      Shared(Unary<v1::ListTasksRequest, v1::ListTasksResponse>(kAsks, Right::kRead, scope::Of<ClaimListTasks>(),
+                                                                route::ByQueue(), ListTasks)),
+      LongPoll(Unary<v1::WaitTaskRequest, v1::WaitTaskResponse>(kAsks, Right::kReadPayloads, scope::Task(),
+                                                                route::ByTask(), WaitTask)),
+      Stream<v1::WatchTaskRequest, v1::WatchTaskResponse>(kAsks, Right::kRead, scope::Task(), route::ByTask(),
+                                                          WatchTask),
+      Shared(Unary<v1::ListTaskLogLinesRequest, v1::ListTaskLogLinesResponse>(kAsks, Right::kRead, scope::Task(),
+                                                                              route::ByTask(), ListTaskLogLines)),
+      Unary<v1::UpdateTaskRequest, v1::UpdateTaskResponse>(kChanges, Right::kOperate, scope::Of<ClaimUpdateTask>(),
+                                                           route::ByTask(), UpdateTask),
+      ByCore<v1::DeleteTaskRequest, v1::DeleteTaskResponse>(kChanges, Right::kOperate, scope::Task(), route::ByTask()),
       Shared(ByCore<v1::ExplainTaskRequest, v1::ExplainTaskResponse, ExplainReply>(
-          kAsks, Right::kRead, [](auto&, auto& reply, auto* out) { ToProto(reply, out); })),
-      Stream<v1::SubscribeTasksRequest, v1::SubscribeTasksResponse>(kAsks, Right::kRead, SubscribeTasks),
+          kAsks, Right::kRead, scope::Filtered<scope::Task, FilterExplanation>(), route::ByTask(),
+          [](auto&, auto& reply, auto* out) { ToProto(reply, out); })),
+      Stream<v1::SubscribeTasksRequest, v1::SubscribeTasksResponse>(kAsks, Right::kRead, scope::Queue(),
+                                                                    route::ByQueue(), SubscribeTasks),
       ByCore<v1::CancelTaskRequest, v1::CancelTaskResponse, CancelReply>(
-          kChanges, Right::kOperate, [](auto&, auto& reply, auto* out) { out->set_state(ToProto(reply.state)); }),
+          kChanges, Right::kOperate, scope::Task(), route::ByTask(),
+          [](auto&, auto& reply, auto* out) { out->set_state(ToProto(reply.state)); }),
       ByCore<v1::RetryTaskRequest, v1::RetryTaskResponse, RetryReply>(
-          kChanges, Right::kOperate,
+          kChanges, Right::kOperate, scope::Task(), route::ByTask(),
           [](auto&, auto& reply, auto* out) { SetTimestamp(reply.run_time, out->mutable_run_time()); }),
-      Unary<v1::RerunTaskRequest, v1::RerunTaskResponse>(kChanges, Right::kEnqueue, RerunTask),
-      Unary<v1::CreateResultLinkRequest, v1::CreateResultLinkResponse>(kChanges, Right::kReadPayloads,
-                                                                       CreateResultLink),
+      Unary<v1::RerunTaskRequest, v1::RerunTaskResponse>(kChanges, Right::kEnqueue, scope::Task(), route::ByTask(),
+                                                         RerunTask),
+      Unary<v1::CreateResultLinkRequest, v1::CreateResultLinkResponse>(kChanges, Right::kReadPayloads, scope::Task(),
+                                                                       route::ByTask(), CreateResultLink),
   };
 }
 

@@ -1,7 +1,11 @@
 #include "broker/api/methods.h"
 
+#include <set>
 #include <string>
+#include <string_view>
 
+#include "broker/api/access/claims.h"
+#include "broker/api/route.h"
 #include "google/protobuf/descriptor.h"
 #include "google/protobuf/descriptor.pb.h"
 #include "gtest/gtest.h"
@@ -48,6 +52,40 @@ TEST(MethodsTest, WhatOnlyReadsChangesNothing) {
     const std::string name(method.name.substr(method.name.rfind('.') + 1));
     const bool asks = name.starts_with("Get") || name.starts_with("List") || method.right == Right::kRead;
     EXPECT_FALSE(asks && method.changes) << name;
+  }
+}
+
+TEST(MethodsTest, EveryScopeNamesItsQueuesOrStatesItsFilter) {
+  std::set<std::string_view> without_queue;
+  for (const Method& method : Methods()) {
+    SCOPED_TRACE(method.name);
+    ASSERT_NE(method.scope.claim, nullptr);
+    const Claim claim = ClaimOf(method, *method.request);
+    if (method.scope.visibility == ScopeRule::Visibility::kClaimedQueues && claim.queues.empty() && !claim.subject) {
+      without_queue.insert(method.name.substr(method.name.rfind('.') + 1));
+    }
+    EXPECT_FALSE(method.scope.filter != nullptr && method.run == nullptr) << "filters do not apply to streams";
+    EXPECT_FALSE(method.shared && method.scope.visibility == ScopeRule::Visibility::kFilteredByHandler)
+        << "the handler of a shared response does not know its caller";
+  }
+  // These requests have a list of queues, which is empty here.
+  EXPECT_EQ(without_queue, (std::set<std::string_view>{"EnqueueMany", "EnqueueStream", "Work"}));
+}
+
+TEST(MethodsTest, EveryRouteMatchesItsRequest) {
+  using Kind = RouteRule::Kind;
+  for (const Method& method : Methods()) {
+    SCOPED_TRACE(method.name);
+    const RouteRule& route = method.route;
+    const Claim claim = ClaimOf(method, *method.request);
+    EXPECT_EQ(route.kind == Kind::kTask, claim.subject && claim.subject->type == &kTaskResource);
+    EXPECT_EQ(route.kind == Kind::kPartitionField || route.kind == Kind::kLocalMember,
+              method.request->GetDescriptor()->FindFieldByName("partition") != nullptr);
+    EXPECT_EQ(route.kind == Kind::kExistingName || route.kind == Kind::kNewName, route.lookup != nullptr);
+    EXPECT_FALSE(route.lookup != nullptr && MethodFor(*route.lookup(*method.request).request).changes)
+        << "a lookup runs without a permission check";
+    EXPECT_FALSE(method.run == nullptr && (route.merge != nullptr || route.lookup != nullptr))
+        << "a stream goes to one partition";
   }
 }
 

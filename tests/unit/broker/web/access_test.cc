@@ -5,7 +5,6 @@
 #include <string>
 
 #include "absl/strings/str_replace.h"
-#include "broker/api/access/claims.h"
 #include "broker/api/access/gate.h"
 #include "broker/server/access_watch.h"
 #include "common/access/access_file.h"
@@ -23,11 +22,6 @@ constexpr absl::Time kNoon = absl::FromUnixSeconds(1'800'000'000);
 std::shared_ptr<const AccessPolicy> PolicyOf(const std::string& rules, absl::Time ends = kNoon + absl::Hours(1)) {
   const std::string text = WithToken("rules:\n" + rules, "f", {"ann", HashOfToken("t"), ends}).value();
   return std::make_shared<const AccessPolicy>(ParseAccessFile(text, "f").value());
-}
-
-TEST(AccessTest, EveryMethodHasARule) {
-  for (const Method& method : Methods()) EXPECT_TRUE(ClaimOf(method, *method.request).has_value()) << method.name;
-  EXPECT_FALSE(ClaimOf(Methods().front(), *Methods().front().response).has_value());
 }
 
 TEST(AccessTest, PatternsFitAsRegularExpressionsDo) {

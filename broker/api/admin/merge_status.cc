@@ -1,0 +1,187 @@
+#include "broker/api/admin/merge_status.h"
+
+#include <algorithm>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "broker/api/admin/convert_queue.h"
+#include "common/status.h"
+#include "common/text.h"
+#include "fmt/format.h"
+#include "google/protobuf/util/time_util.h"
+
+namespace penstock::broker {
+namespace {
+
+using Lines = google::protobuf::RepeatedPtrField<std::string>;
+
+// A line that all partitions have stands once, and the others behind their partition. Null: that one has not said.
+Lines MergeLines(const std::vector<const Lines*>& of_partitions) {
+  Lines merged;
+  const auto has = [](const Lines& lines, const std::string& line) {
+    return std::count(lines.begin(), lines.end(), line) > 0;
+  };
+  for (size_t partition = 0; partition < of_partitions.size(); ++partition) {
+    if (of_partitions[partition] == nullptr) continue;
+    for (const std::string& line : *of_partitions[partition]) {
+      const bool of_all = std::all_of(of_partitions.begin(), of_partitions.end(),
+                                      [&](const Lines* other) { return other != nullptr && has(*other, line); });
+      if (!of_all || !has(merged, line))
+        merged.Add(of_all ? std::string(line) : fmt::format("partition {}: {}", partition, line));
+    }
+  }
+  return merged;
+}
+
+v1::Cluster MergeClusters(std::vector<v1::Cluster> partitions, const Placement& placement) {
+  v1::Cluster all = partitions.front();
+  std::vector<const Lines*> problems;
+  for (size_t partition = 0; partition < partitions.size(); ++partition) {
+    v1::Cluster& one = *all.add_partitions() = std::move(partitions[partition]);
+    for (const std::string& pattern : placement.patterns(static_cast<uint8_t>(partition))) one.add_queues(pattern);
+    problems.push_back(&one.problems());
+  }
+  *all.mutable_problems() = MergeLines(problems);
+  return all;
+}
+
+// For a partition whose leader has not answered.
+v1::Cluster OwnViewOf(const PartAnswer& answer) {
+  v1::Cluster view = answer.own_view;
+  if (view.problems().empty()) view.add_problems(std::string(answer.status.message()));
+  return view;
+}
+
+bool IsAway(const absl::Status& status) { return absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status); }
+
+void AddStats(const v1::QueueStats& stats, v1::QueueStats* sum) {
+  const google::protobuf::Descriptor& type = *v1::QueueStats::descriptor();
+  const google::protobuf::Reflection& fields = *v1::QueueStats::GetReflection();
+  for (int i = 0; i < type.field_count(); ++i) {
+    const google::protobuf::FieldDescriptor* const field = type.field(i);
+    if (field->cpp_type() != google::protobuf::FieldDescriptor::CPPTYPE_UINT64) continue;
+    fields.SetUInt64(sum, field, fields.GetUInt64(*sum, field) + fields.GetUInt64(stats, field));
+  }
+  sum->set_enqueue_rate(sum->enqueue_rate() + stats.enqueue_rate());
+  sum->set_finish_rate(sum->finish_rate() + stats.finish_rate());
+  if (stats.oldest_age() > sum->oldest_age()) *sum->mutable_oldest_age() = stats.oldest_age();
+}
+
+// What is a machine's stays that of the first partition's leader.
+void AddBroker(const v1::BrokerStatus& one, v1::BrokerStatus* sum) {
+  sum->set_enqueues_refused(sum->enqueues_refused() || one.enqueues_refused());
+  sum->set_data_bytes(sum->data_bytes() + one.data_bytes());
+  sum->set_commit_count(sum->commit_count() + one.commit_count());
+  sum->set_sync_count(sum->sync_count() + one.sync_count());
+  sum->set_mailbox_bytes(sum->mailbox_bytes() + one.mailbox_bytes());
+  sum->set_throttles_waiting(sum->throttles_waiting() + one.throttles_waiting());
+  sum->set_cooled_waiting(sum->cooled_waiting() + one.cooled_waiting());
+  sum->set_bulk_jobs_running(sum->bulk_jobs_running() + one.bulk_jobs_running());
+  if (one.commit_latency_p50() > sum->commit_latency_p50())
+    *sum->mutable_commit_latency_p50() = one.commit_latency_p50();
+  if (one.commit_latency_p99() > sum->commit_latency_p99())
+    *sum->mutable_commit_latency_p99() = one.commit_latency_p99();
+}
+
+// As in a partition's status, what is wrong comes first.
+void KeepWorst(const StatusSizes& most, v1::GetStatusResponse* status) {
+  const auto keep = [](auto* items, size_t count, auto is_worse) {
+    std::stable_sort(items->pointer_begin(), items->pointer_end(), is_worse);
+    size_t bytes = 0;
+    for (int i = 0; i < items->size(); ++i) {
+      bytes += items->Get(i).ByteSizeLong();
+      if (i > 0 && (static_cast<size_t>(i) >= count || bytes > kPageBytes / 2))
+        items->DeleteSubrange(i, items->size() - i);
+    }
+  };
+  keep(status->mutable_queues(), most.queues, [](const v1::Queue* a, const v1::Queue* b) {
+    const v1::QueueStats& first = a->stats();
+    const v1::QueueStats& second = b->stats();
+    if (first.unhandled_types().empty() != second.unhandled_types().empty()) return second.unhandled_types().empty();
+    return first.oldest_age() != second.oldest_age() ? first.oldest_age() > second.oldest_age() : a->name() < b->name();
+  });
+  keep(status->mutable_workers(), most.workers, [](const v1::Worker* a, const v1::Worker* b) {
+    return !a->stuck_task_ids().empty() && b->stuck_task_ids().empty();
+  });
+}
+
+}  // namespace
+
+absl::Status MergeStatus(const v1::GetStatusRequest& request, const PartAnswers& answers, const ApiLimits& limits,
+                         v1::GetStatusResponse* out) {
+  std::vector<v1::Cluster> partitions;
+  std::vector<const Lines*> problems;
+  std::vector<const Lines*> notices;
+  std::vector<Lines> missing(answers.size());
+  for (size_t partition = 0; partition < answers.size(); ++partition) {
+    const PartAnswer& answer = answers[partition];
+    if (!answer.status.ok()) {
+      if (!IsAway(answer.status)) return answer.status;
+      missing[partition].Add(
+          fmt::format("its queues and workers are missing here: {}", ToStd(answer.status.message())));
+      partitions.push_back(OwnViewOf(answer));
+      problems.push_back(&missing[partition]);
+      notices.push_back(nullptr);
+      continue;
+    }
+    const auto& one = ResponseOf<v1::GetStatusResponse>(answer);
+    partitions.push_back(one.broker().cluster());
+    problems.push_back(&one.broker().problems());
+    notices.push_back(&one.broker().notices());
+    out->has_broker() ? AddBroker(one.broker(), out->mutable_broker()) : out->mutable_broker()->CopyFrom(one.broker());
+    out->mutable_queues()->MergeFrom(one.queues());
+    out->mutable_workers()->MergeFrom(one.workers());
+    out->set_queue_count(out->queue_count() + one.queue_count());
+    out->set_worker_count(out->worker_count() + one.worker_count());
+    AddStats(one.totals(), out->mutable_totals());
+  }
+  if (!out->has_broker()) return answers.front().status;
+  v1::BrokerStatus& broker = *out->mutable_broker();
+  *broker.mutable_problems() = MergeLines(problems);
+  *broker.mutable_notices() = MergeLines(notices);
+  *broker.mutable_cluster() = MergeClusters(std::move(partitions), limits.placement);
+  ASSIGN_OR_RETURN(const StatusSizes most, ToStatusSizes(request, limits));
+  KeepWorst(most, out);
+  return absl::OkStatus();
+}
+
+absl::Status MergeCluster(const v1::GetClusterRequest& request, const PartAnswers& answers, const ApiLimits& limits,
+                          v1::GetClusterResponse* out) {
+  // A cluster is begun by what the brokers say of their own data, so nothing of that may be missing.
+  if (request.own_view()) RETURN_IF_ERROR(AllAnswered(answers));
+  std::vector<v1::Cluster> partitions;
+  for (const PartAnswer& answer : answers) {
+    if (!answer.status.ok() && !IsAway(answer.status)) return answer.status;
+    partitions.push_back(answer.status.ok() ? ResponseOf<v1::GetClusterResponse>(answer).cluster() : OwnViewOf(answer));
+  }
+  *out->mutable_cluster() = MergeClusters(std::move(partitions), limits.placement);
+  return absl::OkStatus();
+}
+
+// Points are numbered by the wall clock. One that a partition has not made yet would be sent incomplete, and once only.
+absl::Status MergeHistory(const v1::GetQueueHistoryRequest&, const PartAnswers& answers, const ApiLimits&,
+                          v1::GetQueueHistoryResponse* out) {
+  RETURN_IF_ERROR(AllAnswered(answers));
+  std::map<uint64_t, v1::QueuePoint> sums;
+  std::map<uint64_t, size_t> counts;
+  for (const PartAnswer& answer : answers) {
+    for (const v1::QueuePoint& point : ResponseOf<v1::GetQueueHistoryResponse>(answer).points()) {
+      v1::QueuePoint& sum = sums[point.number()];
+      ++counts[point.number()];
+      sum.set_number(point.number());
+      *sum.mutable_time() = point.time();
+      sum.set_available(sum.available() + point.available());
+      sum.set_oldest_seconds(std::max(sum.oldest_seconds(), point.oldest_seconds()));
+      sum.set_enqueue_rate(sum.enqueue_rate() + point.enqueue_rate());
+      sum.set_finish_rate(sum.finish_rate() + point.finish_rate());
+      sum.set_fail_rate(sum.fail_rate() + point.fail_rate());
+    }
+  }
+  if (!counts.empty() && counts.rbegin()->second < answers.size()) sums.erase(counts.rbegin()->first);
+  for (const auto& [number, sum] : sums) *out->add_points() = sum;
+  return absl::OkStatus();
+}
+
+}  // namespace penstock::broker
