@@ -30,7 +30,7 @@ if(PENSTOCK_FUZZ)
 endif()
 add_custom_target(make_corpus COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/make_corpus.py)  # writes the corpora anew
 penstock_fuzz(api
-  SOURCES api_world.cc ${PROJECT_SOURCE_DIR}/tests/scenario/script_edge.cc
+  SOURCES api_methods.cc api_world.cc ${PROJECT_SOURCE_DIR}/tests/scenario/script_edge.cc
   DEPENDS penstock_rpc penstock_test_core GTest::gtest)
 penstock_fuzz(cron DEPENDS penstock_common)
 penstock_fuzz(http DEPENDS penstock_http)

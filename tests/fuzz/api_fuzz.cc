@@ -2,16 +2,14 @@
 // command within its limits, which the core takes; what is stored in the end gives the same core again.
 //
 //   input = part { "\n--\n" part }*
-//   part  = 0 text | 1 how long to wait (ApiWorld::Wait) | 2 + the request's place in kRequests, message
+//   part  = 0 text | 1 how long to wait (ApiWorld::Wait) | method key (api_methods.h), request
 
 #include <algorithm>
-#include <iterator>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 #include "broker/api/access/access_calls.h"
 #include "broker/api/access/audit_choice.h"
@@ -19,7 +17,6 @@
 #include "broker/api/admin/cluster_calls.h"
 #include "broker/api/admin/convert_queue.h"
 #include "broker/api/admin/convert_schedule.h"
-#include "broker/api/admin/convert_throttle.h"
 #include "broker/api/bulk/bulk_calls.h"
 #include "broker/api/fields.h"
 #include "broker/api/page_token.h"
@@ -30,7 +27,7 @@
 #include "broker/api/tasks/update_task.h"
 #include "broker/model/schedule.h"
 #include "broker/model/throttle.h"
-#include "tests/fuzz/api_requests.h"
+#include "tests/fuzz/api_methods.h"
 #include "tests/fuzz/api_world.h"
 #include "tests/fuzz/fuzz_input.h"
 
@@ -51,16 +48,8 @@ void CheckWhetherRefused(const absl::Status& status) {
 template <class Request>
 using Owned = std::unique_ptr<Request>;
 
-// Most requests become a command, and that is all.
-template <class Request>
-void Send(Owned<Request> request, ApiWorld& world) {
-  auto command = [&] {
-    if constexpr (requires { ToCommand(*request, kLimits, world.now()); }) {
-      return ToCommand(*request, kLimits, world.now());
-    } else {
-      return ToCommand(*request, kLimits);
-    }
-  }();
+void Send(Owned<v1::SubscribeTasksRequest> request, ApiWorld& world) {
+  auto command = ToCommand(*request, kLimits);
   request.reset();
   world.Take(std::move(command));
 }
@@ -261,55 +250,64 @@ void Send(Owned<v1::WorkRequest> request, ApiWorld& world) { world.Work(std::mov
 
 // --- the input ---
 
-struct ApiRequest {
-  const google::protobuf::Descriptor* (*message)();
-  void (*send)(std::string_view bytes, ApiWorld& world);
+struct CustomCheck {
+  const google::protobuf::Descriptor* (*request)();
+  void (*send)(Owned<google::protobuf::Message> request, ApiWorld& world);
 };
 
 template <class Request>
-constexpr ApiRequest Of() {
-  return {Request::descriptor, [](std::string_view bytes, ApiWorld& world) {
-            auto request = std::make_unique<Request>();
-            // Else gRPC refuses it.
-            if (request->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) Send(std::move(request), world);
+constexpr CustomCheck Of() {
+  return {Request::descriptor, [](Owned<google::protobuf::Message> request, ApiWorld& world) {
+            Send(Owned<Request>(static_cast<Request*>(request.release())), world);
           }};
 }
 
-// A new one comes last: the corpora have their places. make_corpus.py reads them here.
-constexpr ApiRequest kRequests[] = {
-    Of<v1::EnqueueRequest>(),          Of<v1::EnqueueManyRequest>(),
-    Of<v1::EnqueueStreamRequest>(),    Of<v1::WorkRequest>(),
-    Of<v1::GetTaskRequest>(),          Of<v1::ListTasksRequest>(),
-    Of<v1::WaitTaskRequest>(),         Of<v1::WatchTaskRequest>(),
-    Of<v1::ListTaskLogLinesRequest>(), Of<v1::UpdateTaskRequest>(),
-    Of<v1::DeleteTaskRequest>(),       Of<v1::ExplainTaskRequest>(),
-    Of<v1::SubscribeTasksRequest>(),   Of<v1::CancelTaskRequest>(),
-    Of<v1::RetryTaskRequest>(),        Of<v1::GetStatusRequest>(),
-    Of<v1::CreateQueueRequest>(),      Of<v1::GetQueueRequest>(),
-    Of<v1::ListQueuesRequest>(),       Of<v1::UpdateQueueRequest>(),
-    Of<v1::PauseQueueRequest>(),       Of<v1::ResumeQueueRequest>(),
-    Of<v1::DrainQueueRequest>(),       Of<v1::PurgeQueueRequest>(),
-    Of<v1::DeleteQueueRequest>(),      Of<v1::ListWorkersRequest>(),
-    Of<v1::DrainWorkerRequest>(),      Of<v1::RedriveDeadTasksRequest>(),
-    Of<v1::PurgeDeadTasksRequest>(),   Of<v1::ListKeysRequest>(),
-    Of<v1::ReleaseKeyRequest>(),       Of<v1::CreateBackupRequest>(),
-    Of<v1::ListBackupsRequest>(),      Of<v1::VerifyBackupRequest>(),
-    Of<v1::DeleteBackupRequest>(),     Of<v1::CreateScheduleRequest>(),
-    Of<v1::UpdateScheduleRequest>(),   Of<v1::GetScheduleRequest>(),
-    Of<v1::ListSchedulesRequest>(),    Of<v1::DeleteScheduleRequest>(),
-    Of<v1::PauseScheduleRequest>(),    Of<v1::ResumeScheduleRequest>(),
-    Of<v1::RunScheduleNowRequest>(),   Of<v1::PreviewScheduleRequest>(),
-    Of<v1::CreateThrottleRequest>(),   Of<v1::UpdateThrottleRequest>(),
-    Of<v1::GetThrottleRequest>(),      Of<v1::ListThrottlesRequest>(),
-    Of<v1::DeleteThrottleRequest>(),   Of<v1::StartBulkJobRequest>(),
-    Of<v1::GetBulkJobRequest>(),       Of<v1::StopBulkJobRequest>(),
-    Of<v1::RerunTaskRequest>(),        Of<v1::CreateResultLinkRequest>(),
-    Of<v1::GetQueueHistoryRequest>(),  Of<v1::CheckAccessRequest>(),
-    Of<v1::ListAuditEntriesRequest>(), Of<v1::FollowAuditRequest>(),
-    Of<v1::GetClusterRequest>(),       Of<v1::BeginClusterRequest>(),
-    Of<v1::HandOverClusterRequest>(),  Of<v1::ForgetBrokerRequest>(),
+// Streams, and methods that are checked beyond their first command. Every other method goes through RunHandler.
+constexpr CustomCheck kCustomChecks[] = {
+    Of<v1::SubscribeTasksRequest>(),
+    Of<v1::EnqueueRequest>(),
+    Of<v1::EnqueueManyRequest>(),
+    Of<v1::EnqueueStreamRequest>(),
+    Of<v1::GetTaskRequest>(),
+    Of<v1::ListTaskLogLinesRequest>(),
+    Of<v1::WatchTaskRequest>(),
+    Of<v1::WaitTaskRequest>(),
+    Of<v1::UpdateTaskRequest>(),
+    Of<v1::RerunTaskRequest>(),
+    Of<v1::ListTasksRequest>(),
+    Of<v1::GetStatusRequest>(),
+    Of<v1::PreviewScheduleRequest>(),
+    Of<v1::GetClusterRequest>(),
+    Of<v1::BeginClusterRequest>(),
+    Of<v1::HandOverClusterRequest>(),
+    Of<v1::ForgetBrokerRequest>(),
     Of<v1::LowerCopiesRequest>(),
+    Of<v1::CreateBackupRequest>(),
+    Of<v1::ListBackupsRequest>(),
+    Of<v1::VerifyBackupRequest>(),
+    Of<v1::DeleteBackupRequest>(),
+    Of<v1::StartBulkJobRequest>(),
+    Of<v1::GetBulkJobRequest>(),
+    Of<v1::StopBulkJobRequest>(),
+    Of<v1::CreateResultLinkRequest>(),
+    Of<v1::GetQueueHistoryRequest>(),
+    Of<v1::CheckAccessRequest>(),
+    Of<v1::ListAuditEntriesRequest>(),
+    Of<v1::FollowAuditRequest>(),
+    Of<v1::WorkRequest>(),
 };
+
+void SendRequest(std::string_view part, ApiWorld& world) {
+  const Method* method = TakeMethodKey(&part);
+  if (method == nullptr) return;
+  Owned<google::protobuf::Message> request(method->request->New());
+  // The transport rejects what does not parse.
+  if (!request->ParseFromArray(part.data(), static_cast<int>(part.size()))) return;
+  for (const CustomCheck& check : kCustomChecks) {
+    if (check.request() == request->GetDescriptor()) return check.send(std::move(request), world);
+  }
+  RunHandler(*method, std::move(request), world);
+}
 
 // Texts that stand in errors and tokens.
 void Text(std::string_view text) {
@@ -323,20 +321,14 @@ void Text(std::string_view text) {
 void Take(std::string_view part, ApiWorld& world) {
   if (part.empty()) return;
   const auto number = static_cast<uint8_t>(part.front());
+  if (number > 1) return SendRequest(part, world);
   part.remove_prefix(1);
   if (number == 0) return Text(part);
-  if (number == 1) return part.empty() ? void() : world.Wait(static_cast<uint8_t>(part.front()));
-  kRequests[(number - 2) % std::size(kRequests)].send(part, world);
+  if (!part.empty()) world.Wait(static_cast<uint8_t>(part.front()));
 }
 
 }  // namespace
 }  // namespace penstock::broker
-
-std::vector<std::string> penstock::fuzz::ApiRequests() {
-  std::vector<std::string> names;
-  for (const broker::ApiRequest& request : broker::kRequests) names.push_back(request.message()->full_name());
-  return names;
-}
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace penstock::broker;  // NOLINT: all of it is here

@@ -12,10 +12,9 @@
 #include <string>
 #include <vector>
 
-#include "gmock/gmock.h"
 #include "google/protobuf/descriptor.h"
 #include "gtest/gtest.h"
-#include "tests/fuzz/api_requests.h"
+#include "tests/fuzz/api_methods.h"
 #include "tests/fuzz/fuzz_input.h"
 
 // One function for each target: FUZZ_TARGETS(X) is X(api) X(cron) ...
@@ -122,9 +121,8 @@ INSTANTIATE_TEST_SUITE_P(Targets, FuzzTest, ::testing::ValuesIn(std::vector<Targ
                          [](const auto& target) { return target.param.name; });
 #undef TARGET
 
-// A new rpc fails here until api_fuzz.cc sends its request, and make_corpus.py has written one.
+// A new rpc fails here until it has a row in Methods() and make_corpus.py has written its seed.
 TEST(ApiFuzzTest, TheRequestOfEveryRpcIsSent) {
-  const std::vector<std::string> sent = ApiRequests();
   int rpcs = 0;
   for (const auto& entry : std::filesystem::directory_iterator(SourcePath("proto/penstock/v1"))) {
     // Steers brokers for tests, and is no part of what they serve.
@@ -132,16 +130,17 @@ TEST(ApiFuzzTest, TheRequestOfEveryRpcIsSent) {
     const std::string name = "penstock/v1/" + entry.path().filename().string();
     const auto* file = google::protobuf::DescriptorPool::generated_pool()->FindFileByName(name);
     // Nothing here uses a message of it, so the linker leaves it out.
-    ASSERT_NE(file, nullptr) << "no request of " << name << " is fuzzed: add them to kRequests in api_fuzz.cc";
+    ASSERT_NE(file, nullptr) << "no request of " << name << " is fuzzed: add its table to Methods()";
     for (int i = 0; i < file->service_count(); ++i) {
       for (int j = 0; j < file->service(i)->method_count(); ++j, ++rpcs) {
         const auto* rpc = file->service(i)->method(j);
-        const auto* request = rpc->input_type();
-        if (request->field_count() == 0) continue;  // nothing in it could be wrong
-        EXPECT_THAT(sent, ::testing::Contains(request->full_name()))
-            << rpc->full_name() << " is not fuzzed: add its request to kRequests in api_fuzz.cc";
-        EXPECT_TRUE(std::filesystem::exists(SourcePath("tests/fuzz/corpus/api/" + request->name())))
-            << rpc->full_name() << " has no request in the corpus: run make_corpus.py";
+        std::stringstream seed;
+        seed << std::ifstream(SourcePath("tests/fuzz/corpus/api/" + rpc->input_type()->name()), std::ios::binary)
+                    .rdbuf();
+        std::string_view part = seed.view();
+        const broker::Method* method = broker::TakeMethodKey(&part);
+        ASSERT_NE(method, nullptr) << rpc->full_name() << " has no request in the corpus: run make_corpus.py";
+        EXPECT_EQ(method->name, rpc->full_name());
       }
     }
   }

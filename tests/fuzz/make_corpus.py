@@ -21,8 +21,9 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 GOLDEN = ROOT / "tests/testdata/golden/v1/live/db"
 OUT = pathlib.Path(sys.argv[1]) if len(sys.argv) > 1 else ROOT / "tests/fuzz/corpus"
 TASK_ID = "0000000000g00"  # the first that a new broker gives
-# What api_fuzz.cc sends, in its order.
-REQUESTS = re.findall(r"Of<v1::(\w+)>\(\)", (ROOT / "tests/fuzz/api_fuzz.cc").read_text())
+# The request of every rpc that brokers serve.
+REQUESTS = [name for proto in (ROOT / "proto/penstock/v1").glob("*.proto") if proto.name != "dev_service.proto"
+            for name in re.findall(r"^\s*rpc \w+\((?:stream )?(\w+)\)", proto.read_text(), re.MULTILINE)]
 BETWEEN = b"\n--\n"
 # In the order of records_fuzz.cc.
 RECORDS = [
@@ -83,9 +84,17 @@ def fill(message, depth=6):
     return message
 
 
+def method_key(name):
+    """The bytes that select the method of this request; see api_methods.h."""
+    key = 2166136261
+    for byte in name.encode():
+        key = (key ^ byte) * 16777619 & 0xFFFFFFFF
+    return struct.pack(">I", key | 1 << 31)
+
+
 def send(classes, name, fields):
     """A part of an input of api_fuzz.cc: the request, with its fields as in JSON."""
-    return bytes([2 + REQUESTS.index(name)]) + json_format.ParseDict(fields, classes[name]()).SerializeToString()
+    return method_key(name) + json_format.ParseDict(fields, classes[name]()).SerializeToString()
 
 
 def wait(how):
@@ -152,8 +161,8 @@ def stories(classes):
 
 
 def write_requests(classes):
-    for number, name in enumerate(REQUESTS):
-        write("api", name, bytes([2 + number]) + fill(classes[name]()).SerializeToString())
+    for name in REQUESTS:
+        write("api", name, method_key(name) + fill(classes[name]()).SerializeToString())
     for name, parts in stories(classes).items():
         write("api", name, BETWEEN.join(parts))
     # Of every phase of a list (api/task_walk.h) a forged token.
