@@ -62,6 +62,10 @@ absl::StatusOr<std::string> Client::ResultLink(TaskId, absl::Duration) {
   return absl::UnimplementedError("this client makes no links");
 }
 
+absl::StatusOr<std::string> Client::Call(const std::string&, const std::string&) {
+  return absl::UnimplementedError("this client does not support generic calls; use a TestBroker in tests");
+}
+
 absl::StatusOr<TaskId> Client::RerunTask(TaskId) {
   return absl::UnimplementedError("this client does not run tasks again");
 }

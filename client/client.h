@@ -164,6 +164,14 @@ class Client {
   // How many tasks run at once, and start in a time, see client/throttles.h. Lives as long as the client.
   virtual ThrottleClient& Throttles() = 0;
 
+  // Calls any unary RPC of proto/penstock/v1, with request and response in proto3 JSON; see docs/api.md.
+  //
+  //   std::string page = client->Call("AdminService.ListQueues", R"({"pageSize": 10})").value();
+  //
+  // InvalidArgument, before anything is sent: an unknown or streaming method, or an invalid request. A call that is not
+  // idempotent is never retried when its outcome is unknown. Unimplemented: this client has no broker, as FakeClient.
+  virtual absl::StatusOr<std::string> Call(const std::string& method, const std::string& request_json);
+
  private:
   static absl::StatusOr<std::string> ResultOf(absl::StatusOr<TaskInfo> task);
 };

@@ -65,8 +65,10 @@ class GrpcCalls {
     return all;
   }
 
- private:
+  // Runs `rpc` once per attempt.
   absl::Status Call(absl::FunctionRef<grpc::Status(Way&, grpc::ClientContext*)> rpc, IfAway if_away);
+
+ private:
   // A broker to which there is a connection. Finds out meanwhile why there is none: gRPC does not say why a call waited
   // in vain.
   absl::StatusOr<Route::Attempt> AwaitConnection(absl::Duration deadline);

@@ -5,6 +5,7 @@
 
 #include "client/callback_scope.h"
 #include "client/enqueue_stream.h"
+#include "client/generic_call.h"
 #include "client/grpc_calls.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
@@ -167,6 +168,10 @@ class GrpcClient : public Client {
   QueueClient& Queues() override { return *queues_; }
   ScheduleClient& Schedules() override { return *schedules_; }
   ThrottleClient& Throttles() override { return *throttles_; }
+
+  absl::StatusOr<std::string> Call(const std::string& method, const std::string& request_json) override {
+    return GenericCall(calls_, method, request_json);
+  }
 
  private:
   using Stub = v1::TaskService::Stub;

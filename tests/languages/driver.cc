@@ -311,6 +311,11 @@ using Call = std::function<Json(Client&, const Json&)>;
 const std::map<std::string, Call>& TaskCalls() {
   static const std::map<std::string, Call> calls = {
       {"get", [](Client& c, const Json& r) { return Answer(c.GetTask(IdOf(r), r.value("include_payload", false))); }},
+      {"call",
+       [](Client& c, const Json& r) {
+         const absl::StatusOr<std::string> response = c.Call(r.at("method").get<std::string>(), r.at("request").dump());
+         return response.ok() ? Ok(Json::parse(*response)) : Error(response.status());
+       }},
       {"cancel",
        [](Client& c, const Json& r) {
          const absl::StatusOr<bool> cancelled = c.CancelTask(IdOf(r), r.value("reason", ""));
