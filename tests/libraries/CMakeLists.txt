@@ -1,7 +1,8 @@
 # The Python, TypeScript and Go libraries and the dashboard. Each has its tests in its own directory, behind a `check` script.
 function(penstock_package_check area directory)
   penstock_check(${area}_test COMMAND ${PROJECT_SOURCE_DIR}/${directory}/check DEFAULT test FULL full FILTER argument
-    AREA ${area} BUILDS programs REQUIRES ${ARGN} COST 120 PROCESSORS 2 TIMEOUT 1200 PROPERTIES RESOURCE_LOCK ${area})
+    AREA ${area} BUILDS programs penstock-histcheck REQUIRES ${ARGN} COST 120 PROCESSORS 2 TIMEOUT 1500
+    PROPERTIES RESOURCE_LOCK ${area})
 endfunction()
 
 # Also the README's example, which packages the library in the same directory.
