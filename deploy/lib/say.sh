@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # What the scripts tell people: numbered steps, notes, and plain sentences when something fails.
-# The script that sources this sets script_name (for instance deploy/demo) and steps_total.
+# The script that sources this sets script_name (for instance deploy/demo), and steps_total if it calls step.
 
 if [[ -t 1 && -z "${NO_COLOR:-}" && "${TERM:-dumb}" != dumb ]]; then
   say_bold=$'\e[1m' say_red=$'\e[31m' say_yellow=$'\e[33m' say_plain=$'\e[0m'
@@ -12,7 +12,7 @@ step_number=0
 # step TEXT: announces the next step.
 step() {
   step_number=$((step_number + 1))
-  printf '%s==> [%d/%d] %s%s\n' "$say_bold" "$step_number" "$steps_total" "$1" "$say_plain"
+  printf '%s==> [%d/%d] %s%s\n' "$say_bold" "$step_number" "${steps_total:?}" "$1" "$say_plain"
 }
 
 # note TEXT: a line that belongs to the current step.
