@@ -1,12 +1,16 @@
 #include "broker/storage/disk/data_dir.h"
 
+#include <linux/capability.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
+#include <array>
 #include <filesystem>
 #include <fstream>
 #include <sstream>
 #include <string>
+#include <thread>
 
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -133,10 +137,16 @@ TEST_F(DataDirTest, DamagedFormatIsDataLoss) {
 }
 
 TEST_F(DataDirTest, UnwritableFolderIsASentence) {
-  if (geteuid() == 0) GTEST_SKIP() << "root may write everywhere";
   std::filesystem::create_directory(path_);
   ASSERT_EQ(chmod(path_.c_str(), 0500), 0);
-  const absl::Status status = OpenError(path_);
+  absl::Status status;
+  // Without capabilities, root is subject to file permissions too. Only this thread drops them.
+  std::thread([&] {
+    __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3, .pid = 0};
+    std::array<__user_cap_data_struct, _LINUX_CAPABILITY_U32S_3> none = {};
+    ASSERT_EQ(syscall(SYS_capset, &header, none.data()), 0);
+    status = OpenError(path_);
+  }).join();
   EXPECT_TRUE(absl::IsPermissionDenied(status));
   EXPECT_THAT(Message(status), HasSubstr("cannot write to data folder"));
 }

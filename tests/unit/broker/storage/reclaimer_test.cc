@@ -91,24 +91,28 @@ class ReclaimerTest : public ::testing::Test {
   // Blocks of half a MiB. For each that comes, the one goes that came `backlog` before it. RocksDB keeps pace.
   void Flow(int first, int end, int backlog) {
     const std::string block = Value(kMebibyte / 2);
-    const absl::Time hangs = absl::Now() + absl::Minutes(5);
     for (int i = first; i < end; ++i) {
       CommitBatch batch;
       batch.Put(Family::kBlocks, Key(i), block);
       if (i >= backlog) batch.SingleDelete(Family::kBlocks, Key(i - backlog));
       Commit(batch);
-      while (Counts("rocksdb.num-immutable-mem-table") + Counts("rocksdb.compaction-pending") +
-                 Counts("rocksdb.num-running-compactions") >
-             0) {
-        ASSERT_LT(absl::Now(), hangs) << "RocksDB does not come to an end";
-        absl::SleepFor(absl::Milliseconds(1));  // it has no call that waits for its work
-      }
+      AwaitBackgroundWork(Family::kBlocks);
     }
   }
-  uint64_t Counts(const std::string& property) {
+  // Makes the files that each compaction selects independent of thread scheduling.
+  void AwaitBackgroundWork(Family family) {
+    rocksdb::DB* const db = DatabaseOf(*store_);
+    for (bool pending = true; pending;) {
+      ASSERT_TRUE(db->PauseBackgroundWork().ok());  // waits for the jobs that are scheduled
+      pending = Counts(family, "rocksdb.num-immutable-mem-table") + Counts(family, "rocksdb.compaction-pending") > 0;
+      ASSERT_TRUE(db->ContinueBackgroundWork().ok());
+      ASSERT_EQ(Counts(Family::kMeta, "rocksdb.background-errors"), 0u);
+    }
+  }
+  uint64_t Counts(Family family, const std::string& property) {
     const RocksDbView view = ViewOf(*store_);
     uint64_t count = 0;
-    EXPECT_TRUE(view.db->GetIntProperty(view.families[static_cast<size_t>(Family::kBlocks)], property, &count));
+    EXPECT_TRUE(view.db->GetIntProperty(view.families[static_cast<size_t>(family)], property, &count));
     return count;
   }
 
@@ -220,15 +224,17 @@ TEST_F(ReclaimerTest, LargeCheckpointIsNotWrittenAnewAgainAndAgain) {
     if (number < kPieces) batch.Put(Family::kMeta, Key(number), piece);
     batch.Put(Family::kMeta, "t", "behind");
     Commit(batch);
+    AwaitBackgroundWork(Family::kMeta);
   };
   for (int number = 0; number < kPieces; ++number) commit(number);
   // So many that RocksDB has to compact, or it would stop the flushes.
   for (int flush = 0; flush < 200; ++flush) {
     commit(kPieces);
     ASSERT_TRUE(view.db->Flush({}, meta).ok());
+    AwaitBackgroundWork(Family::kMeta);
   }
   Pass(absl::Minutes(30));
-  // It is 3 to 5 times, by when RocksDB gets to work. With one level it is once more for every few flushes.
+  // With a single level, the checkpoint would be rewritten after every few flushes.
   EXPECT_LT(WrittenMebibytes(Family::kMeta), 10 * kPieces);
 }
 
