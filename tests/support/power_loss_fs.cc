@@ -23,7 +23,7 @@ IOStatus PowerIsOff() { return IOStatus::IOError("the power is off"); }
 
 std::string FolderOf(const std::string& path) { return std::filesystem::path(path).parent_path().string(); }
 bool IsLog(const std::string& path) { return std::filesystem::path(path).extension() == ".log"; }
-bool IsTable(const std::string& path) { return std::filesystem::path(path).extension() == ".sst"; }
+
 // RocksDB's own diary and options are written at leisure; nothing depends on them.
 bool IsUntracked(const std::string& path) {
   return std::filesystem::path(path).filename().string().rfind("LOG", 0) == 0;
@@ -89,7 +89,7 @@ class PowerLossEnv final : public rocksdb::EnvWrapper {
 
 }  // namespace
 
-std::unique_ptr<rocksdb::Env> NewPowerLossEnv(const std::shared_ptr<PowerLossFs>& fs) {
+std::unique_ptr<rocksdb::Env> NewPowerLossEnv(const std::shared_ptr<rocksdb::FileSystem>& fs) {
   return std::make_unique<PowerLossEnv>(rocksdb::NewCompositeEnv(fs));
 }
 
@@ -101,8 +101,7 @@ class PowerLossFs::TrackedFile final : public rocksdb::FSWritableFileOwnerWrappe
         fs_(fs),
         path_(std::move(path)),
         file_(std::move(file)),
-        is_log_(IsLog(path_)),
-        is_table_(IsTable(path_)) {}
+        is_log_(IsLog(path_)) {}
 
   IOStatus Append(const rocksdb::Slice& data, const IOOptions& options, IODebugContext* debug) override {
     if (fs_->disk_full_.load()) return IOStatus::NoSpace("the test has filled the disk");
@@ -137,19 +136,14 @@ class PowerLossFs::TrackedFile final : public rocksdb::FSWritableFileOwnerWrappe
     return AfterCut();
   }
 
-  // What the process is told once the power is off. It would be dead, so that is ours to choose, as long as nothing is
-  // acknowledged: no log, no MANIFEST is written any more. Table files seem to be, since RocksDB 7.8 ends on an
-  // assertion (CompactionJob::UpdateCompactionJobStats, of an output's smallest key) where a compaction leaves nothing
-  // and its empty file cannot be written.
   IOStatus AfterCut() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(fs_->mu_) {
-    return fs_->off_ && !is_table_ ? PowerIsOff() : IOStatus::OK();
+    return fs_->off_ ? PowerIsOff() : IOStatus::OK();
   }
 
   PowerLossFs* const fs_;
   const std::string path_;
   const std::shared_ptr<File> file_;
   const bool is_log_;
-  const bool is_table_;
 };
 
 class PowerLossFs::TrackedFolder final : public rocksdb::FSDirectoryWrapper {

@@ -112,7 +112,7 @@ class PowerLossFs final : public rocksdb::FileSystemWrapper {
 };
 
 // An environment over `fs` whose threads do not sleep: RocksDB waits a second after each error in the background.
-std::unique_ptr<rocksdb::Env> NewPowerLossEnv(const std::shared_ptr<PowerLossFs>& fs);
+std::unique_ptr<rocksdb::Env> NewPowerLossEnv(const std::shared_ptr<rocksdb::FileSystem>& fs);
 
 }  // namespace penstock::testing
 

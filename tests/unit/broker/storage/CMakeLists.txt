@@ -6,7 +6,7 @@ penstock_test(storage_test
 
 penstock_test(rocksdb_storage_test
   SOURCES ballast_test.cc data_dir_test.cc manifest_recovery_test.cc reclaimer_test.cc rocksdb_diary_test.cc
-          rocksdb_store_test.cc rocksdb_watch_test.cc
+          rocksdb_io_error_test.cc rocksdb_store_test.cc rocksdb_watch_test.cc
           scratch_file_test.cc scrub_test.cc
           wal_recovery_test.cc wal_scan_test.cc
           ${PROJECT_SOURCE_DIR}/tests/support/power_loss_fs.cc
