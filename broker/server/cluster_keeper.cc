@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "broker/core/state/epochs.h"
+#include "broker/storage/disk/rocksdb_store.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -67,7 +68,9 @@ absl::Status ClusterKeeper::Look() {
     member = member_.get();
   }
   if (member == nullptr) return StartMember();
-  if (const absl::Status failure = member->failure(); !failure.ok()) {
+  absl::Status failure = member->failure();
+  failure.Update(CheckStoppedByFullDisk(*partition_.store()));
+  if (!failure.ok()) {
     EndEngine(NoMember());
     if (!absl::IsAborted(failure)) {
       LogFor("cluster").error("the storage failed error=\"{}\"", ToStd(failure.message()));

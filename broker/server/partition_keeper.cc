@@ -7,6 +7,7 @@
 
 #include "broker/api/fields.h"
 #include "broker/core/state/clock_note.h"
+#include "broker/storage/disk/rocksdb_store.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -234,6 +235,9 @@ void PartitionKeeper::Leave(const absl::Status& failure) {
     partition_.Leave(std::move(engine), [this] { api_->LeaveEngine(); });
   }
   partition_.CloseStore();
+  // An engine that failed while it stopped must not cause its successor to be stopped.
+  MutexLock lock(mu_);
+  engine_failure_ = absl::OkStatus();
 }
 
 absl::Status PartitionKeeper::Return() {
@@ -274,6 +278,9 @@ void PartitionKeeper::Housekeep() {
     }
     const bool in_cluster = cluster_ != nullptr && partition_.store() != nullptr;
     if (failure.ok() && in_cluster) failure = cluster_->Look();
+    if (failure.ok() && cluster_ == nullptr && partition_.store() != nullptr) {
+      failure = CheckStoppedByFullDisk(*partition_.store());
+    }
     if (failure.ok()) {
       LookAtDisk();
       host_.TellHealth();

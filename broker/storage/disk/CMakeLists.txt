@@ -3,6 +3,7 @@ penstock_library(penstock_rocksdb_store
     backup_repository.cc
     ballast.cc
     data_dir.cc
+    io_error_guard.cc
     log_archive.cc
     manifest_recovery.cc
     read_only_db.cc

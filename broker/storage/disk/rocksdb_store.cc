@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/storage/disk/io_error_guard.h"
 #include "broker/storage/disk/manifest_recovery.h"
 #include "broker/storage/disk/read_only_db.h"
 #include "broker/storage/disk/rocksdb_diary.h"
@@ -89,12 +90,13 @@ class DbReader : public Reader {
 class RocksDbStore final : public DbReader<Store> {
  public:
   // Takes the open database over. `synced` is the last sequence number that is on disk: at the start, all are.
-  RocksDbStore(std::unique_ptr<rocksdb::DB> db, std::vector<rocksdb::ColumnFamilyHandle*> families,
-               std::shared_ptr<rocksdb::Cache> cache, std::shared_ptr<RocksDbWatch> watch,
-               const RocksDbStoreOptions& options)
+  RocksDbStore(std::unique_ptr<rocksdb::Env> env, std::unique_ptr<rocksdb::DB> db,
+               std::vector<rocksdb::ColumnFamilyHandle*> families, std::shared_ptr<rocksdb::Cache> cache,
+               std::shared_ptr<RocksDbWatch> watch, const RocksDbStoreOptions& options)
       : DbReader(db.get(), std::move(families), nullptr),
         path_(options.path),
         scratch_spares_(options.scratch_spares),
+        env_(std::move(env)),
         owned_db_(std::move(db)),
         cache_(std::move(cache)),
         watch_(std::move(watch)),
@@ -112,6 +114,7 @@ class RocksDbStore final : public DbReader<Store> {
   void Uncache(Family family, std::string_view begin, std::string_view end) const override;
   Health GetHealth() const override;
   RocksDbView View() { return {db_, families_, &deletions_}; }
+  absl::Status fatal() const { return watch_->fatal(); }
 
  private:
   class SnapshotReader;
@@ -127,6 +130,7 @@ class RocksDbStore final : public DbReader<Store> {
   // Constant after construction.
   const std::string path_;
   const uint64_t scratch_spares_;
+  const std::unique_ptr<rocksdb::Env> env_;  // outlives the database
   const std::unique_ptr<rocksdb::DB> owned_db_;
   const std::shared_ptr<rocksdb::Cache> cache_;
   const std::shared_ptr<RocksDbWatch> watch_;
@@ -333,6 +337,10 @@ absl::StatusOr<std::unique_ptr<Store>> OpenRocksDbStore(const RocksDbStoreOption
       rocksdb::NewLRUCache(options.block_cache_bytes, /*num_shard_bits=*/-1, /*strict_capacity_limit=*/false);
   auto watch = std::make_shared<RocksDbWatch>();
   rocksdb::DBOptions db_options = MakeDbOptions(options, cache);
+  std::unique_ptr<rocksdb::Env> env =
+      NewIoErrorGuard(db_options.env, options.path,
+                      [watch](const rocksdb::Status& error) { watch->CommitFailed(ToStatus(error)).IgnoreError(); });
+  db_options.env = env.get();
   db_options.listeners.push_back(watch);
   db_options.info_log = std::make_shared<RocksDbDiary>(options.path, kDiaryBytes);
   // Only where there is none: a database that has lost a file must not be taken for a new one.
@@ -343,8 +351,8 @@ absl::StatusOr<std::unique_ptr<Store>> OpenRocksDbStore(const RocksDbStoreOption
   const rocksdb::Status status =
       rocksdb::DB::Open(db_options, options.path, MakeFamilies(options, cache), &families, &db);
   if (!status.ok()) return OpenError(status, options.path);
-  auto store =
-      std::make_unique<RocksDbStore>(std::unique_ptr<rocksdb::DB>(db), std::move(families), cache, watch, options);
+  auto store = std::make_unique<RocksDbStore>(std::move(env), std::unique_ptr<rocksdb::DB>(db), std::move(families),
+                                              cache, watch, options);
   const absl::Status noted = NoteSyncedManifest(options.path, db_options.env, db);
   watch->AllowCompactions();
   RETURN_IF_ERROR(noted);
@@ -378,6 +386,11 @@ absl::StatusOr<std::unique_ptr<Store>> OpenReadOnlyStore(const std::string& db_p
   absl::StatusOr<std::unique_ptr<ReadOnlyDb>> db = OpenJudged(db_path, verdict);
   if (!db.ok()) return Annotate(db.status(), fmt::format("the database in {} cannot be opened", db_path));
   return std::make_unique<ReadOnlyStore>(*std::move(db));
+}
+
+absl::Status CheckStoppedByFullDisk(const Store& store) {
+  const auto* const found = dynamic_cast<const RocksDbStore*>(&store);
+  return found != nullptr && absl::IsResourceExhausted(found->fatal()) ? found->fatal() : absl::OkStatus();
 }
 
 RocksDbView ViewOf(Store& store) {

@@ -74,6 +74,10 @@ absl::StatusOr<std::unique_ptr<Store>> OpenRocksDbStore(const RocksDbStoreOption
 // damage. REQUIRES: nobody writes to it meanwhile (DataDir::OpenReadOnly).
 absl::StatusOr<std::unique_ptr<Store>> OpenReadOnlyStore(const std::string& db_path, bool damaged_too);
 
+// ResourceExhausted if a full disk has stopped a store from OpenRocksDbStore until it is reopened; otherwise OK. A
+// background write can cause this while nothing is committed.
+absl::Status CheckStoppedByFullDisk(const Store& store);
+
 // What is beneath a store that OpenRocksDbStore made; nothing beneath any other.
 struct RocksDbView {
   rocksdb::DB* db = nullptr;

@@ -15,8 +15,7 @@ absl::Status RocksDbWatch::fatal() const {
 
 absl::Status RocksDbWatch::health() const {
   MutexLock lock(mu_);
-  // Full for good, as RocksDB sees it, is mended by the next commit, which fails: enqueues must be let through to it.
-  return fatal_.ok() || absl::IsResourceExhausted(fatal_) ? disk_full_ : fatal_;
+  return fatal_.ok() ? disk_full_ : fatal_;
 }
 
 absl::Status RocksDbWatch::CommitFailed(const absl::Status& status) {
@@ -61,14 +60,21 @@ void RocksDbWatch::OnBackgroundError(rocksdb::BackgroundErrorReason reason, rock
   const absl::Status status = ToStatus(*error);
   LogFor("store").error("background error reason={} severity={} error=\"{}\"", static_cast<int>(reason),
                         static_cast<int>(error->severity()), ToStd(status.message()));
-  // Below "fatal" RocksDB retries by itself. If that does not help, commits fail and say so. A quota is fatal, too:
-  // RocksDB does not know that it may pass.
+  // RocksDB retries after a soft error: a compaction that found no space. Every other error requires reopening the
+  // store, because resuming (DBImpl::ResumeImpl) has assertions that a further error can violate.
+  if (error->severity() == rocksdb::Status::Severity::kHardError) {
+    *error = rocksdb::Status(*error, rocksdb::Status::Severity::kFatalError);
+  }
   if (error->severity() >= rocksdb::Status::Severity::kFatalError) {
     CommitFailed(status).IgnoreError();
   } else if (absl::IsResourceExhausted(status)) {
     MutexLock lock(mu_);
     disk_full_ = status;
   }
+}
+
+void RocksDbWatch::OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason, rocksdb::Status error, bool* auto_recovery) {
+  if (error.severity() >= rocksdb::Status::Severity::kFatalError) *auto_recovery = false;
 }
 
 void RocksDbWatch::OnErrorRecoveryEnd(const rocksdb::BackgroundErrorRecoveryInfo& info) {

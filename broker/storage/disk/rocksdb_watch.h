@@ -15,7 +15,7 @@ namespace penstock::broker {
 // by both; any thread may call. RocksDB's threads call the On... functions, so these only note and log.
 class RocksDbWatch final : public rocksdb::EventListener {
  public:
-  // OK, or why every commit has to fail until the store is opened anew: ResourceExhausted if a commit met a full disk,
+  // OK, or why every commit has to fail until the store is opened anew: ResourceExhausted if a write met a full disk,
   // else Unavailable. Never becomes OK again.
   absl::Status fatal() const;
   // The same, or ResourceExhausted while the disk is full.
@@ -34,6 +34,7 @@ class RocksDbWatch final : public rocksdb::EventListener {
 
   void OnCompactionBegin(rocksdb::DB* db, const rocksdb::CompactionJobInfo& info) override;
   void OnBackgroundError(rocksdb::BackgroundErrorReason reason, rocksdb::Status* error) override;
+  void OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason reason, rocksdb::Status error, bool* auto_recovery) override;
   void OnErrorRecoveryEnd(const rocksdb::BackgroundErrorRecoveryInfo& info) override;
   void OnStallConditionsChanged(const rocksdb::WriteStallInfo& info) override;
   void OnMemTableSealed(const rocksdb::MemTableInfo& info) override;

@@ -155,8 +155,7 @@ TEST_F(RocksDbStoreTest, CommitOfWhichTheSyncFoundNoSpaceIsNotWrittenBehind) {
   fs_->FailLogSyncs(true, rocksdb::IOStatus::NoSpace("the test has filled the disk"));
   EXPECT_TRUE(absl::IsResourceExhausted(Put("unknown")));
   fs_->FailLogSyncs(false);
-  // RocksDB recovers by itself.
-  while (!store_->GetHealth().status.ok()) std::this_thread::yield();
+  EXPECT_TRUE(absl::IsResourceExhausted(CheckStoppedByFullDisk(*store_)));
   EXPECT_TRUE(absl::IsResourceExhausted(Put("refused")));
   ASSERT_TRUE(Open().ok());
   ASSERT_TRUE(Put("after").ok());
