@@ -114,11 +114,27 @@ std::unique_ptr<FlipScenario> Backup() {
   return scenario;
 }
 
-TEST(BackupPowerTest, BackupIsWholeWhenThePowerFailsAfterIt) {
+TEST(BackupPowerTest, PowerLossAfterOrDuringABackupLosesNothing) {
+  const Cut complete = CutBackup(0, /*seed=*/1);
+  ASSERT_EQ(complete.wrong, "");
+  ASSERT_GT(complete.calls, 1u);
+  EXPECT_EQ(CutBackup(complete.calls / 2, /*seed=*/2).wrong, "");
+}
+
+TEST(BackupPowerTest, PowerLossAfterOrDuringARestoreLosesNothing) {
+  const auto backup = Backup();
+  ASSERT_NE(backup, nullptr);
+  const Cut complete = CutRestore(*backup, 0, /*seed=*/1);
+  ASSERT_EQ(complete.wrong, "");
+  ASSERT_GT(complete.calls, 1u);
+  EXPECT_EQ(CutRestore(*backup, complete.calls / 2, /*seed=*/2).wrong, "");
+}
+
+TEST(BackupPowerTest, BackupIsWholeWhenThePowerFailsAfterItInDepth) {
   EXPECT_EQ(RunAll(4, [](size_t number) { return CutBackup(0, number + 1); }), "");
 }
 
-TEST(BackupPowerTest, BackupThatIsCutShortHarmsNoEarlierOne) {
+TEST(BackupPowerTest, BackupThatIsCutShortHarmsNoEarlierOneInDepth) {
   constexpr size_t kPoints = 9;
   const Cut whole = CutBackup(0, /*seed=*/1);
   ASSERT_EQ(whole.wrong, "");
@@ -127,13 +143,13 @@ TEST(BackupPowerTest, BackupThatIsCutShortHarmsNoEarlierOne) {
             "");
 }
 
-TEST(BackupPowerTest, RestoredFolderIsWholeWhenThePowerFailsAfterIt) {
+TEST(BackupPowerTest, RestoredFolderIsWholeWhenThePowerFailsAfterItInDepth) {
   const auto backup = Backup();
   ASSERT_NE(backup, nullptr);
   EXPECT_EQ(RunAll(4, [&](size_t number) { return CutRestore(*backup, 0, number + 1); }), "");
 }
 
-TEST(BackupPowerTest, RestoreThatIsCutShortIsNoDataFolderAndCanBeRepeated) {
+TEST(BackupPowerTest, RestoreThatIsCutShortIsNoDataFolderAndCanBeRepeatedInDepth) {
   constexpr size_t kPoints = 9;
   const auto backup = Backup();
   ASSERT_NE(backup, nullptr);

@@ -23,7 +23,23 @@ std::vector<std::unique_ptr<FaultScenario>> Scenarios(const std::vector<std::str
   return scenarios;
 }
 
-TEST(CrashTest, NothingAcknowledgedIsLostAtAnyCallAndNoStartIsRefused) {
+TEST(CrashTest, CrashDuringAFlushLosesNothing) {
+  const std::vector<PinnedPoint> points = {
+      {"kill", PinnedPoint::kAfterStart, "fdatasync *.sst", "at work: exit 137"},
+      {"power", PinnedPoint::kAfterStart, "write MANIFEST", "at work: exit 137"},
+  };
+  EXPECT_EQ(RunPinnedPoints("busy", points), "");
+}
+
+TEST(CrashTest, CrashDuringRecoveryOrACommitLosesNothing) {
+  const std::vector<PinnedPoint> points = {
+      {"power", PinnedPoint::kAtStart, "rename CURRENT", "at the start: exit 137"},
+      {"torn", PinnedPoint::kAfterStart, "write *.log", "at work: exit 137"},
+  };
+  EXPECT_EQ(RunPinnedPoints("again", points), "");
+}
+
+TEST(CrashTest, NothingAcknowledgedIsLostAtAnyCallAndNoStartIsRefusedInDepth) {
   const auto scenarios = Scenarios(FaultScenario::Names());
   ASSERT_EQ(scenarios.size(), FaultScenario::Names().size());
   FaultCounts counts;
@@ -38,6 +54,19 @@ TEST(CrashTest, NothingAcknowledgedIsLostAtAnyCallAndNoStartIsRefused) {
 
 // The judge is judged: a broker that does not sync, and loses its power, cannot hide.
 TEST(CrashTest, BrokerThatDoesNotSyncIsFoundOut) {
+  const auto scenarios = Scenarios({"first"});
+  ASSERT_EQ(scenarios.size(), 1u);
+  FaultCounts counts;
+  // The script waits for more than 20 commits.
+  const FaultPoint point = {.scenario = scenarios[0].get(),
+                            .mode = FindMode("no-sync"),
+                            .nth = 15,
+                            .only = "write *.log",
+                            .after_start = true};
+  EXPECT_NE(RunPoint(point, &counts), "");
+}
+
+TEST(CrashTest, BrokerThatDoesNotSyncIsFoundOutInDepth) {
   const auto scenarios = Scenarios({"first"});
   ASSERT_EQ(scenarios.size(), 1u);
   int found = 0;

@@ -50,7 +50,7 @@ struct FaultPlan {
   // Calls first to last meet the fault, counted from 1; 0: none.
   std::atomic<uint64_t> first;
   std::atomic<uint64_t> last;
-  // Only calls count whose text, as in `hit`, has this in it; empty: all do.
+  // Only calls count whose text, as in `hit`, contains a match of this glob; empty: all do.
   char only[64];
   // Syncs say OK and do nothing, like a broker that forgets to sync.
   std::atomic<bool> syncs_lie;

@@ -64,8 +64,8 @@ const FaultMode* FindMode(const std::string& name) {
 }
 
 std::string FaultPoint::Command() const {
-  return fmt::format("penstock-faults --scenario {} --mode {} --at {} --seed {}{}", scenario->name(), mode->name, nth,
-                     seed, only.empty() ? "" : fmt::format(" --only '{}'", only));
+  return fmt::format("penstock-faults --scenario {} --mode {} --at {} --seed {}{}{}", scenario->name(), mode->name, nth,
+                     seed, only.empty() ? "" : fmt::format(" --only '{}'", only), after_start ? " --after-start" : "");
 }
 
 void FaultCounts::Add(const FaultCounts& other) {
@@ -98,7 +98,7 @@ class PointRun {
     point_.scenario->CopyTo(data());
     instance_ = InstanceOf(data());
     penstock::testing::FaultPlan& plan = plan_.plan();
-    plan.classes = mode().classes;
+    plan.classes = point.after_start ? 0 : mode().classes;
     plan.kind = mode().kind;
     plan.error = mode().error;
     plan.syncs_lie = mode().syncs_lie;
@@ -139,6 +139,7 @@ class PointRun {
   std::string LiveWithFault() {
     FaultyBroker broker(data(), point_.scenario->flags(), &plan_, data());
     if (!broker.WaitReady()) return JudgeEnd(broker.WaitEnd(), broker.output(), /*was_ready=*/false);
+    plan_.plan().classes = mode().classes;
     int refusals = 0;
     bool refused_for_space = false;
     WireClient::Host host;
@@ -206,6 +207,25 @@ class PointRun {
 }  // namespace
 
 std::string RunPoint(const FaultPoint& point, FaultCounts* counts) { return PointRun(point, counts).Run(); }
+
+std::string RunPinnedPoints(const std::string& scenario_name, const std::vector<PinnedPoint>& points) {
+  std::unique_ptr<FaultScenario> scenario;
+  if (std::string wrong = FaultScenario::Make(scenario_name, /*seed=*/1, &scenario); !wrong.empty()) return wrong;
+  return RunInParallel(points.size(), /*threads=*/3, /*keep_going=*/true, [&](size_t number) {
+    const PinnedPoint& pinned = points[number];
+    const FaultPoint point = {.scenario = scenario.get(),
+                              .mode = FindMode(pinned.mode),
+                              .nth = 1,
+                              .only = pinned.call,
+                              .after_start = pinned.phase == PinnedPoint::kAfterStart};
+    FaultCounts counts;
+    std::string wrong = RunPoint(point, &counts);
+    if (wrong.empty() && !counts.by_end.contains(pinned.expected_end)) {
+      wrong = fmt::format("expected '{}', got '{}'", pinned.expected_end, counts.by_end.begin()->first);
+    }
+    return wrong.empty() ? "" : fmt::format("FAILED: {}\n{}", point.Command(), wrong);
+  });
+}
 
 std::vector<FaultPoint> ChoosePoints(const std::vector<std::unique_ptr<FaultScenario>>& scenarios,
                                      const std::vector<FaultMode>& modes, uint64_t count, uint64_t seed) {

@@ -40,8 +40,10 @@ struct FaultPoint {
   const FaultMode* mode = nullptr;
   uint64_t nth = 0;
   uint64_t seed = 1;
-  // Only calls with this in their text count, for instance "fdatasync 0" or "FORMAT"; empty: all do.
+  // Only calls that contain a match of this glob count, for instance "fdatasync *.log" or "FORMAT"; empty: all do.
   std::string only = {};
+  // Only calls after the broker has become ready count.
+  bool after_start = false;
   // What repeats it.
   std::string Command() const;
 };
@@ -58,6 +60,18 @@ struct FaultCounts {
 
 // One life with a fault and one without, on a copy of the scenario's folder. Empty, or what is wrong. Any thread.
 std::string RunPoint(const FaultPoint& point, FaultCounts* counts);
+
+// A fault at the first call of one operation on one kind of file.
+struct PinnedPoint {
+  enum Phase { kAtStart, kAfterStart };
+  std::string mode;
+  Phase phase = kAtStart;
+  std::string call;          // as FaultPoint::only
+  std::string expected_end;  // a key of FaultCounts::by_end
+};
+
+// Runs the points in the named scenario. Returns a description of those that fail or end differently, or "".
+std::string RunPinnedPoints(const std::string& scenario_name, const std::vector<PinnedPoint>& points);
 
 // Some points of these scenarios and modes, spread evenly, or, with a count of 0, all.
 std::vector<FaultPoint> ChoosePoints(const std::vector<std::unique_ptr<FaultScenario>>& scenarios,

@@ -5,6 +5,7 @@
 #include <dirent.h>
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <pthread.h>
 #include <signal.h>
 #include <sys/mman.h>
@@ -247,7 +248,9 @@ Verdict Count(uint32_t call_class, const char* call, const char* path) {
   if (plan == nullptr || (plan->classes.load() & call_class) == 0) return Verdict::kPass;
   char text[sizeof(plan->hit)];
   snprintf(text, sizeof(text), "%s %s", call, NameIn(path));
-  if (strstr(text, plan->only) == nullptr) return Verdict::kPass;
+  char pattern[sizeof(plan->only) + 2];
+  snprintf(pattern, sizeof(pattern), "*%s*", plan->only);
+  if (fnmatch(pattern, text, 0) != 0) return Verdict::kPass;
   const uint64_t number = ++plan->calls;
   const uint64_t first = plan->first.load();
   if (first == 0 || number < first || number > plan->last.load()) return Verdict::kPass;

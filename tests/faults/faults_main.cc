@@ -73,6 +73,7 @@ int main(int argc, char** argv) {
   std::vector<std::string> mode_names;
   uint64_t at = 0;
   std::string only;
+  bool after_start = false;
   std::string file;
   uint64_t byte = 0;
   int bit = 0;
@@ -87,7 +88,8 @@ int main(int argc, char** argv) {
   app.add_option("--scenario", scenario_names, "Only these: first, again, busy; of flips: killed, stopped, backup");
   app.add_option("--mode", mode_names, "Only these modes, for instance eio or enospc-lasting");
   app.add_option("--at", at, "Only this call of --scenario in --mode");
-  app.add_option("--only", only, "Of --at: count only calls with this in their text, for instance 'fdatasync 0'");
+  app.add_option("--only", only, "Of --at: count only calls that match this glob, for instance 'fdatasync *.log'");
+  app.add_flag("--after-start", after_start, "Of --at: count only calls after the broker is ready");
   app.add_option("--file", file, "Of --flips: only this file of --scenario, with --byte and --bit");
   app.add_option("--byte", byte, "Of --file");
   app.add_option("--bit", bit, "Of --byte, 0 to 7");
@@ -138,7 +140,7 @@ int main(int argc, char** argv) {
   if (!MakeScenarios(scenario_names.empty() ? FaultScenario::Names() : scenario_names, seed, &scenarios)) return 2;
   std::vector<FaultPoint> points;
   if (at > 0) {
-    points.push_back({scenarios[0].get(), modes.data(), at, seed, only});
+    points.push_back({scenarios[0].get(), modes.data(), at, seed, only, after_start});
   } else {
     points = ChoosePoints(scenarios, modes, every ? 0 : count, seed);
   }

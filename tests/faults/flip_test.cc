@@ -3,6 +3,8 @@
 //
 // penstock-faults --flips runs as many as wanted, and repeats one.
 
+#include <algorithm>
+
 #include "broker/storage/disk/rocksdb_store.h"
 #include "broker/storage/envelope.h"
 #include "gmock/gmock.h"
@@ -25,7 +27,21 @@ std::unique_ptr<FlipScenario> Scenario(const std::string& name) {
   return scenario;
 }
 
-TEST(FlipTest, NoFlippedBitGivesAWrongValueOrASilentLoss) {
+TEST(FlipTest, OneFlipInEachKindOfFileIsDetectedOrHarmless) {
+  const auto scenario = Scenario("killed");
+  ASSERT_NE(scenario, nullptr);
+  std::vector<Flip> flips;
+  for (const char* kind : {"log", "table", "MANIFEST", "CURRENT", "OPTIONS", "SYNCED.penstock", "FORMAT"}) {
+    const auto file = std::ranges::find(scenario->files(), kind, &FlipScenario::File::kind);
+    ASSERT_NE(file, scenario->files().end()) << kind;
+    flips.push_back({scenario.get(), &*file, file->bytes / 2, /*bit=*/0});
+  }
+  FlipCounts counts;
+  EXPECT_EQ(RunFlips(flips, /*seed=*/1, kThreads, /*keep_going=*/true, &counts, nullptr), "");
+  EXPECT_EQ(counts.by_end["log: refused"], 1u);
+}
+
+TEST(FlipTest, NoFlippedBitGivesAWrongValueOrASilentLossInDepth) {
   std::vector<std::unique_ptr<FlipScenario>> scenarios;
   for (const std::string& name : FlipScenario::Names()) {
     scenarios.push_back(Scenario(name));

@@ -23,7 +23,37 @@ std::vector<std::unique_ptr<FaultScenario>> Scenarios(const std::vector<std::str
   return scenarios;
 }
 
-TEST(IoErrorTest, FailedCallsLoseNothingAndHangNobody) {
+TEST(IoErrorTest, WalErrorsLoseNothing) {
+  const std::vector<PinnedPoint> points = {
+      {"eio", PinnedPoint::kAfterStart, "fdatasync *.log", "at work: exit 74"},
+      {"enospc", PinnedPoint::kAfterStart, "write *.log", "went on"},
+      {"erofs-lasting", PinnedPoint::kAfterStart, "write *.log", "at work: exit 74"},
+      {"short", PinnedPoint::kAfterStart, "write *.log", "went on"},
+  };
+  EXPECT_EQ(RunPinnedPoints("first", points), "");
+}
+
+TEST(IoErrorTest, FlushErrorsLoseNothing) {
+  const std::vector<PinnedPoint> points = {
+      {"enospc-lasting", PinnedPoint::kAfterStart, "write *.sst", "went on"},
+      {"enospc", PinnedPoint::kAfterStart, "fdatasync MANIFEST", "went on"},
+      {"erofs", PinnedPoint::kAfterStart, "open *.log", "at work: exit 74"},
+      {"eio-lasting", PinnedPoint::kAfterStart, "fdatasync *.sst", "at work: exit 74"},
+  };
+  EXPECT_EQ(RunPinnedPoints("busy", points), "");
+}
+
+TEST(IoErrorTest, StartupErrorsLoseNothing) {
+  const std::vector<PinnedPoint> points = {
+      {"eio-read", PinnedPoint::kAtStart, "pread *.sst", "at the start: exit 74"},
+      {"eio-read-lasting", PinnedPoint::kAtStart, "fread MANIFEST", "at the start: exit 74"},
+      {"enospc-lasting", PinnedPoint::kAtStart, "write MANIFEST", "at the start: exit 74"},
+      {"enospc", PinnedPoint::kAtStart, "write OPTIONS", "went on"},
+  };
+  EXPECT_EQ(RunPinnedPoints("again", points), "");
+}
+
+TEST(IoErrorTest, FailedCallsLoseNothingAndHangNobodyInDepth) {
   const auto scenarios = Scenarios(FaultScenario::Names());
   ASSERT_EQ(scenarios.size(), FaultScenario::Names().size());
   FaultCounts counts;
@@ -66,12 +96,32 @@ TEST(IoErrorTest, FailingReadsAtTheStartAreForARestart) { RunNamed("first", "eio
 
 // A quota ended the broker, as if the device had failed.
 TEST(IoErrorTest, QuotaIsAFullDisk) {
+  const std::vector<PinnedPoint> points = {
+      {"edquot-lasting", PinnedPoint::kAfterStart, "fdatasync *.log", "went on"},
+      {"edquot", PinnedPoint::kAfterStart, "write *.sst", "went on"},
+  };
+  EXPECT_EQ(RunPinnedPoints("busy", points), "");
+}
+
+TEST(IoErrorTest, QuotaIsAFullDiskInDepth) {
   RunNamed("first", "edquot-lasting", "fdatasync 0", 8);
   RunNamed("busy", "edquot", ".sst", 2);
 }
 
 // The judge is judged: a broker that passes over an error cannot hide.
 TEST(IoErrorTest, BrokerThatSwallowsErrorsIsFoundOut) {
+  const auto scenarios = Scenarios({"first"});
+  ASSERT_EQ(scenarios.size(), 1u);
+  FaultCounts counts;
+  const FaultPoint point = {.scenario = scenarios[0].get(),
+                            .mode = FindMode("swallow-lasting"),
+                            .nth = 1,
+                            .only = "write *.log",
+                            .after_start = true};
+  EXPECT_NE(RunPoint(point, &counts), "");
+}
+
+TEST(IoErrorTest, BrokerThatSwallowsErrorsIsFoundOutInDepth) {
   const auto scenarios = Scenarios({"first"});
   ASSERT_EQ(scenarios.size(), 1u);
   // The row waits for more than 20 commits, each a write and a sync. So these points lie within it on any machine.

@@ -1,6 +1,6 @@
 // Hundreds of power cuts: nothing acknowledged is lost, nothing appears from nowhere, no start is refused wrongly.
 //
-// PENSTOCK_POWER_LIVES=N runs N lives; penstock-powerloss runs for hours.
+// PENSTOCK_POWER_LIVES=N runs at least N lives; penstock-powerloss runs for hours.
 
 #include <cstdlib>
 
@@ -11,12 +11,17 @@ namespace penstock::broker {
 namespace {
 
 constexpr int kCutsALife = 12;
+constexpr uint64_t kDefaultLives = 50;
 
 TEST(PowerLossTest, NothingAcknowledgedIsLostAndNoStartIsRefused) {
   const char* const wanted = std::getenv("PENSTOCK_POWER_LIVES");
-  const uint64_t lives = wanted == nullptr ? 50 : std::strtoull(wanted, nullptr, 10);
+  const uint64_t lives = wanted == nullptr ? kDefaultLives : std::strtoull(wanted, nullptr, 10);
   PowerLossCounts counts;
-  for (uint64_t seed = 1; seed <= lives; ++seed) {
+  // Background threads affect where a cut lands, so a short run continues until it has covered every kind.
+  const auto covered = [&] {
+    return counts.tails_cut > lives / 2 && counts.manifests_cut > 0 && counts.cuts_while_opening > 0;
+  };
+  for (uint64_t seed = 1; seed <= lives || (seed <= kDefaultLives && !covered()); ++seed) {
     ASSERT_EQ(PowerLossLife(seed, /*lying_disk=*/false).Run(kCutsALife, &counts), "")
         << "repeat with penstock-powerloss --seed " << seed << " --lives 1";
   }
@@ -30,6 +35,11 @@ TEST(PowerLossTest, NothingAcknowledgedIsLostAndNoStartIsRefused) {
 }
 
 TEST(PowerLossTest, DiskThatLiesAboutSyncsIsFoundOut) {
+  PowerLossCounts counts;
+  EXPECT_NE(PowerLossLife(/*seed=*/1, /*lying_disk=*/true).Run(kCutsALife, &counts), "");
+}
+
+TEST(PowerLossTest, DiskThatLiesAboutSyncsIsFoundOutInDepth) {
   int found = 0;
   for (uint64_t seed = 1; seed <= 5; ++seed) {
     PowerLossCounts counts;

@@ -118,7 +118,9 @@ class RestoredLife {
   std::unique_ptr<Store> store_;
 };
 
-TEST(RestoreTest, NothingAcknowledgedIsMissingAfterARestoreToTheLastCommit) {
+TEST(RestoreTest, NothingAcknowledgedIsMissingAfterARestoreToTheLastCommit) { RestoredLife(/*seed=*/1).Run(); }
+
+TEST(RestoreTest, NothingAcknowledgedIsMissingAfterARestoreToTheLastCommitInDepth) {
   for (uint64_t seed = 1; seed <= 8; ++seed) {
     SCOPED_TRACE(seed);
     RestoredLife(seed).Run();

@@ -162,16 +162,19 @@ class PowerLossRun {
   uint64_t synced_ = 0;
 };
 
+constexpr int kDefaultSeeds = 20;
+
 // PENSTOCK_POWER_CUTS sets the number of seeds, for longer runs by hand.
 int Seeds() {
   const char* wanted = getenv("PENSTOCK_POWER_CUTS");
-  return wanted == nullptr ? 20 : atoi(wanted);
+  return wanted == nullptr ? kDefaultSeeds : atoi(wanted);
 }
 
 TEST(PowerLossTest, EverySyncedCommitSurvivesAndNoStartIsRefused) {
   int cuts = 0;
   int tails_cut = 0;
-  for (int seed = 1; seed <= Seeds(); ++seed) {
+  // Background threads affect where a cut lands, so a short run continues until it has covered torn tails.
+  for (int seed = 1; seed <= Seeds() || (seed <= kDefaultSeeds && tails_cut <= cuts / 10); ++seed) {
     PowerLossRun run(static_cast<uint64_t>(seed));
     const PowerLossRun::Result result = run.Run(/*cuts=*/5);
     EXPECT_EQ(result.failure, "");
