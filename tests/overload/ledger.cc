@@ -1,5 +1,6 @@
 #include "tests/overload/ledger.h"
 
+#include <algorithm>
 #include <cstring>
 #include <utility>
 
@@ -40,6 +41,7 @@ Ledger::Stretch Ledger::Seen() const {
 void Ledger::Answered(uint64_t serial, const absl::Status& status, absl::Duration latency) {
   MutexLock lock(mu_);
   Task& task = tasks_[serial];
+  task.started_before_response = tasks_.size();
   if (status.ok()) {
     task.fate = Fate::kTaken;
     if (task.completions == 0) ++open_;
@@ -91,6 +93,21 @@ void Ledger::Wrong(std::string what) {
 void Ledger::WrongLocked(std::string what) {
   wrong_.push_back(std::move(what));
   changed_.SignalAll();
+}
+
+uint64_t Ledger::RejectedWhileIdle() const {
+  MutexLock lock(mu_);
+  // Element n: the latest response to a call that was not rejected, among the first n calls.
+  std::vector<uint64_t> busy_until = {0};
+  for (const Task& task : tasks_) {
+    busy_until.push_back(std::max(busy_until.back(), task.fate == Fate::kRefused ? 0 : task.started_before_response));
+  }
+  uint64_t count = 0;
+  for (size_t serial = 0; serial < tasks_.size(); ++serial) {
+    const Task& task = tasks_[serial];
+    if (task.fate == Fate::kRefused && busy_until[task.started_before_response] <= serial) ++count;
+  }
+  return count;
 }
 
 void Ledger::AwaitCompleted() {

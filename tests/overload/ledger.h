@@ -43,6 +43,10 @@ class Ledger {
   void Begin();
   Stretch Seen() const;
 
+  // The calls that were rejected although no accepted call was in flight at any point of theirs. Decided by the order
+  // of events. REQUIRES: every call has its response.
+  uint64_t RejectedWhileIdle() const;
+
   // Waits until every task that was acknowledged is completed.
   void AwaitCompleted();
   uint64_t completed() const;
@@ -56,6 +60,7 @@ class Ledger {
     Fate fate = Fate::kUnknown;
     uint8_t deliveries = 0;
     uint8_t completions = 0;
+    uint64_t started_before_response = 0;  // how many calls
   };
 
   void WrongLocked(std::string what) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);

@@ -1,6 +1,9 @@
-// penstock-overload: what a broker does with three times the work that it can do. A real broker on a slow disk, whose
-// capacity is measured first; then producers who offer three times as much, however they fare, with a worker beside
-// them. docs/reliability.md says what must hold.
+// penstock-overload: what a broker does with three times the work that it can do. A real broker runs on a simulated
+// slow disk; producers offer three times the disk's bandwidth, with a worker beside them. docs/reliability.md says what
+// must hold.
+//
+// Goodput is judged by counts: timely acknowledgements per second of simulated disk work, reduced by the share of calls
+// that an idle broker rejected. Rates by the wall clock are printed, and judged only with --wall-clock.
 //
 //   penstock-overload                        all scenarios, 10 s each
 //   penstock-overload --seconds 60 unary     one of them, for longer
@@ -71,6 +74,10 @@ double PerSecond(const Ledger::Stretch& stretch, size_t seconds) {
   return static_cast<double>(Percentile(std::move(whole), 50));
 }
 
+double PerDiskSecond(const Ledger::Stretch& stretch, absl::Duration disk_time) {
+  return stretch.taken == 0 ? 0 : static_cast<double>(stretch.taken) / absl::ToDoubleSeconds(disk_time);
+}
+
 std::string Milliseconds(absl::Duration duration) {
   return fmt::format("{:.0f} ms", absl::ToDoubleMilliseconds(duration));
 }
@@ -88,7 +95,7 @@ absl::StatusOr<v1::QueueStats> AskForStats(const std::string& address) {
 }
 
 // A row of the table, and what was wrong, if anything.
-std::string Run(const Scenario& scenario, size_t seconds, std::string* row) {
+std::string Run(const Scenario& scenario, size_t seconds, bool wall_clock, std::string* row) {
   auto started = SlowBroker::Start(scenario.disk);
   if (!started.ok()) return std::string(started.status().message());
   SlowBroker& broker = **started;
@@ -103,16 +110,22 @@ std::string Run(const Scenario& scenario, size_t seconds, std::string* row) {
   // What it can do. The first second fills the pipes.
   const size_t peak_seconds = std::max<size_t>(4, seconds / 4);
   load->Closed(scenario.window, absl::Seconds(1));
-  ledger.Begin();
-  load->Closed(scenario.window, absl::Seconds(peak_seconds));
-  const Ledger::Stretch calm = ledger.Seen();
   load->AwaitAnswers();
+  ledger.Begin();
+  const absl::Duration disk_before_calm = broker.DiskTime();
+  load->Closed(scenario.window, absl::Seconds(peak_seconds));
+  load->AwaitAnswers();
+  const Ledger::Stretch calm = ledger.Seen();
+  const double peak = PerDiskSecond(calm, broker.DiskTime() - disk_before_calm);
   ledger.AwaitCompleted();
-  const double peak = PerSecond(calm, peak_seconds);
   if (peak == 0) return "nothing was taken in the calm\n" + ledger.Problems() + broker.output();
 
+  const double offered = kTimesCapacity * static_cast<double>(scenario.disk.bytes_per_second) /
+                         static_cast<double>(scenario.payload_bytes);
   ledger.Begin();
-  load->Open(peak * kTimesCapacity, absl::Seconds(seconds));
+  const absl::Duration disk_before_overload = broker.DiskTime();
+  load->Open(offered, absl::Seconds(seconds));
+  const absl::Duration disk_time = broker.DiskTime() - disk_before_overload;
   const Ledger::Stretch busy = ledger.Seen();
   const absl::Time end = absl::Now();
   // A light load is taken as soon as there is room. No limit: it is the event that counts.
@@ -140,15 +153,21 @@ std::string Run(const Scenario& scenario, size_t seconds, std::string* row) {
     wrong += "the broker counts otherwise: " + stats->ShortDebugString() + "\n";
   }
   worker.reset();
-  const double goodput = PerSecond(busy, seconds);
+  const double idle_share = static_cast<double>(ledger.RejectedWhileIdle()) / (offered * static_cast<double>(seconds));
+  const double goodput = PerDiskSecond(busy, disk_time) * (1 - idle_share);
+  const double wall_ratio = PerSecond(busy, seconds) / std::max(1.0, PerSecond(calm, peak_seconds));
+  if (wall_clock && wall_ratio < kGoodputMin) {
+    wrong += fmt::format("goodput by the wall clock fell to {:.0f} % of the peak\n", 100 * wall_ratio);
+  }
   if (goodput < kGoodputMin * peak)
     wrong += fmt::format("goodput fell to {:.0f} % of the peak\n", 100 * goodput / peak);
   if (!scenario.library && busy.refused == 0) wrong += "nothing was refused: this was no overload\n";
   if (broker.memory_max() > SlowBroker::kMemoryLimit) wrong += "the broker took more memory than it may\n";
   const uint64_t all = busy.taken + busy.refused + busy.late;
   *row = fmt::format(
-      "| {}: {} | {:.0f} | {:.0f} | {:.0f} ({:.0f} %) | {:.0f} % | {} | {} | {} | {} | {} / {} | {} | {} | {} MiB |\n",
-      scenario.name, scenario.what, peak, peak * kTimesCapacity, goodput, 100 * goodput / peak,
+      "| {}: {} | {:.0f} | {:.0f} | {:.0f} ({:.0f} %; {:.0f} %) | {:.0f} % | {} | {} | {} | {} | {} / {} | {} | {} | "
+      "{} MiB |\n",
+      scenario.name, scenario.what, peak, offered, goodput, 100 * goodput / peak, 100 * wall_ratio,
       all == 0 ? 0.0 : 100.0 * static_cast<double>(busy.refused) / static_cast<double>(all),
       Milliseconds(Percentile(busy.refused_latencies, 50)), Milliseconds(Percentile(busy.refused_latencies, 99)),
       Milliseconds(Percentile(busy.retry_delays, 50)), busy.late, Milliseconds(Percentile(calm.taken_latencies, 99)),
@@ -165,19 +184,21 @@ int Main(int argc, char** argv) {
   app.add_option("--seconds", seconds, "of the overload of each scenario")
       ->capture_default_str()
       ->check(CLI::Range(2, 3'600));
+  bool wall_clock = false;
+  app.add_flag("--wall-clock", wall_clock, "Also judge goodput by the wall clock; needs an idle machine");
   app.add_option("scenarios", names, "only these");
   CLI11_PARSE(app, argc, argv);
   if (absl::Status status = SetUpLogging({"error", "text", ""}); !status.ok()) return 2;
   fmt::print(
-      "| load | peak/s | offered/s | taken/s (of peak) | refused | until refused p50 | p99 | to come again in | too "
-      "late "
+      "| load | peak/s | offered/s | taken/s (of peak; by the wall clock) | refused | until refused p50 | p99 "
+      "| to come again in | too late "
       "| taken p99 calm / overload | completion p99 | taken again / all answered after | memory |\n"
       "|---|---|---|---|---|---|---|---|---|---|---|---|---|\n");
   bool all_well = true;
   for (const Scenario& scenario : Scenarios()) {
     if (!names.empty() && std::find(names.begin(), names.end(), scenario.name) == names.end()) continue;
     std::string row;
-    const std::string wrong = Run(scenario, seconds, &row);
+    const std::string wrong = Run(scenario, seconds, wall_clock, &row);
     fmt::print("{}", row);
     if (!wrong.empty()) fmt::print("{} is not well:\n{}", scenario.name, wrong);
     std::fflush(stdout);

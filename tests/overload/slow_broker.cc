@@ -23,12 +23,25 @@ uint64_t ResidentBytes(pid_t pid) {
 }  // namespace
 
 SlowBroker::SlowBroker(const Disk& disk)
-    : process_({"env", "LD_PRELOAD=" + BuildPath("tests/libpenstock_slow_disk_shim.so"),
+    : process_({"env",
+                "LD_PRELOAD=" + BuildPath("tests/libpenstock_slow_disk_shim.so"),
                 fmt::format("PENSTOCK_SLOW_SYNC_US={}", absl::ToInt64Microseconds(disk.sync)),
                 fmt::format("PENSTOCK_SLOW_BYTES_PER_SECOND={}", disk.bytes_per_second),
-                BuildPath("bin/penstock-broker"), "--data-dir", folder_ / "data", "--grpc.address", "127.0.0.1:0",
-                "--http.address", "", "--log.level", "warn,server=info", "--limits.memory",
-                fmt::format("{}MiB", kMemoryLimit >> 20), "--storage.block-cache", "64MiB", "--storage.memtables",
+                "PENSTOCK_SLOW_DELAYS=" + folder_ / "delays",
+                BuildPath("bin/penstock-broker"),
+                "--data-dir",
+                folder_ / "data",
+                "--grpc.address",
+                "127.0.0.1:0",
+                "--http.address",
+                "",
+                "--log.level",
+                "warn,server=info",
+                "--limits.memory",
+                fmt::format("{}MiB", kMemoryLimit >> 20),
+                "--storage.block-cache",
+                "64MiB",
+                "--storage.memtables",
                 "32MiB"}) {}
 
 absl::StatusOr<std::unique_ptr<SlowBroker>> SlowBroker::Start(const Disk& disk) {
@@ -42,6 +55,13 @@ absl::StatusOr<std::unique_ptr<SlowBroker>> SlowBroker::Start(const Disk& disk) 
     }
   });
   return broker;
+}
+
+absl::Duration SlowBroker::DiskTime() const {
+  std::ifstream delays(folder_ / "delays");
+  absl::Duration sum;
+  for (int64_t micros = 0; delays >> micros;) sum += absl::Microseconds(micros);
+  return sum;
 }
 
 SlowBroker::~SlowBroker() {

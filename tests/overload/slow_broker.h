@@ -32,6 +32,8 @@ class SlowBroker {
   std::string address() const { return "127.0.0.1:" + std::to_string(port_); }
   bool running() const { return process_.running(); }
   std::string output() const { return process_.output(); }
+  // The simulated time that the disk has worked. It depends only on the number of syncs and bytes.
+  absl::Duration DiskTime() const;
   // The most it held so far, and what it may hold: its limits.memory.
   uint64_t memory_max() const { return memory_max_; }
   static constexpr uint64_t kMemoryLimit = uint64_t{384} << 20;

@@ -1,8 +1,10 @@
 // Loaded into a broker with LD_PRELOAD: a disk that is slow, so that a broker's capacity is small and the same on every
 // machine. A sync of a write-ahead log takes PENSTOCK_SLOW_SYNC_US more, and as long as what was written since the last
-// one takes at PENSTOCK_SLOW_BYTES_PER_SECOND. Everything else goes straight through.
+// one takes at PENSTOCK_SLOW_BYTES_PER_SECOND. Each delay is appended to the file PENSTOCK_SLOW_DELAYS, in
+// microseconds. Everything else goes straight through.
 
 #include <dlfcn.h>
+#include <fcntl.h>
 #include <unistd.h>
 
 #include <array>
@@ -41,6 +43,9 @@ void Delay(int fd) {
   int64_t wait_us = sync_us;
   if (bytes_per_second > 0) wait_us += bytes * 1'000'000 / bytes_per_second;
   usleep(static_cast<useconds_t>(wait_us));
+  static const char* const path = getenv("PENSTOCK_SLOW_DELAYS");
+  static const int delays = path == nullptr ? -1 : open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+  if (delays >= 0) dprintf(delays, "%lld\n", static_cast<long long>(wait_us));
 }
 
 }  // namespace
