@@ -46,7 +46,7 @@ TEST(IoErrorTest, FlushErrorsLoseNothing) {
 TEST(IoErrorTest, StartupErrorsLoseNothing) {
   const std::vector<PinnedPoint> points = {
       {"eio-read", PinnedPoint::kAtStart, "pread *.sst", "at the start: exit 74"},
-      {"eio-read-lasting", PinnedPoint::kAtStart, "fread MANIFEST", "at the start: exit 74"},
+      {"eio-read-lasting", PinnedPoint::kAtStart, "access archive", "went on"},
       {"enospc-lasting", PinnedPoint::kAtStart, "write MANIFEST", "at the start: exit 74"},
       {"enospc", PinnedPoint::kAtStart, "write OPTIONS", "went on"},
   };

@@ -163,6 +163,13 @@ class GuardedFileSystem final : public rocksdb::FileSystemWrapper {
     return IOStatus::OK();
   }
 
+  IOStatus FileExists(const std::string& path, const IOOptions& options, IODebugContext* debug) override {
+    IOStatus status = target()->FileExists(path, options, debug);
+    if (!status.IsIOError() || db_path_ / "archive" != path) return status;
+    LogFor("store").warn("cannot access the WAL archive error=\"{}\"", status.ToString());
+    return IOStatus::NotFound();
+  }
+
  private:
   IOStatus NewWal(FileCall create, std::unique_ptr<FSWritableFile>* file) {
     const uint64_t generation = ++wal_generation_;

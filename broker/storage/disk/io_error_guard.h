@@ -9,13 +9,14 @@
 //   MemTable::ConstructFragmentedRangeTombstones  a memtable is sealed again after a failed WAL switch
 //   CompactionJob::UpdateCompactionJobStats       the empty output of a compaction cannot be written
 //   WalManager::PurgeObsoleteWALFiles             the WAL archive cannot be listed
+//   WalManager::GetSortedWalFiles                 the WAL archive cannot be accessed
 //
 // The guard therefore applies three rules:
 //
 // - The first WAL error is permanent, and no WAL is written after it. Writes fail at the current WAL. Flushes and
 //   compactions fail at the directory sync that precedes their MANIFEST update. A WAL switch never fails.
 // - An error in writing a table file is reported when RocksDB verifies the file, before it adds it to the MANIFEST.
-// - A WAL archive that cannot be listed appears empty, which postpones its cleanup.
+// - A WAL archive that cannot be accessed or listed appears empty, which postpones its cleanup.
 //
 // rocksdb_io_error_test.cc checks the behaviour of RocksDB that these rules rely on.
 
