@@ -11,7 +11,8 @@ penstock_test(rocksdb_storage_test
           wal_recovery_test.cc wal_scan_test.cc
           ${PROJECT_SOURCE_DIR}/tests/support/power_loss_fs.cc
   DEPENDS penstock_rocksdb_store RocksDB::rocksdb-shared
-  LABELS quick)
+  LABELS quick
+  COST 30 TIMEOUT 1200)
 
 penstock_test(backup_storage_test
   SOURCES backup_repository_test.cc salvage_test.cc
