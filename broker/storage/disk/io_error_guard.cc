@@ -120,8 +120,7 @@ class GuardedFileSystem final : public rocksdb::FileSystemWrapper {
   IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
                            std::unique_ptr<FSWritableFile>* file, IODebugContext* debug) override {
     const auto create = [&] { return target()->NewWritableFile(path, options, file, debug); };
-    // A checkpoint creates files with the same names in another directory.
-    if (db_path_ / std::filesystem::path(path).filename() != path) return create();
+    if (!InDatabase(path)) return create();
     if (path.ends_with(".log")) return NewWal(create, file);
     if (path.ends_with(".sst")) return NewTable(path, create, file);
     return create();
@@ -165,12 +164,20 @@ class GuardedFileSystem final : public rocksdb::FileSystemWrapper {
 
   IOStatus FileExists(const std::string& path, const IOOptions& options, IODebugContext* debug) override {
     IOStatus status = target()->FileExists(path, options, debug);
-    if (!status.IsIOError() || db_path_ / "archive" != path) return status;
+    if (!status.IsIOError()) return status;
+    // WalManager::ReadFirstRecord reports a read error only if the WAL exists. Otherwise a backup omits the WAL.
+    if (InDatabase(path) && path.ends_with(".log")) return IOStatus::OK();
+    if (db_path_ / "archive" != path) return status;
     LogFor("store").warn("cannot access the WAL archive error=\"{}\"", status.ToString());
     return IOStatus::NotFound();
   }
 
  private:
+  // A checkpoint creates files with the same names in another directory.
+  bool InDatabase(const std::string& path) const { return db_path_ / std::filesystem::path(path).filename() == path; }
+
+  // Assumes that the newest created WAL is the current WAL. If RocksDB created one in advance, errors on the current
+  // WAL would be hidden and failed writes acknowledged. PinSafety (rocksdb_options.cc) rules that out.
   IOStatus NewWal(FileCall create, std::unique_ptr<FSWritableFile>* file) {
     const uint64_t generation = ++wal_generation_;
     if (IOStatus created = wal_.Run(create); !created.ok()) {

@@ -42,20 +42,41 @@ struct CopyName {
   }
 };
 
+// A missing file or folder is not an error.
+absl::Status CheckFileError(const std::error_code& error, std::string_view action, const std::filesystem::path& path) {
+  if (!error || error == std::errc::no_such_file_or_directory) return absl::OkStatus();
+  return absl::UnavailableError(fmt::format("cannot {} {}: {}", action, path.string(), error.message()));
+}
+
+// Empty if there is no such file.
+absl::StatusOr<std::optional<uint64_t>> LogSize(const std::filesystem::path& log) {
+  std::error_code error;
+  const uint64_t size = std::filesystem::file_size(log, error);
+  RETURN_IF_ERROR(CheckFileError(error, "access", log));
+  return error ? std::nullopt : std::optional(size);
+}
+
+absl::Status DeleteCopy(const std::filesystem::path& copy) {
+  std::error_code error;
+  std::filesystem::remove(copy, error);
+  return CheckFileError(error, "delete", copy);
+}
+
 // Paths of the *.log files of a folder, in the order of their names. Empty if there is no such folder.
-std::vector<std::filesystem::path> LogFiles(const std::string& folder) {
+absl::StatusOr<std::vector<std::filesystem::path>> LogFiles(const std::string& folder) {
   std::vector<std::filesystem::path> files;
   std::error_code error;
   for (std::filesystem::directory_iterator it(folder, error), end; !error && it != end; it.increment(error)) {
     if (it->path().extension() == ".log") files.push_back(it->path());
   }
+  RETURN_IF_ERROR(CheckFileError(error, "list", folder));
   std::sort(files.begin(), files.end());
   return files;
 }
 
 // Copies of the same log, which was shorter or not when they were made.
-std::vector<std::filesystem::path> CopiesOf(const CopyName& log, const std::string& log_path) {
-  std::vector<std::filesystem::path> copies = LogFiles(log_path);
+absl::StatusOr<std::vector<std::filesystem::path>> CopiesOf(const CopyName& log, const std::string& log_path) {
+  ASSIGN_OR_RETURN(auto copies, LogFiles(log_path));
   std::erase_if(copies, [&](const std::filesystem::path& file) {
     const auto name = CopyName::Parse(file);
     return !name || name->epoch != log.epoch || name->first != log.first || name->number != log.number;
@@ -67,14 +88,18 @@ std::vector<std::filesystem::path> CopiesOf(const CopyName& log, const std::stri
 absl::StatusOr<bool> CopyLog(const std::filesystem::path& log, const std::string& log_path) {
   CopyName name;
   if (!absl::SimpleAtoi(log.stem().string(), &name.number)) return false;
-  std::error_code error;
-  const uint64_t size = std::filesystem::file_size(log, error);
+  // A log may be moved to archive/, or deleted there, at any time: then the next backup, or none, has it.
+  ASSIGN_OR_RETURN(const auto size, LogSize(log));
+  if (!size) return false;
   absl::StatusOr<std::string> content;
   std::optional<Applied> first;
   for (const uint64_t bytes_max : {kHeadBytes, UINT64_MAX}) {
     content = ReadFileStart(log.string(), bytes_max);
-    // A log may be moved to archive/, or deleted there, at any time: then the next backup, or none, has it.
-    if (!content.ok()) return std::filesystem::exists(log, error) ? content.status() : absl::StatusOr<bool>(false);
+    if (!content.ok()) {
+      ASSIGN_OR_RETURN(const auto size_now, LogSize(log));
+      if (!size_now) return false;
+      return content.status();
+    }
     ForEachLoggedCommit(*content, [&](const LoggedCommit& commit) {
       if (!first) first = commit.applied;
       name.last = std::max(name.last, commit.applied->sequence);
@@ -84,15 +109,18 @@ absl::StatusOr<bool> CopyLog(const std::filesystem::path& log, const std::string
     name.epoch = first->epoch;
     name.first = first->sequence;
     // What is there and has the same size is the same.
-    for (const std::filesystem::path& copy : CopiesOf(name, log_path)) {
-      if (!error && std::filesystem::file_size(copy, error) >= size) return false;
+    ASSIGN_OR_RETURN(const auto copies, CopiesOf(name, log_path));
+    for (const std::filesystem::path& copy : copies) {
+      ASSIGN_OR_RETURN(const auto copy_size, LogSize(copy));
+      if (copy_size && *copy_size >= *size) return false;
     }
   }
   if (!first) return false;
   RETURN_IF_ERROR(ReplaceFile(rocksdb::Env::Default(), log_path, name.ToString(), *content));
   // An earlier copy of the same log is a part of this one.
-  for (const std::filesystem::path& copy : CopiesOf(name, log_path)) {
-    if (CopyName::Parse(copy)->last < name.last) std::filesystem::remove(copy, error);
+  ASSIGN_OR_RETURN(const auto copies, CopiesOf(name, log_path));
+  for (const std::filesystem::path& copy : copies) {
+    if (CopyName::Parse(copy)->last < name.last) RETURN_IF_ERROR(DeleteCopy(copy));
   }
   return true;
 }
@@ -106,7 +134,8 @@ absl::StatusOr<uint64_t> CopyLogs(const std::string& db_path, const std::string&
   uint64_t copied = 0;
   // The logs in use first: one that is moved meanwhile is then found in the archive.
   for (const std::string& folder : {db_path, db_path + "/archive"}) {
-    for (const std::filesystem::path& log : LogFiles(folder)) {
+    ASSIGN_OR_RETURN(const auto logs, LogFiles(folder));
+    for (const std::filesystem::path& log : logs) {
       ASSIGN_OR_RETURN(const bool made, CopyLog(log, log_path));
       copied += made ? 1 : 0;
     }
@@ -115,11 +144,10 @@ absl::StatusOr<uint64_t> CopyLogs(const std::string& db_path, const std::string&
 }
 
 absl::Status DropLogs(const std::string& log_path, uint64_t oldest) {
-  std::error_code error;
-  for (const std::filesystem::path& copy : LogFiles(log_path)) {
+  ASSIGN_OR_RETURN(const auto copies, LogFiles(log_path));
+  for (const std::filesystem::path& copy : copies) {
     const auto name = CopyName::Parse(copy);
-    if (name && name->last <= oldest) std::filesystem::remove(copy, error);
-    if (error) return absl::UnavailableError(fmt::format("cannot delete {}: {}", copy.string(), error.message()));
+    if (name && name->last <= oldest) RETURN_IF_ERROR(DeleteCopy(copy));
   }
   return absl::OkStatus();
 }
@@ -130,7 +158,8 @@ absl::StatusOr<ReplayResult> ReplayLogs(const std::vector<std::string>& folders,
   result.applied = from;
   std::vector<std::filesystem::path> files;
   for (const std::string& folder : folders) {
-    for (std::filesystem::path& file : LogFiles(folder)) files.push_back(std::move(file));
+    ASSIGN_OR_RETURN(auto logs, LogFiles(folder));
+    for (std::filesystem::path& file : logs) files.push_back(std::move(file));
   }
   // Mostly one pass suffices; files of several folders may be in any order.
   for (bool progress = true; progress && !result.limit_reached;) {

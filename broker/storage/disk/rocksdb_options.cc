@@ -12,6 +12,7 @@
 #include "rocksdb/table.h"
 #include "rocksdb/table_properties.h"
 #include "rocksdb/utilities/table_properties_collectors.h"
+#include "rocksdb/version.h"
 #include "rocksdb/write_buffer_manager.h"
 
 namespace penstock::broker {
@@ -82,6 +83,11 @@ void PinSafety(rocksdb::DBOptions* db) {
   db->enforce_single_del_contracts = false;
   // Families need not be written out together: the log is never off, so it holds what one of them lacks.
   db->atomic_flush = false;
+  // The I/O error guard reports errors only on the newest created WAL, so that must be the current one. SyncWAL and
+  // FlushWAL(true) must not be used either: racing with a WAL switch, they could return OK after a failed sync.
+#if ROCKSDB_MAJOR > 11 || (ROCKSDB_MAJOR == 11 && ROCKSDB_MINOR >= 3)
+  db->async_wal_precreate = false;
+#endif
 }
 
 rocksdb::ColumnFamilyOptions BaseFamily(size_t memtable_bytes) {
@@ -258,8 +264,10 @@ absl::Status ToStatus(const rocksdb::Status& status) {
   if (status.IsNotFound()) return absl::NotFoundError("no such key");
   // RocksDB knows of a quota as of any other error, and calls a file that it cannot look at a damaged one.
   const auto says = [&](int error) { return text.find(std::strerror(error)) != std::string::npos; };
-  const bool is_full =
-      status.IsNoSpace() || status.subcode() == rocksdb::Status::kSpaceLimit || (status.IsIOError() && says(EDQUOT));
+  // During a write stop, DBImpl::DelayWrite passes on a compaction's error as text, without its subcode.
+  const bool stopped_for_space = status.IsIncomplete() && says(ENOSPC);
+  const bool is_full = stopped_for_space || status.IsNoSpace() || status.subcode() == rocksdb::Status::kSpaceLimit ||
+                       (status.IsIOError() && says(EDQUOT));
   if (is_full) return absl::ResourceExhaustedError(fmt::format("the disk is full: {}", text));
   if (status.IsCorruption() && says(EIO)) return absl::UnavailableError(text);
   if (status.IsCorruption()) return absl::DataLossError(fmt::format("stored data is damaged: {}", text));

@@ -69,6 +69,11 @@ class BackupRepositoryTest : public ::testing::Test {
                     .ok());
     return count;
   }
+  // A link to itself fails with ELOOP. Unlike permissions, that also holds for root.
+  static void MakeInaccessible(const std::filesystem::path& file) {
+    std::filesystem::remove(file);
+    std::filesystem::create_symlink(file.filename(), file);
+  }
   std::string path() const { return folder_ / "backups"; }
 
   TempFolder folder_;
@@ -254,6 +259,34 @@ TEST_F(BackupRepositoryTest, GrownLogTakesThePlaceOfItsCopy) {
   EXPECT_THAT(FilesIn(repository->log_path(), ".log"), SizeIs(1));
   ASSERT_TRUE(DropLogs(repository->log_path(), 9).ok());
   EXPECT_THAT(FilesIn(repository->log_path(), ".log"), IsEmpty());
+}
+
+TEST_F(BackupRepositoryTest, LogFolderThatCannotBeListedIsAnError) {
+  const std::string archive = folder_ / "source/archive";
+  std::filesystem::create_directory(folder_ / "source");
+  MakeInaccessible(archive);
+  EXPECT_THAT(CopyLogs(folder_ / "source", path()).status().ToString(), HasSubstr("cannot list " + archive));
+  EXPECT_FALSE(DropLogs(archive, 0).ok());
+  EXPECT_FALSE(ReplayLogs({archive}, {}, {}, *store_).ok());
+}
+
+TEST_F(BackupRepositoryTest, InaccessibleLogIsAnError) {
+  std::filesystem::create_directory(folder_ / "source");
+  MakeInaccessible(folder_ / "source/000001.log");
+  EXPECT_THAT(CopyLogs(folder_ / "source", path()).status().ToString(), HasSubstr("000001.log"));
+}
+
+TEST_F(BackupRepositoryTest, InaccessibleCopyOfALogIsAnError) {
+  Put(1, 1);
+  ASSERT_EQ(CopyLogs(folder_ / "db", path()).value(), 1u);
+  MakeInaccessible(FilesIn(path(), ".log").at(0));
+  EXPECT_FALSE(CopyLogs(folder_ / "db", path()).ok());
+}
+
+TEST_F(BackupRepositoryTest, MissingArchiveAndVanishedLogAreSkipped) {
+  std::filesystem::create_directory(folder_ / "source");
+  std::filesystem::create_symlink("missing", folder_ / "source/000001.log");
+  EXPECT_EQ(CopyLogs(folder_ / "source", path()).value(), 0u);
 }
 
 TEST_F(BackupRepositoryTest, ReplayEndsWhereALogIsDamagedOrMissing) {

@@ -3,6 +3,7 @@
 
 #include <fnmatch.h>
 
+#include <atomic>
 #include <cerrno>
 #include <cstring>
 #include <memory>
@@ -23,7 +24,8 @@ class FailingFileSystem final : public rocksdb::FileSystemWrapper {
 
  public:
   struct Fault {
-    std::string call;  // a glob for "OPERATION NAME"; operations: create, append, sync, close, rename, list
+    std::string
+        call;  // a glob for "OPERATION NAME"; operations: create, append, sync, close, rename, list, read, access
     int error = 0;
     bool lasting = false;  // all later matches fail too
     int skip = 0;          // matches that succeed first
@@ -38,6 +40,8 @@ class FailingFileSystem final : public rocksdb::FileSystemWrapper {
     triggered_ = false;
   }
   void Clear() { Fail({}); }
+  // Keeps RocksDB from clearing a soft error in the background.
+  void HideFreeSpace() { free_space_hidden_ = true; }
   bool triggered() const {
     MutexLock lock(mu_);
     return triggered_;
@@ -58,6 +62,18 @@ class FailingFileSystem final : public rocksdb::FileSystemWrapper {
                        Debug* debug) override {
     const IOStatus status = Check("list", path);
     return status.ok() ? target()->GetChildren(path, options, names, debug) : status;
+  }
+  IOStatus NewSequentialFile(const std::string& path, const rocksdb::FileOptions& options,
+                             std::unique_ptr<rocksdb::FSSequentialFile>* file, Debug* debug) override {
+    const IOStatus status = target()->NewSequentialFile(path, options, file, debug);
+    return status.ok() ? Check("read", path) : status;
+  }
+  IOStatus FileExists(const std::string& path, const IOOptions& options, Debug* debug) override {
+    const IOStatus status = target()->FileExists(path, options, debug);
+    return status.ok() ? Check("access", path) : status;
+  }
+  IOStatus GetFreeSpace(const std::string& path, const IOOptions& options, uint64_t* bytes, Debug* debug) override {
+    return free_space_hidden_ ? IOStatus::IOError() : target()->GetFreeSpace(path, options, bytes, debug);
   }
 
  private:
@@ -95,6 +111,7 @@ class FailingFileSystem final : public rocksdb::FileSystemWrapper {
     return fault_.error == ENOSPC ? IOStatus::NoSpace(call, reason) : IOStatus::IOError(call, reason);
   }
 
+  std::atomic<bool> free_space_hidden_ = false;
   mutable Mutex mu_;
   Fault fault_ ABSL_GUARDED_BY(mu_);
   bool triggered_ ABSL_GUARDED_BY(mu_) = false;

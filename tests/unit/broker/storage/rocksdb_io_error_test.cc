@@ -9,11 +9,13 @@
 #include <utility>
 #include <vector>
 
+#include "broker/storage/disk/backup_repository.h"
 #include "broker/storage/disk/rocksdb_store.h"
 #include "common/logging.h"
 #include "fmt/format.h"
 #include "gtest/gtest.h"
 #include "rocksdb/db.h"
+#include "rocksdb/utilities/backup_engine.h"
 #include "spdlog/details/null_mutex.h"
 #include "spdlog/sinks/base_sink.h"
 #include "tests/support/power_loss_fs.h"
@@ -54,12 +56,13 @@ class RocksDbIoErrorTest : public ::testing::Test {
     return opened.status();
   }
   rocksdb::DB& db() { return *DatabaseOf(*store_); }
+  rocksdb::ColumnFamilyHandle* Handle(Family family) { return ViewOf(*store_).families[static_cast<size_t>(family)]; }
   rocksdb::Status Flush() { return db().Flush({}, ViewOf(*store_).families); }
-  rocksdb::Status Flush(Family family) { return db().Flush({}, ViewOf(*store_).families[static_cast<size_t>(family)]); }
+  rocksdb::Status Flush(Family family) { return db().Flush({}, Handle(family)); }
   rocksdb::Status Compact(Family family) {
     rocksdb::CompactRangeOptions options;
     options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForce;
-    return db().CompactRange(options, ViewOf(*store_).families[static_cast<size_t>(family)], nullptr, nullptr);
+    return db().CompactRange(options, Handle(family), nullptr, nullptr);
   }
 
   // Adds a key to kTasks. kDeltas gets a range deletion only, so its compactions have an empty output.
@@ -72,6 +75,16 @@ class RocksDbIoErrorTest : public ::testing::Test {
     if (status.ok()) acknowledged_.push_back(key);
     EXPECT_EQ(store_->Get(Family::kTasks, key).ok(), status.ok()) << status;
     return status;
+  }
+
+  // Two files in level 0 that a compaction has to merge.
+  void WriteOverlappingTables(Family family) {
+    CommitBatch batch;
+    batch.Put(family, "key", "value");
+    for (int i = 0; i < 2; ++i) {
+      ASSERT_EQ(store_->Commit(batch, /*sync=*/true), absl::OkStatus());
+      ASSERT_TRUE(Flush(family).ok());
+    }
   }
 
   void ExpectRecovery() {
@@ -177,6 +190,106 @@ TEST_F(RocksDbIoErrorTest, UnsyncedTableFailsItsCompactionAndCommitsContinue) {
   EXPECT_TRUE(Compact(Family::kTasks).IsNoSpace());
   EXPECT_EQ(Commit(), absl::OkStatus());
   ExpectRecovery();
+}
+
+TEST_F(RocksDbIoErrorTest, UnsyncedTableFailsRecovery) {
+  ASSERT_EQ(Open(), absl::OkStatus());
+  ASSERT_EQ(Commit(), absl::OkStatus());
+  store_.reset();
+  files_->Fail({"sync *.sst", ENOSPC});
+  EXPECT_EQ(Open().code(), absl::StatusCode::kResourceExhausted);
+  ExpectRecovery();
+}
+
+TEST_F(RocksDbIoErrorTest, UnsyncedTableOfRangeDeletionsFailsItsFlush) {
+  ASSERT_EQ(Open(), absl::OkStatus());
+  ASSERT_EQ(Commit(), absl::OkStatus());
+  files_->Fail({"sync *.sst", ENOSPC});
+  EXPECT_TRUE(Flush(Family::kDeltas).IsNoSpace());
+  ExpectRecovery();
+}
+
+TEST_F(RocksDbIoErrorTest, UnsyncedTableFailsItsCompactionWithoutParanoidFileChecks) {
+  ASSERT_EQ(Open(), absl::OkStatus());
+  ASSERT_EQ(Commit(), absl::OkStatus());
+  ASSERT_FALSE(db().GetOptions(Handle(Family::kIndex)).paranoid_file_checks);
+  ASSERT_NO_FATAL_FAILURE(WriteOverlappingTables(Family::kIndex));
+  files_->Fail({"sync *.sst", EIO});
+  EXPECT_TRUE(Compact(Family::kIndex).IsIOError());
+  ExpectRecovery();
+  EXPECT_TRUE(store_->Get(Family::kIndex, "key").ok());
+}
+
+TEST_F(RocksDbIoErrorTest, UnsyncedWalFailsItsCommit) {
+  ASSERT_EQ(Open(), absl::OkStatus());
+  ASSERT_EQ(Commit(), absl::OkStatus());
+  files_->Fail({"sync *.log", EIO});
+  EXPECT_EQ(Commit().code(), absl::StatusCode::kUnavailable);
+  ExpectRecovery();
+}
+
+TEST_F(RocksDbIoErrorTest, UnsyncedWalFailsItsCommitAfterAWalSwitch) {
+  ASSERT_EQ(Open(), absl::OkStatus());
+  ASSERT_EQ(Commit(), absl::OkStatus());
+  ASSERT_TRUE(Flush().ok());
+  // The first commit to a WAL also syncs the directory, which would report the error even if the WAL did not.
+  ASSERT_EQ(Commit(), absl::OkStatus());
+  files_->Fail({"sync *.log", EIO});
+  EXPECT_EQ(Commit().code(), absl::StatusCode::kUnavailable);
+  ExpectRecovery();
+}
+
+TEST_F(RocksDbIoErrorTest, WriteStopAfterACompactionFoundNoSpaceIsAFullDisk) {
+  ASSERT_EQ(Open(), absl::OkStatus());
+  ASSERT_EQ(Commit(), absl::OkStatus());
+  ASSERT_NO_FATAL_FAILURE(WriteOverlappingTables(Family::kIndex));
+  files_->HideFreeSpace();
+  files_->Fail({"append *.sst", ENOSPC});
+  ASSERT_TRUE(Compact(Family::kIndex).IsNoSpace());
+  ASSERT_EQ(Commit(), absl::OkStatus());
+  ASSERT_TRUE(db().SetOptions(Handle(Family::kIndex), {{"level0_stop_writes_trigger", "2"}}).ok());
+  const absl::Status stopped = Commit();
+  EXPECT_TRUE(absl::IsResourceExhausted(stopped)) << stopped;
+  ExpectRecovery();
+}
+
+TEST_F(RocksDbIoErrorTest, InaccessibleWalFailsABackup) {
+  ASSERT_EQ(Open(), absl::OkStatus());
+  ASSERT_EQ(Commit(), absl::OkStatus());
+  const auto repository = BackupRepository::OpenFor(folder_ / "backups", "instance", 0).value();
+  const auto back_up = [&] { return repository->Create(db(), {}, [](uint64_t, bool) {}).status(); };
+  files_->Fail({.call = "* *.log", .error = EIO, .lasting = true});
+  EXPECT_EQ(back_up().code(), absl::StatusCode::kUnavailable);
+  EXPECT_TRUE(repository->List().empty());
+  files_->Clear();
+  EXPECT_EQ(back_up(), absl::OkStatus());
+}
+
+TEST_F(RocksDbIoErrorTest, FullBackupDiskFailsOnlyThatBackup) {
+  ASSERT_EQ(Open(), absl::OkStatus());
+  ASSERT_EQ(Commit(), absl::OkStatus());
+  ASSERT_TRUE(Flush().ok());
+  ASSERT_EQ(Commit(), absl::OkStatus());
+  // BackupRepository always uses the default environment, so this drives RocksDB's engine directly.
+  const auto backup_files = std::make_shared<FailingFileSystem>();
+  const auto backup_env = rocksdb::NewCompositeEnv(backup_files);
+  int folders = 0;
+  for (const char* operation : {"create", "append", "sync"}) {
+    for (const char* name : {"*.sst.tmp", "*.log", ".1.tmp"}) {  // the last is the backup's file list
+      const std::string call = fmt::format("{} {}", operation, name);
+      SCOPED_TRACE(call);
+      const rocksdb::BackupEngineOptions options(folder_ / std::to_string(++folders), backup_env.get());
+      rocksdb::BackupEngine* opened = nullptr;
+      ASSERT_TRUE(rocksdb::BackupEngine::Open(options, rocksdb::Env::Default(), &opened).ok());
+      const std::unique_ptr<rocksdb::BackupEngine> engine(opened);
+      backup_files->Fail({.call = call, .error = ENOSPC, .lasting = true});
+      EXPECT_TRUE(engine->CreateNewBackup(&db()).IsNoSpace());
+      backup_files->Clear();
+      rocksdb::BackupID id = 0;
+      ASSERT_EQ(engine->CreateNewBackup(rocksdb::CreateBackupOptions(), &db(), &id).ToString(), "OK");
+      EXPECT_TRUE(engine->VerifyBackup(id, /*verify_with_checksum=*/true).ok());
+    }
+  }
 }
 
 TEST_F(RocksDbIoErrorTest, EveryCallOnEveryFileMayFailInDepth) {
