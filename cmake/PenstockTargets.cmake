@@ -2,6 +2,12 @@
 include(PenstockHeaders)
 include(PenstockUnity)
 
+# In depend mode, ccache does not make a path relative if the compiler has escaped it in the dependency file. Another checkout that
+# hits the entry would then track the files of this one, and miss its own edits.
+if(PROJECT_SOURCE_DIR MATCHES "[^A-Za-z0-9/._-]")
+  list(REMOVE_ITEM CMAKE_CXX_COMPILER_LAUNCHER CCACHE_DEPEND=true)
+endif()
+
 add_library(penstock_options INTERFACE)
 target_compile_features(penstock_options INTERFACE cxx_std_20)
 target_compile_options(penstock_options INTERFACE -Wall -Wextra -Wshadow -Wno-unused-parameter

@@ -29,15 +29,28 @@ class CompilerCacheTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.directory = Path(cls.enterClassContext(tempfile.TemporaryDirectory())).resolve()
-        cls.builds = [configured_copy(cls.directory / name) for name in ("first", "deeper/second one")]
+        cls.builds = [configured_copy(cls.directory / name) for name in ("first", "deeper/with space")]
 
-    def test_a_second_checkout_compiles_nothing(self):
-        for build in self.builds:
-            environment = {**os.environ, "CCACHE_STATSLOG": str(build / "stats")}
+    def compile(self, build):
+        with tempfile.NamedTemporaryFile("r") as log:
+            environment = {**os.environ, "CCACHE_STATSLOG": log.name}
             subprocess.run(["ninja", "-j1", OBJECT], cwd=build, env=environment, check=True)
-        hits, total = cache_hits((self.builds[1] / "stats").read_text())
-        self.assertGreater(total, 1)
-        self.assertEqual(hits, total)
+            return cache_hits(log.read())
+
+    def test_the_other_checkout_compiles_nothing_and_tracks_its_own_files(self):
+        for number, (writer, reader) in enumerate([self.builds, reversed(self.builds)]):
+            for build in self.builds:
+                source = build.parents[1] / "broker/model/throttle.cc"
+                source.write_text(f'{source.read_text()}static_assert(true, "{self.directory.name} {number}");\n')
+                (build / OBJECT).unlink(missing_ok=True)
+            hits, total = self.compile(writer)
+            self.assertLess(hits, total)
+            hits, total = self.compile(reader)
+            self.assertGreater(total, 0)
+            self.assertEqual(hits, total)
+            dependencies = subprocess.check_output(["ninja", "-t", "deps", OBJECT], cwd=reader, text=True)
+            self.assertIn("throttle.cc", dependencies)
+            self.assertNotIn(str(writer.parents[1]), dependencies)
 
     def test_only_one_compilation_depends_on_the_location(self):
         """ccache makes include directories relative, but not macros or the text of generated sources."""

@@ -11,12 +11,13 @@
 //   WalManager::PurgeObsoleteWALFiles             the WAL archive cannot be listed
 //   WalManager::GetSortedWalFiles                 the WAL archive cannot be accessed
 //
-// The guard therefore applies three rules:
+// The guard therefore applies these rules:
 //
 // - The first WAL error is permanent, and no WAL is written after it. Writes fail at the current WAL. Flushes and
 //   compactions fail at the directory sync that precedes their MANIFEST update. A WAL switch never fails.
 // - An error in writing a table file is reported when RocksDB verifies the file, before it adds it to the MANIFEST.
 // - A WAL archive that cannot be accessed or listed appears empty, which postpones its cleanup.
+// - A live WAL that cannot be accessed appears to exist, so that a backup fails instead of omitting it.
 //
 // rocksdb_io_error_test.cc checks the behaviour of RocksDB that these rules rely on.
 
