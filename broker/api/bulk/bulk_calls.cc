@@ -43,7 +43,7 @@ absl::Status CheckStates(const v1::BulkJobSpec& spec) {
 template <class Response>
 BulkJobs::Done AnswerWith(Response* response, Call& call) {
   return [response, &call](absl::StatusOr<v1::BulkJob> job) {
-    if (job.ok()) *response->mutable_job() = *std::move(job);
+    if (job.ok()) *response->mutable_job() = std::move(*job);
     call.End(job.status());
   };
 }

@@ -52,7 +52,7 @@ class RocksDbIoErrorTest : public ::testing::Test {
   absl::Status Open() {
     store_.reset();
     auto opened = OpenRocksDbStore({.path = folder_ / "db", .keep_logs_seconds = 3'600, .env = env_.get()}, nullptr);
-    if (opened.ok()) store_ = *std::move(opened);
+    if (opened.ok()) store_ = std::move(*opened);
     return opened.status();
   }
   rocksdb::DB& db() { return *DatabaseOf(*store_); }
