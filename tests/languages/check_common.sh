@@ -82,9 +82,9 @@ main() {
     0:) lint=yes ;;
     1:lint) lint=yes test='' ;;
     [12]:test) filter=${2:-} ;;
-    1:full) full=yes ;;
+    [12]:full) full=yes filter=${2:-} ;;
     1:--long) lint=yes full=yes long=yes ;;
-    *) fail "usage: check [lint | test [FILTER] | full | --long${extra_usage:-}]" ;;
+    *) fail "usage: check [lint | test [FILTER] | full [FILTER] | --long${extra_usage:-}]" ;;
   esac
   [[ -z $test ]] || require_programs penstock-broker
   # Concurrent runs in one directory must not install its tools twice.
@@ -98,5 +98,5 @@ main() {
     run_test
     [[ -n $tests_ran ]] || fail "no test matches '$filter'"
   fi
-  [[ -z $full ]] || run_full
+  [[ -z $full || -n $filter ]] || run_full
 }

@@ -120,6 +120,13 @@ class TidyTest(Repository):
         self.make_crash("clang-tidy")
         self.expect(1, "exited with -9")
 
+    def test_a_source_is_not_judged_as_a_header(self):
+        text = "namespace n {\nint x();\n}\nusing n::x;\n"
+        self.write("tests/a_test.cc", text)
+        self.expect(0)
+        self.write("broker/used.h", text)
+        self.expect(1, "google-global-names-in-headers")
+
     def test_a_missing_base_is_a_skip(self):
         self.write("tests/lint/tidy_base", "0" * 40)
         self.expect(77, "--unshallow")

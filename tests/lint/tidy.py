@@ -20,6 +20,8 @@ from checkout import changed_cpp_files, has_commit
 from translation_units import Unit, read_units, with_includes
 
 SKIP_EXIT_CODE = 77
+# This check takes every included file for a header.
+_UNITY_ARTIFACT = re.compile(r"\.cc:\d+:\d+: error: .*\[google-global-names-in-headers")
 
 
 class Tidy:
@@ -61,7 +63,8 @@ class Tidy:
                 *(source.name, "--", *unit.flags, f"-I{self.root}", "-w"),
             ]
             done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
-        if done.returncode != 0:
+        errors = re.findall(r"^.*error: .*", done.stdout, re.M)
+        if done.returncode != 0 and not (done.returncode == 1 and errors and all(map(_UNITY_ARTIFACT.search, errors))):
             print(f"{done.stdout}clang-tidy exited with {done.returncode} for {' '.join(sorted(files))}", flush=True)
             return False
         for file in files:

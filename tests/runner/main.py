@@ -11,6 +11,7 @@ from pathlib import Path
 import catalog
 from catalog import Test
 from results import Result
+from running import IGNORED_VARIABLES
 from steps import SANITIZERS, STATIC, TITLES, Request, configure, run_step, step_of
 from summary import print_summary, read_allowed_skips
 
@@ -38,6 +39,8 @@ def choose_steps(request: Request, only: str | None, tests: list[Test]) -> list[
         raise UsageError(f'no area or test is named "{request.area}". Areas: {areas}. See deploy/test --list.')
     if not request.full and not any("default" in test.labels("tier") for test in selected):
         raise UsageError(f"{request.area} is not in the default tier. Run: deploy/test --full {request.area}")
+    if only and only not in SANITIZERS and only not in map(step_of, selected):
+        raise UsageError(f"{request.area} belongs to the step {step_of(selected[0])}, not {only}.")
     if only:
         return [only]
     if request.area:
@@ -71,6 +74,12 @@ def main() -> int:
     arguments = parser.parse_args()
     request = Request(ROOT, arguments.jobs, arguments.full, arguments.area, arguments.pattern)
     allowed_skips = read_allowed_skips(ROOT / "tests/allowed_skips.txt")
+
+    for name, value in sorted(os.environ.items()):
+        if name.startswith(IGNORED_VARIABLES):
+            print(f"deploy/test: ignoring {name}; run a test program directly to use it")
+        elif name.startswith(("PENSTOCK_SEED", "PENSTOCK_POWER_", "PENSTOCK_FUZZ_")):
+            print(f"deploy/test: {name}={value} is set, and changes the depth of random tests")
 
     if configure(request, "dev"):
         tests = catalog.load(ROOT, "--test-dir", "build/dev")

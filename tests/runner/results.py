@@ -11,6 +11,8 @@ _SKIP_LINE = re.compile(r"^SKIPPED: (\S+): (.+)$", re.M)
 _GTEST_SKIP = re.compile(r"^\[  SKIPPED \] ([^\s,]+).* \(\d+ ms\)$", re.M)
 _GTEST_DISABLED = re.compile(r"YOU HAVE (\d+) DISABLED TEST")
 _UNITTEST_SKIP = re.compile(r"^(?:OK|FAILED) \(.*\bskipped=(\d+)", re.M)
+_CLOSING_LINE = re.compile(r"^\[  PASSED  \] \d+ test|^Ran \d+ test", re.M)
+_ALL_SKIPPED = re.compile(r"^\[  PASSED  \] 0 tests|^Ran (\d+) test.*\n\nOK \(skipped=\1\)", re.M)
 _NO_CASES = re.compile(r"^\[=+\] 0 tests from 0 test suites ran|^Ran 0 tests in ", re.M)
 
 
@@ -31,13 +33,15 @@ def ran_no_cases(output: str) -> bool:
     return _NO_CASES.search(output) is not None
 
 
-def judge(name: str, status: Status, seconds: float, output: str) -> Result:
+def judge(name: str, status: Status, seconds: float, output: str, style: list[str]) -> Result:
+    """`style` is the test's FILTER option, which names its framework."""
     if status == "skipped":
         return skipped(name, output.strip().rpartition("\n")[2] or "no reason given")
-    if status == "passed" and ran_no_cases(output):
+    silent = {"gtest", "unittest"} & set(style) and not _CLOSING_LINE.search(output)
+    if status == "passed" and (silent or ran_no_cases(output)):
         return Result(name, "failed", seconds, f"{output}\nno test case ran")
     skips = {f"{name}/{case}": reason for case, reason in _skipped_cases(output).items()}
-    if status == "passed" and skips and "[  PASSED  ] 0 tests" in output:
+    if status == "passed" and skips and _ALL_SKIPPED.search(output):
         status = "skipped"
     return Result(name, status, seconds, output, skips)
 

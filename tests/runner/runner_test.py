@@ -99,6 +99,15 @@ class RunnerTest(unittest.TestCase):
         self.expect("small", 0, "2 passed, 0 failed, 2 skipped", "verbose/Case.test_skips: no modem")
         self.expect("small passes", 0, "1 passed, 0 failed, 0 skipped")
         self.expect("small misspelled", 64, "no test case")
+        self.expect("quiet skips", 1, "0 passed, 1 failed, 1 skipped")
+        self.write("cases.py", "def setUpModule(): raise OSError('no broker')" + UNITTEST)
+        self.expect("quiet passes", 1, "0 passed, 1 failed", "no broker")
+        self.write("cases.py", UNITTEST.replace("unittest.main()", ""))
+        self.expect("quiet", 1, "0 passed, 1 failed", "no test case ran")
+
+    def test_variables_of_the_shell_do_not_weaken_a_run_silently(self):
+        self.project('penstock_check(golden COMMAND sh -c "! printenv PENSTOCK_REWRITE_GOLDEN")')
+        self.expect("small", 0, "1 passed", "PENSTOCK_SEEDS=1", PENSTOCK_REWRITE_GOLDEN="1", PENSTOCK_SEEDS="1")
 
     def test_what_cannot_start_or_finish_fails(self):
         self.project("""
@@ -119,6 +128,7 @@ class RunnerTest(unittest.TestCase):
         self.expect("small", 0, "1 passed, 0 failed")
         self.expect("--full --only tests", 1, "1 passed, 1 failed", "FAILED   both")
         self.expect("deep", 64, "deploy/test --full deep")
+        self.expect("--only tests linter", 64, "belongs to the step lint")
         self.expect("unknown", 64, "Areas: lint, small")
         self.expect("--list", 0, "only with --full", "both deep*")
 

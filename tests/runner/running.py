@@ -14,6 +14,9 @@ from results import SKIP_EXIT_CODE, Result, Status, judge, ran_no_cases
 SLOTS_PER_CORE = 2
 # CTest truncates output beyond this, which would hide skips.
 OUTPUT_BYTES_MAX = 2**30
+UNITTEST_NO_TESTS_EXIT_CODE = 5
+# Left in the caller's shell, these would drop cases, or overwrite expected output instead of comparing it.
+IGNORED_VARIABLES = ("GTEST_", "PENSTOCK_REWRITE_GOLDEN")
 
 
 def run_whole(root: Path, preset: str, tests: list[Test], jobs: int, log: Path) -> list[Result]:
@@ -31,7 +34,9 @@ def run_whole(root: Path, preset: str, tests: list[Test], jobs: int, log: Path) 
             copy.write(line)
             if re.match(r" *\d+/\d+ Test ", line):
                 print("    " + re.sub(r"(?<= sec).*| Test +#\d+:", "", line), end="")
-    results = [_from_junit(case) for case in ElementTree.parse(report).iter("testcase")] if report.exists() else []
+    styles = {test.name: test.labels("filter") for test in tests}
+    cases = ElementTree.parse(report).findall("testcase") if report.exists() else []
+    results = [_from_junit(case, styles.get(case.attrib["name"], [])) for case in cases]
     lost = {test.base_name for test in tests} - {result.name for result in results}
     return results + [Result(name, "failed", output=f"CTest reported no result; see {log}") for name in sorted(lost)]
 
@@ -50,16 +55,16 @@ def run_filtered(root: Path, preset: str, test: Test, pattern: str) -> Result | 
     limit = ["timeout", "--foreground", "--verbose", "--signal=KILL", str(test.properties["TIMEOUT"])]
     with _start([*limit, *command], Path(test.properties["WORKING_DIRECTORY"]), environment) as process:
         output, _ = process.communicate()
-    if ran_no_cases(output):
+    if process.returncode in (0, UNITTEST_NO_TESTS_EXIT_CODE) and ran_no_cases(output):
         return None
     print(output, end="")
     statuses: dict[int, Status] = {0: "passed", SKIP_EXIT_CODE: "skipped"}
-    return judge(test.base_name, statuses.get(process.returncode, "failed"), time.monotonic() - began, output)
+    status = statuses.get(process.returncode, "failed")
+    return judge(test.base_name, status, time.monotonic() - began, output, test.labels("filter"))
 
 
 def _start(command: list[str], directory: Path, environment: dict[str, str]) -> subprocess.Popen[str]:
-    # A filter or shard setting left in the caller's shell would silently drop cases.
-    inherited = {name: value for name, value in os.environ.items() if not name.startswith("GTEST_")}
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith(IGNORED_VARIABLES)}
     return subprocess.Popen(
         command,
         cwd=directory,
@@ -71,13 +76,13 @@ def _start(command: list[str], directory: Path, environment: dict[str, str]) -> 
     )
 
 
-def _from_junit(case: ElementTree.Element) -> Result:
+def _from_junit(case: ElementTree.Element, style: list[str]) -> Result:
     status: Status = "passed" if case.get("status") == "run" else "failed"
     # CTest also says "skipped" for a missing program or a failed fixture; those are failures.
     if case.find(f"skipped[@message='SKIP_RETURN_CODE={SKIP_EXIT_CODE}']") is not None:
         status = "skipped"
     name = case.attrib["name"].removesuffix(".full")
-    return judge(name, status, float(case.attrib["time"]), case.findtext("system-out", ""))
+    return judge(name, status, float(case.attrib["time"]), case.findtext("system-out", ""), style)
 
 
 def _without_address_randomization(preset: str) -> list[str]:
