@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"strings"
 	"testing"
 
 	"penstock.internal/penstock"
@@ -54,5 +55,23 @@ func TestGenericCallEndsWithItsContextOrClient(t *testing.T) {
 	_ = client.Close()
 	if _, err := client.Call(t.Context(), "AdminService.GetStatus", nil); !errors.Is(err, penstock.ErrClosed) {
 		t.Errorf("closed client: got %v", err)
+	}
+}
+
+func TestGenericCallExplainsAnUnservedMethod(t *testing.T) {
+	_, err := penstocktest.Start(t).Client().Call(t.Context(), "DevService.StopBroker", nil)
+	if err == nil || !strings.Contains(err.Error(), "does not serve this method") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestGenericCallExplainsAnInvalidFieldMask(t *testing.T) {
+	client := penstocktest.Start(t).Client()
+	const want = "updateMask: expected one string of comma-separated camelCase paths"
+	for _, mask := range []any{"settings.max_waiting", "name, settings", []string{"name"}, map[string]any{"paths": "name"}} {
+		_, err := client.Call(t.Context(), "AdminService.UpdateQueue", map[string]any{"updateMask": mask})
+		if !errors.Is(err, penstock.ErrInvalid) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: got %v", mask, err)
+		}
 	}
 }

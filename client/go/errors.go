@@ -105,6 +105,9 @@ func fromStatus(err error) error {
 	}
 	said := status.Convert(err)
 	e := &Error{Message: said.Message(), code: said.Code(), kind: kinds[said.Code()]}
+	if e.code == codes.Unimplemented && e.Message == "" {
+		e.Message = "the endpoint does not serve this method; check the port and the version of the broker"
+	}
 	for _, detail := range said.Details() {
 		switch detail := detail.(type) {
 		case *errdetails.BadRequest:

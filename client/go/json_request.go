@@ -42,6 +42,10 @@ func parseRequest(descriptor protoreflect.MessageDescriptor, request any) (proto
 // The path is empty if no single field is at fault, and the error is nil if the text is valid.
 func locateError(descriptor protoreflect.MessageDescriptor, text []byte) (string, error) {
 	whole := protojson.Unmarshal(text, dynamicpb.NewMessage(descriptor))
+	if whole != nil && descriptor.FullName() == "google.protobuf.FieldMask" {
+		const example = "settings.runTimeout,settings.maxWaiting"
+		return "", fmt.Errorf("expected one string of comma-separated camelCase paths without spaces, such as %q, got %s", example, text)
+	}
 	var members map[string]json.RawMessage
 	if whole == nil || descriptor.ParentFile().Package() == "google.protobuf" || json.Unmarshal(text, &members) != nil {
 		return "", whole

@@ -39,3 +39,25 @@ def test_an_invalid_call_names_its_field(refusing_endpoint: str, method: str, bo
     with Client(refusing_endpoint, fail_fast=True) as client, pytest.raises(errors.InvalidArgument) as raised:
         client.call(method, body)
     assert raised.value.field == field
+
+
+def test_generic_call_waits_for_an_unreachable_broker(refusing_endpoint: str) -> None:
+    with Client(refusing_endpoint, timeout=0.3) as client:
+        with pytest.raises(errors.DeadlineExceeded):
+            client.call("AdminService.PauseQueue")
+        with pytest.raises(errors.DeadlineExceeded):
+            asyncio.run(client.as_async().call("AdminService.PauseQueue"))
+
+
+def test_generic_call_with_fail_fast_and_wrappers_raise_unavailable(refusing_endpoint: str) -> None:
+    with Client(refusing_endpoint, fail_fast=True) as client, pytest.raises(errors.Unavailable) as raised:
+        client.call("AdminService.PauseQueue")
+    assert raised.type is errors.Unavailable
+    with Client(refusing_endpoint) as client, pytest.raises(errors.Unavailable) as raised:
+        client.queues.delete("mail")
+    assert raised.type is errors.Unavailable
+
+
+def test_generic_call_explains_an_unserved_method(penstock_broker: TestBroker) -> None:
+    with pytest.raises(errors.Unimplemented, match="does not serve this method"):
+        penstock_broker.client().call("DevService.StopBroker")

@@ -20,7 +20,7 @@ import {
   type TaskSpecInit,
 } from './gen/messages';
 import { findUnaryMethod } from './generic/method';
-import type { JsonObject } from './generic/types';
+import type { JsonObject, JsonRequest } from './generic/types';
 import type { Links } from './links';
 import { Pages, type PageOptions } from './pages';
 import { decodeValue, encodeValue, type Codecs } from './payload';
@@ -320,7 +320,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
    */
   async call<Response = JsonObject>(
     method: string,
-    request: JsonObject = {},
+    request: JsonRequest = {},
     options: CallSettings = {},
   ): Promise<Response> {
     checkOptions(options, ['timeout', 'signal']);

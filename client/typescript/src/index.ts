@@ -2,7 +2,7 @@ export type { Bulk, Queues, Schedules, Throttles } from './admin';
 export type * from './admin_types';
 export { Client, EnqueuedTask, type ClientOptions } from './client';
 export { PenstockError, type ErrorCode, type ErrorDetails } from './errors';
-export type { JsonObject, JsonValue } from './generic/types';
+export type { JsonObject, JsonRequest, JsonValue } from './generic/types';
 export { Pages, type Page, type PageOptions } from './pages';
 export { Raw, type Codec, type Codecs } from './payload';
 export type { TlsOptions } from './rpc/endpoint';

@@ -75,3 +75,36 @@ test('the call checks its arguments and honors its signal', async (t) => {
   await assert.rejects(client.call(method, {}, { timeOut: 1 } as never), { field: 'timeOut' });
   await assert.rejects(client.call(method, {}, { signal: AbortSignal.abort() }), { name: 'AbortError' });
 });
+
+test('a generic call explains an unserved method', async (t) => {
+  const broker = await TestBroker.start();
+  t.after(() => broker.close());
+  await using client = new Client({ endpoint: broker.endpoint });
+  await assert.rejects(client.call('DevService.StopBroker'), {
+    code: 'UNIMPLEMENTED',
+    message: /does not serve this method/,
+  });
+});
+
+test('a generic call accepts a bigint in range', async (t) => {
+  const broker = await TestBroker.start();
+  t.after(() => broker.close());
+  await using client = new Client({ endpoint: broker.endpoint });
+  const create = (maxWaiting: bigint): Promise<{ queue: { settings: { maxWaiting: string } } }> =>
+    client.call('AdminService.CreateQueue', { queue: { name: 'mail', settings: { maxWaiting } } });
+  assert.equal((await create(5n)).queue.settings.maxWaiting, '5');
+  for (const value of [-1n, 2n ** 64n]) await assert.rejects(create(value), { message: /unsigned 64-bit integer/ });
+});
+
+test('a generic call describes a value of the wrong type', () => {
+  for (const [value, text] of [
+    [{}, 'an object'],
+    [Object.create(null), 'an object'],
+    [new ArrayBuffer(0), 'an ArrayBuffer'],
+    [new Uint8Array(), 'a Uint8Array'],
+    [5n, '5n'],
+  ] as [unknown, string][]) {
+    const message = `x: expected a string, got ${text}`;
+    assert.throws(() => scalars['string']!.write(new Writer(), value, 'x'), { message });
+  }
+});

@@ -136,7 +136,7 @@ test('a value of the wrong type is an error that names its field', () => {
     [{ delay: NaN }, "delay: must be a number of milliseconds or a text such as '30s' or '1h30m', is NaN"],
     [{ runTime: new Date('x') }, "runTime: must be a valid Date, or a text such as '2030-01-31T12:00:00Z', is a Date"],
     [{ retryPolicy: { backoff: 'random' } }, "backoff: must be one of exponential, linear, fixed, is 'random'"],
-    [{ payload: { a: 1 } }, 'payload: must be a Uint8Array, is a Object'],
+    [{ payload: { a: 1 } }, 'payload: must be a Uint8Array, is an object'],
   ];
   for (const [spec, message] of wrong) assert.throws(() => write(spec), { code: 'INVALID_ARGUMENT', message });
 });

@@ -33,14 +33,18 @@ OnFailure = Callable[[Error, Way], None]
 
 
 class Method(Generic[Response]):
-    """A method of the API. `once`: it must not be made again when its answer was lost."""
+    """A method of the API. `once`: it must not be made again when its answer was lost.
 
-    __slots__ = ("once", "parse", "path")
+    `retry_unsent`: despite `once`, it is retried while a single broker is unreachable. In a cluster, every method is.
+    """
 
-    def __init__(self, path: str, response: type[Response], *, once: bool = False) -> None:
+    __slots__ = ("once", "parse", "path", "retry_unsent")
+
+    def __init__(self, path: str, response: type[Response], *, once: bool = False, retry_unsent: bool = False) -> None:
         self.path = path
         self.parse: Callable[[bytes], Response] = response.FromString  # type: ignore[attr-defined]
         self.once = once
+        self.retry_unsent = retry_unsent
 
 
 class Calls:
@@ -145,7 +149,8 @@ class Attempts:
         if isinstance(error, PermissionDenied) and self._in_doubt:
             raise in_doubt(error)
         refused = is_refused_for_now(error)
-        not_taken = isinstance(error, NotTaken)
+        not_sent = isinstance(error, Unavailable) and error._not_sent
+        not_taken = isinstance(error, NotTaken) or (not_sent and self._method.retry_unsent)
         away = not_taken or (isinstance(error, Unavailable) and not self._method.once)
         self._in_doubt |= away and not not_taken
         connection = self._calls.connection

@@ -20,8 +20,9 @@ _PACKAGE = "penstock.v1."
 def generic_call(name: str, request: Mapping[str, Any] | None) -> Operation[dict[str, Any]]:
     method = _find_unary_method(name)
     idempotent = method.GetOptions().idempotency_level != MethodOptions.IDEMPOTENCY_UNKNOWN
+    path = f"{method.containing_service.name}/{method.name}"
     return Operation(
-        Method(f"{method.containing_service.name}/{method.name}", class_of(method.output_type), once=not idempotent),
+        Method(path, class_of(method.output_type), once=not idempotent, retry_unsent=True),
         parse_request(method.input_type, {} if request is None else request),
         json_format.MessageToDict,
     )

@@ -97,10 +97,13 @@ def error_of(call: Any, endpoint: str, *, in_cluster: bool = False) -> errors.Er
             limit="limits.message",
         )
     if code is grpc.StatusCode.UNAVAILABLE:
-        not_sent = in_cluster and message.startswith(_NOT_SENT)
+        not_sent = message.startswith(_NOT_SENT)
         message = f"broker at {endpoint}: {_plain(message)}"
-        if not_sent:
-            return NotTaken(message)
+        error = NotTaken(message) if not_sent and in_cluster else errors.Unavailable(message)
+        error._not_sent = not_sent
+        return error
+    if code is grpc.StatusCode.UNIMPLEMENTED and not call.details():
+        message = "the endpoint does not serve this method; check the port and the version of the broker"
     return make_error(code.value[0], message)
 
 

@@ -98,6 +98,7 @@ class Unavailable(Error, ConnectionError):
     """The broker cannot be reached, or is starting or stopping."""
 
     code = "UNAVAILABLE"
+    _not_sent = False  # there was no connection to send the call on
 
 
 class DeadlineExceeded(Error, TimeoutError):

@@ -3,9 +3,9 @@ import { invalidField } from '../errors';
 import { schema } from '../gen/schema';
 import type { Method } from '../wire';
 import { decodeMessage, encodeMessage } from './messages';
-import type { JsonObject } from './types';
+import type { JsonObject, JsonRequest } from './types';
 
-export function findUnaryMethod(name: string): Method<JsonObject, JsonObject> & { idempotent: boolean } {
+export function findUnaryMethod(name: string): Method<JsonRequest, JsonObject> & { idempotent: boolean } {
   const key = /^\/?(?:penstock\.v1\.)?(\w+[./]\w+)$/.exec(name)?.[1]?.replace('.', '/') ?? '';
   const method = schema.methods[key];
   if (method === undefined) {

@@ -22,13 +22,12 @@ function match(pattern: RegExp, expected: string, value: unknown, path: string):
 
 function integer(bits: 32 | 64, signed: boolean): ValueCodec {
   const wrap = (value: bigint): bigint => (signed ? BigInt.asIntN(bits, value) : BigInt.asUintN(bits, value));
-  const expected = `${signed ? 'a' : 'an unsigned'} ${bits}-bit integer${bits === 64 ? ' (a string from 2^53 on)' : ''}`;
+  const expected = `${signed ? 'a' : 'an unsigned'} ${bits}-bit integer${bits === 64 ? ' (a bigint or string from 2^53 on)' : ''}`;
   return {
     wireType: 0,
     write(w, value, path) {
-      const number = BigInt(
-        Number.isSafeInteger(value) ? (value as number) : match(/^-?\d+$/, expected, value, path)[0],
-      );
+      const exact = typeof value === 'bigint' || Number.isSafeInteger(value);
+      const number = BigInt(exact ? (value as bigint | number) : match(/^-?\d+$/, expected, value, path)[0]);
       if (wrap(number) !== number) throw mismatch(path, expected, value);
       w.long(number, path);
     },

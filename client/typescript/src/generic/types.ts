@@ -7,6 +7,13 @@ export interface JsonObject {
   [field: string]: JsonValue | undefined;
 }
 
+type RequestValue = JsonValue | bigint | readonly RequestValue[] | JsonRequest;
+
+/** A request in proto3 JSON form, in which an integer may also be a bigint. */
+export interface JsonRequest {
+  [field: string]: RequestValue | undefined;
+}
+
 export interface Field {
   id: number;
   name: string;

@@ -76,6 +76,9 @@ export function statusError(code: number, message: string, details: readonly Any
   if (codes[code] === 'UNAVAILABLE' && known.leader !== undefined) return new NotLeader(message, known.leader);
   if (known.partitions !== undefined) return new OtherPartition(message, known.partitions);
   let text = message;
+  if (codes[code] === 'UNIMPLEMENTED' && text === '') {
+    text = 'the endpoint does not serve this method; check the port and the version of the broker';
+  }
   if (known.field !== undefined) {
     const name = fieldName(known.field);
     if (text.startsWith(`${known.field}:`)) text = name + text.slice(known.field.length);
