@@ -55,10 +55,9 @@ void Steering::Begin(const v1::BeginClusterRequest& request, uint64_t least_epoc
 }
 
 absl::Status Steering::StartBegin(const v1::BeginClusterRequest& request, uint64_t least_epoch, Span now) {
-  using Data = v1::ClusterData;
   const ClusterView view = Describe(parts_, now);
-  const Data::State state = view.cluster.data().state();
-  if (state == Data::STATE_UNSPECIFIED) {
+  const v1::ClusterData::State state = view.cluster.data().state();
+  if (state == v1::ClusterData::STATE_UNSPECIFIED) {
     return absl::UnavailableError(view.problem.empty() ? "etcd has not answered yet" : view.problem);
   }
   const auto refuse = [&](std::string_view otherwise) {
@@ -67,12 +66,12 @@ absl::Status Steering::StartBegin(const v1::BeginClusterRequest& request, uint64
   ClusterRecord origin;
   origin.cluster = Decoder(RandomBytes(8)).Big64() | 1;
   if (request.kind() == v1::BeginClusterRequest::KIND_REBUILD) {
-    if (state != Data::STATE_RECORD_LOST)
+    if (state != v1::ClusterData::STATE_RECORD_LOST)
       return refuse("etcd has the cluster's record, so there is nothing to rebuild");
     origin = parts_.belonging.noted();
   } else if (request.kind() == v1::BeginClusterRequest::KIND_ANEW) {
     RETURN_IF_ERROR(CheckAnew(request, now));
-  } else if (state != Data::STATE_NOT_BEGUN) {
+  } else if (state != v1::ClusterData::STATE_NOT_BEGUN) {
     return refuse(fmt::format("the cluster {} has been begun already", parts_.options.name));
   }
   RETURN_IF_ERROR(CheckPlacement(parts_.applier.store(), parts_.options.placement(), parts_.partition));
