@@ -1,4 +1,5 @@
 # The state machine: no threads, clocks, sockets, RocksDB or gRPC.
+# The units decide what is inlined; after regrouping them, run deploy/test --full instruction_budget.
 penstock_library(penstock_core
   SOURCES
     broker_core.cc
@@ -11,10 +12,10 @@ penstock_library(penstock_core
     admin/throttles.cc
     answers/backlog_rate.cc
     answers/estimator.cc
+  UNIT
     answers/explainer.cc
     answers/lane_position.cc
     answers/queries.cc
-  UNIT
     dispatch/deliverer.cc
     dispatch/dispatcher.cc
     dispatch/lane_order.cc
@@ -22,9 +23,9 @@ penstock_library(penstock_core
     dispatch/ready_index.cc
     dispatch/sessions.cc
     dispatch/throttle_rules.cc
+  UNIT
     recovery/audit.cc
     recovery/rebuild.cc
-  UNIT
     state/block_cache.cc
     state/checkpoint.cc
     state/clock_note.cc
@@ -33,17 +34,18 @@ penstock_library(penstock_core
     state/core_state.cc
     state/debug_state.cc
     state/lane_head.cc
+  UNIT
     state/lane_runs.cc
     state/scratch_pages.cc
     state/shelf.cc
     state/shelves.cc
     state/state_codec.cc
     state/young_keys.cc
-  UNIT
     tasks/admission.cc
     tasks/backoff.cc
     tasks/enqueuer.cc
     tasks/janitor.cc
+  UNIT
     tasks/lifecycle.cc
     tasks/lifecycle_running.cc
     tasks/lifecycle_waiting.cc
