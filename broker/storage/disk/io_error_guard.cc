@@ -112,8 +112,11 @@ class GuardedDirectory final : public rocksdb::FSDirectoryWrapper {
 class GuardedFileSystem final : public rocksdb::FileSystemWrapper {
  public:
   GuardedFileSystem(const std::shared_ptr<rocksdb::FileSystem>& base, const std::string& db_path,
-                    std::function<void(const rocksdb::Status&)> on_wal_error)
-      : FileSystemWrapper(base), db_path_(db_path), wal_(std::move(on_wal_error)) {}
+                    std::function<void(const rocksdb::Status&)> on_wal_error, std::function<bool()> admit_space_query)
+      : FileSystemWrapper(base),
+        db_path_(db_path),
+        wal_(std::move(on_wal_error)),
+        admit_space_query_(std::move(admit_space_query)) {}
 
   const char* Name() const override { return "penstock.IoErrorGuard"; }
 
@@ -144,6 +147,11 @@ class GuardedFileSystem final : public rocksdb::FileSystemWrapper {
                        IODebugContext* debug) override {
     if (IOStatus error = TableError(path); !error.ok()) return error;
     return target()->GetFileSize(path, options, bytes, debug);
+  }
+
+  IOStatus GetFreeSpace(const std::string& path, const IOOptions& options, uint64_t* bytes,
+                        IODebugContext* debug) override {
+    return admit_space_query_() ? target()->GetFreeSpace(path, options, bytes, debug) : IOStatus::Aborted();
   }
 
   IOStatus DeleteFile(const std::string& path, const IOOptions& options, IODebugContext* debug) override {
@@ -215,6 +223,7 @@ class GuardedFileSystem final : public rocksdb::FileSystemWrapper {
 
   const std::filesystem::path db_path_;
   WalErrorLatch wal_;
+  const std::function<bool()> admit_space_query_;
   std::atomic<uint64_t> wal_generation_ = 0;  // of the current WAL
   mutable Mutex mu_;
   std::map<std::string, IOStatus> table_errors_ ABSL_GUARDED_BY(mu_);  // by path
@@ -233,9 +242,11 @@ class GuardedEnv final : public rocksdb::EnvWrapper {
 }  // namespace
 
 std::unique_ptr<rocksdb::Env> NewIoErrorGuard(rocksdb::Env* base, const std::string& db_path,
-                                              std::function<void(const rocksdb::Status&)> on_wal_error) {
+                                              std::function<void(const rocksdb::Status&)> on_wal_error,
+                                              std::function<bool()> admit_space_query) {
   return std::make_unique<GuardedEnv>(
-      *base, std::make_shared<GuardedFileSystem>(base->GetFileSystem(), db_path, std::move(on_wal_error)));
+      *base, std::make_shared<GuardedFileSystem>(base->GetFileSystem(), db_path, std::move(on_wal_error),
+                                                 std::move(admit_space_query)));
 }
 
 }  // namespace penstock::broker

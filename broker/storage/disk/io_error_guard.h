@@ -31,9 +31,10 @@ namespace penstock::broker {
 
 // An environment for one opening of the database in `db_path`. `base` must outlive it. `on_wal_error` receives the
 // first WAL error, on any thread, before any write fails because of it; the write's own status does not classify the
-// error.
+// error. A query of the free space fails unless `admit_space_query` returns true.
 std::unique_ptr<rocksdb::Env> NewIoErrorGuard(rocksdb::Env* base, const std::string& db_path,
-                                              std::function<void(const rocksdb::Status&)> on_wal_error);
+                                              std::function<void(const rocksdb::Status&)> on_wal_error,
+                                              std::function<bool()> admit_space_query);
 
 }  // namespace penstock::broker
 

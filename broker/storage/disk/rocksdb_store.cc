@@ -215,6 +215,7 @@ RocksDbStore::~RocksDbStore() {
   // A last record that says that all before it is on disk: so that damage to the last commit, too, is recognised.
   if (written_ && watch_->fatal().ok() && watch_->health().ok()) Write(CommitBatch(), /*sync=*/true).IgnoreError();
   for (auto* family : families_) db_->DestroyColumnFamilyHandle(family).PermitUncheckedError();
+  watch_->StopRecovery();
   const rocksdb::Status closed = db_->Close();
   if (!closed.ok()) LogFor("store").warn("close failed error=\"{}\"", closed.ToString());
 }
@@ -337,9 +338,10 @@ absl::StatusOr<std::unique_ptr<Store>> OpenRocksDbStore(const RocksDbStoreOption
       rocksdb::NewLRUCache(options.block_cache_bytes, /*num_shard_bits=*/-1, /*strict_capacity_limit=*/false);
   auto watch = std::make_shared<RocksDbWatch>();
   rocksdb::DBOptions db_options = MakeDbOptions(options, cache);
-  std::unique_ptr<rocksdb::Env> env =
-      NewIoErrorGuard(db_options.env, options.path,
-                      [watch](const rocksdb::Status& error) { watch->CommitFailed(ToStatus(error)).IgnoreError(); });
+  std::unique_ptr<rocksdb::Env> env = NewIoErrorGuard(
+      db_options.env, options.path,
+      [watch](const rocksdb::Status& error) { watch->CommitFailed(ToStatus(error)).IgnoreError(); },
+      [watch] { return watch->AdmitRecoveryAttempt(); });
   db_options.env = env.get();
   db_options.listeners.push_back(watch);
   db_options.info_log = std::make_shared<RocksDbDiary>(options.path, kDiaryBytes);

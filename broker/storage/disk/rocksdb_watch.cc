@@ -1,7 +1,9 @@
 #include "broker/storage/disk/rocksdb_watch.h"
 
+#include "absl/time/clock.h"
 #include "broker/storage/disk/rocksdb_options.h"
 #include "broker/storage/disk/storage_files.h"
+#include "common/clock.h"
 #include "common/logging.h"
 #include "common/text.h"
 #include "fmt/format.h"
@@ -74,7 +76,27 @@ void RocksDbWatch::OnBackgroundError(rocksdb::BackgroundErrorReason reason, rock
 }
 
 void RocksDbWatch::OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason, rocksdb::Status error, bool* auto_recovery) {
-  if (error.severity() >= rocksdb::Status::Severity::kFatalError) *auto_recovery = false;
+  MutexLock lock(mu_);
+  if (closing_ || error.severity() >= rocksdb::Status::Severity::kFatalError) *auto_recovery = false;
+  if (*auto_recovery) last_recovery_attempt_ = ElapsedNow();
+}
+
+bool RocksDbWatch::AdmitRecoveryAttempt() {
+  MutexLock lock(mu_);
+  if (!closing_ && last_recovery_attempt_) last_recovery_attempt_ = ElapsedNow();
+  return !closing_;
+}
+
+void RocksDbWatch::StopRecovery() {
+  // RocksDB has no event for the end of an attempt, which only takes two locks and writes a log line.
+  constexpr absl::Duration kAttemptGrace = absl::Seconds(1);
+  std::optional<absl::Duration> last_attempt;
+  {
+    MutexLock lock(mu_);
+    closing_ = true;
+    last_attempt = last_recovery_attempt_;
+  }
+  if (last_attempt) absl::SleepFor(*last_attempt + kAttemptGrace - ElapsedNow());
 }
 
 void RocksDbWatch::OnErrorRecoveryEnd(const rocksdb::BackgroundErrorRecoveryInfo& info) {

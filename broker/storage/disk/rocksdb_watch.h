@@ -3,9 +3,11 @@
 
 #include <atomic>
 #include <map>
+#include <optional>
 #include <string>
 
 #include "absl/status/status.h"
+#include "absl/time/time.h"
 #include "common/mutex.h"
 #include "rocksdb/listener.h"
 
@@ -32,6 +34,11 @@ class RocksDbWatch final : public rocksdb::EventListener {
   // Compactions that begin before this wait for it: until then the MANIFEST stays as RocksDB's opening has left it.
   void AllowCompactions();
 
+  // After a compaction finds no space, a thread of RocksDB polls the free space and then clears the error. DB::Close
+  // hangs if it overlaps the clearing. So each poll asks for admission, and StopRecovery must precede Close.
+  bool AdmitRecoveryAttempt();
+  void StopRecovery();
+
   void OnCompactionBegin(rocksdb::DB* db, const rocksdb::CompactionJobInfo& info) override;
   void OnBackgroundError(rocksdb::BackgroundErrorReason reason, rocksdb::Status* error) override;
   void OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason reason, rocksdb::Status error, bool* auto_recovery) override;
@@ -45,6 +52,8 @@ class RocksDbWatch final : public rocksdb::EventListener {
   mutable Mutex mu_;
   CondVar allowed_;
   bool compactions_allowed_ ABSL_GUARDED_BY(mu_) = false;
+  bool closing_ ABSL_GUARDED_BY(mu_) = false;
+  std::optional<absl::Duration> last_recovery_attempt_ ABSL_GUARDED_BY(mu_);
   absl::Status fatal_ ABSL_GUARDED_BY(mu_);
   absl::Status disk_full_ ABSL_GUARDED_BY(mu_);
   std::map<std::string, int> stalls_ ABSL_GUARDED_BY(mu_);  // by family: how many began, less how many ended

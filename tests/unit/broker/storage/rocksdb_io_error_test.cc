@@ -192,6 +192,19 @@ TEST_F(RocksDbIoErrorTest, UnsyncedTableFailsItsCompactionAndCommitsContinue) {
   ExpectRecovery();
 }
 
+// A race: without RocksDbWatch::StopRecovery, about one close in 25 hangs on a busy machine.
+TEST_F(RocksDbIoErrorTest, CloseDuringRecoveryFromFailedCompactionsReturnsInDepth) {
+  ASSERT_EQ(Open(), absl::OkStatus());
+  for (int round = 0; round < 60; ++round) {
+    ASSERT_EQ(Commit(), absl::OkStatus());
+    ASSERT_TRUE(Flush().ok());
+    files_->Fail({.call = "create *.sst", .error = ENOSPC, .lasting = true});
+    for (int i = 0; i <= round % 4; ++i) EXPECT_FALSE(Compact(Family::kTasks).ok());
+    store_.reset();
+    ASSERT_NO_FATAL_FAILURE(ExpectRecovery());
+  }
+}
+
 TEST_F(RocksDbIoErrorTest, UnsyncedTableFailsRecovery) {
   ASSERT_EQ(Open(), absl::OkStatus());
   ASSERT_EQ(Commit(), absl::OkStatus());
