@@ -14,6 +14,8 @@ namespace penstock::broker {
 // broker/options/option_declarations.cc says what each is for.
 struct ClusterOptions {
   std::vector<std::string> etcd;  // none: the broker is standalone
+  std::string etcd_user;          // empty: no password authentication
+  std::string etcd_password_file;
   std::string name = "penstock";
   std::string broker_name;  // empty: the machine's
   std::string address;      // empty: port 7422 beside the API
