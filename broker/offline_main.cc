@@ -3,12 +3,14 @@
 #include <ostream>
 
 #include "absl/strings/numbers.h"
-#include "broker/cluster/applier.h"
+#include "broker/cluster/leave.h"
 #include "broker/offline/repair.h"
 #include "broker/offline/restore.h"
 #include "broker/offline/verify.h"
+#include "broker/rpc/grpc_process.h"
 #include "broker/server/server.h"
 #include "broker/storage/disk/storage_files.h"
+#include "common/grpc/grpc_log.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -22,6 +24,9 @@ std::string WrongFlags(const OfflineFlags& flags) {
   const int actions = flags.verify + flags.repair + flags.paused_fork + flags.leave_cluster + !flags.restore.empty();
   if (actions > 1) return "of --verify, --repair, --restore, --paused-fork and --leave-cluster one at a time";
   if (flags.repair == flags.to.empty()) return "--repair and --to go together: --repair --to NEW_FOLDER";
+  if ((flags.ignore_etcd || flags.accept_loss) && !flags.leave_cluster) {
+    return "--ignore-etcd and --accept-loss go with --leave-cluster";
+  }
   const bool of_restore = !flags.backup.empty() || !flags.until.empty() || !flags.logs.empty();
   if (of_restore && flags.restore.empty()) return "--backup, --until and --logs go with --restore";
   if (!flags.output.empty() && flags.output != "text" && flags.output != "json") {
@@ -84,8 +89,14 @@ absl::StatusOr<int> Restore(const OfflineFlags& flags, const BrokerOptions& opti
   return report.verified.damaged() ? kExitDamaged : 0;
 }
 
-absl::StatusOr<int> Leave(const BrokerOptions& options, std::ostream& out) {
-  ASSIGN_OR_RETURN(const uint64_t last, LeaveCluster(options.data_dir));
+absl::StatusOr<int> Leave(const OfflineFlags& flags, const BrokerOptions& options, std::ostream& out) {
+  LogForGrpc(spdlog::level::warn);
+  const GrpcProcess grpc_process;
+  const LeaveRequest request{
+      options.data_dir,           options.cluster,
+      options.core.numbers_begin, static_cast<uint64_t>(absl::ToInt64Seconds(options.backup.keep_logs)),
+      flags.ignore_etcd,          flags.accept_loss};
+  ASSIGN_OR_RETURN(const uint64_t last, LeaveCluster(request));
   fmt::print(out, "{} is standalone, with everything up to commit {}; start the broker without cluster.etcd\n",
              options.data_dir, last);
   return 0;
@@ -119,9 +130,15 @@ std::vector<ProgramFlag> DeclareOfflineFlags(OfflineFlags* out) {
        "and writes nothing to the folder.",
        &out->paused_fork, nullptr},
       {"--leave-cluster", "",
-       "Make the data folder of a stopped broker standalone, and exit. Take that of the broker that led last: another "
-       "may lack commits.",
+       "End the cluster in etcd, make the data directory of this broker standalone, and exit. Stop all brokers first, "
+       "and run it on the last leader.",
        &out->leave_cluster, nullptr},
+      {"--ignore-etcd", "",
+       "With --leave-cluster, if etcd is gone for good: check nothing against it. The other brokers must never start "
+       "again.",
+       &out->ignore_etcd, nullptr},
+      {"--accept-loss", "", "With --leave-cluster: leave even if the store is corrupt or lacks acknowledged commits.",
+       &out->accept_loss, nullptr},
       {"-o,--output", "text|json", "How --verify, --repair and --restore print.", nullptr, &out->output},
   };
 }
@@ -152,7 +169,7 @@ std::optional<int> RunOffline(const OfflineFlags& flags, const BrokerOptions& op
   }
   const absl::StatusOr<int> code = flags.verify          ? Verify(flags, options, out)
                                    : flags.repair        ? Repair(flags, options, out)
-                                   : flags.leave_cluster ? Leave(options, out)
+                                   : flags.leave_cluster ? Leave(flags, options, out)
                                                          : Restore(flags, options, out);
   if (code.ok()) return *code;
   fmt::print(err, "penstock-broker: {}\n", std::string(code.status().message()));

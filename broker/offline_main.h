@@ -18,6 +18,8 @@ struct OfflineFlags {
   bool repair = false;
   bool paused_fork = false;
   bool leave_cluster = false;
+  bool ignore_etcd = false;
+  bool accept_loss = false;
   std::string to;
   std::string restore;  // the folder of backups; empty: no restore
   std::string backup;

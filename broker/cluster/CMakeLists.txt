@@ -1,7 +1,12 @@
 # The decisions need neither RocksDB nor gRPC.
 penstock_library(penstock_replica
-  SOURCES followers.cc record_watch.cc replica.cc
+  SOURCES followers.cc lineage.cc record_watch.cc replica.cc
   DEPENDS penstock_model)
+
+penstock_library(penstock_repair
+  SOURCES repair/checked_store.cc repair/integrity.cc repair/succession.cc repair/verify_copy.cc
+  DEPENDS penstock_replica penstock_rocksdb_store
+  PRIVATE_DEPENDS RocksDB::rocksdb-shared)
 
 penstock_library(penstock_log_files
   SOURCES log_files.cc
@@ -13,6 +18,6 @@ penstock_library(penstock_cluster_addresses SOURCES addresses.cc DEPENDS penstoc
 
 penstock_library(penstock_member
   SOURCES applier.cc belonging.cc channels.cc cluster_folder.cc cluster_view.cc etcd_client.cc link_client.cc link_server.cc member.cc
-          peers.cc steering.cc store_contents.cc store_copy.cc term.cc uplink.cc wire.cc
-  DEPENDS penstock_cluster_addresses penstock_engine penstock_link_proto penstock_log_files penstock_replica penstock_rpc
+          leave.cc peers.cc steering.cc store_contents.cc store_copy.cc term.cc uplink.cc wire.cc
+  DEPENDS penstock_cluster_addresses penstock_engine penstock_link_proto penstock_log_files penstock_repair penstock_rpc
   PRIVATE_DEPENDS RocksDB::rocksdb-shared)

@@ -7,6 +7,7 @@
 #include "absl/status/statusor.h"
 #include "broker/cluster/cluster_folder.h"
 #include "broker/cluster/log_files.h"
+#include "broker/cluster/repair/integrity.h"
 #include "broker/storage/store.h"
 
 namespace penstock::broker {
@@ -15,8 +16,9 @@ namespace penstock::broker {
 // need any more. The store is written without a sync, since the log has the commits. One thread.
 class Applier {
  public:
-  // The store outlives it. At least `keep_bytes` of the log stay, for brokers that were away.
-  static absl::StatusOr<std::unique_ptr<Applier>> Open(const ClusterFolder& folder, Store& store, uint64_t keep_bytes);
+  // `store` and `integrity` outlive it. At least `keep_bytes` of the log stay, for brokers that were away.
+  static absl::StatusOr<std::unique_ptr<Applier>> Open(const ClusterFolder& folder, Store& store,
+                                                       repair::Integrity& integrity, uint64_t keep_bytes);
 
   // Applies commits up to this sequence, but only a few megabytes of them.
   absl::Status Apply(uint64_t sequence);
@@ -31,21 +33,21 @@ class Applier {
   uint64_t applied() const { return applied_; }
 
  private:
-  Applier(std::unique_ptr<LogFiles> log, Store& store, uint64_t applied, uint64_t keep_bytes)
-      : log_(std::move(log)), store_(store), keep_bytes_(keep_bytes), applied_(applied) {}
+  Applier(std::unique_ptr<LogFiles> log, Store& store, repair::Integrity& integrity, uint64_t applied,
+          uint64_t keep_bytes)
+      : log_(std::move(log)), store_(store), integrity_(integrity), keep_bytes_(keep_bytes), applied_(applied) {}
 
+  // Once the store is unusable, writes to it are dropped: the log goes on until the store is replaced.
+  absl::Status Write(const CommitBatch& batch, bool sync);
   absl::Status TrimTo(uint64_t keep_bytes, uint64_t needed_after);
 
   const std::unique_ptr<LogFiles> log_;
   Store& store_;
+  repair::Integrity& integrity_;
   const uint64_t keep_bytes_;
   uint64_t applied_;
   uint64_t durable_ = 0;
 };
-
-// Makes the data folder of a stopped broker a standalone one, with all the commits of its log. Gives the sequence of
-// the last. FailedPrecondition: it is in no cluster.
-absl::StatusOr<uint64_t> LeaveCluster(const std::string& data_dir);
 
 }  // namespace penstock::broker
 

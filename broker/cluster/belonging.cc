@@ -9,25 +9,41 @@ namespace penstock::broker {
 
 absl::StatusOr<Belonging> Belonging::Open(const ClusterFolder& folder, const StoreReader& store) {
   ASSIGN_OR_RETURN(ClusterRecord noted, folder.ReadRecord());
-  ASSIGN_OR_RETURN(const bool used, IsUsed(store));
+  // A store that cannot be read is never taken for an unused one.
+  const bool used = noted.cluster != 0 || IsUsed(store).value_or(true);
   return Belonging(folder, std::move(noted), used);
 }
 
-absl::Status Belonging::Look(const RecordWatch& watch, const EntryLog& log, bool fed) {
+absl::Status Belonging::Look(Replica& replica, bool fed) {
+  const RecordWatch& watch = replica.watch();
+  const EntryLog& log = replica.log();
   const ClusterRecord& record = watch.found();
   if (record.epoch == 0) return absl::OkStatus();
-  const bool fits = IsOf(record) || fed || log.last().sequence == 0 || log.Has(record.last);
+  if (record.halt != Halt::kNone) {
+    const bool has_ended = record.halt == Halt::kEnded && IsOf(record) && noted_.halt != Halt::kEnded;
+    return has_ended ? Note(record, replica) : absl::OkStatus();
+  }
+  if (replica.is_superseded()) {
+    RETURN_IF_ERROR(folder_.ReplaceByEmptyStore(ClusterFolder::Replacement::kReset));
+    return absl::AbortedError("its store has commits that a rebuild discarded, and is quarantined");
+  }
+  const bool fits = AreRelated(record, noted_) || fed || log.last().sequence == 0 || log.Has(record.last);
   if (!fits && !used()) {
-    RETURN_IF_ERROR(folder_.BeginCopy());
-    RETURN_IF_ERROR(folder_.CompleteCopy());
+    RETURN_IF_ERROR(folder_.ReplaceByEmptyStore(ClusterFolder::Replacement::kCatchUp));
     return absl::AbortedError("its store has no queue, and makes room for the cluster's");
   }
   if (!fits || watch.state() != RecordWatch::State::kKnown) return absl::OkStatus();
   if (IsOf(record) && record.leader == noted_.leader && record.copies == noted_.copies &&
-      record.placement == noted_.placement && record.brokers == noted_.brokers) {
+      record.placement == noted_.placement && record.brokers == noted_.brokers &&
+      record.epoch_starts == noted_.epoch_starts && record.data_loss == noted_.data_loss) {
     return absl::OkStatus();
   }
+  return Note(record, replica);
+}
+
+absl::Status Belonging::Note(const ClusterRecord& record, Replica& replica) {
   noted_ = record;
+  replica.SetNoted(noted_);
   return folder_.WriteRecord(noted_);
 }
 

@@ -16,16 +16,18 @@ class Belonging {
 
   // Notes the cluster as soon as the log is known to be a part of the cluster's. `fed`: a leader's entries fit it.
   // Aborted: the data are of no use to anybody, and the store is empty when it is opened next.
-  absl::Status Look(const RecordWatch& watch, const EntryLog& log, bool fed);
+  absl::Status Look(Replica& replica, bool fed);
 
   bool IsOf(const ClusterRecord& record) const { return record.cluster != 0 && record.cluster == noted_.cluster; }
-  // The record as it was when its cluster, leader, copies or brokers last changed.
+  // The record as it was when its cluster, leader, epochs, copies or brokers last changed.
   const ClusterRecord& noted() const { return noted_; }
   bool used() const { return used_ || noted_.cluster != 0; }
 
  private:
   Belonging(const ClusterFolder& folder, ClusterRecord noted, bool used)
       : folder_(folder), noted_(std::move(noted)), used_(used) {}
+
+  absl::Status Note(const ClusterRecord& record, Replica& replica);
 
   const ClusterFolder& folder_;
   ClusterRecord noted_;

@@ -1,9 +1,13 @@
 #include "broker/cluster/cluster_folder.h"
 
+#include <sys/stat.h>
+
+#include <array>
 #include <filesystem>
 #include <optional>
 #include <system_error>
 
+#include "absl/time/time.h"
 #include "broker/cluster/wire.h"
 #include "broker/storage/disk/storage_files.h"
 #include "common/status.h"
@@ -41,6 +45,14 @@ absl::Status RenameSynced(const std::string& from, const std::string& to) {
   return SyncFolder(fs::path(to).parent_path());
 }
 
+absl::Status RenameIfPresent(const std::string& from, const std::string& to) {
+  ASSIGN_OR_RETURN(const bool exists, FileExists(from));
+  return exists ? RenameSynced(from, to) : absl::OkStatus();
+}
+
+constexpr std::array kReplacements = {ClusterFolder::Replacement::kCatchUp, ClusterFolder::Replacement::kRepair,
+                                      ClusterFolder::Replacement::kReset};
+
 }  // namespace
 
 absl::StatusOr<bool> ClusterFolder::Exists() const { return FileExists(path_); }
@@ -48,11 +60,9 @@ absl::StatusOr<bool> ClusterFolder::Exists() const { return FileExists(path_); }
 absl::Status ClusterFolder::Prepare() const {
   RETURN_IF_ERROR(RemoveAll(incoming_path()));
   RETURN_IF_ERROR(RemoveAll(outgoing_path()));
-  ASSIGN_OR_RETURN(const bool has_copy, FileExists(path_ + "/complete"));
-  if (has_copy) {
-    RETURN_IF_ERROR(RemoveAll(db_path_));
-    RETURN_IF_ERROR(RemoveAll(log_path()));
-    RETURN_IF_ERROR(RenameSynced(path_ + "/complete", db_path_));
+  for (const Replacement replacement : kReplacements) {
+    ASSIGN_OR_RETURN(const bool has_copy, FileExists(CopyPath(replacement)));
+    if (has_copy) RETURN_IF_ERROR(InstallCopy(replacement));
   }
   RETURN_IF_ERROR(MakeFolders(log_path()));
   RETURN_IF_ERROR(MakeFolders(outgoing_path()));
@@ -75,7 +85,7 @@ absl::StatusOr<ClusterRecord> ClusterFolder::ReadRecord() const {
 }
 
 absl::Status ClusterFolder::WriteRecord(const ClusterRecord& record) const {
-  return ReplaceFile(rocksdb::Env::Default(), path_, "RECORD", EncodeRecord(record));
+  return ReplaceFile(rocksdb::Env::Default(), path_, "RECORD", EncodeRecordWithChecksum(record));
 }
 
 absl::Status ClusterFolder::BeginCopy() const {
@@ -83,9 +93,64 @@ absl::Status ClusterFolder::BeginCopy() const {
   return MakeFolders(incoming_path());
 }
 
-absl::Status ClusterFolder::CompleteCopy() const {
+absl::Status ClusterFolder::CompleteCopy(Replacement replacement) const {
   RETURN_IF_ERROR(SyncFolder(incoming_path()));
-  return RenameSynced(incoming_path(), path_ + "/complete");
+  return RenameSynced(incoming_path(), CopyPath(replacement));
 }
+
+absl::Status ClusterFolder::ReplaceByEmptyStore(Replacement replacement) const {
+  RETURN_IF_ERROR(MakeFolders(CopyPath(replacement)));
+  return SyncFolder(path_);
+}
+
+std::string ClusterFolder::CopyPath(Replacement replacement) const {
+  constexpr std::array kNames = {"/complete", "/repaired", "/reset"};
+  return path_ + kNames.at(static_cast<size_t>(replacement));
+}
+
+absl::StatusOr<bool> ClusterFolder::HasCompleteCopy() const {
+  for (const Replacement replacement : kReplacements) {
+    ASSIGN_OR_RETURN(const bool exists, FileExists(CopyPath(replacement)));
+    if (exists) return true;
+  }
+  return false;
+}
+
+absl::Status ClusterFolder::InstallCopy(Replacement replacement) const {
+  if (replacement == Replacement::kCatchUp) {
+    for (const std::string& path : {db_path_, log_path(), path_ + "/CORRUPT"}) RETURN_IF_ERROR(RemoveAll(path));
+  } else {
+    ASSIGN_OR_RETURN(const bool has_store, FileExists(db_path_));
+    if (has_store) RETURN_IF_ERROR(RemoveQuarantine());
+    RETURN_IF_ERROR(MakeFolders(quarantine_path()));
+    RETURN_IF_ERROR(RenameIfPresent(db_path_, quarantine_path() + "/db"));
+    RETURN_IF_ERROR(RenameIfPresent(path_ + "/CORRUPT", quarantine_path() + "/CORRUPT"));
+    if (replacement == Replacement::kReset) RETURN_IF_ERROR(RenameIfPresent(log_path(), quarantine_path() + "/log"));
+  }
+  return RenameSynced(CopyPath(replacement), db_path_);
+}
+
+absl::Status ClusterFolder::MarkCorrupt(const std::string& cause) const {
+  return ReplaceFile(rocksdb::Env::Default(), path_, "CORRUPT", cause);
+}
+
+absl::StatusOr<std::optional<std::string>> ClusterFolder::ReadCorruptMark() const {
+  ASSIGN_OR_RETURN(const bool exists, FileExists(path_ + "/CORRUPT"));
+  if (!exists) return std::optional<std::string>();
+  ASSIGN_OR_RETURN(std::string cause, ReadWholeFile(path_ + "/CORRUPT"));
+  return std::optional(std::move(cause));
+}
+
+std::string ClusterFolder::QuarantineNotice() const {
+  struct stat found = {};
+  if (stat(quarantine_path().c_str(), &found) != 0) return "";
+  const bool was_reset = FileExists(quarantine_path() + "/log").value_or(false);
+  return fmt::format("{} at {}. The old files are in {}; {}delete them to clear this notice",
+                     was_reset ? "its diverged store was replaced" : "its corrupt store was repaired",
+                     absl::FormatTime(absl::RFC3339_sec, absl::FromTimeT(found.st_mtime), absl::UTCTimeZone()),
+                     quarantine_path(), was_reset ? "" : "check the disk, then ");
+}
+
+absl::Status ClusterFolder::RemoveQuarantine() const { return RemoveAll(quarantine_path()); }
 
 }  // namespace penstock::broker

@@ -1,6 +1,8 @@
 #ifndef PENSTOCK_BROKER_CLUSTER_CLUSTER_FOLDER_H_
 #define PENSTOCK_BROKER_CLUSTER_CLUSTER_FOLDER_H_
 
+#include <cstdint>
+#include <optional>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -15,9 +17,19 @@ namespace penstock::broker {
 //   RECORD     an older record of the cluster that the data belong to: it names the brokers when etcd cannot
 //   incoming/  a copy of the leader's store that is not whole yet
 //   complete/  the same once it is; it replaces db/ when the store is opened next
+//   repaired/, reset/  like complete/; see Replacement
+//   CORRUPT    db/ is corrupt; the file has the finding
+//   quarantine/  the store that was replaced last by repaired/ or reset/
 //   outgoing/  hard links to the files of the store, while a copy is sent
 class ClusterFolder {
  public:
+  // What happens to the old store and log when a copy replaces them.
+  enum class Replacement : uint8_t {
+    kCatchUp,  // both are deleted
+    kRepair,   // the store is quarantined; the log stays, since it may have later commits than the copy
+    kReset,    // both are quarantined
+  };
+
   explicit ClusterFolder(const DataDir& data) : path_(data.path() + "/cluster"), db_path_(data.db_path()) {}
 
   // Whether a broker of a cluster has used the data folder.
@@ -33,13 +45,28 @@ class ClusterFolder {
   // Makes incoming/ anew, empty.
   absl::Status BeginCopy() const;
   // REQUIRES: the files of incoming/ are synced.
-  absl::Status CompleteCopy() const;
+  absl::Status CompleteCopy(Replacement replacement) const;
+  absl::Status ReplaceByEmptyStore(Replacement replacement) const;
+  // Whether Prepare will replace the store.
+  absl::StatusOr<bool> HasCompleteCopy() const;
+
+  absl::Status MarkCorrupt(const std::string& cause) const;
+  // The cause; absent if the store is not marked.
+  absl::StatusOr<std::optional<std::string>> ReadCorruptMark() const;
+  // For the status; empty if nothing is quarantined.
+  std::string QuarantineNotice() const;
+  absl::Status RemoveQuarantine() const;
 
   std::string log_path() const { return path_ + "/log"; }
   std::string incoming_path() const { return path_ + "/incoming"; }
   std::string outgoing_path() const { return path_ + "/outgoing"; }
+  std::string quarantine_path() const { return path_ + "/quarantine"; }
 
  private:
+  std::string CopyPath(Replacement replacement) const;
+  // Can be repeated after a crash at any step.
+  absl::Status InstallCopy(Replacement replacement) const;
+
   const std::string path_;
   const std::string db_path_;
 };

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "broker/api/fields.h"
+#include "broker/cluster/repair/succession.h"
 #include "common/status_details.h"
 #include "common/text.h"
 #include "common/units.h"
@@ -27,6 +28,12 @@ constexpr Span kSignOfLife = 750 * kMilli;
 
 std::string Lasting(Span time) { return penstock::FormatDuration(ToDuration(time)); }
 
+void FillCommit(const CommitId& id, v1::ClusterCommit* out) {
+  out->set_epoch(id.epoch);
+  out->set_sequence(id.sequence);
+  out->set_hash(id.hash);
+}
+
 class Describer {
  public:
   Describer(const MemberParts& parts, Span now)
@@ -44,9 +51,15 @@ class Describer {
     view_.problem = OwnProblem();
     view_.role = OwnRole();
     if (!view_.problem.empty()) out_.add_problems(view_.problem);
+    if (found_.data_loss) {
+      Add("tasks may be lost: corrupt records were skipped because no replica could read them. The brokers' logs name "
+          "them (\"record unreadable\"); see \"Corruption\" in docs/cluster-recovery.md");
+    }
+    if (!parts_.notice.empty()) out_.add_notices(fmt::format("broker {}: {}", parts_.card.name, parts_.notice));
     FillRecord();
     // Without a record of their own cluster, brokers are those that the folder has noted.
-    const bool by_note = found_.epoch == 0 || out_.data().state() == Data::STATE_RECORD_LOST;
+    const bool by_note =
+        found_.epoch == 0 || (out_.data().state() == Data::STATE_RECORD_LOST && parts_.belonging.noted().cluster != 0);
     const ClusterRecord& record = by_note ? parts_.belonging.noted() : found_;
     out_.set_copies(record.copies);
     for (const BrokerCard& card : record.brokers) AddBroker(card);
@@ -59,6 +72,8 @@ class Describer {
 
  private:
   bool leads() const { return replica_.led_epoch() != 0; }
+  bool serves() const { return repair::PlanTerm(replica_, parts_.integrity, now_).serves(); }
+  bool is_corrupt() const { return parts_.integrity.health() != StoreHealth::kIntact; }
   std::string NameOf(BrokerId id) const {
     const BrokerCard* const card = found_.CardOf(id);
     return card == nullptr ? "" : card->name;
@@ -72,7 +87,10 @@ class Describer {
       case RecordWatch::State::kAbsent:
         return parts_.belonging.noted().cluster == 0 ? Data::STATE_NOT_BEGUN : Data::STATE_RECORD_LOST;
       case RecordWatch::State::kBehind:
-        return parts_.belonging.IsOf(found_) ? Data::STATE_RECORD_LOST : Data::STATE_FOREIGN;
+        if (found_.halt == Halt::kEnded) return Data::STATE_ENDED;
+        if (found_.halt != Halt::kNone && !parts_.belonging.used()) return Data::STATE_RECORD_LOST;
+        if (found_.halt == Halt::kRecordLost && parts_.belonging.noted().cluster != 0) return Data::STATE_RECORD_LOST;
+        return AreRelated(found_, parts_.belonging.noted()) ? Data::STATE_RECORD_LOST : Data::STATE_FOREIGN;
       case RecordWatch::State::kKnown:
         break;
     }
@@ -83,7 +101,8 @@ class Describer {
   void FillLeader() {
     ClusterDoor::Leader& leader = view_.leader;
     leader.cluster = found_.cluster;
-    const BrokerCard* const card = found_.leader == parts_.card.id ? nullptr : found_.CardOf(found_.leader);
+    const BrokerCard* const card =
+        found_.leader == parts_.card.id || found_.halt != Halt::kNone ? nullptr : found_.CardOf(found_.leader);
     if (card != nullptr) leader.address = card->address;
     // A broker that has just started cannot tell yet, and the leader's port will.
     leader.lives = AnotherLeads(parts_, now_) || (card != nullptr && parts_.moved_at == 0 && view_.problem.empty());
@@ -96,13 +115,19 @@ class Describer {
     data.set_last_epoch(parts_.applier.log().last().epoch);
     data.set_last_sequence(parts_.applier.log().last().sequence);
     data.set_used(parts_.belonging.used());
+    data.set_corrupt(is_corrupt());
+    // Only a rebuild needs the lineage.
+    if (data.state() != Data::STATE_RECORD_LOST) return;
+    for (const CommitId& start : replica_.epoch_starts()) FillCommit(start, data.add_epoch_ends());
+    FillCommit(LastAcknowledged(replica_), data.mutable_applied());
+    FillCommit(replica_.log().last(), data.mutable_log_base());
   }
 
   void FillRecord() {
     out_.set_name(parts_.options.name);
     out_.set_seen_by(parts_.card.name);
     out_.set_leader(NameOf(found_.leader));
-    if (leads()) SetTimestamp(parts_.leads_since, out_.mutable_lead_time());
+    if (serves()) SetTimestamp(parts_.leads_since, out_.mutable_lead_time());
     out_.set_epoch(std::max(found_.epoch, replica_.record().epoch));
     out_.set_commit_sequence(found_.last.sequence);
     out_.set_wanted_copies(parts_.options.copies);
@@ -120,12 +145,15 @@ class Describer {
       case Data::STATE_NOT_BEGUN:
         return fmt::format("the cluster {} has not been begun. Run once: penstock cluster begin", parts_.options.name);
       case Data::STATE_RECORD_LOST:
-        return fmt::format("etcd has {} the cluster {}. Start all brokers, then run: penstock cluster rebuild",
-                           found_.epoch == 0 ? "lost the record of" : "an old record of", parts_.options.name);
+        return fmt::format(
+            "etcd has {} the cluster {}. Start all brokers, then run: penstock cluster rebuild",
+            found_.epoch == 0 || found_.halt == Halt::kRecordLost ? "lost the record of" : "an old record of",
+            parts_.options.name);
       case Data::STATE_FOREIGN:
         return fmt::format(
-            "its data are not those of the cluster {}. {}To join, stop the broker, move {} and its backups away, and "
-            "start it again",
+            "its data are not those of the cluster {}. {}{} may have the only copy of its tasks, so keep it: "
+            "penstock-broker --leave-cluster makes it standalone. To join, start this broker with an empty data "
+            "directory",
             parts_.options.name,
             AnotherLeads(parts_, now_) ? "" : "If they are to replace the cluster's: penstock cluster begin --anew. ",
             parts_.data.path());
@@ -135,9 +163,30 @@ class Describer {
             "cluster's, "
             "start all brokers with the new one and run: penstock cluster begin --anew",
             placement_, found_.placement);
+      case Data::STATE_ENDED:
+        return fmt::format(
+            "the cluster {} has ended: broker {} left it with the data (--leave-cluster). Stop the other brokers. To "
+            "form "
+            "a cluster again, start {} with cluster.etcd and run: penstock cluster begin",
+            parts_.options.name, found_.halted_by, found_.halted_by);
       default:
-        return leads() ? LeadersTrouble() : FollowersTrouble();
+        break;
     }
+    std::string trouble = leads() ? LeadersTrouble() : FollowersTrouble();
+    if (!is_corrupt()) return trouble;
+    return fmt::format("the store of {} is corrupt ({}). {}{}{}", parts_.card.name, parts_.integrity.cause(),
+                       CorruptionAdvice(), trouble.empty() ? "" : "; ", trouble);
+  }
+
+  std::string CorruptionAdvice() const {
+    if (!leads()) return "It repairs itself as soon as an intact broker leads";
+    if (serves())
+      return "No replica is intact, so it leads and skips what cannot be read; see docs/cluster-recovery.md";
+    return fmt::format(
+        "Nothing is served until an intact broker has caught up. Start all brokers; if no intact one can return, {}",
+        parts_.integrity.health() == StoreHealth::kUnusable
+            ? "see docs/cluster-recovery.md"
+            : fmt::format("run: penstock cluster salvage {} --accept-loss", parts_.card.name));
   }
 
   std::string LeadersTrouble() const {
@@ -182,7 +231,7 @@ class Describer {
   }
 
   Shown::Role OwnRole() const {
-    if (leads()) return Shown::ROLE_LEADS;
+    if (serves()) return Shown::ROLE_LEADS;
     if (parts_.uplink.fetch() != nullptr) return Shown::ROLE_COPIES;
     const bool follows = view_.problem.empty() && out_.data().state() == Data::STATE_FITS;
     return follows ? Shown::ROLE_FOLLOWS : Shown::ROLE_WAITS;
@@ -195,6 +244,7 @@ class Describer {
     if (card.id == parts_.card.id) {
       shown.set_role(view_.role);
       shown.set_version(kVersion);
+      shown.set_corrupt(is_corrupt());
     } else if (leads()) {
       FillPeer(card, &shown);
     } else if (card.id == found_.leader && AnotherLeads(parts_, now_)) {
@@ -218,6 +268,8 @@ class Describer {
       return;
     }
     shown->set_version(peer->version);
+    shown->set_corrupt(follower != nullptr && follower->health != StoreHealth::kIntact);
+    for (const std::string& notice : peer->notices) out_.add_notices(fmt::format("broker {}: {}", card.name, notice));
     const bool copies = follower != nullptr && follower->state == Followers::Follower::State::kNeedsCopy;
     shown->set_role(!peer->problem.empty() ? Shown::ROLE_WAITS : copies ? Shown::ROLE_COPIES : Shown::ROLE_FOLLOWS);
     const Span behind = shown->behind_commits() == 0 ? 0 : now_ - peer->level_at;
@@ -285,8 +337,15 @@ ClusterView Describe(const MemberParts& parts, Span now) { return Describer(part
 
 bool AnotherLeads(const MemberParts& parts, Span now) {
   const ClusterRecord& record = parts.replica.watch().found();
-  return record.leader != parts.card.id && record.CardOf(record.leader) != nullptr && parts.moved_at != 0 &&
-         now - parts.moved_at < kSignOfLife;
+  return record.halt == Halt::kNone && record.leader != parts.card.id && record.CardOf(record.leader) != nullptr &&
+         parts.moved_at != 0 && now - parts.moved_at < kSignOfLife;
+}
+
+CommitId LastAcknowledged(const Replica& replica) {
+  const ClusterRecord& record = replica.watch().found();
+  const LogPosition own = replica.position();
+  const CommitId acknowledged = record.acknowledged.value_or(record.last);
+  return HistoryContains(record, own) && acknowledged.sequence < own.commit.sequence ? acknowledged : own.commit;
 }
 
 std::string MissingCommits(const ClusterRecord& record, const EntryLog& log, uint64_t applied) {

@@ -29,8 +29,10 @@ struct MemberParts {
   EtcdClient& etcd;
   Peers& peers;
   Uplink& uplink;
+  repair::Integrity& integrity;
   Span moved_at = 0;  // when the record in etcd was last seen to change; 0: never
   Time leads_since = 0;
+  std::string notice = {};  // about the quarantined store
 };
 
 // The cluster as one broker sees it, in words and figures.
@@ -51,6 +53,8 @@ ClusterView Describe(const MemberParts& parts, Span now);
 
 // Another broker leads, and has given a sign of life just now.
 bool AnotherLeads(const MemberParts& parts, Span now);
+// The last commit of this broker that a caller or a worker may have been told of.
+CommitId LastAcknowledged(const Replica& replica);
 // "commit 7", "commits 7 to 12": those of the record that the log lacks.
 std::string MissingCommits(const ClusterRecord& record, const EntryLog& log, uint64_t applied);
 

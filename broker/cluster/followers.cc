@@ -8,6 +8,7 @@ namespace penstock::broker {
 const Followers::Follower& Followers::OnProgress(const Progress& progress, Span now) {
   Follower& follower = all_[progress.from];
   follower.heard = now;
+  follower.health = progress.health;
   const bool is_new = follower.round == 0;
   if (is_new || progress.missing == follower.round || follower.state != Follower::State::kFollows) {
     GoBack(progress, &follower);
@@ -73,9 +74,10 @@ void Followers::Send(uint64_t counted, Span now, std::vector<Entries>* out) {
   }
 }
 
-std::vector<BrokerId> Followers::HoldersOf(uint64_t sequence) const {
+std::vector<BrokerId> Followers::HoldersOf(uint64_t sequence, StoreHealth worst) const {
   std::vector<BrokerId> holders;
   for (const auto& [id, follower] : all_) {
+    if (follower.health > worst) continue;
     if (follower.state == Follower::State::kFollows && follower.synced >= sequence) holders.push_back(id);
   }
   return holders;

@@ -30,6 +30,7 @@ class Followers {
     State state = State::kFollows;
     uint64_t synced = 0;  // its disk has the leader's log up to this sequence
     Span heard = 0;
+    StoreHealth health = StoreHealth::kIntact;
 
     uint64_t sent = 0;
     uint64_t round = 0;
@@ -48,8 +49,8 @@ class Followers {
   const Follower& OnProgress(const Progress& progress, Span now);
   // Adds what followers lack, as far as their windows allow. An empty message now and then finds what was lost.
   void Send(uint64_t counted, Span now, std::vector<Entries>* out);
-  // Those who have the commit on disk.
-  std::vector<BrokerId> HoldersOf(uint64_t sequence) const;
+  // Those who have the commit on disk, and a store no worse than `worst`.
+  std::vector<BrokerId> HoldersOf(uint64_t sequence, StoreHealth worst = StoreHealth::kIntact) const;
 
   const std::map<BrokerId, Follower>& all() const { return all_; }
 

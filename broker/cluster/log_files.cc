@@ -73,6 +73,12 @@ absl::StatusOr<std::unique_ptr<LogFiles>> LogFiles::Open(Options options, const 
   return log;
 }
 
+absl::StatusOr<std::unique_ptr<LogFiles>> LogFiles::OpenWithoutStore(Options options) {
+  std::unique_ptr<LogFiles> log(new LogFiles(std::move(options)));
+  RETURN_IF_ERROR(log->Load(std::nullopt));
+  return log;
+}
+
 std::optional<LogFiles::File> LogFiles::Parse(std::string path, std::string_view content) {
   Decoder decoder(content);
   File file{std::move(path), GetId(decoder), {}, nullptr};
@@ -83,12 +89,12 @@ std::optional<LogFiles::File> LogFiles::Parse(std::string path, std::string_view
   return file;
 }
 
-absl::Status LogFiles::Load(const CommitId& applied) {
+absl::Status LogFiles::Load(const std::optional<CommitId>& applied) {
   std::vector<std::string> paths;
   RETURN_IF_ERROR(ToStatus(env_->GetChildren(options_.folder, &paths)));
   std::erase_if(paths, [](const std::string& name) { return !name.ends_with(".log"); });
   std::sort(paths.begin(), paths.end());
-  const auto reaches_store = [&] { return !files_.empty() && Has(applied); };
+  const auto reaches_store = [&] { return applied && !files_.empty() && Has(*applied); };
   for (std::string& path : paths) {
     path = fmt::format("{}/{}", options_.folder, path);
     ASSIGN_OR_RETURN(const std::string content, ReadWholeFile(path));
@@ -101,14 +107,14 @@ absl::Status LogFiles::Load(const CommitId& applied) {
     }
     files_.push_back(*std::move(file));
   }
-  if (!reaches_store()) files_.clear();
+  if (applied && !reaches_store()) files_.clear();
   discarded_bytes_ -= bytes();
   for (const std::string& path : paths) {
     const bool stays = std::any_of(files_.begin(), files_.end(), [&](const File& file) { return file.path == path; });
     if (!stays) RETURN_IF_ERROR(ToStatus(env_->DeleteFile(path)));
   }
   RETURN_IF_ERROR(SyncNames());
-  return files_.empty() ? BeginFile(applied) : ResumeFile();
+  return files_.empty() ? BeginFile(applied.value_or(CommitId())) : ResumeFile();
 }
 
 // --- reading ---

@@ -39,6 +39,8 @@ class LogFiles final : public EntryLog {
   // Keeps the entries that are connected with `applied`, the store's last commit, without a gap; they are synced. It
   // need not tell a torn end from rot: a broker that lacks a commit does not claim, and is sent the commit again.
   static absl::StatusOr<std::unique_ptr<LogFiles>> Open(Options options, const CommitId& applied);
+  // For a broker whose store is unusable: keeps the newest run of entries without a gap.
+  static absl::StatusOr<std::unique_ptr<LogFiles>> OpenWithoutStore(Options options);
   ~LogFiles() override;
 
   CommitId base() const override { return files_.front().base; }
@@ -82,7 +84,7 @@ class LogFiles final : public EntryLog {
   };
 
   explicit LogFiles(Options options);
-  absl::Status Load(const CommitId& applied);
+  absl::Status Load(const std::optional<CommitId>& applied);
   // Gives the whole entries at the start of a file; nullopt if its head is broken.
   static std::optional<File> Parse(std::string path, std::string_view content);
   // The place in files_ of the last file whose base is at most `sequence`.

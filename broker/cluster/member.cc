@@ -20,6 +20,9 @@ constexpr Span kPublishEvery = 100 * kMilli;
 // For so long after the member has last looked, the engine answers questions without asking etcd.
 constexpr absl::Duration kTrust = absl::Milliseconds(500);
 
+// A corrupt file disappears when all its records have expired, and then the store can be copied again.
+constexpr Span kReverifyEvery = 10 * kMinute;
+
 Span Elapsed() { return ToMicros(ElapsedNow()); }
 
 }  // namespace
@@ -36,7 +39,7 @@ absl::StatusOr<std::unique_ptr<Member>> Member::Start(Setup setup) {
 
 absl::Status Member::Open() {
   const ClusterOptions& options = setup_.options;
-  ASSIGN_OR_RETURN(applier_, Applier::Open(folder_, setup_.store, options.keep_log));
+  ASSIGN_OR_RETURN(applier_, Applier::Open(folder_, setup_.store, setup_.integrity, options.keep_log));
   ASSIGN_OR_RETURN(Belonging belonging, Belonging::Open(folder_, setup_.store));
   belonging_.emplace(std::move(belonging));
 
@@ -66,6 +69,8 @@ absl::Status Member::Open() {
   rules.failover_after = ToMicros(options.failover_after);
   rules.failover_if_gone = std::min(rules.failover_if_gone, rules.failover_after);
   replica_.emplace(rules, applier_->log(), applier_->applied(), Elapsed());
+  replica_->SetNoted(belonging_->noted());
+  setup_.integrity.ResetGate();
   peers_.emplace(card_, *replica_, rules.failover_after,
                  [this](uint64_t stream, wire::FromLeader message) { setup_.link.Send(stream, std::move(message)); });
   etcd_.emplace(options, setup_.partition, [this](RecordAnswer answer) {
@@ -77,11 +82,11 @@ absl::Status Member::Open() {
     });
   });
   uplink_.emplace(
-      options, setup_.partition, card_.id, folder_,
+      options, setup_.partition, card_.id, folder_, applier_->log(), setup_.integrity,
       [this](wire::FromLeader message) { Post([this, message = std::move(message)]() mutable { OnLeader(message); }); },
       [this] { Post([] {}); });
   parts_.emplace(MemberParts{options, setup_.partition, setup_.data, card_, *applier_, *belonging_, *replica_, *etcd_,
-                             *peers_, *uplink_});
+                             *peers_, *uplink_, setup_.integrity});
   steering_.emplace(*parts_);
   setup_.link.Attach(setup_.partition, std::move(handlers));
   LogFor("cluster").info("member cluster={} broker={} address={} endpoint={} applied={} partition={}", options.name,
@@ -136,7 +141,15 @@ absl::Status Member::SendCopy(const wire::CopyStoreRequest& request, LinkServer:
   if (request.cluster() == 0 || request.cluster() != cluster_) {
     return absl::FailedPreconditionError("this broker has the data of another cluster");
   }
-  return SendStore(setup_.store, fmt::format("{}/{}", folder_.outgoing_path(), ++copies_sent_), copy_pace_, write);
+  const bool is_intact = setup_.integrity.health() == StoreHealth::kIntact;
+  if (is_intact || (last_resort_ && Elapsed() >= reverify_at_)) {
+    absl::Status sent = SendStore(setup_.store, fmt::format("{}/{}", folder_.outgoing_path(), ++copies_sent_),
+                                  /*verify=*/!is_intact || !request.skip_verification(), copy_pace_, write);
+    if (!repair::IsCorruption(sent)) return sent;
+    setup_.integrity.Report(StoreHealth::kCorrupt, ToStd(sent.message()));
+    reverify_at_ = Elapsed() + kReverifyEvery;
+  }
+  return absl::FailedPreconditionError("the leader's store is corrupt");
 }
 
 // --- the member's thread ---
@@ -177,8 +190,9 @@ void Member::Run() {
 
 absl::Status Member::Turn() {
   LogFiles& log = applier_->log();
-  RETURN_IF_ERROR(belonging_->Look(replica_->watch(), log, std::exchange(fed_, false)));
+  RETURN_IF_ERROR(belonging_->Look(*replica_, std::exchange(fed_, false)));
   cluster_ = belonging_->noted().cluster;
+  RETURN_IF_ERROR(TendIntegrity());
   RETURN_IF_ERROR(TendTerm(Elapsed()));
   // The followers write while this broker does.
   RETURN_IF_ERROR(Step(Elapsed()));
@@ -192,9 +206,13 @@ absl::Status Member::Turn() {
   if (awaits_request_ && replica_->led_epoch() == term_->epoch() && !replica_->waits() &&
       applier_->applied() == log.last().sequence) {
     awaits_request_ = false;
-    term_->Done();
+    // The engine must not go on with a store that has dropped its commit.
+    setup_.integrity.health() == StoreHealth::kUnusable ? term_->End("its store is corrupt") : term_->Done();
   }
-  RETURN_IF_ERROR(short_of_space_ ? applier_->MakeRoom() : applier_->Trim(peers_->NeededAfter(now)));
+  // The log has to reach back to the copy that is being fetched.
+  if (uplink_->fetch() == nullptr) {
+    RETURN_IF_ERROR(short_of_space_ ? applier_->MakeRoom() : applier_->Trim(peers_->NeededAfter(now)));
+  }
   const std::vector<std::function<void()>> ended = steering_->TakeEnded(now);
   if (now >= publish_at_ || !ended.empty()) Publish(now);
   for (const auto& tell : ended) tell();
@@ -214,7 +232,9 @@ absl::Status Member::Step(Span now) {
 
 void Member::OnLeader(wire::FromLeader& message) {
   const Span now = Elapsed();
-  uplink_->OnHeard(message.verdict(), belonging_->IsOf(replica_->watch().found()), now);
+  const RecordWatch& watch = replica_->watch();
+  uplink_->OnHeard(message.verdict(), watch.state() == RecordWatch::State::kKnown && belonging_->IsOf(watch.found()),
+                   now);
   if (!message.has_entries()) return;
   const absl::StatusOr<Entries> entries = FromWire(message.mutable_entries());
   // The leader's next message does not fit then, and it sends these again.
@@ -232,7 +252,31 @@ uint64_t Member::Applicable() const {
   return log.At(sequence).epoch == term_->epoch() ? sequence : applier_->applied();
 }
 
+absl::Status Member::TendIntegrity() {
+  const StoreHealth health = setup_.integrity.health();
+  replica_->SetHealth(health);
+  if (health == StoreHealth::kIntact || std::exchange(marked_corrupt_, true)) return absl::OkStatus();
+  LogFor("cluster").error("store corrupt cause=\"{}\" partition={}", setup_.integrity.cause(), setup_.partition);
+  return folder_.MarkCorrupt(setup_.integrity.cause());
+}
+
+absl::Status Member::StepAside(const repair::TermPlan& plan, Span now) {
+  using Action = repair::TermPlan::Action;
+  if (plan.action == Action::kHandOver && replica_->HandOver(plan.successor, now)) {
+    LogFor("cluster").warn("handing over because the store is corrupt partition={}", setup_.partition);
+  }
+  if (plan.action != Action::kReplayLog) return absl::OkStatus();
+  LogFiles& log = applier_->log();
+  for (uint64_t sequence = 1; sequence <= log.last().sequence; ++sequence) {
+    if (!log.Read(sequence)) return log.failure();
+  }
+  RETURN_IF_ERROR(folder_.ReplaceByEmptyStore(ClusterFolder::Replacement::kRepair));
+  setup_.integrity.OnLogReplay();
+  return absl::AbortedError("no replica is intact, so the store is rebuilt from the replication log");
+}
+
 absl::Status Member::TendTerm(Span now) {
+  repair::Integrity& integrity = setup_.integrity;
   const uint64_t epoch = replica_->led_epoch();
   if (term_ != nullptr && term_->epoch() != epoch) {
     const bool is_news = !term_->recalled();
@@ -241,10 +285,14 @@ absl::Status Member::TendTerm(Span now) {
     awaits_request_ = false;
     if (term_->use() == Term::Use::kOver) SetTerm(nullptr);
   }
+  const repair::TermPlan plan = repair::PlanTerm(*replica_, integrity, now);
+  last_resort_ = plan.skipping != repair::Skipping::kNever;
+  if (term_ == nullptr && epoch != 0 && !plan.serves()) return StepAside(plan, now);
   if (term_ == nullptr && epoch != 0 && applier_->applied() == applier_->log().last().sequence) {
+    integrity.ResetGate(plan.skipping);
     parts_->leads_since = ToMicros(WallNow());
     // An election in etcd takes as long as a takeover, and should not end the engine.
-    SetTerm(std::make_shared<Term>(epoch, 2 * setup_.options.failover_after, [this] { Post([] {}); }));
+    SetTerm(std::make_shared<Term>(epoch, 2 * setup_.options.failover_after, integrity, [this] { Post([] {}); }));
   }
   if (term_ == nullptr || term_->epoch() != epoch) return absl::OkStatus();
 
@@ -256,17 +304,18 @@ absl::Status Member::TendTerm(Span now) {
       if (!status.ok()) LogFor("cluster").warn("short of space, and leading on error=\"{}\"", ToStd(status.message()));
     });
   }
-  if (steering_->hands_over() && !term_->recalled()) {
+  const bool is_unfit = !plan.serves() || plan.skipping != integrity.skipping() || integrity.blocked();
+  if ((steering_->hands_over() || is_unfit) && !term_->recalled()) {
     term_->Recall();
     setup_.on_change();
   }
   if (awaits_request_) return absl::OkStatus();
   if (const std::optional<Term::Request> request = term_->Next()) {
-    // A store that has failed a read of the core refuses commits, and what the core made of that read must not count.
-    RETURN_IF_ERROR(setup_.store.Commit(CommitBatch(), /*sync=*/false));
-    request->entry ? replica_->Commit(*request->entry, now) : replica_->Confirm(now);
+    if (integrity.TakeSkipped()) replica_->SetDataLoss(true);
+    request->entry ? replica_->Commit(*request->entry, now, request->acknowledges) : replica_->Confirm(now);
     awaits_request_ = true;
   } else if (term_->use() == Term::Use::kOver && is_well) {
+    if (!plan.serves()) return StepAside(plan, now);
     steering_->Resign(now);
   }
   return absl::OkStatus();
@@ -274,6 +323,7 @@ absl::Status Member::TendTerm(Span now) {
 
 void Member::SetTerm(std::shared_ptr<Term> term) {
   term_ = term;
+  if (term == nullptr) setup_.integrity.ResetGate();
   {
     MutexLock lock(mu_);
     offered_ = std::move(term);
@@ -291,11 +341,14 @@ wire::FromFollower::Report Member::Report() const {
   report.set_short_of_space(short_of_space_);
   report.set_problem(view()->problem);
   for (const std::string& warning : warnings_) report.add_warnings(warning);
+  if (!parts_->notice.empty()) report.add_notices(parts_->notice);
+  if (replica_->sees_rollback()) report.set_stale_epoch(replica_->watch().found().epoch);
   return report;
 }
 
 void Member::Publish(Span now) {
   publish_at_ = now + kPublishEvery;
+  parts_->notice = folder_.QuarantineNotice();
   const auto next = std::make_shared<const ClusterView>(Describe(*parts_, now));
   std::shared_ptr<const ClusterView> before;
   {

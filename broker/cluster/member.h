@@ -13,6 +13,7 @@
 #include "absl/status/statusor.h"
 #include "broker/cluster/cluster_view.h"
 #include "broker/cluster/link_server.h"
+#include "broker/cluster/repair/succession.h"
 #include "broker/cluster/steering.h"
 #include "broker/cluster/term.h"
 #include "broker/storage/disk/scrub.h"
@@ -30,6 +31,7 @@ class Member {
     LinkServer& link;
     const DataDir& data;
     Store& store;
+    repair::Integrity& integrity;
     std::string api_address;  // the option grpc.address
     int api_port = 0;         // that it has got
     uint64_t copy_rate = 0;   // bytes a second of copies of the store; 0: no limit
@@ -71,7 +73,11 @@ class Member {
   absl::Status Turn();
   absl::Status Step(Span now);
   void OnLeader(wire::FromLeader& message);
+  // Makes a finding of corruption durable, and tells the replica.
+  absl::Status TendIntegrity();
   absl::Status TendTerm(Span now);
+  // REQUIRES: the replica leads and does not wait, and no engine runs.
+  absl::Status StepAside(const repair::TermPlan& plan, Span now);
   // The store may get the commits up to this sequence.
   uint64_t Applicable() const;
   wire::FromFollower::Report Report() const;
@@ -86,6 +92,8 @@ class Member {
   std::atomic<bool> short_of_space_ = false;
   std::atomic<uint64_t> cluster_ = 0;  // whose data the store has
   std::atomic<uint64_t> copies_sent_ = 0;
+  std::atomic<bool> last_resort_ = false;  // it serves although it is corrupt
+  std::atomic<Span> reverify_at_ = 0;      // until then a corrupt store is not checked again for a copy
 
   mutable Mutex mu_;
   CondVar posted_;
@@ -110,6 +118,7 @@ class Member {
   bool awaits_request_ = false;  // the replica has one of the term's
   bool fed_ = false;             // entries of a leader have fitted the log in this turn
   std::vector<std::string> warnings_;
+  bool marked_corrupt_ = false;
   Span publish_at_ = 0;
   std::thread thread_;
 };

@@ -27,6 +27,21 @@ struct BrokerCard {
   friend bool operator==(const BrokerCard&, const BrokerCard&) = default;
 };
 
+// What a broker knows about its own store, best first.
+enum class StoreHealth : uint8_t {
+  kIntact,
+  kCorrupt,   // parts of it cannot be read
+  kUnusable,  // it cannot be opened or written; the broker keeps only its log
+};
+
+// Why no broker may lead until an operator replaces the record.
+enum class Halt : uint8_t {
+  kNone,
+  kRolledBack,  // etcd was restored to an old state
+  kRecordLost,  // etcd had no record
+  kEnded,       // a broker left the cluster with the data
+};
+
 // All that etcd knows of a partition.
 struct ClusterRecord {
   uint64_t epoch = 0;
@@ -38,8 +53,18 @@ struct ClusterRecord {
   uint32_t copies = 1;              // how many holders a commit needs
   uint64_t beat = 0;                // counts the changes of an epoch
   uint64_t cluster = 0;             // a random number, drawn when the cluster is begun
-  std::vector<BrokerCard> brokers;  // all that were not forgotten; no rule depends on them
+  std::vector<BrokerCard> brokers;  // all that were not forgotten
   std::string placement;            // Placement::text when the cluster was begun
+  // The first commit of each recent epoch, oldest first (lineage.h).
+  std::vector<CommitId> epoch_starts = {};
+  // The last commit that answered a caller or a worker. Absent: `last`.
+  std::optional<CommitId> acknowledged = {};
+  uint64_t previous_cluster = 0;   // the cluster that this one continues without loss
+  uint64_t superseded_before = 0;  // an operator discarded the diverging commits of all earlier epochs
+  bool data_loss = false;          // a leader skipped records that no replica could read
+  Halt halt = Halt::kNone;
+  std::string halted_by = {};  // a broker's name
+  CommitId halted_at = {};     // the last commit that this broker knew to count
 
   // Null: there is none.
   const BrokerCard* CardOf(BrokerId id) const {
@@ -89,6 +114,7 @@ struct Progress {
   CommitId counted;  // the last synced commit of which the follower knows that it counts
   // Not 0: entries of this round did not fit its log. The leader goes back once for a round, however many did not.
   uint64_t missing = 0;
+  StoreHealth health = StoreHealth::kIntact;
 };
 
 }  // namespace penstock::broker

@@ -36,8 +36,10 @@ Peers::Peer* Peers::TakeReport(uint64_t stream, const wire::FromFollower::Report
   peer.version = report.version();
   peer.problem = report.problem();
   peer.warnings.assign(report.warnings().begin(), report.warnings().end());
+  peer.notices.assign(report.notices().begin(), report.notices().end());
   peer.short_of_space = report.short_of_space();
   peer.clock_ahead = report.wall_micros() - wall;
+  replica_.OnStaleEpoch(report.stale_epoch(), now);
   if (replica_.led_epoch() != 0) replica_.Meet(card);
   return &peer;
 }
@@ -96,7 +98,7 @@ bool Peers::IsLevel(BrokerId id, Span now) const {
   const Peer* const peer = Find(id, now);
   const Followers::Follower* const follower = replica_.follower(id);
   return peer != nullptr && follower != nullptr && follower->state == Followers::Follower::State::kFollows &&
-         follower->synced > 0 && now - peer->level_at < silence_;
+         follower->health == StoreHealth::kIntact && follower->synced > 0 && now - peer->level_at < silence_;
 }
 
 const Peers::Peer* Peers::Successor(Span now) const {

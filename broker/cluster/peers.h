@@ -25,6 +25,7 @@ class Peers {
     std::string version;
     std::string problem;
     std::vector<std::string> warnings;
+    std::vector<std::string> notices;
     bool short_of_space = false;
     Span clock_ahead = 0;
     // It has had the commits that counted at `level_at`, and is level again when it has `next_mark`.
@@ -49,7 +50,7 @@ class Peers {
   const Peer* Find(BrokerId id, Span now) const;
   // Also if it is away by now.
   bool WasShortOfSpace(BrokerId id) const { return all_.contains(id) && all_.at(id).short_of_space; }
-  // It follows, and is less than a moment behind.
+  // It follows, is intact, and is less than a moment behind.
   bool IsLevel(BrokerId id, Span now) const;
   // A follower that is level, one with room on its disk if there is any. Null: there is none.
   const Peer* Successor(Span now) const;

@@ -15,7 +15,7 @@ RecordWatch::News RecordWatch::OnAnswer(const RecordAnswer& answer) {
   if (!slot || slot->request.number != answer.number) return {};
   const ClusterRecord& record = answer.record;
   const bool behind = record.version() < slot->version || record.epoch < slot->floor.epoch ||
-                      record.last.sequence < slot->floor.sequence;
+                      record.halt != Halt::kNone || !HistoryContains(record, slot->floor.position);
   News news{.answered = true, .succeeded = change_ && change_->request.change == record};
   slot.reset();
   if (answer.revision == 0 || behind) {

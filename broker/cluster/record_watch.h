@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/cluster/lineage.h"
 #include "broker/cluster/messages.h"
 #include "broker/model/types.h"
 
@@ -18,14 +19,13 @@ class RecordWatch {
   // What a record has reached if it is the one that this broker's data come from.
   struct Floor {
     uint64_t epoch = 0;
-    uint64_t sequence = 0;
+    LogPosition position;
   };
   enum class State : uint8_t {
     kUnknown,  // etcd has not answered yet
     kKnown,
     kAbsent,
-    kBehind,  // the record is older than what this broker has seen: etcd was restored, or the data are another
-              // cluster's
+    kBehind,  // it is halted or lacks what this broker has seen: etcd was restored, or the data is another cluster's
   };
   struct News {
     bool answered = false;   // false: the answer is too old to say anything

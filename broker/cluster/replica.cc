@@ -11,6 +11,8 @@ constexpr int kTurnsOfOlderFormats = 3;
 // Brokers that reach etcd but not each other would take turns at leading for ever, and use up the epochs. Each term
 // without a commit doubles a broker's patience, so many times at most.
 constexpr int kDoublingsMax = 5;
+// A corrupt broker lets so many others claim first. It claims only to pass its log on (repair/succession.h).
+constexpr int kTurnsOfIntactBrokers = 6;
 
 void PutCard(const BrokerCard& card, std::vector<BrokerCard>* cards) {
   std::erase_if(*cards, [&](const BrokerCard& other) { return other.id == card.id || other.name == card.name; });
@@ -33,6 +35,8 @@ Replica::Replica(const Options& options, EntryLog& log, uint64_t applied, Span n
 Replica::Output Replica::Step(Span now, uint64_t least_epoch) {
   if (term_) {
     Lead(now);
+  } else if (sees_rollback()) {
+    if (!watch_.changing()) HaltCluster(now);  // rule 8
   } else if (watch_.state() == RecordWatch::State::kKnown) {
     const bool understands = record().format <= options_.format && record().placement == options_.placement;
     const bool may_claim = HasLastCommit() && understands;  // rule 3
@@ -96,6 +100,46 @@ Replica::Trouble Replica::trouble(Span now) const {
   return HasLastCommit() ? Trouble::kNone : Trouble::kNoLastCommit;
 }
 
+// --- rollbacks of etcd ---
+
+void Replica::SetNoted(const ClusterRecord& noted) {
+  noted_ = noted;
+  if (noted.halt == Halt::kEnded) epoch_ = std::max(epoch_, noted.epoch);
+}
+
+LogPosition Replica::position() const {
+  // A leader makes a commit only after the previous one counts.
+  const uint64_t sequence = std::max(counted_ + 1, log_.last().sequence) - 1;
+  return PositionOf(log_.At(sequence), EpochStartsOf(log_, sequence, noted_.epoch_starts, 1));
+}
+
+bool Replica::sees_rollback() const {
+  const ClusterRecord& found = watch_.found();
+  if (watch_.state() == RecordWatch::State::kAbsent) return noted_.cluster != 0;
+  if (found.halt != Halt::kNone || !AreRelated(found, noted_)) return false;
+  return watch_.state() == RecordWatch::State::kBehind ? !is_superseded() : found.epoch == stale_epoch_;
+}
+
+bool Replica::is_superseded() const {
+  const ClusterRecord& found = watch_.found();
+  return watch_.state() == RecordWatch::State::kBehind && found.halt == Halt::kNone && AreRelated(found, noted_) &&
+         epoch_ < found.superseded_before && !HistoryContains(found, position());
+}
+
+void Replica::OnStaleEpoch(uint64_t epoch, Span now) {
+  if (!term_ || epoch != led_epoch()) return;
+  stale_epoch_ = epoch;
+  EndTerm(now);
+}
+
+void Replica::HaltCluster(Span now) {
+  if (noted_.halt == Halt::kEnded) return watch_.Change(noted_, floor(), now);
+  const bool is_lost = watch_.state() == RecordWatch::State::kAbsent;
+  watch_.Change(HaltedRecord(is_lost ? noted_ : watch_.found(), is_lost ? Halt::kRecordLost : Halt::kRolledBack,
+                             options_.card.name, position().commit),
+                floor(), now);
+}
+
 // --- following ---
 
 void Replica::OnEntries(const Entries& message, Span now) {
@@ -104,6 +148,11 @@ void Replica::OnEntries(const Entries& message, Span now) {
   if (term_) EndTerm(now);
   epoch_ = message.epoch;
   gone_epoch_ = 0;
+  // A leader that waits for this broker's repair does not change the record.
+  if (health_ != StoreHealth::kIntact) {
+    still_since_ = now;
+    still_for_ = 0;
+  }
   if (message.take_over) {
     invited_by_ = message.epoch;
     poll_at_ = now;
@@ -134,7 +183,8 @@ void Replica::Follow(Span now) {
   // The record says who leads an epoch of which only entries have told so far.
   if (record().epoch < epoch_) return;
   output_.progress = {record().leader,  options_.self,         epoch_,
-                      log_.At(synced_), log_.At(applicable()), std::exchange(missing_, 0)};
+                      log_.At(synced_), log_.At(applicable()), std::exchange(missing_, 0),
+                      health_};
   report_at_ = now + options_.beat_every;
 }
 
@@ -144,12 +194,14 @@ Span Replica::Patience() const {
   if (invited_by_ == record().epoch) return 0;
   const bool has_restarted = record().leader == options_.self && record().life != options_.life;
   int turn = options_.format > record().format ? kTurnsOfOlderFormats : 0;
+  if (health_ != StoreHealth::kIntact) turn += kTurnsOfIntactBrokers;
   if (has_restarted && turn == 0) return 0;
   for (const BrokerId holder : record().holders) {
     if (holder == options_.self && holder != record().leader) break;
     turn += holder != record().leader;
   }
-  const Span first = gone_epoch_ == record().epoch ? options_.failover_if_gone : options_.failover_after;
+  const bool is_gone = gone_epoch_ == record().epoch || (has_restarted && health_ != StoreHealth::kIntact);
+  const Span first = is_gone ? options_.failover_if_gone : options_.failover_after;
   return (first << std::min(idle_terms_, kDoublingsMax)) + turn * options_.claims_apart;
 }
 
@@ -167,6 +219,10 @@ bool Replica::BeginAnew(uint64_t least_epoch, Span now, const ClusterRecord& ori
   first.copies = origin.copies;
   first.brokers = origin.brokers;
   first.placement = options_.placement;
+  first.epoch_starts = epoch_starts();
+  first.previous_cluster = origin.previous_cluster;
+  first.superseded_before = origin.superseded_before;
+  first.data_loss = origin.data_loss;
   Claim(std::move(first), least_epoch, now);
   return true;
 }
@@ -186,6 +242,7 @@ void Replica::BeginTerm(Span now) {
   CutAfter(record().last.sequence);
   term_.emplace(
       Term{Followers(options_.sending, log_, epoch_), record().brokers, record().copies, now + options_.beat_every});
+  term_->data_loss = record().data_loss;
 }
 
 void Replica::EndTerm(Span now) {
@@ -198,8 +255,9 @@ void Replica::EndTerm(Span now) {
 
 // --- leading ---
 
-void Replica::Commit(const Entry& entry, Span now) {
+void Replica::Commit(const Entry& entry, Span now, bool acknowledges) {
   log_.Append(entry);
+  term_->acknowledges = acknowledges;
   Confirm(now);
 }
 
@@ -232,7 +290,7 @@ const Followers::Follower* Replica::follower(BrokerId id) const {
 }
 
 std::vector<BrokerId> Replica::Holders() const {
-  std::vector<BrokerId> holders = term_->followers.HoldersOf(log_.last().sequence);
+  std::vector<BrokerId> holders = term_->followers.HoldersOf(log_.last().sequence, WorstHolder());
   holders.insert(holders.begin(), options_.self);
   return holders;
 }
@@ -246,13 +304,14 @@ void Replica::Lead(Span now) {
   std::vector<BrokerId> holders = Holders();
   const bool has_copies = synced_ == log_.last().sequence && holders.size() >= term_->copies;  // rule 2
   if (has_copies) {
-    change.last = log_.last();
+    if (change.last != log_.last()) AdvanceRecord(log_.last(), term_->acknowledges, &change);
     change.holders = std::move(holders);
     change.copies = term_->copies;
   } else if (log_.last() != change.last) {
     return;
   }
   change.brokers = term_->brokers;
+  change.data_loss = term_->data_loss;
   ++change.beat;
   watch_.Change(std::move(change), floor(), now);
   if (term_->wait == Wait::kCopies) term_->wait = Wait::kRecord;
@@ -266,7 +325,7 @@ void Replica::Renew(Span now) {
 }
 
 bool Replica::HandOver(BrokerId to, Span now) {
-  const std::vector<BrokerId> level = term_->followers.HoldersOf(record().last.sequence);
+  const std::vector<BrokerId> level = term_->followers.HoldersOf(record().last.sequence, health_);
   const auto heard = [&](BrokerId id) { return term_->followers.all().at(id).heard; };
   BrokerId next;
   for (const BrokerId id : level) {

@@ -14,7 +14,7 @@
 
 namespace penstock::broker {
 
-// The decisions of one broker for one partition: who leads, and which commits count. README.md has the six rules, to
+// The decisions of one broker for one partition: who leads, and which commits count. README.md has the rules, to
 // which the comments refer. It has no thread, clock or network. Its owner tells it what happened, and calls Step after
 // that and at least every kStepEvery. Then the owner sends the output, syncs the log, and applies the log to the store
 // up to applicable(). Times are elapsed time.
@@ -67,11 +67,17 @@ class Replica {
   void OnSynced(const CommitId& last, Span now);
   // The connection to this broker was reset, and its port refuses a new one.
   void OnGone(BrokerId broker);
+  // A follower has commits that count and that the leader of this epoch lacks.
+  void OnStaleEpoch(uint64_t epoch, Span now);
+  void SetHealth(StoreHealth health) { health_ = health; }
+  // The record that this broker keeps on its disk. Without one it never halts a cluster.
+  void SetNoted(const ClusterRecord& noted);
 
   // --- of the leader; REQUIRES: led_epoch() != 0 and !waits() ---
   // The commit counts if waits() becomes false while led_epoch() stays. Otherwise its outcome is unknown.
   // REQUIRES: it is of this epoch, and follows the log's last.
-  void Commit(const Entry& entry, Span now);
+  // `acknowledges`: a caller or a worker will be told of it.
+  void Commit(const Entry& entry, Span now, bool acknowledges = true);
   // The same without a commit: it shows that this broker still led at some time after the call.
   void Confirm(Span now);
   // Resigns in favour of a follower, or of any if `to` is empty. False: no such follower is level, and it leads on.
@@ -86,6 +92,7 @@ class Replica {
   void Forget(BrokerId broker);
   // Commits count with so many copies, until more followers are level.
   void LowerCopies(uint32_t copies);
+  void SetDataLoss(bool data_loss) { term_->data_loss = data_loss; }
 
   // --- of operators ---
   // Makes the first record, by which this broker's data are the cluster's. False: etcd did not say that there is none.
@@ -105,6 +112,17 @@ class Replica {
   uint64_t synced() const { return synced_; }
   // Null: it does not lead, or the broker has not reported in this term.
   const Followers::Follower* follower(BrokerId id) const;
+  // REQUIRES: it leads.
+  const std::vector<BrokerCard>& brokers() const { return term_->brokers; }
+  const Options& options() const { return options_; }
+  const EntryLog& log() const { return log_; }
+  // The last commit of the log that is known to count.
+  LogPosition position() const;
+  std::vector<CommitId> epoch_starts() const { return EpochStartsOf(log_, synced_, noted_.epoch_starts); }
+  // The record in etcd is missing or older than this broker's data, and no broker has halted the cluster yet.
+  bool sees_rollback() const;
+  // The log has commits that an operator has discarded. The owner must replace store and log.
+  bool is_superseded() const;
 
  private:
   enum class Wait : uint8_t {
@@ -120,9 +138,14 @@ class Replica {
     Wait wait = Wait::kNothing;
     Span waits_since = 0;
     bool has_committed = false;
+    bool acknowledges = true;  // of the commit that waits
+    bool data_loss = false;
   };
 
-  RecordWatch::Floor floor() const { return {epoch_, counted_}; }
+  RecordWatch::Floor floor() const { return {epoch_, position()}; }
+  void HaltCluster(Span now);
+  // Rule 7: a corrupt follower is no copy for an intact leader.
+  StoreHealth WorstHolder() const { return health_ == StoreHealth::kIntact ? health_ : StoreHealth::kUnusable; }
   void Lead(Span now);
   // The leader and the followers that have its last commit on disk.
   std::vector<BrokerId> Holders() const;
@@ -143,6 +166,9 @@ class Replica {
   uint64_t synced_;
   std::optional<Term> term_;
   Output output_;
+  ClusterRecord noted_;
+  StoreHealth health_ = StoreHealth::kIntact;
+  uint64_t stale_epoch_ = 0;
 
   Span answered_;  // when etcd last did
   Span poll_at_ = 0;

@@ -8,6 +8,7 @@
 #include "broker/core/state/epochs.h"
 #include "common/coding.h"
 #include "common/logging.h"
+#include "common/name_hash.h"
 #include "common/random.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -21,6 +22,11 @@ namespace {
 // For a change of the record, and for a successor to get level after the last commit.
 constexpr Span kChangeTime = 5 * kSecond;
 constexpr Span kLevelTime = kSecond;
+
+// `commit` is one of the record's history.
+bool HasCommitOf(const Replica& replica, const ClusterRecord& record, const CommitId& commit) {
+  return HistoryContains(replica.epoch_starts(), replica.log().last(), PositionOf(commit, record.epoch_starts));
+}
 
 }  // namespace
 
@@ -49,6 +55,7 @@ void Steering::FailAll(const absl::Status& status) {
 // --- beginning ---
 
 void Steering::Begin(const v1::BeginClusterRequest& request, uint64_t least_epoch, Span now, Done done) {
+  if (request.kind() == v1::BeginClusterRequest::KIND_SALVAGE) return Salvage(request, now, std::move(done));
   if (const absl::Status status = StartBegin(request, least_epoch, now); !status.ok()) return done(status);
   Await([this] { return parts_.replica.led_epoch() != 0; }, now,
         "etcd did not take the record, or another broker was quicker", std::move(done));
@@ -63,25 +70,86 @@ absl::Status Steering::StartBegin(const v1::BeginClusterRequest& request, uint64
   const auto refuse = [&](std::string_view otherwise) {
     return absl::FailedPreconditionError(view.problem.empty() ? std::string(otherwise) : view.problem);
   };
+  const ClusterRecord& found = parts_.replica.watch().found();
+  const bool rebuilds = request.kind() == v1::BeginClusterRequest::KIND_REBUILD;
+  // Leaving removes the noted record and raises the epoch.
+  const bool has_left = state == v1::ClusterData::STATE_ENDED && parts_.belonging.noted().cluster == 0 &&
+                        found.life == NameHash(parts_.data.instance()) &&
+                        parts_.applier.log().last().epoch > found.epoch;
   ClusterRecord origin;
   origin.cluster = Decoder(RandomBytes(8)).Big64() | 1;
-  if (request.kind() == v1::BeginClusterRequest::KIND_REBUILD) {
+  if (rebuilds) {
     if (state != v1::ClusterData::STATE_RECORD_LOST)
       return refuse("etcd has the cluster's record, so there is nothing to rebuild");
-    origin = parts_.belonging.noted();
-  } else if (request.kind() == v1::BeginClusterRequest::KIND_ANEW) {
+    if (!request.accept_loss()) RETURN_IF_ERROR(CheckRebuild());
+    origin = parts_.belonging.noted().cluster != 0 ? parts_.belonging.noted() : found;
+  } else if (request.kind() == v1::BeginClusterRequest::KIND_ANEW && !has_left) {
     RETURN_IF_ERROR(CheckAnew(request, now));
-  } else if (state != v1::ClusterData::STATE_NOT_BEGUN) {
+    if (!request.accept_loss()) {
+      // The other brokers still hold replicas, and may know that the record was an old one.
+      origin.previous_cluster = found.cluster;
+      origin.brokers = found.brokers;
+      origin.superseded_before = found.superseded_before;
+      origin.data_loss = found.data_loss;
+    }
+  } else if (state != v1::ClusterData::STATE_NOT_BEGUN && !has_left) {
     return refuse(fmt::format("the cluster {} has been begun already", parts_.options.name));
   }
-  RETURN_IF_ERROR(CheckPlacement(parts_.applier.store(), parts_.options.placement(), parts_.partition));
+  if (!rebuilds || origin.placement != parts_.options.placement().text()) {
+    RETURN_IF_ERROR(CheckPlacement(parts_.applier.store(), parts_.options.placement(), parts_.partition));
+  }
   if (request.kind() != v1::BeginClusterRequest::KIND_UNSPECIFIED) {
     // Brokers that cannot be asked may have handed out ids and tokens of later epochs.
     least_epoch = kRestoreLeap + std::max({least_epoch, request.seen_epoch(), view.cluster.epoch(),
                                            parts_.belonging.noted().epoch, view.cluster.data().last_epoch()});
   }
+  if (rebuilds && (request.accept_loss() || !HasCommitOf(parts_.replica, found, found.last))) {
+    origin.superseded_before = least_epoch;
+  }
   if (parts_.replica.BeginAnew(least_epoch, now, origin)) return absl::OkStatus();
   return absl::FailedPreconditionError("this broker is about to lead; see penstock cluster status");
+}
+
+absl::Status Steering::CheckRebuild() const {
+  const Replica& replica = parts_.replica;
+  const ClusterRecord& record = replica.watch().found();
+  const auto lacks = [&](const CommitId& commit, const std::string& holder) {
+    return absl::FailedPreconditionError(fmt::format(
+        "broker {} lacks commit {}, which {} has: acknowledged tasks would be lost. Start all brokers and repeat the "
+        "command; to give those tasks up, add --accept-loss",
+        parts_.card.name, commit.sequence, holder));
+  };
+  if (const CommitId acknowledged = record.acknowledged.value_or(record.last);
+      !HasCommitOf(replica, record, acknowledged)) {
+    const BrokerCard* const leader = record.CardOf(record.leader);
+    return lacks(acknowledged, leader == nullptr ? "the last leader" : leader->name);
+  }
+  const LogPosition later{record.halted_at};
+  if (HistoryContains(record, later) || HistoryContains(replica.epoch_starts(), replica.log().last(), later)) {
+    return absl::OkStatus();
+  }
+  return lacks(record.halted_at, record.halted_by);
+}
+
+void Steering::Salvage(const v1::BeginClusterRequest& request, Span now, Done done) {
+  const auto refuse = [&](std::string_view reason) {
+    done(absl::FailedPreconditionError(fmt::format("broker {} {}", parts_.card.name, reason)));
+  };
+  const StoreHealth health = parts_.integrity.health();
+  if (!request.accept_loss()) return refuse("would skip the tasks that it cannot read; add --accept-loss");
+  if (health == StoreHealth::kIntact && !parts_.replica.record().data_loss) return refuse("is not corrupt");
+  if (parts_.replica.led_epoch() == 0) return refuse("is a follower; penstock cluster status says what to do");
+  if (health == StoreHealth::kUnusable && parts_.applier.log().base().sequence != 0) {
+    return refuse("cannot open its store; see docs/cluster-recovery.md");
+  }
+  if (request.validate_only()) return done(absl::OkStatus());
+  LogFor("cluster").warn("an operator accepted the loss of corrupt records partition={}", parts_.partition);
+  if (health != StoreHealth::kIntact) {
+    parts_.integrity.AcceptLoss();
+    return done(absl::OkStatus());
+  }
+  parts_.replica.SetDataLoss(false);
+  Await([this] { return !parts_.replica.record().data_loss; }, now, "no commit counts just now", std::move(done));
 }
 
 absl::Status Steering::CheckAnew(const v1::BeginClusterRequest& request, Span now) const {
@@ -93,6 +161,16 @@ absl::Status Steering::CheckAnew(const v1::BeginClusterRequest& request, Span no
   }
   const EntryLog& log = parts_.applier.log();
   if (request.accept_loss()) return absl::OkStatus();
+  if (record.halt == Halt::kEnded) {
+    return absl::FailedPreconditionError(fmt::format(
+        "broker {} left the cluster, and these data lack what it has done since. To give that up, add --accept-loss",
+        record.halted_by));
+  }
+  if (parts_.integrity.health() != StoreHealth::kIntact) {
+    return absl::FailedPreconditionError(fmt::format(
+        "the store of {} is corrupt. Name an intact broker in --endpoint; if there is none, add --accept-loss",
+        parts_.card.name));
+  }
   if (parts_.replica.watch().state() != RecordWatch::State::kKnown) {
     return absl::FailedPreconditionError(
         "etcd's record does not tell what these data lack. If etcd has lost its data, run penstock cluster rebuild; to "
@@ -129,6 +207,10 @@ void Steering::HandOver(const std::string& name, Span now, Done done) {
   const Peers::Peer* const any = parts_.peers.Successor(now);
   const absl::StatusOr<BrokerId> next = !name.empty() ? FindBroker(name) : any != nullptr ? any->card.id : BrokerId();
   if (!next.ok() || *next == parts_.card.id) return done(next.status());
+  if (const auto* follower = parts_.replica.follower(*next);
+      follower != nullptr && follower->health != StoreHealth::kIntact) {
+    return done(absl::FailedPreconditionError(fmt::format("the store of {} is corrupt; wait for its repair", name)));
+  }
   if (!parts_.peers.IsLevel(*next, now)) {
     return done(absl::FailedPreconditionError(fmt::format("{} away or behind, so {} leads on",
                                                           name.empty() ? "all followers are" : "broker " + name + " is",
@@ -153,6 +235,12 @@ void Steering::Forget(const std::string& name, Span now, Done done) {
   if (!id.ok()) return done(id.status());
   if (*id == parts_.card.id || parts_.peers.Find(*id, now) != nullptr) {
     return done(absl::FailedPreconditionError(fmt::format("broker {} still runs; stop it first", name)));
+  }
+  if (parts_.integrity.health() != StoreHealth::kIntact && !parts_.integrity.loss_accepted()) {
+    return done(absl::FailedPreconditionError(fmt::format(
+        "broker {0} may have the only intact replica, since the store of {1} is corrupt. Start {0}, or first run: "
+        "penstock cluster salvage {1} --accept-loss",
+        name, parts_.card.name)));
   }
   parts_.replica.Forget(*id);
   parts_.peers.Forget(*id);

@@ -46,6 +46,9 @@ class Steering {
 
   absl::Status StartBegin(const v1::BeginClusterRequest& request, uint64_t least_epoch, Span now);
   absl::Status CheckAnew(const v1::BeginClusterRequest& request, Span now) const;
+  // Whether this broker has every commit that the halted record knows to be acknowledged.
+  absl::Status CheckRebuild() const;
+  void Salvage(const v1::BeginClusterRequest& request, Span now, Done done);
   absl::Status CheckLeads(Span now) const;
   absl::StatusOr<BrokerId> FindBroker(const std::string& name) const;
   void Await(std::function<bool()> is_over, Span now, std::string otherwise, Done done);

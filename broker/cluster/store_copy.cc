@@ -6,8 +6,11 @@
 
 #include "broker/cluster/channels.h"
 #include "broker/cluster/pipe.h"
+#include "broker/cluster/repair/verify_copy.h"
 #include "broker/storage/disk/rocksdb_options.h"
 #include "broker/storage/disk/rocksdb_store.h"
+#include "broker/storage/disk/storage_files.h"
+#include "broker/storage/disk/wal_scan.h"
 #include "common/crc32c.h"
 #include "common/status.h"
 #include "common/units.h"
@@ -42,6 +45,16 @@ absl::Status SendFiles(const std::string& folder, ScrubPace& pace,
     } while (piece.data().size() == buffer.size());
   }
   return absl::OkStatus();
+}
+
+// A checkpoint's MANIFEST has only complete records. Recovery would take a corrupt end for a torn write, and drop it.
+absl::Status CheckManifest(const std::string& checkpoint) {
+  ASSIGN_OR_RETURN(std::string name, ReadWholeFile(checkpoint + "/CURRENT"));
+  std::erase(name, '\n');
+  ASSIGN_OR_RETURN(const std::string manifest, ReadWholeFile(checkpoint + "/" + name));
+  const uint64_t intact = IntactLogBytes(manifest);
+  if (intact == manifest.size()) return absl::OkStatus();
+  return absl::DataLossError(fmt::format("{} is corrupt at byte {}", name, intact));
 }
 
 // Writes pieces into the files of a folder.
@@ -84,12 +97,14 @@ class PieceWriter {
 
 }  // namespace
 
-absl::Status SendStore(Store& store, const std::string& scratch, ScrubPace& pace,
+absl::Status SendStore(Store& store, const std::string& scratch, bool verify, ScrubPace& pace,
                        absl::FunctionRef<bool(const wire::CopyPiece&)> write) {
   rocksdb::Checkpoint* made = nullptr;
   RETURN_IF_ERROR(ToStatus(rocksdb::Checkpoint::Create(DatabaseOf(store), &made)));
   const std::unique_ptr<rocksdb::Checkpoint> checkpoint(made);
   absl::Status status = ToStatus(checkpoint->CreateCheckpoint(scratch));
+  if (status.ok()) status = CheckManifest(scratch);
+  if (status.ok() && verify) status = repair::VerifyCopy(scratch, [&] { return pace.Wait({}); }).status();
   if (status.ok()) status = SendFiles(scratch, pace, write);
   std::error_code error;
   std::filesystem::remove_all(scratch, error);
@@ -98,8 +113,9 @@ absl::Status SendStore(Store& store, const std::string& scratch, ScrubPace& pace
 }
 
 StoreFetch::StoreFetch(std::shared_ptr<grpc::Channel> leader, uint8_t partition, wire::CopyStoreRequest request,
-                       const ClusterFolder& folder, std::function<void()> on_end)
+                       uint64_t least_sequence, const ClusterFolder& folder, std::function<void()> on_end)
     : folder_(folder),
+      least_sequence_(least_sequence),
       thread_([this, partition, leader = std::move(leader), request = std::move(request), on_end = std::move(on_end)] {
         context_.AddMetadata(kPartitionKey, std::to_string(partition));
         const absl::Status status = Fetch(leader, request);
@@ -111,6 +127,7 @@ StoreFetch::StoreFetch(std::shared_ptr<grpc::Channel> leader, uint8_t partition,
       }) {}
 
 StoreFetch::~StoreFetch() {
+  cancelled_ = true;
   context_.TryCancel();
   thread_.join();
 }
@@ -132,9 +149,17 @@ absl::Status StoreFetch::Fetch(const std::shared_ptr<grpc::Channel>& leader, con
   if (written.ok() && !ended.ok()) written = absl::UnavailableError(CauseOf(ended));
   if (written.ok() && bytes != total_bytes) written = absl::DataLossError("a part of it is missing");
   if (written.ok()) written = writer.EndFile();
+  if (written.ok()) written = Verify();
   // A part of it would take the room of the next attempt.
   if (!written.ok()) written.Update(folder_.BeginCopy());
   return written;
+}
+
+absl::Status StoreFetch::Verify() const {
+  RETURN_IF_ERROR(CheckManifest(folder_.incoming_path()));
+  ASSIGN_OR_RETURN(const Applied applied, repair::VerifyCopy(folder_.incoming_path(), [this] { return !cancelled_; }));
+  if (applied.sequence >= least_sequence_) return absl::OkStatus();
+  return absl::UnavailableError("the leader's store is still behind this broker's log");
 }
 
 std::optional<absl::Status> StoreFetch::outcome() const {

@@ -30,15 +30,21 @@ class Term::Log final : public CommitLog {
   absl::StatusOr<uint64_t> Begin(const Applied&, Time) override { return term_->epoch(); }
 
   absl::Status Commit(const CoreBatch& batch, Written* written) override {
+    if (term_->integrity_.blocked()) {  // rule 7
+      term_->Recall();
+      return absl::AbortedError("a read of its store failed");
+    }
     if (batch.sequence == 0) {
       return term_->IsTrusted() && !TakesFromWorkers(batch.effects) ? absl::OkStatus() : term_->Ask({});
     }
     const absl::Duration began = ElapsedNow();
     ASSIGN_OR_RETURN(Entry entry, EntryOf(batch.writes.operations()));
-    RETURN_IF_ERROR(term_->Ask({std::move(entry)}));
+    RETURN_IF_ERROR(term_->Ask({std::move(entry), !batch.effects.empty()}));
     *written = {.committed = true, .synced = true, .latency = ElapsedNow() - began};
     return absl::OkStatus();
   }
+
+  void OnUnreadable(std::string_view what) override { term_->integrity_.OnInconsistency(what); }
 
   absl::Duration UntilRest() const override { return absl::InfiniteDuration(); }
   absl::Status Rest() override { return absl::OkStatus(); }

@@ -10,6 +10,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "broker/cluster/entry_log.h"
+#include "broker/cluster/repair/integrity.h"
 #include "broker/engine/commit_log.h"
 #include "common/mutex.h"
 
@@ -22,6 +23,7 @@ class Term {
   // A commit, or without an entry the question whether this broker still leads.
   struct Request {
     std::optional<Entry> entry;
+    bool acknowledges = true;  // the commit has effects for callers or workers
   };
   enum class Use : uint8_t {
     kOffered,
@@ -30,9 +32,9 @@ class Term {
   };
 
   // A request may take `patience`. `wake` tells the member's thread that there is something for it; it is not called
-  // after End.
-  Term(uint64_t epoch, absl::Duration patience, std::function<void()> wake)
-      : epoch_(epoch), patience_(patience), wake_(std::move(wake)) {}
+  // after End. `integrity` outlives the term.
+  Term(uint64_t epoch, absl::Duration patience, repair::Integrity& integrity, std::function<void()> wake)
+      : epoch_(epoch), patience_(patience), integrity_(integrity), wake_(std::move(wake)) {}
 
   uint64_t epoch() const { return epoch_; }
   Use use() const;
@@ -64,6 +66,7 @@ class Term {
 
   const uint64_t epoch_;
   const absl::Duration patience_;
+  repair::Integrity& integrity_;
   const std::function<void()> wake_;
 
   mutable Mutex mu_;

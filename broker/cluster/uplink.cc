@@ -18,17 +18,21 @@ constexpr Span kFetchPause = 5 * kSecond;
 }  // namespace
 
 Uplink::Uplink(const ClusterOptions& options, uint8_t partition, BrokerId self, const ClusterFolder& folder,
+               const EntryLog& log, const repair::Integrity& integrity,
                std::function<void(wire::FromLeader)> on_message, std::function<void()> wake)
     : partition_(partition),
       self_(self),
       folder_(folder),
+      log_(log),
+      integrity_(integrity),
       credentials_(ClusterCredentials(options.tls)),
       on_message_(std::move(on_message)),
       wake_(std::move(wake)) {}
 
 absl::Status Uplink::Tend(const ClusterRecord& record, absl::FunctionRef<wire::FromFollower::Report()> report,
                           Span now) {
-  const BrokerCard* const named = record.leader == self_ ? nullptr : record.CardOf(record.leader);
+  const BrokerCard* const named =
+      record.leader == self_ || record.halt != Halt::kNone ? nullptr : record.CardOf(record.leader);
   if (named == nullptr ? !leader_.address.empty() : *named != leader_) {
     leader_ = named == nullptr ? BrokerCard() : *named;
     link_.reset();
@@ -36,6 +40,7 @@ absl::Status Uplink::Tend(const ClusterRecord& record, absl::FunctionRef<wire::F
     last_end_.clear();
     verdict_ = wire::FromLeader::VERDICT_UNSPECIFIED;
     fetch_failure_ = absl::OkStatus();
+    suspects_leader_ = false;
     heard_ = connect_at_ = fetch_at_ = now;
   }
   cluster_ = record.cluster;
@@ -67,13 +72,18 @@ absl::Status Uplink::LookAtFetch(Span now) {
   }
   fetch_.reset();
   if (outcome->ok()) {
-    // Its owner confirms nothing after this, since the log goes with the old store.
-    RETURN_IF_ERROR(folder_.CompleteCopy());
+    // Its owner confirms nothing after this, since the log may go with the old store.
+    const bool repairs = integrity_.health() != StoreHealth::kIntact;
+    RETURN_IF_ERROR(
+        folder_.CompleteCopy(repairs ? ClusterFolder::Replacement::kRepair : ClusterFolder::Replacement::kCatchUp));
     return absl::AbortedError("a copy of the leader's store has arrived");
   }
   fetch_failure_ = *outcome;
-  fetch_at_ = now + kFetchPause;
-  return absl::OkStatus();
+  // The first copy that fails its verification is requested again at once, so that the leader checks its own store.
+  const bool is_corrupt = repair::IsCorruption(*outcome);
+  fetch_at_ = is_corrupt && !suspects_leader_ ? now : now + kFetchPause;
+  suspects_leader_ |= is_corrupt;
+  return absl::IsResourceExhausted(*outcome) ? folder_.RemoveQuarantine() : absl::OkStatus();
 }
 
 void Uplink::Send(const Progress& progress) {
@@ -88,15 +98,18 @@ void Uplink::OnHeard(wire::FromLeader::Verdict verdict, bool may_copy, Span now)
   last_end_.clear();
   const bool needs_copy = verdict == wire::FromLeader::VERDICT_NEEDS_COPY;
   verdict_ = needs_copy && !may_copy ? wire::FromLeader::VERDICT_FOREIGN : verdict;
-  if (verdict_ != wire::FromLeader::VERDICT_NEEDS_COPY) {
+  const bool needs_repair =
+      may_copy && verdict == wire::FromLeader::VERDICT_UNSPECIFIED && integrity_.health() != StoreHealth::kIntact;
+  if (verdict_ != wire::FromLeader::VERDICT_NEEDS_COPY && !needs_repair) {
     fetch_.reset();
     fetch_failure_ = absl::OkStatus();
   } else if (fetch_ == nullptr && now >= fetch_at_ && !leader_.address.empty()) {
     LogFor("cluster").info("fetching a copy of the store from={}", leader_.name);
     wire::CopyStoreRequest request;
     request.set_cluster(cluster_);
+    request.set_skip_verification(!suspects_leader_);
     fetch_ = std::make_unique<StoreFetch>(ClusterChannel(leader_.address, credentials_, 5 * kLinkPing), partition_,
-                                          request, folder_, wake_);
+                                          request, log_.base().sequence, folder_, wake_);
     fetch_at_ = now;
   }
 }

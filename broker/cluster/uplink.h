@@ -9,6 +9,7 @@
 #include "broker/cluster/cluster_folder.h"
 #include "broker/cluster/cluster_options.h"
 #include "broker/cluster/link_client.h"
+#include "broker/cluster/repair/integrity.h"
 #include "broker/cluster/store_copy.h"
 #include "broker/model/types.h"
 #include "grpcpp/security/credentials.h"
@@ -16,12 +17,13 @@
 namespace penstock::broker {
 
 // A follower's way to the broker that the record names: it connects again and again, and fetches a copy of the store
-// when it is told to. One thread.
+// when it is told to or its own is corrupt. One thread.
 class Uplink {
  public:
   // `on_message` and `wake` are called on other threads. The references outlive it.
   Uplink(const ClusterOptions& options, uint8_t partition, BrokerId self, const ClusterFolder& folder,
-         std::function<void(wire::FromLeader)> on_message, std::function<void()> wake);
+         const EntryLog& log, const repair::Integrity& integrity, std::function<void(wire::FromLeader)> on_message,
+         std::function<void()> wake);
 
   // Connects to the record's leader unless that is this broker. `report` is sent now and then. Aborted: a copy is
   // complete, and replaces the store when that is opened next.
@@ -47,6 +49,8 @@ class Uplink {
   const uint8_t partition_;
   const BrokerId self_;
   const ClusterFolder& folder_;
+  const EntryLog& log_;
+  const repair::Integrity& integrity_;
   const std::shared_ptr<grpc::ChannelCredentials> credentials_;
   const std::function<void(wire::FromLeader)> on_message_;
   const std::function<void()> wake_;
@@ -62,6 +66,7 @@ class Uplink {
   std::unique_ptr<StoreFetch> fetch_;
   Span fetch_at_ = 0;
   absl::Status fetch_failure_;
+  bool suspects_leader_ = false;  // a copy from it has failed
 };
 
 }  // namespace penstock::broker

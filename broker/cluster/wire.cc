@@ -5,6 +5,7 @@
 
 #include "broker/storage/applied.h"
 #include "broker/storage/commit_batch.h"
+#include "common/crc32c.h"
 #include "common/status.h"
 #include "fmt/format.h"
 
@@ -50,12 +51,29 @@ std::string EncodeRecord(const ClusterRecord& record) {
   out.set_cluster(record.cluster);
   out.set_placement(record.placement);
   for (const BrokerCard& card : record.brokers) ToWire(card, out.add_brokers());
+  for (const CommitId& start : record.epoch_starts) IdToWire(start, out.add_epoch_starts());
+  if (record.acknowledged) IdToWire(*record.acknowledged, out.mutable_acknowledged());
+  out.set_previous_cluster(record.previous_cluster);
+  out.set_superseded_before(record.superseded_before);
+  out.set_data_loss(record.data_loss);
+  out.set_halt(static_cast<uint32_t>(record.halt));
+  out.set_halted_by(record.halted_by);
+  if (record.halt != Halt::kNone) IdToWire(record.halted_at, out.mutable_halted_at());
   return out.SerializeAsString();
+}
+
+std::string EncodeRecordWithChecksum(const ClusterRecord& record) {
+  const std::string bytes = EncodeRecord(record);
+  wire::ClusterRecord trailer;
+  trailer.set_checksum(Crc32c(bytes));
+  return bytes + trailer.SerializeAsString();
 }
 
 std::optional<ClusterRecord> DecodeRecord(const std::string& bytes) {
   wire::ClusterRecord in;
   if (!in.ParseFromString(bytes) || in.epoch() == 0 || in.copies() == 0) return std::nullopt;
+  constexpr size_t kTrailerBytes = 6;
+  if (in.has_checksum() && in.checksum() != Crc32c({bytes.data(), bytes.size() - kTrailerBytes})) return std::nullopt;
   ClusterRecord record;
   record.epoch = in.epoch();
   record.leader = BrokerId(in.leader());
@@ -68,6 +86,14 @@ std::optional<ClusterRecord> DecodeRecord(const std::string& bytes) {
   record.cluster = in.cluster();
   record.placement = in.placement();
   for (const wire::BrokerCard& card : in.brokers()) record.brokers.push_back(FromWire(card));
+  for (const wire::CommitId& start : in.epoch_starts()) record.epoch_starts.push_back(IdFromWire(start));
+  if (in.has_acknowledged()) record.acknowledged = IdFromWire(in.acknowledged());
+  record.previous_cluster = in.previous_cluster();
+  record.superseded_before = in.superseded_before();
+  record.data_loss = in.data_loss();
+  record.halt = static_cast<Halt>(in.halt());
+  record.halted_by = in.halted_by();
+  record.halted_at = IdFromWire(in.halted_at());
   return record;
 }
 
@@ -87,11 +113,17 @@ void ToWire(const Progress& progress, wire::FromFollower::Progress* out) {
   IdToWire(progress.synced, out->mutable_synced());
   IdToWire(progress.counted, out->mutable_counted());
   out->set_missing(progress.missing);
+  out->set_health(static_cast<uint32_t>(progress.health));
 }
 
 Progress FromWire(const wire::FromFollower::Progress& progress, BrokerId from) {
-  return {BrokerId(),        from, progress.epoch(), IdFromWire(progress.synced()), IdFromWire(progress.counted()),
-          progress.missing()};
+  return {BrokerId(),
+          from,
+          progress.epoch(),
+          IdFromWire(progress.synced()),
+          IdFromWire(progress.counted()),
+          progress.missing(),
+          static_cast<StoreHealth>(progress.health())};
 }
 
 void ToWire(const Entries& entries, wire::FromLeader::Entries* out) {

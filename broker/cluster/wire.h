@@ -16,6 +16,7 @@ namespace penstock::broker {
 namespace wire = internal::v1;
 
 std::string EncodeRecord(const ClusterRecord& record);
+std::string EncodeRecordWithChecksum(const ClusterRecord& record);
 // Absent: the bytes are no record.
 std::optional<ClusterRecord> DecodeRecord(const std::string& bytes);
 

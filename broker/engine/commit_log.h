@@ -2,6 +2,7 @@
 #define PENSTOCK_BROKER_ENGINE_COMMIT_LOG_H_
 
 #include <cstdint>
+#include <string_view>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -29,6 +30,9 @@ class CommitLog {
   // Makes the batch as safe as it promises, and readable in the store. OK: its effects may go out. After any error the
   // outcome is unknown, and nothing may be called any more. Aborted: this broker leads its cluster no more.
   virtual absl::Status Commit(const CoreBatch& batch, Written* written) = 0;
+
+  // The core skipped an unreadable record while building the next batch. Called on the core's thread.
+  virtual void OnUnreadable(std::string_view /*what*/) {}
 
   // How long until Rest is due if no batch comes; infinite: it is not.
   virtual absl::Duration UntilRest() const = 0;

@@ -179,6 +179,7 @@ void Engine::LogFacts(const std::vector<LogFact>& facts) {
         break;
       case LogFact::Kind::kRecordUnreadable:
         ++unreadable_records_;
+        log_->OnUnreadable(fact.text);
         log.error("record unreadable {}", fact.text);
         break;
     }

@@ -201,8 +201,12 @@ void AddCluster(const ClusterKeeper::Figures& figures, Families* out) {
     out->Add({{"role", word}}, one == role);
   }
   out->Set("penstock_cluster_takeovers_total", "How often this broker began to lead since start.", figures.takeovers);
+  out->Set("penstock_cluster_repairs_total", "How often this broker replaced its corrupt store since start.",
+           figures.repairs);
   if (figures.view == nullptr) return;
   const v1::Cluster& cluster = figures.view->cluster;
+  out->Set("penstock_cluster_store_corrupt", "1 while this broker's store is known to be corrupt.",
+           cluster.data().corrupt());
   out->Set("penstock_cluster_epoch", "Grows with every change of the leader.", cluster.epoch());
   out->Set("penstock_cluster_copies", "On how many disks a commit is before it counts.", cluster.copies());
   out->Set("penstock_cluster_problems", "Problems that penstock cluster status names.", cluster.problems_size());

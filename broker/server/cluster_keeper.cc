@@ -37,9 +37,10 @@ uint64_t ClusterKeeper::EpochNow() const {
 }
 
 absl::Status ClusterKeeper::StartMember() {
-  ASSIGN_OR_RETURN(auto member, Member::Start({options_.cluster, partition_.number(), *link_, *partition_.folder(),
-                                               *partition_.store(), options_.grpc.address, api_port_,
-                                               options_.backup.rate, [this] { return EpochNow(); }, hooks_.wake}));
+  ASSIGN_OR_RETURN(auto member,
+                   Member::Start({options_.cluster, partition_.number(), *link_, *partition_.folder(),
+                                  *partition_.store(), partition_.integrity(), options_.grpc.address, api_port_,
+                                  options_.backup.rate, [this] { return EpochNow(); }, hooks_.wake}));
   MutexLock lock(mu_);
   member->SetShortOfSpace(short_of_space_);
   member_ = std::move(member);
@@ -86,7 +87,12 @@ absl::Status ClusterKeeper::Look() {
   std::shared_ptr<Term> term = member->term();
   std::unique_ptr<CommitLog> log = term == nullptr ? nullptr : Term::Take(term);
   if (log == nullptr) return absl::OkStatus();
-  RETURN_IF_ERROR(partition_.Lead(std::move(log)));
+  if (absl::Status started = partition_.Lead(std::move(log)); !started.ok()) {
+    // The member passes the term on. Unless recovery itself was refused, the gate has recorded the failed read.
+    repair::Integrity& integrity = partition_.integrity();
+    if (repair::IsCorruption(started)) integrity.Report(StoreHealth::kUnusable, ToStd(started.message()));
+    return integrity.health() == StoreHealth::kIntact ? started : absl::OkStatus();
+  }
   term_ = std::move(term);
   ++takeovers_;
   hooks_.entered();
@@ -121,7 +127,7 @@ void ClusterKeeper::SetWarnings(std::vector<std::string> warnings) {
 
 ClusterKeeper::Figures ClusterKeeper::figures() const {
   MutexLock lock(mu_);
-  return {member_ == nullptr ? nullptr : member_->view(), takeovers_};
+  return {member_ == nullptr ? nullptr : member_->view(), takeovers_, partition_.integrity().repairs()};
 }
 
 absl::Status ClusterKeeper::Refusal() const {

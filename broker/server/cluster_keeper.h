@@ -29,6 +29,7 @@ class ClusterKeeper final : public ClusterDoor {
   struct Figures {
     std::shared_ptr<const ClusterView> view;  // null: the store is closed
     uint64_t takeovers = 0;
+    uint64_t repairs = 0;
   };
 
   // The references outlive it. It is one of the partition's store users.

@@ -3,12 +3,14 @@
 #include <utility>
 
 #include "broker/cluster/cluster_folder.h"
+#include "broker/cluster/repair/checked_store.h"
 #include "broker/core/broker_core.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/core/state/commit_builder.h"
 #include "broker/storage/applied.h"
 #include "broker/storage/disk/rocksdb_store.h"
 #include "broker/storage/disk/storage_files.h"
+#include "broker/storage/memory_store.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "common/text.h"
@@ -46,7 +48,39 @@ absl::Status Partition::OpenFolder() {
 }
 
 absl::Status Partition::OpenStore() {
-  if (options_.cluster.on()) RETURN_IF_ERROR(NotOfAnAddress(ClusterFolder(*folder_).Prepare()));
+  auto opened = options_.cluster.on() ? OpenReplica() : OpenDatabase();
+  if (!opened.ok()) return NotOfAnAddress(opened.status());
+  own_store_ = *std::move(opened);
+  if (options_.cluster.on()) checked_store_ = repair::MakeCheckedStore(*own_store_, integrity_);
+  SetStore(own_store_.get());
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::unique_ptr<Store>> Partition::OpenReplica() {
+  const ClusterFolder cluster(*folder_);
+  ASSIGN_OR_RETURN(const std::optional<std::string> mark, cluster.ReadCorruptMark());
+  if (mark) integrity_.Report(StoreHealth::kCorrupt, *mark);
+  ASSIGN_OR_RETURN(const bool replaces, cluster.HasCompleteCopy());
+  RETURN_IF_ERROR(cluster.Prepare());
+  if (replaces && integrity_.health() != StoreHealth::kIntact) {
+    LogFor("cluster").warn("store repaired quarantine={} partition={}", cluster.quarantine_path(), number_);
+    integrity_.OnReplaced();
+  }
+  has_stand_in_ = false;
+  if (integrity_.health() != StoreHealth::kUnusable) {
+    auto opened = OpenDatabase();
+    const absl::Status status = opened.ok() ? ReadApplied(**opened, number_).status() : opened.status();
+    if (!repair::IsCorruption(status)) return opened;
+    // Data that no cluster has a replica of is left to the operator.
+    ASSIGN_OR_RETURN(const ClusterRecord noted, cluster.ReadRecord());
+    if (noted.cluster == 0) return status;
+    integrity_.Report(StoreHealth::kUnusable, ToStd(status.message()));
+  }
+  has_stand_in_ = true;
+  return std::make_unique<MemoryStore>();
+}
+
+absl::StatusOr<std::unique_ptr<Store>> Partition::OpenDatabase() {
   RocksDbStoreOptions store_options;
   store_options.path = folder_->db_path();
   store_options.block_cache_bytes = options_.storage.block_cache;
@@ -56,15 +90,12 @@ absl::Status Partition::OpenStore() {
     store_options.scratch_spares = 2 * options_.DiskWatermark(space->total);
   }
   OpenReport report;
-  auto opened = OpenRocksDbStore(store_options, &report);
-  if (!opened.ok()) return NotOfAnAddress(opened.status());
-  RETURN_IF_ERROR(NotOfAnAddress(TakeNumberOf(**opened, /*has_place=*/options_.cluster.on())));
-  own_store_ = *std::move(opened);
+  ASSIGN_OR_RETURN(auto store, OpenRocksDbStore(store_options, &report));
+  RETURN_IF_ERROR(TakeNumberOf(*store, /*has_place=*/options_.cluster.on()));
   if (report.dropped_bytes > 0) {
     LogFor("storage").warn("dropped unacknowledged bytes={} from={}", report.dropped_bytes, report.dropped_from);
   }
-  SetStore(own_store_.get());
-  return absl::OkStatus();
+  return store;
 }
 
 absl::Status Partition::OpenPausedFork() {
@@ -111,11 +142,11 @@ void Partition::SetStore(Store* store) {
     clock_ = std::make_unique<PartitionClock>(*machine_clock_, machine_clock_ == &SystemClock() ? ReadBoot() : 0);
   }
   store_ = store;
-  for (const auto& user : store_users_) user(store);
+  for (const auto& user : store_users_) user(StoreForUsers());
 }
 
 void Partition::AddStoreUser(std::function<void(Store*)> user) {
-  user(store_);
+  user(StoreForUsers());
   store_users_.push_back(std::move(user));
 }
 
@@ -132,7 +163,8 @@ absl::Status Partition::Lead(std::unique_ptr<CommitLog> log) {
     engine_options.mailbox.held_bytes = engine_options.batch_bytes;
     engine_options.tasks_beside_workers *= 4;
   }
-  auto engine = std::make_shared<Engine>(engine_options, *store_, receiver_, *clock_, on_failure_, std::move(log));
+  Store& store = log != nullptr ? *checked_store_ : *store_;
+  auto engine = std::make_shared<Engine>(engine_options, store, receiver_, *clock_, on_failure_, std::move(log));
   if (const absl::Status status = engine->Start(); !status.ok()) return NotOfAnAddress(status);
   slot_.Set(std::move(engine), absl::OkStatus());
   return absl::OkStatus();

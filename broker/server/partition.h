@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "broker/cluster/repair/integrity.h"
 #include "broker/engine/door.h"
 #include "broker/engine/engine.h"
 #include "broker/engine/partition_clock.h"
@@ -62,6 +63,8 @@ class Partition {
   uint8_t number() const { return number_; }
   // Null: it is closed for a while.
   Store* store() const { return store_; }
+  // Used in a cluster only. While the store is unusable, store() may be an empty stand-in.
+  repair::Integrity& integrity() { return integrity_; }
   // Null: the store is the caller's.
   const DataDir* folder() const { return folder_.get(); }
   // Not OK: it is a paused fork, and changes are refused with this.
@@ -70,7 +73,11 @@ class Partition {
  private:
   // `has_place`: it has to be the number that the options give.
   absl::Status TakeNumberOf(const StoreReader& store, bool has_place);
+  absl::StatusOr<std::unique_ptr<Store>> OpenDatabase();
+  // Installs a complete copy first. A replica that is too corrupt to open still joins its cluster, to be repaired.
+  absl::StatusOr<std::unique_ptr<Store>> OpenReplica();
   void SetStore(Store* store);
+  Store* StoreForUsers() const { return has_stand_in_ ? nullptr : store_; }
 
   const BrokerOptions& options_;
   EffectReceiver& receiver_;
@@ -83,6 +90,9 @@ class Partition {
   std::unique_ptr<DataDir> folder_;
   std::unique_ptr<Store> own_store_;
   Store* store_ = nullptr;
+  bool has_stand_in_ = false;
+  repair::Integrity integrity_;
+  std::unique_ptr<Store> checked_store_;  // what a cluster's engines read through
   std::vector<std::function<void(Store*)>> store_users_;
   EngineSlot slot_;
 };

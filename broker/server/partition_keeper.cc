@@ -52,18 +52,21 @@ ApiOptions MakeApiOptions(const BrokerOptions& options, uint8_t partition) {
   return api;
 }
 
+// The store does not need the logs that backup.keep_logs retains.
+bool IsStoreFile(const std::string& finding) { return !finding.starts_with("archive/"); }
+
 // Every file that cannot be read, each in words; of many the first ones.
-std::string DamageProblem(const std::vector<std::string>& damage, bool in_cluster) {
+std::string DamageProblem(std::vector<std::string> damage, bool in_cluster) {
+  if (in_cluster) std::erase_if(damage, IsStoreFile);  // the member reports those
   if (damage.empty()) return "";
   constexpr size_t kNamed = 3;
   std::string files;
   for (size_t i = 0; i < std::min(damage.size(), kNamed); ++i) files += (i == 0 ? "" : "; ") + damage[i];
   if (damage.size() > kNamed) files += fmt::format("; and {} more, see the broker's log", damage.size() - kNamed);
   return fmt::format("stored files are damaged: {}. {}", files,
-                     in_cluster
-                         ? "Stop that broker, move its data folder and its backups away, and start it: it gets a copy"
-                         : "Keep a copy of the data folder, then restore a backup, or save what can be read: "
-                           "penstock-broker --repair");
+                     in_cluster ? "They are logs kept for point-in-time restores; create a new backup"
+                                : "Keep a copy of the data folder, then restore a backup, or save what can be read: "
+                                  "penstock-broker --repair");
 }
 
 // What was done to the machine's clock, while it matters; empty: nothing.
@@ -126,7 +129,11 @@ absl::Status PartitionKeeper::Prepare(std::shared_ptr<const AccessPolicy> access
   }
   if (disk_guard_ != nullptr) {
     scrubber_ = std::make_unique<Scrubber>(options_.storage.scrub_interval, options_.storage.scrub_rate);
-    partition_.AddStoreUser([this](Store* store) { scrubber_->SetStore(store); });
+    partition_.AddStoreUser([this](Store* store) {
+      scrubber_->SetStore(store);
+      // A replica may be replaced while it is closed.
+      if (store == nullptr && cluster_ != nullptr) scrubber_->ClearFindings();
+    });
   }
   api_ = std::make_unique<Api>(std::move(api_options), partition_.door(), tickets_, *this, partition_.clock());
   if (partition_.leads()) api_->EnterEngine();
@@ -217,6 +224,23 @@ void PartitionKeeper::LookAtDisk() {
   }
 }
 
+void PartitionKeeper::LookAtIntegrity() {
+  repair::Integrity& integrity = partition_.integrity();
+  for (const std::string& finding : scrubber_->figures().damage) {
+    if (IsStoreFile(finding)) integrity.Report(StoreHealth::kCorrupt, finding);
+  }
+  {
+    MutexLock lock(mu_);
+    if (repair::IsCorruption(storage_.status))
+      integrity.Report(StoreHealth::kUnusable, ToStd(storage_.status.message()));
+    if (enqueues_refused_.ok()) return;
+  }
+  const ClusterFolder folder(*partition_.folder());
+  if (folder.QuarantineNotice().empty()) return;
+  LogFor("cluster").warn("deleting the quarantined store to free space path={} result=\"{}\"", folder.quarantine_path(),
+                         folder.RemoveQuarantine().ToString());
+}
+
 void PartitionKeeper::LookAtStore() {
   api_->signing_key.Read(*partition_.store());
   // What cannot be read, the scrubber reports.
@@ -283,6 +307,7 @@ void PartitionKeeper::Housekeep() {
     }
     if (failure.ok()) {
       LookAtDisk();
+      if (in_cluster) LookAtIntegrity();
       host_.TellHealth();
       if (in_cluster && !partition_.leads()) {
         // A stream may have been let in just before the engine stopped.

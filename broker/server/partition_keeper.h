@@ -76,6 +76,8 @@ class PartitionKeeper final : public BrokerFacts {
  private:
   void Housekeep();
   void LookAtDisk();
+  // In a cluster: passes on the corruption that scrubs and compactions have found, and limits the quarantine.
+  void LookAtIntegrity();
   // Reads what a broker that passes calls on needs of a partition that another one leads.
   void LookAtStore();
   // Takes the engine that has failed out of service, and closes its store.

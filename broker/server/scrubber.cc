@@ -52,6 +52,11 @@ ScrubFigures Scrubber::figures() const {
   return figures_;
 }
 
+void Scrubber::ClearFindings() {
+  MutexLock lock(mu_);
+  figures_.damage.clear();
+}
+
 void Scrubber::Run() {
   const bool by_time = interval_ > absl::ZeroDuration();
   while (true) {

@@ -40,6 +40,7 @@ class Scrubber {
   void ScrubNow();
 
   ScrubFigures figures() const;
+  void ClearFindings();
 
   // Gives up what is under way and joins the thread. Safe twice.
   void Stop();

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <set>
+#include <tuple>
 #include <utility>
 
+#include "broker/cluster/lineage.h"
 #include "client/cli/cluster_text.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -27,9 +29,45 @@ Answers Those(const std::vector<ClusterAnswer>& answers, Fits fits) {
 // What counts is in every later leader's log, so the newest has all that any of them has.
 const ClusterAnswer* Newest(const Answers& answers) {
   const auto age = [](const ClusterAnswer* answer) {
-    return std::pair(answer->cluster.data().last_epoch(), answer->cluster.data().last_sequence());
+    return std::tuple(answer->cluster.data().last_epoch(), answer->cluster.data().last_sequence(),
+                      !answer->cluster.data().corrupt());
   };
   return *std::max_element(answers.begin(), answers.end(), [&](auto* a, auto* b) { return age(a) < age(b); });
+}
+
+broker::CommitId CommitOf(const v1::ClusterCommit& commit) {
+  return {commit.sequence(), commit.epoch(), commit.hash()};
+}
+
+std::vector<broker::CommitId> EpochStarts(const Data& data) {
+  std::vector<broker::CommitId> starts;
+  for (const v1::ClusterCommit& start : data.epoch_ends()) starts.push_back(CommitOf(start));
+  return starts;
+}
+
+// Older brokers do not report their lineage.
+bool HasAllOf(const Data& data, const Data& other) {
+  return !data.has_log_base() ||
+         broker::HistoryContains(EpochStarts(data), CommitOf(data.log_base()),
+                                 broker::PositionOf(CommitOf(other.applied()), EpochStarts(other)));
+}
+
+// After a rollback of etcd, stale brokers may have started a second history with later epochs.
+absl::StatusOr<const ClusterAnswer*> MostComplete(const Answers& answers) {
+  Answers complete;
+  std::vector<std::string> histories;
+  for (const ClusterAnswer* answer : answers) {
+    const Data& data = answer->cluster.data();
+    const auto is_contained = [&](const ClusterAnswer* other) { return HasAllOf(data, other->cluster.data()); };
+    if (std::all_of(answers.begin(), answers.end(), is_contained)) complete.push_back(answer);
+    histories.push_back(fmt::format("{} is at commit {} of epoch {}", answer->cluster.seen_by(), data.last_sequence(),
+                                    data.last_epoch()));
+  }
+  if (!complete.empty()) return Newest(complete);
+  return absl::FailedPreconditionError(
+      fmt::format("the brokers have diverged, and none has all acknowledged commits: {}. See \"Diverged brokers\" in "
+                  "docs/cluster-recovery.md, then choose one: penstock cluster rebuild --from BROKER --accept-loss",
+                  fmt::join(histories, ", ")));
 }
 
 // A commit is on `copies` disks, so one of them is among those that answer if fewer than that are silent.
@@ -70,11 +108,19 @@ bool IsInNeed(const std::vector<ClusterAnswer>& answers, v1::BeginClusterRequest
                       [](const ClusterAnswer& answer) { return IsLed(answer.cluster); });
 }
 
-absl::StatusOr<Beginning> PlanOne(const std::vector<ClusterAnswer>& answers, v1::BeginClusterRequest request) {
+absl::StatusOr<const ClusterAnswer*> Named(const std::vector<ClusterAnswer>& answers, const std::string& name) {
+  for (const ClusterAnswer& answer : answers) {
+    if (answer.cluster.seen_by() == name) return &answer;
+  }
+  return absl::NotFoundError(fmt::format("--from: no broker called {} answers", name));
+}
+
+absl::StatusOr<Beginning> PlanOne(const std::vector<ClusterAnswer>& answers, v1::BeginClusterRequest request,
+                                  const std::string& from) {
   const auto has_past = [](const Data& data) { return data.used() || data.state() != Data::STATE_NOT_BEGUN; };
   // A partition that is added has nothing to lose.
   if (request.partition() != 0 && Those(answers, has_past).empty()) request.clear_kind();
-  ASSIGN_OR_RETURN(const ClusterAnswer* chosen, ChooseBeginner(answers, request));
+  ASSIGN_OR_RETURN(const ClusterAnswer* chosen, from.empty() ? ChooseBeginner(answers, request) : Named(answers, from));
   for (const ClusterAnswer& answer : answers) {
     request.set_seen_epoch(
         std::max({request.seen_epoch(), answer.cluster.epoch(), answer.cluster.data().last_epoch()}));
@@ -85,7 +131,8 @@ absl::StatusOr<Beginning> PlanOne(const std::vector<ClusterAnswer>& answers, v1:
 }  // namespace
 
 absl::StatusOr<std::vector<Beginning>> PlanBeginning(const std::vector<ClusterAnswer>& answers,
-                                                     const v1::BeginClusterRequest& request, std::optional<int> only) {
+                                                     const v1::BeginClusterRequest& request, std::optional<int> only,
+                                                     const std::string& from) {
   const v1::Cluster& first = answers.front().cluster;
   for (const ClusterAnswer& answer : answers) {
     if (PlacementOf(answer.cluster) == PlacementOf(first)) continue;
@@ -110,10 +157,10 @@ absl::StatusOr<std::vector<Beginning>> PlanBeginning(const std::vector<ClusterAn
     if (only ? partition != *only : !IsInNeed(of_partition, request.kind())) continue;
     v1::BeginClusterRequest one = request;
     one.set_partition(static_cast<uint32_t>(partition));
-    ASSIGN_OR_RETURN(plan.emplace_back(), PlanOne(of_partition, std::move(one)));
+    ASSIGN_OR_RETURN(plan.emplace_back(), PlanOne(of_partition, std::move(one), from));
   }
   if (plan.empty()) {
-    ASSIGN_OR_RETURN(plan.emplace_back(), PlanOne(answers, request));
+    ASSIGN_OR_RETURN(plan.emplace_back(), PlanOne(answers, request, from));
   }
   return plan;
 }
@@ -128,7 +175,7 @@ absl::StatusOr<const ClusterAnswer*> ChooseBeginner(const std::vector<ClusterAns
   if (lost.empty() && request.kind() == v1::BeginClusterRequest::KIND_REBUILD) return any;
   if (request.kind() == v1::BeginClusterRequest::KIND_REBUILD) {
     if (!request.accept_loss()) RETURN_IF_ERROR(CheckEnoughAnswer(lost));
-    return Newest(lost);
+    return MostComplete(lost);
   }
   if (!lost.empty()) return lost.front();
   if (used.size() <= 1 || any->cluster.data().state() != Data::STATE_NOT_BEGUN) return any;

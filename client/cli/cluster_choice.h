@@ -29,9 +29,10 @@ struct Beginning {
 
 // What begins a cluster, in this order. Partitions that are not in need of it are left out, unless that would be all:
 // so a command that was cut short can be repeated, and one partition can be begun anew beside the others. `only`:
-// the partition that the operator has named.
+// the partition that the operator has named. `from`: the broker that the operator has named, if any.
 absl::StatusOr<std::vector<Beginning>> PlanBeginning(const std::vector<ClusterAnswer>& answers,
-                                                     const v1::BeginClusterRequest& request, std::optional<int> only);
+                                                     const v1::BeginClusterRequest& request, std::optional<int> only,
+                                                     const std::string& from = "");
 
 }  // namespace penstock::cli
 

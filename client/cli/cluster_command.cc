@@ -73,10 +73,11 @@ absl::StatusOr<std::vector<ClusterAnswer>> AskBrokers(CommandContext& context, b
   return answers;
 }
 
-absl::Status BeginOn(CommandContext& context, const v1::BeginClusterRequest& request, std::optional<int> only) {
+absl::Status BeginOn(CommandContext& context, const v1::BeginClusterRequest& request, std::optional<int> only,
+                     const std::string& from = "") {
   const bool rebuilds = request.kind() == v1::BeginClusterRequest::KIND_REBUILD;
   ASSIGN_OR_RETURN(const std::vector<ClusterAnswer> answers, AskBrokers(context, rebuilds));
-  ASSIGN_OR_RETURN(const std::vector<Beginning> plan, PlanBeginning(answers, request, only));
+  ASSIGN_OR_RETURN(const std::vector<Beginning> plan, PlanBeginning(answers, request, only, from));
   v1::Cluster all = answers.front().cluster;
   const bool divided = !all.partitions().empty();
   std::string text;
@@ -105,6 +106,7 @@ struct BeginArguments {
   bool anew = false;
   bool accept_loss = false;
   std::optional<int> partition;
+  std::string from;
 };
 
 void AddPartition(CLI::App& command, BeginArguments* arguments) {
@@ -125,7 +127,9 @@ absl::Status RebuildCluster(CommandContext& context, const BeginArguments& argum
   v1::BeginClusterRequest request;
   request.set_kind(v1::BeginClusterRequest::KIND_REBUILD);
   request.set_accept_loss(arguments.accept_loss);
-  return BeginOn(context, request, arguments.partition);
+  if (!arguments.from.empty() && !arguments.accept_loss)
+    return absl::InvalidArgumentError("--from goes with --accept-loss");
+  return BeginOn(context, request, arguments.partition, arguments.from);
 }
 
 absl::Status HandOverCluster(CommandContext& context, const v1::HandOverClusterRequest& request) {
@@ -180,6 +184,7 @@ void AddClusterCommands(const CommandGroup& root) {
       group.Add("rebuild", "Makes the record anew that etcd has lost, from the newest log of all brokers",
                 "penstock cluster rebuild", RebuildCluster);
   rebuild.add_flag("--accept-loss", rebuilt.accept_loss, "Even if too few brokers answer");
+  rebuild.add_option("--from", rebuilt.from, "With --accept-loss: keep this broker's commits")->type_name("BROKER");
   AddPartition(rebuild, &rebuilt);
 }
 

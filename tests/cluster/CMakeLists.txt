@@ -17,6 +17,8 @@ penstock_unoptimised(steady_load)
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 set(options AREA failover BUILDS programs steady_load REQUIRES etcd python-grpc LABELS reliability COST 60)
 penstock_check(cluster_run_book COMMAND ${here}/run_book_test.py FILTER unittest TIMEOUT 900 ${options})
+penstock_check(cluster_recovery COMMAND ${here}/recovery_test.py DEFAULT Corruption Rollback Leaving
+  FULL CorruptionInDepth RollbackInDepth FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_partitions COMMAND ${here}/partitions_test.py FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_faults COMMAND ${here}/faults.py DEFAULT --faults 4 --kinds kill pause cut lost_disk FULL --faults 39
   REQUIRES ip ${options})

@@ -70,7 +70,7 @@ TEST(AddressesTest, MembersOfEtcdAreTakenAsItsToolsTakeThem) {
 class TermTest : public ::testing::Test {
  protected:
   void Begin(absl::Duration patience) {
-    term_ = std::make_shared<Term>(7, patience, [this] {
+    term_ = std::make_shared<Term>(7, patience, integrity_, [this] {
       if (!std::exchange(woken_, true)) asked_.set_value();
     });
     log_ = Term::Take(term_);
@@ -87,6 +87,7 @@ class TermTest : public ::testing::Test {
     return term_->Next().value();
   }
 
+  repair::Integrity integrity_;
   bool woken_ = false;
   std::promise<void> asked_;
   std::shared_ptr<Term> term_;

@@ -35,7 +35,7 @@ class Beginning(ClusterCase):
         self.refused(6, "begun already", "cluster", "begin", at="b")
         cluster.await_well("a", "b")
         self.await_problem("broker c: its data are not those of the cluster")
-        self.await_problem(f"move {cluster.data('c')} and its backups away")
+        self.await_problem(f"{cluster.data('c')} may have the only copy of its tasks")
         self.ok("cluster", "lead", "a")
         self.has(before)
         after = self.enqueue()
@@ -44,7 +44,7 @@ class Beginning(ClusterCase):
         with self.assertRaisesRegex(ClusterError, "belongs to a cluster.*--leave-cluster"):
             self.start_standalone("a")
         for name, tasks in (("a", (before, after)), ("c", (foreign,))):
-            self.assertEqual(self.offline(name, "--leave-cluster").returncode, 0)
+            self.assertEqual(subprocess.run([*cluster.command(name), "--leave-cluster"]).returncode, 0)
             self.assertEqual(self.offline(name, "--verify").returncode, 0)
             self.start_standalone(name)
             self.ok("task", "get", *tasks, at=name)
@@ -274,9 +274,7 @@ class Missing(ClusterCase):
             with open(table, "r+b") as file:
                 file.write(b"rot")
         cluster.send(damaged, signal.SIGUSR1)
-        self.await_problem(f"broker {damaged}: stored files are damaged")
-        cluster.lose_disk(damaged)
-        cluster.start(damaged)
+        until("it has repaired itself", lambda: "store repaired" in cluster.log(damaged))
         cluster.await_well()
         self.ok("cluster", "lead", damaged)
         self.has(task)

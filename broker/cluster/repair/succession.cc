@@ -1,0 +1,64 @@
+#include "broker/cluster/repair/succession.h"
+
+#include <algorithm>
+#include <vector>
+
+namespace penstock::broker::repair {
+namespace {
+
+using Action = TermPlan::Action;
+using Follower = Followers::Follower;
+
+// The live followers that the log reaches, in a ring that starts after the leader.
+std::vector<BrokerId> LiveFollowers(const Replica& replica, Span now) {
+  std::vector<BrokerId> ring;
+  ring.reserve(replica.brokers().size());
+  for (const BrokerCard& card : replica.brokers()) ring.push_back(card.id);
+  std::rotate(ring.begin(), std::find(ring.begin(), ring.end(), replica.options().self), ring.end());
+  std::erase_if(ring, [&](BrokerId id) {
+    const Follower* const follower = replica.follower(id);
+    // Followers report at every beat.
+    return follower == nullptr || follower->state != Follower::State::kFollows ||
+           now - follower->heard > 4 * replica.options().beat_every;
+  });
+  return ring;
+}
+
+bool MayHaveIntactReplica(const Replica& replica) {
+  return std::any_of(replica.brokers().begin(), replica.brokers().end(), [&](const BrokerCard& card) {
+    if (card.id == replica.options().self) return false;
+    const Follower* const follower = replica.follower(card.id);
+    return follower == nullptr || follower->health == StoreHealth::kIntact;
+  });
+}
+
+}  // namespace
+
+TermPlan PlanTerm(const Replica& replica, const Integrity& integrity, Span now) {
+  if (replica.led_epoch() == 0) return {};
+  const StoreHealth own = integrity.health();
+  if (own == StoreHealth::kIntact) return {Action::kServe};
+
+  const std::vector<BrokerId> followers = LiveFollowers(replica, now);
+  const auto rank = [&](BrokerId id) {
+    const Follower& follower = *replica.follower(id);
+    return std::pair(follower.health, follower.synced < replica.record().last.sequence);
+  };
+  const auto best =
+      std::min_element(followers.begin(), followers.end(), [&](BrokerId a, BrokerId b) { return rank(a) < rank(b); });
+  const StoreHealth other = best == followers.end() ? StoreHealth::kUnusable : rank(*best).first;
+  const auto hand_over = [&] {
+    return rank(*best).second ? TermPlan() : TermPlan{Action::kHandOver, Skipping::kNever, *best};
+  };
+
+  if (other < own) return hand_over();
+  if (MayHaveIntactReplica(replica) && !integrity.loss_accepted()) return {};
+  if (replica.log().base().sequence == 0 && !integrity.log_replayed()) return {Action::kReplayLog};
+  if (own == StoreHealth::kUnusable) return {};
+  if (integrity.loss_accepted()) return {Action::kServe, Skipping::kAlways};
+  // Replicas are rarely corrupt in the same place.
+  if (integrity.blocked() && other == own) return hand_over();
+  return {Action::kServe, Skipping::kAfterRotation};
+}
+
+}  // namespace penstock::broker::repair
