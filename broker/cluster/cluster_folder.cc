@@ -10,6 +10,7 @@
 #include "absl/time/time.h"
 #include "broker/cluster/wire.h"
 #include "broker/storage/disk/storage_files.h"
+#include "common/logging.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "rocksdb/env.h"
@@ -75,6 +76,8 @@ absl::Status ClusterFolder::Remove() const {
   return SyncFolder(fs::path(path_).parent_path());
 }
 
+absl::StatusOr<bool> ClusterFolder::HasRecordFile() const { return FileExists(path_ + "/RECORD"); }
+
 absl::StatusOr<ClusterRecord> ClusterFolder::ReadRecord() const {
   const std::string path = path_ + "/RECORD";
   ASSIGN_OR_RETURN(const bool exists, FileExists(path));
@@ -121,7 +124,7 @@ absl::Status ClusterFolder::InstallCopy(Replacement replacement) const {
     for (const std::string& path : {db_path_, log_path(), path_ + "/CORRUPT"}) RETURN_IF_ERROR(RemoveAll(path));
   } else {
     ASSIGN_OR_RETURN(const bool has_store, FileExists(db_path_));
-    if (has_store) RETURN_IF_ERROR(RemoveQuarantine());
+    if (has_store) RETURN_IF_ERROR(RemoveAll(quarantine_path()));
     RETURN_IF_ERROR(MakeFolders(quarantine_path()));
     RETURN_IF_ERROR(RenameIfPresent(db_path_, quarantine_path() + "/db"));
     RETURN_IF_ERROR(RenameIfPresent(path_ + "/CORRUPT", quarantine_path() + "/CORRUPT"));
@@ -148,9 +151,15 @@ std::string ClusterFolder::QuarantineNotice() const {
   return fmt::format("{} at {}. The old files are in {}; {}delete them to clear this notice",
                      was_reset ? "its diverged store was replaced" : "its corrupt store was repaired",
                      absl::FormatTime(absl::RFC3339_sec, absl::FromTimeT(found.st_mtime), absl::UTCTimeZone()),
-                     quarantine_path(), was_reset ? "" : "check the disk, then ");
+                     quarantine_path(), was_reset ? "once you need none of their tasks, " : "check the disk, then ");
 }
 
-absl::Status ClusterFolder::RemoveQuarantine() const { return RemoveAll(quarantine_path()); }
+absl::Status ClusterFolder::FreeQuarantine() const {
+  ASSIGN_OR_RETURN(const bool exists, FileExists(quarantine_path()));
+  ASSIGN_OR_RETURN(const bool has_diverged, FileExists(quarantine_path() + "/log"));
+  if (!exists || has_diverged) return absl::OkStatus();
+  LogFor("cluster").warn("deleting the quarantined store to free space path={}", quarantine_path());
+  return RemoveAll(quarantine_path());
+}
 
 }  // namespace penstock::broker

@@ -40,6 +40,7 @@ class ClusterFolder {
 
   // A default record if the data belong to no cluster yet.
   absl::StatusOr<ClusterRecord> ReadRecord() const;
+  absl::StatusOr<bool> HasRecordFile() const;
   absl::Status WriteRecord(const ClusterRecord& record) const;
 
   // Makes incoming/ anew, empty.
@@ -55,7 +56,8 @@ class ClusterFolder {
   absl::StatusOr<std::optional<std::string>> ReadCorruptMark() const;
   // For the status; empty if nothing is quarantined.
   std::string QuarantineNotice() const;
-  absl::Status RemoveQuarantine() const;
+  // Deletes a quarantined corrupt store. A diverged one stays, since no replica has its commits.
+  absl::Status FreeQuarantine() const;
 
   std::string log_path() const { return path_ + "/log"; }
   std::string incoming_path() const { return path_ + "/incoming"; }

@@ -87,7 +87,11 @@ class Describer {
       case RecordWatch::State::kAbsent:
         return parts_.belonging.noted().cluster == 0 ? Data::STATE_NOT_BEGUN : Data::STATE_RECORD_LOST;
       case RecordWatch::State::kBehind:
-        if (found_.halt == Halt::kEnded) return Data::STATE_ENDED;
+        if (found_.halt == Halt::kEnded) {
+          const bool has_later_cluster =
+              parts_.belonging.noted().epoch > found_.epoch && !parts_.belonging.IsOf(found_);
+          return has_later_cluster ? Data::STATE_RECORD_LOST : Data::STATE_ENDED;
+        }
         if (found_.halt != Halt::kNone && !parts_.belonging.used()) return Data::STATE_RECORD_LOST;
         if (found_.halt == Halt::kRecordLost && parts_.belonging.noted().cluster != 0) return Data::STATE_RECORD_LOST;
         return AreRelated(found_, parts_.belonging.noted()) ? Data::STATE_RECORD_LOST : Data::STATE_FOREIGN;
@@ -152,7 +156,8 @@ class Describer {
       case Data::STATE_FOREIGN:
         return fmt::format(
             "its data are not those of the cluster {}. {}{} may have the only copy of its tasks, so keep it: "
-            "penstock-broker --leave-cluster makes it standalone. To join, start this broker with an empty data "
+            "penstock-broker --leave-cluster --ignore-etcd makes it standalone. To join, start this broker with an "
+            "empty data "
             "directory",
             parts_.options.name,
             AnotherLeads(parts_, now_) ? "" : "If they are to replace the cluster's: penstock cluster begin --anew. ",
@@ -180,6 +185,7 @@ class Describer {
 
   std::string CorruptionAdvice() const {
     if (!leads()) return "It repairs itself as soon as an intact broker leads";
+    if (!repair::PlanTerm(replica_, parts_.integrity, now_).successor.empty()) return "It is handing over";
     if (serves())
       return "No replica is intact, so it leads and skips what cannot be read; see docs/cluster-recovery.md";
     return fmt::format(

@@ -133,6 +133,10 @@ absl::StatusOr<uint64_t> LeaveCluster(const LeaveRequest& request) {
   if (!in_cluster) return absl::FailedPreconditionError(fmt::format("{} belongs to no cluster", data->path()));
   RETURN_IF_ERROR(folder.Prepare());
   ASSIGN_OR_RETURN(const ClusterRecord noted, folder.ReadRecord());
+  ASSIGN_OR_RETURN(const bool has_record_file, folder.HasRecordFile());
+  if (!request.accept_loss && has_record_file && noted.cluster == 0) {
+    return LossRefusal("the file cluster/RECORD is corrupt. Start the cluster so that it is rewritten");
+  }
   if (!request.accept_loss && noted.cluster != 0) RETURN_IF_ERROR(CheckIntact(folder, *data));
   ASSIGN_OR_RETURN(
       const auto store,

@@ -51,8 +51,9 @@ void Peers::TakeProgress(Peer& peer, const Progress& progress, uint64_t applied,
   if (follower == nullptr || progress.epoch != replica_.led_epoch()) return;
   if (follower->state == Has::kForeign) return Judge(peer.stream, wire::FromLeader::VERDICT_FOREIGN);
   if (follower->state == Has::kNeedsCopy) {
-    // One that has a problem fetches no copy now.
-    peer.keeps = peer.problem.empty() ? std::optional(peer.keeps.value_or(applied)) : std::nullopt;
+    // One that has a problem fetches no copy now, unless the problem is its corrupt store.
+    const bool fetches = peer.problem.empty() || progress.health != StoreHealth::kIntact;
+    peer.keeps = fetches ? std::optional(peer.keeps.value_or(applied)) : std::nullopt;
     return Judge(peer.stream, wire::FromLeader::VERDICT_NEEDS_COPY);
   }
   const uint64_t last = replica_.record().last.sequence;

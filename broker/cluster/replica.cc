@@ -113,10 +113,16 @@ LogPosition Replica::position() const {
   return PositionOf(log_.At(sequence), EpochStartsOf(log_, sequence, noted_.epoch_starts, 1));
 }
 
+CommitId Replica::MissingFrom(const ClusterRecord& record) const {
+  const LogPosition own = position();
+  return epoch_ < record.superseded_before || HistoryContains(record, own) ? CommitId() : own.commit;
+}
+
 bool Replica::sees_rollback() const {
   const ClusterRecord& found = watch_.found();
   if (watch_.state() == RecordWatch::State::kAbsent) return noted_.cluster != 0;
-  if (found.halt != Halt::kNone || !AreRelated(found, noted_)) return false;
+  if (found.halt == Halt::kEnded || !AreRelated(found, noted_)) return false;
+  if (found.halt != Halt::kNone) return MissingFrom(found).sequence > found.halted_at.sequence;
   return watch_.state() == RecordWatch::State::kBehind ? !is_superseded() : found.epoch == stale_epoch_;
 }
 
@@ -135,9 +141,9 @@ void Replica::OnStaleEpoch(uint64_t epoch, Span now) {
 void Replica::HaltCluster(Span now) {
   if (noted_.halt == Halt::kEnded) return watch_.Change(noted_, floor(), now);
   const bool is_lost = watch_.state() == RecordWatch::State::kAbsent;
-  watch_.Change(HaltedRecord(is_lost ? noted_ : watch_.found(), is_lost ? Halt::kRecordLost : Halt::kRolledBack,
-                             options_.card.name, position().commit),
-                floor(), now);
+  const ClusterRecord& old = is_lost ? noted_ : watch_.found();
+  const Halt reason = is_lost || old.halt == Halt::kRecordLost ? Halt::kRecordLost : Halt::kRolledBack;
+  watch_.Change(HaltedRecord(old, reason, options_.card.name, MissingFrom(old)), floor(), now);
 }
 
 // --- following ---
@@ -289,6 +295,12 @@ const Followers::Follower* Replica::follower(BrokerId id) const {
   return found == term_->followers.all().end() ? nullptr : &found->second;
 }
 
+bool Replica::HearsFollower(Span now) const {
+  const auto& followers = term_->followers.all();
+  return std::any_of(followers.begin(), followers.end(),
+                     [&](const auto& follower) { return now - follower.second.heard < options_.failover_after; });
+}
+
 std::vector<BrokerId> Replica::Holders() const {
   std::vector<BrokerId> holders = term_->followers.HoldersOf(log_.last().sequence, WorstHolder());
   holders.insert(holders.begin(), options_.self);
@@ -300,6 +312,8 @@ std::vector<BrokerId> Replica::Holders() const {
 void Replica::Lead(Span now) {
   term_->followers.Send(counted_, now, &output_.entries);
   if (watch_.changing() || (term_->wait == Wait::kNothing && now < term_->beat_at)) return;
+  // A corrupt leader makes no commits, so only its silence lets brokers that cannot reach it take over.
+  if (health_ != StoreHealth::kIntact && !waits() && term_->brokers == record().brokers && !HearsFollower(now)) return;
   ClusterRecord change = record();
   std::vector<BrokerId> holders = Holders();
   const bool has_copies = synced_ == log_.last().sequence && holders.size() >= term_->copies;  // rule 2

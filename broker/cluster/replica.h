@@ -119,7 +119,7 @@ class Replica {
   // The last commit of the log that is known to count.
   LogPosition position() const;
   std::vector<CommitId> epoch_starts() const { return EpochStartsOf(log_, synced_, noted_.epoch_starts); }
-  // The record in etcd is missing or older than this broker's data, and no broker has halted the cluster yet.
+  // The record in etcd is missing or older than this broker's data, and does not say so yet.
   bool sees_rollback() const;
   // The log has commits that an operator has discarded. The owner must replace store and log.
   bool is_superseded() const;
@@ -143,7 +143,10 @@ class Replica {
   };
 
   RecordWatch::Floor floor() const { return {epoch_, position()}; }
+  // This broker's last commit that counts, if the record lacks it and no operator has discarded it; otherwise empty.
+  CommitId MissingFrom(const ClusterRecord& record) const;
   void HaltCluster(Span now);
+  bool HearsFollower(Span now) const;
   // Rule 7: a corrupt follower is no copy for an intact leader.
   StoreHealth WorstHolder() const { return health_ == StoreHealth::kIntact ? health_ : StoreHealth::kUnusable; }
   void Lead(Span now);

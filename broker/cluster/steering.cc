@@ -104,6 +104,12 @@ absl::Status Steering::StartBegin(const v1::BeginClusterRequest& request, uint64
                                            parts_.belonging.noted().epoch, view.cluster.data().last_epoch()});
   }
   if (rebuilds && (request.accept_loss() || !HasCommitOf(parts_.replica, found, found.last))) {
+    if (!request.accept_loss() && parts_.integrity.health() != StoreHealth::kIntact) {
+      return absl::FailedPreconditionError(fmt::format(
+          "the store of {} is corrupt, and would replace those of the diverged brokers. Copy their data directories, "
+          "then add --accept-loss",
+          parts_.card.name));
+    }
     origin.superseded_before = least_epoch;
   }
   if (parts_.replica.BeginAnew(least_epoch, now, origin)) return absl::OkStatus();
@@ -124,10 +130,7 @@ absl::Status Steering::CheckRebuild() const {
     const BrokerCard* const leader = record.CardOf(record.leader);
     return lacks(acknowledged, leader == nullptr ? "the last leader" : leader->name);
   }
-  const LogPosition later{record.halted_at};
-  if (HistoryContains(record, later) || HistoryContains(replica.epoch_starts(), replica.log().last(), later)) {
-    return absl::OkStatus();
-  }
+  if (HistoryContains(replica.epoch_starts(), replica.log().last(), {record.halted_at})) return absl::OkStatus();
   return lacks(record.halted_at, record.halted_by);
 }
 

@@ -83,7 +83,7 @@ absl::Status Uplink::LookAtFetch(Span now) {
   const bool is_corrupt = repair::IsCorruption(*outcome);
   fetch_at_ = is_corrupt && !suspects_leader_ ? now : now + kFetchPause;
   suspects_leader_ |= is_corrupt;
-  return absl::IsResourceExhausted(*outcome) ? folder_.RemoveQuarantine() : absl::OkStatus();
+  return absl::IsResourceExhausted(*outcome) ? folder_.FreeQuarantine() : absl::OkStatus();
 }
 
 void Uplink::Send(const Progress& progress) {

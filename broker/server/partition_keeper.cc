@@ -235,10 +235,8 @@ void PartitionKeeper::LookAtIntegrity() {
       integrity.Report(StoreHealth::kUnusable, ToStd(storage_.status.message()));
     if (enqueues_refused_.ok()) return;
   }
-  const ClusterFolder folder(*partition_.folder());
-  if (folder.QuarantineNotice().empty()) return;
-  LogFor("cluster").warn("deleting the quarantined store to free space path={} result=\"{}\"", folder.quarantine_path(),
-                         folder.RemoveQuarantine().ToString());
+  const absl::Status freed = ClusterFolder(*partition_.folder()).FreeQuarantine();
+  if (!freed.ok()) LogFor("cluster").error("the quarantine was not deleted error=\"{}\"", ToStd(freed.message()));
 }
 
 void PartitionKeeper::LookAtStore() {

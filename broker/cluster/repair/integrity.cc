@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <utility>
 
 #include "absl/strings/escaping.h"
 #include "common/text.h"
@@ -13,7 +14,6 @@ namespace {
 
 // Each rotation costs one handover per broker.
 constexpr size_t kRotationsMax = 8;
-constexpr std::string_view kInconsistency = "inconsistent record: ";
 
 }  // namespace
 
@@ -40,8 +40,7 @@ void Integrity::Report(StoreHealth health, std::string_view cause) {
 void Integrity::OnReplaced() {
   MutexLock lock(mu_);
   if (health_.exchange(StoreHealth::kIntact) != StoreHealth::kIntact) ++repairs_;
-  repaired_inconsistency_ = cause_.starts_with(kInconsistency);
-  cause_.clear();
+  repaired_cause_ = std::exchange(cause_, "");
   rotated_.clear();
   loss_accepted_ = false;
 }
@@ -72,16 +71,18 @@ void Integrity::OnFailedRead(const absl::Status& status) {
 }
 
 void Integrity::OnInconsistency(std::string_view what) {
+  const std::string cause = "inconsistent record: " + std::string(what);
   {
     MutexLock lock(mu_);
     // The core also reports the reads that OnFailedRead has judged.
     if (read_failed_) return;
-    if (repaired_inconsistency_) {
+    if (cause == repaired_cause_) {
+      read_failed_ = true;
       skipped_ = true;
       return;
     }
   }
-  OnFailedRead(absl::DataLossError(std::string(kInconsistency).append(what)));
+  OnFailedRead(absl::DataLossError(cause));
 }
 
 }  // namespace penstock::broker::repair

@@ -69,8 +69,8 @@ class Integrity {
   Skipping skipping_ ABSL_GUARDED_BY(mu_) = Skipping::kNever;
   bool read_failed_ ABSL_GUARDED_BY(mu_) = false;       // in this term
   std::set<std::string> rotated_ ABSL_GUARDED_BY(mu_);  // the failed reads that ended a term with kAfterRotation
-  // A repair followed an inconsistency. If the verified copy has one too, all replicas have it.
-  bool repaired_inconsistency_ ABSL_GUARDED_BY(mu_) = false;
+  // If the verified copy has the same inconsistency, all replicas have it, and another repair would not help.
+  std::string repaired_cause_ ABSL_GUARDED_BY(mu_);
 };
 
 }  // namespace penstock::broker::repair

@@ -48,7 +48,7 @@ TermPlan PlanTerm(const Replica& replica, const Integrity& integrity, Span now) 
       std::min_element(followers.begin(), followers.end(), [&](BrokerId a, BrokerId b) { return rank(a) < rank(b); });
   const StoreHealth other = best == followers.end() ? StoreHealth::kUnusable : rank(*best).first;
   const auto hand_over = [&] {
-    return rank(*best).second ? TermPlan() : TermPlan{Action::kHandOver, Skipping::kNever, *best};
+    return TermPlan{rank(*best).second ? Action::kWait : Action::kHandOver, Skipping::kNever, *best};
   };
 
   if (other < own) return hand_over();

@@ -13,7 +13,7 @@ namespace penstock::broker::repair {
 struct TermPlan {
   enum class Action : uint8_t {
     kServe,
-    kWait,       // for a better replica to return or to catch up
+    kWait,       // for a better replica to return, or for `successor` to catch up
     kHandOver,   // to `successor`
     kReplayLog,  // no replica is intact, but the log has every commit: rebuild the store from it
   };

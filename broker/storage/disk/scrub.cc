@@ -1,12 +1,16 @@
 #include "broker/storage/disk/scrub.h"
 
 #include <algorithm>
+#include <cerrno>
+#include <cstring>
 #include <memory>
 #include <utility>
 
 #include "broker/storage/disk/rocksdb_options.h"
 #include "broker/storage/disk/rocksdb_store.h"
+#include "broker/storage/disk/storage_check.h"
 #include "broker/storage/disk/wal_scan.h"
+#include "broker/storage/envelope.h"
 #include "common/clock.h"
 #include "common/status.h"
 #include "common/text.h"
@@ -86,11 +90,16 @@ class Scrub {
     RETURN_IF_ERROR(CheckManifest());
     RETURN_IF_ERROR(CheckLogs());
     RETURN_IF_ERROR(CheckTables());
+    if (result_.damage.empty()) RETURN_IF_ERROR(failure_);
     return std::move(result_);
   }
 
  private:
   void Damaged(const std::string& file, const std::string& what) {
+    // A lack of file descriptors or memory says nothing about the file.
+    for (const int error : {EMFILE, ENFILE, ENOMEM}) {
+      if (what.find(std::strerror(error)) != std::string::npos) return failure_.Update(absl::UnavailableError(what));
+    }
     result_.damage.push_back(fmt::format("{}: {}", file, what));
   }
 
@@ -104,6 +113,7 @@ class Scrub {
       rocksdb::SstFileReader reader(options);
       rocksdb::Status status = reader.Open(table.db_path + table.name);
       if (status.ok()) status = reader.VerifyChecksum();
+      if (status.ok()) status = CheckValues(table);
       if (status.IsAborted()) return absl::CancelledError("the scrub was stopped");
       // It may have been deleted since the list was made: by a compaction, rightly so.
       if (!status.ok() && !IsLive(table.name)) continue;
@@ -114,6 +124,28 @@ class Scrub {
       }
     }
     return absl::OkStatus();
+  }
+
+  // Finds values that were already corrupt when RocksDB computed its checksums. It needs no pacing, since the file has
+  // just been read and is still cached.
+  rocksdb::Status CheckValues(const rocksdb::LiveFileMetaData& table) {
+    const auto name = std::find(std::begin(kFamilyNames), std::end(kFamilyNames), table.column_family_name);
+    const auto family = static_cast<Family>(name - std::begin(kFamilyNames));
+    rocksdb::Options options;
+    options.env = db_.GetEnv();
+    options.info_log = db_.GetDBOptions().info_log;
+    rocksdb::SstFileReader reader(options);
+    if (rocksdb::Status opened = reader.Open(table.db_path + table.name); !opened.ok()) return opened;
+    rocksdb::ReadOptions once;
+    once.fill_cache = false;
+    const std::unique_ptr<rocksdb::Iterator> it(reader.NewIterator(once));
+    for (it->SeekToFirst(); it->Valid(); it->Next()) {
+      const std::string_view key = it->key().ToStringView();
+      if (HasEnvelope(family, key) && absl::IsDataLoss(OpenValue(key, it->value().ToStringView()).status())) {
+        return rocksdb::Status::Corruption("wrong checksum in the value of key " + Hex(key));
+      }
+    }
+    return it->status();
   }
 
   bool IsLive(const std::string& name) {
@@ -193,6 +225,7 @@ class Scrub {
   rocksdb::DB& db_;
   ScrubPace& pace_;
   ScrubResult result_;
+  absl::Status failure_;
   const std::shared_ptr<PacedFileSystem> files_;
   const std::unique_ptr<rocksdb::Env> env_;
 };
