@@ -64,7 +64,7 @@ struct ClusterRecord {
   bool data_loss = false;          // a leader skipped records that no replica could read
   Halt halt = Halt::kNone;
   std::string halted_by = {};  // a broker's name
-  CommitId halted_at = {};     // a commit of that broker which counts and which the record lacks
+  CommitId halted_at = {};     // a commit that this broker knows to count, and that the record lacks
 
   // Null: there is none.
   const BrokerCard* CardOf(BrokerId id) const {

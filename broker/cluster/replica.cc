@@ -114,8 +114,11 @@ LogPosition Replica::position() const {
 }
 
 CommitId Replica::MissingFrom(const ClusterRecord& record) const {
+  // A broker that is catching up, perhaps on a new disk, knows of later commits than it has.
+  const LogPosition seen = PositionOf(noted_.acknowledged.value_or(noted_.last), noted_.epoch_starts);
   const LogPosition own = position();
-  return epoch_ < record.superseded_before || HistoryContains(record, own) ? CommitId() : own.commit;
+  const LogPosition& known = seen.commit.sequence > own.commit.sequence ? seen : own;
+  return known.commit.epoch < record.superseded_before || HistoryContains(record, known) ? CommitId() : known.commit;
 }
 
 bool Replica::sees_rollback() const {

@@ -143,7 +143,8 @@ class Replica {
   };
 
   RecordWatch::Floor floor() const { return {epoch_, position()}; }
-  // This broker's last commit that counts, if the record lacks it and no operator has discarded it; otherwise empty.
+  // The last commit that this broker knows to count, if the record lacks it and no operator has discarded it; otherwise
+  // empty.
   CommitId MissingFrom(const ClusterRecord& record) const;
   void HaltCluster(Span now);
   bool HearsFollower(Span now) const;

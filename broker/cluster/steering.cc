@@ -120,10 +120,11 @@ absl::Status Steering::CheckRebuild() const {
   const Replica& replica = parts_.replica;
   const ClusterRecord& record = replica.watch().found();
   const auto lacks = [&](const CommitId& commit, const std::string& holder) {
-    return absl::FailedPreconditionError(fmt::format(
-        "broker {} lacks commit {}, which {} has: acknowledged tasks would be lost. Start all brokers and repeat the "
-        "command; to give those tasks up, add --accept-loss",
-        parts_.card.name, commit.sequence, holder));
+    return absl::FailedPreconditionError(
+        fmt::format("broker {} lacks commit {}, which {} has seen: acknowledged tasks would be lost. Start all brokers "
+                    "and repeat the "
+                    "command; to give those tasks up, add --accept-loss",
+                    parts_.card.name, commit.sequence, holder));
   };
   if (const CommitId acknowledged = record.acknowledged.value_or(record.last);
       !HasCommitOf(replica, record, acknowledged)) {

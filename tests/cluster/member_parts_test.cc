@@ -121,6 +121,38 @@ TEST_F(TermTest, WhatTakesFromAWorkerWaitsForEtcdAndFailsIfAnotherLeads) {
   EXPECT_TRUE(absl::IsAborted(log_->Commit({}, &written_)));
 }
 
+TEST_F(TermTest, NothingIsCommittedOrAnsweredAfterAnUnreadableRecord) {
+  Begin(absl::Milliseconds(1));
+  term_->TrustUntil(absl::InfiniteDuration());
+  log_->OnUnreadable("task 1: its block is gone");
+  EXPECT_TRUE(absl::IsAborted(log_->Commit({}, &written_)));
+  EXPECT_TRUE(absl::IsAborted(log_->Commit(CommitAfter({}), &written_)));
+  EXPECT_FALSE(term_->Next());
+  EXPECT_EQ(integrity_.health(), StoreHealth::kCorrupt);
+}
+
+TEST(IntegrityTest, OnlyAnInconsistencyThatSurvivesARepairIsSkipped) {
+  for (const bool is_same : {true, false}) {
+    repair::Integrity integrity;
+    integrity.OnInconsistency("task 1");
+    integrity.OnReplaced();
+    integrity.ResetGate();
+    integrity.OnInconsistency(is_same ? "task 1" : "task 2");
+    EXPECT_EQ(integrity.TakeSkipped(), is_same);
+    EXPECT_NE(integrity.blocked(), is_same);
+  }
+}
+
+TEST(IntegrityTest, ALackOfResourcesEndsTheTermButIsNoCorruption) {
+  repair::Integrity integrity;
+  integrity.ResetGate(repair::Skipping::kAlways);
+  integrity.OnFailedRead(absl::UnavailableError("IO error: 000012.sst: Too many open files"));
+  EXPECT_TRUE(integrity.blocked());
+  EXPECT_EQ(integrity.health(), StoreHealth::kIntact);
+  integrity.OnFailedRead(absl::UnavailableError("IO error: 000012.sst: Input/output error"));
+  EXPECT_EQ(integrity.health(), StoreHealth::kCorrupt);
+}
+
 TEST_F(TermTest, AQuestionThatNobodyConfirmsRecallsTheEngine) {
   Begin(absl::Milliseconds(1));
   EXPECT_TRUE(absl::IsAborted(log_->Commit({}, &written_)));

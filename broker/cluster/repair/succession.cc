@@ -9,6 +9,11 @@ namespace {
 using Action = TermPlan::Action;
 using Follower = Followers::Follower;
 
+// Followers report at every beat.
+bool IsLive(const Replica& replica, const Follower* follower, Span now) {
+  return follower != nullptr && now - follower->heard <= 6 * replica.options().beat_every;
+}
+
 // The live followers that the log reaches, in a ring that starts after the leader.
 std::vector<BrokerId> LiveFollowers(const Replica& replica, Span now) {
   std::vector<BrokerId> ring;
@@ -17,18 +22,17 @@ std::vector<BrokerId> LiveFollowers(const Replica& replica, Span now) {
   std::rotate(ring.begin(), std::find(ring.begin(), ring.end(), replica.options().self), ring.end());
   std::erase_if(ring, [&](BrokerId id) {
     const Follower* const follower = replica.follower(id);
-    // Followers report at every beat.
-    return follower == nullptr || follower->state != Follower::State::kFollows ||
-           now - follower->heard > 4 * replica.options().beat_every;
+    return !IsLive(replica, follower, now) || follower->state != Follower::State::kFollows;
   });
   return ring;
 }
 
-bool MayHaveIntactReplica(const Replica& replica) {
+bool MayHaveIntactReplica(const Replica& replica, Span now) {
   return std::any_of(replica.brokers().begin(), replica.brokers().end(), [&](const BrokerCard& card) {
     if (card.id == replica.options().self) return false;
     const Follower* const follower = replica.follower(card.id);
-    return follower == nullptr || follower->health == StoreHealth::kIntact;
+    // One that is silent may have been repaired since.
+    return !IsLive(replica, follower, now) || follower->health == StoreHealth::kIntact;
   });
 }
 
@@ -52,7 +56,7 @@ TermPlan PlanTerm(const Replica& replica, const Integrity& integrity, Span now) 
   };
 
   if (other < own) return hand_over();
-  if (MayHaveIntactReplica(replica) && !integrity.loss_accepted()) return {};
+  if (MayHaveIntactReplica(replica, now) && !integrity.loss_accepted()) return {};
   if (replica.log().base().sequence == 0 && !integrity.log_replayed()) return {Action::kReplayLog};
   if (own == StoreHealth::kUnusable) return {};
   if (integrity.loss_accepted()) return {Action::kServe, Skipping::kAlways};

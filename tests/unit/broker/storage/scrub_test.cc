@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "broker/storage/disk/rocksdb_store.h"
+#include "broker/storage/envelope.h"
 #include "broker/storage/memory_store.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -40,7 +41,7 @@ class ScrubTest : public ::testing::Test {
   }
   void Put(Family family, const std::string& key, size_t bytes) {
     CommitBatch batch;
-    batch.Put(family, key, std::string(bytes, 'x'));
+    batch.Put(family, key, SealValue(key, std::string(bytes, 'x')));
     ASSERT_TRUE(store_->Commit(batch, /*sync=*/true).ok());
   }
   rocksdb::DB& db() { return *DatabaseOf(*store_); }
@@ -53,6 +54,14 @@ class ScrubTest : public ::testing::Test {
   penstock::testing::TempFolder folder_;
   std::unique_ptr<Store> store_;
 };
+
+TEST_F(ScrubTest, FindsAValueThatWasCorruptBeforeItWasWritten) {
+  CommitBatch batch;
+  batch.Put(Family::kMeta, "key", SealValue("key", "value") + "!");
+  ASSERT_TRUE(store_->Commit(batch, /*sync=*/true).ok());
+  ASSERT_TRUE(db().Flush(rocksdb::FlushOptions(), db().DefaultColumnFamily()).ok());
+  EXPECT_THAT(Scrub().damage, ElementsAre(HasSubstr("wrong checksum in the value of key 6b6579")));
+}
 
 TEST_F(ScrubTest, WholeFilesAreReadToTheirEnd) {
   const ScrubResult result = Scrub();
