@@ -21,3 +21,7 @@ penstock_check(cluster_partitions COMMAND ${here}/partitions_test.py FILTER unit
 penstock_check(cluster_faults COMMAND ${here}/faults.py DEFAULT --faults 4 --kinds kill pause cut lost_disk FULL --faults 39
   REQUIRES ip ${options})
 penstock_check(cluster_partition_faults COMMAND ${here}/faults.py --partitions 2 FULL_ONLY REQUIRES ip ${options})
+penstock_check(cluster_machines COMMAND ${here}/machines_test.py DEFAULT Basics FILTER unittest TIMEOUT 2400
+  REQUIRES root ip etcdctl openssl ${options})
+# Builds the last release, unless PENSTOCK_OLD_BIN names the directory of its programs.
+penstock_check(cluster_upgrade COMMAND ${here}/upgrade.py FULL_ONLY TIMEOUT 5400 ${options})

@@ -1,25 +1,32 @@
 #!/usr/bin/env python3
-"""A rolling upgrade under load, as docs/cluster.md says it: from an older commit to the build at hand.
+"""A rolling upgrade under load from a release to this build, with one and with two partitions.
 
-It builds the older broker in build/upgrade, which takes some minutes the first time.
+While versions are mixed, each version leads the other, takes over from it, and copies its store.
+Without --bin, the release is built in build/upgrade, which takes about 15 CPU minutes the first time.
 """
 
 import argparse
-import shutil
+import os
 import signal
 import subprocess
 import sys
-import tempfile
+import unittest
 from pathlib import Path
 
 from cluster_paths import BIN, ROOT
 
-from local_cluster import LocalCluster
-from steady_load import SteadyLoad, broken_promises, now
+from cluster_case import PATIENT, ClusterCase
+from local_cluster import until
+from machines import SKIPPED
+from steady_load import SteadyLoad, broken_promises
+
+RELEASE = "ded253e"
+GIT = ["git", "-c", "safe.directory=*", "-C", ROOT]
+COPIED = "a copy of the leader's store has arrived"
 
 
 def git(*arguments):
-    return subprocess.run(["git", "-C", ROOT, *arguments], check=True, stdout=subprocess.PIPE).stdout
+    return subprocess.run([*GIT, *arguments], check=True, stdout=subprocess.PIPE).stdout
 
 
 def build(commit):
@@ -32,46 +39,111 @@ def build(commit):
     return source / "build/dev/bin"
 
 
-def upgrade(cluster, load):
-    leader = cluster.await_well()
-    cluster.setup["programs"] = str(BIN)
-    for name in [*(one for one in cluster.brokers if one != leader), leader]:
-        began = now()
-        cluster.end(name, how=signal.SIGTERM)
-        cluster.start(name)
-        leads = cluster.await_well()
-        load.await_flow()
-        print(f"{name} is upgraded, {leads} leads; longest gap {load.longest_gap(began, now()):.2f} s")
+class RollingUpgrade(ClusterCase):
+    old = None  # the directory of the release's programs
+
+    def test_one_partition(self):
+        self.roll(["steady"])
+
+    def test_two_partitions(self):
+        self.roll(["steady", "apart"], "--cluster.partitions", "apart*")
+
+    def roll(self, queues, *options):
+        cluster = self.make(*PATIENT, "--cluster.keep-log", "256KiB", *options, members=3)
+        cluster.setup["programs"] = str(self.old)
+        cluster.start()
+        cluster.begin()
+        self.queues, self.loads = queues, []
+        self.tasks = [self.enqueue(queue=f"{queue}.kept") for queue in queues]
+        for queue in queues:
+            self.loads.append(SteadyLoad(cluster, queue_name=queue))
+            self.addCleanup(self.loads[-1].close)
+
+        self.upgrade("c")
+        self.exercise("c", BIN)
+        self.upgrade("b")
+        self.exercise("a", self.old)
+        self.lead("a", 0)
+        self.upgrade("a")
+
+        self.has(*self.tasks)
+        for load in self.loads:
+            self.assertEqual(broken_promises(load.finish()), [])
+        cluster.end(*cluster.brokers, how=signal.SIGTERM)
+        for name in cluster.brokers:
+            verified = self.offline(name, "--verify")
+            self.assertEqual(verified.returncode, 0, verified.stdout + verified.stderr)
+
+    def upgrade(self, name):
+        self.cluster.end(name, how=signal.SIGTERM)
+        self.start(name, BIN)
+
+    def exercise(self, name, programs):
+        """The broker is the only one of its version, so whichever broker it deals with has the other version."""
+        cluster = self.cluster
+        cluster.lose_disk(name)
+        self.outgrow_logs()
+        copies = cluster.log(name).count(COPIED)
+        self.start(name, programs)
+        until(f"{name} has copied each store", lambda: cluster.log(name).count(COPIED) >= copies + len(self.queues))
+        for partition in range(len(self.queues)):
+            self.lead(name, partition)
+            for asked in cluster.brokers:
+                self.ok("task", "get", *self.tasks, "--timeout", "2m", at=asked)
+            cluster.end(name)
+            self.await_flow()
+            self.start(name, programs)
+
+    def outgrow_logs(self):
+        payload = self.cluster.folder / "payload"
+        payload.write_bytes(os.urandom(200_000))
+        for queue in self.queues * 8:
+            enqueue = ("enqueue", f"{queue}.kept", "t", "--file", str(payload), "-o", "name", "--timeout", "2m")
+            self.tasks.append(self.ok(*enqueue).strip())
+
+    def start(self, name, programs):
+        """Also switches to that version's CLI."""
+        self.cluster.setup["programs"] = str(programs)
+        self.cluster.start(name)
+        self.cluster.await_well()
+        self.await_flow()
+
+    def lead(self, name, partition):
+        def has_served_as_leader():
+            # A broker that leads both partitions would hand one over.
+            for number in range(len(self.queues)):
+                leader = name if number == partition else self.others(name)[0]
+                if self.cluster.penstock("cluster", "lead", leader, "--partition", str(number)).returncode != 0:
+                    return False
+            self.await_flow()
+            return self.cluster.await_well(partition=partition) == name
+
+        until(f"{name} leads partition {partition}", has_served_as_leader)
+
+    def await_flow(self):
+        for load in self.loads:
+            load.await_flow()
 
 
 def main():
-    first = git("log", "--diff-filter=A", "--format=%h", "--", "deploy/cluster").decode().split()[-1]
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("commit", nargs="?", default=first, help="default: the first with a cluster, %(default)s")
-    parser.add_argument("--bin", type=Path, help="the folder of older programs that are built already")
-    asked = parser.parse_args()
-    old = asked.bin or build(asked.commit)
-    folder = Path(tempfile.mkdtemp(prefix="penstock_upgrade_"))
-    print(f"logs, kept if something fails: {folder}")
-    LocalCluster.create(folder, old)
-    cluster = LocalCluster(folder)
-    try:
-        cluster.start()
-        cluster.begin()
-        load = SteadyLoad(cluster)
-        try:
-            upgrade(cluster, load)
-            counts = load.finish()
-        finally:
-            load.close()
-    finally:
-        cluster.end()
-    print(" ".join(f"{name}={count}" for name, count in counts.items()))
-    if broken := broken_promises(counts):
-        return f"broken: {', '.join(broken)}"
-    shutil.rmtree(folder)
-    return 0
+    parser.add_argument("commit", nargs="?", default=RELEASE, help="the release; default: %(default)s")
+    parser.add_argument(
+        "--bin",
+        type=Path,
+        default=os.environ.get("PENSTOCK_OLD_BIN") or None,
+        help="the directory of the release's penstock-broker and penstock; default: $PENSTOCK_OLD_BIN",
+    )
+    arguments = parser.parse_args()
+    if not arguments.bin and subprocess.run([*GIT, "cat-file", "-e", arguments.commit]).returncode != 0:
+        print(f"skipped: needs the commit {arguments.commit}, or PENSTOCK_OLD_BIN")
+        sys.exit(SKIPPED)
+    RollingUpgrade.old = (arguments.bin or build(arguments.commit)).resolve()
+    for program in ("penstock-broker", "penstock"):
+        if not (RollingUpgrade.old / program).exists():
+            parser.error(f"{RollingUpgrade.old} has no {program}")
+    unittest.main(argv=sys.argv[:1], verbosity=2)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -32,6 +32,7 @@ PORTS = ("7420", "7421", "7423", "7430", "7520")
 # For a page, how the commands begin that are left out, and why.
 NOT_TYPED = {
     "api.md": {"sudo apt install": "needs root; deploy/test installs these packages"},
+    "cluster-machines.md": {("deploy/", "export ", "penstock "): "needs several machines; cluster_machines does it"},
     "backups.md": {"sudo ": "needs root and systemd"},
     "cluster.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_run_book and cluster_faults do it"},
     "partitions.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_partitions does it"},

@@ -1,14 +1,14 @@
 """What deploy/cluster does."""
 
 import argparse
-import re
 import shutil
 import signal
 import sys
 from pathlib import Path
 
 from local_cluster import ETCD_CLIENTS, ETCD_PEERS, GRPC, HTTP, LINK, WEB, ClusterError, LocalCluster, is_free
-from machine_files import is_address, write_machines
+from machine_admin.commands import add_commands, add_host_option, parse_machine
+from machine_files import write_machines
 
 ROOT = Path(__file__).resolve().parents[3]
 EXAMPLES = """examples:
@@ -17,8 +17,9 @@ EXAMPLES = """examples:
   deploy/cluster start a             it comes back
   deploy/cluster stop --delete
   deploy/cluster configure a=10.0.0.1 b=10.0.0.2 c=10.0.0.3
+  deploy/cluster replace c           then: deploy/cluster install
 
-docs/cluster.md says more. Exit codes: 0 done, 1 something failed, 2 wrong call."""
+See docs/cluster.md and docs/cluster-machines.md. Exit codes: 0 done, 1 something failed, 2 wrong call."""
 
 
 def find_programs(given: Path | None) -> Path:
@@ -103,22 +104,20 @@ def stop(asked: argparse.Namespace) -> int:
 def configure(asked: argparse.Namespace) -> int:
     machines: dict[str, str] = {}
     for machine in asked.machines:
-        name, _, address = machine.partition("=")
-        if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9.-]*", name) or not is_address(address):
-            raise ClusterError(f"'{machine}' is no machine; write its name and its IPv4 address, as a=10.0.0.1")
-        if name in (*machines, "client", "authorities") or address in machines.values():
+        name, address = parse_machine(machine)
+        if name in machines or address in machines.values():
             raise ClusterError(f"'{machine}': the name or the address is taken")
         machines[name] = address
     if len(machines) < 3:
         raise ClusterError("name three machines or more: etcd needs a majority to go on")
-    write_machines(asked.out, machines, machines)
+    write_machines(asked.out, machines, machines, hosts=asked.host)
     endpoints = ",".join(f"{address}:7420" for address in machines.values())
     client = asked.out / "client"
     print(f"Copy {asked.out}/NAME to each machine, and run its file install there as root. Then, once:\n")
     print(f"  export PENSTOCK_ENDPOINT={endpoints}")
     tls = f"--tls-ca {client}/ca.pem --tls-cert {client}/client.pem --tls-key {client}/client.key"
     print(f"  penstock {tls} cluster begin")
-    print(f"\nThe certificates hold for five years. Keep {asked.out}/authorities secret.")
+    print(f"\nThe certificates hold for five years. Keep {asked.out} secret, and back it up: later changes need it.")
     return 0
 
 
@@ -153,10 +152,15 @@ def main() -> int:
     real = commands.add_parser("configure", help="writes certificates and configuration for real machines")
     real.add_argument("machines", nargs="+", metavar="NAME=ADDRESS")
     real.add_argument("--out", type=Path, default=Path("penstock-machines"), help="default: %(default)s")
+    add_host_option(real)
     real.set_defaults(run=configure)
+    add_commands(commands.add_parser)
     asked = parser.parse_args()
     try:
         return int(asked.run(asked))
     except (ClusterError, OSError, OverflowError) as error:
         print(f"deploy/cluster: {error}", file=sys.stderr)
         return 1
+    except KeyboardInterrupt:
+        print("deploy/cluster: interrupted; repeat the command to continue", file=sys.stderr)
+        return 130

@@ -1,0 +1,1 @@
+"""Administration of a cluster on real machines: docs/cluster-machines.md."""
