@@ -74,6 +74,8 @@ class Hosts:
         for service in SERVICES:
             (root / "lib/bin" / service).touch()
         shutil.copy(PROGRAMS / "systemctl", root / "lib/bin")
+        for tool in filter(None, map(shutil.which, ("etcdctl", "etcdutl"))):
+            (root / "lib/bin" / Path(tool).name).symlink_to(tool)
 
     def destroy(self, address):
         self.kill(address)
@@ -85,7 +87,11 @@ class Hosts:
 
     def run(self, address, *command, check=True):
         result = subprocess.run(
-            [PROGRAMS / "ssh", f"root@{address}", *command], env=self.environment, input="", capture_output=True, errors="replace"
+            [PROGRAMS / "ssh", f"root@{address}", *command],
+            env=self.environment,
+            input="",
+            capture_output=True,
+            errors="replace",
         )
         assert not check or result.returncode == 0, f"{command} on {address}: {result.stderr}"
         return result

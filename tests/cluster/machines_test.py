@@ -10,6 +10,7 @@ from pathlib import Path
 import cluster_paths  # noqa: F401
 
 from local_cluster import until
+from machine_admin.directory import ROLES, MachineDirectory, ca_stem
 from machines import enter_own_network
 from machines_case import PORTS, MachinesCase, commands
 
@@ -74,7 +75,9 @@ class Membership(MachinesCase):
         self.restart_clients()
         self.provision(c="10.0.0.3")
         self.hosts.run("10.0.0.3", self.files / "c/install")
-        until("etcd exits", lambda: self.hosts.run("10.0.0.3", "systemctl", "is-active", "etcd", check=False).returncode)
+        until(
+            "etcd exits", lambda: self.hosts.run("10.0.0.3", "systemctl", "is-active", "etcd", check=False).returncode
+        )
         self.assertIn("already been bootstrapped", self.hosts.log("10.0.0.3", "etcd"))
         self.refused("verify", "deploy/cluster replace c")
         self.follow("Same address")
@@ -128,6 +131,27 @@ class Membership(MachinesCase):
         self.assert_survives_without("c")
         self.assert_nothing_lost()
 
+    def test_two_of_five_machines_are_lost_with_etcd_authentication(self):
+        self.ok(commands("Create a cluster")[0] + " d=10.0.0.4 e=10.0.0.5")
+        self.provision(d="10.0.0.4", e="10.0.0.5")
+        self.create()
+        for user in ("root", *self.addresses):
+            self.ok(f"deploy/cluster etcdctl user add {user} --no-password")
+            self.ok(f"deploy/cluster etcdctl user grant-role {user} root")
+        self.ok("deploy/cluster etcdctl auth enable")
+        self.restart_clients()
+        self.hosts.kill(self.addresses.pop("e"))
+        self.provision(c="10.0.0.3")
+        self.refused("replace c", "e is down")
+        self.ok("deploy/cluster remove e")
+        self.follow("Same address")
+        # A machine that never starts can be removed again.
+        self.ok("deploy/cluster add e=10.0.0.5")
+        self.ok("deploy/cluster remove e")
+        self.assert_members()
+        self.assert_survives_without("a")
+        self.assert_nothing_lost()
+
     def test_the_quorum_the_only_copy_and_local_edits_are_protected(self):
         self.create()
         self.ok("echo '# local edit' >> 10.0.0.1/etc/penstock/broker.yaml")
@@ -160,10 +184,18 @@ class Membership(MachinesCase):
 
 
 class Certificates(MachinesCase):
-    def expire(self, *stems, ca):
-        for stem in stems:
-            signer = f"-key {ca}.key" if stem == ca else f"-CA {ca}.pem -CAkey {ca}.key"
-            self.ok(f"cd {self.files}; openssl x509 -in {stem}.pem {signer} -days -1 -out new; mv new {stem}.pem")
+    def expire(self, with_cas):
+        with MachineDirectory(self.files) as directory:
+            directory.load()
+            directory.issue_client(days=0)
+            for name, role in itertools.product(self.addresses, ROLES):
+                directory.issue_machine(name, role, directory.hosts(name, role), days=0)
+            for stem in map(ca_stem, ROLES if with_cas else ()):
+                ca = self.files / stem
+                directory.write(f"{stem}.pem", self.ok(f"openssl x509 -in {ca}.pem -key {ca}.key -days 0"))
+            directory.write_bundles()
+            directory.commit()
+        self.eventually("! openssl verify -CAfile penstock-machines/c/cluster-ca.pem penstock-machines/c/cluster.pem")
 
     def test_renewal_restarts_nothing(self):
         self.create()
@@ -179,12 +211,7 @@ class Certificates(MachinesCase):
         self.create()
         task = self.ok("penstock enqueue q t x -o name --timeout 2m")
         for with_cas in (False, True):
-            self.expire("a/cluster", "b/cluster", "c/cluster", ca="authorities/cluster-ca")
-            self.expire("a/api", "b/api", "c/api", "client/client", ca="authorities/clients-ca")
-            for ca in ("authorities/cluster-ca", "authorities/clients-ca") if with_cas else ():
-                self.expire(ca, ca=ca)
-                for name in self.addresses:
-                    shutil.copy(self.files / f"{ca}.pem", self.files / name)
+            self.expire(with_cas)
             for address in self.addresses.values():
                 self.hosts.kill(address)
             self.ok("deploy/cluster install --force")

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from local_cluster import ClusterError
-from machine_admin.certificates import new_ca
+from machine_admin.certificates import KeyPair, issue, new_ca
 from machine_admin.directory import INSTALL, ROLES, MachineDirectory, ca_stem, etcd_list, initial_cluster
 
 DROP_IN = """[Service]
@@ -13,6 +13,17 @@ Environment=PENSTOCK_CLUSTER__BROKER_NAME={name}
 # Clients and the other machines may connect. Name their networks instead of "any" to keep all others out.
 IPAddressAllow=any
 """
+
+
+def make_certificate(stem: Path, name: str, authority: Path | None = None, hosts: tuple[str, ...] = ()) -> None:
+    """Writes stem.pem and stem.key. Without an authority it makes one."""
+    if authority is None:
+        pair = new_ca(name)
+    else:
+        pair = issue(KeyPair(Path(f"{authority}.pem").read_text(), Path(f"{authority}.key").read_text()), name, hosts)
+    Path(f"{stem}.pem").write_text(pair.certificate)
+    Path(f"{stem}.key").touch(0o600)
+    Path(f"{stem}.key").write_text(pair.key)
 
 
 def broker_config(etcd: dict[str, str], files: str) -> str:
@@ -54,7 +65,9 @@ def etcd_settings(name: str, etcd: dict[str, str], token: str, files: str) -> di
     return {f"ETCD_{key}": value for key, value in settings.items()}
 
 
-def write_machines(folder: Path, machines: dict[str, str], etcd: dict[str, str], files: str = "", hosts: Sequence[str] = ()) -> None:
+def write_machines(
+    folder: Path, machines: dict[str, str], etcd: dict[str, str], files: str = "", hosts: Sequence[str] = ()
+) -> None:
     """A folder for each machine, one for clients, and one with the authorities.
 
     `etcd` has the address of each machine's member. `files` is where certificates are read, if not in /etc.

@@ -131,7 +131,9 @@ def add_commands(add_parser: Callable[..., argparse.ArgumentParser]) -> None:
     option("--dir", type=Path, default="penstock-machines", help="the output of configure; default: %(default)s")
     option("--bin", type=Path, help="the directory of the penstock CLI; default: PATH, then the build")
     option("--timeout", type=_integer(0, 86400), default=120, help="seconds for each wait; default: %(default)s")
-    option("--ssh", type=_ssh_command, default="ssh root@{address}", help="run as root through this; default: %(default)s")
+    option(
+        "--ssh", type=_ssh_command, default="ssh root@{address}", help="run as root through this; default: %(default)s"
+    )
 
     def command(name: str, handler: Handler, text: str) -> argparse.ArgumentParser:
         parser = add_parser(name, help=text, description=text, parents=[common])

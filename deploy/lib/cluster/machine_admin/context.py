@@ -69,5 +69,7 @@ class Context:
         # The braces keep a truncated script from running, and its commands from consuming the script as input.
         code = subprocess.run([*command, "sh"], input=f"{{\nset -e\n{script}\n}} </dev/null\n", text=True).returncode
         if code not in (0, tolerate):
-            raise ClusterError(f"the script for {name} failed with exit code {code} (run through {shlex.join(command)})")
+            raise ClusterError(
+                f"the script for {name} failed with exit code {code} (run through {shlex.join(command)})"
+            )
         return code

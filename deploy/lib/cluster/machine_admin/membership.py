@@ -77,4 +77,6 @@ def _check_healthy(etcd: Etcd, names: list[str]) -> None:
         if name not in members or members[name].learner:
             raise ClusterError(f"{name} has not joined etcd; finish adding or replacing it, or remove it first")
         if error := members[name].error:
-            raise ClusterError(f"etcd accepts no new member while {name} is down ({error}); start or remove {name}")
+            raise ClusterError(
+                f"etcd accepts no new member while {name} is down ({error}); start, replace or remove it"
+            )

@@ -16,7 +16,9 @@ def require(program: str) -> None:
         raise ClusterError(f"{program} is not installed{advice}")
 
 
-def output(program: str, *arguments: str, stdin: str = "", cwd: Path | None = None, variables: dict[str, str] | None = None) -> str:
+def output(
+    program: str, *arguments: str, stdin: str = "", cwd: Path | None = None, variables: dict[str, str] | None = None
+) -> str:
     """Returns standard output, or raises ClusterError with the program's message."""
     require(program)
     result = subprocess.run(

@@ -14,7 +14,9 @@ def renew(directory: MachineDirectory, days: int, hosts: Sequence[str]) -> None:
         ca = directory.pair(ca_stem(role))
         if expires_within(ca.certificate, days):
             directory.write_pair(ca_stem(role), extend_ca(ca))
-            print(f"Extending the {role} CA. Copies of its old certificate expire on {expiry(ca.certificate):%Y-%m-%d}.")
+            print(
+                f"Extending the {role} CA. Copies of its old certificate expire on {expiry(ca.certificate):%Y-%m-%d}."
+            )
         _reissue(directory, role, days, hosts if role == "clients" else ())
     directory.write_bundles()
     directory.commit()
