@@ -77,6 +77,7 @@ class Generator {
       return { ts: 'Buffer', init: 'Uint8Array | string', wire: 2, write: 'bytes', read: 'bytes', zero: 'noBytes' };
     }
     if (type === 'double') return { ts: 'number', init: 'number', wire: 1, write: 'double', read: 'double', zero: '0' };
+    if (type === 'fixed64') return { ts: 'bigint', init: 'bigint', wire: 1, write: type, read: type, zero: '0n' };
     if (type in varint) {
       const ts = type === 'bool' ? 'boolean' : wide.has(field) ? 'Wide' : 'number';
       const read = type.endsWith('64') && ts === 'number' ? 'long' : type.endsWith('64') ? 'wide' : varint[type];

@@ -124,6 +124,12 @@ export class Writer {
     this.pos += 8;
   }
 
+  fixed64(value: bigint, field: string): void {
+    if (BigInt.asUintN(64, value) !== value) throw invalidField(field, `must fit 64 unsigned bits, is ${value}`);
+    this.need(8);
+    this.pos = this.buffer.writeBigUInt64LE(value, this.pos);
+  }
+
   enum(numbers: Record<string, number>, word: string, field: string): void {
     const value = Object.hasOwn(numbers, word) ? numbers[word] : undefined;
     if (value === undefined) {
@@ -295,6 +301,11 @@ export class Reader {
   double(): number {
     for (let i = 0; i < 8; i++) f64Bytes[i] = this.buffer[this.pos++]!;
     return f64[0]!;
+  }
+
+  fixed64(): bigint {
+    this.pos += 8;
+    return this.buffer.readBigUInt64LE(this.pos - 8);
   }
 
   string(): string {

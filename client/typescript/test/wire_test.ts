@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import protobuf from 'protobufjs';
 import * as messages from '../src/gen/messages';
 import { Reader, Writer } from '../src/wire';
+import { scalars } from '../src/generic/scalars';
 
 const folder = join(process.cwd(), '../../proto');
 const root = new protobuf.Root();
@@ -139,4 +140,11 @@ test('a value of the wrong type is an error that names its field', () => {
     [{ payload: { a: 1 } }, 'payload: must be a Uint8Array, is an object'],
   ];
   for (const [spec, message] of wrong) assert.throws(() => write(spec), { code: 'INVALID_ARGUMENT', message });
+});
+
+test('a fixed64 is little-endian and keeps all its bits', () => {
+  const w = new Writer();
+  scalars['fixed64']!.write(w, '18446744073709551614', 'hash');
+  assert.equal(w.written().toString('hex'), 'feffffffffffffff');
+  assert.equal(scalars['fixed64']!.read(new Reader(w.written())), '18446744073709551614');
 });

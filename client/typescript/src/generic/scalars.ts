@@ -20,18 +20,19 @@ function match(pattern: RegExp, expected: string, value: unknown, path: string):
   return found;
 }
 
-function integer(bits: 32 | 64, signed: boolean): ValueCodec {
+function integer(bits: 32 | 64, signed: boolean, fixed = false): ValueCodec {
   const wrap = (value: bigint): bigint => (signed ? BigInt.asIntN(bits, value) : BigInt.asUintN(bits, value));
   const expected = `${signed ? 'a' : 'an unsigned'} ${bits}-bit integer${bits === 64 ? ' (a bigint or string from 2^53 on)' : ''}`;
   return {
-    wireType: 0,
+    wireType: fixed ? 1 : 0,
     write(w, value, path) {
       const exact = typeof value === 'bigint' || Number.isSafeInteger(value);
       const number = BigInt(exact ? (value as bigint | number) : match(/^-?\d+$/, expected, value, path)[0]);
       if (wrap(number) !== number) throw mismatch(path, expected, value);
-      w.long(number, path);
+      if (fixed) w.fixed64(number, path);
+      else w.long(number, path);
     },
-    read: (r) => (bits === 64 ? String : Number)(wrap(BigInt(r.wide()))),
+    read: (r) => (bits === 64 ? String : Number)(fixed ? r.fixed64() : wrap(BigInt(r.wide()))),
   };
 }
 
@@ -144,6 +145,7 @@ export const scalars: Record<string, ValueCodec> = {
   uint32: integer(32, false),
   int64: integer(64, true),
   uint64: integer(64, false),
+  fixed64: integer(64, false, true),
   'google.protobuf.Duration': duration,
   'google.protobuf.Timestamp': timestamp,
   'google.protobuf.FieldMask': fieldMask,
