@@ -60,7 +60,7 @@ func (w *Worker) connect(closing context.Context) {
 	sessionID := ""
 	for failures := 1; closing.Err() == nil; failures++ {
 		turn := w.route.Turn()
-		welcomed, err := w.session(closing, turn.Address, &sessionID)
+		welcomed, err := w.session(closing, turn, &sessionID)
 		w.route.Note(turn, err, time.Now())
 		w.mu.Lock()
 		w.connected = false
@@ -113,18 +113,18 @@ func isForGood(err error) bool {
 }
 
 // session talks to the broker over one stream until that ends, and says whether the broker let us in.
-func (w *Worker) session(closing context.Context, address string, sessionID *string) (welcomed bool, err error) {
+func (w *Worker) session(closing context.Context, turn rpc.Turn, sessionID *string) (welcomed bool, err error) {
 	ctx, cancel := context.WithCancelCause(closing)
 	defer cancel(nil)
 	// A connection for each attempt: no pause of gRPC's is added to ours.
-	conn, err := rpc.Dial(w.connection, address, w.route.InCluster())
+	conn, err := rpc.Dial(w.connection, turn.Address, w.route.InCluster())
 	if err != nil {
 		return false, status.Error(codes.Unavailable, err.Error())
 	}
 	defer func() { _ = conn.Close() }()
 	// The file is read anew, for a token that the broker has withdrawn would end the worker.
 	w.connection.Token.Fresh()
-	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, rpc.Method("WorkerService/Work"))
+	stream, err := conn.NewStream(turn.StreamContext(ctx), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, rpc.Method("WorkerService/Work"))
 	if err != nil {
 		return false, rpc.CallError(closing, err)
 	}

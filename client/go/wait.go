@@ -238,12 +238,12 @@ func repeat[Response any, P interface {
 		route := c.caller.Channel.Route
 		for failures := 1; ; failures++ {
 			heard, goOn := false, true
-			conn, turn, err := c.caller.Channel.Way()
-			if err == nil {
+			turn, err := c.caller.Channel.Use(func(conn *grpc.ClientConn, _ rpc.Turn) (err error) {
 				heard, goOn, err = read(ctx, conn, method, request, func(message P, first bool) bool {
 					return yield(told[P]{message, first && heardBefore}, nil)
 				})
-			}
+				return err
+			})
 			if !goOn {
 				return
 			}

@@ -68,6 +68,9 @@ shared_cases() {
   tests_ran=yes
 }
 
+# A library replaces this function.
+build_driver() { fail "this package has no driver"; }
+
 # soak DRIVER...
 soak() {
   local seconds=10
@@ -77,14 +80,15 @@ soak() {
 }
 
 main() {
-  local lint='' test=yes
+  local lint='' test=yes driver_only=''
   case $#:${1:-} in
     0:) lint=yes ;;
     1:lint) lint=yes test='' ;;
+    1:driver) driver_only=yes test='' ;;
     [12]:test) filter=${2:-} ;;
     [12]:full) full=yes filter=${2:-} ;;
     1:--long) lint=yes full=yes long=yes ;;
-    *) fail "usage: check [lint | test [FILTER] | full [FILTER] | --long${extra_usage:-}]" ;;
+    *) fail "usage: check [lint | driver | test [FILTER] | full [FILTER] | --long${extra_usage:-}]" ;;
   esac
   [[ -z $test ]] || require_programs penstock-broker
   # Concurrent runs in one directory must not install its tools twice.
@@ -93,6 +97,7 @@ main() {
     flock 9
     prepare 9>&-
   } 9> build/prepare.lock
+  [[ -z $driver_only ]] || build_driver
   [[ -z $lint ]] || run_lint
   if [[ -n $test ]]; then
     run_test

@@ -295,10 +295,14 @@ def batch_handler_of(worker: str) -> Callable[..., Any]:
 _workers: dict[str, penstock.Worker] = {}
 
 
+def tls_of(request: Json) -> penstock.Tls | None:
+    return penstock.Tls(request["tls_ca"]) if "tls_ca" in request else None
+
+
 def work(request: Json) -> Json:
     names = ("endpoint", "queues", "concurrency", "lease", "drain_grace", "labels", "name", "prefetch", *_TOKENS)
     name = request["worker"]
-    worker = penstock.Worker(**{option: request[option] for option in names if option in request})
+    worker = penstock.Worker(tls=tls_of(request), **{option: request[option] for option in names if option in request})
     for each in request["types"]:
         most = each.get("max_concurrency", 0)
         if "batch" in each:
@@ -345,7 +349,7 @@ def now(value: Any) -> Any:
 def open_client(request: Json) -> Json:
     made = penstock.AsyncClient if ASYNC else penstock.Client
     options = {name: request[name] for name in ("endpoint", "timeout", "fail_fast", *_TOKENS) if name in request}
-    _clients[request["client"]] = made(**options)
+    _clients[request["client"]] = made(tls=tls_of(request), **options)
     return {}
 
 

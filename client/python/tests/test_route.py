@@ -62,7 +62,7 @@ def test_an_unlisted_leader_is_a_detour_after_the_whole_list() -> None:
 
 def test_one_address_is_a_cluster_once_it_names_a_leader() -> None:
     route = Route([A])
-    assert (fail(route), route.pause(5, 0)) == (A, 5)
+    assert (fail(route), route.pause(0.5, 0)) == (A, 0.5)
     assert fail(route, "unix:/socket") == A
     assert (fail(route, OTHER), route.pause(5, 0)) == (OTHER, 0.01)
     assert fail(route) == A
@@ -81,12 +81,42 @@ def test_pauses_grow_with_the_streak() -> None:
 def test_who_fails_fast_tries_the_whole_list_and_the_named_leader() -> None:
     route = Route([A, B])
     first, told = route.turn, []
-    for leader in (OTHER, OTHER, None):
+    for leader in (OTHER, OTHER, None, None):
         fail(route, leader)
         told.append(route.tried_all(first))
-    assert told == [False, False, True]
+    assert told == [False, False, False, True]
     later = route.turn
     fail(route)
     assert not route.tried_all(later), "what failed before a call began does not count for it"
     fail(route, now=60)
     assert not route.tried_all(first), "a wait that has come through one takeover has the whole list for the next"
+
+
+def test_pauses_are_capped_only_for_a_dns_name() -> None:
+    addresses = ["broker:1", "dns:///broker:1", "10.0.0.1:1", "[::1]:1", "localhost:1", "unix:/socket"]
+    assert [Route([address]).pause(5, 0) for address in addresses] == [1, 1, 5, 5, 5, 5]
+
+
+def test_one_address_keeps_forwarding_after_an_unreachable_leader() -> None:
+    route = Route([A])
+    turns = [(fail(route, leader), route.turn.forward) for leader in (OTHER, None, OTHER, None)]
+    assert turns == [(OTHER, False), (A, True), (A, True), (A, True)]
+    assert fail(route, OTHER, now=2.5) == OTHER, "older brokers do not forward"
+
+
+def test_a_list_forwards_only_if_its_leader_stays_unreachable() -> None:
+    route, forwards = Route([A, B]), []
+    for now in (0, 2, 4, 6):
+        assert [fail(route, B, now), fail(route, None, now)] == [B, A]
+        forwards.append(route.turn.forward)
+    assert forwards == [False, False, False, True]
+
+
+def test_a_hint_leads_only_to_a_listed_and_reachable_leader() -> None:
+    route = Route([A, B])
+
+    def hint(leader: str, now: float) -> str:
+        route.follow_hint(route.turn, leader, now)
+        return route.turn.address
+
+    assert [hint(OTHER, 0), hint(B, 0), fail(route), hint(B, 1), hint(B, 31)] == [A, B, A, A, B]

@@ -1,4 +1,4 @@
-// Runs the tests: node scripts/test.mjs [--full] [FILTER]. Penstock's programs are in PENSTOCK_BIN or build/dev/bin.
+// Runs the tests: node scripts/test.mjs [--full] [--build-only] [FILTER]. Penstock's programs are in PENSTOCK_BIN or build/dev/bin.
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -16,7 +16,10 @@ if (!existsSync(broker)) {
   process.exit(2);
 }
 
-const { values, positionals } = parseArgs({ options: { full: { type: 'boolean' } }, allowPositionals: true });
+const { values, positionals } = parseArgs({
+  options: { full: { type: 'boolean' }, 'build-only': { type: 'boolean' } },
+  allowPositionals: true,
+});
 const fullTierOnly = ['package_test.ts'];
 const tests = readdirSync(join(root, 'test')).filter(
   (file) => file.endsWith('_test.ts') && (values.full || !fullTierOnly.includes(file)),
@@ -40,4 +43,4 @@ await build({
 });
 const files = tests.map((file) => join(out, file.replace(/ts$/, 'js')));
 Object.assign(process.env, { PENSTOCK_BROKER_PROGRAM: broker, PENSTOCK_TOKEN: '', PENSTOCK_TOKEN_FILE: '' });
-process.exitCode = runTests('typescript', files, positionals.join(' '));
+if (!values['build-only']) process.exitCode = runTests('typescript', files, positionals.join(' '));

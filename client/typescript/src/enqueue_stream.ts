@@ -84,6 +84,8 @@ class EnqueueStream {
   private roomHead = 0;
   /** Streams in a row that have ended over partitions that were known. */
   private disputes = 0;
+  /** Since the last response. A proxy without a broker accepts connections, so their backoff does not apply. */
+  private disconnects = 0;
   private closed = false;
 
   constructor(
@@ -195,6 +197,7 @@ class EnqueueStream {
         }
         this.since = undefined;
         this.disputes = 0;
+        this.disconnects = 0;
         this.frames.onAnswer(response, elapsed());
         this.settled();
         if (this.stream !== undefined) this.flush();
@@ -209,7 +212,8 @@ class EnqueueStream {
         this.frames.onCut(why, elapsed(), why.code !== 'UNAVAILABLE' || this.triedAll(turn));
         this.settled();
         if (route.inCluster) this.pause();
-        else this.connect();
+        else if (why.code !== 'UNAVAILABLE' || this.disconnects++ === 0 || this.frames.idle) this.connect();
+        else this.pause(this.channel.pause(backoff(this.channel.options.reconnect, this.disconnects)));
       },
     });
     this.stream = stream;

@@ -53,7 +53,7 @@ test('an unlisted leader is a detour after the whole list', () => {
 test('one address is a cluster once it names a leader', () => {
   const route = routeOf(a);
   assert.deepEqual(fail(route, [undefined]), [a]);
-  assert.equal(route.pause(5000, 0), 5000);
+  assert.equal(route.pause(500, 0), 500);
   assert.deepEqual(fail(route, ['unix:/socket', other, undefined]), [a, other, a]);
   assert.equal(route.pause(5000, 0), 10);
 });
@@ -69,14 +69,44 @@ test('pauses grow with the streak', () => {
 test('who fails fast tries the whole list and the named leader', () => {
   const route = routeOf(a, b);
   const first = route.turn;
-  const told = [other, other, undefined].map((leader) => {
+  const told = [other, other, undefined, undefined].map((leader) => {
     fail(route, [leader]);
     return route.triedAll(first);
   });
-  assert.deepEqual(told, [false, false, true]);
+  assert.deepEqual(told, [false, false, false, true]);
   const later = route.turn;
   fail(route, [undefined]);
   assert.equal(route.triedAll(later), false, 'what failed before a call began does not count for it');
   fail(route, [undefined], 60_000);
   assert.equal(route.triedAll(first), false, 'a wait that has come through one takeover has the whole list again');
+});
+
+test('pauses are capped only for a DNS name', () => {
+  const pauses = ['broker:1', '10.0.0.1:1', '[::1]:1', 'localhost:1'].map((text) => routeOf(text).pause(5000, 0));
+  assert.deepEqual(pauses, [1000, 5000, 5000, 5000]);
+});
+
+test('one address keeps forwarding after an unreachable leader', () => {
+  const route = routeOf(a);
+  assert.deepEqual(fail(route, [other, undefined, other, undefined]), [other, a, a, a]);
+  assert.equal(route.turn.forward, true);
+  assert.deepEqual(fail(route, [other], 2500), [other], 'older brokers do not forward');
+});
+
+test('a list forwards only if its leader stays unreachable', () => {
+  const route = routeOf(a, b);
+  for (const now of [0, 2000, 4000, 6000]) {
+    assert.deepEqual(fail(route, [b, undefined], now), [b, a]);
+    assert.equal(route.turn.forward, now === 6000);
+  }
+});
+
+test('a hint leads only to a listed and reachable leader', () => {
+  const route = routeOf(a, b);
+  const hint = (leader: string, now: number): string => {
+    route.followHint(route.turn, leader, now);
+    return route.turn.endpoint.text;
+  };
+  const addresses = [hint(other, 0), hint(b, 0), ...fail(route, [undefined]), hint(b, 1000), hint(b, 31_000)];
+  assert.deepEqual(addresses, [a, b, a, a, b]);
 });

@@ -5,6 +5,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -149,9 +150,13 @@ func (d *driver) worker(request object) *penstock.Worker {
 func (d *driver) do(request object) (any, error) {
 	switch do := request["do"].(string); do {
 	case "open":
+		config, err := loadTLS(get(request, "tls_ca", ""))
+		if err != nil {
+			return nil, err
+		}
 		client, err := penstock.NewClient(penstock.ClientOptions{
 			Endpoint: get(request, "endpoint", ""), Timeout: get(request, "timeout", time.Duration(0)), FailFast: get(request, "fail_fast", false),
-			Token: get(request, "token", penstock.Token("")), TokenFile: get(request, "token_file", ""),
+			Token: get(request, "token", penstock.Token("")), TokenFile: get(request, "token_file", ""), TLS: config,
 		})
 		if err != nil {
 			return nil, err
@@ -200,7 +205,11 @@ func (d *driver) do(request object) (any, error) {
 
 func (d *driver) work(request object) error {
 	name := request["worker"].(string)
-	worker := d.newWorker(request)
+	config, err := loadTLS(get(request, "tls_ca", ""))
+	if err != nil {
+		return err
+	}
+	worker := d.newWorker(request, config)
 	if err := worker.Start(context.Background()); err != nil {
 		return err
 	}
@@ -262,4 +271,11 @@ func (d *driver) watch(request object) {
 			tell(event, err)
 		}
 	}()
+}
+
+func loadTLS(caFile string) (*tls.Config, error) {
+	if caFile == "" {
+		return nil, nil
+	}
+	return penstock.LoadTLS(caFile, "", "")
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"sync"
@@ -188,13 +189,13 @@ func (r *run) finish() (any, error) {
 	return r.result, r.err
 }
 
-func (d *driver) newWorker(request object) *penstock.Worker {
+func (d *driver) newWorker(request object, config *tls.Config) *penstock.Worker {
 	name := request["worker"].(string)
 	options := penstock.WorkerOptions{
 		Endpoint: get(request, "endpoint", ""), Name: get(request, "name", ""), Queues: get(request, "queues", []string(nil)),
 		Labels: get(request, "labels", map[string]string(nil)), Concurrency: get(request, "concurrency", 0),
 		Lease: get(request, "lease", time.Duration(0)), DrainGrace: get(request, "drain_grace", time.Duration(0)),
-		Token: get(request, "token", penstock.Token("")), TokenFile: get(request, "token_file", ""),
+		Token: get(request, "token", penstock.Token("")), TokenFile: get(request, "token_file", ""), TLS: config,
 	}
 	if _, ok := request["prefetch"]; ok {
 		if options.Prefetch = get(request, "prefetch", 0); options.Prefetch == 0 {

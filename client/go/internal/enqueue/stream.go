@@ -255,10 +255,7 @@ func (l *lane) run() {
 		if !connect {
 			continue // the keeper calls again
 		}
-		conn, turn, err := l.channel.Way()
-		if err == nil {
-			err = l.stream(conn, turn)
-		}
+		turn, err := l.channel.Use(l.stream)
 		l.mu.Lock()
 		if !l.stopped && !errors.Is(err, errNewToken) {
 			err = rpc.CallError(l.context, err)
@@ -309,7 +306,7 @@ func (l *lane) stream(conn *grpc.ClientConn, turn rpc.Turn) error {
 	defer cancel()
 	shown := l.options.Token.Fresh()
 	description := &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
-	stream, err := conn.NewStream(ctx, description, rpc.Method("TaskService/EnqueueStream"), grpc.ForceCodecV2(codec{}))
+	stream, err := conn.NewStream(turn.StreamContext(ctx), description, rpc.Method("TaskService/EnqueueStream"), grpc.ForceCodecV2(codec{}))
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 )
@@ -16,15 +18,19 @@ import (
 // So many connections are kept to leaders that are not in the list.
 const detoursMax = 4
 
+// Failures that name no leader replace a connection at most this often.
+const renewInterval = 250 * time.Millisecond
+
 // A Channel has a connection for each broker that was called, and the route that says whose turn it is. Any goroutine may
 // use it.
 type Channel struct {
 	Route   *Route
 	options Options
 
-	mu     sync.Mutex
-	links  []link // the oldest first
-	closed bool
+	mu        sync.Mutex
+	links     []*link // the oldest first
+	renewedAt time.Time
+	closed    bool
 }
 
 // A link is the connection to one broker. One that was made before a cluster showed is too patient for it, and stays only
@@ -33,47 +39,79 @@ type link struct {
 	address   string
 	inCluster bool
 	conn      *grpc.ClientConn
+	calls     int  // in flight
+	draining  bool // it takes no new calls, and closes after the last one
 }
 
 // NewChannel makes one; it connects with the first call.
 func NewChannel(options Options) (*Channel, error) {
 	channel := &Channel{Route: NewRoute(options.Addresses), options: options}
-	if _, _, err := channel.Way(); err != nil {
+	if _, err := channel.Use(func(*grpc.ClientConn, Turn) error { return nil }); err != nil {
 		return nil, errors.New(status.Convert(err).Message())
 	}
 	return channel, nil
 }
 
-// Way is where the next call goes. Its caller tells the route what came of it.
-func (c *Channel) Way() (*grpc.ClientConn, Turn, error) {
-	turn, inCluster := c.Route.Turn(), c.Route.InCluster()
+// Use runs one call on the connection of the current turn. Its caller tells the route what came of it.
+func (c *Channel) Use(call func(*grpc.ClientConn, Turn) error) (turn Turn, err error) {
+	turn = c.Route.Turn()
+	used, err := c.acquire(turn.Address, c.Route.InCluster())
+	if err != nil {
+		return turn, err
+	}
+	defer func() { c.release(used, err) }()
+	return turn, call(used.conn, turn)
+}
+
+func (c *Channel) acquire(address string, inCluster bool) (*link, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
-		return nil, turn, status.Error(codes.Canceled, "the client was closed")
+		return nil, status.Error(codes.Canceled, "the client was closed")
 	}
 	for _, known := range c.links {
-		if known.address == turn.Address && known.inCluster == inCluster {
-			return known.conn, turn, nil
+		if known.address == address && known.inCluster == inCluster && !known.draining {
+			known.calls++
+			return known, nil
 		}
 	}
-	conn, err := Dial(c.options, turn.Address, inCluster)
+	conn, err := Dial(c.options, address, inCluster)
 	if err != nil {
-		return nil, turn, status.Error(codes.Unavailable, err.Error())
+		return nil, status.Error(codes.Unavailable, err.Error())
 	}
-	c.links = append(c.links, link{turn.Address, inCluster, conn})
+	added := &link{address: address, inCluster: inCluster, conn: conn, calls: 1}
+	c.links = append(c.links, added)
 	c.dropDetour()
-	return conn, turn, nil
+	return added, nil
+}
+
+// release ends a call. After UNAVAILABLE on a working connection, later calls get a new one, which a load balancer may
+// route to another broker.
+func (c *Channel) release(used *link, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if status.Code(err) == codes.Unavailable && !used.draining && used.conn.GetState() == connectivity.Ready {
+		if leader, _ := NotLeader(err); leader != "" || time.Since(c.renewedAt) >= renewInterval {
+			used.draining, c.renewedAt = true, time.Now()
+		}
+	}
+	if used.calls--; used.draining && used.calls == 0 {
+		c.links = slices.DeleteFunc(c.links, func(known *link) bool { return known == used })
+		go func() { _ = used.conn.Close() }() // may wait for the socket; fails only for one that is closed
+	}
 }
 
 // Invoke makes one attempt of a call, and tells the route what came of it.
 func (c *Channel) Invoke(ctx context.Context, method string, request, response proto.Message, options ...grpc.CallOption) (Turn, error) {
-	conn, turn, err := c.Way()
-	if err == nil {
-		err = CallError(ctx, conn.Invoke(ctx, Method(method), request, response, options...))
-	}
+	var header, trailer metadata.MD
+	options = append(options, grpc.Header(&header), grpc.Trailer(&trailer))
+	turn, err := c.Use(func(conn *grpc.ClientConn, _ Turn) error {
+		return CallError(ctx, conn.Invoke(ctx, Method(method), request, response, options...))
+	})
 	if err != nil {
 		c.Route.Note(turn, err, time.Now())
+	} else if hints := append(header["penstock-leader"], trailer["penstock-leader"]...); len(hints) > 0 {
+		c.Route.followHint(turn, hints[0], time.Now())
 	}
 	return turn, err
 }
@@ -82,7 +120,7 @@ func (c *Channel) Invoke(ctx context.Context, method string, request, response p
 func (c *Channel) dropDetour() {
 	var detours []int
 	for at, known := range c.links {
-		if !c.Route.isListed(known.address) {
+		if !c.Route.isListed(known.address) && !known.draining {
 			detours = append(detours, at)
 		}
 	}

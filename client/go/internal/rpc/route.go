@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"context"
 	"fmt"
 	"regexp"
 	"slices"
@@ -11,11 +12,20 @@ import (
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 )
 
 // A failure that comes later than this after the last one begins a new streak.
 const streakGap = 3 * time.Second
+
+const (
+	// After a named leader was unreachable, redirects and leader hints to it are ignored for this long.
+	redirectCooldown = 2 * time.Second
+	hintCooldown     = 30 * time.Second
+	// A listed leader that is still named, but unreachable, this late in a streak is not explained by a failover.
+	failoverTime = 5 * time.Second
+)
 
 var hostAndPort = regexp.MustCompile(`^(\[[^\]\s]+\]|[^:/\s]+):[0-9]{1,5}$`)
 
@@ -56,8 +66,18 @@ func NotLeader(err error) (leader string, is bool) {
 
 // A Turn is the time in which calls go to one address. It ends with the first of them that fails.
 type Turn struct {
-	number  int
-	Address string
+	number     int
+	Address    string
+	redirected bool // a broker named this address as the leader's
+	forward    bool // bidirectional streams ask a follower to forward them
+}
+
+// StreamContext returns the context for a bidirectional stream of this turn.
+func (t Turn) StreamContext(ctx context.Context) context.Context {
+	if t.forward {
+		return metadata.AppendToOutgoingContext(ctx, "penstock-forward", "1")
+	}
+	return ctx
 }
 
 // A Route says which broker is called next, in the search for the leader of a cluster. Time is an argument. Any goroutine
@@ -73,11 +93,16 @@ type Route struct {
 	streakTurn  int
 	streakBegan time.Time
 	lastFailure time.Time
+
+	unreachable    string // the last named leader that did not respond
+	unreachableAt  time.Time
+	behindBalancer bool
+	forwardFailed  int // the number of the last failed turn with forward
 }
 
 // NewRoute begins at the first of one or more addresses.
 func NewRoute(addresses []string) *Route {
-	return &Route{addresses: addresses, inCluster: len(addresses) > 1, turn: Turn{1, addresses[0]}, failed: make([]int, len(addresses))}
+	return &Route{addresses: addresses, inCluster: len(addresses) > 1, turn: Turn{number: 1, Address: addresses[0]}, failed: make([]int, len(addresses))}
 }
 
 // Turn is the current one.
@@ -115,15 +140,48 @@ func (r *Route) Note(turn Turn, err error, now time.Time) {
 	if at := slices.Index(r.addresses, turn.Address); at >= 0 {
 		r.failed[at] = turn.number
 	}
-	r.turn = Turn{turn.number + 1, r.after(turn.Address, leader)}
+	if turn.forward {
+		r.forwardFailed = turn.number
+	}
+	// A broker that names the address just called advertises its load balancer.
+	forward := r.behindBalancer || leader == turn.Address
+	if turn.redirected && !notLeader {
+		r.unreachable, r.unreachableAt = turn.Address, now
+		// With several addresses only the next turn forwards, so that streams reach a new leader directly.
+		r.behindBalancer = len(r.addresses) == 1
+		forward = !r.isListed(turn.Address) || now.Sub(r.streakBegan) > failoverTime
+	}
+	// A jump to a leader leaves the position alone. Otherwise a broker that keeps naming a dead one would hide the rest.
+	if leader != turn.Address && r.mayJump(leader, now) {
+		r.turn = Turn{number: turn.number + 1, Address: leader, redirected: true}
+	} else {
+		r.turn = Turn{number: turn.number + 1, Address: r.after(turn.Address), forward: forward}
+	}
 }
 
-func (r *Route) after(failed, leader string) string {
-	// A jump to a leader leaves the position alone. Otherwise a broker that keeps naming a dead one would hide the rest.
-	// An address that is not listed comes last, for it may be out of reach or not fit the certificate.
-	if leader != failed && (r.isListed(leader) || slices.Min(r.failed) >= r.streakTurn && hostAndPort.MatchString(leader)) {
-		return leader
+// followHint notes that a follower forwarded a call of this turn. Later calls go to the leader directly if it is listed.
+func (r *Route) followHint(turn Turn, leader string, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.inCluster = true
+	if turn == r.turn && leader != turn.Address && r.isListed(leader) && !r.wasUnreachable(leader, now.Add(-hintCooldown)) {
+		r.turn = Turn{number: turn.number + 1, Address: leader, redirected: true}
 	}
+}
+
+func (r *Route) mayJump(leader string, now time.Time) bool {
+	if r.behindBalancer && r.wasUnreachable(leader, now.Add(-redirectCooldown)) {
+		return false
+	}
+	// An address that is not listed comes last, for it may be out of reach or not fit the certificate.
+	return r.isListed(leader) || slices.Min(r.failed) >= r.streakTurn && hostAndPort.MatchString(leader)
+}
+
+func (r *Route) wasUnreachable(leader string, since time.Time) bool {
+	return leader == r.unreachable && r.unreachableAt.After(since)
+}
+
+func (r *Route) after(failed string) string {
 	r.position = (r.position + 1) % len(r.addresses)
 	if r.addresses[r.position] == failed {
 		r.position = (r.position + 1) % len(r.addresses)
@@ -137,6 +195,9 @@ func (r *Route) Pause(usual time.Duration, now time.Time) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.inCluster {
+		if _, _, ok := dnsName(r.turn.Address); ok {
+			return min(usual, resolveInterval)
+		}
 		return usual
 	}
 	return min(usual, max(10*time.Millisecond, min(now.Sub(r.streakBegan)/16, time.Second)))
@@ -146,12 +207,16 @@ func (r *Route) Pause(usual time.Duration, now time.Time) time.Duration {
 type Search struct{ since int }
 
 // TriedAll takes the turn in which the caller has failed, and says whether it gives up: every address has failed in this
-// streak and since the search began, and no other was named.
+// streak and since the search began, and no redirect or forwarding is left to try.
 func (s *Search) TriedAll(route *Route, failed Turn) bool {
 	if s.since == 0 {
 		s.since = failed.number
 	}
 	route.mu.Lock()
 	defer route.mu.Unlock()
-	return !route.inCluster || slices.Min(route.failed) >= max(s.since, route.streakTurn) && route.isListed(route.turn.Address)
+	first := max(s.since, route.streakTurn)
+	if route.turn.forward && route.forwardFailed < first {
+		return false
+	}
+	return !route.inCluster || slices.Min(route.failed) >= first && route.isListed(route.turn.Address)
 }

@@ -81,7 +81,7 @@ func TestAnUnlistedLeaderIsADetourAfterTheWholeList(t *testing.T) {
 func TestOneAddressIsAClusterOnceItNamesALeader(t *testing.T) {
 	route := NewRoute([]string{a})
 	expectTurns(t, route, 0, []error{away}, a)
-	if got := route.Pause(time.Minute, at(0)); got != time.Minute {
+	if got := route.Pause(time.Second/2, at(0)); got != time.Second/2 {
 		t.Errorf("alone it pauses for %v", got)
 	}
 	expectTurns(t, route, 0, []error{names("unix:/socket"), names(other), away}, a, other, a)
@@ -112,10 +112,10 @@ func TestWhoFailsFastTriesTheWholeListAndTheNamedLeader(t *testing.T) {
 		return search.TriedAll(route, turn)
 	}
 	var first, later Search
-	got := []bool{fail(&first, names(other)), fail(&first, names(other)), fail(&first, away), fail(&later, away)}
+	got := []bool{fail(&first, names(other)), fail(&first, names(other)), fail(&first, away), fail(&first, away), fail(&later, away)}
 	seconds = 60 // a wait that has come through one takeover has the whole list for the next
 	got = append(got, fail(&first, away))
-	if !slices.Equal(got, []bool{false, false, true, false, false}) {
+	if !slices.Equal(got, []bool{false, false, false, true, false, false}) {
 		t.Errorf("got %v", got)
 	}
 }
@@ -129,15 +129,57 @@ func TestOnlySomeDetoursKeepTheirConnection(t *testing.T) {
 	var states []func() connectivity.State
 	for _, port := range "23456" {
 		channel.Route.Note(channel.Route.Turn(), names("127.0.0.1:"+string(port)), at(0))
-		conn, _, err := channel.Way() // which connects to nothing until it has a call
+		used, err := channel.acquire(channel.Route.Turn().Address, true) // which connects to nothing until it has a call
 		if err != nil {
 			t.Fatal(err)
 		}
-		states = append(states, conn.GetState)
+		states = append(states, used.conn.GetState)
 	}
 	for i, state := range states {
 		if closed := state() == connectivity.Shutdown; closed != (i == 0) {
 			t.Errorf("detour %d is %v", i, state())
 		}
+	}
+}
+
+func TestPausesAreCappedOnlyForADNSName(t *testing.T) {
+	for address, want := range map[string]bool{
+		"broker:1": true, "dns:///broker:1": true, "10.0.0.1:1": false, "[::1]:1": false, "localhost:1": false, "unix:/socket": false,
+	} {
+		if got := NewRoute([]string{address}).Pause(time.Minute, at(0)); (got < time.Minute) != want {
+			t.Errorf("%s: the pause is %v", address, got)
+		}
+	}
+}
+
+func TestOneAddressKeepsForwardingAfterAnUnreachableLeader(t *testing.T) {
+	route := NewRoute([]string{a})
+	expectTurns(t, route, 0, []error{names(other), away, names(other), away}, other, a, a, a)
+	if !route.Turn().forward {
+		t.Error("streams are not forwarded")
+	}
+	expectTurns(t, route, 2.5, []error{names(other)}, other) // older brokers do not forward
+}
+
+func TestAListForwardsOnlyIfItsLeaderStaysUnreachable(t *testing.T) {
+	route := NewRoute([]string{a, b})
+	for _, seconds := range []float64{0, 2, 4, 6} {
+		expectTurns(t, route, seconds, []error{names(b), away}, b, a)
+		if got := route.Turn().forward; got != (seconds == 6) {
+			t.Errorf("after %v s, forward is %v", seconds, got)
+		}
+	}
+}
+
+func TestAHintLeadsOnlyToAListedAndReachableLeader(t *testing.T) {
+	route := NewRoute([]string{a, b})
+	hint := func(leader string, seconds float64) string {
+		route.followHint(route.Turn(), leader, at(seconds))
+		return route.Turn().Address
+	}
+	got := []string{hint(other, 0), hint(b, 0)}
+	route.Note(route.Turn(), away, at(0))
+	if got = append(got, hint(b, 1), hint(b, 31)); !slices.Equal(got, []string{a, b, a, b}) {
+		t.Errorf("got %v", got)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -60,6 +61,14 @@ func Dial(options Options, address string, inCluster bool) (*grpc.ClientConn, er
 		connect.MinConnectTimeout = time.Second
 		settings = guard.options()
 	}
+	host, port, isName := dnsName(address)
+	dns := &dnsResolver{host: host, port: port}
+	if isName {
+		settings = append(guard.options(), grpc.WithResolvers(dns))
+		if !inCluster {
+			guard.onlyIfMoved = dns
+		}
+	}
 	settings = append(settings,
 		// A broker is reached directly, also where http_proxy is set for other programs.
 		grpc.WithNoProxy(),
@@ -77,7 +86,7 @@ func Dial(options Options, address string, inCluster bool) (*grpc.ClientConn, er
 		settings = append(settings, grpc.WithPerRPCCredentials(options.Token))
 	}
 	conn, err := grpc.NewClient(address, settings...)
-	guard.conn = conn
+	guard.conn, dns.conn = conn, conn
 	return conn, err
 }
 
@@ -225,6 +234,8 @@ func (o Options) Cause(message string) string {
 	return message
 }
 
+var endedWithoutStatus = regexp.MustCompile(`RST_STREAM|without sending trailers|unexpected EOF$`)
+
 // CallError is the error of a call. Two that gRPC's server gives by itself mean a broker that
 // is away for the moment: one that stops cancels what it has no time to answer; and where its connections have nearly used
 // up their memory, it resets calls before it has looked at them.
@@ -241,6 +252,10 @@ func CallError(ctx context.Context, err error) error {
 	}
 	if said.Code() == codes.ResourceExhausted && strings.Contains(said.Message(), "ENHANCE_YOUR_CALM") {
 		return status.Error(codes.Unavailable, "the broker has no memory for the call just now: "+said.Message())
+	}
+	// A proxy that loses its broker ends the call without a status.
+	if said.Code() == codes.Internal && endedWithoutStatus.MatchString(said.Message()) {
+		return status.Error(codes.Unavailable, said.Message())
 	}
 	return said.Err()
 }

@@ -2,7 +2,7 @@ package rpc
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"net"
 	"sync/atomic"
 	"time"
@@ -15,8 +15,9 @@ import (
 const (
 	tick = 250 * time.Millisecond
 	// After so many ticks of silence a broker is asked whether it lives (2 s), and after so many it is left (1.5 s later).
-	askAfter   = 8
-	leaveAfter = 14
+	askAfter     = 8
+	leaveAfter   = 14
+	resolveEvery = int(resolveInterval / tick)
 )
 
 // A silenceGuard breaks the connection to a broker that says nothing while calls wait for it. A leader that stands still
@@ -28,6 +29,9 @@ type silenceGuard struct {
 	conn  *grpc.ClientConn // set before the first call
 	calls atomic.Int64     // that are open
 	used  atomic.Bool      // since the last tick: a call with a short deadline may be over by the next
+
+	// Set outside a cluster, where a silent broker is left only if its name has a new address.
+	onlyIfMoved *dnsResolver
 }
 
 // options make a connection show the guard its sockets and calls.
@@ -74,7 +78,7 @@ func (g *silenceGuard) ClientHandshake(ctx context.Context, authority string, ra
 func (g *silenceGuard) watch(open context.Context, socket *guardedSocket) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
-	for silent := 0; silent < leaveAfter; {
+	for silent := 0; !g.givesUp(open, socket, silent); {
 		select {
 		case <-open.Done():
 			return
@@ -91,6 +95,14 @@ func (g *silenceGuard) watch(open context.Context, socket *guardedSocket) {
 	}
 	socket.stoodStill.Store(true)
 	_ = socket.Close() // gRPC fails the calls that it has with UNAVAILABLE
+}
+
+func (g *silenceGuard) givesUp(open context.Context, socket *guardedSocket, silent int) bool {
+	if g.onlyIfMoved == nil {
+		return silent >= leaveAfter
+	}
+	overdue := silent - askAfter
+	return overdue > 0 && overdue%resolveEvery == 0 && g.onlyIfMoved.movedFrom(open, socket.RemoteAddr()) && !socket.heard.Load()
 }
 
 func (g *silenceGuard) ask(open context.Context) {
@@ -111,7 +123,7 @@ func (s *guardedSocket) Read(into []byte) (int, error) {
 		s.heard.Store(true)
 	}
 	if err != nil && s.stoodStill.Load() {
-		err = fmt.Errorf("it has not answered for %v", leaveAfter*tick)
+		err = errors.New("it has stopped responding")
 	}
 	return count, err
 }

@@ -74,10 +74,10 @@ class Calls:
             try:
                 generation = connection.generation
                 way = connection.way()
-                made = way.link.method("unary_unary", method.path)
                 timeout = max(deadline - time.monotonic(), 0.001)
                 with way.link:
-                    response = made(request, timeout=timeout, metadata=connection.token.metadata())
+                    made = way.link.method("unary_unary", method.path)
+                    response, made = made.with_call(request, timeout=timeout, metadata=connection.token.metadata())
             except grpc.RpcError as failure:
                 error = connection.failed(way, failure)
                 del failure
@@ -88,8 +88,7 @@ class Calls:
             else:
                 if attempts is not None:
                     attempts.on_taken()
-                connection.is_away = False
-                way.link.heard()
+                connection.succeeded(way, made)
                 return method.parse(response)
             finally:
                 made = None  # nothing of gRPC's may be left when the process is forked
@@ -237,14 +236,15 @@ class Call:
         try:
             self._generation = connection.generation
             way = connection.way()
-            method = way.link.method("unary_unary", self._method.path)
             timeout = max(self._deadline - time.monotonic(), 0.001)
-            future = method.future(self._request, timeout=timeout, metadata=connection.token.metadata())
+            with way.link:
+                method = way.link.method("unary_unary", self._method.path)
+                future = method.future(self._request, timeout=timeout, metadata=connection.token.metadata())
+                way.link.enter()  # until _answered
         except (ValueError, Cancelled):  # the channel was closed in this moment
             connection.end()
             return connection.run(self.send)
         self._future = future
-        way.link.enter()
         future.add_done_callback(functools.partial(self._answered, way))
         return None
 
@@ -254,10 +254,9 @@ class Call:
         self._future = None
         if future.code() is grpc.StatusCode.OK:
             response = future.result()
+            connection.succeeded(way, future)
             del future
             connection.end()
-            connection.is_away = False
-            way.link.heard()
             self._attempts.on_taken()
             return self._done(self._method.parse(response))
         error = connection.failed(way, future)

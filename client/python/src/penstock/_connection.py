@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import functools
+import math
 import os
 import threading
 import time
@@ -13,8 +15,8 @@ from typing import Any, NamedTuple
 import grpc
 
 from penstock import _fork, _timer
-from penstock._link import SILENCE, Link
-from penstock._route import Route, Turn, read_addresses
+from penstock._link import Link
+from penstock._route import Route, Turn, is_dns_name, read_addresses
 from penstock._status import NotTaken, error_of
 from penstock._token import Token
 from penstock.errors import Cancelled, Error, InvalidArgument, Unavailable
@@ -31,6 +33,10 @@ _CONNECT_IN_CLUSTER_MS = 1_000
 _DETOURS = 4
 # How long a new channel is taken to be connecting, unless its calls end sooner.
 _CONNECTING = 0.25
+# Failures that name no leader replace a channel at most this often, in seconds.
+_RENEW_INTERVAL = 0.25
+# A channel to a DNS name that cannot connect is replaced at this age, in seconds.
+_RESOLVE_AFTER = 1.0
 
 
 def default_endpoint() -> str:
@@ -90,6 +96,8 @@ class Connection:
     def _reset(self) -> None:
         self._lock = threading.Condition(threading.Lock())
         self._links: dict[tuple[str, bool], Link] = {}
+        self._draining: list[Link] = []
+        self._renewed_at = -math.inf
         self._way: Way | None = None
         self._under_way = 0
         self._connected_by = 0.0
@@ -111,13 +119,14 @@ class Connection:
         if way is not None and not way.link.closed:
             return way
         with self._lock:
-            if self._forking:
-                raise ValueError("the process is being forked")
-            if self.closed:
-                raise Cancelled("the client was closed")
             turn = self._route.turn
             way = self._way = Way(turn, self._link_to(turn.address))
             return way
+
+    def link_to(self, address: str) -> Link:
+        """For a call to a particular address. Raises like `way`."""
+        with self._lock:
+            return self._link_to(address)
 
     def _follow(self, endpoint: str) -> None:
         route = Route(read_addresses(endpoint))
@@ -126,11 +135,17 @@ class Connection:
         self._close_links()
 
     def _link_to(self, address: str) -> Link:
+        if self._forking:
+            raise ValueError("the process is being forked")
+        if self.closed:
+            raise Cancelled("the client was closed")
         # A channel that was opened before a cluster showed is too patient for one. It stays for the calls that it has.
         key = (address, self._route.in_cluster)
         link = self._links.get(key)
         if link is None or link.closed:
-            link = self._links[key] = Link(self._open(address), in_cluster=self._route.in_cluster)
+            link = self._links[key] = Link(
+                self._opener(address), in_cluster=self._route.in_cluster, dns_name=is_dns_name(address)
+            )
             self._connected_by = time.monotonic() + _CONNECTING
             detours = [other for other in self._links if other != key and other[0] not in self._route.addresses]
             if len(detours) >= _DETOURS:
@@ -142,10 +157,36 @@ class Connection:
         """The error of a finished gRPC call. If it says that there is no leader at that address, the route moves on."""
         error = error_of(call, way.turn.address, in_cluster=way.link.in_cluster)
         if isinstance(error, Cancelled) and way.link.stood_still:
-            error = Unavailable(f"broker at {way.turn.address}: it has not answered for {SILENCE} s")
+            error = Unavailable(f"broker at {way.turn.address}: it has stopped responding")
         if isinstance(error, Unavailable):
-            self.move_on(way, error.leader if isinstance(error, NotTaken) else None)
+            leader = error.leader if isinstance(error, NotTaken) else None
+            # gRPC reconnects by itself, but after a failed DNS lookup it backs off for up to two minutes.
+            if not error._not_sent or (
+                is_dns_name(way.turn.address) and time.monotonic() - way.link.opened_at > _RESOLVE_AFTER
+            ):
+                self._renew(way, at_once=bool(leader))
+            self.move_on(way, leader)
         return error
+
+    def _renew(self, way: Way, *, at_once: bool) -> None:
+        """Gives later calls to this address a new connection, which a load balancer may route to another broker."""
+        key, now = (way.turn.address, way.link.in_cluster), time.monotonic()
+        with self._lock:
+            if self._links.get(key) is not way.link or not (at_once or now - self._renewed_at >= _RENEW_INTERVAL):
+                return
+            self._draining = [link for link in (*self._draining, self._links.pop(key)) if not link.closed]
+            self._renewed_at, self._way = now, None
+        way.link.drain()
+
+    def succeeded(self, way: Way, call: Any) -> None:
+        """Takes note of a finished unary call, and of the leader hint that it has if a follower forwarded it."""
+        self.is_away = False
+        way.link.heard()
+        for key, value in (*(call.initial_metadata() or ()), *(call.trailing_metadata() or ())):
+            if key == "penstock-leader":
+                with self._lock:
+                    self._route.follow_hint(way.turn, value, time.monotonic())
+                    self._way = None
 
     def move_on(self, way: Way, leader: str | None = None) -> None:
         with self._lock:
@@ -170,7 +211,7 @@ class Connection:
         with self._lock:
             return self._route.pause(usual, time.monotonic())
 
-    def _open(self, address: str) -> Any:
+    def _opener(self, address: str) -> Callable[[], Any]:
         proxy = None if _is_this_machine(address) else os.environ.get("grpc_proxy")
         options: list[tuple[str, Any]] = [
             ("grpc.max_receive_message_length", 64 << 20),
@@ -183,6 +224,7 @@ class Connection:
             ("grpc.initial_reconnect_backoff_ms", 50),
             ("grpc.max_reconnect_backoff_ms", 200),
             ("grpc.min_reconnect_backoff_ms", _CONNECT_IN_CLUSTER_MS if self._route.in_cluster else _CONNECT_MS),
+            ("grpc.dns_min_time_between_resolutions_ms", 500),
             ("grpc.use_local_subchannel_pool", 1),
             # Otherwise gRPC would take http_proxy and https_proxy too, which are meant for the web.
             ("grpc.enable_http_proxy", int(proxy is not None)),
@@ -190,8 +232,8 @@ class Connection:
         if proxy is not None:
             options.append(("grpc.http_proxy", proxy))
         if self._credentials is None:
-            return grpc.insecure_channel(address, options=options)
-        return grpc.secure_channel(address, self._credentials, options=options)
+            return functools.partial(grpc.insecure_channel, address, options=options)
+        return functools.partial(grpc.secure_channel, address, self._credentials, options=options)
 
     def begin(self) -> bool:
         """A call goes out on the channel. False: not now, for the process is being forked."""
@@ -230,9 +272,10 @@ class Connection:
 
     def _close_links(self) -> None:
         with self._lock:
-            links, self._links, self._way = self._links, {}, None
+            links = [*self._links.values(), *self._draining]
+            self._links, self._draining, self._way = {}, [], None
             self.generation += 1
-        for link in links.values():
+        for link in links:
             link.close()
 
     # Around a fork.
@@ -241,7 +284,7 @@ class Connection:
         """Whether there was a channel to close."""
         with self._lock:
             self._forking = True
-            was_open = bool(self._links)
+            was_open = bool(self._links or self._draining)
             # Older gRPC keeps its threads if a channel is closed while it connects, as after the fork before this one.
             self._lock.wait_for(lambda: self._under_way == 0, self._connected_by - time.monotonic())
         self._close_links()

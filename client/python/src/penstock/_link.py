@@ -3,12 +3,16 @@
 A leader that stands still closes no connection, and is to be left within seconds. gRPC's pings cannot be given so little
 time: their answers are not read while some code keeps the interpreter's lock, and a worker would lose its tasks over a
 busy handler. So the library asks by itself, and counts only time in which its own threads could run.
+
+Outside a cluster, a silent channel to a DNS name is closed only if a new channel to that name gets a response. The name
+then has a new address, and the old one drops packets.
 """
 
 from __future__ import annotations
 
 import threading
 import time
+from collections.abc import Callable
 from typing import Any
 
 import grpc
@@ -19,17 +23,29 @@ _TICK = 0.25
 # After so many ticks of silence the broker is asked whether it lives (2 s), and after so many it is left (1.5 s later).
 _ASK_AFTER = 8
 _LEAVE_AFTER = 14
-SILENCE = _LEAVE_AFTER * _TICK
+# The ticks that a health check gets before a new channel is tried.
+_PROBE_EVERY = 3
+
+
+def _check_health(channel: Any) -> Any:
+    return channel.unary_unary("/grpc.health.v1.Health/Check").future(b"")
 
 
 class Link:
     """Any thread may use it. A call is made, and waited for, inside `with link:`."""
 
-    def __init__(self, channel: Any, *, in_cluster: bool) -> None:
+    def __init__(self, open_channel: Callable[[], Any], *, in_cluster: bool, dns_name: bool) -> None:
         self.in_cluster = in_cluster
         self.closed = False
         self.stood_still = False
-        self._channel = channel
+        self.opened_at = time.monotonic()
+        self._open_channel = open_channel
+        self._channel = open_channel()
+        self._monitored = in_cluster or dns_name
+        self._draining = False
+        self._streams = 0
+        self._probe_channel: Any = None
+        self._probe: Any = None
         self._lock = threading.Lock()
         self._methods: dict[tuple[str, str], Any] = {}
         self._calls = 0
@@ -58,21 +74,39 @@ class Link:
 
     def enter(self) -> None:
         """Somebody waits for the broker from now on."""
-        if self.in_cluster:
-            with self._lock:
-                self._calls += 1
-                self._used = True
-                if not self._ticking:
-                    self._ticking = True
-                    _timer.call_at(time.monotonic() + _TICK, self._tick)
+        with self._lock:
+            self._calls += 1
+            self._used = True
+            if self._monitored and not self._ticking:
+                self._ticking = True
+                _timer.call_at(time.monotonic() + _TICK, self._tick)
 
     def leave(self, *error: object) -> None:
-        if self.in_cluster:
-            with self._lock:
-                self._calls -= 1
+        with self._lock:
+            self._calls -= 1
+        if self._draining:
+            self.drain()
 
     __enter__ = enter
     __exit__ = leave
+
+    def keep_open_for(self, stream: Any) -> None:
+        """Makes `drain` wait for a stream, also while nobody reads it."""
+        with self._lock:
+            self._streams += 1
+        stream.add_done_callback(self._stream_ended)
+
+    def _stream_ended(self, stream: Any) -> None:
+        with self._lock:
+            self._streams -= 1
+        if self._draining:
+            self.drain()
+
+    def drain(self) -> None:
+        """Closes the channel once its calls have ended."""
+        self._draining = True
+        # Closing waits for the channel's callbacks, and this may be one of them.
+        _timer.call_at(0.0, lambda: self.close(only_if_idle=True))
 
     def _tick(self) -> None:
         with self._lock:
@@ -81,25 +115,44 @@ class Link:
             if not self._ticking:
                 return
             self._silent_ticks += 1
-            if self._silent_ticks < _LEAVE_AFTER:
-                if self._silent_ticks == _ASK_AFTER:
-                    self._question = self._channel.unary_unary("/grpc.health.v1.Health/Check").future(b"")
-                    self._question.add_done_callback(self._answered)
-                _timer.call_at(time.monotonic() + _TICK, self._tick)
-                return
-            self.stood_still = True
-        self.close()
+            if self._silent_ticks == _ASK_AFTER:
+                self._question = _check_health(self._channel)
+                self._question.add_done_callback(self._answered)
+            last_probe_channel = self._probe_channel
+            self.stood_still = self._silent_ticks >= _LEAVE_AFTER if self.in_cluster else self._has_moved()
+        if last_probe_channel not in (None, self._probe_channel):
+            last_probe_channel.close()
+        if self.stood_still:
+            self.close()
+        else:
+            _timer.call_at(time.monotonic() + _TICK, self._tick)
+
+    def _has_moved(self) -> bool:
+        """Whether a new channel got a response while this one got none. The caller closes a replaced probe channel."""
+        overdue = self._silent_ticks - _ASK_AFTER
+        if overdue <= 0:
+            self._probe_channel = self._probe = None
+        elif self._probe is not None and self._probe.done() and self._probe.code() is grpc.StatusCode.OK:
+            return not self._question.done()
+        elif overdue % _PROBE_EVERY == 0:
+            self._probe_channel = self._open_channel()
+            self._probe = _check_health(self._probe_channel)
+        return False
 
     def _answered(self, question: Any) -> None:
         # A refusal is a sign of life too. If the connection broke, its calls have been told so.
         if question.code() is not grpc.StatusCode.CANCELLED:
             self.heard()
 
-    def close(self) -> None:
+    def close(self, *, only_if_idle: bool = False) -> None:
         """Calls that are under way end with CANCELLED."""
         with self._lock:
+            if only_if_idle and self._calls + self._streams > 0:
+                return
             self.closed = True
-            channel, self._channel, self._question = self._channel, None, None
+            channels = (self._channel, self._probe_channel)
+            self._channel = self._probe_channel = self._question = self._probe = None
             self._methods.clear()
-        if channel is not None:
-            channel.close()
+        for channel in channels:
+            if channel is not None:
+                channel.close()

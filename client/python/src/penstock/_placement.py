@@ -11,7 +11,7 @@ import grpc
 from penstock._connection import Connection, Way
 from penstock._proto import task_service_pb2 as pb
 from penstock._status import OtherPartition, error_of
-from penstock.errors import InvalidArgument
+from penstock.errors import Cancelled, InvalidArgument
 
 _PATIENCE = 1.0
 
@@ -72,15 +72,17 @@ def ask_placement(connection: Connection, way: Way) -> Placement | None:
     if not connection.begin():
         return None
     try:
-        # A stream with one request and at most one answer is a plain call on the wire.
-        way.link.method("unary_unary", "TaskService/EnqueueStream")(
-            request.SerializeToString(), timeout=_PATIENCE, metadata=connection.token.metadata()
-        )
+        link = connection.link_to(way.turn.address)
+        with link:
+            # A stream with one request and at most one answer is a plain call on the wire.
+            link.method("unary_unary", "TaskService/EnqueueStream")(
+                request.SerializeToString(), timeout=_PATIENCE, metadata=connection.token.metadata()
+            )
     except grpc.RpcError as failure:
         error = error_of(failure, way.turn.address)
         if isinstance(error, OtherPartition):
             return Placement(error.partitions)
-    except ValueError:  # the channel was closed in this moment
+    except (ValueError, Cancelled):  # the channel was closed in this moment
         pass
     finally:
         connection.end()

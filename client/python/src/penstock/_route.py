@@ -11,6 +11,13 @@ from penstock.errors import InvalidArgument
 
 # A failure that comes later than this after the last one begins a new streak.
 _STREAK_GAP = 3.0
+# After a named leader was unreachable, redirects and leader hints to it are ignored for this many seconds.
+_REDIRECT_COOLDOWN = 2.0
+_HINT_COOLDOWN = 30.0
+# A listed leader that is still named, but unreachable, this late in a streak is not explained by a failover.
+_FAILOVER_TIME = 5.0
+_RESOLVE_INTERVAL = 1.0
+_DNS_NAME = re.compile(r"(dns:(//[^/]*/)?)?(?!localhost:|unix:|[0-9.]+:)[^:/\[]+:[0-9]+")
 _HOST_AND_PORT = re.compile(r"(\[[^\]\s]+\]|[^:/\s]+):[0-9]{1,5}")
 
 
@@ -35,11 +42,20 @@ def _wrong(entry: object) -> InvalidArgument:
     return InvalidArgument(f"endpoint: must be host:port, is {entry!r}", field="endpoint")
 
 
+def is_dns_name(address: str) -> bool:
+    """Whether the IP address behind it can change."""
+    return bool(_DNS_NAME.fullmatch(address))
+
+
 class Turn(NamedTuple):
     """The time in which calls go to one address. It ends with the first of them that fails."""
 
     number: int
     address: str
+    redirected: bool = False
+    """A broker named this address as the leader's."""
+    forward: bool = False
+    """Bidirectional streams ask a follower to forward them."""
 
 
 class Route:
@@ -54,6 +70,9 @@ class Route:
         self._failed = dict.fromkeys(addresses, -1)  # the number of the last turn in which each has failed
         self._streak_turn = 0
         self._streak_began = self._last_failure = -math.inf
+        self._unreachable = ("", -math.inf)  # the last named leader that did not respond, and when
+        self._behind_balancer = False
+        self._forward_failed = -1  # the number of the last failed turn with `forward`
 
     def fail(self, turn: Turn, leader: str | None, now: float) -> None:
         """A call of this turn found no leader. `leader` is what a NOT_LEADER named, perhaps empty; None: there was none."""
@@ -65,18 +84,41 @@ class Route:
         self._last_failure = now
         if turn.address in self._failed:
             self._failed[turn.address] = turn.number
-        self.turn = Turn(turn.number + 1, self._after(turn.address, leader))
-
-    def _after(self, failed: str, leader: str | None) -> str:
+        if turn.forward:
+            self._forward_failed = turn.number
+        forward = self._behind_balancer
+        if turn.redirected and leader is None:
+            self._unreachable = (turn.address, now)
+            # With several addresses only the next turn forwards, so that streams reach a new leader directly.
+            self._behind_balancer = len(self.addresses) == 1
+            forward = turn.address not in self._failed or now - self._streak_began > _FAILOVER_TIME
         # A jump to a leader leaves the position alone. Otherwise a broker that keeps naming a dead one would hide the rest.
-        if leader and leader != failed and self._may_jump(leader):
-            return leader
+        if leader and leader != turn.address and self._may_jump(leader, now):
+            self.turn = Turn(turn.number + 1, leader, redirected=True)
+        else:
+            # A broker that names the address just called advertises its load balancer.
+            self.turn = Turn(turn.number + 1, self._after(turn.address), forward=forward or leader == turn.address)
+
+    def follow_hint(self, turn: Turn, leader: str, now: float) -> None:
+        """A follower forwarded a call of this turn to `leader`. Later calls go there directly if it is listed."""
+        self.in_cluster = True
+        listed = leader in self._failed and leader != turn.address
+        if turn == self.turn and listed and not self._was_unreachable(leader, now - _HINT_COOLDOWN):
+            self.turn = Turn(turn.number + 1, leader, redirected=True)
+
+    def _was_unreachable(self, leader: str, since: float) -> bool:
+        address, when = self._unreachable
+        return leader == address and when > since
+
+    def _after(self, failed: str) -> str:
         self._position = (self._position + 1) % len(self.addresses)
         if self.addresses[self._position] == failed:
             self._position = (self._position + 1) % len(self.addresses)
         return self.addresses[self._position]
 
-    def _may_jump(self, leader: str) -> bool:
+    def _may_jump(self, leader: str, now: float) -> bool:
+        if self._behind_balancer and self._was_unreachable(leader, now - _REDIRECT_COOLDOWN):
+            return False
         # An address that is not listed comes last, for it may be out of reach or not fit the certificate.
         return leader in self._failed or (
             self._all_failed(self._streak_turn) and bool(_HOST_AND_PORT.fullmatch(leader))
@@ -86,11 +128,14 @@ class Route:
         return min(self._failed.values()) >= since
 
     def tried_all(self, since: Turn) -> bool:
-        """Every address has failed in this streak and from that turn on, and no other was named."""
-        return self._all_failed(max(since.number, self._streak_turn)) and self.turn.address in self._failed
+        """Every address has failed in this streak and from that turn on, and no redirect or forwarding is left to try."""
+        first = max(since.number, self._streak_turn)
+        if self.turn.forward and self._forward_failed < first:
+            return False
+        return self._all_failed(first) and self.turn.address in self._failed
 
     def pause(self, usual: float, now: float) -> float:
         """Before the next attempt. In a cluster it is short while the streak is young, for a new leader is near then."""
         if not self.in_cluster:
-            return usual
+            return min(usual, _RESOLVE_INTERVAL) if is_dns_name(self.turn.address) else usual
         return min(usual, max(0.01, min((now - self._streak_began) / 16, 1.0)))

@@ -78,6 +78,8 @@ def make_error(code: int, message: str, details: Iterable[Any] = ()) -> errors.E
 _TOO_LARGE = re.compile(r"larger than max \((\d+) vs\. (\d+)\)")
 # How gRPC begins to say that it had no connection to send a call on.
 _NOT_SENT = ("failed to connect to all addresses", "DNS resolution failed", "errors resolving")
+# How gRPC reports a call that ended without a status, as when a proxy loses its broker.
+_RESET = re.compile(r"RST_STREAM|^Stream removed|^No status received")
 
 
 def error_of(call: Any, endpoint: str, *, in_cluster: bool = False) -> errors.Error:
@@ -96,7 +98,8 @@ def error_of(call: Any, endpoint: str, *, in_cluster: bool = False) -> errors.Er
             f"the call is a message of {size:,} bytes, and the broker takes at most {most:,} (its limits.message)",
             limit="limits.message",
         )
-    if code is grpc.StatusCode.UNAVAILABLE:
+    reset = code in (grpc.StatusCode.INTERNAL, grpc.StatusCode.UNKNOWN) and _RESET.search(message)
+    if code is grpc.StatusCode.UNAVAILABLE or reset:
         not_sent = message.startswith(_NOT_SENT)
         message = f"broker at {endpoint}: {_plain(message)}"
         error = NotTaken(message) if not_sent and in_cluster else errors.Unavailable(message)

@@ -83,8 +83,10 @@ class Stream(Generic[T]):
         with self._lock:
             if self._call is None:
                 self._way = self._connection.way()
-                method = self._way.link.method("unary_stream", self._path)
-                self._call = method(self._request, metadata=self._connection.token.metadata())
+                with self._way.link:
+                    method = self._way.link.method("unary_stream", self._path)
+                    self._call = method(self._request, metadata=self._connection.token.metadata())
+                    self._way.link.keep_open_for(self._call)
             return self._call
 
     def close(self) -> None:

@@ -10,6 +10,8 @@ import type { Stream, StreamEvents } from './stream';
 
 /** So many links are kept to leaders that are not in the list. */
 const detoursMax = 4;
+/** Failures that name no leader replace a connection at most this often. */
+const renewInterval = 250;
 
 export interface ChannelOptions extends Omit<LinkOptions, 'endpoint' | 'inCluster'> {
   endpoints: readonly Endpoint[];
@@ -24,6 +26,7 @@ export class Channel {
   private readonly links = new Set<Link>();
   private link: Link;
   private holds = 0;
+  private renewedAt = -Infinity;
   private closed = false;
 
   constructor(readonly options: ChannelOptions) {
@@ -37,7 +40,7 @@ export class Channel {
 
   /** How long to wait before the next attempt, for a caller whose own backoff says `usual`. */
   pause(usual: number): number {
-    return this.route.inCluster ? this.route.pause(usual, elapsed()) : Math.max(usual, this.link.pauseLeft());
+    return Math.max(this.route.pause(usual, elapsed()), this.route.inCluster ? 0 : this.link.pauseLeft());
   }
 
   /** The same for a caller without a backoff of its own. */
@@ -75,16 +78,30 @@ export class Channel {
       this.failure = undefined;
       events.message(bytes);
     };
+    let hint: string | undefined;
     const end = (error: PenstockError | undefined): void => {
-      if (error?.code === 'UNAVAILABLE') this.moveOn(turn, error);
+      if (error?.code === 'UNAVAILABLE') {
+        if (turn === this.route.turn) this.renew(error);
+        this.moveOn(turn, error);
+      } else if (hint !== undefined && !this.closed) {
+        this.route.followHint(turn, hint, elapsed());
+        this.link = this.linkOfTurn();
+      }
       events.end(error);
     };
-    return this.link.open(path, { message, end }, timeout);
+    return this.link.open(path, { message, end, leaderHint: (leader) => (hint = leader) }, timeout, turn.forward);
   }
 
   close(): void {
     this.closed = true;
     for (const link of this.links) link.close();
+  }
+
+  private renew(error: PenstockError): void {
+    const namesLeader = error instanceof NotLeader && error.leader !== '';
+    if (!namesLeader && elapsed() - this.renewedAt < renewInterval) return;
+    this.renewedAt = elapsed();
+    this.link.renew();
   }
 
   private moveOn(turn: Turn, error: PenstockError): void {

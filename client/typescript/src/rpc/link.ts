@@ -1,9 +1,10 @@
 // The connection to one broker, for many calls.
 import { connect, type ClientHttp2Session } from 'node:http2';
 import type { PenstockError } from '../errors';
+import { isDnsName, Resolution } from './dns';
 import { explainFailure, type Endpoint, type TlsOptions } from './endpoint';
 import { backoff, elapsed, type Bounds } from './pause';
-import { Stream, type StreamEvents } from './stream';
+import { messageWriter, sealMessage, Stream, type StreamEvents } from './stream';
 import type { Token } from './token';
 
 const pingTime = 10_000;
@@ -11,10 +12,13 @@ const pingTime = 10_000;
 const tick = 250;
 const connectTicks = 40;
 const connectTicksInCluster = 4;
-const reconnectMaxInCluster = 500;
+/** The longest pause between attempts to connect in a cluster, or to a DNS name. */
+const reconnectSoon = 500;
 /** After so many ticks of silence a broker of a cluster gets a ping (2 s), and after so many it is left (1.5 s later). */
 const askAfter = 8;
 const leaveAfter = 14;
+/** While a DNS name does not respond, it is resolved again after every so many ticks. */
+const resolveEvery = 3;
 
 export interface LinkOptions {
   endpoint: Endpoint;
@@ -38,6 +42,8 @@ export class Link {
   private lastError: PenstockError | undefined;
   private held = false;
   private closed = false;
+  /** Each open connection, with its number of calls in flight. All but `session` are draining. */
+  private readonly calls = new Map<ClientHttp2Session, number>();
 
   constructor(readonly options: LinkOptions) {}
 
@@ -53,8 +59,10 @@ export class Link {
 
   hold(held: boolean): void {
     this.held = held;
-    if (held) this.session?.ref();
-    else this.session?.unref();
+    for (const session of this.calls.keys()) {
+      if (held) session.ref();
+      else session.unref();
+    }
   }
 
   /** Resolves once there is a connection. Rejects if this attempt fails, or at once while a pause after one lasts. */
@@ -68,7 +76,7 @@ export class Link {
   }
 
   /** Begins a call. Only while there is a connection. */
-  open(path: string, events: StreamEvents, timeout?: number): Stream {
+  open(path: string, events: StreamEvents, timeout?: number, forward = false): Stream {
     const headers: Record<string, string> = {
       ':method': 'POST',
       ':path': path,
@@ -79,12 +87,34 @@ export class Link {
     const token = this.options.token?.current();
     if (token !== undefined) headers['authorization'] = `Bearer ${token}`;
     if (timeout !== undefined) headers['grpc-timeout'] = `${Math.min(Math.max(1, Math.ceil(timeout)), 99_999_999)}m`;
-    return new Stream(this.session!.request(headers, { endStream: false }), events);
+    if (forward) headers['penstock-forward'] = '1';
+    const session = this.session!;
+    const request = session.request(headers, { endStream: false });
+    const stream = new Stream(request, events);
+    this.countCalls(session, 1);
+    request.on('close', () => this.countCalls(session, -1));
+    return stream;
+  }
+
+  /** Gives later calls a new connection, which a load balancer may route to another broker. Calls in flight continue. */
+  renew(): void {
+    const { session } = this;
+    this.session = undefined;
+    if (session !== undefined) this.countCalls(session, 0);
+  }
+
+  /** Closes a drained connection. `session.close()` would send GOAWAY at once, and stop the pings. */
+  private countCalls(session: ClientHttp2Session, change: number): void {
+    const before = this.calls.get(session);
+    if (before === undefined) return;
+    this.calls.set(session, before + change);
+    if (before + change === 0 && session !== this.session) setImmediate(() => session.destroy());
   }
 
   close(): void {
     this.closed = true;
     this.attempt?.destroy();
+    for (const session of this.calls.keys()) session.destroy();
     this.session = undefined;
   }
 
@@ -94,7 +124,8 @@ export class Link {
       const host = endpoint.host.includes(':') ? `[${endpoint.host}]` : endpoint.host;
       // A session that is destroyed waits for its socket, which may be calling a machine that is gone.
       const socket = new AbortController();
-      const toSocket = { signal: socket.signal };
+      const resolution = isDnsName(endpoint.host) ? new Resolution(endpoint.host) : undefined;
+      const toSocket = { signal: socket.signal, ...(resolution && { lookup: resolution.lookup }) };
       const session = connect(`${tls ? 'https' : 'http'}://${host}:${endpoint.port}`, {
         ...tls,
         ...toSocket,
@@ -106,8 +137,13 @@ export class Link {
       let ping: NodeJS.Timeout | undefined;
       const patience = inCluster ? connectTicksInCluster : connectTicks;
       let ticks = 0;
+      const moved = (): void => {
+        failure = new Error('its name has a new address');
+        socket.abort();
+      };
       const late = setInterval(() => {
-        if (++ticks < patience) return;
+        if (++ticks % resolveEvery === 0) resolution?.check(() => session.connecting && moved());
+        if (ticks < patience) return;
         failure = new Error(`it did not greet within ${(patience * tick) / 1000} s`);
         socket.abort();
       }, tick);
@@ -118,10 +154,12 @@ export class Link {
         if (this.closed) return session.destroy();
         session.setLocalWindowSize(16 << 20);
         this.session = session;
+        this.calls.set(session, 0);
         this.failures = 0;
         this.lastError = undefined;
         if (!this.held) session.unref();
         ping = inCluster ? watchSilence(session, () => socket.abort()) : keepAlive(session);
+        if (resolution !== undefined && !inCluster) this.watchAddress(session, resolution, moved);
         resolve(session);
       });
       const gone = (): void => {
@@ -132,17 +170,39 @@ export class Link {
         clearInterval(late);
         clearInterval(ping);
         gone();
+        this.calls.delete(session);
         // Without effect if it was connected.
         const error = explainFailure(failure, endpoint, tls !== undefined);
         if (ping === undefined) {
           this.connecting = undefined;
           this.lastError = error;
           const pause = backoff(reconnect, ++this.failures);
-          this.retryAt = elapsed() + (inCluster ? Math.min(pause, reconnectMaxInCluster) : pause);
+          this.retryAt = elapsed() + (inCluster || resolution ? Math.min(pause, reconnectSoon) : pause);
         }
         reject(error);
       });
     });
+  }
+
+  /** Calls `moved` if the broker ignores a health check and its name no longer has the connection's address. */
+  private watchAddress(session: ClientHttp2Session, resolution: Resolution, moved: () => void): void {
+    const address = session.socket.remoteAddress ?? '';
+    let bytesRead = 0;
+    let silent = 0;
+    const timer = setInterval(() => {
+      if (!this.connected || this.session !== session) return clearInterval(timer);
+      if (!this.held) return;
+      silent = session.socket.bytesRead === bytesRead ? silent + 1 : 0;
+      bytesRead = session.socket.bytesRead;
+      if (silent === askAfter) {
+        // Any response counts, through bytesRead.
+        const check = this.open('/grpc.health.v1.Health/Check', { message: () => undefined, end: () => undefined });
+        check.send(sealMessage(messageWriter()));
+        check.halfClose();
+      } else if (silent > askAfter && (silent - askAfter) % resolveEvery === 0) {
+        resolution.check(() => silent > askAfter && moved(), [address]);
+      }
+    }, tick).unref();
   }
 }
 

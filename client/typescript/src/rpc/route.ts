@@ -1,13 +1,24 @@
 // Which broker is called next, in the search for the leader of a cluster: pure logic, with time as an argument.
+import { isDnsName } from './dns';
 import { readEndpoint, type Endpoint } from './endpoint';
 
 /** A failure that comes later than this after the last one begins a new streak. */
 const streakGap = 3000;
+/** After a named leader was unreachable, redirects and leader hints to it are ignored for this long. */
+const redirectCooldown = 2000;
+const hintCooldown = 30_000;
+/** A listed leader that is still named, but unreachable, this late in a streak is not explained by a failover. */
+const failoverTime = 5000;
+const resolveInterval = 1000;
 
 /** The time in which calls go to one address. It ends with the first of them that fails. */
 export interface Turn {
   readonly number: number;
   readonly endpoint: Endpoint;
+  /** A broker named this address as the leader's. */
+  readonly redirected?: boolean;
+  /** Bidirectional streams ask a follower to forward them. */
+  readonly forward?: boolean;
 }
 
 export class Route {
@@ -20,6 +31,11 @@ export class Route {
   private streakTurn = 0;
   private streakBegan = -Infinity;
   private lastFailure = -Infinity;
+  /** The last named leader that did not respond. */
+  private unreachable = { address: '', at: -Infinity };
+  private behindBalancer = false;
+  /** The number of the last failed turn with `forward`. */
+  private forwardFailed = -1;
 
   constructor(private readonly endpoints: readonly Endpoint[]) {
     this.inCluster = endpoints.length > 1;
@@ -43,26 +59,54 @@ export class Route {
     this.lastFailure = now;
     const { text } = turn.endpoint;
     if (this.isListed(text)) this.failed.set(text, turn.number);
-    this.turn = { number: turn.number + 1, endpoint: this.after(text, leader ?? '') };
+    if (turn.forward) this.forwardFailed = turn.number;
+    // A broker that names the address just called advertises its load balancer.
+    let forward = this.behindBalancer || leader === text;
+    if (turn.redirected && leader === undefined) {
+      this.unreachable = { address: text, at: now };
+      // With several addresses only the next turn forwards, so that streams reach a new leader directly.
+      this.behindBalancer = this.endpoints.length === 1;
+      forward = !this.isListed(text) || now - this.streakBegan > failoverTime;
+    }
+    const number = turn.number + 1;
+    // A jump to a leader leaves the position alone. Otherwise a broker that keeps naming a dead one would hide the rest.
+    const named = leader && leader !== text && this.mayJump(leader, now) ? readEndpoint(leader) : undefined;
+    this.turn = named ? { number, endpoint: named, redirected: true } : { number, endpoint: this.after(text), forward };
   }
 
-  /** Every address has failed in this streak and from that turn on, and no other was named. */
+  /** A follower forwarded a call of this turn to `leader`. Later calls go there directly if it is listed. */
+  followHint(turn: Turn, leader: string, now: number): void {
+    this.inCluster = true;
+    if (turn !== this.turn || leader === turn.endpoint.text || this.wasUnreachable(leader, now - hintCooldown)) return;
+    const endpoint = this.endpoints.find(({ text }) => text === leader);
+    if (endpoint !== undefined) this.turn = { number: turn.number + 1, endpoint, redirected: true };
+  }
+
+  /** Every address has failed in this streak and from that turn on, and no redirect or forwarding is left to try. */
   triedAll(since: Turn): boolean {
     if (!this.inCluster) return true;
-    return this.allFailed(Math.max(since.number, this.streakTurn)) && this.isListed(this.turn.endpoint.text);
+    const first = Math.max(since.number, this.streakTurn);
+    if (this.turn.forward && this.forwardFailed < first) return false;
+    return this.allFailed(first) && this.isListed(this.turn.endpoint.text);
   }
 
   /** Before the next attempt. In a cluster it is short while the streak is young, for a new leader is near then. */
   pause(usual: number, now: number): number {
-    return this.inCluster ? Math.min(usual, Math.max(10, Math.min((now - this.streakBegan) / 16, 1000))) : usual;
+    if (this.inCluster) return Math.min(usual, Math.max(10, Math.min((now - this.streakBegan) / 16, 1000)));
+    return isDnsName(this.turn.endpoint.host) ? Math.min(usual, resolveInterval) : usual;
   }
 
-  private after(failed: string, leader: string): Endpoint {
+  private mayJump(leader: string, now: number): boolean {
+    if (this.behindBalancer && this.wasUnreachable(leader, now - redirectCooldown)) return false;
     // An address that is not listed comes last, for it may be out of reach or not fit the certificate.
-    const mayJump = leader !== failed && (this.isListed(leader) || this.allFailed(this.streakTurn));
-    // A jump to a leader leaves the position alone. Otherwise a broker that keeps naming a dead one would hide the rest.
-    const named = mayJump ? readEndpoint(leader) : undefined;
-    if (named !== undefined) return named;
+    return this.isListed(leader) || this.allFailed(this.streakTurn);
+  }
+
+  private wasUnreachable(leader: string, since: number): boolean {
+    return leader === this.unreachable.address && this.unreachable.at > since;
+  }
+
+  private after(failed: string): Endpoint {
     const { endpoints } = this;
     this.position = (this.position + 1) % endpoints.length;
     if (endpoints[this.position]!.text === failed) this.position = (this.position + 1) % endpoints.length;

@@ -10,6 +10,8 @@ const receivedMax = 64 << 20;
 /** What a stream tells. After `end` it says no more. */
 export interface StreamEvents {
   message: (bytes: Buffer) => void;
+  /** A follower forwarded the call to the leader at this address. */
+  leaderHint?: (leader: string) => void;
   /** Undefined: the broker ended the call with OK. */
   end: (error: PenstockError | undefined) => void;
 }
@@ -41,16 +43,26 @@ export class Stream {
     private readonly stream: ClientHttp2Stream,
     private readonly events: StreamEvents,
   ) {
+    const onMetadata = (metadata: IncomingHttpHeaders): void => {
+      const leader = metadata['penstock-leader'];
+      if (typeof leader === 'string') events.leaderHint?.(leader);
+    };
     stream.on('response', (headers) => {
+      onMetadata(headers);
       if (headers['grpc-status'] !== undefined) this.trailers = trailersError(headers);
       else if (headers[':status'] !== 200) {
-        this.trailers = new PenstockError(
-          'UNAVAILABLE',
-          `a server that is no broker answers HTTP ${headers[':status']}`,
-        );
+        // The body is a proxy's error page, not a message.
+        this.cancel(new PenstockError('UNAVAILABLE', `a server that is no broker answers HTTP ${headers[':status']}`));
       }
     });
-    stream.on('trailers', (headers: IncomingHttpHeaders) => (this.trailers = trailersError(headers)));
+    stream.on('trailers', (headers: IncomingHttpHeaders) => {
+      onMetadata(headers);
+      this.trailers = trailersError(headers);
+    });
+    // A proxy may end the response without resetting the request, which would leave the stream half open.
+    stream.on('end', () => {
+      if (!stream.writableFinished) stream.destroy();
+    });
     stream.on('data', (chunk: Buffer) => this.take(chunk));
     stream.on('error', (error: Error) =>
       this.finish(new PenstockError('UNAVAILABLE', error.message, { cause: error })),

@@ -1,6 +1,6 @@
 // What the kit asks a client to do.
 import { Client, PenstockError, Raw, type EnqueuedTask, type Task, type TaskOptions } from '../../src/index';
-import { errorToKit, fromKit, toKit, type Json } from './json';
+import { errorToKit, fromKit, tlsOption, toKit, type Json } from './json';
 
 type Send = (message: Json) => void;
 type Request = any;
@@ -50,7 +50,7 @@ export async function clientRequest(request: Request, send: Send): Promise<unkno
   const r = fromKit(request) as Request;
   if (r.do === 'open') {
     const { endpoint, timeout, failFast, token, tokenFile } = r;
-    clients.set(r.client, new Client({ endpoint, timeout, failFast, token, tokenFile }));
+    clients.set(r.client, new Client({ endpoint, timeout, failFast, token, tokenFile, ...tlsOption(r.tlsCa) }));
     return {};
   }
   const client = clients.get(r.client);

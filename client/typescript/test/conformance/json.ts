@@ -1,7 +1,12 @@
 // Between the JSON of the conformance kit and the values of this library.
+import { readFileSync } from 'node:fs';
 import { PenstockError } from '../../src/index';
 
 export type Json = Record<string, unknown>;
+
+export function tlsOption(caFile: string | undefined): { tls?: { ca: Buffer } } {
+  return caFile === undefined ? {} : { tls: { ca: readFileSync(caFile) } };
+}
 
 /** Fields that are seconds there and milliseconds here. */
 const durations = new Set(

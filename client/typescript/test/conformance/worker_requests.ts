@@ -10,7 +10,7 @@ import {
   type TaskContext,
 } from '../../src/index';
 import { newTask } from './client_requests';
-import { errorToKit, fromKit, toKit, type Json } from './json';
+import { errorToKit, fromKit, tlsOption, toKit, type Json } from './json';
 
 type Send = (message: Json) => void;
 type Request = any;
@@ -61,6 +61,7 @@ function work(request: Request, send: Send): Json {
     labels,
     token,
     tokenFile,
+    ...tlsOption(r.tlsCa),
     name: r.name,
   });
   for (const { type, maxConcurrency, batch, batchWait } of r.types) {
