@@ -36,6 +36,9 @@ test_packages=(
   clang-format clang-tidy shellcheck                              # linters
 )
 
+# Caches and load balancers for the tests; install them with ensure_proxies.
+proxy_packages=(haproxy nginx libnginx-mod-stream varnish)
+
 # For deploy/package: what CPack asks for, to find what programs depend on.
 # shellcheck disable=SC2034
 packaging_packages=(dpkg-dev file)
@@ -118,12 +121,12 @@ ensure_packages() {
   fi
 }
 
-# ensure_caches LOG: Varnish and nginx, which tests start by themselves. Debian would start them, now and at each boot, on
+# ensure_proxies LOG: proxy_packages, which tests start by themselves. Debian would start them, now and at each boot, on
 # ports that other machines reach; so their services are masked first, unless they were here before.
-ensure_caches() {
+ensure_proxies() {
   local package units=()
-  for package in $(missing_packages nginx varnish); do
-    units+=("$package.service")
+  for package in $(missing_packages "${proxy_packages[@]}"); do
+    if [[ $package != lib* ]]; then units+=("$package.service"); fi
     if [[ $package == varnish ]]; then units+=(varnishncsa.service); fi
   done
   if ((${#units[@]} > 0)) && [[ -d /run/systemd/system ]]; then
@@ -133,9 +136,9 @@ ensure_caches() {
     # Without systemd, packages ask this file whether a service may start.
     printf '#!/bin/sh\nexit 101\n' | as_root install /dev/stdin /usr/sbin/policy-rc.d
     local status=0
-    (ensure_packages "$1" nginx varnish) || status=$?
+    (ensure_packages "$1" "${proxy_packages[@]}") || status=$?
     as_root rm /usr/sbin/policy-rc.d
     return "$status"
   fi
-  ensure_packages "$1" nginx varnish
+  ensure_packages "$1" "${proxy_packages[@]}"
 }
