@@ -281,6 +281,15 @@ class VariantsTest(BalancerCase):
             client.start_worker()
             self.assertFalse(client.event("told").get("gap"), client.name)
 
+    def test_a_listed_leader_is_unreachable(self):
+        self.start_cluster()
+        leader = self.cluster.await_well()
+        self.start_balancer("nginx.conf", {f"server {self.cluster.address(leader)} ": "# "})
+        for name in DRIVERS:
+            client = self.library(name, endpoint=f"{ENDPOINT},{self.cluster.address(leader)}")
+            client.start_worker()
+            client.run_task()
+
     def test_a_client_follows_a_leader_hint_only_to_a_listed_address(self):
         self.start_cluster()
         leader = self.cluster.address(self.cluster.await_well())

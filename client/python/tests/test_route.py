@@ -99,17 +99,15 @@ def test_pauses_are_capped_only_for_a_dns_name() -> None:
 
 def test_one_address_keeps_forwarding_after_an_unreachable_leader() -> None:
     route = Route([A])
-    turns = [(fail(route, leader), route.turn.forward) for leader in (OTHER, None, OTHER, None)]
+    turns = [(fail(route, leader), bool(route.turn.forward)) for leader in (OTHER, None, OTHER, None)]
     assert turns == [(OTHER, False), (A, True), (A, True), (A, True)]
     assert fail(route, OTHER, now=2.5) == OTHER, "older brokers do not forward"
 
 
-def test_a_list_forwards_only_if_its_leader_stays_unreachable() -> None:
-    route, forwards = Route([A, B]), []
-    for now in (0, 2, 4, 6):
-        assert [fail(route, B, now), fail(route, None, now)] == [B, A]
-        forwards.append(route.turn.forward)
-    assert forwards == [False, False, False, True]
+def test_a_list_forwards_only_to_the_leader_that_was_unreachable() -> None:
+    route = Route([A, B])
+    assert [fail(route, B), fail(route)] == [B, A]
+    assert dict(route.turn.forward) == {"penstock-forward": "1", "penstock-unreachable": B}
 
 
 def test_a_hint_leads_only_to_a_listed_and_reachable_leader() -> None:

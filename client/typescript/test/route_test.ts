@@ -89,16 +89,14 @@ test('pauses are capped only for a DNS name', () => {
 test('one address keeps forwarding after an unreachable leader', () => {
   const route = routeOf(a);
   assert.deepEqual(fail(route, [other, undefined, other, undefined]), [other, a, a, a]);
-  assert.equal(route.turn.forward, true);
+  assert.deepEqual(route.turn.forward, { 'penstock-forward': '1' });
   assert.deepEqual(fail(route, [other], 2500), [other], 'older brokers do not forward');
 });
 
-test('a list forwards only if its leader stays unreachable', () => {
+test('a list forwards only to the leader that was unreachable', () => {
   const route = routeOf(a, b);
-  for (const now of [0, 2000, 4000, 6000]) {
-    assert.deepEqual(fail(route, [b, undefined], now), [b, a]);
-    assert.equal(route.turn.forward, now === 6000);
-  }
+  assert.deepEqual(fail(route, [b, undefined]), [b, a]);
+  assert.deepEqual(route.turn.forward, { 'penstock-forward': '1', 'penstock-unreachable': b });
 });
 
 test('a hint leads only to a listed and reachable leader', () => {

@@ -47,6 +47,7 @@ function valueOf(field: protobuf.Field, depth: number): unknown {
   if (field.type === 'bytes') return Buffer.from(pick(texts));
   if (field.type === 'bool') return random(2) === 1;
   if (field.type === 'double') return pick([0, 1.5, -0.1, 1e300]);
+  if (field.type === 'fixed64') return pick([0n, 1n, 2n ** 64n - 2n]);
   return pick(field.type.endsWith('64') ? longs : numbers);
 }
 

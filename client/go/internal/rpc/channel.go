@@ -103,14 +103,14 @@ func (c *Channel) release(used *link, err error) {
 
 // Invoke makes one attempt of a call, and tells the route what came of it.
 func (c *Channel) Invoke(ctx context.Context, method string, request, response proto.Message, options ...grpc.CallOption) (Turn, error) {
-	var header, trailer metadata.MD
-	options = append(options, grpc.Header(&header), grpc.Trailer(&trailer))
+	var trailer metadata.MD
+	options = append(options, grpc.Trailer(&trailer))
 	turn, err := c.Use(func(conn *grpc.ClientConn, _ Turn) error {
 		return CallError(ctx, conn.Invoke(ctx, Method(method), request, response, options...))
 	})
 	if err != nil {
 		c.Route.Note(turn, err, time.Now())
-	} else if hints := append(header["penstock-leader"], trailer["penstock-leader"]...); len(hints) > 0 {
+	} else if hints := trailer["penstock-leader"]; len(hints) > 0 {
 		c.Route.followHint(turn, hints[0], time.Now())
 	}
 	return turn, err

@@ -23,8 +23,6 @@ const (
 	// After a named leader was unreachable, redirects and leader hints to it are ignored for this long.
 	redirectCooldown = 2 * time.Second
 	hintCooldown     = 30 * time.Second
-	// A listed leader that is still named, but unreachable, this late in a streak is not explained by a failover.
-	failoverTime = 5 * time.Second
 )
 
 var hostAndPort = regexp.MustCompile(`^(\[[^\]\s]+\]|[^:/\s]+):[0-9]{1,5}$`)
@@ -68,12 +66,16 @@ func NotLeader(err error) (leader string, is bool) {
 type Turn struct {
 	number     int
 	Address    string
-	redirected bool // a broker named this address as the leader's
-	forward    bool // bidirectional streams ask a follower to forward them
+	redirected bool   // a broker named this address as the leader's
+	forward    bool   // bidirectional streams ask a follower to forward them
+	forwardTo  string // if set, only to this leader
 }
 
 // StreamContext returns the context for a bidirectional stream of this turn.
 func (t Turn) StreamContext(ctx context.Context) context.Context {
+	if t.forwardTo != "" {
+		ctx = metadata.AppendToOutgoingContext(ctx, "penstock-unreachable", t.forwardTo)
+	}
 	if t.forward {
 		return metadata.AppendToOutgoingContext(ctx, "penstock-forward", "1")
 	}
@@ -144,18 +146,21 @@ func (r *Route) Note(turn Turn, err error, now time.Time) {
 		r.forwardFailed = turn.number
 	}
 	// A broker that names the address just called advertises its load balancer.
-	forward := r.behindBalancer || leader == turn.Address
+	forward, forwardTo := r.behindBalancer || leader == turn.Address, ""
 	if turn.redirected && !notLeader {
 		r.unreachable, r.unreachableAt = turn.Address, now
-		// With several addresses only the next turn forwards, so that streams reach a new leader directly.
+		// With several addresses, streams must still reach a new leader directly.
 		r.behindBalancer = len(r.addresses) == 1
-		forward = !r.isListed(turn.Address) || now.Sub(r.streakBegan) > failoverTime
+		forward = true
+		if !r.behindBalancer {
+			forwardTo = turn.Address
+		}
 	}
 	// A jump to a leader leaves the position alone. Otherwise a broker that keeps naming a dead one would hide the rest.
 	if leader != turn.Address && r.mayJump(leader, now) {
 		r.turn = Turn{number: turn.number + 1, Address: leader, redirected: true}
 	} else {
-		r.turn = Turn{number: turn.number + 1, Address: r.after(turn.Address), forward: forward}
+		r.turn = Turn{number: turn.number + 1, Address: r.after(turn.Address), forward: forward, forwardTo: forwardTo}
 	}
 }
 

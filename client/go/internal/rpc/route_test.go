@@ -161,13 +161,11 @@ func TestOneAddressKeepsForwardingAfterAnUnreachableLeader(t *testing.T) {
 	expectTurns(t, route, 2.5, []error{names(other)}, other) // older brokers do not forward
 }
 
-func TestAListForwardsOnlyIfItsLeaderStaysUnreachable(t *testing.T) {
+func TestAListForwardsOnlyToTheLeaderThatWasUnreachable(t *testing.T) {
 	route := NewRoute([]string{a, b})
-	for _, seconds := range []float64{0, 2, 4, 6} {
-		expectTurns(t, route, seconds, []error{names(b), away}, b, a)
-		if got := route.Turn().forward; got != (seconds == 6) {
-			t.Errorf("after %v s, forward is %v", seconds, got)
-		}
+	expectTurns(t, route, 0, []error{names(b), away}, b, a)
+	if got := route.Turn(); !got.forward || got.forwardTo != b {
+		t.Errorf("got %+v", got)
 	}
 }
 

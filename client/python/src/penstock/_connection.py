@@ -182,7 +182,7 @@ class Connection:
         """Takes note of a finished unary call, and of the leader hint that it has if a follower forwarded it."""
         self.is_away = False
         way.link.heard()
-        for key, value in (*(call.initial_metadata() or ()), *(call.trailing_metadata() or ())):
+        for key, value in call.trailing_metadata() or ():
             if key == "penstock-leader":
                 with self._lock:
                     self._route.follow_hint(way.turn, value, time.monotonic())

@@ -14,9 +14,8 @@ _STREAK_GAP = 3.0
 # After a named leader was unreachable, redirects and leader hints to it are ignored for this many seconds.
 _REDIRECT_COOLDOWN = 2.0
 _HINT_COOLDOWN = 30.0
-# A listed leader that is still named, but unreachable, this late in a streak is not explained by a failover.
-_FAILOVER_TIME = 5.0
 _RESOLVE_INTERVAL = 1.0
+_FORWARD = (("penstock-forward", "1"),)
 _DNS_NAME = re.compile(r"(dns:(//[^/]*/)?)?(?!localhost:|unix:|[0-9.]+:)[^:/\[]+:[0-9]+")
 _HOST_AND_PORT = re.compile(r"(\[[^\]\s]+\]|[^:/\s]+):[0-9]{1,5}")
 
@@ -54,8 +53,8 @@ class Turn(NamedTuple):
     address: str
     redirected: bool = False
     """A broker named this address as the leader's."""
-    forward: bool = False
-    """Bidirectional streams ask a follower to forward them."""
+    forward: tuple[tuple[str, str], ...] = ()
+    """The metadata with which bidirectional streams ask a follower to forward them."""
 
 
 class Route:
@@ -86,18 +85,18 @@ class Route:
             self._failed[turn.address] = turn.number
         if turn.forward:
             self._forward_failed = turn.number
-        forward = self._behind_balancer
+        # A broker that names the address just called advertises its load balancer.
+        forward: tuple[tuple[str, str], ...] = _FORWARD if self._behind_balancer or leader == turn.address else ()
         if turn.redirected and leader is None:
             self._unreachable = (turn.address, now)
-            # With several addresses only the next turn forwards, so that streams reach a new leader directly.
+            # With several addresses, streams must still reach a new leader directly.
             self._behind_balancer = len(self.addresses) == 1
-            forward = turn.address not in self._failed or now - self._streak_began > _FAILOVER_TIME
+            forward = _FORWARD if self._behind_balancer else (*_FORWARD, ("penstock-unreachable", turn.address))
         # A jump to a leader leaves the position alone. Otherwise a broker that keeps naming a dead one would hide the rest.
         if leader and leader != turn.address and self._may_jump(leader, now):
             self.turn = Turn(turn.number + 1, leader, redirected=True)
         else:
-            # A broker that names the address just called advertises its load balancer.
-            self.turn = Turn(turn.number + 1, self._after(turn.address), forward=forward or leader == turn.address)
+            self.turn = Turn(turn.number + 1, self._after(turn.address), forward=forward)
 
     def follow_hint(self, turn: Turn, leader: str, now: float) -> None:
         """A follower forwarded a call of this turn to `leader`. Later calls go there directly if it is listed."""

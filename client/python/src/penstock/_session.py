@@ -129,9 +129,7 @@ class Session:
             way = self._connection.way()
             self._address = way.turn.address
             # The file is read anew, for a token that the broker has withdrawn would end the worker.
-            metadata = [*(self._connection.token.metadata(fresh=True) or ())]
-            if way.turn.forward:
-                metadata.append(("penstock-forward", "1"))
+            metadata = (*(self._connection.token.metadata(fresh=True) or ()), *way.turn.forward)
             call = way.link.method("stream_stream", "WorkerService/Work")(requests, metadata=metadata)
             with self.lock:
                 self._call = call

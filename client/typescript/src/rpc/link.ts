@@ -76,18 +76,18 @@ export class Link {
   }
 
   /** Begins a call. Only while there is a connection. */
-  open(path: string, events: StreamEvents, timeout?: number, forward = false): Stream {
+  open(path: string, events: StreamEvents, timeout?: number, metadata?: Record<string, string>): Stream {
     const headers: Record<string, string> = {
       ':method': 'POST',
       ':path': path,
       'content-type': 'application/grpc',
       te: 'trailers',
       'user-agent': 'penstock-typescript',
+      ...metadata,
     };
     const token = this.options.token?.current();
     if (token !== undefined) headers['authorization'] = `Bearer ${token}`;
     if (timeout !== undefined) headers['grpc-timeout'] = `${Math.min(Math.max(1, Math.ceil(timeout)), 99_999_999)}m`;
-    if (forward) headers['penstock-forward'] = '1';
     const session = this.session!;
     const request = session.request(headers, { endStream: false });
     const stream = new Stream(request, events);
@@ -227,6 +227,7 @@ function watchSilence(session: ClientHttp2Session, dropSocket: () => void): Node
 function keepAlive(session: ClientHttp2Session): NodeJS.Timeout {
   let answered = true;
   const timer = setInterval(() => {
+    if (session.destroyed) return;
     if (answered) {
       answered = false;
       session.ping(() => (answered = true));

@@ -7,9 +7,8 @@ const streakGap = 3000;
 /** After a named leader was unreachable, redirects and leader hints to it are ignored for this long. */
 const redirectCooldown = 2000;
 const hintCooldown = 30_000;
-/** A listed leader that is still named, but unreachable, this late in a streak is not explained by a failover. */
-const failoverTime = 5000;
 const resolveInterval = 1000;
+const forwardToAny: Record<string, string> = { 'penstock-forward': '1' };
 
 /** The time in which calls go to one address. It ends with the first of them that fails. */
 export interface Turn {
@@ -17,8 +16,8 @@ export interface Turn {
   readonly endpoint: Endpoint;
   /** A broker named this address as the leader's. */
   readonly redirected?: boolean;
-  /** Bidirectional streams ask a follower to forward them. */
-  readonly forward?: boolean;
+  /** The metadata with which bidirectional streams ask a follower to forward them. */
+  readonly forward?: Record<string, string> | undefined;
 }
 
 export class Route {
@@ -61,12 +60,12 @@ export class Route {
     if (this.isListed(text)) this.failed.set(text, turn.number);
     if (turn.forward) this.forwardFailed = turn.number;
     // A broker that names the address just called advertises its load balancer.
-    let forward = this.behindBalancer || leader === text;
+    let forward = this.behindBalancer || leader === text ? forwardToAny : undefined;
     if (turn.redirected && leader === undefined) {
       this.unreachable = { address: text, at: now };
-      // With several addresses only the next turn forwards, so that streams reach a new leader directly.
+      // With several addresses, streams must still reach a new leader directly.
       this.behindBalancer = this.endpoints.length === 1;
-      forward = !this.isListed(text) || now - this.streakBegan > failoverTime;
+      forward = this.behindBalancer ? forwardToAny : { ...forwardToAny, 'penstock-unreachable': text };
     }
     const number = turn.number + 1;
     // A jump to a leader leaves the position alone. Otherwise a broker that keeps naming a dead one would hide the rest.

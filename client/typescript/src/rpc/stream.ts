@@ -43,12 +43,7 @@ export class Stream {
     private readonly stream: ClientHttp2Stream,
     private readonly events: StreamEvents,
   ) {
-    const onMetadata = (metadata: IncomingHttpHeaders): void => {
-      const leader = metadata['penstock-leader'];
-      if (typeof leader === 'string') events.leaderHint?.(leader);
-    };
     stream.on('response', (headers) => {
-      onMetadata(headers);
       if (headers['grpc-status'] !== undefined) this.trailers = trailersError(headers);
       else if (headers[':status'] !== 200) {
         // The body is a proxy's error page, not a message.
@@ -56,7 +51,8 @@ export class Stream {
       }
     });
     stream.on('trailers', (headers: IncomingHttpHeaders) => {
-      onMetadata(headers);
+      const leader = headers['penstock-leader'];
+      if (typeof leader === 'string') events.leaderHint?.(leader);
       this.trailers = trailersError(headers);
     });
     // A proxy may end the response without resetting the request, which would leave the stream half open.
