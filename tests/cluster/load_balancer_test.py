@@ -14,6 +14,7 @@ import tempfile
 import threading
 import time
 import unittest
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -30,6 +31,7 @@ BROKERS = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
 ENDPOINT = f"{BALANCER}:7420"
 WEB = f"https://{BALANCER}:7423"
 PARTITIONS = ["--cluster.partitions", "python* typescript go cpp"]
+EXIT_UNAVAILABLE = 5
 AS_CLIENT = ["nsenter", "--net", "--target"]
 
 
@@ -49,8 +51,12 @@ def setUpModule():
         run("mount", "--no-mtab", "-t", "tmpfs", "tmpfs", directory)
 
 
-def as_client(*command):
-    done = subprocess.run([*AS_CLIENT, *command], capture_output=True, text=True)
+def as_client(*command, retry_on=None):
+    def attempt():
+        done = subprocess.run([*AS_CLIENT, *command], capture_output=True, text=True)
+        return done.returncode != retry_on and done
+
+    done = until(f"{command} finds a broker", attempt)
     assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
     return done.stdout.strip()
 
@@ -90,10 +96,15 @@ class CppClient:
         self.cluster.launch("worker", [*AS_CLIENT, BIN / "penstock-worker", "--config", "worker.yaml"])
 
     def cli(self, *arguments):
-        return as_client(BIN / "penstock", "--broker", ENDPOINT, *self.cluster.client_options(), *arguments)
+        """The CLI does not retry a call that a failover interrupts, so scripts do."""
+        options = ["--broker", ENDPOINT, *self.cluster.client_options()]
+        return as_client(BIN / "penstock", *options, *arguments, retry_on=EXIT_UNAVAILABLE)
+
+    def enqueue(self, payload, *options):
+        return self.cli("enqueue", self.name, "quick", payload, "--request-id", uuid.uuid4().hex, *options)
 
     def run_task(self):
-        assert self.cli("enqueue", self.name, "quick", "hello", "--wait", "--timeout", f"{TIMEOUT}s") == "hello"
+        assert self.enqueue("hello", "--wait", "--timeout", f"{TIMEOUT}s") == "hello"
 
     def close(self):
         self.cluster.end("worker")
@@ -195,7 +206,7 @@ class BalancerCase(unittest.TestCase):
     def check_failover(self, partition=0):
         cluster = self.cluster
         load = self.start_clients()
-        link = self.cpp.cli("task", "link", self.cpp.cli("enqueue", "cpp", "quick", "report", "-o", "name"))
+        link = self.cpp.cli("task", "link", self.cpp.enqueue("report", "-o", "name"))
         self.check_web(link)
 
         # A handler, a wait and a watch in each library last through all faults.
