@@ -40,6 +40,7 @@ int Main(int argc, char** argv) {
   produces->add_option("--seed", producer.seed);
   produces->add_option("--calls-from", producer.calls_from, "its calls' numbers begin behind this");
   produces->add_option("--rate", producer.calls_per_second, "calls a second")->capture_default_str();
+  produces->add_flag("--paced", producer.paced, "never exceed the rate");
   produces->add_flag("--lie", producer.lie, "claims, once, that what it never sent was acknowledged");
   CLI::App* works = app.add_subcommand("worker", "runs tasks");
   works->add_option("--broker", worker.broker)->required();

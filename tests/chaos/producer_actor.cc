@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -47,10 +48,11 @@ absl::Status ProducerActor::Run() {
   if (options_.lie) Lie();
   while (true) {
     TaskId ask_about;
+    if (options_.paced) absl::SleepFor(absl::Seconds(1) / options_.calls_per_second);
     {
       MutexLock lock(mu_);
       const absl::Duration pause = absl::Seconds(2.0 / options_.calls_per_second) * (Below(1'000) / 1'000.0);
-      if (!stopping_) changed_.WaitFor(mu_, pause);
+      if (!stopping_ && !options_.paced) changed_.WaitFor(mu_, pause);
       while (open_ >= kOpenMost && !stopping_) changed_.Wait(mu_);
       if (stopping_) break;
       if (!tasks_.empty() && OneIn(12)) ask_about = tasks_[random_() % tasks_.size()];

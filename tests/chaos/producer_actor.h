@@ -28,6 +28,8 @@ struct ProducerOptions {
   uint64_t seed = 1;
   int64_t calls_from = 0;  // its calls' numbers in the history begin behind this
   int calls_per_second = 60;
+  // Without this, a response ends the pause before the next call, so a fast broker gets more calls.
+  bool paced = false;
   // Once, claims that an enqueue was acknowledged which it never sent: the checker must find it.
   bool lie = false;
 };

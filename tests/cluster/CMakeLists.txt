@@ -18,6 +18,9 @@ set(here ${CMAKE_CURRENT_SOURCE_DIR})
 set(options AREA failover BUILDS programs steady_load REQUIRES etcd python-grpc LABELS reliability COST 60)
 penstock_check(cluster_run_book COMMAND ${here}/run_book_test.py FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_partitions COMMAND ${here}/partitions_test.py FILTER unittest TIMEOUT 900 ${options})
-penstock_check(cluster_faults COMMAND ${here}/faults.py DEFAULT --faults 4 --kinds kill pause cut lost_disk FULL --faults 39
+penstock_check(cluster_faults COMMAND ${here}/faults.py DEFAULT --faults 4 --kinds kill pause cut lost_disk FULL --faults 42
   REQUIRES ip ${options})
+penstock_check(cluster_combined_faults COMMAND ${here}/combined_faults.py
+  DEFAULT --kinds corrupt:leader envelope:task etcd:restored_stale_empty operator:leave_stopped
+  BUILDS penstock-chaos-actor penstock-histcheck REQUIRES ip TIMEOUT 3600 ${options})
 penstock_check(cluster_partition_faults COMMAND ${here}/faults.py --partitions 2 FULL_ONLY REQUIRES ip ${options})

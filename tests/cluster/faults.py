@@ -15,6 +15,10 @@ import traceback
 from collections import defaultdict
 from pathlib import Path
 
+import cluster_paths  # noqa: F401 (sets the module path)
+
+from combined.corruption import corrupt
+from local_cluster import until
 from machines import CLIENTS, Machines, enter_own_network
 from steady_load import SteadyLoad, broken_promises, now
 
@@ -22,8 +26,9 @@ from steady_load import SteadyLoad, broken_promises, now
 class Faults:
     """Each method breaks something about the broker that it is given, and leaves a way for tasks."""
 
-    def __init__(self, cluster):
+    def __init__(self, cluster, seed=1):
         self.cluster = cluster
+        self.draw = random.Random(seed)
         self.everybody = [*cluster.brokers, *cluster.members, CLIENTS]
 
     def kill(self, name):
@@ -40,6 +45,20 @@ class Faults:
 
     def lost_disk(self, name):
         self.cluster.lose_disk(name)
+
+    def corrupt(self, name):
+        """A bit flips in each table file of the running broker. A scrub finds that, unless a read is earlier."""
+        cluster = self.cluster
+        leader, repairs = cluster.await_well(), cluster.log(name).count("store repaired")
+        while not corrupt("table:data", cluster.data(name), self.draw):
+            # A small store gets its first table files when it is reopened.
+            self.stop(name)
+            cluster.start(name)
+            lead = ["cluster", "lead", leader, "--partition", "0"]
+            until(f"{leader} leads again", lambda lead=lead: cluster.penstock(*lead).returncode == 0)
+            cluster.await_well()
+        cluster.send(name, signal.SIGUSR1)
+        until(f"{name} has repaired its store", lambda: cluster.log(name).count("store repaired") > repairs)
 
     def cut(self, name):
         self.cut_in(name)
@@ -77,7 +96,7 @@ KINDS = [name for name in vars(Faults) if not name.startswith("_")]
 def suffer(cluster, loads, asked):
     """Yields the kind of each fault, or that it met a follower, with its longest gap."""
     draw = random.Random(asked.seed)
-    faults, kinds = Faults(cluster), []
+    faults, kinds = Faults(cluster, asked.seed), []
     ends = now() + asked.minutes * 60
     for number in range(asked.faults):
         leader = cluster.await_well()

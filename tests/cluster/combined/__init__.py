@@ -1,0 +1,1 @@
+"""Combined fault test of cluster, core and store; see README.md."""
