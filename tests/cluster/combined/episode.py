@@ -49,6 +49,14 @@ class Episode:
         self.cluster.start(name)
         self.cluster.await_healthy()
 
+    def stop_flushed(self, name):
+        """Leaves the broker stopped, with the newest value of every key in a table file."""
+        self.cluster.end(name, how=signal.SIGTERM)
+        Faults(self.cluster).cut(name)
+        self.cluster.start(name)
+        self.cluster.end(name)
+        self.cluster.heal()
+
     def promote(self, name):
         self.cluster.until(f"{name} leads", lambda: self.cluster.operate("lead", name))
         self.workload.commit()

@@ -12,10 +12,16 @@ from combined.history import SECOND
 from faults import Faults
 
 COMPACTION_AGE = 65 * SECOND  # More than kCompactRest.
+COMPACTION_FILES = 6  # level0_file_num_compaction_trigger of the blocks.
 # Targets that every flushed store contains.
 COMMON_TARGETS = [
     *(f"{layer}:{kind}" for layer in ("record", "envelope") for kind in ("block", "task", "timer", "queue", "history")),
     *("table:data", "table:missing", "file:manifest"),
+]
+# The next commit or the next leader replaces these values, which would hide their corruption.
+SHORT_LIVED = [
+    f"envelope:{kind}"
+    for kind in ("applied", "clock", "schedule_progress", "checkpoint", "checkpoint_pointer", "delta")
 ]
 
 # --- corruption ---
@@ -32,13 +38,17 @@ def corrupt_one(target, episode, simple=False):
     name = episode.followers[0]
     role = "leader" if simple else episode.draw.choice(("leader", "leader", "next_leader", "next_leader", "follower"))
     stopped = not simple and episode.chance(0.4)
+    if target in SHORT_LIVED:
+        role, stopped = "next_leader", True
 
     def inject():
         cluster.start(name)
         episode.flush(name)
         if role == "leader":
             episode.promote(name)
-        if stopped:
+        if target in SHORT_LIVED:
+            episode.stop_flushed(name)
+        elif stopped:
             cluster.end(name)
         return episode.corrupt(target, name)
 
@@ -71,6 +81,15 @@ def corrupt_leader_and(second_fault, episode):
     episode.read_backlog()
 
 
+def corrupt_before_compaction(episode):
+    """A follower reads no blocks, so a compaction is the first to meet the corruption."""
+    name = episode.followers[0]
+    episode.flush(name)
+    episode.cluster.until(f"{name} has blocks", lambda: episode.corrupt("record:block", name))
+    for _ in range(COMPACTION_FILES):
+        episode.flush(name)
+
+
 def lose_disk(episode, name):
     episode.cluster.lose_disk(name)
 
@@ -99,6 +118,13 @@ def commands_while_down(count, episode):
     for name in names[:count]:
         episode.cluster.end(name)
     wrong_commands(episode, names[count:])
+
+
+def commands_while_partitioned(episode):
+    """Both sides reach etcd and the clients."""
+    Faults(episode.cluster).cut_from_brokers(episode.leader)
+    wrong_commands(episode, [episode.leader])
+    wrong_commands(episode, episode.followers)
 
 
 def commands_at_survivor(fault, episode):
@@ -189,7 +215,9 @@ def reset_etcd(from_backup, faults, episode):
     # The operator's reaction time, in which a stale broker can try to lead.
     reacts_at = time.monotonic() + episode.draw.uniform(3, 6)
     cluster.until("the operator reacts", lambda: time.monotonic() > reacts_at)
-    if episode.chance(0.5):
+    if "empty" in faults:
+        wrong_commands(episode, [second])
+    elif episode.chance(0.5):
         wrong_commands(episode, [witness, first, second])
 
     def is_rebuilt():
@@ -213,6 +241,8 @@ SCENARIOS = {
     "corrupt:leader": partial(corrupt_one, "record:block", simple=True),
     "corrupt:two_brokers": partial(corrupt_leader_and, corrupt_anything),
     "corrupt:and_lost_disk": partial(corrupt_leader_and, lose_disk),
+    "corrupt:compaction": corrupt_before_compaction,
+    "operator:partitioned": commands_while_partitioned,
     "operator:healthy": partial(commands_while_down, 0),
     "operator:one_down": partial(commands_while_down, 1),
     "operator:two_down": partial(commands_while_down, 2),

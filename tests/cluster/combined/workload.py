@@ -122,7 +122,9 @@ class Workload:
         own = self.history.own_events
         with_results, with_logs = ({event["task"] for event in own if event["op"] == op} for op in ("outcome", "log"))
         for number in sorted({event["task"] for event in self.history.events() if "task" in event}):
-            self.history.write("task", task=number, **self.read_task(number, number in with_results, number in with_logs))
+            self.history.write(
+                "task", task=number, **self.read_task(number, number in with_results, number in with_logs)
+            )
         for queue in self.api.call("ListQueues", page_size=1000).get("queues", []):
             counts = {name: int(queue["stats"].get(name, 0)) for name in COUNTERS}
             self.history.write("counters", q=queue["name"], **counts)
