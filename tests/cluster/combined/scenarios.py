@@ -212,6 +212,11 @@ def reset_etcd(from_backup, faults, episode):
         cluster.end(witness)
         cluster.start(witness)
     cluster.start()
+    if not from_backup:
+        cluster.until(
+            f"{witness} misses the record",
+            lambda: cluster.view(witness).get("data", {}).get("state") == "STATE_RECORD_LOST",
+        )
     # The operator's reaction time, in which a stale broker can try to lead.
     reacts_at = time.monotonic() + episode.draw.uniform(3, 6)
     cluster.until("the operator reacts", lambda: time.monotonic() > reacts_at)

@@ -5,6 +5,7 @@ import shutil
 import signal
 import subprocess
 import time
+from datetime import UTC, datetime
 
 from broker import Refused
 from combined.api import Api
@@ -36,7 +37,7 @@ class SupervisedCluster(Machines):
 
     def note(self, text):
         with open(self.folder / "steps.log", "a") as log:
-            print(f"{time.strftime('%T', time.gmtime())}.{int(time.time() % 1 * 1000):03} {text}", file=log)
+            print(f"{datetime.now(UTC):%T.%f} {text}", file=log)
 
     def fail(self, text):
         self.note(f"FAILED: {text}")
