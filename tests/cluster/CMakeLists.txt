@@ -20,8 +20,11 @@ penstock_check(cluster_run_book COMMAND ${here}/run_book_test.py FILTER unittest
 penstock_check(cluster_recovery COMMAND ${here}/recovery_test.py DEFAULT Corruption Rollback Leaving
   FULL CorruptionInDepth RollbackInDepth FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_partitions COMMAND ${here}/partitions_test.py FILTER unittest TIMEOUT 900 ${options})
-penstock_check(cluster_faults COMMAND ${here}/faults.py DEFAULT --faults 4 --kinds kill pause cut lost_disk FULL --faults 39
+penstock_check(cluster_faults COMMAND ${here}/faults.py DEFAULT --faults 4 --kinds kill pause cut lost_disk FULL --faults 42
   REQUIRES ip ${options})
+penstock_check(cluster_combined_faults COMMAND ${here}/combined_faults.py
+  DEFAULT --kinds corrupt:leader envelope:task etcd:restored_stale_empty operator:leave_stopped
+  BUILDS penstock-chaos-actor penstock-histcheck REQUIRES ip TIMEOUT 3600 ${options})
 penstock_check(cluster_partition_faults COMMAND ${here}/faults.py --partitions 2 FULL_ONLY REQUIRES ip ${options})
 penstock_check(cluster_machines COMMAND ${here}/machines_test.py DEFAULT Basics FILTER unittest TIMEOUT 2400
   REQUIRES root ip etcdctl openssl ${options})
