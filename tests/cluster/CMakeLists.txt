@@ -2,7 +2,8 @@ penstock_library(penstock_cluster_world
   SOURCES cluster_world.cc random_faults.cc
   DEPENDS penstock_replica penstock_common absl::function_ref)
 
-penstock_test(replica_test SOURCES replica_test.cc DEPENDS penstock_cluster_world LABELS quick reliability)
+penstock_test(replica_test SOURCES lineage_test.cc replica_test.cc DEPENDS penstock_cluster_world LABELS quick reliability)
+add_subdirectory(simulation)
 
 penstock_test(log_files_test
   SOURCES log_files_test.cc ${PROJECT_SOURCE_DIR}/tests/support/power_loss_fs.cc

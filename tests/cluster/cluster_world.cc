@@ -16,10 +16,16 @@ constexpr size_t kEntryBytes = 100;
 
 }  // namespace
 
-ClusterWorld::ClusterWorld(uint64_t seed, const Weather& weather) : loop_(seed), random_(~seed), weather_(weather) {
+ClusterWorld::ClusterWorld(SimLoop& loop, uint64_t seed, const Weather& weather)
+    : loop_(loop), random_(~seed), weather_(weather) {}
+
+ClusterWorld::ClusterWorld(uint64_t seed, const Weather& weather)
+    : own_loop_(std::make_unique<SimLoop>(seed)), loop_(*own_loop_), random_(~seed), weather_(weather) {
+  sending_.message_bytes = 4 * kEntryBytes;
+  sending_.window_bytes = 16 * kEntryBytes;
   for (int broker = 0; broker < kBrokers; ++broker) {
-    NewDisk(broker);
-    Start(broker);
+    ClusterWorld::NewDisk(broker);
+    ClusterWorld::Start(broker);
   }
   Expect(RunUntil([this] { return replica(0)->Begin(0, now()); }), "the cluster can be begun");
 }
@@ -81,8 +87,8 @@ void ClusterWorld::Start(int number) {
   options.self = broker.id;
   options.life = broker.life;
   options.format = broker.format;
-  options.sending.message_bytes = 4 * kEntryBytes;
-  options.sending.window_bytes = 16 * kEntryBytes;
+  options.card = {broker.id, std::to_string(number), "", ""};
+  options.sending = sending_;
   broker.replica = std::make_unique<Replica>(options, *broker.log, broker.applied, now());
   Tick(number);
 }
@@ -128,9 +134,10 @@ void ClusterWorld::Isolate(int end, bool cut) {
   }
 }
 
-void ClusterWorld::RestoreEtcd(const std::optional<ClusterRecord>& record) {
+void ClusterWorld::RestoreEtcd(const std::optional<ClusterRecord>& record, int64_t revision) {
   record_ = record.value_or(ClusterRecord());
-  revision_ = record ? 1 : 0;
+  revision_ = record ? revision : 0;
+  ++etcd_restores_;
 }
 
 // --- a broker's process ---
@@ -245,12 +252,14 @@ void ClusterWorld::Send(int from, Replica::Output output) {
   }
   for (const RecordRequest& request : output.requests) {
     Carry(from, kEtcd, [&](Span when) {
-      loop_.At(when + random_.About(weather_.sync), [this, from, life = Of(from).life, request] {
-        const RecordAnswer answer = Transact(request);
-        Carry(kEtcd, from, [&](Span back) {
-          In(from, life, back, [this, answer](Broker& broker) { broker.replica->OnAnswer(answer, now()); });
-        });
-      });
+      loop_.At(when + random_.About(weather_.sync),
+               [this, from, life = Of(from).life, restores = etcd_restores_, request] {
+                 if (restores != etcd_restores_) return;
+                 const RecordAnswer answer = Transact(request);
+                 Carry(kEtcd, from, [&](Span back) {
+                   In(from, life, back, [this, answer](Broker& broker) { broker.replica->OnAnswer(answer, now()); });
+                 });
+               });
     });
   }
 }
@@ -260,7 +269,7 @@ RecordAnswer ClusterWorld::Transact(const RecordRequest& request) {
     JudgeChange(*request.change);
     record_ = *request.change;
     last_change_[record_.epoch] = ++etcd_changes_;
-    revision_ = static_cast<int64_t>(1 + etcd_changes_);
+    ++revision_;
   } else if (request.change && *request.change != record_ && request.change->beat == 0) {
     ++seen_["a claim fails"];
   }

@@ -35,6 +35,7 @@ class ClusterWorld {
 
   // The brokers run, and broker 0 makes the first record.
   ClusterWorld(uint64_t seed, const Weather& weather);
+  virtual ~ClusterWorld() = default;
 
   void Run(Span time);
   // False: it was not true within `limit`.
@@ -44,12 +45,12 @@ class ClusterWorld {
   // --- faults ---
   // The process ends, and the others see its port closed.
   void Kill(int broker);
-  void PowerOff(int broker);
+  virtual void PowerOff(int broker);
   // The broker is off, and a new one from its next start on.
   void LoseDisk(int broker);
   // Does nothing if it runs.
-  void Start(int broker);
-  void Pause(int broker, Span time);
+  virtual void Start(int broker);
+  virtual void Pause(int broker, Span time);
   void HangDisk(int broker, Span time);
   void SetCut(int from, int to, bool cut) { cut_[static_cast<size_t>(from)][static_cast<size_t>(to)] = cut; }
   // In both directions, from all others.
@@ -60,12 +61,13 @@ class ClusterWorld {
   void Renew() { renew_ = true; }
   // Takes effect with the broker's next start.
   void SetFormat(int broker, uint32_t format) { Of(broker).format = format; }
-  // etcd has this record from now on, under a low revision; nullopt: none. Commits that it lacks count all the same.
-  void RestoreEtcd(const std::optional<ClusterRecord>& record);
+  // etcd has this record from now on, and counts on from `revision`; nullopt: none. Requests in flight are lost.
+  void RestoreEtcd(const std::optional<ClusterRecord>& record, int64_t revision = 1);
 
   // --- what is ---
   Span now() const { return loop_.now(); }
   const ClusterRecord& record() const { return record_; }
+  int64_t revision() const { return revision_; }
   // Who the record names, if that broker runs and leads.
   int leader() const;
   // Null: it does not run.
@@ -75,12 +77,16 @@ class ClusterWorld {
   size_t terms() const { return leaders_.size(); }
   // The longest time without an acknowledgement since the last call.
   Span TakeLongestGap();
+  void Expect(bool kept, const char* promise);
   // Empty, or the first promise that was broken.
   const std::string& problem() const { return problem_; }
   // How often something rare happened, by its name.
   const std::map<std::string, uint64_t>& seen() const { return seen_; }
 
- private:
+ protected:
+  // For a subclass with its own brokers and workload, which creates the disks and starts the brokers.
+  ClusterWorld(SimLoop& loop, uint64_t seed, const Weather& weather);
+
   // What a leader waits for.
   struct Work {
     uint64_t epoch = 0;
@@ -103,13 +109,13 @@ class ClusterWorld {
 
   Broker& Of(int broker) { return brokers_[static_cast<size_t>(broker)]; }
   int Find(BrokerId id) const;
-  void NewDisk(int broker);
-  void Stop(int broker, uint64_t unsynced_kept);
+  virtual void NewDisk(int broker);
+  virtual void Stop(int broker, uint64_t unsynced_kept);
   // Lets the broker's process do something at `when`, and take a turn, unless that process has ended. `life` 0: any.
   void In(int broker, uint64_t life, Span when, std::function<void(Broker&)> action);
   void Tick(int broker);
   // What the owner of a replica does after each event.
-  void Turn(int broker);
+  virtual void Turn(int broker);
   void Acknowledge(Broker& broker);
   void Apply(Broker& broker);
   void Lead(Broker& broker);
@@ -118,21 +124,23 @@ class ClusterWorld {
   void Carry(int from, int to, absl::FunctionRef<void(Span)> arrive);
   void Send(int from, Replica::Output output);
   RecordAnswer Transact(const RecordRequest& request);
-  void JudgeChange(const ClusterRecord& change);
+  virtual void JudgeChange(const ClusterRecord& change);
   bool Counts(const CommitId& id) const { return id.sequence < counted_.size() && counted_[id.sequence] == id; }
-  void Expect(bool kept, const char* promise);
 
-  SimLoop loop_;
+  std::unique_ptr<SimLoop> own_loop_;
+  SimLoop& loop_;
   SimRandom random_;
   Weather weather_;
   std::array<Broker, kBrokers> brokers_;
   std::array<std::array<bool, kBrokers + 1>, kBrokers + 1> cut_ = {};
   std::map<BrokerId, std::unique_ptr<MemoryLog>> lost_disks_;
+  Followers::Limits sending_;
   std::optional<int> hand_over_;
   bool renew_ = false;
 
   ClusterRecord record_;
   int64_t revision_ = 0;
+  uint64_t etcd_restores_ = 0;
   uint64_t etcd_changes_ = 0;
   std::map<uint64_t, uint64_t> last_change_;   // of each epoch, as a count of etcd's changes
   std::vector<CommitId> counted_{CommitId()};  // by sequence

@@ -53,6 +53,13 @@ class MemoryLog final : public EntryLog {
     entries_.resize(synced_ - base_.sequence);
   }
 
+  // Makes this synced commit the base.
+  void Trim(uint64_t sequence) {
+    const CommitId base = At(sequence);
+    entries_.erase(entries_.begin(), entries_.begin() + static_cast<ptrdiff_t>(sequence - base_.sequence));
+    base_ = base;
+  }
+
   std::function<void(const CommitId&)> on_cut;
 
  private:

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "fmt/format.h"
-#include "tests/cluster/cluster_world.h"
 
 namespace penstock::broker {
 namespace {
@@ -19,6 +18,8 @@ ClusterWorld::Weather DrawWeather(SimRandom& random) {
           random.OneIn(3) ? 10 * kMilli : 150 * kMilli};
 }
 
+}  // namespace
+
 void Mend(ClusterWorld& world) {
   for (int broker = 0; broker < kBrokers; ++broker) {
     world.Start(broker);
@@ -26,7 +27,6 @@ void Mend(ClusterWorld& world) {
   }
 }
 
-// Gives the fault's name.
 const char* Strike(ClusterWorld& world, SimRandom& random, bool* has_lost_a_disk) {
   const auto any = [&](int ends) { return static_cast<int>(random.Below(static_cast<uint64_t>(ends))); };
   const int broker = world.leader() != ClusterWorld::kNobody && random.OneIn(2) ? world.leader() : any(kBrokers);
@@ -76,8 +76,6 @@ const char* Strike(ClusterWorld& world, SimRandom& random, bool* has_lost_a_disk
       return "cuts from etcd";
   }
 }
-
-}  // namespace
 
 std::string RunRandomFaults(uint64_t seed, std::map<std::string, uint64_t>* seen) {
   SimRandom random(seed);

@@ -5,7 +5,14 @@
 #include <map>
 #include <string>
 
+#include "tests/cluster/cluster_world.h"
+
 namespace penstock::broker {
+
+// Injects one fault of a process, a disk or the network, and returns its name. At most one disk is ever lost.
+const char* Strike(ClusterWorld& world, SimRandom& random, bool* has_lost_a_disk);
+// Starts all brokers and heals the network.
+void Mend(ClusterWorld& world);
 
 // Runs the cluster of a seed through a dozen faults, which overlap. Then all is mended, and the cluster has to work
 // again with all three brokers. Gives the first broken promise, or nothing. Adds what happened to `seen`.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/status.h"
 #include "fmt/format.h"
 #include "tests/support/recount.h"
 
@@ -21,26 +22,25 @@ SimBroker::SimBroker(const SimConfig& config, SimLoop& loop, SimClock& clock, Co
 SimBroker::~SimBroker() = default;
 
 void SimBroker::Start() {
+  if (backend_ != nullptr) return;
   store_.Reopen();
+  log_ = std::make_unique<LocalLog>(LocalLog::Options{.numbers_begin = config_.core.numbers_begin}, store_, clock_);
+  if (const absl::Status status = Recover(); !status.ok()) edge_.OnProblem("recovery", std::string(status.message()));
+}
+
+absl::Status SimBroker::Recover() {
+  CommitLog& log = backend_ != nullptr ? static_cast<CommitLog&>(*backend_) : *log_;
+  if (backend_ != nullptr) still_until_ = 0;  // the paused process was another one
   ++life_;
   own_clock_ = std::make_unique<PartitionClock>(clock_, boot_);
-  if (absl::Status status = own_clock_->Start(store_, config_.core.partition); !status.ok()) {
-    edge_.OnProblem("recovery", std::string(status.message()));
-    return;
-  }
-  log_ = std::make_unique<LocalLog>(LocalLog::Options{.numbers_begin = config_.core.numbers_begin}, store_, clock_);
-  const auto applied = ReadApplied(store_, config_.core.partition);
-  const auto epoch = applied.ok() ? log_->Begin(*applied, PartitionNow()) : applied.status();
-  auto core = epoch.ok() ? BrokerCore::Recover(config_.core, store_, {PartitionNow(), 0}, *epoch) : epoch.status();
-  if (!core.ok()) {
-    edge_.OnProblem("recovery", std::string(core.status().message()));
-    return;
-  }
-  core_ = *std::move(core);
+  RETURN_IF_ERROR(own_clock_->Start(reader(), config_.core.partition));
+  ASSIGN_OR_RETURN(const Applied applied, ReadApplied(reader(), config_.core.partition));
+  ASSIGN_OR_RETURN(const uint64_t epoch, log.Begin(applied, PartitionNow()));
+  ASSIGN_OR_RETURN(core_, BrokerCore::Recover(config_.core, reader(), {PartitionNow(), 0}, epoch));
   core_->SetClock(own_clock_->note());
   mailbox_ = std::make_unique<Mailbox>(MailboxLimits{.bytes = config_.mailbox_bytes}, clock_);
   writer_ =
-      std::make_unique<CommitWriter>(*log_, static_cast<EffectReceiver&>(*this), [this](const absl::Status& status) {
+      std::make_unique<CommitWriter>(log, static_cast<EffectReceiver&>(*this), [this](const absl::Status& status) {
         mailbox_->Close(OutcomeUnknown(status));
         closing_ = failed_ = true;
         Wake();
@@ -56,6 +56,7 @@ void SimBroker::Start() {
   slept_from_ = loop_.now();
   edge_.OnUp();
   ScheduleTurn(loop_.now());
+  return absl::OkStatus();
 }
 
 absl::Status SimBroker::Post(Command&& command, size_t bytes) {
@@ -104,7 +105,8 @@ void SimBroker::Turn() {
   CoreBatch batch = core_->Step(absl::MakeSpan(commands), now);
   if (script_ != nullptr) script_->Stepped(batch.sequence, batch.effects);
   for (const LogFact& fact : batch.effects.facts) {
-    if (fact.kind == LogFact::Kind::kRecordUnreadable) edge_.OnProblem("unreadable", fact.text);
+    if (fact.kind != LogFact::Kind::kRecordUnreadable) continue;
+    backend_ != nullptr ? backend_->OnUnreadable(fact.text) : edge_.OnProblem("unreadable", fact.text);
   }
   batch.effects.facts.clear();
   edge_.OnGivenOut(batch.effects);
@@ -173,7 +175,11 @@ void SimBroker::PumpWriter() {
   writing_ = std::move(waiting_.front());
   waiting_.pop_front();
   loop_.After(CommitTime(), [this, life = life_] {
-    if (life == life_) FinishWrite();
+    if (life != life_) return;
+    if (backend_ == nullptr || failed_) return FinishWrite();
+    backend_->Replicate(*writing_, [this, life] {
+      if (life == life_) FinishWrite();
+    });
   });
   if (blocked_) {
     waiting_.push_back(std::move(*blocked_));
@@ -223,7 +229,7 @@ void SimBroker::Kill(bool power_loss) {
   if (core_ == nullptr) return;
   auto cover = [&](Point point) { ++coverage_[static_cast<size_t>(point)]; };
   cover(Point::kKilled);
-  if (writing_ && writing_->sequence != 0 && !failed_) {
+  if (writing_ && writing_->sequence != 0 && !failed_ && backend_ == nullptr) {
     if (!waiting_.empty()) cover(Point::kKilledTwoInFlight);
     if (random_.OneIn(2) && store_.Commit(writing_->writes, random_.OneIn(2)).ok()) {
       cover(Point::kKilledMidCommitKept);
@@ -258,7 +264,7 @@ void SimBroker::Check() {
   if (core_ == nullptr || closing_ || !at_rest()) return;
   for (; committed_ > 0; --committed_) core_->Committed();
   ++coverage_[static_cast<size_t>(Point::kChecked)];
-  auto recovered = BrokerCore::Recover(config_.core, store_, {PartitionNow(), 0});
+  auto recovered = BrokerCore::Recover(config_.core, store(), {PartitionNow(), 0});
   if (!recovered.ok()) {
     edge_.OnProblem("recovery", std::string(recovered.status().message()));
     return;
@@ -267,10 +273,10 @@ void SimBroker::Check() {
   if (const std::string again = (*recovered)->DebugState(); living != again) {
     edge_.OnProblem("state", fmt::format("the core has\n{}a recovery gives\n{}", living, again));
   }
-  if (const std::string problems = Recount(config_.core, store_); !problems.empty()) {
+  if (const std::string problems = Recount(config_.core, store()); !problems.empty()) {
     edge_.OnProblem("recount", problems);
   }
-  if (!store_.misuse().empty()) edge_.OnProblem("store", store_.misuse());
+  if (!store().misuse().empty()) edge_.OnProblem("store", store().misuse());
 }
 
 Effects SimBroker::AskAtRest(Command command) {
@@ -279,7 +285,7 @@ Effects SimBroker::AskAtRest(Command command) {
   const CoreNow now = core_clock_.Read(own_clock_->ReadPartition(), taken_, mailbox_->worker_put_count());
   CoreBatch batch = core_->Step(absl::MakeSpan(commands), now);
   if (batch.sequence != 0) {
-    if (absl::Status status = store_.Commit(batch.writes, true); status.ok()) core_->Committed();
+    if (absl::Status status = store().Commit(batch.writes, true); status.ok()) core_->Committed();
   }
   return std::move(batch.effects);
 }

@@ -15,6 +15,7 @@
 #include "broker/engine/partition_clock.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/door_script.h"
+#include "tests/simulation/sim_backend.h"
 #include "tests/simulation/sim_config.h"
 #include "tests/simulation/sim_loop.h"
 #include "tests/simulation/sim_store.h"
@@ -43,7 +44,10 @@ class SimBroker : private EffectReceiver {
   SimBroker(const SimConfig& config, SimLoop& loop, SimClock& clock, Coverage& coverage, Edge& edge);
   ~SimBroker() override;
 
+  // Does nothing with a backend, which calls Recover instead.
   void Start();
+  absl::Status Recover();
+  void set_backend(SimBackend* backend) { backend_ = backend; }
   bool up() const { return core_ != nullptr && !closing_; }
   bool running() const { return core_ != nullptr; }
 
@@ -60,8 +64,9 @@ class SimBroker : private EffectReceiver {
   // Everything in the process stands still until then.
   void StandStill(Span until) { still_until_ = std::max(still_until_, until); }
   Span still_until() const { return still_until_; }
-  SimStore& store() { return store_; }
-  const SimStore& store() const { return store_; }
+  SimStore& store() { return backend_ != nullptr ? backend_->store() : store_; }
+  const SimStore& store() const { return backend_ != nullptr ? backend_->store() : store_; }
+  const StoreReader& reader() const { return backend_ != nullptr ? backend_->reader() : store_; }
   // What it goes by.
   const PartitionClock& clock() const { return *own_clock_; }
   Time WallNow() const { return ToMicros(own_clock_->Read().wall); }
@@ -103,6 +108,7 @@ class SimBroker : private EffectReceiver {
   Edge& edge_;
   SimRandom random_;
   SimStore store_;
+  SimBackend* backend_ = nullptr;
   std::unique_ptr<DoorScript> script_;
   std::vector<uint64_t> script_steps_;  // of the batches in flight
 

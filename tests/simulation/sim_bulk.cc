@@ -30,7 +30,7 @@ BulkCore::Options OptionsFor(const SimConfig& config) {
 // The store as it is. A read is over before anything else happens, so it needs no copy.
 class StoreNow final : public StoreReader {
  public:
-  explicit StoreNow(const SimStore& store) : store_(store) {}
+  explicit StoreNow(const StoreReader& store) : store_(store) {}
   absl::StatusOr<std::string> Get(Family family, std::string_view key) const override {
     return store_.Get(family, key);
   }
@@ -44,7 +44,7 @@ class StoreNow final : public StoreReader {
   }
 
  private:
-  const SimStore& store_;
+  const StoreReader& store_;
 };
 
 }  // namespace
@@ -159,7 +159,7 @@ absl::Status SimBulk::Read(std::function<void(std::unique_ptr<TaskReader>)> read
   Later(random_.OneIn(10) ? random_.Between(1, 50) * kMilli : random_.Between(20, 500), [this, read = std::move(read)] {
     if (!broker_.running()) return read(nullptr);
     read(std::make_unique<TaskReader>(
-        std::make_unique<StoreNow>(broker_.store()), world_.config().core.partition,
+        std::make_unique<StoreNow>(broker_.reader()), world_.config().core.partition,
         ReadingTime(broker_.WallNow() - broker_.clock().offset(), broker_.clock().offset())));
   });
   return absl::OkStatus();
@@ -189,7 +189,7 @@ void SimBulk::End(const std::string& id, BulkCore::Done done) {
 }
 
 void SimBulk::EnterEngine() {
-  BulkCore::Jobs jobs = BulkCore::ReadJobs(broker_.store(), world_.config().core.partition, ApiLimits());
+  BulkCore::Jobs jobs = BulkCore::ReadJobs(broker_.reader(), world_.config().core.partition, ApiLimits());
   for (const auto& [id, job] : jobs) {
     if (!job->over()) world_.Cover(Point::kBulkResumed);
   }

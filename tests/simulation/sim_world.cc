@@ -87,6 +87,23 @@ void SimWorld::OnProblem(std::string rule, std::string what) {
 }
 
 void SimWorld::Run() {
+  StartAll();
+  FaultTick();
+  CheckTick();
+  RunPhases();
+  if (!over_) Finish();
+  if (problems_.empty() && drained_) ExpectNothingLeft();
+}
+
+void SimWorld::RunOn(SimBackend& backend, const std::function<void()>& settle) {
+  broker_.set_backend(&backend);
+  StartAll();
+  RunPhases();
+  if (!over_ && drained_) settle();
+  if (!over_) Finish();
+}
+
+void SimWorld::StartAll() {
   histcheck::Event& line = Log(Op::kConfig);
   line.max_delay = config_.max_delay + 10;
   // Two batches are ahead of one, and the broker may stand still meanwhile.
@@ -103,8 +120,9 @@ void SimWorld::Run() {
   if (bulk_client_ != nullptr) bulk_client_->Start();
   if (scheduler_ != nullptr) scheduler_->Start();
   if (searcher_ != nullptr) searcher_->Start();
-  FaultTick();
-  CheckTick();
+}
+
+void SimWorld::RunPhases() {
   while (!over_ && loop_.events() < config_.events && loop_.now() < config_.span && loop_.RunOne()) {
   }
   if (!over_) BeginQuiet();
@@ -112,7 +130,6 @@ void SimWorld::Run() {
   while (!over_ && !drained_ && loop_.now() < quiet_since_ + kLiveness && loop_.events() < events_most &&
          loop_.RunOne()) {
   }
-  if (!over_) Finish();
 }
 
 // --- the network ---
@@ -650,10 +667,7 @@ void SimWorld::Finish() {
     broker_.Check();
     LogEnd();
   }
-  const std::vector<SimProblem> found = problems_;
   Judge();
-  if (!problems_.empty() || !drained_) return;
-  ExpectNothingLeft();
 }
 
 void SimWorld::LogEnd() {

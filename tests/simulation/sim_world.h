@@ -41,6 +41,9 @@ class SimWorld : private SimBroker::Edge {
   ~SimWorld() override;
 
   void Run();
+  // Runs the clients and workers against a backend, whose owner injects the broker's faults. `settle` is called when
+  // all tasks have ended, and runs the loop until the backend has recovered and the engine is at rest.
+  void RunOn(SimBackend& backend, const std::function<void()>& settle);
 
   const std::vector<SimProblem>& problems() const { return problems_; }
   const histcheck::History& history() const { return history_; }
@@ -55,6 +58,7 @@ class SimWorld : private SimBroker::Edge {
   bool has(Feature feature) const { return config_.has(feature); }
   SimLoop& loop() { return loop_; }
   SimClock& clock() { return clock_; }
+  SimBroker& broker() { return broker_; }
   const SimBroker& broker() const { return broker_; }
   void Cover(Point point) { ++coverage_[static_cast<size_t>(point)]; }
   bool quiet() const { return quiet_; }
@@ -134,6 +138,8 @@ class SimWorld : private SimBroker::Edge {
   void Heard(Stream* stream);
   void HearWatch(Ticket ticket, const absl::Status& status, const TaskSnapshot& snapshot, bool event);
 
+  void StartAll();
+  void RunPhases();
   void FaultTick();
   void MoveClock();
   void CheckTick();

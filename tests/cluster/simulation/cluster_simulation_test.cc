@@ -1,0 +1,54 @@
+#include <cstdlib>
+
+#include "common/logging.h"
+#include "fmt/format.h"
+#include "gtest/gtest.h"
+#include "tests/cluster/simulation/record_kinds.h"
+#include "tests/cluster/simulation/scenario.h"
+#include "tests/support/seeds.h"
+
+namespace penstock::broker::cluster_sim {
+
+namespace {
+
+constexpr uint32_t kDefaultSeeds = 200;
+
+class ClusterSimulationTest : public ::testing::Test {
+ protected:
+  static void SetUpTestSuite() { ASSERT_TRUE(SetUpLogging({.level = "off", .format = "text", .file = ""}).ok()); }
+};
+
+TEST_F(ClusterSimulationTest, NothingIsLostWhileOneReplicaIsIntact) {
+  const char* first = std::getenv("PENSTOCK_SEED");
+  const uint64_t begin = first != nullptr ? std::strtoull(first, nullptr, 10) : 1;
+  const uint32_t seeds = Seeds(kDefaultSeeds);
+  std::map<std::string, uint64_t> events;
+  for (uint64_t seed = begin; seed < begin + seeds; ++seed) {
+    const ScenarioResult result = RunScenario(seed);
+    for (const auto& [name, count] : result.events) events[name] += count;
+    if (result.problems.empty()) continue;
+    ADD_FAILURE() << "PENSTOCK_SEED=" << seed << " PENSTOCK_SEEDS=1\n" << result.problems;
+    if (GTEST_FLAG_GET(fail_fast)) return;
+  }
+  for (const auto& [name, count] : events) fmt::print("{:>10} {}\n", count, name);
+  if (seeds < kDefaultSeeds) return;
+  for (const RecordKind& kind : kRecordKinds)
+    EXPECT_GT(events[fmt::format("failed reads: {}", kind.name)], 0u) << kind.name;
+  for (const char* event :
+       {"unreadable records", "flipped bits", "unusable stores", "repairs", "corrupt copies rejected",
+        "copies to catch up", "handovers by corrupt leaders", "etcd restores", "etcd wipes", "stale terms", "rebuilds",
+        "refused rebuilds", "rebuilds with --accept-loss", "superseded stores", "begin --anew", "copies 1", "forget",
+        "lost disks", "tasks checked"}) {
+    EXPECT_GT(events[event], 0u) << event;
+  }
+}
+
+TEST_F(ClusterSimulationTest, TheSeedDeterminesTheRun) {
+  const uint64_t hash = RunScenario(3).trace_hash;
+  EXPECT_NE(RunScenario(4).trace_hash, hash);
+  EXPECT_EQ(RunScenario(3).trace_hash, hash);
+}
+
+}  // namespace
+
+}  // namespace penstock::broker::cluster_sim

@@ -1,0 +1,65 @@
+#ifndef PENSTOCK_TESTS_CLUSTER_SIMULATION_RECORD_KINDS_H_
+#define PENSTOCK_TESTS_CLUSTER_SIMULATION_RECORD_KINDS_H_
+
+#include <array>
+#include <stdexcept>
+#include <string_view>
+
+#include "broker/storage/commit_batch.h"
+
+namespace penstock::broker::cluster_sim {
+
+struct RecordKind {
+  std::string_view name;
+  Family family;
+  char tag;  // 0: the family has only this kind
+};
+
+// Those of broker/storage/keys.h, and "applied".
+inline constexpr auto kRecordKinds = std::to_array<RecordKind>({
+    {"applied", Family::kMeta, 'a'},
+    {"queue", Family::kMeta, 'q'},
+    {"type", Family::kMeta, 't'},
+    {"session", Family::kMeta, 's'},
+    {"schedule", Family::kMeta, 'd'},
+    {"schedule progress", Family::kMeta, 'n'},
+    {"throttle", Family::kMeta, 'l'},
+    {"bulk job", Family::kMeta, 'b'},
+    {"audit entry", Family::kMeta, 'u'},
+    {"signing key", Family::kMeta, 'g'},
+    {"clock", Family::kMeta, 'w'},
+    {"checkpoint piece", Family::kMeta, 'k'},
+    {"checkpoint in use", Family::kMeta, 'p'},
+    {"block", Family::kBlocks, 0},
+    {"delta", Family::kDeltas, 0},
+    {"task record", Family::kTasks, 'R'},
+    {"attempt", Family::kTasks, 'A'},
+    {"log", Family::kTasks, 'L'},
+    {"result", Family::kTasks, 'O'},
+    {"spec", Family::kTasks, 'S'},
+    {"task checkpoint", Family::kTasks, 'P'},
+    {"compacted block", Family::kTasks, 'B'},
+    {"timer", Family::kIndex, 'T'},
+    {"expiry", Family::kIndex, 'E'},
+    {"unique key", Family::kIndex, 'U'},
+    {"request", Family::kIndex, 'Q'},
+    {"done", Family::kIndex, 'D'},
+    {"retention", Family::kIndex, 'R'},
+    {"finishes", Family::kIndex, 'F'},
+    {"expiry list", Family::kIndex, 'X'},
+    {"segment", Family::kIndex, 'S'},
+    {"history", Family::kHistory, 0},
+});
+
+// Throws for an unlisted kind, so that a new one cannot go untested.
+inline std::string_view KindOf(Family family, std::string_view key) {
+  const char tag = key.at(family == Family::kTasks ? 9 : 1);
+  for (const RecordKind& kind : kRecordKinds) {
+    if (kind.family == family && (kind.tag == 0 || kind.tag == tag)) return kind.name;
+  }
+  throw std::invalid_argument("kRecordKinds lacks a kind of record");
+}
+
+}  // namespace penstock::broker::cluster_sim
+
+#endif  // PENSTOCK_TESTS_CLUSTER_SIMULATION_RECORD_KINDS_H_

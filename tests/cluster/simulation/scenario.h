@@ -1,0 +1,21 @@
+#ifndef PENSTOCK_TESTS_CLUSTER_SIMULATION_SCENARIO_H_
+#define PENSTOCK_TESTS_CLUSTER_SIMULATION_SCENARIO_H_
+
+#include <cstdint>
+#include <map>
+#include <string>
+
+namespace penstock::broker::cluster_sim {
+
+struct ScenarioResult {
+  std::string problems;  // one per line
+  std::map<std::string, uint64_t> events;
+  uint64_t trace_hash = 0;
+};
+
+// Runs the workload and the faults of a seed, lets the cluster recover, and checks the stores and the history.
+ScenarioResult RunScenario(uint64_t seed);
+
+}  // namespace penstock::broker::cluster_sim
+
+#endif  // PENSTOCK_TESTS_CLUSTER_SIMULATION_SCENARIO_H_
