@@ -98,12 +98,16 @@ absl::Status Rebuild(SimCluster& cluster, const std::string& from) {
   const auto has = [&](const LogPosition& position) {
     return HistoryContains(replica.epoch_starts(), replica.log().last(), position);
   };
-  const bool is_complete = has(PositionOf(found.acknowledged.value_or(found.last), found.epoch_starts)) &&
-                           (HistoryContains(found, {found.halted_at}) || has({found.halted_at}));
+  const bool is_complete =
+      has(PositionOf(found.acknowledged.value_or(found.last), found.epoch_starts)) && has({found.halted_at});
   if (from.empty() && !is_complete) return absl::FailedPreconditionError("the broker lacks acknowledged commits");
   const ClusterRecord& noted = cluster.node(chosen.broker).noted;
   ClusterRecord origin = noted.cluster != 0 ? noted : found;
-  if (!from.empty() || !has(PositionOf(found.last, found.epoch_starts))) origin.superseded_before = chosen.epoch;
+  if (!from.empty() || !has(PositionOf(found.last, found.epoch_starts))) {
+    if (from.empty() && cluster.node(chosen.broker).marked_corrupt)
+      return absl::FailedPreconditionError("a corrupt store would replace the diverged ones");
+    origin.superseded_before = chosen.epoch;
+  }
   return Claim(cluster, chosen, origin);
 }
 
