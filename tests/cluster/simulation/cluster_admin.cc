@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <vector>
 
-#include "broker/cluster/cluster_view.h"
 #include "broker/core/state/epochs.h"
 #include "client/cli/cluster_choice.h"
 #include "common/status.h"
@@ -27,6 +26,14 @@ Data::State DataState(const Replica& replica, const ClusterRecord& noted, Span n
   const bool is_lost =
       noted.cluster == 0 ? found.halt != Halt::kNone : found.halt == Halt::kRecordLost || AreRelated(found, noted);
   return is_lost ? Data::STATE_RECORD_LOST : Data::STATE_FOREIGN;
+}
+
+// As in cluster_view.cc
+CommitId LastAcknowledged(const Replica& replica) {
+  const ClusterRecord& record = replica.watch().found();
+  const LogPosition own = replica.position();
+  const CommitId acknowledged = record.acknowledged.value_or(record.last);
+  return HistoryContains(record, own) && acknowledged.sequence < own.commit.sequence ? acknowledged : own.commit;
 }
 
 // Describer::Run

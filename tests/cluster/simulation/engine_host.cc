@@ -2,9 +2,18 @@
 
 #include <utility>
 
-#include "broker/cluster/wire.h"
-
 namespace penstock::broker::cluster_sim {
+namespace {
+
+// The last operation of a commit sets "applied".
+Entry ToEntry(const CommitBatch& batch) {
+  std::string_view value;
+  batch.ForEach([&](const CommitBatch::Operation& operation) { value = operation.value; });
+  const Applied applied = DecodeApplied(AppliedKey(0), value).value();
+  return {{applied.sequence, applied.epoch, applied.hash}, std::make_shared<const std::string>(batch.operations())};
+}
+
+}  // namespace
 
 EngineHost::EngineHost(SimWorld& world, SimCluster& cluster)
     : loop_(world.loop()),
@@ -54,7 +63,7 @@ void EngineHost::CommitOnStaleBranch(int broker, SimTerm& term) {
   CommitBatch batch;
   batch.Put(Family::kMeta, key,
             EncodeApplied(key, {cluster_.log(broker).last().sequence + 1, term.epoch, 0, random_.Bits()}));
-  term.request = {EntryOf(batch.operations()).value(), stale_leaders_acknowledge_};
+  term.request = {ToEntry(batch), stale_leaders_acknowledge_};
   term.done = [](const absl::Status&) {};
 }
 
@@ -68,9 +77,8 @@ void EngineHost::Replicate(const CoreBatch& batch, std::function<void()> done) {
     return term_->Answer(absl::AbortedError("a read failed, or the term has ended"));
   }
   committed_after_failed_read_ |= term_->read_failed;
-  term_->request = batch.sequence == 0
-                       ? SimTerm::Request()
-                       : SimTerm::Request{EntryOf(batch.writes.operations()).value(), !batch.effects.empty()};
+  term_->request =
+      batch.sequence == 0 ? SimTerm::Request() : SimTerm::Request{ToEntry(batch.writes), !batch.effects.empty()};
   cluster_.Wake(host_);
   loop_.After(2 * cluster_.replica(host_)->options().failover_after, [this, term = term_, request = ++requests_] {
     if (request != requests_ || !term->done) return;
