@@ -20,6 +20,12 @@ inline absl::Status CallStatus(const grpc::Status& status) {
       status.error_message().find("RST_STREAM with error code 11") != std::string::npos) {
     return absl::UnavailableError("the broker has no memory for the call just now: " + status.error_message());
   }
+  // An HTTP/2 proxy resets or truncates the stream when its broker dies.
+  if ((status.error_code() == grpc::StatusCode::INTERNAL &&
+       status.error_message().starts_with("Received RST_STREAM")) ||
+      (status.error_code() == grpc::StatusCode::UNKNOWN && status.error_message() == "Stream removed")) {
+    return absl::UnavailableError("the call was interrupted: " + status.error_message());
+  }
   return FromGrpc(status);
 }
 

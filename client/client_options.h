@@ -30,6 +30,7 @@ struct ClientOptions {
   // Pause before connecting again: drawn from 0 to a bound that doubles from the first to the second value. The same
   // pause is added to the time after which a busy broker asked to come again. Such repetitions are one for ten calls,
   // and one a second beside that; whatever has to wait for its turn waits, until its deadline.
+  // While a DNS name is unreachable, the pause is at most 1 s, so that a new address is found quickly.
   absl::Duration reconnect_min = absl::Milliseconds(50);
   absl::Duration reconnect_max = absl::Seconds(5);
   // PEM files. ca_file empty: plain text. With ca_file the broker's certificate is checked; cert_file and key_file,

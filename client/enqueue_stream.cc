@@ -271,6 +271,11 @@ void EnqueueStream::OnWriteDone(bool ok) {
   if (ok) WriteNext();  // if not, OnDone follows
 }
 
+void EnqueueStream::OnReadInitialMetadataDone(bool ok) {
+  MutexLock lock(mu_);
+  if (ok) route_->OnResponse(attempt_, *context_);
+}
+
 void EnqueueStream::OnReadDone(bool ok) {
   Answers answers;
   {
@@ -370,6 +375,7 @@ void EnqueueStream::Connect() {
   attempt_ = route_->Current();
   KeepGrpcCallbacks();
   context_ = std::make_unique<grpc::ClientContext>();
+  route_->PrepareStream(context_.get());
   attempt_->stub<v1::TaskService::Stub>().async()->EnqueueStream(context_.get(), this);
   StartRead(&response_);
   // Writes are started from other threads than gRPC's: without a hold, the call could end under them.

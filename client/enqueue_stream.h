@@ -119,6 +119,7 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
     return now < frame.first_sent + bounds_.send_again;
   }
 
+  void OnReadInitialMetadataDone(bool ok) override;
   void OnReadDone(bool ok) override;
   void OnWriteDone(bool ok) override;
   void OnDone(const grpc::Status& result) override;

@@ -39,6 +39,7 @@ absl::Status GrpcCalls::Call(absl::FunctionRef<grpc::Status(Way&, grpc::ClientCo
     context.set_wait_for_ready(!fail_fast && !in_cluster);
     const bool was_refused = IsRefusedForNow(status);
     status = CallStatus(rpc(*attempt.way, &context));
+    if (status.ok()) route_->OnResponse(attempt, context);
     const bool refused = IsRefusedForNow(status);
     if (was_refused && !refused) {
       MutexLock lock(mu_);

@@ -95,6 +95,7 @@ void WaitCalls::OnAnswer(Waits::iterator wait, const absl::Status& status) {
   std::optional<absl::StatusOr<TaskInfo>> result;
   {
     MutexLock lock(mu_);
+    if (status.ok()) wait->connection->route->OnResponse(wait->attempt, *wait->context);
     wait->context.reset();
     result = ResultOf(wait, status);
   }

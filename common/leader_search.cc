@@ -12,6 +12,11 @@ namespace {
 
 // Longer than an attempt to connect and the longest pause together.
 constexpr absl::Duration kStreakEnds = absl::Seconds(3);
+// After a leader has proved unreachable: how long new streams ask for forwarding, and how long hints to it are ignored.
+constexpr absl::Duration kRequestForwardingFor = absl::Seconds(5);
+constexpr absl::Duration kIgnoreHintsFor = absl::Minutes(1);
+// If no follower forwards for so long, the named leader is tried again.
+constexpr absl::Duration kBalancerTimeout = absl::Seconds(3);
 
 }  // namespace
 
@@ -33,25 +38,63 @@ absl::StatusOr<std::vector<std::string>> SplitBrokers(std::string_view text) {
   return brokers;
 }
 
-LeaderSearch::Next LeaderSearch::OnFailure(uint64_t turn, const std::optional<std::string>& leader,
-                                           absl::Duration now) {
+LeaderSearch::Next LeaderSearch::OnFailure(uint64_t turn, const std::optional<std::string>& leader, absl::Duration now,
+                                           bool connect_failed) {
   was_refused_ |= leader.has_value();
   if (!in_cluster()) return {};
   if (now - std::exchange(failed_at_, now) > kStreakEnds) {
     streak_ = 0;
     streak_began_ = now;
   }
-  if (turn == turn_) Move(leader.value_or(""));
+  if (turn == turn_) {
+    // A follower that names the address that was called shares that address with the leader.
+    const bool unreachable = leader ? *leader == current() : !detour_.empty() && (connect_failed || streak_ > 0);
+    if (leader && !unreachable) unreachable_at_.erase(current());
+    const bool forwarding_untried = unreachable && MarkUnreachable(current(), now);
+    if (leader && !leader->empty() && now - streak_began_ > kBalancerTimeout) behind_balancer_ = false;
+    Move(leader.value_or(""));
+    untried_ |= forwarding_untried;
+  }
   return {std::clamp((now - streak_began_) / 16, absl::Milliseconds(10), absl::Seconds(1)), untried_};
+}
+
+void LeaderSearch::OnLeaderHint(uint64_t turn, const std::string& leader, absl::Duration now) {
+  if (turn != turn_ || leader == current() || !IsListed(leader)) return;
+  const auto failed = unreachable_at_.find(leader);
+  if (failed != unreachable_at_.end() && now - failed->second < kIgnoreHintsFor) return;
+  ++turn_;
+  detour_ = leader;
+}
+
+void LeaderSearch::OnStreamForwarded(absl::Duration now) {
+  for (const std::string& leader : UnreachableLeaders(now)) behind_balancer_ |= !IsListed(leader);
+}
+
+std::vector<std::string> LeaderSearch::UnreachableLeaders(absl::Duration now) const {
+  std::vector<std::string> leaders;
+  for (const auto& [leader, failed_at] : unreachable_at_) {
+    if (now - failed_at < kRequestForwardingFor) leaders.push_back(leader);
+  }
+  return leaders;
+}
+
+bool LeaderSearch::IsListed(const std::string& broker) const {
+  return std::find(listed_.begin(), listed_.end(), broker) != listed_.end();
+}
+
+bool LeaderSearch::MarkUnreachable(const std::string& leader, absl::Duration now) {
+  std::erase_if(unreachable_at_, [now](const auto& entry) { return now - entry.second >= kIgnoreHintsFor; });
+  const auto [entry, is_new] = unreachable_at_.try_emplace(leader, now);
+  return is_new || now - std::exchange(entry->second, now) >= kRequestForwardingFor;
 }
 
 void LeaderSearch::Move(const std::string& leader) {
   ++turn_;
   ++streak_;
   const std::string failed = current();
-  const bool is_listed = std::find(listed_.begin(), listed_.end(), leader) != listed_.end();
   // The list may have an unlisted leader under a name that is reachable, and that fits its certificate.
-  const bool follows = !leader.empty() && leader != failed && (is_listed || streak_ >= listed_.size());
+  const bool follows =
+      !leader.empty() && leader != failed && (IsListed(leader) || (streak_ >= listed_.size() && !behind_balancer_));
   detour_ = follows ? leader : "";
   untried_ = follows || streak_ < listed_.size();
   if (follows) return;

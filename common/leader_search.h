@@ -2,6 +2,7 @@
 #define PENSTOCK_COMMON_LEADER_SEARCH_H_
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -38,9 +39,24 @@ class LeaderSearch {
   const std::vector<std::string>& listed() const { return listed_; }
 
   // A call that began at `turn` has found no leader. `leader`: as LeaderOf (status_details.h) gives it.
-  Next OnFailure(uint64_t turn, const std::optional<std::string>& leader, absl::Duration now);
+  // `connect_failed`: no connection to the broker could be established.
+  Next OnFailure(uint64_t turn, const std::optional<std::string>& leader, absl::Duration now,
+                 bool connect_failed = false);
+  // A follower has forwarded a call that began at `turn` to `leader`. Moves there if that is a listed address.
+  void OnLeaderHint(uint64_t turn, const std::string& leader, absl::Duration now);
+  // A follower has forwarded a bidirectional stream.
+  void OnStreamForwarded(absl::Duration now);
+
+  // The named leaders that recently proved unreachable. Followers should forward streams to these, and only to these:
+  // a leader may be unreachable because it has died, and its successor should be called directly.
+  std::vector<std::string> UnreachableLeaders(absl::Duration now) const;
+  // An unlisted leader was alive but unreachable, so followers should forward streams to any leader.
+  bool behind_balancer() const { return behind_balancer_; }
 
  private:
+  bool IsListed(const std::string& broker) const;
+  // Returns whether that is news.
+  bool MarkUnreachable(const std::string& leader, absl::Duration now);
   void Move(const std::string& leader);
 
   const std::vector<std::string> listed_;
@@ -49,6 +65,8 @@ class LeaderSearch {
   uint64_t turn_ = 0;
   bool was_refused_ = false;
   bool untried_ = false;
+  std::map<std::string, absl::Duration> unreachable_at_;
+  bool behind_balancer_ = false;
   // A streak is failures with little time between them.
   size_t streak_ = 0;
   absl::Duration streak_began_;

@@ -45,8 +45,10 @@ std::vector<TaskId> ToIds(const google::protobuf::RepeatedPtrField<std::string>&
 // One stream. Deletes itself when it is over, and keeps the session alive until then.
 class BrokerSession::Reactor : public grpc::ClientBidiReactor<v1::WorkRequest, v1::WorkResponse> {
  public:
-  Reactor(std::shared_ptr<BrokerSession> session, v1::WorkerService::Stub& stub) : session_(std::move(session)) {
-    stub.async()->Work(&context_, this);
+  Reactor(std::shared_ptr<BrokerSession> session, Route& route, Route::Attempt attempt)
+      : session_(std::move(session)), route_(route), attempt_(std::move(attempt)) {
+    route_.PrepareStream(&context_);
+    attempt_->stub<v1::WorkerService::Stub>().async()->Work(&context_, this);
     AddHold();  // writes come from other threads than gRPC's
     StartRead(&response_);
     StartCall();
@@ -59,6 +61,9 @@ class BrokerSession::Reactor : public grpc::ClientBidiReactor<v1::WorkRequest, v
   }
   void Release() {
     if (!std::exchange(released_, true)) RemoveHold();
+  }
+  void OnReadInitialMetadataDone(bool ok) override {
+    if (ok) route_.OnResponse(attempt_, context_);
   }
   void OnReadDone(bool ok) override {
     if (!ok) return session_->OnEnd(this);
@@ -75,6 +80,8 @@ class BrokerSession::Reactor : public grpc::ClientBidiReactor<v1::WorkRequest, v
 
  private:
   const std::shared_ptr<BrokerSession> session_;
+  Route& route_;
+  const Route::Attempt attempt_;
   grpc::ClientContext context_;
   v1::WorkResponse response_;
   bool released_ = false;  // guarded by the session's mutex
@@ -116,7 +123,7 @@ void BrokerSession::Connect() {
   attempt_ = route_->Current();
   // The core says how long to wait between attempts; gRPC would wait for longer by itself.
   grpc::experimental::ChannelResetConnectionBackoff(&attempt_->channel());
-  reactor_ = new Reactor(shared_from_this(), attempt_->stub<v1::WorkerService::Stub>());
+  reactor_ = new Reactor(shared_from_this(), *route_, attempt_);
   request_.Clear();
   FillHello(options_, types_, session_id_, core_.Held(), request_.mutable_hello());
   writing_ = true;
@@ -228,7 +235,9 @@ void BrokerSession::OnDone(Reactor* reactor, const absl::Status& status) {
       cancels = core_.OnSessionLost();
       LogFor("worker").warn("session lost broker={} running={}; beginning a new one", options_.broker, cancels.size());
     }
-    const bool is_away = absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status) || absl::IsCancelled(status);
+    // INTERNAL: an HTTP/2 proxy has reset the stream.
+    const bool is_away = absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status) || absl::IsCancelled(status) ||
+                         absl::IsInternal(status);
     const Route::Next next = is_away ? route_->OnFailure(attempt_, status) : Route::Next();
     reconnect_at_ = ElapsedNow() + std::min(core_.NextBackoff(RandomFraction()), next.pause_max);
     const std::string reason(ToStd(status.message()));

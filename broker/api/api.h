@@ -76,7 +76,7 @@ class Api {
   const v1::GetLimitsResponse limits_shown;
   BackupDoor* const backups;
   ClusterDoor* const cluster;
-  Router* router = nullptr;  // set before the first call; null: there is one partition
+  Router* router = nullptr;  // set before the first call; null: this broker is standalone
   Gate gate;
   AuditLog audit;
   SigningKey signing_key;

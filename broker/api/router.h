@@ -10,7 +10,7 @@
 
 namespace penstock::broker {
 
-// Brings each call to the leader of its partition, in a cluster that has several; broker/routing/ implements it. Any
+// Brings each call to the leader of its partition, in a cluster; broker/routing/ implements it. Any
 // thread; never blocks.
 class Router {
  public:

@@ -1,7 +1,9 @@
 #include "broker/cluster/channels.h"
 
 #include <algorithm>
+#include <utility>
 
+#include "common/clock.h"
 #include "common/grpc/grpc_threads.h"
 #include "grpcpp/create_channel.h"
 #include "grpcpp/security/tls_certificate_provider.h"
@@ -33,6 +35,7 @@ std::shared_ptr<grpc::Channel> ClusterChannel(const std::string& address,
   arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 500);
   arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 2'000);  // for how long an attempt to connect may go on
+  arguments.SetInt(GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, kDnsMinIntervalMillis);
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
   arguments.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);  // they would keep a copy of what is sent
@@ -40,6 +43,29 @@ std::shared_ptr<grpc::Channel> ClusterChannel(const std::string& address,
   std::shared_ptr<grpc::Channel> channel = grpc::CreateCustomChannel("dns:///" + address, credentials, arguments);
   CorrectTimersOf(channel);
   return channel;
+}
+
+RefreshingChannel::RefreshingChannel(std::string address, std::shared_ptr<grpc::ChannelCredentials> credentials,
+                                     absl::Duration ping_after)
+    : address_(std::move(address)), credentials_(std::move(credentials)), ping_after_(ping_after), refresh_(address_) {
+  Replace();
+}
+
+std::shared_ptr<grpc::Channel> RefreshingChannel::Get() {
+  if (refresh_.IsDue(*channel_)) Replace();
+  return channel_;
+}
+
+void RefreshingChannel::OnNoResponse() {
+  // A connection attempt times out by itself.
+  const bool connected = channel_->GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_READY;
+  if (refresh_.uses_dns() && connected && ElapsedNow() - created_at_ >= 2 * DnsRefresh::kInterval) Replace();
+}
+
+void RefreshingChannel::Replace() {
+  channel_ = ClusterChannel(address_, credentials_, ping_after_);
+  refresh_ = DnsRefresh(address_);
+  created_at_ = ElapsedNow();
 }
 
 std::string CauseOf(const grpc::Status& status) {

@@ -6,6 +6,7 @@
 
 #include "absl/time/time.h"
 #include "broker/rpc/guard/tls_files.h"
+#include "common/grpc/dns_refresh.h"
 #include "grpcpp/channel.h"
 #include "grpcpp/security/credentials.h"
 
@@ -19,6 +20,28 @@ std::shared_ptr<grpc::ChannelCredentials> ClusterCredentials(const TlsOptions& t
 std::shared_ptr<grpc::Channel> ClusterChannel(const std::string& address,
                                               const std::shared_ptr<grpc::ChannelCredentials>& credentials,
                                               absl::Duration ping_after);
+
+// A long-lived ClusterChannel that follows changes of its DNS address. One thread at a time.
+class RefreshingChannel {
+ public:
+  RefreshingChannel(std::string address, std::shared_ptr<grpc::ChannelCredentials> credentials,
+                    absl::Duration ping_after);
+
+  // The channel for the next call.
+  std::shared_ptr<grpc::Channel> Get();
+  // A response is overdue: the server may have moved without closing the connection. Calls in flight continue.
+  void OnNoResponse();
+
+ private:
+  void Replace();
+
+  std::string address_;
+  std::shared_ptr<grpc::ChannelCredentials> credentials_;
+  absl::Duration ping_after_;
+  DnsRefresh refresh_;
+  std::shared_ptr<grpc::Channel> channel_;
+  absl::Duration created_at_;
+};
 
 // The end of gRPC's message, which names the cause.
 std::string CauseOf(const grpc::Status& status);

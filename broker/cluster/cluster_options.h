@@ -22,6 +22,7 @@ struct ClusterOptions {
   std::string host;         // empty: see addresses.h
   uint32_t copies = 2;
   absl::Duration failover_after = absl::Milliseconds(1'500);
+  bool always_forward = false;
   uint64_t keep_log = uint64_t{1} << 30;
   TlsOptions tls;                       // its client_ca_file is the authority of brokers and of etcd
   std::vector<std::string> partitions;  // as Placement::Make takes them

@@ -54,6 +54,7 @@ class Describer {
     if (leads()) AddLeadersProblems();
     view_.refusal = Refusal();
     FillLeader();
+    view_.applied_sequence = parts_.applier.applied();
     return std::move(view_);
   }
 

@@ -42,6 +42,7 @@ struct ClusterView {
   // What callers are told while no engine runs here: NotLeader (common/status_details.h).
   absl::Status refusal;
   ClusterDoor::Leader leader;
+  uint64_t applied_sequence = 0;  // the last commit in the store
   // On the leader: the followers that could lead as well as it does.
   std::vector<std::string> equals;
   EtcdFigures etcd;

@@ -74,8 +74,8 @@ EtcdClient::EtcdClient(const ClusterOptions& options, uint8_t partition, std::fu
     const EtcdAddress member = *ParseEtcdAddress(text, options.UsesTls());
     const std::string address = JoinAddress(member.at.host, member.at.port);
     members_.push_back(
-        {address, ClusterChannel(address, member.tls ? credentials : ClusterCredentials({}), kEtcdPing)});
-    members_.back().channel->GetState(/*try_to_connect=*/true);
+        {address, RefreshingChannel(address, member.tls ? credentials : ClusterCredentials({}), kEtcdPing)});
+    members_.back().channel.Get()->GetState(/*try_to_connect=*/true);
   }
 }
 
@@ -91,6 +91,7 @@ void EtcdClient::Send(const RecordRequest& request) {
   const auto is_earlier = [&](const Call& call) { return call.request.number == request.number; };
   if (const auto earlier = std::find_if(calls_.rbegin(), calls_.rend(), is_earlier); earlier != calls_.rend()) {
     figures_.error = fmt::format("{}: no answer", members_[earlier->member].address);
+    members_[earlier->member].channel.OnNoResponse();
     Leave(earlier->member);
   }
   Start(request, members_.size());
@@ -109,7 +110,7 @@ void EtcdClient::Start(const RecordRequest& request, size_t tries) {
   call->request = request;
   call->txn = TransactionOf(key_, request);
   call->context.set_deadline(GrpcDeadline(kEtcdDeadline));
-  grpc::TemplatedGenericStub<etcd::TxnRequest, etcd::TxnResponse>(members_[current_].channel)
+  grpc::TemplatedGenericStub<etcd::TxnRequest, etcd::TxnResponse>(members_[current_].channel.Get())
       .UnaryCall(&call->context, "/etcdserverpb.KV/Txn", {}, &call->txn, &call->response,
                  [this, call](const grpc::Status& status) { OnDone(call, status); });
 }
@@ -150,7 +151,7 @@ void EtcdClient::CompactIfDue(int64_t revision) {
   const auto call = calls_.emplace(calls_.end());
   call->compaction.set_revision(old);
   call->context.set_deadline(GrpcDeadline(kKeepRevisions));
-  grpc::TemplatedGenericStub<etcd::CompactionRequest, etcd::CompactionResponse>(members_[current_].channel)
+  grpc::TemplatedGenericStub<etcd::CompactionRequest, etcd::CompactionResponse>(members_[current_].channel.Get())
       .UnaryCall(&call->context, "/etcdserverpb.KV/Compact", {}, &call->compaction, &call->compacted,
                  [this, call](const grpc::Status& status) {
                    MutexLock lock(mu_);

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "broker/cluster/channels.h"
 #include "broker/cluster/cluster_options.h"
 #include "broker/cluster/messages.h"
 #include "common/mutex.h"
@@ -47,7 +48,7 @@ class EtcdClient {
  private:
   struct Member {
     std::string address;
-    std::shared_ptr<grpc::Channel> channel;
+    RefreshingChannel channel;
   };
   struct Call;
   using Calls = std::list<Call>;
@@ -61,7 +62,7 @@ class EtcdClient {
 
   const std::string key_;
   const std::function<void(RecordAnswer)> on_answer_;
-  std::vector<Member> members_;  // constant after construction
+  std::vector<Member> members_;  // their channels are guarded by mu_
 
   mutable Mutex mu_;
   CondVar ended_;

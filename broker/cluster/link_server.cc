@@ -168,11 +168,7 @@ class GrpcLinkServer final : public LinkServer, private LinkService {
                                        const Request& request) {
     grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
     const auto done = [reactor](const absl::Status& status) { reactor->Finish(ToGrpc(status)); };
-    if (add) {
-      add(request, done);
-    } else {
-      done(absl::UnimplementedError("this broker has one partition"));
-    }
+    add(request, done);
     return reactor;
   }
 

@@ -25,7 +25,7 @@ class LinkServer {
     std::function<void(StreamId)> on_end;
     std::function<absl::Status(const wire::CopyStoreRequest&, WritePiece)> send_store;
   };
-  // For the calls that brokers pass on to each other; empty where there is one partition.
+  // For the calls that brokers pass on to each other.
   struct PassedOn {
     template <class Request>
     using Add = std::function<void(const Request&, std::function<void(const absl::Status&)> done)>;

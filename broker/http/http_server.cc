@@ -16,6 +16,7 @@
 #include <tuple>
 #include <utility>
 
+#include "absl/strings/numbers.h"
 #include "broker/http/listen_address.h"
 #include "common/mutex.h"
 #include "common/peer.h"
@@ -232,12 +233,40 @@ class HttpServerImpl : public HttpServer {
       return Send(connection, refusal);
     }
     if (std::exchange(*body_bytes, 0) > 0) return MHD_YES;  // whatever it says
-    if (std::string_view(method) == MHD_HTTP_METHOD_OPTIONS) return Send(connection, server.AnswerOptions(path));
-    if (std::string_view(path) != "/metrics") return Send(connection, server.AnswerAtOnce(path));
+    if (std::string_view(method) == MHD_HTTP_METHOD_OPTIONS)
+      return Send(connection, server.AnswerOptions(connection, path));
+    if (std::string_view(path) != "/metrics") return Send(connection, server.AnswerAtOnce(connection, path));
     return server.SendMetrics(connection, static_cast<Client*>(*client));
   }
 
-  Answer AnswerAtOnce(std::string_view path) const {
+  Answer AnswerServing() const {
+    const Health health = health_();
+    if (health.live && health.not_serving.empty()) return Text(MHD_HTTP_OK, "serving\n");
+    return Text(MHD_HTTP_SERVICE_UNAVAILABLE,
+                fmt::format("not serving: {}\n", health.live ? health.not_serving : health.reason));
+  }
+
+  Answer AnswerLeader(MHD_Connection* connection) const {
+    const Health health = health_();
+    bool leads = std::find(health.leads.begin(), health.leads.end(), true) != health.leads.end();
+    if (const int parameters = MHD_get_connection_values(connection, MHD_GET_ARGUMENT_KIND, nullptr, nullptr);
+        parameters > 0) {
+      const char* const text = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "partition");
+      size_t partition = 0;
+      if (parameters > 1 || text == nullptr || !absl::SimpleAtoi(text, &partition) ||
+          partition >= health.leads.size()) {
+        return Text(MHD_HTTP_BAD_REQUEST, fmt::format("400: the only parameter is partition, a number from 0 to {}\n",
+                                                      health.leads.size() - 1));
+      }
+      leads = health.leads[partition];
+    }
+    if (!health.live) return Text(MHD_HTTP_SERVICE_UNAVAILABLE, fmt::format("not live: {}\n", health.reason));
+    return leads ? Text(MHD_HTTP_OK, "leader\n") : Text(MHD_HTTP_SERVICE_UNAVAILABLE, "not leader\n");
+  }
+
+  Answer AnswerAtOnce(MHD_Connection* connection, std::string_view path) const {
+    if (path == "/servingz") return AnswerServing();
+    if (path == "/leaderz") return AnswerLeader(connection);
     if (path == "/healthz" || path == "/readyz") {
       const Health health = health_();
       const bool for_live = path == "/healthz";
@@ -247,15 +276,16 @@ class HttpServerImpl : public HttpServer {
     }
     if (path == "/") {
       const std::string web = options_.web_url.empty() ? "" : fmt::format("dashboard and JSON: {}\n", options_.web_url);
-      return Text(MHD_HTTP_OK, fmt::format("penstock-broker {}: /metrics /healthz /readyz\n{}", kVersion, web));
+      return Text(MHD_HTTP_OK,
+                  fmt::format("penstock-broker {}: /metrics /healthz /readyz /servingz /leaderz\n{}", kVersion, web));
     }
     return Text(MHD_HTTP_NOT_FOUND, "404: see /\n");
   }
 
   // Load balancers probe with OPTIONS, too (HAProxy does unless it is told otherwise): they learn what GET would tell
   // them. No metrics are made for it.
-  Answer AnswerOptions(std::string_view path) const {
-    Answer answer = path == "*" || path == "/metrics" ? Text(MHD_HTTP_OK, "") : AnswerAtOnce(path);
+  Answer AnswerOptions(MHD_Connection* connection, std::string_view path) const {
+    Answer answer = path == "*" || path == "/metrics" ? Text(MHD_HTTP_OK, "") : AnswerAtOnce(connection, path);
     answer.names_methods = true;
     return answer;
   }

@@ -5,18 +5,21 @@
 //   /metrics  Prometheus text
 //   /healthz  200 while the process does its work (liveness), else 503 and why
 //   /readyz   200 while enqueues are accepted (readiness), else 503 and why
+//   /servingz 200 while the broker serves calls and is caught up, else 503 and why
+//   /leaderz  200 while the broker leads any partition, or the one in ?partition=N, else 503
 //   /         the version, these paths, and where the dashboard is
 // GET, HEAD and OPTIONS, which probes use as they use GET.
 //
 // Two threads, however many connect: libmicrohttpd's has all connections and waits for none, the other makes the text
 // of /metrics. So probes are answered whatever scrapers, silent or slow clients do.
 //
-// No TLS and no login: for loopback and trusted networks (see insecure_allow_plaintext).
+// No TLS and no login: for loopback and trusted networks (see http.allow_remote).
 
 #include <cstddef>
 #include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
@@ -24,9 +27,11 @@
 namespace penstock::broker {
 
 struct Health {
-  bool live = true;    // false: only a restart helps
-  bool ready = true;   // false: enqueues are refused
-  std::string reason;  // why not, for people
+  bool live = true;                  // false: only a restart helps
+  bool ready = true;                 // false: enqueues are refused
+  std::string reason;                // why not, for people
+  std::string not_serving = {};      // why /servingz fails; empty: it succeeds
+  std::vector<bool> leads = {true};  // by partition
 };
 
 struct HttpOptions {
@@ -34,6 +39,7 @@ struct HttpOptions {
   size_t connections_max = 64;                  // of one more another gives way
   absl::Duration idle_time = absl::Minutes(1);  // a connection on which nothing moves for so long ends; whole seconds
   std::string web_url = {};                     // of the dashboard, which the first page names; empty: there is none
+  bool allow_remote = false;                    // the address need not be a loopback address
 };
 
 class HttpServer {

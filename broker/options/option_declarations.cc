@@ -35,8 +35,11 @@ void DeclareServing(BrokerOptions* o, OptionSet* set) {
 
   set->Section("http", "Metrics for Prometheus (/metrics) and health for probes (/healthz, /readyz), unencrypted.");
   set->Text({"http.address", "Address of the HTTP server, as host:port; empty: none.",
-             "Another than a loopback address, for a scraper elsewhere, needs insecure_allow_plaintext."},
+             "Another than a loopback address, for a scraper elsewhere, needs http.allow_remote."},
             &o->http.address);
+  set->Bool({"http.allow_remote", "Allow an http.address that other machines can reach. Other ports still require TLS.",
+             "Set it for remote probes and scrapers. Metrics reveal queue names and counts, but no payloads."},
+            &o->http.allow_remote);
 
   set->Section("web",
                "The dashboard, the API as JSON over HTTP, and results as web resources; with TLS if gRPC has it.");
@@ -312,6 +315,11 @@ void DeclareCluster(ClusterOptions* o, OptionSet* set) {
              "Address of the port for other brokers, as host:port; empty: port 7422 on the host of grpc.address.",
              "Another than a loopback address needs cluster.tls, or insecure_allow_plaintext."},
             &o->address);
+  set->Bool({"cluster.always_forward",
+             "Forward the streams of producers and workers to the leader instead of redirecting them.",
+             "Set it if clients reach the brokers only through a load balancer. Older client libraries need it there, "
+             "and current ones connect sooner."},
+            &o->always_forward);
   set->Text({"cluster.host",
              "The name or address by which brokers and clients reach this broker; empty: the one that it listens on, "
              "or for 0.0.0.0 the one from which it reaches etcd.",

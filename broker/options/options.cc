@@ -70,10 +70,10 @@ class Validator {
     if (!http.ok()) {
       return Add("http.address", "{}; or nothing (\"\") for no HTTP server", ToStd(http.status().message()));
     }
-    if (!http->IsLoopback() && !options_.insecure_allow_plaintext) {
+    if (!http->IsLoopback() && !options_.http.allow_remote && !options_.insecure_allow_plaintext) {
       Add("http.address",
           "{} can be reached from other machines, and metrics and health are served without TLS or a login. Listen on "
-          "127.0.0.1, or, if the network is trusted, pass --insecure-allow-plaintext",
+          "127.0.0.1, or, if the network is trusted, set http.allow_remote",
           http_address);
     }
     if (grpc.ok() && grpc->port == http->port && grpc->port != 0 && grpc->host == http->host) {

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
-#include "broker/cluster/channels.h"
+#include "broker/routing/stream_proxy.h"
+#include "common/clock.h"
 #include "common/grpc/grpc_time.h"
 #include "common/grpc/status_grpc.h"
 #include "common/status_details.h"
@@ -42,6 +44,19 @@ std::string PathOf(std::string_view method) {
   return path;
 }
 
+// `harmless`: the client may retry the call even if the leader has received it.
+absl::Status StatusOfForwarded(const grpc::Status& ended, const std::string& address, bool harmless) {
+  const bool cancelled = ended.error_code() == grpc::StatusCode::CANCELLED;
+  const bool broken = ended.error_code() == grpc::StatusCode::UNAVAILABLE && ended.error_details().empty();
+  if (!cancelled && !broken) return FromGrpc(ended);
+  const std::string why = fmt::format(
+      "the leader at {}: {}", address,
+      cancelled ? "the forwarded call was cancelled by a failover, a shutdown or changed permissions" : CauseOf(ended));
+  const std::string message = ended.error_message();
+  const bool unsent = message.starts_with("failed to connect") || message.starts_with("DNS resolution failed");
+  return unsent || harmless ? NotLeader(why, "") : absl::UnavailableError(why);
+}
+
 }  // namespace
 
 Caller CallerPassedOn(const grpc::CallbackServerContext& context, const Api&) {
@@ -67,8 +82,8 @@ class Forwarder::Passed final : public grpc::ClientReadReactor<Message>,
                                 public OutStream::Source,
                                 public std::enable_shared_from_this<Passed> {
  public:
-  Passed(Forwarder& forwarder, std::string address, grpc::Channel& channel)
-      : forwarder_(forwarder), address_(std::move(address)), channel_(channel) {}
+  Passed(Forwarder& forwarder, std::string address, std::shared_ptr<grpc::Channel> channel)
+      : forwarder_(forwarder), address_(std::move(address)), channel_(std::move(channel)) {}
 
   // With `on_message`, the next message is read only after OnWritten.
   void Start(std::string_view method, const Message& request, Message* response, std::function<void()> on_message,
@@ -79,8 +94,9 @@ class Forwarder::Passed final : public grpc::ClientReadReactor<Message>,
     on_message_ = std::move(on_message);
     done_ = std::move(done);
     forwarder_.calls_.Add(self_);
+    if (leader_calls != nullptr) leader_calls->Add(self_);
     const grpc::internal::RpcMethod rpc(path_.c_str(), grpc::internal::RpcMethod::SERVER_STREAMING);
-    grpc::internal::ClientCallbackReaderFactory<Message>::Create(&channel_, rpc, &context, &request, this);
+    grpc::internal::ClientCallbackReaderFactory<Message>::Create(channel_.get(), rpc, &context, &request, this);
     AddHold();  // reads are started from other threads than gRPC's
     StartRead(response_);
     StartCall();
@@ -107,7 +123,10 @@ class Forwarder::Passed final : public grpc::ClientReadReactor<Message>,
     paused_ = true;
   }
 
+  // Set before Start.
   grpc::ClientContext context;
+  OpenCalls* leader_calls = nullptr;  // see CallsTo; null: the call outlives a change of leader
+  bool harmless = false;              // see StatusOfForwarded
 
  private:
   void OnReadDone(bool ok) override {
@@ -116,27 +135,19 @@ class Forwarder::Passed final : public grpc::ClientReadReactor<Message>,
   }
 
   void OnDone(const grpc::Status& ended) override {
-    absl::Status status = FromGrpc(ended);
-    if (absl::IsCancelled(status)) status = StoppingError();
-    if (absl::IsUnavailable(status) && ended.error_details().empty()) {
-      const std::string why = fmt::format("the leader at {}: {}", address_, CauseOf(ended));
-      // Without a connection nothing was done, so any call may be made again.
-      status =
-          ended.error_message().starts_with("failed to connect") ? NotLeader(why, "") : absl::UnavailableError(why);
-    }
+    const absl::Status status = StatusOfForwarded(ended, address_, harmless);
+    if (leader_calls != nullptr) leader_calls->Remove(this);
     Forwarder& forwarder = forwarder_;
     forwarder.calls_.Remove(this);
     on_message_ = nullptr;
     std::exchange(done_, nullptr)(status);
     self_.reset();  // may destroy this
-    MutexLock lock(forwarder.mu_);
-    --forwarder.under_way_;
-    forwarder.ended_.SignalAll();
+    forwarder.Release();
   }
 
   Forwarder& forwarder_;
   const std::string address_;
-  grpc::Channel& channel_;
+  const std::shared_ptr<grpc::Channel> channel_;
   // Constant from Start until OnDone.
   std::shared_ptr<Passed> self_;
   std::string path_;
@@ -157,21 +168,64 @@ Forwarder::~Forwarder() {
   while (under_way_ > 0) ended_.Wait(mu_);
 }
 
+std::shared_ptr<grpc::Channel> Forwarder::Acquire(const std::string& address) {
+  MutexLock lock(mu_);
+  ++under_way_;
+  return channels_.try_emplace(address, address, credentials_, kForwardPing).first->second.Get();
+}
+
+void Forwarder::Release() {
+  MutexLock lock(mu_);
+  --under_way_;
+  ended_.SignalAll();
+}
+
+OpenCalls& Forwarder::CallsTo(const std::string& address, const Caller& caller) {
+  MutexLock lock(mu_);
+  return by_leader_[{caller.passed_on->partition, address}];
+}
+
+void Forwarder::CancelStale(uint8_t partition, const std::string& leader) {
+  std::vector<OpenCalls*> stale;
+  {
+    MutexLock lock(mu_);
+    for (auto& [target, calls] : by_leader_) {
+      if (target.first == partition && target.second != leader) stale.push_back(&calls);
+    }
+  }
+  for (OpenCalls* calls : stale) calls->StopOpen();
+}
+
+void Forwarder::AwaitChanges(absl::Duration timeout) {
+  const absl::Duration deadline = ElapsedNow() + timeout;
+  MutexLock lock(mu_);
+  while (changes_in_flight_ > 0 && ElapsedNow() < deadline) ended_.WaitFor(mu_, deadline - ElapsedNow());
+}
+
 std::shared_ptr<Forwarder::Passed> Forwarder::Begin(const std::string& address, const Caller* caller,
                                                     absl::Duration patience) {
-  MutexLock lock(mu_);
-  std::shared_ptr<grpc::Channel>& channel = channels_[address];
-  if (channel == nullptr) channel = ClusterChannel(address, credentials_, kForwardPing);
-  auto passed = std::make_shared<Passed>(*this, address, *channel);
+  auto passed = std::make_shared<Passed>(*this, address, Acquire(address));
   if (caller != nullptr) passed->context.AddMetadata(kCallerKey, EncodeCaller(*caller));
   if (patience != absl::InfiniteDuration()) passed->context.set_deadline(GrpcDeadline(patience));
-  ++under_way_;
   return passed;
 }
 
 std::function<void()> Forwarder::Ask(const std::string& address, const Method& method, const Message& request,
                                      const Caller& caller, absl::Duration patience, Message* response, Done done) {
   const std::shared_ptr<Passed> passed = Begin(address, &caller, patience);
+  // A former leader still completes a handover or a backup. If it hangs, keepalive pings end these calls.
+  if (method.of_leader && method.route.kind != RouteRule::Kind::kPartitionField)
+    passed->leader_calls = &CallsTo(address, caller);
+  passed->harmless = !method.changes;
+  if (method.changes) {
+    done = [this, respond = std::move(done)](const absl::Status& status) {
+      respond(status);
+      MutexLock lock(mu_);
+      --changes_in_flight_;
+    };
+    MutexLock lock(mu_);
+    ++changes_in_flight_;
+  }
   passed->Start(method.name, request, response, nullptr, std::move(done));
   return [weak = std::weak_ptr(passed)] {
     if (const auto open = weak.lock()) open->Stop();
@@ -179,8 +233,9 @@ std::function<void()> Forwarder::Ask(const std::string& address, const Method& m
 }
 
 void Forwarder::Open(const std::string& address, const Method& method, std::shared_ptr<const Message> request,
-                     const Caller& caller, const std::shared_ptr<OutStream>& stream) {
+                     const Caller& caller, const std::shared_ptr<OutStream>& stream, MapStatus map_status) {
   const std::shared_ptr<Passed> passed = Begin(address, &caller, absl::InfiniteDuration());
+  passed->leader_calls = &CallsTo(address, caller);
   const std::shared_ptr<Message> read(method.response->New());
   // The leader has withheld what the caller may not see, and ends the call when the caller's rights change.
   stream->Begin(calls_, nullptr, "");
@@ -193,7 +248,27 @@ void Forwarder::Open(const std::string& address, const Method& method, std::shar
   };
   const Message& asked = *request;
   passed->Start(method.name, asked, read.get(), say,
-                [stream, read, request = std::move(request)](const absl::Status& status) { stream->End(status); });
+                [stream, read, request = std::move(request),
+                 map_status = std::move(map_status)](const absl::Status& status) { stream->End(map_status(status)); });
+}
+
+StreamHandler* Forwarder::Proxy(const std::string& address, const Method& method, const Caller& caller,
+                                std::shared_ptr<const Pass> pass, StreamTransport& client, MapStatus map_status) {
+  const auto proxy = std::make_shared<StreamProxy>(client);
+  proxy->context().AddMetadata(kCallerKey, EncodeCaller(caller));
+  OpenCalls& leader_calls = CallsTo(address, caller);
+  leader_calls.Add(proxy);
+  calls_.Add(proxy, std::move(pass));
+  auto on_end = [this, address, &leader_calls, call = proxy.get(),
+                 map_status = std::move(map_status)](const grpc::Status& ended) {
+    const absl::Status status = map_status(StatusOfForwarded(ended, address, /*harmless=*/false));
+    leader_calls.Remove(call);
+    calls_.Remove(call);
+    Release();
+    return ToGrpc(status);
+  };
+  proxy->Start(Acquire(address), PathOf(method.name), std::move(on_end));
+  return proxy.get();
 }
 
 template <class Request>

@@ -9,6 +9,7 @@
 #include "broker/api/own_call.h"
 #include "common/logging.h"
 #include "common/status.h"
+#include "common/status_details.h"
 #include "common/text.h"
 #include "fmt/format.h"
 
@@ -56,6 +57,12 @@ absl::StatusOr<Destination> PartitionRouter::Admit(const Method& method, const M
                                                    const Caller& caller) const {
   if (!caller.vouched) RETURN_IF_ERROR(front().gate.Admit(caller.credentials, WallNow()).status());
   if (method.of_leader) RETURN_IF_ERROR(Misplaced());
+  if (!is_partitioned()) {
+    const RouteRule& rule = method.route;
+    const bool is_local =
+        rule.kind == RouteRule::Kind::kLocalMember || (rule.is_local != nullptr && rule.is_local(request));
+    return Destination{is_local ? Kind::kHere : Kind::kOne};
+  }
   ASSIGN_OR_RETURN(Destination destination, DestinationOf(method, request, placement()));
   if (destination.kind == Kind::kAny) destination = {Kind::kOne, AnyLed()};
   return destination;
@@ -64,6 +71,9 @@ absl::StatusOr<Destination> PartitionRouter::Admit(const Method& method, const M
 absl::StatusOr<Api*> PartitionRouter::ApiFor(const Caller::PassedOn& passed_on) const {
   Api* const api = passed_on.partition < apis_.size() ? apis_[passed_on.partition] : nullptr;
   if (api != nullptr && passed_on.cluster != 0 && passed_on.cluster == api->cluster->leader().cluster) return api;
+  if (api != nullptr && passed_on.cluster != 0 && api->cluster->leader().cluster == 0) {
+    return NotLeader("the broker does not know its cluster yet", "");
+  }
   return absl::UnavailableError("this port is for the brokers of one cluster, and the caller is not known as one");
 }
 
@@ -77,14 +87,42 @@ uint8_t PartitionRouter::AnyLed() const {
 std::string PartitionRouter::LeaderFor(const Method& method, uint8_t partition, Caller* caller) const {
   ClusterDoor::Leader leader = api(partition).cluster->leader();
   // A leader that waits for a copy gives no sign of life, and only what steers the cluster is of use to it.
-  if (leader.address.empty() || (method.of_leader && !leader.lives)) return "";
+  if (stopping_ || leader.address.empty() || (method.of_leader && !leader.lives)) return "";
   caller->passed_on = {leader.cluster, partition};
   return std::move(leader.address);
+}
+
+absl::Status PartitionRouter::RedirectIfUnserved(uint8_t partition, const absl::Status& status) const {
+  const bool unimplemented = absl::IsUnimplemented(status);
+  if (!unimplemented && LeaderOf(status) != "") return status;
+  const absl::Status refusal = api(partition).cluster->Refusal();
+  const std::string leader = LeaderOf(refusal).value_or("");
+  const std::string_view cause =
+      unimplemented ? "the leader's version does not accept this call from a follower" : ToStd(status.message());
+  if (!LeaderOf(refusal)) return NotLeader(cause, "");
+  return NotLeader(fmt::format("{} (forwarding failed: {})", ToStd(refusal.message()), cause), leader);
+}
+
+void PartitionRouter::CancelStaleCalls() {
+  for (size_t partition = 0; partition < apis_.size(); ++partition) {
+    const ClusterDoor::Leader leader = apis_[partition]->cluster->leader();
+    if (leader.cluster != 0) forwarder_.CancelStale(static_cast<uint8_t>(partition), leader.address);
+  }
+}
+
+void PartitionRouter::Stop(absl::Duration grace) {
+  stopping_ = true;
+  forwarder_.AwaitChanges(grace);
+  calls.StopAll();
 }
 
 // --- calls ---
 
 void PartitionRouter::Run(const Method& method, const Message& request, Message* response, Call& call) {
+  // The only leader need not identify the caller here. Forwarded calls have conditions.
+  if (!is_partitioned() && !call.has_conditions() && front().cluster->Refusal().ok()) {
+    return RunHere(method, front(), request, response, call);
+  }
   const Caller caller = call.caller();
   if (caller.passed_on) {
     const absl::StatusOr<Api*> api = ApiFor(*caller.passed_on);
@@ -95,7 +133,32 @@ void PartitionRouter::Run(const Method& method, const Message& request, Message*
   if (destination->kind == Kind::kHere) return RunHere(method, api(destination->partition), request, response, call);
   if (destination->kind == Kind::kAll) return Gather(method, request, response, call);
   if (destination->search != nullptr) return Search(*destination, method, request, response, call);
+  if (method.route.partial && !method.of_leader) return RunWithLocalFallback(method, request, response, call);
   RunIn(destination->partition, method, request, response, call);
+}
+
+void PartitionRouter::RunWithLocalFallback(const Method& method, const Message& request, Message* response,
+                                           Call& call) {
+  Caller caller = call.caller();
+  const std::string leader = front().cluster->leader().lives ? LeaderFor(method, 0, &caller) : "";
+  if (leader.empty()) return RunHere(method, front(), request, response, call);
+  auto done = [this, &method, &request, response, &call](const absl::Status& status) {
+    if (!absl::IsUnavailable(status) && !absl::IsDeadlineExceeded(status) && !absl::IsUnimplemented(status)) {
+      return call.End(status);
+    }
+    response->Clear();
+    RunHere(method, front(), request, response, call);
+  };
+  forwarder_.Ask(leader, method, request, caller, std::min(call.Patience() / 2, kStatusPatience), response, done);
+}
+
+StreamHandler* PartitionRouter::Forward(const Method& method, uint8_t partition, Caller caller,
+                                        std::shared_ptr<const Pass> pass, StreamTransport& transport) {
+  const std::string leader = LeaderFor(method, partition, &caller);
+  if (leader.empty()) return nullptr;
+  return forwarder_.Proxy(
+      leader, method, caller, std::move(pass), transport,
+      [this, partition](const absl::Status& status) { return RedirectIfUnserved(partition, status); });
 }
 
 void PartitionRouter::Open(const Method& method, std::shared_ptr<const Message> request, Caller caller,
@@ -108,7 +171,11 @@ void PartitionRouter::Open(const Method& method, std::shared_ptr<const Message> 
   const absl::StatusOr<Destination> destination = Admit(method, *request, caller);
   if (!destination.ok()) return stream->End(destination.status());
   const std::string leader = LeaderFor(method, destination->partition, &caller);
-  if (!leader.empty()) return forwarder_.Open(leader, method, std::move(request), caller, stream);
+  if (!leader.empty()) {
+    return forwarder_.Open(leader, method, std::move(request), caller, stream, [this](const absl::Status& status) {
+      return is_partitioned() ? status : RedirectIfUnserved(0, status);
+    });
+  }
   OpenHere(method, api(destination->partition), std::move(request), std::move(caller), std::move(stream));
 }
 
@@ -123,7 +190,9 @@ void PartitionRouter::RunIn(uint8_t partition, const Method& method, const Messa
     call.WakeAfter(2 * ToDuration(front().context.limits.wait_max), [abandonment] { abandonment->OnGone(); });
   }
   abandonment->OnPassed(forwarder_.Ask(leader, method, request, caller, call.Patience(), response,
-                                       [&call](const absl::Status& status) { call.End(status); }));
+                                       [this, &call](const absl::Status& status) {
+                                         call.End(is_partitioned() ? status : RedirectIfUnserved(0, status));
+                                       }));
 }
 
 void PartitionRouter::RunInAll(const Message& request, const Caller& caller, absl::Duration patience, bool here,
@@ -203,6 +272,7 @@ void PartitionRouter::Search(const Destination& destination, const Method& metho
 // --- the audit, and coolings ---
 
 void PartitionRouter::Audit(v1::AuditEntry entry, std::function<void()> done) {
+  if (!is_partitioned()) return front().audit.Add(std::move(entry), std::move(done));
   const ClusterDoor::Leader leader = front().cluster->leader();
   if (leader.address.empty()) {
     const absl::Status refusal = front().cluster->Refusal();

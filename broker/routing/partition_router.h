@@ -1,12 +1,14 @@
 #ifndef PENSTOCK_BROKER_ROUTING_PARTITION_ROUTER_H_
 #define PENSTOCK_BROKER_ROUTING_PARTITION_ROUTER_H_
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <vector>
 
 #include "broker/api/merge.h"
 #include "broker/api/router.h"
+#include "broker/cluster/cluster_options.h"
 #include "broker/routing/cooling_spreader.h"
 #include "broker/routing/destination.h"
 #include "broker/routing/forwarder.h"
@@ -14,21 +16,36 @@
 namespace penstock::broker {
 
 // Answers a call with this broker's API where it leads the call's partition, and otherwise passes the call on.
-class PartitionRouter final : public Router {
+class PartitionRouter final : public Router, public StreamForwarder {
  public:
-  // The APIs, by their partitions, outlive it. `tls`: that among brokers.
-  PartitionRouter(std::vector<Api*> apis, const TlsOptions& tls)
-      : apis_(std::move(apis)), coolings_(apis_, forwarder_), forwarder_(tls, calls) {}
+  // The APIs, by their partitions, outlive it.
+  PartitionRouter(std::vector<Api*> apis, const ClusterOptions& options)
+      : apis_(std::move(apis)),
+        always_forwards_(options.always_forward),
+        coolings_(apis_, forwarder_),
+        forwarder_(options.tls, calls) {}
 
   void Run(const Method& method, const google::protobuf::Message& request, google::protobuf::Message* response,
            Call& call) override;
   void Open(const Method& method, std::shared_ptr<const google::protobuf::Message> request, Caller caller,
             std::shared_ptr<OutStream> stream) override;
   void Audit(v1::AuditEntry entry, std::function<void()> done) override;
-  void EnterEngine(uint8_t partition) override { coolings_.Follow(partition); }
+  void EnterEngine(uint8_t partition) override {
+    if (is_partitioned()) coolings_.Follow(partition);
+  }
   const Placement& placement() const override { return front().context.limits.placement; }
   absl::Status Misplaced() const override;
   Api& api(uint8_t partition) const override { return *apis_[partition]; }
+
+  bool always_forwards() const override { return always_forwards_; }
+  StreamHandler* Forward(const Method& method, uint8_t partition, Caller caller, std::shared_ptr<const Pass> pass,
+                         StreamTransport& transport) override;
+  absl::Status CheckSender(const Caller::PassedOn& passed_on) const override { return ApiFor(passed_on).status(); }
+
+  // Cancels the calls that were forwarded to former leaders.
+  void CancelStaleCalls();
+  // Stops forwarding. Changes in flight get up to `grace`, so that their callers learn the outcome.
+  void Stop(absl::Duration grace);
 
   // What another broker has passed on.
   void TakeAuditEntry(const wire::AuditEntry& passed, const Forwarder::Done& done);
@@ -39,6 +56,7 @@ class PartitionRouter final : public Router {
   using AllDone = std::function<void(std::vector<PartAnswer>)>;
 
   Api& front() const { return *apis_.front(); }
+  bool is_partitioned() const { return apis_.size() > 1; }
   // A caller who is not let in learns nothing of the partitions.
   absl::StatusOr<Destination> Admit(const Method& method, const google::protobuf::Message& request,
                                     const Caller& caller) const;
@@ -48,6 +66,13 @@ class PartitionRouter final : public Router {
   // Where the call is passed on to; `caller` is marked for that. Empty: it stays here, to be answered or refused.
   std::string LeaderFor(const Method& method, uint8_t partition, Caller* caller) const;
 
+  // Redirects the client to the leader if `status` says that a call could not be forwarded. The client may reach a
+  // leader that this broker cannot, and a leader of an older release responds to forwarded calls with UNIMPLEMENTED.
+  absl::Status RedirectIfUnserved(uint8_t partition, const absl::Status& status) const;
+
+  // With one partition: the leader's view of the cluster, or this broker's if the leader does not respond.
+  void RunWithLocalFallback(const Method& method, const google::protobuf::Message& request,
+                            google::protobuf::Message* response, Call& call);
   void RunIn(uint8_t partition, const Method& method, const google::protobuf::Message& request,
              google::protobuf::Message* response, Call& call);
   // `request` lives until `done` is called. `here`: by this broker's members.
@@ -59,6 +84,8 @@ class PartitionRouter final : public Router {
               google::protobuf::Message* response, Call& call);
 
   const std::vector<Api*> apis_;
+  const bool always_forwards_;
+  std::atomic<bool> stopping_ = false;
   CoolingSpreader coolings_;  // outlives the calls of the forwarder, which end in it
   Forwarder forwarder_;
 };

@@ -1,5 +1,6 @@
 penstock_library(penstock_rpc
   SOURCES
+    bidi_call.cc
     enqueue_stream.cc
     grpc_process.cc
     grpc_server.cc

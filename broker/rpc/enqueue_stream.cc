@@ -34,16 +34,17 @@ constexpr size_t kRequestBytesKept = 256 << 10;
 // not too much.
 //
 // Owns itself until OnDone; the ticket table shares it. Reactions and the commit thread come at the same time: what
-// they change stands under mu_. StartRead is called with mu_ held (gRPC runs reactions on threads of its own, never
-// inside Start...), so that none comes after Finish; StartWrite and Finish, which take longer, are called without it by
+// they change stands under mu_. Read is called with mu_ held (gRPC runs reactions on threads of its own, never
+// inside these calls), so that none comes after Close; Write and Close, which take longer, are called without it by
 // whoever set writing_ or finished_.
-class EnqueueStream final : public ByteStream,
+class EnqueueStream final : public StreamHandler,
                             public Waiter,
                             public OpenCall,
                             private CommandPoster::Owner,
                             public std::enable_shared_from_this<EnqueueStream> {
  public:
-  EnqueueStream(Api& api, std::shared_ptr<const Pass> pass) : seat_(api, std::move(pass), *this, /*holds_back=*/true) {}
+  EnqueueStream(StreamTransport& transport, Api& api, std::shared_ptr<const Pass> pass)
+      : transport_(transport), seat_(api, std::move(pass), *this, /*holds_back=*/true) {}
 
   void Begin() {
     self_ = shared_from_this();
@@ -252,20 +253,21 @@ class EnqueueStream final : public ByteStream,
       if (finish) finished_ = true;
       if (!finish && MayReadLocked()) {
         reading_ = true;
-        StartRead(&request_bytes_);
+        transport_.Read(&request_bytes_);
       }
     }
     if (response != nullptr) {
       WriteResponse(*response, &response_);
-      StartWrite(&response_);
+      transport_.Write(&response_);
     }
-    if (finish) Finish(*finish);
+    if (finish) transport_.Close(*finish);
   }
 
+  StreamTransport& transport_;
   StreamSeat seat_;
   std::shared_ptr<EnqueueStream> self_;  // from Begin until OnDone
 
-  // Of whoever reads: between OnReadDone and the next StartRead.
+  // Of whoever reads: between OnReadDone and the next Read.
   grpc::ByteBuffer request_bytes_;
   v1::EnqueueStreamRequest request_;
   std::string producer_id_;
@@ -287,8 +289,17 @@ class EnqueueStream final : public ByteStream,
 
 }  // namespace
 
-ByteStream* StartEnqueueStream(Api& api, std::shared_ptr<const Pass> pass) {
-  const auto stream = std::make_shared<EnqueueStream>(api, std::move(pass));
+std::optional<uint8_t> PartitionOfEnqueueStream(grpc::ByteBuffer first, const Placement& placement) {
+  v1::EnqueueStreamRequest request;
+  if (!ParseRequest(&first, &request).ok()) return std::nullopt;
+  if (request.tasks().empty()) return 0;
+  const uint8_t partition = placement.Of(request.tasks(0).queue());
+  if (request.has_partition() && request.partition() != partition) return std::nullopt;
+  return partition;
+}
+
+StreamHandler* StartEnqueueStream(StreamTransport& transport, Api& api, std::shared_ptr<const Pass> pass) {
+  const auto stream = std::make_shared<EnqueueStream>(transport, api, std::move(pass));
   stream->Begin();
   return stream.get();
 }

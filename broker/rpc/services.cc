@@ -10,8 +10,9 @@
 
 #include "broker/api/access/guard.h"
 #include "broker/api/methods.h"
+#include "broker/rpc/bidi_call.h"
+#include "broker/rpc/leader_hint.h"
 #include "broker/rpc/message_bytes.h"
-#include "broker/rpc/streams.h"
 #include "common/grpc/grpc_time.h"
 #include "common/grpc/status_grpc.h"
 #include "common/mutex.h"
@@ -57,12 +58,13 @@ Caller CallerOf(const CallbackServerContext& context, const Api& api) {
 struct Entrance {
   Api& api;
   CallerReader caller_of;
+  StreamForwarder* forwarder;  // null: the broker is standalone
 };
 
 // A call of a method that is no stream. Owns itself until OnDone.
 class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
  public:
-  UnaryCall(const Method& method, const Entrance& entrance, const CallbackServerContext& context, ByteBuffer* response)
+  UnaryCall(const Method& method, const Entrance& entrance, CallbackServerContext& context, ByteBuffer* response)
       : method_(method),
         api_(entrance.api),
         caller_of_(entrance.caller_of),
@@ -72,7 +74,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
 
   // An enqueue that would be refused anyway is refused before it is parsed.
   void Start(ByteBuffer request) {
-    if (method_.right == Right::kEnqueue && api_.router == nullptr) {
+    if (method_.right == Right::kEnqueue && IsServedHere()) {
       const absl::Status refusal = api_.context.door.MayEnqueue(request.Length(), Patience());
       if (!refusal.ok()) {
         // How the broker is, is nothing that a stranger learns.
@@ -97,6 +99,12 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
   void OnDone() override { delete this; }
 
  private:
+  // As far as that is known without the request.
+  bool IsServedHere() const {
+    return api_.router == nullptr ||
+           (api_.context.limits.placement.partitions() == 1 && !has_conditions() && api_.cluster->Refusal().ok());
+  }
+
   Caller caller() const override { return caller_of_(context_, api_); }
   // A call that is passed on may have come from the web port.
   bool has_conditions() const override { return caller_of_ != CallerOf; }
@@ -115,13 +123,14 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
   }
   void End(const absl::Status& status) override {
     if (status.ok()) WriteResponse(*response_, &response_bytes_);
+    if (status.ok() && method_.of_leader) AddLeaderHint(api_, context_);
     Finish(ToGrpc(status));
   }
 
   const Method& method_;
   Api& api_;
   const CallerReader caller_of_;
-  const CallbackServerContext& context_;
+  CallbackServerContext& context_;
   ByteBuffer& response_bytes_;
   google::protobuf::Arena arena_;  // of both messages
   Message* const response_;
@@ -157,22 +166,11 @@ class StreamCall final : public grpc::ServerWriteReactor<ByteBuffer>, public Out
   ByteBuffer response_;  // of the write that is under way
 };
 
-// A stream both ways whose caller is not let in.
-class RefusedStream final : public ByteStream {
- public:
-  explicit RefusedStream(const absl::Status& status) { Finish(ToGrpc(status)); }
-  void OnDone() override { delete this; }
-};
-
-MethodHandler* ServeBothWays(const Entrance& entrance, const Method& method,
-                             ByteStream* (*start)(Api& api, std::shared_ptr<const Pass> pass)) {
+MethodHandler* ServeBothWays(const Entrance& entrance, const BidiMethod& method) {
   return new grpc::internal::CallbackBidiHandler<ByteBuffer, ByteBuffer>(
-      [entrance, &method, start](CallbackServerContext* context) -> ByteStream* {
-        Api& api = entrance.api;
-        const Caller caller = entrance.caller_of(*context, api);
-        if (caller.passed_on) return new RefusedStream(absl::UnimplementedError("streams both ways are not passed on"));
-        absl::StatusOr<std::shared_ptr<const Pass>> pass = Admit(method, api, caller);
-        return pass.ok() ? start(api, *std::move(pass)) : new RefusedStream(pass.status());
+      [entrance, method](CallbackServerContext* context) {
+        return StartBidiCall(method, entrance.api, entrance.forwarder, entrance.caller_of(*context, entrance.api),
+                             *context);
       });
 }
 
@@ -194,8 +192,9 @@ MethodHandler* Serve(const Entrance& entrance, const Method& method) {
         });
   }
   if (method.name == "penstock.v1.TaskService.EnqueueStream")
-    return ServeBothWays(entrance, method, StartEnqueueStream);
-  if (method.name == "penstock.v1.WorkerService.Work") return ServeBothWays(entrance, method, StartWorkStream);
+    return ServeBothWays(entrance, {method, StartEnqueueStream, PartitionOfEnqueueStream});
+  if (method.name == "penstock.v1.WorkerService.Work")
+    return ServeBothWays(entrance, {method, StartWorkStream, PartitionOfWorkStream});
   std::abort();  // there is no other stream both ways
 }
 
@@ -225,21 +224,22 @@ struct Served {
 
 }  // namespace
 
-ApiServices MakeApiServices(Api& api, CallerReader caller_of) {
+ApiServices MakeApiServices(Api& api, CallerReader caller_of, StreamForwarder* forwarder) {
   ApiServices made;
   for (const Method& method : Methods()) {
     const std::string name(method.name.substr(0, method.name.rfind('.')));
     if (!made.names.empty() && made.names.back() == name) continue;
     const auto* service = google::protobuf::DescriptorPool::generated_pool()->FindServiceByName(name);
-    made.services.push_back(std::make_unique<ApiService>(Entrance{api, caller_of}, *service));
+    made.services.push_back(std::make_unique<ApiService>(Entrance{api, caller_of, forwarder}, *service));
     made.names.push_back(name);
   }
   return made;
 }
 
-absl::StatusOr<std::shared_ptr<GrpcServer>> ServeApi(const GrpcServerOptions& options, Api& api) {
+absl::StatusOr<std::shared_ptr<GrpcServer>> ServeApi(const GrpcServerOptions& options, Api& api,
+                                                     StreamForwarder* forwarder) {
   const auto served = std::make_shared<Served>();
-  served->services = MakeApiServices(api, CallerOf);
+  served->services = MakeApiServices(api, CallerOf, forwarder);
   std::vector<grpc::Service*> services;
   for (const auto& service : served->services.services) services.push_back(service.get());
   ASSIGN_OR_RETURN(served->server, GrpcServer::Start(options, services, served->services.names));

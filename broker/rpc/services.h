@@ -13,6 +13,8 @@
 
 namespace penstock::broker {
 
+class StreamForwarder;
+
 using CallerReader = Caller (*)(const grpc::CallbackServerContext& context, const Api& api);
 
 // All services in api/methods.h, for one server. The API outlives them.
@@ -20,11 +22,12 @@ struct ApiServices {
   std::vector<std::unique_ptr<grpc::Service>> services;
   std::vector<std::string> names;
 };
-ApiServices MakeApiServices(Api& api, CallerReader caller_of);
+ApiServices MakeApiServices(Api& api, CallerReader caller_of, StreamForwarder* forwarder);
 
 // Those, and the server that listens for clients. The API outlives it. Errors as
 // GrpcServer::Start.
-absl::StatusOr<std::shared_ptr<GrpcServer>> ServeApi(const GrpcServerOptions& options, Api& api);
+absl::StatusOr<std::shared_ptr<GrpcServer>> ServeApi(const GrpcServerOptions& options, Api& api,
+                                                     StreamForwarder* forwarder = nullptr);
 
 }  // namespace penstock::broker
 

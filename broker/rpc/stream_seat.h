@@ -21,11 +21,11 @@ class StreamSeat {
       : front_(front), pass_(std::move(pass)), owner_(owner), holds_back_(holds_back) {}
 
   // Null: there is one partition.
-  Router* router() const { return front_.router; }
+  Router* router() const { return front_.context.limits.placement.partitions() > 1 ? front_.router : nullptr; }
 
   // From now on a stopping broker ends the stream.
   void Enter(const std::shared_ptr<OpenCall>& stream) {
-    if (front_.router != nullptr) return front_.router->calls.Add(stream, pass_);
+    if (router() != nullptr) return front_.router->calls.Add(stream, pass_);
     Sit(front_, stream);
   }
   // NotLeader: another broker leads that partition. REQUIRES: there is a router, and the seat is not taken.
@@ -36,7 +36,7 @@ class StreamSeat {
     return absl::OkStatus();
   }
   void Leave(const OpenCall* stream) {
-    if (front_.router != nullptr) front_.router->calls.Remove(stream);
+    if (router() != nullptr) front_.router->calls.Remove(stream);
     if (taken()) context_->calls.Remove(stream);
   }
 

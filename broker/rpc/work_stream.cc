@@ -30,15 +30,16 @@ constexpr size_t kUnacknowledgedBytesMax = 64 << 10;
 // Requests and responses are bytes to gRPC: a request is parsed into an arena of its own, a response is written without
 // a message for each delivery (delivery_wire.h).
 //
-// Owns itself until OnDone; the ticket table shares it. Locking as in EnqueueStream: StartRead with mu_ held,
-// StartWrite and Finish without it by whoever set writing_ or finished_.
-class WorkStream final : public ByteStream,
+// Owns itself until OnDone; the ticket table shares it. Locking as in EnqueueStream: Read with mu_ held,
+// Write and Close without it by whoever set writing_ or finished_.
+class WorkStream final : public StreamHandler,
                          public Waiter,
                          public OpenCall,
                          private CommandPoster::Owner,
                          public std::enable_shared_from_this<WorkStream> {
  public:
-  WorkStream(Api& api, std::shared_ptr<const Pass> pass) : seat_(api, std::move(pass), *this, /*holds_back=*/false) {}
+  WorkStream(StreamTransport& transport, Api& api, std::shared_ptr<const Pass> pass)
+      : transport_(transport), seat_(api, std::move(pass), *this, /*holds_back=*/false) {}
 
   void Begin() {
     self_ = shared_from_this();
@@ -301,21 +302,22 @@ class WorkStream final : public ByteStream,
       if (finish) finished_ = true;
       if (!finish && MayReadLocked()) {
         reading_ = true;
-        StartRead(&request_bytes_);
+        transport_.Read(&request_bytes_);
       }
     }
     if (frame && !frame->empty()) {
       response_ = ToResponse(*frame);
-      StartWrite(&response_);
+      transport_.Write(&response_);
     }
-    if (finish) Finish(*finish);
+    if (finish) transport_.Close(*finish);
   }
 
+  StreamTransport& transport_;
   StreamSeat seat_;
   std::shared_ptr<WorkStream> self_;  // from Begin until OnDone
   Ticket ticket_;                     // constant once the session is open
 
-  // Of whoever reads: between OnReadDone and the next StartRead.
+  // Of whoever reads: between OnReadDone and the next Read.
   grpc::ByteBuffer request_bytes_;
   size_t request_size_ = 0;
   std::shared_ptr<v1::WorkRequest> request_;
@@ -343,8 +345,14 @@ class WorkStream final : public ByteStream,
 
 }  // namespace
 
-ByteStream* StartWorkStream(Api& api, std::shared_ptr<const Pass> pass) {
-  const auto stream = std::make_shared<WorkStream>(api, std::move(pass));
+std::optional<uint8_t> PartitionOfWorkStream(grpc::ByteBuffer first, const Placement& placement) {
+  v1::WorkRequest request;
+  if (!ParseRequest(&first, &request).ok()) return std::nullopt;
+  return request.hello().queues().empty() ? 0 : placement.Of(request.hello().queues(0));
+}
+
+StreamHandler* StartWorkStream(StreamTransport& transport, Api& api, std::shared_ptr<const Pass> pass) {
+  const auto stream = std::make_shared<WorkStream>(transport, api, std::move(pass));
   stream->Begin();
   return stream.get();
 }

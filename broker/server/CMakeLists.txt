@@ -16,5 +16,6 @@ penstock_library(penstock_server
     scrubber.cc
     self_probe.cc
     server.cc
+    serving_check.cc
     web_edge.cc
   DEPENDS penstock_broker_options penstock_engine penstock_http penstock_member penstock_rocksdb_store penstock_routing penstock_rpc penstock_web prometheus-cpp::core)

@@ -17,6 +17,7 @@
 #include "broker/server/partition_keeper.h"
 #include "broker/server/process_usage.h"
 #include "broker/server/self_probe.h"
+#include "broker/server/serving_check.h"
 #include "broker/server/web_edge.h"
 #include "broker/storage/applied.h"
 #include "broker/storage/disk/rocksdb_store.h"
@@ -113,11 +114,14 @@ struct Server::Parts final : public PartitionKeeper::Host {
   void TellHealth() override;
   // Ends Wait with this status, or that of an earlier call.
   void GiveUp(const absl::Status& status) override;
-  // Another broker leads the partition, and this one passes calls on to it.
+  // Another broker leads one of several partitions. With one partition, only the leader is ready.
   bool PassesOn(const PartitionKeeper& partition) const {
-    return router != nullptr && partition.cluster()->leader().lives && router->Misplaced().ok();
+    return partitions.size() > 1 && partition.cluster()->leader().lives && router->Misplaced().ok();
   }
-  Health GetHealth() const;
+  Health GetReadiness() const;
+  // Empty: the broker is serving and caught up.
+  std::string WhyNotServing() ABSL_EXCLUSIVE_LOCKS_REQUIRED(health_mu);
+  Health GetHealth();
   // Why the broker is no use to anybody, though it runs; empty: it is.
   std::string Deafness() const;
   std::string MetricsText();
@@ -131,7 +135,7 @@ struct Server::Parts final : public PartitionKeeper::Host {
   std::unique_ptr<CertificateWatch> certificate;  // null: no TLS
   std::unique_ptr<CertificateWatch> cluster_certificate;
   std::unique_ptr<AccessWatch> access;      // null: no access file
-  std::unique_ptr<PartitionRouter> router;  // null: there is one partition
+  std::unique_ptr<PartitionRouter> router;  // null: standalone
   std::unique_ptr<LinkServer> link;         // null: standalone
   std::unique_ptr<WebEdge> web;             // null: no web port
   std::string web_url;                      // constant once a call can come
@@ -148,6 +152,7 @@ struct Server::Parts final : public PartitionKeeper::Host {
   bool stopping ABSL_GUARDED_BY(mu) = false;
   absl::Status fatal ABSL_GUARDED_BY(mu);
   Mutex health_mu;  // so that the last who tells the health tells the newest
+  std::vector<ServingCheck> serving_checks ABSL_GUARDED_BY(health_mu);  // by partition
   bool stopped = false;
 };
 
@@ -171,7 +176,7 @@ absl::Status Server::Parts::Start() {
   }
   StartWatches();
   if (partitions.front()->cluster() != nullptr) RETURN_IF_ERROR(StartLink());
-  ASSIGN_OR_RETURN(rpc, ServeApi(grpc_options, front()));
+  ASSIGN_OR_RETURN(rpc, ServeApi(grpc_options, front(), router.get()));
   TellHealth();
   for (const auto& partition : partitions) RETURN_IF_ERROR(partition->Start(link.get(), rpc->port()));
   if (web != nullptr) web->Serve(front());
@@ -206,16 +211,14 @@ void Server::Parts::StartWatches() {
 }
 
 absl::Status Server::Parts::StartLink() {
-  LinkServer::PassedOn passed_on;
-  if (partitions.size() > 1) {
-    std::vector<Api*> apis;
-    for (const auto& partition : partitions) apis.push_back(partition->api());
-    router = std::make_unique<PartitionRouter>(apis, options.cluster.tls);
-    for (Api* api : apis) api->router = router.get();
-    passed_on = {MakeApiServices(front(), CallerPassedOn),
-                 [this](const auto& entry, const auto& done) { router->TakeAuditEntry(entry, done); },
-                 [this](const auto& coolings, const auto& done) { router->TakeCoolings(coolings, done); }};
-  }
+  std::vector<Api*> apis;
+  for (const auto& partition : partitions) apis.push_back(partition->api());
+  router = std::make_unique<PartitionRouter>(apis, options.cluster);
+  for (Api* api : apis) api->router = router.get();
+  LinkServer::PassedOn passed_on = {
+      MakeApiServices(front(), CallerPassedOn, router.get()),
+      [this](const auto& entry, const auto& done) { router->TakeAuditEntry(entry, done); },
+      [this](const auto& coolings, const auto& done) { router->TakeCoolings(coolings, done); }};
   ASSIGN_OR_RETURN(const ListenAddress address, LinkAddress(options.cluster, options.grpc.address));
   ASSIGN_OR_RETURN(
       link, LinkServer::Start(JoinAddress(address.host, address.port), options.cluster.tls, std::move(passed_on)));
@@ -233,6 +236,7 @@ void Server::Parts::Stop() {
     stop_requested = true;
   }
   changed.SignalAll();
+  if (started) TellHealth();
   if (watcher.joinable()) watcher.join();
   if (probe != nullptr) probe->Stop();
   for (const auto& partition : partitions) partition->StopWork();
@@ -240,9 +244,9 @@ void Server::Parts::Stop() {
   for (const auto& partition : partitions) {
     if (partition->api() != nullptr) partition->api()->StopCalls();
   }
-  if (router != nullptr) router->calls.StopAll();
   const absl::Duration grace_ends = ElapsedNow() + options.shutdown_grace;
-  if (rpc != nullptr) rpc->Stop(options.shutdown_grace);
+  if (router != nullptr) router->Stop(options.shutdown_grace);
+  if (rpc != nullptr) rpc->Stop(std::max(grace_ends - ElapsedNow(), absl::ZeroDuration()));
   if (web != nullptr) web->Stop(grace_ends - ElapsedNow());
   http.reset();
   for (const auto& partition : partitions) partition->StopEngine();
@@ -285,7 +289,7 @@ void Server::Parts::Watch() {
         router->calls.RevokeUnless([this](const Pass& pass) { return front().gate.StillHolds(pass, WallNow()); });
       }
     }
-    if (router != nullptr) {
+    if (partitions.size() > 1) {
       router->coolings().Retry();
       Balance();
     }
@@ -351,6 +355,7 @@ std::string Server::Parts::Deafness() const {
 }
 
 void Server::Parts::TellHealth() {
+  if (router != nullptr) router->CancelStaleCalls();
   MutexLock lock(health_mu);
   bool serves = false;
   bool takes_enqueues = false;
@@ -364,10 +369,38 @@ void Server::Parts::TellHealth() {
   rpc->SetServing(serves);
   // Probes of workers stay content while enqueues are refused.
   rpc->SetServing("penstock.v1.TaskService", takes_enqueues);
+  rpc->SetServing("penstock.serving", WhyNotServing().empty());
+}
+
+std::string Server::Parts::WhyNotServing() {
+  {
+    MutexLock lock(mu);
+    if (stopping) return "the broker is stopping";
+  }
+  if (partitions.front()->cluster() == nullptr) return partitions.front()->leads() ? "" : "the storage rejects writes";
+  serving_checks.resize(partitions.size());
+  std::string first_reason;
+  for (size_t number = 0; number < partitions.size(); ++number) {
+    const PartitionKeeper& partition = *partitions[number];
+    const std::string reason =
+        serving_checks[number].Check(partition.cluster()->figures().view, partition.leads(), ElapsedNow());
+    if (reason.empty() || !first_reason.empty()) continue;
+    first_reason = partitions.size() > 1 ? fmt::format("partition {}: {}", number, reason) : reason;
+  }
+  return first_reason;
+}
+
+Health Server::Parts::GetHealth() {
+  Health health = GetReadiness();
+  health.leads.clear();
+  for (const auto& partition : partitions) health.leads.push_back(partition->leads());
+  MutexLock lock(health_mu);
+  health.not_serving = WhyNotServing();
+  return health;
 }
 
 // A broker that a proxy leaves for one partition's trouble would be missed by the others.
-Health Server::Parts::GetHealth() const {
+Health Server::Parts::GetReadiness() const {
   if (const std::string deaf = Deafness(); !deaf.empty()) return {.live = false, .ready = false, .reason = deaf};
   const auto is_ready = [this](const auto& partition) { return partition->health().ready || PassesOn(*partition); };
   if (std::none_of(partitions.begin(), partitions.end(), is_ready)) return partitions.front()->health();

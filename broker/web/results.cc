@@ -158,6 +158,14 @@ Api& SignerOf(Api& front, std::string_view link) {
   return front;
 }
 
+bool HasAllSigningKeys(const Api& front) {
+  if (front.router == nullptr) return true;
+  for (size_t partition = 0; partition < front.router->placement().partitions(); ++partition) {
+    if (!front.router->api(static_cast<uint8_t>(partition)).signing_key.stored()) return false;
+  }
+  return true;
+}
+
 }  // namespace
 
 std::string CacheControlFor(absl::Duration left, bool link) {
@@ -175,8 +183,10 @@ void ServeResult(Api& api, std::string_view task_id, Caller caller, const std::s
 
 void ServeLink(Api& front, std::string_view link, const std::shared_ptr<Exchange>& exchange) {
   if (!BeginResult(*exchange)) return;
+  const bool can_verify = HasAllSigningKeys(front);
   Api& api = SignerOf(front, link);
   const std::optional<ResultLink> read = ReadResultLink(api.signing_key, link);
+  if (!read && !can_verify) return exchange->AnswerText(503, "This result cannot be read now; try again later.");
   if (!read) return exchange->AnswerText(404, "This is no link of this broker. Has a part of it been cut off?");
   if (api.context.ReadingNow().now >= read->end) return AnswerLinkEnded(*exchange);
   Caller caller = {.address = exchange->request.address, .via = "web", .vouched = true};

@@ -8,6 +8,7 @@
 #include "absl/strings/str_split.h"
 #include "broker/web/connect_error.h"
 #include "common/coding.h"
+#include "common/status_details.h"
 #include "common/text.h"
 #include "fmt/format.h"
 
@@ -20,11 +21,16 @@ constexpr size_t kCookieEndBytes = 8;
 
 }  // namespace
 
-SignIn::SignIn(Api& api, const WebUrl& url, bool read_only)
+SignIn::SignIn(Api& api, const WebOptions& options, const WebUrl& url)
     : api_(api),
       secure_(url.origin.starts_with("https:")),
-      read_only_(read_only),
-      cookie_name_("penstock_" + HashOfToken(url.ToString()).substr(0, 8)) {}
+      read_only_(options.read_only),
+      url_hash_(api.cluster != nullptr && options.url.empty() ? "" : HashOfToken(url.ToString())) {}
+
+std::string SignIn::CookieName() const {
+  const std::string hash = url_hash_.empty() ? HashOfToken(api_.signing_key.Seal("cookie name", "")) : url_hash_;
+  return "penstock_" + hash.substr(0, 8);
+}
 
 Caller SignIn::CallerOf(const HttpRequest& request) const {
   Caller caller = {.address = request.address, .via = "web", .read_only = read_only_};
@@ -36,10 +42,11 @@ Caller SignIn::CallerOf(const HttpRequest& request) const {
     caller.credentials.SetAuthorization(authorization);
     return caller;
   }
+  const std::string cookie_name = CookieName();
   for (const absl::string_view cookie : absl::StrSplit(ToAbsl(request.Header("cookie")), ';')) {
     const std::pair<absl::string_view, absl::string_view> parts =
         absl::StrSplit(absl::StripAsciiWhitespace(cookie), absl::MaxSplits('=', 1));
-    if (parts.first != cookie_name_) continue;
+    if (parts.first != cookie_name) continue;
     const std::optional<std::string> text = api_.signing_key.Unseal(kCookiePurpose, ToStd(parts.second));
     if (text && static_cast<Time>(Decoder(*text).Big64()) > ToMicros(WallNow())) {
       caller.credentials.token_hash = text->substr(kCookieEndBytes);
@@ -50,7 +57,7 @@ Caller SignIn::CallerOf(const HttpRequest& request) const {
 
 // Without a path it counts for the folder of the URL that set it, whichever prefix a proxy has put before that.
 std::string SignIn::Cookie(const std::string& value, absl::Duration life) const {
-  return fmt::format("{}={}; Max-Age={}; HttpOnly; SameSite=Strict{}", cookie_name_, value, absl::ToInt64Seconds(life),
+  return fmt::format("{}={}; Max-Age={}; HttpOnly; SameSite=Strict{}", CookieName(), value, absl::ToInt64Seconds(life),
                      secure_ ? "; Secure" : "");
 }
 
@@ -75,10 +82,16 @@ void SignIn::Handle(const std::shared_ptr<Exchange>& exchange) const {
   const absl::Time end = std::min(now + kSignedInFor, (*pass)->grant.ends);
   std::string text;
   PutBig64(&text, static_cast<uint64_t>(ToMicros(end)));
-  exchange->SetHeader("Set-Cookie",
-                      Cookie(api_.signing_key.Seal(kCookiePurpose, text + credentials.token_hash), end - now));
+  text += credentials.token_hash;
   // If the key cannot be stored, the cookie holds until the next restart: a full disk must not keep operators out.
-  api_.signing_key.Keep([exchange](const absl::Status&) { exchange->Post([exchange] { exchange->Answer(204, ""); }); });
+  api_.signing_key.Keep([this, exchange, text, life = end - now](const absl::Status& stored) {
+    exchange->Post([this, exchange, text, life, stored] {
+      // A follower has not received the cluster's key yet, so no other broker would accept its cookie.
+      if (LeaderOf(stored)) return AnswerError(*exchange, stored);
+      exchange->SetHeader("Set-Cookie", Cookie(api_.signing_key.Seal(kCookiePurpose, text), life));
+      exchange->Answer(204, "");
+    });
+  });
 }
 
 }  // namespace penstock::broker

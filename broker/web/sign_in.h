@@ -15,7 +15,7 @@ namespace penstock::broker {
 
 class SignIn {
  public:
-  SignIn(Api& api, const WebUrl& url, bool read_only);
+  SignIn(Api& api, const WebOptions& options, const WebUrl& url);
 
   // By the header Authorization, else by the cookie, else by the client's certificate.
   Caller CallerOf(const HttpRequest& request) const;
@@ -23,13 +23,15 @@ class SignIn {
   void Handle(const std::shared_ptr<Exchange>& exchange) const;
 
  private:
+  std::string CookieName() const;
   std::string Cookie(const std::string& value, absl::Duration life) const;
 
   Api& api_;
   const bool secure_;
   const bool read_only_;
-  // Cookies know no ports, so each broker of a host has a name of its own.
-  const std::string cookie_name_;
+  // Cookies know no ports, so each broker of a host has a name of its own. Empty in a cluster without web.url, whose
+  // brokers derive a common name from their signing key.
+  const std::string url_hash_;
 };
 
 }  // namespace penstock::broker

@@ -27,7 +27,7 @@ WebSite::WebSite(Api& api, const WebOptions& options, const WebUrl& url, size_t 
     : api_(api),
       prefix_(url.prefix),
       origins_(options, url),
-      sign_in_(api, url, options.read_only),
+      sign_in_(api, options, url),
       connect_(message_bytes_max,
                [this](const HttpRequest& request) {
                  return api_.gate.Admit(sign_in_.CallerOf(request).credentials, WallNow()).status();

@@ -140,7 +140,10 @@ absl::Status Connection::Ask(size_t request_bytes, absl::Duration timeout,
     grpc::ClientContext context;
     context.set_deadline(GrpcDeadline(deadline - ElapsedNow()));
     const absl::Status status = CallStatus(rpc(*attempt.way, &context));
-    if (status.ok()) return status;
+    if (status.ok()) {
+      route_->OnResponse(attempt, context);
+      return status;
+    }
     const Route::Next next = absl::IsUnavailable(status) ? route_->OnFailure(attempt, status) : Route::Next();
     if (LeaderOf(status)) {
       refusal = status;

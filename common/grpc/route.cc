@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "absl/strings/str_join.h"
 #include "common/clock.h"
+#include "common/grpc/forwarding_metadata.h"
 #include "common/grpc/grpc_time.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -30,21 +32,60 @@ std::shared_ptr<Route> Route::Another() const {
   return std::shared_ptr<Route>(new Route(maker_, search_.listed()));
 }
 
+void Route::OpenWay::RefreshIfDue() {
+  if (refresh.IsDue(way->channel())) *this = {way->Reconnect(), DnsRefresh(way->broker())};
+}
+
 Route::Attempt Route::Current() {
   MutexLock lock(mu_);
   const std::string& broker = search_.current();
   if (!ways_.contains(broker)) {
     const std::vector<std::string>& listed = search_.listed();
     std::erase_if(ways_, [&](const auto& way) { return std::count(listed.begin(), listed.end(), way.first) == 0; });
-    ways_[broker] = std::make_shared<Way>(maker_->For(broker, search_.in_cluster()));
+    ways_.emplace(broker,
+                  OpenWay{std::make_shared<Way>(maker_->For(broker, search_.in_cluster())), DnsRefresh(broker)});
   }
-  return {ways_[broker], search_.turn()};
+  OpenWay& open = ways_.at(broker);
+  open.RefreshIfDue();
+  return {open.way, search_.turn()};
 }
 
 Route::Next Route::OnFailure(const Attempt& attempt, const absl::Status& status) {
   const std::optional<std::string> leader = LeaderOf(status);
+  const grpc_connectivity_state state = attempt->channel().GetState(/*try_to_connect=*/false);
+  const bool connect_failed = state == GRPC_CHANNEL_TRANSIENT_FAILURE || state == GRPC_CHANNEL_CONNECTING;
   MutexLock lock(mu_);
-  return search_.OnFailure(attempt.turn, leader, ElapsedNow());
+  Next next = search_.OnFailure(attempt.turn, leader, ElapsedNow(), connect_failed);
+  if (connect_failed && DnsRefresh(attempt->broker()).uses_dns())
+    next.pause_max = std::min(next.pause_max, DnsRefresh::kInterval);
+  const auto open = ways_.find(attempt->broker());
+  if (open == ways_.end() || open->second.way != attempt.way) return next;
+  if (leader) {
+    // A load balancer may send a new connection to another broker.
+    ways_.erase(open);
+  } else {
+    open->second.RefreshIfDue();
+  }
+  return next;
+}
+
+void Route::PrepareStream(grpc::ClientContext* context) const {
+  MutexLock lock(mu_);
+  if (!search_.behind_balancer()) {
+    const std::vector<std::string> unreachable = search_.UnreachableLeaders(ElapsedNow());
+    if (unreachable.empty()) return;
+    const std::string list = absl::StrJoin(unreachable, ",");
+    if (IsValidMetadata(list)) context->AddMetadata(kUnreachableKey, list);
+  }
+  context->AddMetadata(kForwardKey, "1");
+}
+
+void Route::OnResponse(const Attempt& attempt, const grpc::ClientContext& context) {
+  const auto& metadata = context.GetServerInitialMetadata();
+  const std::optional<std::string> leader = FindMetadata(metadata, kLeaderKey);
+  MutexLock lock(mu_);
+  if (metadata.contains(kForwardedKey)) search_.OnStreamForwarded(ElapsedNow());
+  if (leader) search_.OnLeaderHint(attempt.turn, *leader, ElapsedNow());
 }
 
 bool Route::in_cluster() const {

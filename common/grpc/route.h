@@ -12,8 +12,10 @@
 
 #include "absl/status/statusor.h"
 #include "common/grpc/channel.h"
+#include "common/grpc/dns_refresh.h"
 #include "common/leader_search.h"
 #include "common/mutex.h"
+#include "grpcpp/client_context.h"
 
 namespace penstock {
 
@@ -25,6 +27,9 @@ class Way {
   const std::string& broker() const { return maker_->broker(); }
   ChannelMaker& maker() const { return *maker_; }
   grpc::Channel& channel() const { return *channel_; }
+
+  // A new connection to the same broker.
+  std::shared_ptr<Way> Reconnect() const { return std::make_shared<Way>(maker_); }
 
   // It lives as long as the way.
   template <class Stub>
@@ -64,18 +69,29 @@ class Route {
   Attempt Current();
   // The call has found its broker away, or not leading.
   Next OnFailure(const Attempt& attempt, const absl::Status& status);
+  // Before a bidirectional stream starts: asks followers to forward it if the leader has proved unreachable.
+  void PrepareStream(grpc::ClientContext* context) const;
+  // Learns from the metadata of a forwarded call. REQUIRES: the call has received its initial metadata.
+  void OnResponse(const Attempt& attempt, const grpc::ClientContext& context);
   bool in_cluster() const;
   // See ChannelMaker.
   std::string Token() const { return maker_->Token(); }
 
  private:
+  struct OpenWay {
+    std::shared_ptr<Way> way;
+    DnsRefresh refresh;
+
+    void RefreshIfDue();
+  };
+
   Route(std::shared_ptr<ChannelMaker> maker, std::vector<std::string> brokers)
       : maker_(std::move(maker)), search_(std::move(brokers)) {}
 
   const std::shared_ptr<ChannelMaker> maker_;
   mutable Mutex mu_;
   LeaderSearch search_ ABSL_GUARDED_BY(mu_);
-  std::map<std::string, std::shared_ptr<Way>> ways_ ABSL_GUARDED_BY(mu_);  // of the listed brokers and the last detour
+  std::map<std::string, OpenWay> ways_ ABSL_GUARDED_BY(mu_);  // of the listed brokers and the last detour
 };
 
 }  // namespace penstock

@@ -10,6 +10,7 @@ penstock_test(log_files_test
   LABELS quick reliability)
 
 penstock_test(member_parts_test SOURCES member_parts_test.cc routing_test.cc DEPENDS penstock_member penstock_routing LABELS quick)
+penstock_test(serving_check_test SOURCES serving_check_test.cc DEPENDS penstock_server LABELS quick)
 
 # Real brokers and a real etcd.
 penstock_program(steady_load SOURCES steady_load.cc DEPENDS penstock_client penstock_worker)
@@ -17,6 +18,8 @@ penstock_unoptimised(steady_load)
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 set(options AREA failover BUILDS programs steady_load REQUIRES etcd python-grpc LABELS reliability COST 60)
 penstock_check(cluster_run_book COMMAND ${here}/run_book_test.py FILTER unittest TIMEOUT 900 ${options})
+penstock_check(cluster_forwarding COMMAND ${here}/forwarding_test.py DEFAULT Quick FILTER unittest TIMEOUT 900 ${options})
+penstock_check(cluster_dns COMMAND ${here}/dns_test.py FULL_ONLY REQUIRES ip ${options})
 penstock_check(cluster_partitions COMMAND ${here}/partitions_test.py FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_faults COMMAND ${here}/faults.py DEFAULT --faults 4 --kinds kill pause cut lost_disk FULL --faults 39
   REQUIRES ip ${options})

@@ -234,11 +234,11 @@ class WebStream(Stream):
 class GrpcStream(Stream):
     """On the wire every method is a stream both ways."""
 
-    def __init__(self, channel, method, token):
+    def __init__(self, channel, method, token, metadata=()):
         self._method = METHODS[method]
         self._requests = queue.SimpleQueue()
         call = channel.stream_stream(path_of(method))
-        self._call = call(iter(self._requests.get, None), metadata=list(bearer(token).items()), timeout=LIMIT)
+        self._call = call(iter(self._requests.get, None), metadata=[*bearer(token).items(), *metadata], timeout=LIMIT)
 
     def say(self, request):
         if request is not None:

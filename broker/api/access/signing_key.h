@@ -21,6 +21,11 @@ class SigningKey {
   void Read(const StoreReader& store);
   // Calls `done` as soon as the key is on disk, or cannot be.
   void Keep(std::function<void(const absl::Status&)> done);
+  // False on a follower until it has received the cluster's key.
+  bool stored() const {
+    MutexLock lock(mu_);
+    return stored_;
+  }
 
   // `text` and its signature, fit for a URL and a cookie. What is signed for one purpose is of no use for another.
   std::string Seal(std::string_view purpose, std::string_view text) const;

@@ -69,6 +69,42 @@ TEST_F(LeaderSearchTest, AnUnlistedLeaderComesAfterTheList) {
   EXPECT_EQ(Fail(three_), "a");
 }
 
+TEST_F(LeaderSearchTest, ForwardingIsRequestedOnlyForALeaderThatProvedUnreachable) {
+  LeaderSearch one({"a"});
+  Fail(one, "x");
+  EXPECT_THAT(one.UnreachableLeaders(now_), ElementsAre());
+  EXPECT_EQ(Fail(one), "a");
+  EXPECT_TRUE(next_.untried);
+  EXPECT_THAT(one.UnreachableLeaders(now_), ElementsAre("x"));
+  EXPECT_THAT(one.UnreachableLeaders(now_ + absl::Minutes(1)), ElementsAre());
+  EXPECT_EQ(Fail(one, "y"), "y");
+}
+
+TEST_F(LeaderSearchTest, ALeaderThatSharesTheCalledAddressIsUnreachable) {
+  LeaderSearch one({"a"});
+  Fail(one, "a");
+  EXPECT_THAT(one.UnreachableLeaders(now_), ElementsAre("a"));
+}
+
+TEST_F(LeaderSearchTest, BehindABalancerLeadersAreTriedOnlyIfNobodyForwards) {
+  LeaderSearch one({"a"});
+  Fail(one, "x");
+  Fail(one);
+  one.OnStreamForwarded(now_);
+  for (; now_ <= absl::Seconds(3); now_ += absl::Seconds(1)) EXPECT_EQ(Fail(one, "y"), "a");
+  EXPECT_EQ(Fail(one, "y"), "y");
+}
+
+TEST_F(LeaderSearchTest, AHintIsFollowedIfItIsListedAndReachable) {
+  three_.OnLeaderHint(three_.turn(), "x", now_);
+  EXPECT_EQ(three_.current(), "a");
+  three_.OnLeaderHint(three_.turn(), "c", now_);
+  EXPECT_EQ(three_.current(), "c");
+  three_.OnFailure(three_.turn(), std::nullopt, now_, /*connect_failed=*/true);
+  three_.OnLeaderHint(three_.turn(), "c", now_);
+  EXPECT_EQ(three_.current(), "b");
+}
+
 TEST_F(LeaderSearchTest, PausesGrowWithTheStreakAndBeginAnewAfterIt) {
   for (; now_ <= absl::Seconds(2); now_ += absl::Seconds(1)) Fail(three_);
   EXPECT_EQ(next_.pause_max, absl::Milliseconds(125));

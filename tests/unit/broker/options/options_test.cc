@@ -80,7 +80,12 @@ TEST(BrokerOptionsTest, PlaintextForOtherMachinesNeedsTheFlag) {
               AllOf(HasSubstr("grpc.address: 0.0.0.0:7420"), HasSubstr("tls.cert and tls.key"),
                     HasSubstr("--insecure-allow-plaintext")));
   EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.http.address = "[::]:7421"; }),
-              AllOf(HasSubstr("http.address: [::]:7421"), HasSubstr("--insecure-allow-plaintext")));
+              AllOf(HasSubstr("http.address: [::]:7421"), HasSubstr("http.allow_remote")));
+  EXPECT_THAT(ProblemsOf([](BrokerOptions& o) {
+                o.http.address = "0.0.0.0:7421";
+                o.http.allow_remote = true;
+              }),
+              IsEmpty());
   EXPECT_THAT(ProblemsOf([](BrokerOptions& o) {
                 o.grpc.address = "0.0.0.0:7420";
                 o.http.address = "0.0.0.0:7421";

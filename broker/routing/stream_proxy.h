@@ -1,0 +1,62 @@
+#ifndef PENSTOCK_BROKER_ROUTING_STREAM_PROXY_H_
+#define PENSTOCK_BROKER_ROUTING_STREAM_PROXY_H_
+
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "broker/api/open_calls.h"
+#include "broker/rpc/streams.h"
+#include "common/mutex.h"
+#include "grpcpp/channel.h"
+#include "grpcpp/client_context.h"
+#include "grpcpp/support/client_callback.h"
+
+namespace penstock::broker {
+
+// Relays a bidirectional stream between a client and the leader without parsing it. Each direction holds one message
+// and reads the next when that is written, so HTTP/2 flow control applies end to end.
+class StreamProxy final : public StreamHandler, public OpenCall, public std::enable_shared_from_this<StreamProxy> {
+ public:
+  // Receives the status of the call to the leader, and returns the status for the client.
+  using OnEnd = std::function<grpc::Status(const grpc::Status&)>;
+
+  explicit StreamProxy(StreamTransport& client) : client_(client), leader_(*this) {}
+
+  grpc::ClientContext& context() { return context_; }
+  void Start(const std::shared_ptr<grpc::Channel>& channel, std::string path, OnEnd on_end);
+  void Stop() override { context_.TryCancel(); }
+
+ private:
+  class LeaderStream final : public grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer> {
+   public:
+    explicit LeaderStream(StreamProxy& proxy) : proxy_(proxy) {}
+    void OnReadDone(bool ok) override;
+    void OnWriteDone(bool ok) override;
+    void OnDone(const grpc::Status& status) override;
+
+   private:
+    StreamProxy& proxy_;
+  };
+
+  void OnReadDone(bool ok) override;
+  void OnWriteDone(bool ok) override;
+  void OnCancel() override { Stop(); }
+  void OnDone() override { self_.reset(); }
+
+  StreamTransport& client_;
+  std::string path_;
+  grpc::ClientContext context_;
+  LeaderStream leader_;
+  OnEnd on_end_;
+  std::shared_ptr<StreamProxy> self_;
+  grpc::ByteBuffer request_;
+  grpc::ByteBuffer response_;
+
+  Mutex mu_;
+  bool leader_closed_ ABSL_GUARDED_BY(mu_) = false;
+};
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_ROUTING_STREAM_PROXY_H_

@@ -1,0 +1,150 @@
+#include "broker/rpc/bidi_call.h"
+
+#include <atomic>
+#include <string>
+#include <utility>
+
+#include "broker/api/access/guard.h"
+#include "broker/api/router.h"
+#include "broker/rpc/leader_hint.h"
+#include "common/grpc/status_grpc.h"
+#include "common/mutex.h"
+#include "common/status.h"
+
+namespace penstock::broker {
+namespace {
+
+// Connects gRPC's reactor with a handler. If the stream may be forwarded, its first request selects the handler, which
+// then receives that request from its first read.
+class BidiCall final : public ByteStream, public OpenCall, private StreamTransport {
+ public:
+  BidiCall(const BidiMethod& method, Api& api, StreamForwarder* forwarder, Caller caller,
+           grpc::CallbackServerContext& context)
+      : method_(method), api_(api), forwarder_(forwarder), caller_(std::move(caller)), context_(context) {}
+
+  void Start(std::shared_ptr<BidiCall> self) {
+    self_ = std::move(self);
+    if (const absl::Status status = Authorize(); !status.ok()) return Finish(ToGrpc(status));
+    if (!MayForward()) return SetHandler(ServeHere());
+    awaits_first_ = true;
+    StartRead(&first_);
+    api_.router->calls.Add(self_, pass_);
+  }
+
+  void Stop() override {
+    if (awaits_first_.exchange(false)) Finish(ToGrpc(StoppingError()));
+  }
+
+ private:
+  absl::Status Authorize() {
+    if (caller_.passed_on) RETURN_IF_ERROR(forwarder_->CheckSender(*caller_.passed_on));
+    ASSIGN_OR_RETURN(pass_, Admit(method_.method, api_, caller_));
+    return absl::OkStatus();
+  }
+
+  bool MayForward() const {
+    if (forwarder_ == nullptr || caller_.passed_on) return false;
+    return forwarder_->always_forwards() || FindMetadata(context_.client_metadata(), kForwardKey) == "1";
+  }
+
+  bool PrefersRedirect(uint8_t partition) const {
+    const std::optional<std::string> unreachable = FindMetadata(context_.client_metadata(), kUnreachableKey);
+    if (!unreachable || forwarder_->always_forwards()) return false;
+    const std::string leader = LeaderOf(api_.router->api(partition).cluster->Refusal()).value_or("");
+    return ("," + *unreachable + ",").find("," + leader + ",") == std::string::npos;
+  }
+
+  // Null: the stream was rejected.
+  StreamHandler* ServeHere() {
+    const absl::Status refusal = SinglePartitionRefusal(api_);
+    if (refusal.ok()) return method_.start(*this, api_, pass_);
+    Finish(ToGrpc(refusal));
+    return nullptr;
+  }
+
+  // Null: the stream stays here.
+  StreamHandler* TryForward() {
+    const Placement& placement = api_.router->placement();
+    const std::optional<uint8_t> partition = placement.partitions() == 1 ? 0 : method_.partition_of(first_, placement);
+    if (!partition || PrefersRedirect(*partition)) return nullptr;
+    return forwarder_->Forward(method_.method, *partition, caller_, pass_, *this);
+  }
+
+  void OnFirstRequest(bool ok) {
+    replays_first_ = true;
+    StreamHandler* handler = ok ? TryForward() : nullptr;
+    announce_forwarding_ = handler != nullptr;
+    if (handler == nullptr) handler = ServeHere();
+    SetHandler(handler);
+    // A handler that was stopped at once has not read.
+    if (handler != nullptr && !replays_first_) handler->OnReadDone(ok);
+  }
+
+  void SetHandler(StreamHandler* handler) {
+    {
+      MutexLock lock(mu_);
+      handler_ = handler;
+      if (!cancelled_) return;
+    }
+    if (handler != nullptr) handler->OnCancel();
+  }
+
+  void Read(grpc::ByteBuffer* request) override {
+    std::exchange(replays_first_, false) ? request->Swap(&first_) : StartRead(request);
+  }
+  void Write(const grpc::ByteBuffer* response) override {
+    if (std::exchange(announce_forwarding_, false)) {
+      context_.AddInitialMetadata(kForwardedKey, "1");
+      AddLeaderHint(api_, context_);
+    }
+    StartWrite(response);
+  }
+  void Close(const grpc::Status& status) override { Finish(status); }
+
+  void OnReadDone(bool ok) override {
+    if (handler_ != nullptr) return handler_->OnReadDone(ok);
+    api_.router->calls.Remove(this);
+    if (awaits_first_.exchange(false)) OnFirstRequest(ok);
+  }
+  void OnWriteDone(bool ok) override { handler_->OnWriteDone(ok); }
+  void OnCancel() override {
+    {
+      MutexLock lock(mu_);
+      cancelled_ = true;
+      if (handler_ == nullptr) return;
+    }
+    handler_->OnCancel();
+  }
+  void OnDone() override {
+    if (handler_ != nullptr) handler_->OnDone();
+    self_.reset();  // may destroy this
+  }
+
+  const BidiMethod method_;
+  Api& api_;
+  StreamForwarder* const forwarder_;
+  const Caller caller_;
+  grpc::CallbackServerContext& context_;
+  std::shared_ptr<BidiCall> self_;
+  std::shared_ptr<const Pass> pass_;
+  std::atomic<bool> awaits_first_ = false;
+  grpc::ByteBuffer first_;
+  bool replays_first_ = false;
+  bool announce_forwarding_ = false;
+
+  Mutex mu_;
+  // Set once, before the handler receives a request. Only OnCancel can run concurrently with that.
+  StreamHandler* handler_ = nullptr;
+  bool cancelled_ ABSL_GUARDED_BY(mu_) = false;
+};
+
+}  // namespace
+
+ByteStream* StartBidiCall(const BidiMethod& method, Api& api, StreamForwarder* forwarder, Caller caller,
+                          grpc::CallbackServerContext& context) {
+  const auto call = std::make_shared<BidiCall>(method, api, forwarder, std::move(caller), context);
+  call->Start(call);
+  return call.get();
+}
+
+}  // namespace penstock::broker
