@@ -272,7 +272,6 @@ void PartitionRouter::Search(const Destination& destination, const Method& metho
 // --- the audit, and coolings ---
 
 void PartitionRouter::Audit(v1::AuditEntry entry, std::function<void()> done) {
-  if (!is_partitioned()) return front().audit.Add(std::move(entry), std::move(done));
   const ClusterDoor::Leader leader = front().cluster->leader();
   if (leader.address.empty()) {
     const absl::Status refusal = front().cluster->Refusal();

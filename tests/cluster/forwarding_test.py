@@ -12,8 +12,8 @@ import threading
 import types
 import unittest
 
-import grpc
 import cluster_paths  # noqa: F401 (sets the import path)
+import grpc
 
 from broker import LIMIT, GrpcStream, Refused, WebStream, b64, bearer, envelope, path_of
 from cluster_case import PATIENT, ClusterCase
