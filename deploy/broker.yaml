@@ -32,8 +32,12 @@ grpc:
 # Metrics for Prometheus (/metrics) and health for probes (/healthz, /readyz), unencrypted.
 http:
   # Address of the HTTP server, as host:port; empty: none. Another than a loopback address, for a
-  # scraper elsewhere, needs insecure_allow_plaintext.
+  # scraper elsewhere, needs http.allow_remote.
   address: 127.0.0.1:7421
+
+  # Allow an http.address that other machines can reach. Other ports still require TLS. Set it for
+  # remote probes and scrapers. Metrics reveal queue names and counts, but no payloads.
+  allow_remote: false
 
 # The dashboard, the API as JSON over HTTP, and results as web resources; with TLS if gRPC has it.
 web:
@@ -400,6 +404,11 @@ cluster:
   # Address of the port for other brokers, as host:port; empty: port 7422 on the host of
   # grpc.address. Another than a loopback address needs cluster.tls, or insecure_allow_plaintext.
   address: ""
+
+  # Forward the streams of producers and workers to the leader instead of redirecting them. Set it
+  # if clients reach the brokers only through a load balancer. Older client libraries need it there,
+  # and current ones connect sooner.
+  always_forward: false
 
   # The name or address by which brokers and clients reach this broker; empty: the one that it
   # listens on, or for 0.0.0.0 the one from which it reaches etcd. Set it if certificates have names
