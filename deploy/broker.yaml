@@ -391,6 +391,14 @@ cluster:
   # disk of its own, since every commit waits for it.
   etcd: []
 
+  # User name for etcd; empty: no password authentication. Set it if etcd has authentication
+  # enabled, unless the common name of cluster.tls.cert is the user.
+  etcd_user: ""
+
+  # File with the password of cluster.etcd_user, read at each login. Make it readable by the
+  # broker's user only.
+  etcd_password_file: ""
+
   # The same on all brokers of a cluster. Change it if several clusters share an etcd.
   name: penstock
 

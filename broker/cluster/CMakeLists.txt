@@ -9,10 +9,12 @@ penstock_library(penstock_log_files
   PRIVATE_DEPENDS RocksDB::rocksdb-shared)
 
 # The options check addresses, too.
-penstock_library(penstock_cluster_addresses SOURCES addresses.cc DEPENDS penstock_http)
+penstock_library(penstock_cluster_addresses SOURCES addresses.cc etcd/password.cc DEPENDS penstock_http)
 
 penstock_library(penstock_member
   SOURCES applier.cc belonging.cc channels.cc cluster_folder.cc cluster_view.cc etcd_client.cc link_client.cc link_server.cc member.cc
           peers.cc steering.cc store_contents.cc store_copy.cc term.cc uplink.cc wire.cc
-  DEPENDS penstock_cluster_addresses penstock_engine penstock_link_proto penstock_log_files penstock_replica penstock_rpc
+  UNIT etcd/endpoint.cc etcd/errors.cc etcd/monitor.cc etcd/snapshot.cc
+       health/assessor.cc health/differences.cc health/etcd_checks.cc health/redundancy.cc health/settings.cc
+  DEPENDS penstock_access penstock_cluster_addresses penstock_config penstock_engine penstock_link_proto penstock_log_files penstock_replica penstock_rpc
   PRIVATE_DEPENDS RocksDB::rocksdb-shared)

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "broker/api/fields.h"
+#include "broker/cluster/health/etcd_checks.h"
 #include "common/status_details.h"
 #include "common/text.h"
 #include "common/units.h"
@@ -110,12 +111,7 @@ class Describer {
   }
 
   std::string OwnProblem() const {
-    if (trouble_ == Replica::Trouble::kNoEtcd) {
-      return fmt::format(
-          "etcd does not answer ({}), so nothing is stored and nobody takes over. Bring back a majority of its "
-          "members: {}",
-          view_.etcd.error.empty() ? "it is slow" : view_.etcd.error, fmt::join(parts_.options.etcd, ", "));
-    }
+    if (trouble_ == Replica::Trouble::kNoEtcd) return health::ExplainEtcdOutage(view_.etcd, parts_.options);
     switch (out_.data().state()) {
       case Data::STATE_NOT_BEGUN:
         return fmt::format("the cluster {} has not been begun. Run once: penstock cluster begin", parts_.options.name);

@@ -45,6 +45,7 @@ struct ClusterView {
   // On the leader: the followers that could lead as well as it does.
   std::vector<std::string> equals;
   EtcdFigures etcd;
+  Span assessed_at = 0;
 };
 
 ClusterView Describe(const MemberParts& parts, Span now);

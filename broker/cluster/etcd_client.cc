@@ -4,31 +4,24 @@
 #include <optional>
 #include <utility>
 
-#include "broker/cluster/addresses.h"
-#include "broker/cluster/channels.h"
+#include "broker/cluster/etcd/endpoint.h"
+#include "broker/cluster/etcd/errors.h"
 #include "broker/cluster/wire.h"
 #include "common/clock.h"
-#include "common/grpc/grpc_time.h"
 #include "common/logging.h"
+#include "common/text.h"
 #include "fmt/format.h"
-#include "grpcpp/generic/generic_stub.h"
-#include "grpcpp/impl/codegen/proto_utils.h"
-#include "penstock/internal/v1/etcd.pb.h"
 
 namespace penstock::broker {
 namespace {
 
-namespace etcd = internal::etcd;
-
 // A request is repeated sooner, but a late answer is as good as any.
 constexpr absl::Duration kEtcdDeadline = absl::Seconds(3);
-// etcd sends away clients that ask more often than every 5 s.
-constexpr absl::Duration kEtcdPing = absl::Seconds(10);
 constexpr absl::Duration kKeepRevisions = absl::Minutes(1);
 constexpr int kCompareModRevision = 2;
 
-etcd::TxnRequest TransactionOf(const std::string& key, const RecordRequest& request) {
-  etcd::TxnRequest txn;
+etcd::pb::TxnRequest TransactionOf(const std::string& key, const RecordRequest& request) {
+  etcd::pb::TxnRequest txn;
   txn.mutable_compare()->set_target(kCompareModRevision);
   txn.mutable_compare()->set_key(key);
   // A poll has a write that never happens, so that etcd orders it like a write.
@@ -40,12 +33,12 @@ etcd::TxnRequest TransactionOf(const std::string& key, const RecordRequest& requ
 }
 
 // Absent: the key holds something else than a record.
-std::optional<RecordAnswer> AnswerOf(const RecordRequest& request, const etcd::TxnResponse& response) {
+std::optional<RecordAnswer> AnswerOf(const RecordRequest& request, const etcd::pb::TxnResponse& response) {
   if (response.succeeded() && request.change) {
     return RecordAnswer{request.number, response.header().revision(), *request.change};
   }
   if (!response.result().has_range()) return std::nullopt;
-  const etcd::TxnResponse::Range& range = response.result().range();
+  const etcd::pb::TxnResponse::Range& range = response.result().range();
   if (!range.has_found()) return RecordAnswer{request.number, 0, {}};
   std::optional<ClusterRecord> record = DecodeRecord(range.found().value());
   if (!record) return std::nullopt;
@@ -54,43 +47,25 @@ std::optional<RecordAnswer> AnswerOf(const RecordRequest& request, const etcd::T
 
 }  // namespace
 
-// A transaction, or a compaction.
-struct EtcdClient::Call {
-  grpc::ClientContext context;
-  size_t member = 0;
-  size_t tries = 0;
-  absl::Duration began;
-  RecordRequest request;
-  etcd::TxnRequest txn;
-  etcd::TxnResponse response;
-  etcd::CompactionRequest compaction;
-  etcd::CompactionResponse compacted;
-};
-
 EtcdClient::EtcdClient(const ClusterOptions& options, uint8_t partition, std::function<void(RecordAnswer)> on_answer)
-    : key_(fmt::format("/penstock/{}/{}", options.name, partition)), on_answer_(std::move(on_answer)) {
-  const auto credentials = ClusterCredentials(options.tls);
-  for (const std::string& text : options.etcd) {
-    const EtcdAddress member = *ParseEtcdAddress(text, options.UsesTls());
-    const std::string address = JoinAddress(member.at.host, member.at.port);
-    members_.push_back(
-        {address, ClusterChannel(address, member.tls ? credentials : ClusterCredentials({}), kEtcdPing)});
-    members_.back().channel->GetState(/*try_to_connect=*/true);
-  }
-}
+    : options_(options),
+      key_(fmt::format("/penstock/{}/{}", options.name, partition)),
+      on_answer_(std::move(on_answer)),
+      members_(etcd::Connect(options)) {}
 
 EtcdClient::~EtcdClient() {
-  MutexLock lock(mu_);
-  stopping_ = true;
-  for (Call& call : calls_) call.context.TryCancel();
-  while (!calls_.empty()) ended_.Wait(mu_);
+  {
+    MutexLock lock(mu_);
+    stopping_ = true;
+  }
+  members_.clear();
 }
 
 void EtcdClient::Send(const RecordRequest& request) {
   MutexLock lock(mu_);
   const auto is_earlier = [&](const Call& call) { return call.request.number == request.number; };
   if (const auto earlier = std::find_if(calls_.rbegin(), calls_.rend(), is_earlier); earlier != calls_.rend()) {
-    figures_.error = fmt::format("{}: no answer", members_[earlier->member].address);
+    figures_.error = fmt::format("{}: no answer", members_[earlier->member]->address());
     Leave(earlier->member);
   }
   Start(request, members_.size());
@@ -102,34 +77,35 @@ void EtcdClient::Leave(size_t member) {
 }
 
 void EtcdClient::Start(const RecordRequest& request, size_t tries) {
-  const auto call = calls_.emplace(calls_.end());
-  call->member = current_;
-  call->tries = tries;
-  call->began = ElapsedNow();
-  call->request = request;
-  call->txn = TransactionOf(key_, request);
-  call->context.set_deadline(GrpcDeadline(kEtcdDeadline));
-  grpc::TemplatedGenericStub<etcd::TxnRequest, etcd::TxnResponse>(members_[current_].channel)
-      .UnaryCall(&call->context, "/etcdserverpb.KV/Txn", {}, &call->txn, &call->response,
-                 [this, call](const grpc::Status& status) { OnDone(call, status); });
+  const auto call = calls_.insert(calls_.end(), {current_, tries, ElapsedNow(), request});
+  const auto done = [this, call](const absl::Status& status, const etcd::pb::TxnResponse& response) {
+    if (!status.ok()) return OnDone(call, status, false);
+    if (auto answer = AnswerOf(call->request, response)) return OnDone(call, *std::move(answer), response.succeeded());
+    OnDone(call, absl::AlreadyExistsError(fmt::format("the key {} holds no record of Penstock", key_)), false);
+  };
+  members_[current_]->Call<etcd::pb::TxnResponse>("/etcdserverpb.KV/Txn", TransactionOf(key_, request), kEtcdDeadline,
+                                                  done);
 }
 
-void EtcdClient::OnDone(Calls::iterator call, const grpc::Status& status) {
-  const std::optional<RecordAnswer> answer = status.ok() ? AnswerOf(call->request, call->response) : std::nullopt;
-  if (answer) on_answer_(*answer);
+void EtcdClient::OnDone(Calls::iterator call, const absl::StatusOr<RecordAnswer>& answer, bool changed) {
+  if (answer.ok()) on_answer_(*answer);
   MutexLock lock(mu_);
-  if (answer) {
+  if (stopping_) return;
+  const absl::Status& status = answer.status();
+  if (status.ok() || call->member == rejected_by_) figures_.rejection.clear();
+  if (status.ok()) {
     CountAnswer(ElapsedNow() - call->began);
-    if (call->response.succeeded() && !stopping_) CompactIfDue(answer->revision);
-  } else if (!stopping_ && status.error_code() != grpc::StatusCode::DEADLINE_EXCEEDED) {
-    const std::string cause =
-        status.ok() ? fmt::format("the key {} holds no record of Penstock", key_) : CauseOf(status);
-    figures_.error = fmt::format("{}: {}", members_[call->member].address, cause);
+    if (changed) CompactIfDue(answer->revision);
+  } else if (!absl::IsDeadlineExceeded(status)) {
+    figures_.error = fmt::format("{}: {}", members_[call->member]->address(), ToStd(status.message()));
+    if (std::string rejection = etcd::ExplainRejection(status, options_); !rejection.empty()) {
+      figures_.rejection = std::move(rejection);
+      rejected_by_ = call->member;
+    }
     Leave(call->member);
     if (call->tries > 1) Start(call->request, call->tries - 1);
   }
   calls_.erase(call);
-  ended_.SignalAll();
 }
 
 void EtcdClient::CountAnswer(absl::Duration took) {
@@ -147,20 +123,35 @@ void EtcdClient::CompactIfDue(int64_t revision) {
   compact_at_ = ElapsedNow() + kKeepRevisions;
   const int64_t old = std::exchange(old_revision_, revision);
   if (old == 0) return;
-  const auto call = calls_.emplace(calls_.end());
-  call->compaction.set_revision(old);
-  call->context.set_deadline(GrpcDeadline(kKeepRevisions));
-  grpc::TemplatedGenericStub<etcd::CompactionRequest, etcd::CompactionResponse>(members_[current_].channel)
-      .UnaryCall(&call->context, "/etcdserverpb.KV/Compact", {}, &call->compaction, &call->compacted,
-                 [this, call](const grpc::Status& status) {
-                   MutexLock lock(mu_);
-                   // Out of range: somebody else has compacted further.
-                   if (!status.ok() && !stopping_ && status.error_code() != grpc::StatusCode::OUT_OF_RANGE) {
-                     LogFor("cluster").warn("etcd was not compacted error=\"{}\"", status.error_message());
-                   }
-                   calls_.erase(call);
-                   ended_.SignalAll();
-                 });
+  etcd::pb::CompactionRequest request;
+  request.set_revision(old);
+  members_[current_]->Call<etcd::pb::CompactionResponse>(
+      "/etcdserverpb.KV/Compact", request, kKeepRevisions,
+      [this, old](const absl::Status& status, const auto&) { OnCompacted(old, status); });
+}
+
+void EtcdClient::OnCompacted(int64_t revision, const absl::Status& status) {
+  MutexLock lock(mu_);
+  if (stopping_) return;
+  // Out of range: somebody else has compacted further.
+  if (status.ok() || absl::IsOutOfRange(status)) {
+    figures_.compaction_denied = false;
+    denied_revision_ = 0;
+    return;
+  }
+  if (!absl::IsPermissionDenied(status)) {
+    return LogFor("cluster").warn("etcd was not compacted error=\"{}\"", ToStd(status.message()));
+  }
+  // Newer versions of etcd reserve compaction for root. If etcd compacts itself, the revision becomes unreadable.
+  if (denied_revision_ == 0) denied_revision_ = revision;
+  etcd::pb::RangeRequest read;
+  read.set_key(key_);
+  read.set_revision(denied_revision_);
+  members_[current_]->Call<etcd::pb::RangeResponse>("/etcdserverpb.KV/Range", read, kEtcdDeadline,
+                                                    [this](const absl::Status& outcome, const auto&) {
+                                                      MutexLock relock(mu_);
+                                                      figures_.compaction_denied = !absl::IsOutOfRange(outcome);
+                                                    });
 }
 
 EtcdFigures EtcdClient::figures() const {

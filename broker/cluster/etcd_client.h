@@ -10,13 +10,17 @@
 #include <string>
 #include <vector>
 
+#include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "broker/cluster/cluster_options.h"
 #include "broker/cluster/messages.h"
 #include "common/mutex.h"
-#include "grpcpp/channel.h"
 
 namespace penstock::broker {
+
+namespace etcd {
+class Endpoint;
+}
 
 // Upper bounds of the histogram of etcd's answers, in microseconds; the last bucket has none.
 inline constexpr std::array<int64_t, 9> kEtcdLatencyBounds = {1'000,  2'500,   5'000,   10'000,   25'000,
@@ -27,9 +31,11 @@ inline constexpr size_t kEtcdAnswersKept = 1'024;
 struct EtcdFigures {
   std::array<uint64_t, kEtcdLatencyBounds.size() + 1> latency_counts = {};  // not cumulative
   uint64_t latency_micros_sum = 0;
-  absl::Duration latency_p99;  // of the answers that are kept
-  uint64_t retries = 0;        // requests that were sent to another member
-  std::string error;           // of the last request, if it has failed
+  absl::Duration latency_p99;      // of the answers that are kept
+  uint64_t retries = 0;            // requests that were sent to another member
+  std::string error;               // of the last request, if it has failed
+  std::string rejection;           // cause and remedy, if etcd runs but has rejected requests since its last answer
+  bool compaction_denied = false;  // and nobody else has compacted etcd since
 };
 
 // Sends requests about one record to etcd. It stays with a member until that fails or a request is repeated. It also
@@ -45,33 +51,37 @@ class EtcdClient {
   EtcdFigures figures() const;
 
  private:
-  struct Member {
-    std::string address;
-    std::shared_ptr<grpc::Channel> channel;
+  struct Call {
+    size_t member = 0;
+    size_t tries = 0;
+    absl::Duration began;
+    RecordRequest request;
   };
-  struct Call;
   using Calls = std::list<Call>;
 
   // `tries`: how many members may be asked, one after the other, while each fails at once.
   void Start(const RecordRequest& request, size_t tries) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
-  void OnDone(Calls::iterator call, const grpc::Status& status);
+  void OnDone(Calls::iterator call, const absl::StatusOr<RecordAnswer>& answer, bool changed);
   void Leave(size_t member) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void CountAnswer(absl::Duration took) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void CompactIfDue(int64_t revision) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void OnCompacted(int64_t revision, const absl::Status& status);
 
+  const ClusterOptions options_;
   const std::string key_;
   const std::function<void(RecordAnswer)> on_answer_;
-  std::vector<Member> members_;  // constant after construction
+  std::vector<std::unique_ptr<etcd::Endpoint>> members_;  // constant until stopping_
 
   mutable Mutex mu_;
-  CondVar ended_;
   bool stopping_ ABSL_GUARDED_BY(mu_) = false;
   size_t current_ ABSL_GUARDED_BY(mu_) = 0;
   Calls calls_ ABSL_GUARDED_BY(mu_);
   EtcdFigures figures_ ABSL_GUARDED_BY(mu_);
+  size_t rejected_by_ ABSL_GUARDED_BY(mu_) = 0;
   std::deque<absl::Duration> recent_ ABSL_GUARDED_BY(mu_);
   int64_t old_revision_ ABSL_GUARDED_BY(mu_) = 0;  // etcd's, when compaction was last due
   absl::Duration compact_at_ ABSL_GUARDED_BY(mu_);
+  int64_t denied_revision_ ABSL_GUARDED_BY(mu_) = 0;  // of the first compaction that was not permitted
 };
 
 }  // namespace penstock::broker

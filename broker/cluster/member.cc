@@ -44,6 +44,8 @@ absl::Status Member::Open() {
   handlers.on_message = [this](uint64_t stream, wire::FromFollower message) {
     Post([this, stream, message = std::move(message), wall = ToMicros(WallNow())] {
       peers_->OnMessage(stream, message, wall, applier_->applied(), Elapsed());
+      if (!message.has_report()) return;
+      if (auto reply = assessor_->OnReport(message.report())) setup_.link.Send(stream, *std::move(reply));
     });
   };
   handlers.on_end = [this](uint64_t stream) { Post([this, stream] { peers_->OnEnd(stream); }); };
@@ -83,6 +85,7 @@ absl::Status Member::Open() {
   parts_.emplace(MemberParts{options, setup_.partition, setup_.data, card_, *applier_, *belonging_, *replica_, *etcd_,
                              *peers_, *uplink_});
   steering_.emplace(*parts_);
+  assessor_.emplace(*parts_, setup_.local_state);
   setup_.link.Attach(setup_.partition, std::move(handlers));
   LogFor("cluster").info("member cluster={} broker={} address={} endpoint={} applied={} partition={}", options.name,
                          card_.name, card_.address, card_.endpoint, applier_->applied(), setup_.partition);
@@ -107,7 +110,7 @@ std::shared_ptr<Term> Member::term() const {
 
 std::shared_ptr<const ClusterView> Member::view() const {
   MutexLock lock(mu_);
-  return view_;
+  return health::FlagIfStale(view_, Elapsed());
 }
 
 absl::Status Member::failure() const {
@@ -214,6 +217,7 @@ absl::Status Member::Step(Span now) {
 
 void Member::OnLeader(wire::FromLeader& message) {
   const Span now = Elapsed();
+  if (message.has_assessment()) return assessor_->OnAssessment(message.assessment(), now);
   uplink_->OnHeard(message.verdict(), belonging_->IsOf(replica_->watch().found()), now);
   if (!message.has_entries()) return;
   const absl::StatusOr<Entries> entries = FromWire(message.mutable_entries());
@@ -291,12 +295,13 @@ wire::FromFollower::Report Member::Report() const {
   report.set_short_of_space(short_of_space_);
   report.set_problem(view()->problem);
   for (const std::string& warning : warnings_) report.add_warnings(warning);
+  assessor_->FillReport(&report);
   return report;
 }
 
 void Member::Publish(Span now) {
   publish_at_ = now + kPublishEvery;
-  const auto next = std::make_shared<const ClusterView>(Describe(*parts_, now));
+  const auto next = std::make_shared<const ClusterView>(assessor_->Assess(Describe(*parts_, now), now));
   std::shared_ptr<const ClusterView> before;
   {
     MutexLock lock(mu_);

@@ -12,6 +12,7 @@
 
 #include "absl/status/statusor.h"
 #include "broker/cluster/cluster_view.h"
+#include "broker/cluster/health/assessor.h"
 #include "broker/cluster/link_server.h"
 #include "broker/cluster/steering.h"
 #include "broker/cluster/term.h"
@@ -36,6 +37,7 @@ class Member {
     std::function<uint64_t()> epoch_of_clock;
     // Called on the member's thread when term, failure or the view's refusal is another one.
     std::function<void()> on_change;
+    std::function<health::LocalState()> local_state;
   };
   using Ask = std::function<void(Steering& steering, Span now, Steering::Done done)>;
 
@@ -106,6 +108,7 @@ class Member {
   std::optional<Uplink> uplink_;
   std::optional<MemberParts> parts_;
   std::optional<Steering> steering_;
+  std::optional<health::Assessor> assessor_;
   std::shared_ptr<Term> term_;
   bool awaits_request_ = false;  // the replica has one of the term's
   bool fed_ = false;             // entries of a leader have fitted the log in this turn

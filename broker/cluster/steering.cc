@@ -154,6 +154,17 @@ void Steering::Forget(const std::string& name, Span now, Done done) {
   if (*id == parts_.card.id || parts_.peers.Find(*id, now) != nullptr) {
     return done(absl::FailedPreconditionError(fmt::format("broker {} still runs; stop it first", name)));
   }
+  const ClusterRecord& record = parts_.replica.record();
+  const auto is_in_sync = [&](const BrokerCard& card) { return parts_.peers.IsLevel(card.id, now); };
+  const auto in_sync =
+      static_cast<uint32_t>(1 + std::count_if(record.brokers.begin(), record.brokers.end(), is_in_sync));
+  if (in_sync < record.copies) {
+    return done(absl::FailedPreconditionError(
+        fmt::format("nothing can be stored without broker {0}: commits need {1} copies, and the brokers in sync hold "
+                    "only {2}. Start "
+                    "another broker first, or accept fewer copies: penstock cluster copies {2}",
+                    name, record.copies, in_sync)));
+  }
   parts_.replica.Forget(*id);
   parts_.peers.Forget(*id);
   Await([this, id = *id] { return parts_.replica.record().CardOf(id) == nullptr; }, now, "no commit counts just now",

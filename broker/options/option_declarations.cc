@@ -303,6 +303,12 @@ void DeclareCluster(ClusterOptions* o, OptionSet* set) {
   set->List({"cluster.etcd", "The members of etcd, as host:port; none: the broker is standalone.",
              "Name all of them. Give etcd a disk of its own, since every commit waits for it."},
             &o->etcd);
+  set->Text({"cluster.etcd_user", "User name for etcd; empty: no password authentication.",
+             "Set it if etcd has authentication enabled, unless the common name of cluster.tls.cert is the user."},
+            &o->etcd_user);
+  set->Text({"cluster.etcd_password_file", "File with the password of cluster.etcd_user, read at each login.",
+             "Make it readable by the broker's user only."},
+            &o->etcd_password_file);
   set->Text({"cluster.name", "The same on all brokers of a cluster.", "Change it if several clusters share an etcd."},
             &o->name);
   set->Text({"cluster.broker_name", "What this broker is called; empty: as its machine.",

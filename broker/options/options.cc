@@ -4,6 +4,7 @@
 #include <fstream>
 
 #include "broker/cluster/addresses.h"
+#include "broker/cluster/etcd/password.h"
 #include "broker/http/listen_address.h"
 #include "common/access/access_file.h"
 #include "common/config/render.h"
@@ -134,6 +135,7 @@ class Validator {
 
   void Cluster() {
     const ClusterOptions& cluster = options_.cluster;
+    EtcdLogin();
     for (const std::string& text : cluster.etcd) {
       const absl::StatusOr<EtcdAddress> member = ParseEtcdAddress(text, cluster.UsesTls());
       if (!member.ok()) {
@@ -166,6 +168,16 @@ class Validator {
           "cluster.tls.cert and cluster.tls.key, or, if the network is trusted, pass --insecure-allow-plaintext",
           JoinAddress(link->host, link->port));
     }
+  }
+
+  void EtcdLogin() {
+    const std::string& user = options_.cluster.etcd_user;
+    const std::string& file = options_.cluster.etcd_password_file;
+    if (user.empty() && file.empty()) return;
+    if (user.empty()) return Add("cluster.etcd_user", "is required with cluster.etcd_password_file");
+    if (file.empty()) return Add("cluster.etcd_password_file", "is required with cluster.etcd_user");
+    const absl::Status status = etcd::ReadPassword(file).status();
+    if (!status.ok()) Add("cluster.etcd_password_file", "{}", ToStd(status.message()));
   }
 
   void Partitions() {

@@ -5,6 +5,7 @@ penstock_library(penstock_server
     broker_metrics.cc
     certificate_watch.cc
     cluster_keeper.cc
+    cluster_watch.cc
     disk_guard.cc
     engine_slot.cc
     memory_broker.cc

@@ -192,6 +192,28 @@ void AddProbe(const SelfProbeFigures& probe, Families* out) {
   out->Add({{"outcome", "failed"}}, probe.failed);
 }
 
+void AddClusterHealth(const v1::Cluster& cluster, Families* out) {
+  out->Set("penstock_cluster_notices", "Notices that penstock cluster status shows.", cluster.notices_size());
+  out->Start("penstock_cluster_corrupt", "1 for a broker whose store is known to be corrupt.");
+  for (const v1::ClusterBroker& broker : cluster.brokers()) {
+    if (cluster.has_lead_time() || broker.name() == cluster.seen_by())
+      out->Add({{"broker", broker.name()}}, broker.corrupt());
+  }
+  out->Start("penstock_cluster_setting_differs", "On the leader: 1 for a setting in which brokers differ.");
+  for (const v1::SettingDifference& one : cluster.differences()) out->Add({{"setting", one.setting()}}, 1);
+  const auto labels_of = [](const v1::EtcdMember& member) {
+    return Labels{{"address", member.address()}, {"id", member.id()}};
+  };
+  out->Start("penstock_cluster_etcd_member_healthy", "1 for an etcd member that this broker can use.");
+  for (const v1::EtcdMember& member : cluster.etcd_members()) out->Add(labels_of(member), member.healthy());
+  out->Start("penstock_cluster_etcd_database_bytes", "Database size of an etcd member.");
+  for (const v1::EtcdMember& member : cluster.etcd_members()) {
+    if (member.database_bytes() > 0) out->Add(labels_of(member), member.database_bytes());
+  }
+  out->Start("penstock_cluster_etcd_alarms", "Active alarms of an etcd member.");
+  for (const v1::EtcdMember& member : cluster.etcd_members()) out->Add(labels_of(member), member.alarms_size());
+}
+
 void AddCluster(const ClusterKeeper::Figures& figures, Families* out) {
   using Broker = v1::ClusterBroker;
   const Broker::Role role = figures.view == nullptr ? Broker::ROLE_WAITS : figures.view->role;
@@ -201,11 +223,13 @@ void AddCluster(const ClusterKeeper::Figures& figures, Families* out) {
     out->Add({{"role", word}}, one == role);
   }
   out->Set("penstock_cluster_takeovers_total", "How often this broker began to lead since start.", figures.takeovers);
+  out->Set("penstock_cluster_problems", "Problems that penstock cluster status names.",
+           figures.view == nullptr ? 1 : figures.view->cluster.problems_size());
   if (figures.view == nullptr) return;
   const v1::Cluster& cluster = figures.view->cluster;
   out->Set("penstock_cluster_epoch", "Grows with every change of the leader.", cluster.epoch());
   out->Set("penstock_cluster_copies", "On how many disks a commit is before it counts.", cluster.copies());
-  out->Set("penstock_cluster_problems", "Problems that penstock cluster status names.", cluster.problems_size());
+  AddClusterHealth(cluster, out);
   const auto of_followers = [&](std::string name, std::string help, auto value) {
     out->Start(std::move(name), std::move(help));
     for (const Broker& broker : cluster.brokers()) {

@@ -37,9 +37,10 @@ uint64_t ClusterKeeper::EpochNow() const {
 }
 
 absl::Status ClusterKeeper::StartMember() {
-  ASSIGN_OR_RETURN(auto member, Member::Start({options_.cluster, partition_.number(), *link_, *partition_.folder(),
-                                               *partition_.store(), options_.grpc.address, api_port_,
-                                               options_.backup.rate, [this] { return EpochNow(); }, hooks_.wake}));
+  ASSIGN_OR_RETURN(auto member,
+                   Member::Start({options_.cluster, partition_.number(), *link_, *partition_.folder(),
+                                  *partition_.store(), options_.grpc.address, api_port_, options_.backup.rate,
+                                  [this] { return EpochNow(); }, hooks_.wake, hooks_.local_state}));
   MutexLock lock(mu_);
   member->SetShortOfSpace(short_of_space_);
   member_ = std::move(member);

@@ -25,6 +25,8 @@ class ClusterKeeper final : public ClusterDoor {
     std::function<void()> entered;  // an engine runs now
     std::function<void()> left;     // it has stopped; returns when nobody reads from its store
     std::function<void()> wake;     // Look is due; any thread
+    // For the status; any thread.
+    std::function<health::LocalState()> local_state;
   };
   struct Figures {
     std::shared_ptr<const ClusterView> view;  // null: the store is closed

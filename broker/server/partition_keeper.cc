@@ -109,8 +109,10 @@ absl::Status PartitionKeeper::Prepare(std::shared_ptr<const AccessPolicy> access
       host_.TellHealth();
       api_->LeaveEngine();
     };
-    cluster_ = std::make_unique<ClusterKeeper>(
-        options_, partition_, ClusterKeeper::Hooks{[this] { api_->EnterEngine(); }, leave, [this] { Wake(); }});
+    cluster_ =
+        std::make_unique<ClusterKeeper>(options_, partition_,
+                                        ClusterKeeper::Hooks{[this] { api_->EnterEngine(); }, leave, [this] { Wake(); },
+                                                             [this] { return host_.ClusterState(); }});
   } else {
     RETURN_IF_ERROR(partition_.Lead());
   }

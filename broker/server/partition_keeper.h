@@ -30,6 +30,8 @@ class PartitionKeeper final : public BrokerFacts {
     // What a status says of the process.
     virtual v1::BrokerStatus ReadProcess() const = 0;
     virtual std::vector<std::string> Problems() const = 0;
+    // REQUIRES: the broker is in a cluster.
+    virtual health::LocalState ClusterState() const = 0;
     // health() or leads() may have changed.
     virtual void TellHealth() = 0;
     // The storage has failed for good.

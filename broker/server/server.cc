@@ -14,6 +14,7 @@
 #include "broker/rpc/services.h"
 #include "broker/server/access_watch.h"
 #include "broker/server/certificate_watch.h"
+#include "broker/server/cluster_watch.h"
 #include "broker/server/partition_keeper.h"
 #include "broker/server/process_usage.h"
 #include "broker/server/self_probe.h"
@@ -109,6 +110,7 @@ struct Server::Parts final : public PartitionKeeper::Host {
 
   v1::BrokerStatus ReadProcess() const override;
   std::vector<std::string> Problems() const override;
+  health::LocalState ClusterState() const override { return cluster_watch->state(); }
   // What grpc.health.v1 says.
   void TellHealth() override;
   // Ends Wait with this status, or that of an earlier call.
@@ -127,6 +129,7 @@ struct Server::Parts final : public PartitionKeeper::Host {
   absl::Time start_time;
   absl::Duration start_elapsed;
 
+  std::unique_ptr<ClusterWatch> cluster_watch;  // null: standalone
   std::vector<std::unique_ptr<PartitionKeeper>> partitions;
   std::unique_ptr<CertificateWatch> certificate;  // null: no TLS
   std::unique_ptr<CertificateWatch> cluster_certificate;
@@ -172,6 +175,8 @@ absl::Status Server::Parts::Start() {
   StartWatches();
   if (partitions.front()->cluster() != nullptr) RETURN_IF_ERROR(StartLink());
   ASSIGN_OR_RETURN(rpc, ServeApi(grpc_options, front()));
+  // After the servers, which configure gRPC for the process.
+  if (link != nullptr) cluster_watch = std::make_unique<ClusterWatch>(options, web != nullptr, policy);
   TellHealth();
   for (const auto& partition : partitions) RETURN_IF_ERROR(partition->Start(link.get(), rpc->port()));
   if (web != nullptr) web->Serve(front());
@@ -251,6 +256,7 @@ void Server::Parts::Stop() {
   rpc.reset();
   web.reset();
   for (const auto& partition : partitions) partition->Close();
+  cluster_watch.reset();
   if (started) LogFor("server").info("stopped");
 }
 
@@ -285,6 +291,7 @@ void Server::Parts::Watch() {
         router->calls.RevokeUnless([this](const Pass& pass) { return front().gate.StillHolds(pass, WallNow()); });
       }
     }
+    if (cluster_watch != nullptr) cluster_watch->Update(front().gate.policy());
     if (router != nullptr) {
       router->coolings().Retry();
       Balance();

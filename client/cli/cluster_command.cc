@@ -17,15 +17,9 @@ constexpr absl::Duration kOwnViewTime = absl::Seconds(3);
 
 absl::StatusOr<int> ShowCluster(CommandContext& context, const v1::GetClusterRequest& request) {
   ASSIGN_OR_RETURN(const v1::GetClusterResponse response, Call(context, &ClusterStub::GetCluster, request));
-  const v1::Cluster& cluster = response.cluster();
-  RETURN_IF_ERROR(PrintMessage(context, cluster, cluster.leader(), [&] {
-    const TableOptions table = context.MakeTableOptions();
-    std::string text = fmt::format("cluster {}\n", ClusterLine(cluster, context.Now()));
-    for (const std::string& problem : cluster.problems()) {
-      text += Paint(Wrap("  ! " + Printable(problem), table.columns, 4), Style::kRed, table.color) + "\n";
-    }
-    return text + "\n" + ClusterTable(cluster, table);
-  }));
+  const v1::Cluster cluster = WithLeaderProblems(response.cluster());
+  RETURN_IF_ERROR(PrintMessage(context, cluster, cluster.leader(),
+                               [&] { return ClusterReport(cluster, context.Now(), context.MakeTableOptions()); }));
   return cluster.problems().empty() ? kExitOk : kExitFailed;
 }
 

@@ -1,6 +1,7 @@
 #include "client/cli/cluster_text.h"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 #include <vector>
 
@@ -22,6 +23,7 @@ Cell RoleCell(Broker::Role role) {
 }
 
 Cell BehindCell(const Broker& broker, bool known) {
+  if (broker.corrupt()) return {"corrupt", Style::kRed};
   if (broker.behind_commits() > 0) {
     return fmt::format("{}, {}", CountOf(broker.behind_commits(), "commit"),
                        penstock::FormatDuration(FromProto(broker.behind())));
@@ -46,6 +48,47 @@ Row BrokerRow(const Broker& broker, const v1::Cluster& cluster) {
           {{.title = "BEHIND"}, BehindCell(broker, cluster.has_lead_time())},
           {{.title = "ENDPOINT", .optional = 2}, broker.endpoint()},
           {{.title = "VERSION", .optional = 1}, broker.version()}};
+}
+
+Cell EtcdHealthCell(const v1::EtcdMember& member) {
+  if (!member.alarms().empty()) return {fmt::format("alarm {}", fmt::join(member.alarms(), ", ")), Style::kRed};
+  return member.healthy() ? Cell("ok") : Cell(member.error(), Style::kRed);
+}
+
+std::string EtcdTable(const v1::Cluster& cluster, const TableOptions& options) {
+  const auto or_dash = [](const std::string& text) { return text.empty() ? "-" : text; };
+  Table table;
+  for (const v1::EtcdMember& member : cluster.etcd_members()) {
+    const char* const role = member.id().empty() ? "-"
+                             : member.learner()  ? "learner"
+                             : member.leader()   ? "leader"
+                                                 : "voter";
+    table.Add({{{.title = "ETCD"}, {or_dash(member.address()), Style::kBold}},
+               {{.title = "NAME", .shrink_to = 12}, or_dash(member.name())},
+               {{.title = "ID", .optional = 2}, or_dash(member.id())},
+               {{.title = "ROLE"}, role},
+               {{.title = "HEALTH", .shrink_to = 20}, EtcdHealthCell(member)},
+               {{.title = "SIZE", .right = true, .optional = 1},
+                member.database_bytes() == 0 ? "-" : FormatSize(member.database_bytes())},
+               {{.title = "VERSION", .optional = 1}, or_dash(member.version())}});
+  }
+  return table.Render(options);
+}
+
+std::string DifferenceTable(const v1::Cluster& cluster, const TableOptions& options) {
+  Table table;
+  for (const v1::SettingDifference& difference : cluster.differences()) {
+    std::map<std::string, std::vector<std::string>> brokers_by_value;
+    for (const auto& entry : difference.values()) brokers_by_value[entry.second].push_back(entry.first);
+    std::string setting = difference.setting();
+    for (auto& [value, brokers] : brokers_by_value) {
+      std::sort(brokers.begin(), brokers.end());
+      table.Add({{{.title = "DIFFERENCE"}, {std::exchange(setting, ""), Style::kBold}},
+                 {{.title = "VALUE", .shrink_to = 24}, value},
+                 {{.title = "BROKERS", .shrink_to = 12}, fmt::format("{}", fmt::join(brokers, ", "))}});
+    }
+  }
+  return table.Render(options);
 }
 
 }  // namespace
@@ -83,6 +126,37 @@ std::string ClusterTable(const v1::Cluster& cluster, const TableOptions& options
     for (const Broker& broker : cluster.brokers()) table.Add(BrokerRow(broker, cluster));
   }
   return table.Render(options);
+}
+
+std::string ClusterNotices(const v1::Cluster& cluster, const TableOptions& options) {
+  std::string text;
+  for (const std::string& notice : cluster.notices()) {
+    text += Paint(Wrap("  note: " + Printable(notice), options.columns, 4), Style::kYellow, options.color) + "\n";
+  }
+  return text;
+}
+
+std::string ClusterReport(const v1::Cluster& cluster, absl::Time now, const TableOptions& options) {
+  std::string text = fmt::format("cluster {}\n", ClusterLine(cluster, now));
+  for (const std::string& problem : cluster.problems()) {
+    text += Paint(Wrap("  ! " + Printable(problem), options.columns, 4), Style::kRed, options.color) + "\n";
+  }
+  text += ClusterNotices(cluster, options) + "\n" + ClusterTable(cluster, options);
+  if (!cluster.etcd_members().empty()) text += "\n" + EtcdTable(cluster, options);
+  if (!cluster.differences().empty()) text += "\n" + DifferenceTable(cluster, options);
+  return text;
+}
+
+v1::Cluster WithLeaderProblems(v1::Cluster cluster) {
+  const auto is_unreported = [](const v1::Cluster& one) {
+    return !one.brokers().empty() && !IsLed(one) && one.problems().empty();
+  };
+  if (cluster.partitions().empty() && is_unreported(cluster)) cluster.add_problems("nobody leads at the moment");
+  for (int number = 0; number < cluster.partitions_size(); ++number) {
+    if (is_unreported(cluster.partitions(number)))
+      cluster.add_problems(fmt::format("partition {}: nobody leads at the moment", number));
+  }
+  return cluster;
 }
 
 }  // namespace penstock::cli

@@ -13,6 +13,12 @@ namespace penstock::cli {
 std::string ClusterLine(const v1::Cluster& cluster, absl::Time now);
 // A row for each broker; with partitions, for each broker of each.
 std::string ClusterTable(const v1::Cluster& cluster, const TableOptions& options);
+std::string ClusterNotices(const v1::Cluster& cluster, const TableOptions& options);
+// The output of `penstock cluster status`.
+std::string ClusterReport(const v1::Cluster& cluster, absl::Time now, const TableOptions& options);
+
+// Adds a problem for each partition without a leader, which older brokers do not always report.
+v1::Cluster WithLeaderProblems(v1::Cluster cluster);
 
 // Some broker leads, as far as the one that tells can see.
 bool IsLed(const v1::Cluster& partition);

@@ -211,7 +211,7 @@ class Screen {
     const v1::Cluster& cluster = status_.broker().cluster();
     Line("");
     Line(Painted("CLUSTER ", Style::kBold) + ClusterLine(cluster, options_.now));
-    text_ += ClusterTable(cluster, MakeTableOptions());
+    text_ += ClusterNotices(cluster, MakeTableOptions()) + ClusterTable(cluster, MakeTableOptions());
   }
 
   // What follows QUEUES.

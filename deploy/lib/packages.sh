@@ -29,7 +29,7 @@ test_packages=(
   python3-venv                                                    # the Python library and its example
   curl jq                                                         # examples of the manual
   git                                                             # a project that fetches Penstock
-  etcd-server iproute2                                            # a cluster, and its network
+  etcd-server etcd-client iproute2                                # a cluster, and its network
   chromium                                                        # the dashboard
   fish zsh                                                        # shell completion
   systemd procps                                                  # systemd-analyze checks the units; pgrep

@@ -21,3 +21,6 @@ penstock_check(cluster_partitions COMMAND ${here}/partitions_test.py FILTER unit
 penstock_check(cluster_faults COMMAND ${here}/faults.py DEFAULT --faults 4 --kinds kill pause cut lost_disk FULL --faults 39
   REQUIRES ip ${options})
 penstock_check(cluster_partition_faults COMMAND ${here}/faults.py --partitions 2 FULL_ONLY REQUIRES ip ${options})
+penstock_check(cluster_status COMMAND ${here}/status_test.py DEFAULT Basics FILTER unittest REQUIRES etcdctl ${options})
+penstock_check(cluster_status_hosts COMMAND ${here}/status_hosts_test.py FULL_ONLY FILTER unittest REQUIRES ip ${options})
+penstock_check(cluster_etcd_auth COMMAND ${here}/etcd_auth_test.py DEFAULT Basics FILTER unittest REQUIRES etcdctl ${options})

@@ -101,7 +101,8 @@ class Running(PartitionCase):
         first, second = self.leaders()
         self.assertNotEqual(first, second)
         (neither,) = self.others(first, second)
-        self.assertIn("mail.* sms", self.ok("status", at=neither))
+        until("it is healthy", lambda: cluster.penstock("status", at=neither).returncode == 0)
+        self.assertIn("mail.* sms", cluster.penstock("status", at=neither).stdout)
 
         with self.subTest("tasks"):
             tasks = {queue: self.enqueue(neither, queue) for queue in ("a", "mail.b", "c", "sms", "z")}

@@ -97,9 +97,7 @@ class Running(ClusterCase):
         self.assertIn(f"broker {follower} is away", cluster.penstock("status").stdout)
         self.refused(6, "away or behind", "cluster", "lead", follower)
         self.ok("cluster", "forget", follower)
-        self.assertNotIn(
-            follower, [broker["name"] for broker in json.loads(self.ok("cluster", "status", "-o", "json"))["brokers"]]
-        )
+        self.assertNotIn(follower, [broker["name"] for broker in cluster.view(leader)["brokers"]])
 
         cluster.launch(follower, [*cluster.command(follower), "--cluster.broker-name", leader])
         self.await_problem(f"another broker is called {leader}", at=follower)

@@ -35,15 +35,29 @@ Lines MergeLines(const std::vector<const Lines*>& of_partitions) {
   return merged;
 }
 
+// All partitions share etcd and the brokers' settings, but the view of partition 0 may lack them.
+void AddShared(const v1::Cluster& partition, v1::Cluster* all) {
+  if (all->etcd_members().empty()) *all->mutable_etcd_members() = partition.etcd_members();
+  for (const v1::SettingDifference& difference : partition.differences()) {
+    const auto is_same = [&](const v1::SettingDifference& other) { return other.setting() == difference.setting(); };
+    if (std::none_of(all->differences().begin(), all->differences().end(), is_same))
+      *all->add_differences() = difference;
+  }
+}
+
 v1::Cluster MergeClusters(std::vector<v1::Cluster> partitions, const Placement& placement) {
   v1::Cluster all = partitions.front();
   std::vector<const Lines*> problems;
+  std::vector<const Lines*> notices;
   for (size_t partition = 0; partition < partitions.size(); ++partition) {
     v1::Cluster& one = *all.add_partitions() = std::move(partitions[partition]);
     for (const std::string& pattern : placement.patterns(static_cast<uint8_t>(partition))) one.add_queues(pattern);
     problems.push_back(&one.problems());
+    notices.push_back(&one.notices());
+    AddShared(one, &all);
   }
   *all.mutable_problems() = MergeLines(problems);
+  *all.mutable_notices() = MergeLines(notices);
   return all;
 }
 

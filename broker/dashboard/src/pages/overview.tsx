@@ -1,6 +1,7 @@
 import { seconds, waitingOf } from '../api/values';
 import type { BrokerStatus, Cluster, Queue } from '../gen/api';
 import { Card, Facts, Heading } from '../parts/bits';
+import { ClusterHealth } from '../parts/cluster_health';
 import { Charts, Counts } from '../parts/figures';
 import { NoQueues, QueueTable } from '../parts/queue_table';
 import { Ago } from '../parts/time';
@@ -92,7 +93,9 @@ function Verdict({ of }: { of: Status }) {
 
 function rolesOf({ brokers = [] }: Cluster): string {
   const word = (role = '') => role.replace('ROLE_', '').replace('AWAY', 'IS AWAY').toLowerCase();
-  return brokers.map(({ name = '', role }) => `${name} ${word(role)}`).join(', ');
+  return brokers
+    .map(({ name = '', role, corrupt }) => `${name} ${word(role)}${corrupt ? ' (corrupt)' : ''}`)
+    .join(', ');
 }
 
 function Roles({ cluster }: { cluster: Cluster }) {
@@ -153,6 +156,7 @@ export function Overview({ status }: { status: Status }) {
         {queues.length > 0 ? <QueueTable queues={queues.filter((queue) => fullest.has(queue))} /> : <NoQueues />}
       </Card>
       <Broker broker={status.broker} />
+      {status.broker.cluster && <ClusterHealth cluster={status.broker.cluster} />}
     </>
   );
 }
