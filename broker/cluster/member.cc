@@ -47,6 +47,8 @@ absl::Status Member::Open() {
   handlers.on_message = [this](uint64_t stream, wire::FromFollower message) {
     Post([this, stream, message = std::move(message), wall = ToMicros(WallNow())] {
       peers_->OnMessage(stream, message, wall, applier_->applied(), Elapsed());
+      if (!message.has_report()) return;
+      if (auto reply = assessor_->OnReport(message.report())) setup_.link.Send(stream, *std::move(reply));
     });
   };
   handlers.on_end = [this](uint64_t stream) { Post([this, stream] { peers_->OnEnd(stream); }); };
@@ -88,6 +90,7 @@ absl::Status Member::Open() {
   parts_.emplace(MemberParts{options, setup_.partition, setup_.data, card_, *applier_, *belonging_, *replica_, *etcd_,
                              *peers_, *uplink_, setup_.integrity});
   steering_.emplace(*parts_);
+  assessor_.emplace(*parts_, setup_.local_state);
   setup_.link.Attach(setup_.partition, std::move(handlers));
   LogFor("cluster").info("member cluster={} broker={} address={} endpoint={} applied={} partition={}", options.name,
                          card_.name, card_.address, card_.endpoint, applier_->applied(), setup_.partition);
@@ -112,7 +115,7 @@ std::shared_ptr<Term> Member::term() const {
 
 std::shared_ptr<const ClusterView> Member::view() const {
   MutexLock lock(mu_);
-  return view_;
+  return health::FlagIfStale(view_, Elapsed());
 }
 
 absl::Status Member::failure() const {
@@ -232,6 +235,7 @@ absl::Status Member::Step(Span now) {
 
 void Member::OnLeader(wire::FromLeader& message) {
   const Span now = Elapsed();
+  if (message.has_assessment()) return assessor_->OnAssessment(message.assessment(), now);
   const RecordWatch& watch = replica_->watch();
   uplink_->OnHeard(message.verdict(), watch.state() == RecordWatch::State::kKnown && belonging_->IsOf(watch.found()),
                    now);
@@ -343,13 +347,14 @@ wire::FromFollower::Report Member::Report() const {
   for (const std::string& warning : warnings_) report.add_warnings(warning);
   if (!parts_->notice.empty()) report.add_notices(parts_->notice);
   if (replica_->sees_rollback()) report.set_stale_epoch(replica_->watch().found().epoch);
+  assessor_->FillReport(&report);
   return report;
 }
 
 void Member::Publish(Span now) {
   publish_at_ = now + kPublishEvery;
   parts_->notice = folder_.QuarantineNotice();
-  const auto next = std::make_shared<const ClusterView>(Describe(*parts_, now));
+  const auto next = std::make_shared<const ClusterView>(assessor_->Assess(Describe(*parts_, now), now));
   std::shared_ptr<const ClusterView> before;
   {
     MutexLock lock(mu_);
