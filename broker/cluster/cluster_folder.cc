@@ -9,6 +9,7 @@
 
 #include "absl/time/time.h"
 #include "broker/cluster/wire.h"
+#include "broker/storage/disk/retained_logs.h"
 #include "broker/storage/disk/storage_files.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -120,6 +121,7 @@ absl::StatusOr<bool> ClusterFolder::HasCompleteCopy() const {
 }
 
 absl::Status ClusterFolder::InstallCopy(Replacement replacement) const {
+  RETURN_IF_ERROR(RetainLogs(db_path_));
   if (replacement == Replacement::kCatchUp) {
     for (const std::string& path : {db_path_, log_path(), path_ + "/CORRUPT"}) RETURN_IF_ERROR(RemoveAll(path));
   } else {

@@ -124,9 +124,9 @@ class Describer {
     data.set_corrupt(is_corrupt());
     // Only a rebuild needs the lineage.
     if (data.state() != Data::STATE_RECORD_LOST) return;
-    for (const CommitId& start : replica_.epoch_starts()) FillCommit(start, data.add_epoch_ends());
-    FillCommit(LastAcknowledged(replica_), data.mutable_applied());
-    FillCommit(replica_.log().last(), data.mutable_log_base());
+    for (const CommitId& start : replica_.epoch_starts()) FillCommit(start, data.add_epoch_starts());
+    FillCommit(LastAcknowledged(replica_), data.mutable_acknowledged());
+    FillCommit(replica_.log().last(), data.mutable_last());
   }
 
   void FillRecord() {
@@ -154,8 +154,7 @@ class Describer {
         return fmt::format(
             "its data are not those of the cluster {}. {}{} may have the only copy of its tasks, so keep it: "
             "penstock-broker --leave-cluster --ignore-etcd makes it standalone. To join, start this broker with an "
-            "empty data "
-            "directory",
+            "empty data directory",
             parts_.options.name,
             AnotherLeads(parts_, now_) ? "" : "If they are to replace the cluster's: penstock cluster begin --anew. ",
             parts_.data.path());

@@ -354,7 +354,13 @@ wire::FromFollower::Report Member::Report() const {
 void Member::Publish(Span now) {
   publish_at_ = now + kPublishEvery;
   parts_->notice = folder_.QuarantineNotice();
-  const auto next = std::make_shared<const ClusterView>(assessor_->Assess(Describe(*parts_, now), now));
+  ClusterView described = Describe(*parts_, now);
+  if (described.role == v1::ClusterBroker::ROLE_LEADS) {
+    for (const std::string& warning : warnings_) {
+      described.cluster.add_problems(fmt::format("broker {}: {}", card_.name, warning));
+    }
+  }
+  const auto next = std::make_shared<const ClusterView>(assessor_->Assess(std::move(described), now));
   std::shared_ptr<const ClusterView> before;
   {
     MutexLock lock(mu_);

@@ -57,6 +57,7 @@ void Steering::FailAll(const absl::Status& status) {
 void Steering::Begin(const v1::BeginClusterRequest& request, uint64_t least_epoch, Span now, Done done) {
   if (request.kind() == v1::BeginClusterRequest::KIND_SALVAGE) return Salvage(request, now, std::move(done));
   if (const absl::Status status = StartBegin(request, least_epoch, now); !status.ok()) return done(status);
+  if (request.validate_only()) return done(absl::OkStatus());
   Await([this] { return parts_.replica.led_epoch() != 0; }, now,
         "etcd did not take the record, or another broker was quicker", std::move(done));
 }
@@ -98,6 +99,10 @@ absl::Status Steering::StartBegin(const v1::BeginClusterRequest& request, uint64
   if (!rebuilds || origin.placement != parts_.options.placement().text()) {
     RETURN_IF_ERROR(CheckPlacement(parts_.applier.store(), parts_.options.placement(), parts_.partition));
   }
+  if (parts_.partition == 0 && !request.accept_loss()) {
+    const ClusterRecord& before = found.epoch != 0 ? found : parts_.belonging.noted();
+    RETURN_IF_ERROR(CheckRemovedPartitions(parts_.data.path(), before.placement, parts_.options.placement()));
+  }
   if (request.kind() != v1::BeginClusterRequest::KIND_UNSPECIFIED) {
     // Brokers that cannot be asked may have handed out ids and tokens of later epochs.
     least_epoch = kRestoreLeap + std::max({least_epoch, request.seen_epoch(), view.cluster.epoch(),
@@ -112,7 +117,7 @@ absl::Status Steering::StartBegin(const v1::BeginClusterRequest& request, uint64
     }
     origin.superseded_before = least_epoch;
   }
-  if (parts_.replica.BeginAnew(least_epoch, now, origin)) return absl::OkStatus();
+  if (request.validate_only() || parts_.replica.BeginAnew(least_epoch, now, origin)) return absl::OkStatus();
   return absl::FailedPreconditionError("this broker is about to lead; see penstock cluster status");
 }
 
@@ -187,6 +192,12 @@ absl::Status Steering::CheckAnew(const v1::BeginClusterRequest& request, Span no
                   parts_.card.name, MissingCommits(record, log, parts_.applier.applied())));
 }
 
+absl::Status Steering::CheckPartitions(const v1::CheckPartitionsRequest& request) const {
+  ASSIGN_OR_RETURN(const Placement placement,
+                   Placement::Make({request.partitions().begin(), request.partitions().end()}));
+  return CheckPlacement(parts_.applier.store(), placement, parts_.partition);
+}
+
 // --- of the leader ---
 
 absl::Status Steering::CheckLeads(Span now) const {
@@ -253,8 +264,7 @@ void Steering::Forget(const std::string& name, Span now, Done done) {
   if (in_sync < record.copies) {
     return done(absl::FailedPreconditionError(
         fmt::format("nothing can be stored without broker {0}: commits need {1} copies, and the brokers in sync hold "
-                    "only {2}. Start "
-                    "another broker first, or accept fewer copies: penstock cluster copies {2}",
+                    "only {2}. Start another broker first, or accept fewer copies: penstock cluster copies {2}",
                     name, record.copies, in_sync)));
   }
   parts_.replica.Forget(*id);

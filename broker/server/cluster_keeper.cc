@@ -37,10 +37,10 @@ uint64_t ClusterKeeper::EpochNow() const {
 }
 
 absl::Status ClusterKeeper::StartMember() {
-  ASSIGN_OR_RETURN(auto member,
-                   Member::Start({options_.cluster, partition_.number(), *link_, *partition_.folder(),
-                                  *partition_.store(), partition_.integrity(), options_.grpc.address, api_port_,
-                                  options_.backup.rate, [this] { return EpochNow(); }, hooks_.wake, hooks_.local_state}));
+  ASSIGN_OR_RETURN(auto member, Member::Start({options_.cluster, partition_.number(), *link_, *partition_.folder(),
+                                               *partition_.store(), partition_.integrity(), options_.grpc.address,
+                                               api_port_, options_.backup.rate, [this] { return EpochNow(); },
+                                               hooks_.wake, hooks_.local_state}));
   MutexLock lock(mu_);
   member->SetShortOfSpace(short_of_space_);
   member_ = std::move(member);
@@ -180,6 +180,11 @@ void ClusterKeeper::Do(const v1::ForgetBrokerRequest& request, Done done) {
 
 void ClusterKeeper::Do(const v1::LowerCopiesRequest& request, Done done) {
   Steer([request](Steering& steering, Span now, auto end) { steering.LowerCopies(request.copies(), now, end); },
+        std::move(done));
+}
+
+void ClusterKeeper::Do(const v1::CheckPartitionsRequest& request, Done done) {
+  Steer([request](Steering& steering, Span, const auto& end) { end(steering.CheckPartitions(request)); },
         std::move(done));
 }
 

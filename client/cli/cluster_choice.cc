@@ -41,15 +41,15 @@ broker::CommitId CommitOf(const v1::ClusterCommit& commit) {
 
 std::vector<broker::CommitId> EpochStarts(const Data& data) {
   std::vector<broker::CommitId> starts;
-  for (const v1::ClusterCommit& start : data.epoch_ends()) starts.push_back(CommitOf(start));
+  for (const v1::ClusterCommit& start : data.epoch_starts()) starts.push_back(CommitOf(start));
   return starts;
 }
 
 // Older brokers do not report their lineage.
 bool HasAllOf(const Data& data, const Data& other) {
-  return !data.has_log_base() ||
-         broker::HistoryContains(EpochStarts(data), CommitOf(data.log_base()),
-                                 broker::PositionOf(CommitOf(other.applied()), EpochStarts(other)));
+  return !data.has_last() ||
+         broker::HistoryContains(EpochStarts(data), CommitOf(data.last()),
+                                 broker::PositionOf(CommitOf(other.acknowledged()), EpochStarts(other)));
 }
 
 // After a rollback of etcd, stale brokers may have started a second history with later epochs.

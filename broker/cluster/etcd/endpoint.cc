@@ -22,12 +22,12 @@ constexpr absl::Duration kRejectedLoginBackoff = absl::Seconds(3);
 
 }  // namespace
 
-Endpoint::Endpoint(std::string address, std::shared_ptr<grpc::Channel> channel, const ClusterOptions& options)
+Endpoint::Endpoint(std::string address, RefreshingChannel channel, const ClusterOptions& options)
     : address_(std::move(address)),
-      channel_(std::move(channel)),
       user_(options.etcd_user),
-      password_file_(options.etcd_password_file) {
-  channel_->GetState(/*try_to_connect=*/true);
+      password_file_(options.etcd_password_file),
+      channel_(std::move(channel)) {
+  channel_.Get()->GetState(/*try_to_connect=*/true);
 }
 
 Endpoint::~Endpoint() {
@@ -35,6 +35,11 @@ Endpoint::~Endpoint() {
   stopping_ = true;
   for (grpc::ClientContext& context : in_flight_) context.TryCancel();
   while (!in_flight_.empty()) finished_.Wait(mu_);
+}
+
+void Endpoint::OnNoResponse() {
+  MutexLock lock(mu_);
+  channel_.OnNoResponse();
 }
 
 void Endpoint::Start(Rpc rpc) {
@@ -64,17 +69,18 @@ void Endpoint::Transmit(Rpc rpc, const std::string& token) {
   if (!token.empty()) context->AddMetadata("token", token);
   if (stopping_) context->TryCancel();
   const auto sent = std::make_shared<Rpc>(std::move(rpc));
-  grpc::TemplatedGenericStub<Message, Message>(channel_).UnaryCall(&*context, sent->method, {}, sent->request.get(),
-                                                                   sent->response.get(),
-                                                                   [this, context, sent](const grpc::Status& status) {
-                                                                     sent->done(Classify(status));
-                                                                     MutexLock lock(mu_);
-                                                                     in_flight_.erase(context);
-                                                                     finished_.SignalAll();
-                                                                   });
+  grpc::TemplatedGenericStub<Message, Message>(channel_.Get())
+      .UnaryCall(&*context, sent->method, {}, sent->request.get(), sent->response.get(),
+                 [this, context, sent](const grpc::Status& status) {
+                   sent->done(Classify(status));
+                   MutexLock lock(mu_);
+                   in_flight_.erase(context);
+                   finished_.SignalAll();
+                 });
 }
 
 void Endpoint::OnResponse(Rpc rpc, const std::string& token, absl::Status status) {
+  if (absl::IsDeadlineExceeded(status)) OnNoResponse();
   if (!status.ok() && !user_.empty()) {
     MutexLock lock(mu_);
     // Without a token, etcd takes the certificate's common name as the user.
@@ -134,7 +140,8 @@ std::vector<std::unique_ptr<Endpoint>> Connect(const ClusterOptions& options) {
     const EtcdAddress member = *ParseEtcdAddress(text, options.UsesTls());
     const std::string address = JoinAddress(member.at.host, member.at.port);
     endpoints.push_back(std::make_unique<Endpoint>(
-        address, ClusterChannel(address, member.tls ? credentials : ClusterCredentials({}), kPingInterval), options));
+        address, RefreshingChannel(address, member.tls ? credentials : ClusterCredentials({}), kPingInterval),
+        options));
   }
   return endpoints;
 }

@@ -11,6 +11,7 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "broker/cluster/channels.h"
 #include "broker/cluster/cluster_options.h"
 #include "common/mutex.h"
 #include "grpcpp/channel.h"
@@ -25,7 +26,7 @@ namespace pb = internal::etcd;
 // rejects the token. Tokens are per member, because a member forgets them when it restarts. Thread-safe.
 class Endpoint {
  public:
-  Endpoint(std::string address, std::shared_ptr<grpc::Channel> channel, const ClusterOptions& options);
+  Endpoint(std::string address, RefreshingChannel channel, const ClusterOptions& options);
   // Cancels all calls and waits for their callbacks.
   ~Endpoint();
 
@@ -37,6 +38,9 @@ class Endpoint {
     Start({method, std::make_shared<Request>(std::move(request)), response, timeout,
            [response, callback = std::move(done)](const absl::Status& status) { callback(status, *response); }});
   }
+
+  // See RefreshingChannel.
+  void OnNoResponse();
 
   const std::string& address() const { return address_; }
 
@@ -59,12 +63,12 @@ class Endpoint {
   void OnLogin(const absl::Status& status, const std::string& token);
 
   const std::string address_;
-  const std::shared_ptr<grpc::Channel> channel_;
   const std::string user_;
   const std::string password_file_;
 
   Mutex mu_;
   CondVar finished_;
+  RefreshingChannel channel_ ABSL_GUARDED_BY(mu_);
   bool stopping_ ABSL_GUARDED_BY(mu_) = false;
   std::list<grpc::ClientContext> in_flight_ ABSL_GUARDED_BY(mu_);
   std::optional<std::string> token_ ABSL_GUARDED_BY(mu_);  // empty: authentication is disabled in etcd
