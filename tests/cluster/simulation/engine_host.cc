@@ -49,7 +49,8 @@ void EngineHost::OnTurn(int broker) {
   term_ = offered;
   term_->use = SimTerm::Use::kInUse;
   const absl::Status started = engine_.Recover();
-  if (started.ok()) return;
+  // The API loads bulk jobs when the engine starts, and must not answer from an incomplete list.
+  if (started.ok() && !integrity().blocked()) return;
   if (repair::IsCorruption(started)) integrity().Report(StoreHealth::kUnusable, started.ToString());
   cluster_.Expect(integrity().health() != StoreHealth::kIntact,
                   "a recovery fails only on a store that is known to be corrupt");

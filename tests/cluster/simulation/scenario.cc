@@ -3,6 +3,7 @@
 #include <initializer_list>
 #include <stdexcept>
 
+#include "broker/storage/records.h"
 #include "fmt/format.h"
 #include "tests/cluster/random_faults.h"
 #include "tests/cluster/simulation/engine_host.h"
@@ -113,7 +114,13 @@ class Scenario {
   // Stands in for the parts of the API that SimWorld lacks: it reads the kinds of record that the core does not.
   void UseApiRecords() {
     const ApiRecord written = random_.OneIn(2) ? ApiRecord::kAuditEntry : ApiRecord::kSigningKey;
-    world_.Call(PutRecordsCommand{{}, written, {{"", "body"}}}, 100, kSecond, [](const absl::Status&, const Reply*) {});
+    records::AuditRecord audit;
+    audit.set_time(1);
+    records::SigningKeyRecord signing;
+    signing.set_key("key");
+    const std::string body =
+        written == ApiRecord::kAuditEntry ? audit.SerializeAsString() : signing.SerializeAsString();
+    world_.Call(PutRecordsCommand{{}, written, {{"", body}}}, 100, kSecond, [](const absl::Status&, const Reply*) {});
     std::map<std::string_view, RecordKey> last;
     for (const auto& [key, value] : ContentsOf(host_.store())) last[KindOf(key.first, key.second)] = key;
     for (const char* kind : {"audit entry", "signing key", "attempt", "log", "result", "finishes", "history"}) {
