@@ -96,7 +96,7 @@ absl::Status ClusterKeeper::Look() {
   term_ = std::move(term);
   ++takeovers_;
   hooks_.entered();
-  entered_ = true;
+  entered_ = !partition_.integrity().blocked();
   LogFor("cluster").info("leading epoch={} partition={}", term_->epoch(), partition_.number());
   return absl::OkStatus();
 }
