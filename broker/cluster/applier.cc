@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "broker/storage/applied.h"
+#include "broker/storage/disk/rocksdb_store.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "common/text.h"
@@ -39,8 +40,15 @@ absl::Status Applier::Write(const CommitBatch& batch, bool sync) {
   if (integrity_.health() == StoreHealth::kUnusable) return absl::OkStatus();
   absl::Status status = store_.Commit(batch, sync);
   if (!repair::IsCorruption(status)) return status;
-  integrity_.Report(StoreHealth::kUnusable, ToStd(status.message()));
-  return absl::OkStatus();
+  integrity_.Report(opened_intact_ ? StoreHealth::kCorrupt : StoreHealth::kUnusable, ToStd(status.message()));
+  return opened_intact_ ? absl::AbortedError("it is corrupt, and may work without compactions") : absl::OkStatus();
+}
+
+absl::Status Applier::OnCorrupt() {
+  if (!opened_intact_) return absl::OkStatus();
+  RETURN_IF_ERROR(Write(CommitBatch(), /*sync=*/false));
+  const absl::Status disabled = DisableCompactions(store_);
+  return disabled.ok() ? disabled : absl::AbortedError(disabled.message());
 }
 
 absl::Status Applier::Apply(uint64_t sequence) {

@@ -27,6 +27,9 @@ class Applier {
   // For a disk that is nearly full: brokers that are behind may need a copy of the store afterwards.
   absl::Status MakeRoom() { return TrimTo(keep_bytes_ / 16, UINT64_MAX); }
 
+  // Keeps a store that was found corrupt writable, in case no replica is intact. Aborted: it has to be reopened.
+  absl::Status OnCorrupt();
+
   LogFiles& log() const { return *log_; }
   const StoreReader& store() const { return store_; }
   // The sequence of the store.
@@ -35,7 +38,12 @@ class Applier {
  private:
   Applier(std::unique_ptr<LogFiles> log, Store& store, repair::Integrity& integrity, uint64_t applied,
           uint64_t keep_bytes)
-      : log_(std::move(log)), store_(store), integrity_(integrity), keep_bytes_(keep_bytes), applied_(applied) {}
+      : log_(std::move(log)),
+        store_(store),
+        integrity_(integrity),
+        opened_intact_(integrity.health() == StoreHealth::kIntact),
+        keep_bytes_(keep_bytes),
+        applied_(applied) {}
 
   // Once the store is unusable, writes to it are dropped: the log goes on until the store is replaced.
   absl::Status Write(const CommitBatch& batch, bool sync);
@@ -44,6 +52,7 @@ class Applier {
   const std::unique_ptr<LogFiles> log_;
   Store& store_;
   repair::Integrity& integrity_;
+  const bool opened_intact_;
   const uint64_t keep_bytes_;
   uint64_t applied_;
   uint64_t durable_ = 0;

@@ -140,7 +140,8 @@ absl::StatusOr<uint64_t> LeaveCluster(const LeaveRequest& request) {
   if (!request.accept_loss && noted.cluster != 0) RETURN_IF_ERROR(CheckIntact(folder, *data));
   ASSIGN_OR_RETURN(
       const auto store,
-      OpenRocksDbStore({.path = data->db_path(), .keep_logs_seconds = request.keep_logs_seconds}, nullptr));
+      OpenRocksDbStore({.path = data->db_path(), .keep_logs_seconds = request.keep_logs_seconds, .compactions = false},
+                       nullptr));
   ASSIGN_OR_RETURN(const std::optional<uint8_t> stored_partition, PartitionOf(*store));
   const uint8_t partition = stored_partition.value_or(0);
   repair::Integrity integrity;
@@ -150,7 +151,6 @@ absl::StatusOr<uint64_t> LeaveCluster(const LeaveRequest& request) {
   // The last commit may not count, but nobody was told that it failed.
   const uint64_t last = applier->log().last().sequence;
   while (applier->applied() < last) RETURN_IF_ERROR(applier->Apply(last));
-  if (integrity.health() != StoreHealth::kIntact) return absl::DataLossError(integrity.cause());
   // As after a restore, so that task ids and tokens differ from any that the other brokers could issue.
   ASSIGN_OR_RETURN(Applied applied, ReadApplied(*store, partition));
   applied.epoch = EpochOfRestore(ToMicros(WallNow()), request.numbers_begin, std::max(applied.epoch, seen_epoch));

@@ -261,7 +261,8 @@ absl::Status Member::TendIntegrity() {
   replica_->SetHealth(health);
   if (health == StoreHealth::kIntact || std::exchange(marked_corrupt_, true)) return absl::OkStatus();
   LogFor("cluster").error("store corrupt cause=\"{}\" partition={}", setup_.integrity.cause(), setup_.partition);
-  return folder_.MarkCorrupt(setup_.integrity.cause());
+  RETURN_IF_ERROR(folder_.MarkCorrupt(setup_.integrity.cause()));
+  return applier_->OnCorrupt();
 }
 
 absl::Status Member::StepAside(const repair::TermPlan& plan, Span now) {

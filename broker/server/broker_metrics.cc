@@ -230,8 +230,6 @@ void AddCluster(const ClusterKeeper::Figures& figures, Families* out) {
            figures.view == nullptr ? 1 : figures.view->cluster.problems_size());
   if (figures.view == nullptr) return;
   const v1::Cluster& cluster = figures.view->cluster;
-  out->Set("penstock_cluster_store_corrupt", "1 while this broker's store is known to be corrupt.",
-           cluster.data().corrupt());
   out->Set("penstock_cluster_epoch", "Grows with every change of the leader.", cluster.epoch());
   out->Set("penstock_cluster_copies", "On how many disks a commit is before it counts.", cluster.copies());
   AddClusterHealth(cluster, out);

@@ -66,7 +66,6 @@ absl::StatusOr<std::unique_ptr<Store>> Partition::OpenReplica() {
     LogFor("cluster").warn("store repaired quarantine={} partition={}", cluster.quarantine_path(), number_);
     integrity_.OnReplaced();
   }
-  has_stand_in_ = false;
   if (integrity_.health() != StoreHealth::kUnusable) {
     auto opened = OpenDatabase();
     const absl::Status status = opened.ok() ? ReadApplied(**opened, number_).status() : opened.status();
@@ -76,7 +75,6 @@ absl::StatusOr<std::unique_ptr<Store>> Partition::OpenReplica() {
     if (noted.cluster == 0) return status;
     integrity_.Report(StoreHealth::kUnusable, ToStd(status.message()));
   }
-  has_stand_in_ = true;
   return std::make_unique<MemoryStore>();
 }
 
@@ -89,6 +87,7 @@ absl::StatusOr<std::unique_ptr<Store>> Partition::OpenDatabase() {
   if (const auto space = GetDiskSpace(options_.data_dir); space.ok()) {
     store_options.scratch_spares = 2 * options_.DiskWatermark(space->total);
   }
+  store_options.compactions = integrity_.health() == StoreHealth::kIntact;
   OpenReport report;
   ASSIGN_OR_RETURN(auto store, OpenRocksDbStore(store_options, &report));
   RETURN_IF_ERROR(TakeNumberOf(*store, /*has_place=*/options_.cluster.on()));

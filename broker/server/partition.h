@@ -77,7 +77,8 @@ class Partition {
   // Installs a complete copy first. A replica that is too corrupt to open still joins its cluster, to be repaired.
   absl::StatusOr<std::unique_ptr<Store>> OpenReplica();
   void SetStore(Store* store);
-  Store* StoreForUsers() const { return has_stand_in_ ? nullptr : store_; }
+  // A store that is opened with known corruption is not compacted, scrubbed or backed up.
+  Store* StoreForUsers() const { return integrity_.health() == StoreHealth::kIntact ? store_ : nullptr; }
 
   const BrokerOptions& options_;
   EffectReceiver& receiver_;
@@ -90,7 +91,6 @@ class Partition {
   std::unique_ptr<DataDir> folder_;
   std::unique_ptr<Store> own_store_;
   Store* store_ = nullptr;
-  bool has_stand_in_ = false;
   repair::Integrity integrity_;
   std::unique_ptr<Store> checked_store_;  // what a cluster's engines read through
   std::vector<std::function<void(Store*)>> store_users_;

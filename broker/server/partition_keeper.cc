@@ -241,7 +241,7 @@ void PartitionKeeper::LookAtIntegrity() {
   {
     MutexLock lock(mu_);
     if (repair::IsCorruption(storage_.status))
-      integrity.Report(StoreHealth::kUnusable, ToStd(storage_.status.message()));
+      integrity.Report(StoreHealth::kCorrupt, ToStd(storage_.status.message()));
     if (enqueues_refused_.ok()) return;
   }
   const absl::Status freed = ClusterFolder(*partition_.folder()).FreeQuarantine();

@@ -6,6 +6,7 @@
 #include "broker/storage/disk/storage_check.h"
 #include "broker/storage/envelope.h"
 #include "common/status.h"
+#include "common/status_details.h"
 
 namespace penstock::broker::repair {
 namespace {
@@ -43,7 +44,7 @@ class CheckedReader : public Base {
     if (status.ok() || absl::IsNotFound(status)) return absl::OkStatus();
     integrity_.OnFailedRead(status);
     if (!integrity_.blocked()) return absl::OkStatus();
-    return absl::UnavailableError("the leader cannot read its store and is stepping down; retry the call");
+    return NotLeader("the leader cannot read its store and is stepping down", "");
   }
 
   absl::Status CheckedScan(decltype(&StoreReader::Scan) scan, Family family, std::string_view begin,

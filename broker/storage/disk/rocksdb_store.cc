@@ -350,8 +350,9 @@ absl::StatusOr<std::unique_ptr<Store>> OpenRocksDbStore(const RocksDbStoreOption
   db_options.create_if_missing = !exists;
   std::vector<rocksdb::ColumnFamilyHandle*> families;
   rocksdb::DB* db = nullptr;
-  const rocksdb::Status status =
-      rocksdb::DB::Open(db_options, options.path, MakeFamilies(options, cache), &families, &db);
+  auto descriptors = MakeFamilies(options, cache);
+  for (auto& family : descriptors) family.options.disable_auto_compactions |= !options.compactions;
+  const rocksdb::Status status = rocksdb::DB::Open(db_options, options.path, descriptors, &families, &db);
   if (!status.ok()) return OpenError(status, options.path);
   auto store = std::make_unique<RocksDbStore>(std::move(env), std::unique_ptr<rocksdb::DB>(db), std::move(families),
                                               cache, watch, options);
@@ -393,6 +394,14 @@ absl::StatusOr<std::unique_ptr<Store>> OpenReadOnlyStore(const std::string& db_p
 absl::Status CheckStoppedByFullDisk(const Store& store) {
   const auto* const found = dynamic_cast<const RocksDbStore*>(&store);
   return found != nullptr && absl::IsResourceExhausted(found->fatal()) ? found->fatal() : absl::OkStatus();
+}
+
+absl::Status DisableCompactions(Store& store) {
+  const RocksDbView view = ViewOf(store);
+  for (rocksdb::ColumnFamilyHandle* family : view.families) {
+    RETURN_IF_ERROR(ToStatus(view.db->SetOptions(family, {{"disable_auto_compactions", "true"}})));
+  }
+  return absl::OkStatus();
 }
 
 RocksDbView ViewOf(Store& store) {

@@ -45,6 +45,7 @@ struct RocksDbStoreOptions {
   // all.
   uint64_t keep_logs_seconds = 0;
   int open_files = 512;
+  bool compactions = true;
   // For fault tests: where files are written. Not owned. Default: the operating system.
   rocksdb::Env* env = nullptr;
 };
@@ -77,6 +78,9 @@ absl::StatusOr<std::unique_ptr<Store>> OpenReadOnlyStore(const std::string& db_p
 // ResourceExhausted if a full disk has stopped a store from OpenRocksDbStore until it is reopened; otherwise OK. A
 // background write can cause this while nothing is committed.
 absl::Status CheckStoppedByFullDisk(const Store& store);
+
+// For a store that is known to be corrupt: a compaction that reads the corruption would stop all commits.
+absl::Status DisableCompactions(Store& store);
 
 // What is beneath a store that OpenRocksDbStore made; nothing beneath any other.
 struct RocksDbView {

@@ -56,9 +56,9 @@ v1::Cluster ViewOf(SimCluster& cluster, int broker) {
   data.set_used(noted.cluster != 0);
   data.set_corrupt(cluster.node(broker).marked_corrupt);
   if (data.state() != Data::STATE_RECORD_LOST) return view;
-  for (const CommitId& start : replica.epoch_starts()) fill(start, data.add_epoch_ends());
-  fill(LastAcknowledged(replica), data.mutable_applied());
-  fill(replica.log().last(), data.mutable_log_base());
+  for (const CommitId& start : replica.epoch_starts()) fill(start, data.add_epoch_starts());
+  fill(LastAcknowledged(replica), data.mutable_acknowledged());
+  fill(replica.log().last(), data.mutable_last());
   const ClusterRecord& record = noted.cluster != 0 ? noted : found;
   view.set_copies(record.copies);
   for (const BrokerCard& card : record.brokers) view.add_brokers()->set_name(card.name);
