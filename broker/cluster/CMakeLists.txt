@@ -5,7 +5,7 @@ penstock_library(penstock_replica
 
 penstock_library(penstock_repair
   SOURCES repair/checked_store.cc repair/integrity.cc repair/succession.cc repair/verify_copy.cc
-  DEPENDS penstock_replica penstock_rocksdb_store
+  DEPENDS penstock_replica penstock_rocksdb_store penstock_status_details
   PRIVATE_DEPENDS RocksDB::rocksdb-shared)
 
 penstock_library(penstock_log_files
