@@ -2,8 +2,10 @@
 """Channels follow a host name to a new address. Runs in its own network and mount namespaces."""
 
 import os
+import socketserver
 import subprocess
 import sys
+import threading
 import time
 import types
 import unittest
@@ -16,6 +18,14 @@ from steady_load import SteadyLoad
 
 # Recovery takes about 2 s. With gRPC's defaults it takes about 30 s.
 RECOVERY_LIMIT = 20
+
+
+class NoSuchName(socketserver.BaseRequestHandler):
+    """A DNS server that responds with NXDOMAIN, so that only /etc/hosts resolves names."""
+
+    def handle(self):
+        query, server = self.request
+        server.sendto(query[:2] + b"\x81\x83" + query[4:], self.client_address)
 
 
 class NewAddress(ClusterCase):
@@ -42,6 +52,9 @@ class NewAddress(ClusterCase):
 
     def test_brokers_follow_etcd_and_clients_follow_the_broker(self):
         cluster = self.make(brokers=1)
+        dns = self.enterContext(socketserver.UDPServer(("127.0.0.1", 53), NoSuchName))
+        threading.Thread(target=dns.serve_forever, daemon=True).start()
+        self.addCleanup(dns.shutdown)
         self.mount("resolv.conf", "nameserver 127.0.0.1\n")
         self.hosts = self.mount("hosts", "127.0.0.1 etcd.test\n127.0.0.1 broker.test\n")
         etcd_port, broker_port = cluster.port("a", ETCD_CLIENTS), cluster.port("a", GRPC)

@@ -192,6 +192,7 @@ class Quick(ForwardingCase):
         cluster = self.begin_unreachable()
         follower, other = self.others(cluster.await_well())
         load = self.load(self.balancer(lambda: follower))
+        self.ok("task", "get", self.enqueue(at=follower), at=follower)
         self.ok("cluster", "lead", other, at=follower)
         load.await_flow()
         cluster.end(other)

@@ -115,7 +115,8 @@ TEST_F(HttpServerTest, ProbesFollowHealthAndSayWhy) {
 
 TEST_F(HttpServerTest, RootNamesThePathsAndOthersAreNotFound) {
   StartServer();
-  EXPECT_THAT(Get("/"), AllOf(HasSubstr("\r\n\r\npenstock-broker "), HasSubstr("/metrics /healthz /readyz /servingz /leaderz\n")));
+  EXPECT_THAT(Get("/"), AllOf(HasSubstr("\r\n\r\npenstock-broker "),
+                              HasSubstr("/metrics /healthz /readyz /servingz /leaderz\n")));
   EXPECT_THAT(Get("/nothing"), Says(404, "404: see /\n"));
 }
 
