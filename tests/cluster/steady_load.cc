@@ -54,7 +54,7 @@ class SteadyLoad {
 
   void AwaitFlow() {
     MutexLock lock(mu_);
-    for (const size_t first = tasks_.size(); newest_run_ < first;) changed_.Wait(mu_);
+    for (const size_t first = std::max<size_t>(tasks_.size(), 1); newest_run_ < first;) changed_.Wait(mu_);
     std::cout << "flows" << std::endl;
   }
 
