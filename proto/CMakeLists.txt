@@ -38,6 +38,8 @@ penstock_generate(record_sources PROTOS ${record_protos})
 penstock_generate(link_sources PROTOS ${link_protos})
 penstock_generate(link_service_sources GRPC PROTOS penstock/internal/v1/link.proto)
 penstock_generate(error_sources PROTOS ${error_protos})
+penstock_generate(backup_sources PROTOS penstock/internal/v1/backup_peer.proto)
+penstock_generate(backup_service_sources GRPC PROTOS penstock/internal/v1/backup_peer.proto)
 # The contract with its comments, of which the broker makes its OpenAPI document.
 list(TRANSFORM api_protos PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/ OUTPUT_VARIABLE api_files)
 add_custom_command(
@@ -49,7 +51,7 @@ add_custom_target(penstock_api_descriptors DEPENDS ${out}/api.descriptors)
 if(PROJECT_IS_TOP_LEVEL)
   # For tools that read the code without building it.
   add_custom_target(generated_sources DEPENDS ${api_sources} ${service_sources} ${record_sources} ${error_sources}
-                                              ${link_sources} ${link_service_sources})
+                                              ${link_sources} ${link_service_sources} ${backup_sources} ${backup_service_sources})
 endif()
 
 set(PENSTOCK_UNITY_LOCAL_NAMES schemas file_default_instances)
@@ -69,7 +71,9 @@ penstock_generated_library(penstock_messages ${api_sources} UNIT ${error_sources
 penstock_generated_library(penstock_proto ${service_sources})
 penstock_generated_library(penstock_records ${record_sources})
 penstock_generated_library(penstock_link_proto ${link_sources} ${link_service_sources})
+penstock_generated_library(penstock_backup_proto ${backup_sources} ${backup_service_sources})
 penstock_cold_code(penstock_proto)
+target_link_libraries(penstock_backup_proto PUBLIC penstock_messages gRPC::grpc++)
 target_link_libraries(penstock_messages PUBLIC protobuf::libprotobuf)
 target_link_libraries(penstock_proto PUBLIC penstock_messages gRPC::grpc++)
 target_link_libraries(penstock_records PUBLIC protobuf::libprotobuf)

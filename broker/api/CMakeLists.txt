@@ -23,6 +23,7 @@ penstock_library(penstock_api
   UNIT
     admin/backup_calls.cc
     admin/cluster_calls.cc
+    admin/cluster_preflight.cc
     admin/convert_queue.cc
     admin/convert_schedule.cc
     admin/convert_throttle.cc

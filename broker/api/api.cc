@@ -51,7 +51,7 @@ void Api::EnterEngine() {
   audit.EnterEngine();
   if (const std::unique_ptr<StoreReader> store = context.door.Snapshot()) signing_key.Read(*store);
   // The other brokers need the key before a link or a cookie comes. Whoever makes one learns of a failure.
-  if (router != nullptr) signing_key.Keep([](const absl::Status&) {});
+  if (cluster != nullptr) signing_key.Keep([](const absl::Status&) {});
   if (router != nullptr) router->EnterEngine(context.partition);
   bulk_jobs.EnterEngine();
 }

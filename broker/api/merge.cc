@@ -23,7 +23,9 @@ absl::Status MergeEmpty(const google::protobuf::Message&, const PartAnswers& ans
     found |= answer.status.ok();
     if (absl::IsNotFound(answer.status)) answer.status = absl::OkStatus();
   }
-  RETURN_IF_ERROR(AllAnswered(tolerated));
+  const absl::Status failure = AllAnswered(tolerated);
+  RETURN_IF_ERROR(found ? Annotate(failure, "applied in only some partitions; repeat the call to complete it")
+                        : failure);
   return found ? absl::OkStatus() : answers.front().status;
 }
 

@@ -5,6 +5,7 @@
 #include <system_error>
 
 #include "broker/cluster/wire.h"
+#include "broker/storage/disk/retained_logs.h"
 #include "broker/storage/disk/storage_files.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -50,6 +51,7 @@ absl::Status ClusterFolder::Prepare() const {
   RETURN_IF_ERROR(RemoveAll(outgoing_path()));
   ASSIGN_OR_RETURN(const bool has_copy, FileExists(path_ + "/complete"));
   if (has_copy) {
+    RETURN_IF_ERROR(RetainLogs(db_path_));
     RETURN_IF_ERROR(RemoveAll(db_path_));
     RETURN_IF_ERROR(RemoveAll(log_path()));
     RETURN_IF_ERROR(RenameSynced(path_ + "/complete", db_path_));

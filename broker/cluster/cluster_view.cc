@@ -124,7 +124,7 @@ class Describer {
                            found_.epoch == 0 ? "lost the record of" : "an old record of", parts_.options.name);
       case Data::STATE_FOREIGN:
         return fmt::format(
-            "its data are not those of the cluster {}. {}To join, stop the broker, move {} and its backups away, and "
+            "its data are not those of the cluster {}. {}To join, stop the broker, move {} away, and "
             "start it again",
             parts_.options.name,
             AnotherLeads(parts_, now_) ? "" : "If they are to replace the cluster's: penstock cluster begin --anew. ",

@@ -296,7 +296,11 @@ wire::FromFollower::Report Member::Report() const {
 
 void Member::Publish(Span now) {
   publish_at_ = now + kPublishEvery;
-  const auto next = std::make_shared<const ClusterView>(Describe(*parts_, now));
+  const auto next = std::make_shared<ClusterView>(Describe(*parts_, now));
+  if (next->role == v1::ClusterBroker::ROLE_LEADS) {
+    for (const std::string& warning : warnings_)
+      next->cluster.add_problems(fmt::format("broker {}: {}", card_.name, warning));
+  }
   std::shared_ptr<const ClusterView> before;
   {
     MutexLock lock(mu_);

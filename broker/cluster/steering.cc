@@ -50,6 +50,7 @@ void Steering::FailAll(const absl::Status& status) {
 
 void Steering::Begin(const v1::BeginClusterRequest& request, uint64_t least_epoch, Span now, Done done) {
   if (const absl::Status status = StartBegin(request, least_epoch, now); !status.ok()) return done(status);
+  if (request.validate_only()) return done(absl::OkStatus());
   Await([this] { return parts_.replica.led_epoch() != 0; }, now,
         "etcd did not take the record, or another broker was quicker", std::move(done));
 }
@@ -75,6 +76,12 @@ absl::Status Steering::StartBegin(const v1::BeginClusterRequest& request, uint64
     return refuse(fmt::format("the cluster {} has been begun already", parts_.options.name));
   }
   RETURN_IF_ERROR(CheckPlacement(parts_.applier.store(), parts_.options.placement(), parts_.partition));
+  if (parts_.partition == 0 && !request.accept_loss()) {
+    const ClusterRecord& found = parts_.replica.watch().found();
+    const ClusterRecord& before = found.epoch != 0 ? found : parts_.belonging.noted();
+    RETURN_IF_ERROR(CheckRemovedPartitions(parts_.data.path(), before.placement, parts_.options.placement()));
+  }
+  if (request.validate_only()) return absl::OkStatus();
   if (request.kind() != v1::BeginClusterRequest::KIND_UNSPECIFIED) {
     // Brokers that cannot be asked may have handed out ids and tokens of later epochs.
     least_epoch = kRestoreLeap + std::max({least_epoch, request.seen_epoch(), view.cluster.epoch(),
@@ -103,6 +110,12 @@ absl::Status Steering::CheckAnew(const v1::BeginClusterRequest& request, Span no
       fmt::format("broker {} lacks {}: tasks that were acknowledged would be lost, and finished ones may run again. If "
                   "no broker that has them can come back, add --accept-loss",
                   parts_.card.name, MissingCommits(record, log, parts_.applier.applied())));
+}
+
+absl::Status Steering::CheckPartitions(const v1::CheckPartitionsRequest& request) const {
+  ASSIGN_OR_RETURN(const Placement placement,
+                   Placement::Make({request.partitions().begin(), request.partitions().end()}));
+  return CheckPlacement(parts_.applier.store(), placement, parts_.partition);
 }
 
 // --- of the leader ---

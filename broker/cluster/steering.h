@@ -26,6 +26,7 @@ class Steering {
   void HandOver(const std::string& name, Span now, Done done);
   void Forget(const std::string& name, Span now, Done done);
   void LowerCopies(uint32_t copies, Span now, Done done);
+  absl::Status CheckPartitions(const v1::CheckPartitionsRequest& request) const;
 
   // The engine should stop, for a handover.
   bool hands_over() const { return successor_.has_value(); }

@@ -4,6 +4,8 @@
 #include <string>
 
 #include "broker/storage/applied.h"
+#include "broker/storage/disk/data_dir.h"
+#include "broker/storage/disk/storage_files.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/records.h"
 #include "common/status.h"
@@ -41,13 +43,13 @@ absl::StatusOr<bool> IsUsed(const StoreReader& store) {
 }
 
 absl::Status CheckPlacement(const StoreReader& store, const Placement& placement, uint8_t partition) {
-  if (!placement.divided()) return absl::OkStatus();
+  if (!placement.divided() && partition == 0) return absl::OkStatus();
   const Keys keys(partition);
   const auto refuse = [](const std::string& what) {
-    return absl::FailedPreconditionError(fmt::format(
-        "{}. Nothing moves between partitions: leave that out of cluster.partitions, or set the option as it was and "
-        "delete it first. If another partition has been begun with the new option, begin anew after each change",
-        what));
+    return absl::FailedPreconditionError(
+        fmt::format("{}. Nothing moves between partitions: choose other patterns, or delete it while the brokers run "
+                    "with the old cluster.partitions",
+                    what));
   };
   const auto stays = [&](const std::string& what, const std::string& queue) {
     if (placement.Of(queue) == partition) return absl::OkStatus();
@@ -68,6 +70,20 @@ absl::Status CheckPlacement(const StoreReader& store, const Placement& placement
       status.Update(stays(fmt::format("throttle {} of queue", name), queue));
     return status;
   });
+}
+
+absl::Status CheckRemovedPartitions(const std::string& data_dir, const std::string& before, const Placement& after) {
+  ASSIGN_OR_RETURN(const Placement old_placement, Placement::Parse(before));
+  for (size_t partition = after.partitions(); partition < old_placement.partitions(); ++partition) {
+    const std::string path = FolderOfPartition(data_dir, partition);
+    ASSIGN_OR_RETURN(const bool exists, FileExists(path));
+    if (exists) continue;
+    return absl::FailedPreconditionError(
+        fmt::format("partition {} would be removed, and may still have tasks: {} is missing. Put it back; or, to "
+                    "discard its tasks, add --accept-loss --partition 0",
+                    partition, path));
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace penstock::broker

@@ -11,6 +11,7 @@
 #include "broker/storage/disk/backup_repository.h"
 #include "broker/storage/disk/data_dir.h"
 #include "broker/storage/disk/log_archive.h"
+#include "broker/storage/disk/retained_logs.h"
 #include "broker/storage/disk/rocksdb_store.h"
 #include "common/clock.h"
 #include "common/status.h"
@@ -96,6 +97,11 @@ class Restore {
     ASSIGN_OR_RETURN(const std::optional<uint8_t> partition, PartitionOf(*store_));
     options_.partition = partition.value_or(options_.partition);
     ASSIGN_OR_RETURN(report_.applied, ReadApplied(*store_, options_.partition));
+    if (report_.applied.sequence < backup.note.applied.sequence) {
+      return absl::DataLossError(fmt::format(
+          "backup {} is incomplete: it should contain commit {}, but ends with commit {}. Choose another with --backup",
+          backup.id, backup.note.applied.sequence, report_.applied.sequence));
+    }
     RETURN_IF_ERROR(ReadClock());
     return !request_.until || !IsBeyond(report_.applied, report_.wall_time, *request_.until);
   }
@@ -125,26 +131,54 @@ class Restore {
     for (const std::string& folder : request_.logs) {
       folders.push_back(folder + "/archive");
       folders.push_back(folder);
+      folders.push_back(RetainedLogsPath(folder));
     }
     folders.push_back(repository_.log_path());
-    ASSIGN_OR_RETURN(const ReplayResult result, ReplayLogs(folders, report_.applied, limit, *store_));
+    ASSIGN_OR_RETURN(ReplayResult result, ReplayLogs(folders, report_.applied, limit, *store_));
     report_.replayed = result.commits;
     report_.applied = result.applied;
     RETURN_IF_ERROR(ReadClock());
     if (result.limit_reached) return absl::OkStatus();
-    if (!limit.sequence && !limit.time) {
-      if (result.logged_reached()) return absl::OkStatus();
+    if (result.logged.sequence == 0) {
+      // A store that was just copied from another broker has commits, but no log of them.
+      const Applied stored = LastStoredCommit();
+      result.logged = stored.sequence != 0 ? stored : result.retained;
+      if (result.after_gap == 0 && stored.sequence > result.applied.sequence) result.after_gap = stored.sequence + 1;
+    }
+    const bool latest = !limit.sequence && !limit.time;
+    if (latest && (request_.logs.empty() ? result.after_gap == 0 : result.logged_reached())) return absl::OkStatus();
+    return ExplainShortReplay(result, latest);
+  }
+
+  // Of the stores that --logs names. They are often corrupt, and then only their logs count.
+  Applied LastStoredCommit() const {
+    Applied last;
+    for (const std::string& folder : request_.logs) {
+      const auto store = OpenReadOnlyStore(folder, /*damaged_too=*/true);
+      const Applied applied = store.ok() ? ReadApplied(**store, options_.partition).value_or(Applied()) : Applied();
+      if (applied.sequence > last.sequence) last = applied;
+    }
+    return last;
+  }
+
+  absl::Status ExplainShortReplay(const ReplayResult& result, bool latest) const {
+    const std::string gap = result.after_gap == 0 ? ""
+                                                  : fmt::format(
+                                                        "The logs have a gap from commit {} to {}. In a cluster, "
+                                                        "another broker's logs (--logs) may cover it. ",
+                                                        result.applied.sequence + 1, result.after_gap - 1);
+    if (latest && !request_.logs.empty()) {
       return absl::FailedPreconditionError(fmt::format(
           "the logs of the folder that was lost end with commit {} at {}, but lead from backup {} up to commit "
-          "{} at {} only: one between is missing or damaged, or an older backup is needed (--backup). To "
+          "{} at {} only: one between is missing or damaged, or an older backup is needed (--backup). {}To "
           "restore so far: --until {}",
           result.logged.sequence, TimeOf(result.logged), report_.backup, result.applied.sequence,
-          TimeOf(result.applied), result.applied.sequence));
+          TimeOf(result.applied), gap, result.applied.sequence));
     }
     return absl::FailedPreconditionError(fmt::format(
-        "the logs lead up to commit {} at {} only, and do not show that this was the last before that moment. To "
+        "the logs lead up to commit {} at {} only, and do not show that this was the last before that moment. {}To "
         "restore so far: --until {}",
-        result.applied.sequence, TimeOf(result.applied), result.applied.sequence));
+        result.applied.sequence, TimeOf(result.applied), gap, result.applied.sequence));
   }
 
   // Ids and tokens that the original gave out after the backup are not given out again: epochs.h.

@@ -1,7 +1,6 @@
 penstock_library(penstock_server
   SOURCES
     access_watch.cc
-    backup_keeper.cc
     broker_metrics.cc
     certificate_watch.cc
     cluster_keeper.cc
@@ -17,4 +16,4 @@ penstock_library(penstock_server
     self_probe.cc
     server.cc
     web_edge.cc
-  DEPENDS penstock_broker_options penstock_engine penstock_http penstock_member penstock_rocksdb_store penstock_routing penstock_rpc penstock_web prometheus-cpp::core)
+  DEPENDS penstock_backup penstock_broker_options penstock_engine penstock_http penstock_member penstock_rocksdb_store penstock_routing penstock_rpc penstock_web prometheus-cpp::core)

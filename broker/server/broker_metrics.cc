@@ -158,7 +158,8 @@ void AddBackup(const BackupFigures& backup, absl::Duration now, Families* out) {
   out->Start("penstock_backups_total", "Backups since start, by outcome.");
   out->Add({{"outcome", "succeeded"}}, backup.succeeded);
   out->Add({{"outcome", "failed"}}, backup.failed);
-  out->Set("penstock_backup_failed", "1 if the last backup failed, or none can be made.", !backup.problem.empty());
+  out->Set("penstock_backup_failed", "1 if the last backup failed, or none can be made.",
+           !backup.failure.empty() || !backup.obstacle.empty());
   out->Set("penstock_backup_running", "1 while a backup is being made.", backup.running);
 }
 

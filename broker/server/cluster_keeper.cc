@@ -177,4 +177,9 @@ void ClusterKeeper::Do(const v1::LowerCopiesRequest& request, Done done) {
         std::move(done));
 }
 
+void ClusterKeeper::Do(const v1::CheckPartitionsRequest& request, Done done) {
+  Steer([request](Steering& steering, Span, const auto& end) { end(steering.CheckPartitions(request)); },
+        std::move(done));
+}
+
 }  // namespace penstock::broker

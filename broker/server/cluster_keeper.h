@@ -55,6 +55,7 @@ class ClusterKeeper final : public ClusterDoor {
   void Do(const v1::HandOverClusterRequest& request, Done done) override;
   void Do(const v1::ForgetBrokerRequest& request, Done done) override;
   void Do(const v1::LowerCopiesRequest& request, Done done) override;
+  void Do(const v1::CheckPartitionsRequest& request, Done done) override;
 
  private:
   absl::Status StartMember();

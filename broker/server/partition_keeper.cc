@@ -60,10 +60,9 @@ std::string DamageProblem(const std::vector<std::string>& damage, bool in_cluste
   for (size_t i = 0; i < std::min(damage.size(), kNamed); ++i) files += (i == 0 ? "" : "; ") + damage[i];
   if (damage.size() > kNamed) files += fmt::format("; and {} more, see the broker's log", damage.size() - kNamed);
   return fmt::format("stored files are damaged: {}. {}", files,
-                     in_cluster
-                         ? "Stop that broker, move its data folder and its backups away, and start it: it gets a copy"
-                         : "Keep a copy of the data folder, then restore a backup, or save what can be read: "
-                           "penstock-broker --repair");
+                     in_cluster ? "Stop that broker, move its data folder away, and start it: it gets a copy"
+                                : "Keep a copy of the data folder, then restore a backup, or save what can be read: "
+                                  "penstock-broker --repair");
 }
 
 // What was done to the machine's clock, while it matters; empty: nothing.
@@ -120,9 +119,15 @@ absl::Status PartitionKeeper::Prepare(std::shared_ptr<const AccessPolicy> access
   api_options.cluster = cluster_.get();
   api_options.bulk.runs = partition_.paused().ok();
   if (partition_.folder() != nullptr && !options_.backup.dir.empty() && partition_.paused().ok()) {
-    backups_ = std::make_unique<BackupKeeper>(options_.backup, *partition_.folder(), partition_.number());
+    backups_ =
+        std::make_unique<BackupKeeper>(options_, *partition_.folder(), partition_.number(), [this] { ScrubNow(); });
     partition_.AddStoreUser([this](Store* store) { backups_->SetStore(store); });
     api_options.backups = backups_.get();
+  }
+  if (cluster_ != nullptr) {
+    cluster_backups_ = std::make_unique<backup::ClusterBackups>(options_.cluster, *partition_.folder(),
+                                                                partition_.number(), backups_.get());
+    api_options.backups = cluster_backups_.get();
   }
   if (disk_guard_ != nullptr) {
     scrubber_ = std::make_unique<Scrubber>(options_.storage.scrub_interval, options_.storage.scrub_rate);
@@ -153,6 +158,7 @@ void PartitionKeeper::StopWork() {
   }
   if (std::shared_ptr<Engine> engine = partition_.door().Get()) engine->StopDispatch();
   // Before the edge, whose calls they answer, and the store.
+  if (cluster_backups_ != nullptr) cluster_backups_->Stop();
   if (backups_ != nullptr) backups_->Stop();
   if (scrubber_ != nullptr) scrubber_->Stop();
   if (disk_guard_ != nullptr) disk_guard_->Stop();
@@ -276,6 +282,7 @@ void PartitionKeeper::Housekeep() {
       woken_ = false;
       failure = std::exchange(engine_failure_, absl::OkStatus());
     }
+    if (disk_guard_ != nullptr) log_expiry_.Run(partition_.folder()->db_path(), options_.backup.keep_logs);
     const bool in_cluster = cluster_ != nullptr && partition_.store() != nullptr;
     if (failure.ok() && in_cluster) failure = cluster_->Look();
     if (failure.ok() && cluster_ == nullptr && partition_.store() != nullptr) {
@@ -284,10 +291,10 @@ void PartitionKeeper::Housekeep() {
     if (failure.ok()) {
       LookAtDisk();
       host_.TellHealth();
+      if (in_cluster) cluster_->SetWarnings(WatchedProblems());
       if (in_cluster && !partition_.leads()) {
         // A stream may have been let in just before the engine stopped.
         api_->calls.StopOpen();
-        cluster_->SetWarnings(WatchedProblems());
         if (api_->router != nullptr) LookAtStore();
       }
       if (partition_.leads()) api_->Housekeep();
@@ -333,8 +340,13 @@ v1::BrokerStatus PartitionKeeper::Read() const {
   const auto tell = [](std::string text, auto* to) {
     if (!text.empty()) to->Add(std::move(text));
   };
-  for (std::string& problem : WatchedProblems()) figures.add_problems(std::move(problem));
-  const std::string backup_problem = backups_ != nullptr ? backups_->figures().problem : "";
+  for (std::string& problem : WatchedProblems()) {
+    // A leader's view of the cluster has them too, up to a second later.
+    const std::string named = fmt::format("broker {}: {}", figures.cluster().seen_by(), problem);
+    if (std::count(figures.problems().begin(), figures.problems().end(), named) == 0)
+      figures.add_problems(std::move(problem));
+  }
+  const std::string backup_problem = ReadBackups().failure;
   MutexLock lock(mu_);
   figures.set_disk_free_bytes(disk_.free);
   figures.set_disk_watermark_bytes(
@@ -358,8 +370,14 @@ v1::BrokerStatus PartitionKeeper::Read() const {
 std::vector<std::string> PartitionKeeper::WatchedProblems() const {
   std::vector<std::string> problems = host_.Problems();
   if (scrubber_ != nullptr) problems.push_back(DamageProblem(scrubber_->figures().damage, cluster_ != nullptr));
+  problems.push_back(ReadBackups().obstacle);
   std::erase(problems, "");
   return problems;
+}
+
+BackupFigures PartitionKeeper::ReadBackups() const {
+  if (backups_ == nullptr) return {};
+  return cluster_backups_ != nullptr ? cluster_backups_->figures() : backups_->figures();
 }
 
 Health PartitionKeeper::health() const {
@@ -392,7 +410,7 @@ MetricsSnapshot PartitionKeeper::ReadMetrics() const {
   snapshot.rejects = partition_.door().rejects();
   snapshot.bulk = api_->bulk_jobs.figures();
   if (cluster_ != nullptr) snapshot.cluster = cluster_->figures();
-  if (backups_ != nullptr) snapshot.backup = backups_->figures();
+  if (backups_ != nullptr) snapshot.backup = ReadBackups();
   if (scrubber_ != nullptr) snapshot.scrub = scrubber_->figures();
   MutexLock lock(mu_);
   snapshot.ballast_bytes = ballast_bytes_;

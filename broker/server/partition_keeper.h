@@ -8,13 +8,15 @@
 #include <vector>
 
 #include "broker/api/api.h"
+#include "broker/backup/backup_keeper.h"
+#include "broker/backup/cluster_backups.h"
 #include "broker/http/http_server.h"
-#include "broker/server/backup_keeper.h"
 #include "broker/server/broker_metrics.h"
 #include "broker/server/cluster_keeper.h"
 #include "broker/server/disk_guard.h"
 #include "broker/server/partition.h"
 #include "broker/server/scrubber.h"
+#include "broker/storage/disk/retained_logs.h"
 #include "common/mutex.h"
 
 namespace penstock::broker {
@@ -63,6 +65,7 @@ class PartitionKeeper final : public BrokerFacts {
   Api* api() const { return api_.get(); }
   // Null: the broker is standalone.
   ClusterKeeper* cluster() const { return cluster_.get(); }
+  backup::ClusterBackups* cluster_backups() const { return cluster_backups_.get(); }
   bool leads() const { return partition_.leads(); }
   // Whether enqueues are taken here.
   Health health() const;
@@ -84,6 +87,7 @@ class PartitionKeeper final : public BrokerFacts {
   absl::Status Return();
   void OnEngineFailure(const absl::Status& status);
   void Wake();
+  BackupFigures ReadBackups() const;
   // Those that do not depend on an engine.
   std::vector<std::string> WatchedProblems() const;
 
@@ -95,6 +99,8 @@ class PartitionKeeper final : public BrokerFacts {
   std::unique_ptr<BackupKeeper> backups_;  // null: this broker makes none
   std::unique_ptr<Scrubber> scrubber_;     // null: there are no files of its own
   std::unique_ptr<ClusterKeeper> cluster_;
+  std::unique_ptr<backup::ClusterBackups> cluster_backups_;
+  RetainedLogExpiry log_expiry_;
   std::unique_ptr<Api> api_;
   std::thread housekeeper_;
   // The housekeeper's: how long it waits before it begins anew, and when it did so last.

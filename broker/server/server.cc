@@ -7,7 +7,9 @@
 #include <vector>
 
 #include "broker/api/fields.h"
+#include "broker/backup/peer_service.h"
 #include "broker/cluster/addresses.h"
+#include "broker/cluster/store_contents.h"
 #include "broker/http/http_server.h"
 #include "broker/routing/balance.h"
 #include "broker/routing/partition_router.h"
@@ -65,23 +67,22 @@ GrpcServerOptions MakeGrpcOptions(const BrokerOptions& options, size_t web_conne
 // One probe that fails must not be the last before the service manager loses its patience.
 absl::Duration ProbeInterval() { return std::min(kProbeInterval, WatchdogPause() / 3); }
 
-// An option that was tried and taken back leaves such a folder.
-absl::StatusOr<bool> WasNeverBegun(const std::string& path) {
+// An option that was tried and taken back leaves such a folder, and so does a partition that was emptied.
+absl::StatusOr<bool> IsUnusedPartition(const std::string& path) {
   ASSIGN_OR_RETURN(const auto folder, DataDir::OpenReadOnly(path));
-  ASSIGN_OR_RETURN(const ClusterRecord noted, ClusterFolder(*folder).ReadRecord());
   ASSIGN_OR_RETURN(const auto store, OpenReadOnlyStore(folder->db_path(), /*damaged_too=*/false));
-  ASSIGN_OR_RETURN(const std::optional<uint8_t> partition, PartitionOf(*store));
-  return noted.cluster == 0 && !partition;
+  ASSIGN_OR_RETURN(const bool used, IsUsed(*store));
+  return !used;
 }
 
 // Nobody would ever run the tasks of a partition that the options do not have.
 absl::Status CheckNoneLeftOut(const BrokerOptions& options) {
   for (const size_t partition : PartitionsIn(options.data_dir)) {
     const std::string path = FolderOfPartition(options.data_dir, partition);
-    if (partition < options.cluster.placement().partitions() || WasNeverBegun(path).value_or(false)) continue;
+    if (partition < options.cluster.placement().partitions() || IsUnusedPartition(path).value_or(false)) continue;
     return absl::FailedPreconditionError(
-        fmt::format("{} has the data of partition {}, which cluster.partitions does not have. Set that as it was, or "
-                    "move the folder away",
+        fmt::format("{} has the data of partition {}, which cluster.partitions does not have. Set that as it was, and "
+                    "delete the partition's queues, schedules and throttles first; or move the folder away",
                     path, partition));
   }
   return absl::OkStatus();
@@ -216,6 +217,10 @@ absl::Status Server::Parts::StartLink() {
                  [this](const auto& entry, const auto& done) { router->TakeAuditEntry(entry, done); },
                  [this](const auto& coolings, const auto& done) { router->TakeCoolings(coolings, done); }};
   }
+  std::vector<backup::ClusterBackups*> backups;
+  backups.reserve(partitions.size());
+  for (const auto& partition : partitions) backups.push_back(partition->cluster_backups());
+  passed_on.api.services.push_back(backup::MakePeerService(std::move(backups)));
   ASSIGN_OR_RETURN(const ListenAddress address, LinkAddress(options.cluster, options.grpc.address));
   ASSIGN_OR_RETURN(
       link, LinkServer::Start(JoinAddress(address.host, address.port), options.cluster.tls, std::move(passed_on)));

@@ -27,6 +27,29 @@ absl::StatusOr<bool> ForAllPartitions(CommandContext& context, Request request, 
   return true;
 }
 
+std::string NameOfBackup(const v1::Backup& backup) {
+  return fmt::format("backup {}{}", backup.backup_id(),
+                     backup.broker().empty() ? "" : " on broker " + Printable(backup.broker()));
+}
+
+// Older brokers ignore the field `broker`, and would act on their own backup with the same id.
+absl::StatusOr<v1::ListBackupsResponse> FetchBackups(CommandContext& context, const v1::ListBackupsRequest& request) {
+  ASSIGN_OR_RETURN(v1::ListBackupsResponse response, Call(context, &AdminStub::ListBackups, request));
+  if (request.broker().empty() || response.backups().empty() || !response.backups(0).broker().empty()) return response;
+  return absl::FailedPreconditionError(
+      "the broker that responded is too old for --on; name an upgraded one in --endpoint");
+}
+
+// The list in which a request looks for its backup.
+template <class Request>
+absl::StatusOr<v1::ListBackupsResponse> FetchCandidates(CommandContext& context, const Request& request) {
+  v1::ListBackupsRequest list;
+  list.set_folder(request.folder());
+  list.set_broker(request.broker());
+  if (request.has_partition()) list.set_partition(request.partition());
+  return FetchBackups(context, list);
+}
+
 absl::StatusOr<v1::Backup> CreateOne(CommandContext& context, const v1::CreateBackupRequest& request) {
   ASSIGN_OR_RETURN(Connection * broker, context.Broker());
   v1::CreateBackupResponse last;
@@ -52,8 +75,9 @@ absl::Status CreateBackup(CommandContext& context, const v1::CreateBackupRequest
   std::string text;
   const auto create = [&](const v1::CreateBackupRequest& one) {
     ASSIGN_OR_RETURN(const v1::Backup backup, CreateOne(context, one));
-    text += fmt::format("backup {} in {}: {}, everything up to commit {}\n", backup.backup_id(), backup.path(),
-                        FormatSize(backup.bytes()), FormatCount(backup.commit_sequence()));
+    text += fmt::format("backup {} in {}: {}, everything up to commit {}{}\n", backup.backup_id(), backup.path(),
+                        FormatSize(backup.bytes()), FormatCount(backup.commit_sequence()),
+                        backup.broker().empty() ? "" : ", on broker " + Printable(backup.broker()));
     *made.add_backups() = backup;
     return absl::OkStatus();
   };
@@ -66,7 +90,9 @@ absl::Status CreateBackup(CommandContext& context, const v1::CreateBackupRequest
 absl::Status ListBackups(CommandContext& context, const v1::ListBackupsRequest& request) {
   ListPrinter list(context, "backups");
   const auto show = [&](const v1::ListBackupsRequest& one) {
-    ASSIGN_OR_RETURN(const v1::ListBackupsResponse response, Call(context, &AdminStub::ListBackups, one));
+    ASSIGN_OR_RETURN(const v1::ListBackupsResponse response, FetchBackups(context, one));
+    for (const std::string& problem : response.problems())
+      context.Note("the list may be incomplete: " + Printable(problem));
     for (const v1::Backup& backup : response.backups()) {
       Row row = {{{.title = "ID", .right = true}, {std::to_string(backup.backup_id()), Style::kBold}},
                  {{.title = "MADE", .right = true}, Relative(FromProto(backup.create_time()), context.Now())},
@@ -75,6 +101,7 @@ absl::Status ListBackups(CommandContext& context, const v1::ListBackupsRequest& 
                  {{.title = "VERSION", .optional = 1}, backup.version()},
                  {{.title = "LABEL", .shrink_to = 10}, backup.label()},
                  {{.title = "PATH", .shrink_to = 12, .optional = 1}, backup.path()}};
+      if (!backup.broker().empty()) row.insert(row.end() - 2, {{.title = "BROKER"}, backup.broker()});
       if (one.has_partition()) row.insert(row.begin(), {{.title = "PARTITION"}, std::to_string(one.partition())});
       list.Add(backup, row);
     }
@@ -89,12 +116,28 @@ absl::Status VerifyBackup(CommandContext& context, const v1::VerifyBackupRequest
   ASSIGN_OR_RETURN(Connection * broker, context.Broker());
   // Reading a large backup takes long; only --timeout limits it.
   const absl::Duration timeout = context.globals.timeout.value_or(absl::Hours(24 * 365));
-  ASSIGN_OR_RETURN(const v1::VerifyBackupResponse response, broker->Call(&AdminStub::VerifyBackup, request, timeout));
-  const v1::Backup& backup = response.backup();
-  return PrintMessage(context, backup, std::to_string(backup.backup_id()), [&] {
-    return fmt::format("backup {} is whole: {} in {}\n", backup.backup_id(), FormatSize(backup.bytes()),
-                       CountOf(static_cast<uint64_t>(backup.files()), "file"));
-  });
+  if (!request.broker().empty()) RETURN_IF_ERROR(FetchCandidates(context, request).status());
+  v1::Backup last;
+  std::string text;
+  const auto verify = [&](const v1::VerifyBackupRequest& one) {
+    ASSIGN_OR_RETURN(const v1::VerifyBackupResponse response, broker->Call(&AdminStub::VerifyBackup, one, timeout));
+    last = response.backup();
+    text += fmt::format("{} is whole: {} in {}\n", NameOfBackup(last), FormatSize(last.bytes()),
+                        CountOf(static_cast<uint64_t>(last.files()), "file"));
+    return absl::OkStatus();
+  };
+  absl::Status status = verify(request);
+  // Scripts verify the id that `create` printed. If several brokers have that id, all of these backups must pass.
+  if (FieldOf(status) == "broker") {
+    ASSIGN_OR_RETURN(const v1::ListBackupsResponse candidates, FetchCandidates(context, request));
+    v1::VerifyBackupRequest one = request;
+    for (const v1::Backup& backup : candidates.backups()) {
+      one.set_broker(backup.broker());
+      if (backup.backup_id() == request.backup_id()) RETURN_IF_ERROR(verify(one));
+    }
+  }
+  if (text.empty()) return status;
+  return PrintMessage(context, last, std::to_string(last.backup_id()), [&] { return text; });
 }
 
 struct DeleteArguments {
@@ -104,6 +147,7 @@ struct DeleteArguments {
 
 absl::Status DeleteBackup(CommandContext& context, const DeleteArguments& arguments) {
   const std::string id = std::to_string(arguments.request.backup_id());
+  if (!arguments.request.broker().empty()) RETURN_IF_ERROR(FetchCandidates(context, arguments.request).status());
   RETURN_IF_ERROR(context.Confirm(arguments.yes, fmt::format("This deletes backup {}.", id), id));
   ASSIGN_OR_RETURN(const auto response, Call(context, &AdminStub::DeleteBackup, arguments.request));
   return PrintMessage(context, response, id, [&] { return fmt::format("backup {} deleted\n", id); });
@@ -113,6 +157,10 @@ void AddFolder(CLI::App& command, google::protobuf::Message* request) {
   AddField(command, request, "--folder NAME", "folder", "Which folder of the broker's option backup.dir")
       ->default_str("default");
   AddField(command, request, "--partition NUMBER", "partition", "In a cluster with partitions: whose backups", 0, 15);
+}
+
+void AddHolder(CLI::App& command, google::protobuf::Message* request) {
+  AddField(command, request, "--on BROKER", "broker", "In a cluster: use only the backups of this broker");
 }
 
 void AddId(CLI::App& command, google::protobuf::Message* request) {
@@ -139,15 +187,18 @@ void AddBackupCommands(const CommandGroup& root) {
   auto [list, listed] = group.Add("list", "Backups, oldest first",
                                   "penstock backup list\npenstock backup list --folder before-upgrade", ListBackups);
   AddFolder(list, &listed);
+  AddHolder(list, &listed);
 
   auto [verify, verified] = group.Add("verify", "Reads all of a backup and compares its checksums",
                                       "penstock backup verify 12", VerifyBackup);
   AddFolder(verify, &verified);
+  AddHolder(verify, &verified);
   AddId(verify, &verified);
 
   auto [remove, removed] = group.Add("delete", "Deletes a backup, and the files that no other needs",
                                      "penstock backup delete 12 --yes", DeleteBackup);
   AddFolder(remove, &removed.request);
+  AddHolder(remove, &removed.request);
   AddId(remove, &removed.request);
   remove.add_flag("--yes", removed.yes, "Do not ask for the backup's number");
 }

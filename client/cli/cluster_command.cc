@@ -6,6 +6,7 @@
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
 #include "common/leader_search.h"
+#include "common/status_details.h"
 #include "common/units.h"
 #include "fmt/format.h"
 
@@ -73,10 +74,50 @@ absl::StatusOr<std::vector<ClusterAnswer>> AskBrokers(CommandContext& context, b
   return answers;
 }
 
+// Older brokers ignore validate_only, and would apply the request. Every version rejects this probe: older ones for its
+// kind, which was added together with validate_only, and newer ones for its epoch.
+absl::StatusOr<bool> CanValidate(Connection& broker) {
+  v1::BeginClusterRequest probe;
+  probe.set_kind(v1::BeginClusterRequest::KIND_SALVAGE);
+  probe.set_seen_epoch(INT64_MAX);
+  probe.set_validate_only(true);
+  const absl::Status status = broker.Call(&ClusterStub::BeginCluster, probe).status();
+  if (!absl::IsInvalidArgument(status)) RETURN_IF_ERROR(status);
+  return FieldOf(status) != "kind";
+}
+
+absl::Status ValidateStep(CommandContext& context, const Beginning& step) {
+  ASSIGN_OR_RETURN(const auto broker, ConnectTo(context, step.beginner.endpoint));
+  ASSIGN_OR_RETURN(const bool can_validate, CanValidate(*broker));
+  if (can_validate) {
+    v1::BeginClusterRequest request = step.request;
+    request.set_validate_only(true);
+    return broker->Call(&ClusterStub::BeginCluster, request).status();
+  }
+  const std::string too_old = fmt::format("broker {} is too old to check partition {} beforehand",
+                                          Printable(step.beginner.cluster.seen_by()), step.request.partition());
+  // Recovering only some partitions does no harm, but changing the patterns of only some stops the cluster.
+  if (step.beginner.cluster.data().state() == v1::ClusterData::STATE_OTHER_PARTITIONS) {
+    return absl::FailedPreconditionError(too_old + ". Upgrade it, or change one partition at a time with --partition");
+  }
+  context.Note(too_old);
+  return absl::OkStatus();
+}
+
+absl::Status ValidatePlan(CommandContext& context, const std::vector<Beginning>& plan) {
+  if (plan.size() == 1) return absl::OkStatus();
+  for (const Beginning& step : plan) {
+    RETURN_IF_ERROR(Annotate(ValidateStep(context, step),
+                             fmt::format("no partition was changed: partition {}", step.request.partition())));
+  }
+  return absl::OkStatus();
+}
+
 absl::Status BeginOn(CommandContext& context, const v1::BeginClusterRequest& request, std::optional<int> only) {
   const bool rebuilds = request.kind() == v1::BeginClusterRequest::KIND_REBUILD;
   ASSIGN_OR_RETURN(const std::vector<ClusterAnswer> answers, AskBrokers(context, rebuilds));
   ASSIGN_OR_RETURN(const std::vector<Beginning> plan, PlanBeginning(answers, request, only));
+  RETURN_IF_ERROR(ValidatePlan(context, plan));
   v1::Cluster all = answers.front().cluster;
   const bool divided = !all.partitions().empty();
   std::string text;
@@ -85,6 +126,12 @@ absl::Status BeginOn(CommandContext& context, const v1::BeginClusterRequest& req
     const auto response = broker->Call(&ClusterStub::BeginCluster, one.request);
     const uint32_t partition = one.request.partition();
     const std::string what = divided ? fmt::format("partition {}", partition) : "cluster " + all.name();
+    if (!response.ok() && plan.size() > 1) {
+      context.Note(
+          fmt::format("interrupted after {} of {} partitions. Repeat the command to complete it. To revert a change of "
+                      "cluster.partitions, restart all brokers with the old value and repeat the command",
+                      &one - plan.data(), plan.size()));
+    }
     if (!response.ok()) return divided ? Annotate(response.status(), what) : response.status();
     const v1::ClusterData& data = one.beginner.cluster.data();
     text +=
@@ -128,6 +175,61 @@ absl::Status RebuildCluster(CommandContext& context, const BeginArguments& argum
   return BeginOn(context, request, arguments.partition);
 }
 
+struct SalvageArguments {
+  std::string broker;
+  bool accept_loss = false;
+  std::optional<int> partition;
+};
+
+absl::Status SalvageCluster(CommandContext& context, const SalvageArguments& arguments) {
+  if (!arguments.accept_loss) {
+    return absl::InvalidArgumentError("a salvage loses the tasks that the broker cannot read; add --accept-loss");
+  }
+  // As in a rebuild, some brokers are expected to be down.
+  ASSIGN_OR_RETURN(const std::vector<ClusterAnswer> answers, AskBrokers(context, /*rebuilds=*/true));
+  const auto named = std::find_if(answers.begin(), answers.end(), [&](const ClusterAnswer& answer) {
+    return answer.cluster.seen_by() == arguments.broker;
+  });
+  if (named == answers.end()) {
+    return absl::NotFoundError(
+        fmt::format("no broker named {} responds; start it, and add its address to --endpoint", arguments.broker));
+  }
+  if (!arguments.partition && !named->cluster.partitions().empty()) {
+    return absl::InvalidArgumentError("--accept-loss is given for each partition by itself: add --partition");
+  }
+  const int partition = arguments.partition.value_or(0);
+  if (partition >= std::max(named->cluster.partitions_size(), 1)) {
+    return absl::InvalidArgumentError(fmt::format("--partition: the cluster has no partition {}", partition));
+  }
+  v1::BeginClusterRequest request;
+  request.set_kind(v1::BeginClusterRequest::KIND_SALVAGE);
+  request.set_accept_loss(true);
+  request.set_partition(static_cast<uint32_t>(partition));
+  for (const ClusterAnswer& answer : answers) {
+    const v1::Cluster& view =
+        partition < answer.cluster.partitions_size() ? answer.cluster.partitions(partition) : answer.cluster;
+    request.set_seen_epoch(std::max({request.seen_epoch(), view.epoch(), view.data().last_epoch()}));
+  }
+  ASSIGN_OR_RETURN(const auto broker, ConnectTo(context, named->endpoint));
+  const auto response = broker->Call(&ClusterStub::BeginCluster, request);
+  if (FieldOf(response.status()) == "kind") {
+    return absl::FailedPreconditionError(
+        fmt::format("broker {} is too old to salvage its store; upgrade it", arguments.broker));
+  }
+  RETURN_IF_ERROR(response.status());
+  return PrintMessage(context, response->cluster(), arguments.broker,
+                      [&] { return "accepted the loss of corrupt data on " + Printable(arguments.broker) + "\n"; });
+}
+
+absl::Status CheckPartitions(CommandContext& context, const std::vector<std::string>& partitions) {
+  v1::CheckPartitionsRequest request;
+  for (const std::string& patterns : partitions) request.add_partitions(patterns);
+  ASSIGN_OR_RETURN(const auto response, Call(context, &ClusterStub::CheckPartitions, request));
+  return PrintMessage(context, response, std::to_string(partitions.size() + 1), [&] {
+    return fmt::format("{}: no queue, schedule or throttle would move\n", CountOf(partitions.size() + 1, "partition"));
+  });
+}
+
 absl::Status HandOverCluster(CommandContext& context, const v1::HandOverClusterRequest& request) {
   ASSIGN_OR_RETURN(const auto response, Call(context, &ClusterStub::HandOverCluster, request));
   return PrintMessage(context, response, response.leader(), [&] { return Printable(response.leader()) + " leads\n"; });
@@ -144,8 +246,9 @@ absl::Status LowerCopies(CommandContext& context, const v1::LowerCopiesRequest& 
 }  // namespace
 
 void AddClusterCommands(const CommandGroup& root) {
-  const CommandGroup group = root.AddGroup("cluster", "Several brokers: status, begin, lead, forget, copies, rebuild",
-                                           "penstock cluster begin\npenstock cluster status\npenstock cluster lead b");
+  const CommandGroup group =
+      root.AddGroup("cluster", "Several brokers: status, begin, lead, forget, copies, rebuild, and more",
+                    "penstock cluster begin\npenstock cluster status\npenstock cluster lead b");
 
   auto [status, shown] = group.Add("status", "Who leads, who is behind, what is missing; also while nobody leads",
                                    "penstock cluster status", ShowCluster);
@@ -181,6 +284,19 @@ void AddClusterCommands(const CommandGroup& root) {
                 "penstock cluster rebuild", RebuildCluster);
   rebuild.add_flag("--accept-loss", rebuilt.accept_loss, "Even if too few brokers answer");
   AddPartition(rebuild, &rebuilt);
+
+  auto [salvage, salvaged] = group.Add("salvage", "Lets a corrupt broker lead when no intact replica can come back",
+                                       "penstock cluster salvage a --accept-loss", SalvageCluster);
+  salvage.add_option("BROKER", salvaged.broker, "The corrupt broker's name")->type_name("BROKER")->required();
+  salvage.add_flag("--accept-loss", salvaged.accept_loss, "Confirm that unreadable tasks are lost");
+  AddNumber(
+      salvage, "--partition", [arguments = &salvaged](int number) { arguments->partition = number; }, 0, 15,
+      "The partition, if the cluster has several");
+
+  auto [check, checked] = group.Add("check-partitions", "Checks a new value of cluster.partitions, and changes nothing",
+                                    "penstock cluster check-partitions 'mail.* sms' 'reports.*'", CheckPartitions);
+  AddNames(check, "PATTERNS", &checked, "One argument for each partition from 1 on; none for a single partition")
+      ->required(false);
 }
 
 }  // namespace penstock::cli

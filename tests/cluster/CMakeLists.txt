@@ -18,6 +18,8 @@ set(here ${CMAKE_CURRENT_SOURCE_DIR})
 set(options AREA failover BUILDS programs steady_load REQUIRES etcd python-grpc LABELS reliability COST 60)
 penstock_check(cluster_run_book COMMAND ${here}/run_book_test.py FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_partitions COMMAND ${here}/partitions_test.py FILTER unittest TIMEOUT 900 ${options})
+penstock_check(cluster_backups COMMAND ${here}/backups_test.py DEFAULT OwnDirectories Corruption FILTER unittest TIMEOUT 900 ${options})
+penstock_check(cluster_partition_changes COMMAND ${here}/partition_changes_test.py DEFAULT Patterns FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_faults COMMAND ${here}/faults.py DEFAULT --faults 4 --kinds kill pause cut lost_disk FULL --faults 39
   REQUIRES ip ${options})
 penstock_check(cluster_partition_faults COMMAND ${here}/faults.py --partitions 2 FULL_ONLY REQUIRES ip ${options})

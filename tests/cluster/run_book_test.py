@@ -35,7 +35,7 @@ class Beginning(ClusterCase):
         self.refused(6, "begun already", "cluster", "begin", at="b")
         cluster.await_well("a", "b")
         self.await_problem("broker c: its data are not those of the cluster")
-        self.await_problem(f"move {cluster.data('c')} and its backups away")
+        self.await_problem(f"move {cluster.data('c')} away")
         self.ok("cluster", "lead", "a")
         self.has(before)
         after = self.enqueue()

@@ -566,6 +566,10 @@ class FakeBroker::Cluster : public v1::ClusterService::Service {
                            v1::LowerCopiesResponse*) override {
     return ToGrpc(broker_.OnCall("LowerCopies", *request));
   }
+  grpc::Status CheckPartitions(grpc::ServerContext*, const v1::CheckPartitionsRequest* request,
+                               v1::CheckPartitionsResponse*) override {
+    return ToGrpc(broker_.OnCall("CheckPartitions", *request));
+  }
 
  private:
   FakeBroker& broker_;

@@ -91,6 +91,7 @@ NEEDS = {
     "HandOverCluster": ("administer", "all", {}),
     "ForgetBroker": ("administer", "all", {"broker": "c"}),
     "LowerCopies": ("administer", "all", {"copies": 1}),
+    "CheckPartitions": ("administer", "all", {}),
     "CheckAccess": ("administer", "all", {"action": "purge"}),
     "GetCaller": (None, "any", {}),
 }

@@ -11,6 +11,7 @@ namespace {
 
 constexpr size_t kFolderNameMax = 64;
 constexpr size_t kLabelMax = 256;
+constexpr size_t kHolderNameMax = 256;
 constexpr int32_t kKeepMax = 10'000;
 
 // A plain name: nothing that leads out of the option's folder.
@@ -34,26 +35,42 @@ absl::Status CheckOne(const Request& request) {
   return CheckNumber(FieldPath("backup_id"), request.backup_id(), 1, UINT32_MAX);
 }
 
+template <class Request>
+absl::Status CheckLookup(const Api& api, const Request& request) {
+  RETURN_IF_ERROR(CheckBackupCall(api.backups, request));
+  if (api.cluster == nullptr && !request.broker().empty()) {
+    return BadField(FieldPath("broker"), "must be empty, because this broker is standalone");
+  }
+  return CheckSize(FieldPath("broker"), request.broker(), 0, kHolderNameMax);
+}
+
+// Any broker serves these, because backups are needed most when there is no leader.
+template <class Request, class Response>
+Method OnAnyBroker(bool changes, auto handler) {
+  Method method = Unary<Request, Response>(changes, Right::kAdminister, scope::Broker(), route::LocalMember(), handler);
+  method.of_leader = false;
+  return method;
+}
+
 void ListBackups(Api& api, const v1::ListBackupsRequest& request, v1::ListBackupsResponse* response, Call& call) {
-  if (const absl::Status status = CheckBackupCall(api.backups, request); !status.ok()) return call.End(status);
-  api.backups->List(request.folder(), [response, &call](const auto& backups) {
+  if (const absl::Status status = CheckLookup(api, request); !status.ok()) return call.End(status);
+  api.backups->List(request, [response, &call](const auto& backups) {
     if (backups.ok()) *response = *backups;
     call.End(backups.status());
   });
 }
 
 void VerifyBackup(Api& api, const v1::VerifyBackupRequest& request, v1::VerifyBackupResponse* response, Call& call) {
-  if (const absl::Status status = CheckBackupCall(api.backups, request); !status.ok()) return call.End(status);
-  api.backups->Verify(request.folder(), request.backup_id(), [response, &call](const auto& backup) {
+  if (const absl::Status status = CheckLookup(api, request); !status.ok()) return call.End(status);
+  api.backups->Verify(request, [response, &call](const auto& backup) {
     if (backup.ok()) *response->mutable_backup() = *backup;
     call.End(backup.status());
   });
 }
 
 void DeleteBackup(Api& api, const v1::DeleteBackupRequest& request, v1::DeleteBackupResponse*, Call& call) {
-  if (const absl::Status status = CheckBackupCall(api.backups, request); !status.ok()) return call.End(status);
-  api.backups->Delete(request.folder(), request.backup_id(),
-                      [&call](const auto& backup) { call.End(backup.status()); });
+  if (const absl::Status status = CheckLookup(api, request); !status.ok()) return call.End(status);
+  api.backups->Delete(request, [&call](const auto& backup) { call.End(backup.status()); });
 }
 
 // Progress as fast as the caller reads it, then the backup, which goes on without the caller.
@@ -92,12 +109,9 @@ std::vector<Method> BackupMethods() {
   return {
       Stream<v1::CreateBackupRequest, v1::CreateBackupResponse>(kChanges, Right::kAdminister, scope::Broker(),
                                                                 route::ByPartitionField(), CreateBackup),
-      Unary<v1::ListBackupsRequest, v1::ListBackupsResponse>(kAsks, Right::kAdminister, scope::Broker(),
-                                                             route::ByPartitionField(), ListBackups),
-      Unary<v1::VerifyBackupRequest, v1::VerifyBackupResponse>(kAsks, Right::kAdminister, scope::Broker(),
-                                                               route::ByPartitionField(), VerifyBackup),
-      Unary<v1::DeleteBackupRequest, v1::DeleteBackupResponse>(kChanges, Right::kAdminister, scope::Broker(),
-                                                               route::ByPartitionField(), DeleteBackup),
+      OnAnyBroker<v1::ListBackupsRequest, v1::ListBackupsResponse>(kAsks, ListBackups),
+      OnAnyBroker<v1::VerifyBackupRequest, v1::VerifyBackupResponse>(kAsks, VerifyBackup),
+      OnAnyBroker<v1::DeleteBackupRequest, v1::DeleteBackupResponse>(kChanges, DeleteBackup),
   };
 }
 

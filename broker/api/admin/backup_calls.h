@@ -14,12 +14,15 @@ absl::Status CheckBackupRequest(const v1::ListBackupsRequest& request);
 absl::Status CheckBackupRequest(const v1::VerifyBackupRequest& request);
 absl::Status CheckBackupRequest(const v1::DeleteBackupRequest& request);
 
+inline absl::Status NoBackupDir() {
+  return absl::FailedPreconditionError(
+      "this broker makes no backups: set its option backup.dir to a folder on another disk, and start it anew");
+}
+
 // Whether this broker makes backups, and the request is right.
 template <class Request>
 absl::Status CheckBackupCall(const BackupDoor* door, const Request& request) {
-  if (door != nullptr) return CheckBackupRequest(request);
-  return absl::FailedPreconditionError(
-      "this broker makes no backups: set its option backup.dir to a folder on another disk, and start it anew");
+  return door != nullptr ? CheckBackupRequest(request) : NoBackupDir();
 }
 
 }  // namespace penstock::broker

@@ -1,7 +1,7 @@
 #ifndef PENSTOCK_BROKER_API_ADMIN_BACKUP_DOOR_H_
 #define PENSTOCK_BROKER_API_ADMIN_BACKUP_DOOR_H_
 
-// Where the edge asks for backups. Implemented by the server (broker/server/backup_keeper.h).
+// Where the edge asks for backups. Implemented in broker/backup/.
 
 #include <cstdint>
 #include <functional>
@@ -25,9 +25,9 @@ class BackupDoor {
   // `keep` 0: deletes none.
   virtual void Create(std::string folder, std::string label, uint32_t keep, Progress progress,
                       Done<v1::CreateBackupResponse> done) = 0;
-  virtual void List(std::string folder, Done<v1::ListBackupsResponse> done) = 0;
-  virtual void Verify(std::string folder, uint32_t id, Done<v1::Backup> done) = 0;
-  virtual void Delete(std::string folder, uint32_t id, Done<v1::Backup> done) = 0;
+  virtual void List(const v1::ListBackupsRequest& request, Done<v1::ListBackupsResponse> done) = 0;
+  virtual void Verify(const v1::VerifyBackupRequest& request, Done<v1::Backup> done) = 0;
+  virtual void Delete(const v1::DeleteBackupRequest& request, Done<v1::Backup> done) = 0;
 };
 
 }  // namespace penstock::broker

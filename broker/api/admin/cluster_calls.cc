@@ -1,7 +1,10 @@
 #include "broker/api/admin/cluster_calls.h"
 
+#include <algorithm>
+#include <string>
 #include <vector>
 
+#include "broker/api/admin/cluster_preflight.h"
 #include "broker/api/admin/merge_status.h"
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
@@ -11,16 +14,13 @@ namespace penstock::broker {
 namespace {
 
 constexpr size_t kBrokerNameMax = 256;
+constexpr size_t kPatternBytesMax = 1'000;
 constexpr int kCopiesMax = 9;
 // Epochs have 24 bits in a token (core/state/epochs.h).
 constexpr int64_t kSeenEpochMax = 1 << 23;
 
 template <class Request, class Response>
-void AskCluster(Api& api, const Request& request, Response* response, Call& call) {
-  if (api.cluster == nullptr) {
-    return call.End(absl::FailedPreconditionError("this broker is standalone: its option cluster.etcd is not set"));
-  }
-  if (const absl::Status status = CheckClusterRequest(request); !status.ok()) return call.End(status);
+void AskMember(Api& api, const Request& request, Response* response, Call& call) {
   api.cluster->Do(request, [=, &call](const absl::StatusOr<v1::Cluster>& cluster) {
     if constexpr (requires { response->mutable_cluster(); }) {
       if (cluster.ok()) *response->mutable_cluster() = *cluster;
@@ -29,6 +29,38 @@ void AskCluster(Api& api, const Request& request, Response* response, Call& call
     }
     call.End(cluster.status());
   });
+}
+
+template <class Request, class Response>
+void AskCluster(Api& api, const Request& request, Response* response, Call& call) {
+  if (api.cluster == nullptr) {
+    return call.End(absl::FailedPreconditionError("this broker is standalone: its option cluster.etcd is not set"));
+  }
+  if (const absl::Status status = CheckClusterRequest(request); !status.ok()) return call.End(status);
+  if constexpr (requires { Preflight(api, request, call, PreflightDone()); }) {
+    Preflight(api, request, call, [&api, &request, response, &call](const absl::Status& status) {
+      status.ok() ? AskMember(api, request, response, call) : call.End(status);
+    });
+  } else {
+    AskMember(api, request, response, call);
+  }
+}
+
+// A partition rejects fewer copies only if it does not need them. That is no failure if another partition does.
+absl::Status MergeLowerCopies(const v1::LowerCopiesRequest& request, const PartAnswers& answers,
+                              const ApiLimits& limits, v1::LowerCopiesResponse* response) {
+  const bool lowered =
+      std::any_of(answers.begin(), answers.end(), [](const PartAnswer& one) { return one.status.ok(); });
+  PartAnswers needed = answers;
+  for (PartAnswer& answer : needed) {
+    if (lowered && absl::IsFailedPrecondition(answer.status)) answer.status = absl::NotFoundError("nothing to lower");
+  }
+  return MergeEmpty(request, needed, limits, response);
+}
+
+absl::Status MergeChecks(const v1::CheckPartitionsRequest&, const PartAnswers& answers, const ApiLimits&,
+                         v1::CheckPartitionsResponse*) {
+  return AllAnswered(answers);
 }
 
 // They are needed when no commit counts, so the audit cannot have them. The broker's log does.
@@ -62,6 +94,14 @@ absl::Status CheckClusterRequest(const v1::LowerCopiesRequest& request) {
   return CheckNumber(FieldPath("copies"), request.copies(), 1, kCopiesMax);
 }
 
+absl::Status CheckClusterRequest(const v1::CheckPartitionsRequest& request) {
+  for (const std::string& patterns : request.partitions()) {
+    RETURN_IF_ERROR(CheckSize(FieldPath("partitions"), patterns, 0, kPatternBytesMax));
+  }
+  const absl::Status status = Placement::Make({request.partitions().begin(), request.partitions().end()}).status();
+  return status.ok() ? status : BadField(FieldPath("partitions"), std::string(status.message()));
+}
+
 std::vector<Method> ClusterMethods() {
   return {
       OfCluster<v1::GetClusterRequest, v1::GetClusterResponse>(kAsks, Right::kRead, scope::AnyQueueUnfiltered(),
@@ -73,7 +113,10 @@ std::vector<Method> ClusterMethods() {
       OfCluster<v1::ForgetBrokerRequest, v1::ForgetBrokerResponse>(kChanges, Right::kAdminister, scope::Broker(),
                                                                    route::FanOut<MergeEmpty>()),
       OfCluster<v1::LowerCopiesRequest, v1::LowerCopiesResponse>(kChanges, Right::kAdminister, scope::Broker(),
-                                                                 route::FanOut<MergeEmpty>()),
+                                                                 route::FanOut<MergeLowerCopies>()),
+      Unary<v1::CheckPartitionsRequest, v1::CheckPartitionsResponse>(
+          kAsks, Right::kAdminister, scope::Broker(), route::FanOut<MergeChecks>(),
+          AskCluster<v1::CheckPartitionsRequest, v1::CheckPartitionsResponse>),
   };
 }
 

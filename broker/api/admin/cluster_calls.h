@@ -13,6 +13,7 @@ absl::Status CheckClusterRequest(const v1::BeginClusterRequest& request);
 absl::Status CheckClusterRequest(const v1::HandOverClusterRequest& request);
 absl::Status CheckClusterRequest(const v1::ForgetBrokerRequest& request);
 absl::Status CheckClusterRequest(const v1::LowerCopiesRequest& request);
+absl::Status CheckClusterRequest(const v1::CheckPartitionsRequest& request);
 
 }  // namespace penstock::broker
 

@@ -37,6 +37,8 @@ class ClusterDoor {
   virtual void Do(const v1::HandOverClusterRequest& request, Done done) = 0;
   virtual void Do(const v1::ForgetBrokerRequest& request, Done done) = 0;
   virtual void Do(const v1::LowerCopiesRequest& request, Done done) = 0;
+  // Checks this broker's replica, in any role.
+  virtual void Do(const v1::CheckPartitionsRequest& request, Done done) = 0;
 };
 
 }  // namespace penstock::broker

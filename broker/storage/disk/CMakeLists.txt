@@ -1,5 +1,6 @@
 penstock_library(penstock_rocksdb_store
   SOURCES
+    backup_content.cc
     backup_repository.cc
     ballast.cc
     data_dir.cc
@@ -8,6 +9,7 @@ penstock_library(penstock_rocksdb_store
     manifest_recovery.cc
     read_only_db.cc
     reclaimer.cc
+    retained_logs.cc
     rocksdb_diary.cc
     rocksdb_options.cc
     rocksdb_store.cc

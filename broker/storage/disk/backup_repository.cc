@@ -16,6 +16,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
+#include "broker/storage/disk/backup_content.h"
 #include "broker/storage/disk/data_dir.h"
 #include "broker/storage/disk/rocksdb_options.h"
 #include "broker/storage/disk/storage_files.h"
@@ -61,6 +62,19 @@ BackupNote DecodeNote(const std::string& text) {
 BackupSummary ToSummary(const rocksdb::BackupInfo& info) {
   return {info.backup_id, absl::FromUnixSeconds(info.timestamp), info.size, info.number_files,
           DecodeNote(info.app_metadata)};
+}
+
+uint32_t UnverifiedId(const std::string& path) {
+  return static_cast<uint32_t>(NumberOf(ParseFields(ReadText(path + "/UNVERIFIED")), "id"));
+}
+
+absl::Status CheckBackupFormat(const std::string& path, const Fields& fields) {
+  const uint64_t min_reader = NumberOf(fields, "min_reader");
+  if (min_reader == 0) return absl::DataLossError(fmt::format("{}/BACKUPS is damaged", path));
+  if (min_reader <= kDataFormat) return absl::OkStatus();
+  return absl::FailedPreconditionError(fmt::format(
+      "a newer Penstock wrote the backups in {}: it takes one that reads backup format {}, this one reads format {}",
+      path, min_reader, kDataFormat));
 }
 
 // Everything below `path`, and the folder itself.
@@ -116,7 +130,8 @@ absl::StatusOr<std::unique_ptr<BackupRepository>> BackupRepository::Open(const s
 
 absl::StatusOr<std::unique_ptr<BackupRepository>> BackupRepository::OpenFor(const std::string& path,
                                                                             const std::string& instance,
-                                                                            uint64_t bytes_per_second) {
+                                                                            uint64_t bytes_per_second,
+                                                                            const std::string& lineage) {
   struct stat found {};
   if (lstat(path.c_str(), &found) == 0) {
     if (!S_ISDIR(found.st_mode)) {
@@ -131,35 +146,84 @@ absl::StatusOr<std::unique_ptr<BackupRepository>> BackupRepository::OpenFor(cons
   // Tasks' payloads are nobody else's business.
   if (chmod(path.c_str(), 0700) != 0) return Errno(fmt::format("cannot close backup folder {} to others", path));
   ASSIGN_OR_RETURN(std::unique_ptr<BackupRepository> repository, Open(path, bytes_per_second));
-  const std::string file = path + "/BACKUPS";
-  auto write_format = [&] {
-    return ReplaceFile(rocksdb::Env::Default(), path, "BACKUPS",
-                       fmt::format("format={0}\nmin_reader={0}\ninstance={1}\n", kDataFormat, instance));
-  };
-  std::error_code error;
-  if (!std::filesystem::exists(file, error)) {
-    for (const auto& entry : std::filesystem::directory_iterator(path, error)) {
-      const std::string name = entry.path().filename().string();
-      if (name == "LOCK.penstock" || name == "BACKUPS.new" || name == "lost+found") continue;
-      return absl::FailedPreconditionError(
-          fmt::format("{} is no folder of backups: it contains {} and has no file BACKUPS; name an empty or new folder",
-                      path, name));
-    }
-    RETURN_IF_ERROR(write_format());
+  ASSIGN_OR_RETURN(const std::optional<BackupOwner> noted, ReadOwner(path));
+  const BackupOwner self = {instance, lineage};
+  const BackupOwner owner = noted.value_or(self);
+  RETURN_IF_ERROR(CheckOwner(path, owner, self));
+  // An older Penstock must not restore what is added from now on.
+  if (NumberOf(ParseFields(ReadText(path + "/BACKUPS")), "min_reader") < kDataFormat ||
+      (!lineage.empty() && lineage != owner.lineage)) {
+    RETURN_IF_ERROR(ReplaceFile(rocksdb::Env::Default(), path, "BACKUPS",
+                                fmt::format("format={0}\nmin_reader={0}\ninstance={1}\nlineage={2}\n", kDataFormat,
+                                            owner.instance, lineage.empty() ? owner.lineage : lineage)));
   }
   RETURN_IF_ERROR(repository->OpenEngine());
-  RETURN_IF_ERROR(SyncFolder(path));  // the engine has made its folder in this one
-  const std::string owner = TextOf(ParseFields(ReadText(file)), "instance");
-  if (owner != instance) {
-    return absl::FailedPreconditionError(
-        fmt::format("{} has the backups of another broker's data (instance {}, this is {}): name another folder", path,
-                    owner, instance));
-  }
-  // An older Penstock must not restore what is added from now on.
-  if (NumberOf(ParseFields(ReadText(file)), "min_reader") < kDataFormat) {
-    RETURN_IF_ERROR(write_format());
-  }
   return repository;
+}
+
+absl::StatusOr<std::optional<BackupOwner>> BackupRepository::ReadOwner(const std::string& path) {
+  std::error_code error;
+  if (std::filesystem::is_symlink(path, error)) {
+    return absl::FailedPreconditionError(fmt::format("{} is not a folder (a link is not followed)", path));
+  }
+  std::string content;
+  for (std::filesystem::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
+    const std::string name = it->path().filename().string();
+    if (name != "LOCK.penstock" && name != "BACKUPS.new" && name != "lost+found") content = name;
+  }
+  if (error && error.value() != ENOENT) return BackupFolderError(fmt::format("cannot list {}", path), error.value());
+  if (content.empty()) return std::nullopt;
+  ASSIGN_OR_RETURN(const bool is_repository, FileExists(path + "/BACKUPS"));
+  if (!is_repository) {
+    return absl::FailedPreconditionError(
+        fmt::format("{} is no folder of backups: it contains {} and has no file BACKUPS; name an empty or new folder",
+                    path, content));
+  }
+  ASSIGN_OR_RETURN(const std::string text, ReadWholeFile(path + "/BACKUPS"));
+  const Fields fields = ParseFields(text);
+  RETURN_IF_ERROR(CheckBackupFormat(path, fields));
+  return BackupOwner{TextOf(fields, "instance"), TextOf(fields, "lineage")};
+}
+
+absl::Status BackupRepository::CheckOwner(const std::string& path, const BackupOwner& found, const BackupOwner& self) {
+  if (found.Matches(self)) return absl::OkStatus();
+  return absl::FailedPreconditionError(fmt::format(
+      "{} has the backups of another broker's data (instance {}, this is {}): use another backup.dir or --folder", path,
+      found.instance, self.instance));
+}
+
+absl::StatusOr<BackupCatalog> BackupRepository::ReadCatalog(const std::string& path) {
+  BackupCatalog catalog;
+  ASSIGN_OR_RETURN(const bool used, FileExists(path + "/rocksdb/meta"));
+  if (!used) return catalog;
+  const uint32_t unverified_before = UnverifiedId(path);
+  rocksdb::BackupEngineReadOnly* opened = nullptr;
+  const rocksdb::IOStatus status = rocksdb::BackupEngineReadOnly::Open(rocksdb::BackupEngineOptions(path + "/rocksdb"),
+                                                                       rocksdb::Env::Default(), &opened);
+  if (!status.ok()) return Annotate(ToStatus(status), fmt::format("cannot read the backups in {}", path));
+  const std::unique_ptr<rocksdb::BackupEngineReadOnly> engine(opened);
+  const auto is_unverified = [unverified_before, after = UnverifiedId(path)](uint32_t id) {
+    return id == unverified_before || id == after;
+  };
+  std::vector<rocksdb::BackupInfo> infos;
+  engine->GetBackupInfo(&infos);
+  for (const rocksdb::BackupInfo& info : infos) {
+    if (!is_unverified(info.backup_id)) catalog.backups.push_back(ToSummary(info));
+  }
+  engine->GetCorruptedBackups(&catalog.damaged);
+  std::erase_if(catalog.damaged, is_unverified);
+  return catalog;
+}
+
+std::string BackupRepository::CatalogVersion(const std::string& path) {
+  std::string version = std::to_string(UnverifiedId(path));
+  std::error_code error;
+  for (std::filesystem::directory_iterator it(path + "/rocksdb/meta", error), end; !error && it != end;
+       it.increment(error)) {
+    version +=
+        fmt::format(" {}@{}", it->path().filename().string(), it->last_write_time(error).time_since_epoch().count());
+  }
+  return fmt::format("{} {}", version, error.value());
 }
 
 absl::StatusOr<std::unique_ptr<BackupRepository>> BackupRepository::OpenExisting(const std::string& path) {
@@ -173,16 +237,7 @@ absl::StatusOr<std::unique_ptr<BackupRepository>> BackupRepository::OpenExisting
 }
 
 absl::Status BackupRepository::OpenEngine() {
-  const std::string file = path_ + "/BACKUPS";
-  const Fields fields = ParseFields(ReadText(file));
-  const uint64_t min_reader = NumberOf(fields, "min_reader");
-  if (min_reader == 0) return absl::DataLossError(fmt::format("{} is damaged", file));
-  if (min_reader > kDataFormat) {
-    return absl::FailedPreconditionError(fmt::format(
-        "a newer Penstock wrote the backups in {}: it takes one that reads backup format {}, this one reads "
-        "format {}",
-        path_, min_reader, kDataFormat));
-  }
+  RETURN_IF_ERROR(CheckBackupFormat(path_, ParseFields(ReadText(path_ + "/BACKUPS"))));
   rocksdb::BackupEngineOptions options(path_ + "/rocksdb");
   // Files are known by the session of RocksDB that made them, so that those of a restored database with the same
   // numbers are not taken for each other.
@@ -199,6 +254,8 @@ absl::Status BackupRepository::OpenEngine() {
   const rocksdb::IOStatus opened = rocksdb::BackupEngine::Open(options, rocksdb::Env::Default(), &engine);
   if (!opened.ok()) return Annotate(ToStatus(opened), fmt::format("cannot open the backups in {}", path_));
   engine_.reset(engine);
+  for (const BackupSummary& backup : List()) highest_id_ = std::max(highest_id_, backup.id);
+  for (const uint32_t id : Damaged()) highest_id_ = std::max(highest_id_, id);
   return absl::OkStatus();
 }
 
@@ -249,29 +306,49 @@ absl::StatusOr<BackupSummary> BackupRepository::Create(
   options.decrease_background_thread_cpu_priority = true;
   options.background_thread_cpu_priority = rocksdb::CpuPriority::kLow;
   if (stopped_) return absl::CancelledError("the backup was given up");
-  rocksdb::BackupID id = 0;
+  RETURN_IF_ERROR(SettleUnverified());
+  rocksdb::BackupID id = highest_id_ + 1;
+  RETURN_IF_ERROR(ReplaceFile(rocksdb::Env::Default(), path_, "UNVERIFIED", fmt::format("id={}\n", id)));
   const rocksdb::IOStatus made = engine_->CreateNewBackupWithMetadata(options, &db, EncodeNote(note), &id);
-  if (stopped_) return absl::CancelledError("the backup was given up");
+  if (!made.ok() && stopped_) return absl::CancelledError("the backup was given up");
   if (!made.ok()) return Annotate(ToStatus(made), fmt::format("cannot write a backup to {}", path_));
+  highest_id_ = id;
   progress(bytes, true);
-  if (absl::Status whole = Verify(id); !whole.ok()) {
-    if (absl::IsCancelled(whole)) return whole;
-    Delete(id).IgnoreError();
-    return Annotate(whole, "the new backup is not what was written, and was deleted; look at its disk");
+  const absl::Status intact = Verify(id);
+  if (!intact.ok()) {
+    RETURN_IF_ERROR(Annotate(Delete(id), fmt::format("{}; it cannot be deleted", ToStd(intact.message()))));
   }
+  RETURN_IF_ERROR(ClearUnverified());
+  RETURN_IF_ERROR(Annotate(intact, "the new backup failed verification, and was deleted"));
   return Get(id);
 }
+
+absl::Status BackupRepository::SettleUnverified() {
+  const uint32_t id = UnverifiedId(path_);
+  if (id == 0) return absl::OkStatus();
+  const absl::Status intact = Verify(id);
+  if (absl::IsDataLoss(intact)) return ToStatus(engine_->DeleteBackup(id));
+  return absl::IsNotFound(intact) ? absl::OkStatus() : intact;
+}
+
+absl::Status BackupRepository::ClearUnverified() {
+  RETURN_IF_ERROR(RemoveFile(path_ + "/UNVERIFIED"));
+  return SyncFolder(path_);  // also the name of the folder that the engine has made
+}
+
+absl::Status BackupRepository::Verify(uint32_t id) { return VerifyFiles(id, /*with_content=*/true); }
 
 // RocksDB's own verification cannot be ended early, and a stopping broker does not wait for a terabyte. Its list of a
 // backup's files (schema 1, which is all that 7.8 writes):
 //
 //   time, sequence number, [metadata HEX,] number of files, and for each file: NAME crc32 VALUE
-absl::Status BackupRepository::Verify(uint32_t id) {
+absl::Status BackupRepository::VerifyFiles(uint32_t id, bool with_content) {
   ASSIGN_OR_RETURN(const BackupSummary backup, Get(id));
   const auto damaged = [&](std::string_view what) {
     return absl::DataLossError(fmt::format("backup {} in {} is damaged: {}", id, path_, what));
   };
   const std::string list = ReadText(fmt::format("{}/rocksdb/meta/{}", path_, id));
+  BackupContentCheck content(path_ + "/rocksdb", backup.note.applied.sequence);
   uint32_t files = 0;
   for (const absl::string_view line : absl::StrSplit(list, '\n')) {
     const std::vector<std::string> words = absl::StrSplit(line, ' ');
@@ -279,7 +356,8 @@ absl::Status BackupRepository::Verify(uint32_t id) {
     if (words.size() != 3 || words[1] != "crc32") continue;
     if (!absl::SimpleAtoi(words[2], &crc)) return damaged("its list of files cannot be read");
     ++files;
-    const absl::Status whole = VerifyFile(words[0], crc);
+    absl::Status whole = VerifyFile(words[0], crc);
+    if (whole.ok() && with_content) whole = content.Add(words[0]);
     if (absl::IsDataLoss(whole)) return damaged(ToStd(whole.message()));
     RETURN_IF_ERROR(whole);
   }
@@ -318,7 +396,8 @@ absl::StatusOr<uint64_t> BackupRepository::KeepNewest(uint32_t count) {
 }
 
 absl::Status BackupRepository::Restore(uint32_t id, const std::string& db_path) {
-  RETURN_IF_ERROR(Verify(id));
+  // A faithful copy of a corrupt store is still of use to --repair.
+  RETURN_IF_ERROR(VerifyFiles(id, /*with_content=*/false));
   // By its id: the call for the latest may pass over a damaged one in 7.8.
   const rocksdb::IOStatus restored = engine_->RestoreDBFromBackup(id, db_path, db_path);
   if (!restored.ok()) return Annotate(ToStatus(restored), fmt::format("cannot restore backup {} to {}", id, db_path));

@@ -3,9 +3,10 @@
 
 // A folder of backups:
 //
-//   BACKUPS        text, one key=value a line: format, min_reader, instance (whose backups these are)
+//   BACKUPS        text, one key=value a line: format, min_reader, instance and lineage (BackupOwner)
 //   LOCK.penstock  held (flock) by whoever works with the folder
 //   RESTORES       text, a line for each restore: the epoch that its broker begins above
+//   UNVERIFIED     the id of a backup that is being created, or was when its broker crashed
 //   rocksdb/       RocksDB's backup engine: files that several backups have in common are stored once
 //   log/           copies of write-ahead logs, for restores to a moment between two backups (log_archive.h)
 //
@@ -15,6 +16,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -48,6 +50,21 @@ struct BackupSummary {
   BackupNote note;
 };
 
+// Whose backups a folder has. Either field suffices to match.
+struct BackupOwner {
+  std::string instance;  // of the data directory that created the folder
+  std::string lineage;   // the same for all replicas of a store, and after a restore; empty: not known
+
+  bool Matches(const BackupOwner& other) const {
+    return instance == other.instance || (!lineage.empty() && lineage == other.lineage);
+  }
+};
+
+struct BackupCatalog {
+  std::vector<BackupSummary> backups;  // verified ones, oldest first
+  std::vector<uint32_t> damaged;
+};
+
 // Why a folder of backups cannot be used: `error` is the system's errno. Unavailable is only what may pass by itself.
 absl::Status BackupFolderError(const std::string& what, int error);
 
@@ -58,10 +75,19 @@ class BackupRepository {
   // FailedPrecondition if it is no folder of backups, another broker's, or a newer Penstock's; Unavailable if somebody
   // works with it just now, or it cannot be used.
   static absl::StatusOr<std::unique_ptr<BackupRepository>> OpenFor(const std::string& path, const std::string& instance,
-                                                                   uint64_t bytes_per_second);
+                                                                   uint64_t bytes_per_second,
+                                                                   const std::string& lineage = "");
   // An existing folder, whosoever it is.
   static absl::StatusOr<std::unique_ptr<BackupRepository>> OpenExisting(const std::string& path);
   ~BackupRepository();
+
+  // These take no lock and write nothing, so they disturb nobody who shares the folder.
+  // Absent: the folder is missing or empty. Errors as OpenFor.
+  static absl::StatusOr<std::optional<BackupOwner>> ReadOwner(const std::string& path);
+  static absl::Status CheckOwner(const std::string& path, const BackupOwner& found, const BackupOwner& self);
+  static absl::StatusOr<BackupCatalog> ReadCatalog(const std::string& path);
+  // Changes whenever the catalog does, and is much cheaper to read.
+  static std::string CatalogVersion(const std::string& path);
 
   const std::string& path() const { return path_; }
   std::string log_path() const { return path_ + "/log"; }
@@ -78,7 +104,8 @@ class BackupRepository {
   // (DataLoss). `progress` is called now and then with the bytes copied so far. Cancelled after Stop.
   absl::StatusOr<BackupSummary> Create(rocksdb::DB& db, const BackupNote& note,
                                        const std::function<void(uint64_t copied, bool verifying)>& progress);
-  // Reads all files of a backup and compares their sizes and checksums. NotFound, DataLoss; Cancelled after Stop.
+  // Reads all files of a backup and checks their checksums, also the internal ones. NotFound, DataLoss; Cancelled after
+  // Stop.
   absl::Status Verify(uint32_t id);
   absl::Status Delete(uint32_t id);
   // Deletes all but the newest `count`; returns how many that were.
@@ -100,12 +127,17 @@ class BackupRepository {
 
   static absl::StatusOr<std::unique_ptr<BackupRepository>> Open(const std::string& path, uint64_t bytes_per_second);
   absl::Status OpenEngine();
+  absl::Status VerifyFiles(uint32_t id, bool with_content);
+  // Verifies the backup in UNVERIFIED, and deletes it if it is corrupt.
+  absl::Status SettleUnverified();
+  absl::Status ClearUnverified();
   absl::Status VerifyFile(const std::string& name, uint32_t crc) const;
 
   const std::string path_;
   const int lock_fd_;
   const uint64_t bytes_per_second_;
   std::unique_ptr<rocksdb::BackupEngine> engine_;  // constant after OpenEngine
+  uint32_t highest_id_ = 0;                        // the engine gives the next backup the following id
   std::atomic<bool> stopped_ = false;
 };
 

@@ -12,6 +12,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
+#include "broker/storage/disk/retained_logs.h"
 #include "broker/storage/disk/storage_files.h"
 #include "broker/storage/disk/wal_commits.h"
 #include "common/status.h"
@@ -87,12 +88,13 @@ absl::StatusOr<std::vector<std::filesystem::path>> CopiesOf(const CopyName& log,
 // True if a copy was made.
 absl::StatusOr<bool> CopyLog(const std::filesystem::path& log, const std::string& log_path) {
   CopyName name;
-  if (!absl::SimpleAtoi(log.stem().string(), &name.number)) return false;
+  if (!absl::SimpleAtoi(log.stem().stem().string(), &name.number)) return false;
   // A log may be moved to archive/, or deleted there, at any time: then the next backup, or none, has it.
   ASSIGN_OR_RETURN(const auto size, LogSize(log));
   if (!size) return false;
   absl::StatusOr<std::string> content;
   std::optional<Applied> first;
+  bool has_gap = false;
   for (const uint64_t bytes_max : {kHeadBytes, UINT64_MAX}) {
     content = ReadFileStart(log.string(), bytes_max);
     if (!content.ok()) {
@@ -101,6 +103,7 @@ absl::StatusOr<bool> CopyLog(const std::filesystem::path& log, const std::string
       return content.status();
     }
     ForEachLoggedCommit(*content, [&](const LoggedCommit& commit) {
+      has_gap |= first && commit.applied->sequence > name.last + 1;
       if (!first) first = commit.applied;
       name.last = std::max(name.last, commit.applied->sequence);
       return bytes_max > kHeadBytes;
@@ -108,21 +111,34 @@ absl::StatusOr<bool> CopyLog(const std::filesystem::path& log, const std::string
     if (!first) continue;
     name.epoch = first->epoch;
     name.first = first->sequence;
-    // What is there and has the same size is the same.
+    // What is there and has the same size is the same. A larger one may be another replica's, with fewer commits.
     ASSIGN_OR_RETURN(const auto copies, CopiesOf(name, log_path));
     for (const std::filesystem::path& copy : copies) {
       ASSIGN_OR_RETURN(const auto copy_size, LogSize(copy));
-      if (copy_size && *copy_size >= *size) return false;
+      if (copy_size && *copy_size == *size) return false;
     }
   }
   if (!first) return false;
+  // A log that has become corrupt must not replace its earlier copies.
+  ASSIGN_OR_RETURN(const auto existing, LogSize(std::filesystem::path(log_path) / name.ToString()));
+  if (has_gap && existing) return false;
   RETURN_IF_ERROR(ReplaceFile(rocksdb::Env::Default(), log_path, name.ToString(), *content));
+  if (has_gap) return true;
   // An earlier copy of the same log is a part of this one.
   ASSIGN_OR_RETURN(const auto copies, CopiesOf(name, log_path));
   for (const std::filesystem::path& copy : copies) {
     if (CopyName::Parse(copy)->last < name.last) RETURN_IF_ERROR(DeleteCopy(copy));
   }
   return true;
+}
+
+// Notes what a commit that was found in a log reveals about missing ones. `last`: of its kind of log, or null.
+void NoteLoggedCommit(const Applied& commit, uint64_t epoch_end, Applied* last, ReplayResult* result) {
+  if (last != nullptr && std::tie(commit.epoch, commit.sequence) > std::tie(last->epoch, last->sequence))
+    *last = commit;
+  if (commit.epoch < result->applied.epoch || commit.epoch >= epoch_end) return;
+  if (commit.sequence <= result->applied.sequence + 1) return;
+  if (result->after_gap == 0 || commit.sequence < result->after_gap) result->after_gap = commit.sequence;
 }
 
 }  // namespace
@@ -133,7 +149,7 @@ absl::StatusOr<uint64_t> CopyLogs(const std::string& db_path, const std::string&
   }
   uint64_t copied = 0;
   // The logs in use first: one that is moved meanwhile is then found in the archive.
-  for (const std::string& folder : {db_path, db_path + "/archive"}) {
+  for (const std::string& folder : {db_path, db_path + "/archive", RetainedLogsPath(db_path)}) {
     ASSIGN_OR_RETURN(const auto logs, LogFiles(folder));
     for (const std::filesystem::path& log : logs) {
       ASSIGN_OR_RETURN(const bool made, CopyLog(log, log_path));
@@ -164,18 +180,16 @@ absl::StatusOr<ReplayResult> ReplayLogs(const std::vector<std::string>& folders,
   // Mostly one pass suffices; files of several folders may be in any order.
   for (bool progress = true; progress && !result.limit_reached;) {
     progress = false;
+    result.after_gap = 0;
     for (const std::filesystem::path& file : files) {
       const auto name = CopyName::Parse(file);
       const uint64_t epoch_end = name ? limit.epoch_end : UINT64_MAX;
       if (name && (name->last <= result.applied.sequence || name->epoch >= epoch_end)) continue;
       ASSIGN_OR_RETURN(const std::string content, ReadWholeFile(file.string()));
+      Applied* const last = file.parent_path().filename() == kRetainedLogsName ? &result.retained : &result.logged;
       absl::Status committed;
       ForEachLoggedCommit(content, [&](const LoggedCommit& commit) {
-        if (!name && commit.applied &&
-            std::tie(commit.applied->epoch, commit.applied->sequence) >
-                std::tie(result.logged.epoch, result.logged.sequence)) {
-          result.logged = *commit.applied;
-        }
+        NoteLoggedCommit(*commit.applied, epoch_end, name ? nullptr : last, &result);
         if (!commit.Follows(result.applied) || commit.applied->epoch >= epoch_end) return true;
         if (!limit.Allows(*commit.applied)) {
           result.limit_reached = true;

@@ -22,7 +22,7 @@
 
 namespace penstock::broker {
 
-// Copies the logs of the database in `db_path`, those that RocksDB has put aside (archive/) and those in use, to
+// Copies the logs of the database in `db_path`, whether live, archived or retained from a replaced store, to
 // `log_path`, as far as they are not there yet. May run while commits go on: of a log in use, what is whole is copied.
 // Returns how many files were copied.
 absl::StatusOr<uint64_t> CopyLogs(const std::string& db_path, const std::string& log_path);
@@ -51,6 +51,10 @@ struct ReplayResult {
   bool limit_reached = false;
   // The last commit that RocksDB's own logs have, whether anything leads there or not; 0: there is none.
   Applied logged;
+  // The same for the logs of replaced stores (retained_logs.h).
+  Applied retained;
+  // Unless the limit was reached: the first commit with which the logs resume after a gap; 0: there is none.
+  uint64_t after_gap = 0;
   bool logged_reached() const {
     return logged.sequence == applied.sequence ? logged.hash == applied.hash
                                                : logged.sequence < applied.sequence && logged.epoch <= applied.epoch;

@@ -164,9 +164,11 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
       {"worker drain", {"mailer@host7"}},
       {"cluster forget", {"c"}},
       {"cluster copies", {"1"}},
+      {"cluster salvage", {"a", "--accept-loss"}},
       {"backup verify", {"3"}},
       {"backup delete", {"3", "--yes"}},
   };
+  broker.status.mutable_broker()->mutable_cluster()->set_seen_by("a");
   v1::BulkJob& ended = broker.bulk_jobs.emplace_back();
   ended.set_job_id(job);
   ended.set_state(v1::BULK_JOB_STATE_DONE);

@@ -47,19 +47,19 @@ export const createBackup = (place: Place): Action => ({
   },
 });
 
-export const verifyBackup = (place: Place, { backupId = 0 }: Backup): Action => ({
+export const verifyBackup = (place: Place, { backupId = 0, broker }: Backup): Action => ({
   offered: may('administer'),
   verb: 'Verify',
   title: `Verify backup ${nameOf(place, backupId)}`,
   text: 'The broker reads all of its files and compares their checksums.',
-  line: () => command('backup verify', [String(backupId)], optionsOf(place)),
+  line: () => command('backup verify', [String(backupId)], { ...optionsOf(place), on: broker }),
   async run() {
-    await call('AdminService/VerifyBackup', { ...place, backupId });
+    await call('AdminService/VerifyBackup', { ...place, backupId, broker });
     return { text: `Backup ${nameOf(place, backupId)} is whole.` };
   },
 });
 
-export const deleteBackup = (place: Place, { backupId = 0 }: Backup): Action => ({
+export const deleteBackup = (place: Place, { backupId = 0, broker }: Backup): Action => ({
   offered: mayChange('administer'),
   verb: 'Delete',
   title: `Delete backup ${nameOf(place, backupId)}`,
@@ -67,9 +67,9 @@ export const deleteBackup = (place: Place, { backupId = 0 }: Backup): Action => 
   danger: true,
   typed: String(backupId),
   concerns: () => 'No task of the running broker is touched.',
-  line: () => command('backup delete', [String(backupId)], optionsOf(place)),
+  line: () => command('backup delete', [String(backupId)], { ...optionsOf(place), on: broker }),
   async run() {
-    await call('AdminService/DeleteBackup', { ...place, backupId });
+    await call('AdminService/DeleteBackup', { ...place, backupId, broker });
     return { text: `Deleted backup ${nameOf(place, backupId)}.` };
   },
 });

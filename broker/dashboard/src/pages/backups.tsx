@@ -1,7 +1,7 @@
 import { createBackup, deleteBackup, verifyBackup, type Place } from '../actions/backup';
 import { call } from '../api/connect';
-import type { Backup, Cluster } from '../gen/api';
-import { Actions, Card, Empty, Heading } from '../parts/bits';
+import type { Backup, Cluster, ListBackupsResponse } from '../gen/api';
+import { Actions, Card, Empty, Heading, Note } from '../parts/bits';
 import { Loading } from '../parts/loading';
 import { Table, type Column } from '../parts/table';
 import { When } from '../parts/time';
@@ -13,10 +13,10 @@ const columns = (place: Place): Column<Backup>[] => [
   {
     title: 'Backup',
     kind: 'text',
-    cell: ({ backupId, label, path }) => (
+    cell: ({ backupId, label, path, broker }) => (
       <>
         <b>{backupId}</b> {label}
-        <small>{path}</small>
+        <small>{broker ? `${broker}: ${path ?? ''}` : path}</small>
       </>
     ),
   },
@@ -30,31 +30,43 @@ const columns = (place: Place): Column<Backup>[] => [
   },
 ];
 
-function useBackups(place: Place): Loaded<Backup[]> {
-  return useLoad<Backup[]>(
+function useBackups(place: Place): Loaded<ListBackupsResponse> {
+  return useLoad<ListBackupsResponse>(
     {
-      load: async ({ signal }) => (await call('AdminService/ListBackups', place, signal)).backups ?? [],
+      load: ({ signal }) => call('AdminService/ListBackups', place, signal),
       every: 10_000,
     },
     [place.folder, place.partition],
   );
 }
 
-function List({ place, backups }: { place: Place; backups: Loaded<Backup[]> }) {
+function List({ place, backups }: { place: Place; backups: Loaded<ListBackupsResponse> }) {
   if (backups.error?.code === 'failed_precondition') {
     return <Empty title="This broker makes no backups">{sentence(backups.error.message)}</Empty>;
   }
   return (
     <Loading of={backups}>
-      {(all) =>
-        all.length > 0 ? (
-          <Table label="Backups" columns={columns(place)} rows={all.toReversed()} id={({ backupId }) => backupId} />
-        ) : (
-          <Empty title="No backups in this folder" line="penstock backup create --keep 7">
-            A lost disk loses what was enqueued after the last backup.
-          </Empty>
-        )
-      }
+      {({ backups: all = [], problems = [] }) => (
+        <>
+          {problems.map((problem) => (
+            <Note key={problem} tone="warn">
+              The list may be incomplete: {problem}
+            </Note>
+          ))}
+          {all.length > 0 ? (
+            <Table
+              label="Backups"
+              columns={columns(place)}
+              rows={all.toReversed()}
+              id={({ broker = '', backupId = 0 }) => `${broker}/${backupId}`}
+            />
+          ) : (
+            <Empty title="No backups in this folder" line="penstock backup create --keep 7">
+              A lost disk loses what was enqueued after the last backup.
+            </Empty>
+          )}
+        </>
+      )}
     </Loading>
   );
 }

@@ -37,20 +37,20 @@ class FakeBackupDoor final : public BackupDoor {
     if (!status.ok()) return done(status);
     done(Made(2));
   }
-  void List(std::string folder, Done<v1::ListBackupsResponse> done) override {
-    calls.push_back("list " + folder);
+  void List(const v1::ListBackupsRequest& request, Done<v1::ListBackupsResponse> done) override {
+    calls.push_back("list " + request.folder());
     if (!status.ok()) return done(status);
     v1::ListBackupsResponse list;
     for (int i = 0; i < 2; ++i) *list.add_backups() = view;
     done(list);
   }
-  void Verify(std::string folder, uint32_t id, Done<v1::Backup> done) override {
-    calls.push_back(fmt::format("verify {} {}", folder, id));
+  void Verify(const v1::VerifyBackupRequest& request, Done<v1::Backup> done) override {
+    calls.push_back(fmt::format("verify {} {}", request.folder(), request.backup_id()));
     if (!status.ok()) return done(status);
     done(view);
   }
-  void Delete(std::string folder, uint32_t id, Done<v1::Backup> done) override {
-    calls.push_back(fmt::format("delete {} {}", folder, id));
+  void Delete(const v1::DeleteBackupRequest& request, Done<v1::Backup> done) override {
+    calls.push_back(fmt::format("delete {} {}", request.folder(), request.backup_id()));
     if (!status.ok()) return done(status);
     done(view);
   }

@@ -6,6 +6,7 @@
 #include <map>
 
 #include "broker/storage/disk/log_archive.h"
+#include "broker/storage/disk/retained_logs.h"
 #include "broker/storage/disk/rocksdb_store.h"
 #include "fmt/format.h"
 #include "gmock/gmock.h"
@@ -209,7 +210,57 @@ TEST_F(BackupRepositoryTest, RestoresAreNoted) {
   EXPECT_THAT(repository->RestoreEpochs(), ElementsAre(700, 900));
 }
 
+TEST_F(BackupRepositoryTest, BackupIsListedOnlyAfterItsVerification) {
+  Put(1, 5);
+  auto repository = Open();
+  Make(*repository);
+  size_t listed = 0;
+  const auto stop = [&](uint64_t, bool) {
+    listed = BackupRepository::ReadCatalog(path())->backups.size();
+    repository->Stop();
+  };
+  EXPECT_TRUE(absl::IsCancelled(repository->Create(*DatabaseOf(*store_), BackupNote(), stop).status()));
+  EXPECT_EQ(listed, 1u);
+  EXPECT_THAT(repository->List(), SizeIs(1));
+}
+
+TEST_F(BackupRepositoryTest, CorruptBackupLeftByACrashIsDeleted) {
+  Put(1, 5);
+  Make(*Open());
+  WriteFile(path() + "/UNVERIFIED", "id=1\n");
+  FlipBit(FilesIn(path() + "/rocksdb", ".log").at(0), 100);
+  EXPECT_EQ(Make(*Open()).id, 2u);
+  EXPECT_THAT(BackupRepository::ReadCatalog(path())->backups, SizeIs(1));
+}
+
 // --- logs ---
+
+TEST_F(BackupRepositoryTest, LogsOfUnopenableStoresAreRetainedDespiteEqualNumbers) {
+  const std::string db = folder_ / "db";
+  for (const uint64_t first : {1, 11}) {
+    Put(first, first + 9);
+    store_.reset();
+    WriteFile(db + "/CURRENT", "corrupt");
+    MakeInaccessible(db + "/000099.log");
+    // Twice, as after a crash.
+    ASSERT_TRUE(RetainLogs(db).ok());
+    ASSERT_TRUE(RetainLogs(db).ok());
+    std::filesystem::remove_all(db);
+    ASSERT_TRUE(RetainLogs(db).ok());
+    store_ = OpenStore("db");
+  }
+  EXPECT_THAT(FilesIn(RetainedLogsPath(db), ".log"), SizeIs(2));
+  EXPECT_EQ(ReplayLogs({RetainedLogsPath(db)}, {}, {}, *store_)->applied.sequence, 20u);
+}
+
+TEST_F(BackupRepositoryTest, CorruptLogDoesNotReplaceItsIntactCopy) {
+  Put(1, 100);
+  ASSERT_TRUE(CopyLogs(folder_ / "db", path()).ok());
+  Put(101, 200);
+  FlipBit(FilesIn(folder_ / "db", ".log").at(0), 5'000);
+  ASSERT_TRUE(CopyLogs(folder_ / "db", path()).ok());
+  EXPECT_EQ(ReplayLogs({path()}, {}, {}, *OpenStore("restored"))->applied.sequence, 200u);
+}
 
 TEST_F(BackupRepositoryTest, LogsLeadToEveryCommitBetweenTwoBackups) {
   Put(1, 10);

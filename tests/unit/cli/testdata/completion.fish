@@ -37,13 +37,13 @@ function __penstock_at
     end
     set before ''
     switch "$command|$word"
-      case '*|-h' '*|--help' '*|--version' '*|--no-headers' ' enqueue|--stdin-lines' ' enqueue|--all-or-none' ' enqueue|--wait' ' enqueue|--unique-while-waiting' ' task get|--payload' ' task result|--wait' ' queue purge|--yes' ' queue delete|--yes' ' queue delete|--force' ' dead redrive|--all' ' dead purge|--all' ' dead purge|--yes' ' bulk cancel|--dry-run' ' bulk cancel|--wait' ' bulk cancel|--detach' ' bulk cancel|--yes' ' bulk retry|--dry-run' ' bulk retry|--wait' ' bulk retry|--detach' ' bulk delete|--dry-run' ' bulk delete|--wait' ' bulk delete|--detach' ' bulk delete|--yes' ' bulk rerun|--dry-run' ' bulk rerun|--wait' ' bulk rerun|--detach' ' bulk rerun|--yes' ' schedule create|--paused' ' schedule create|--unique-while-waiting' ' schedule update|--no-end' ' schedule update|--unique-while-waiting' ' throttle update|--no-max-running' ' throttle update|--no-rate' ' throttle update|--all-queues' ' throttle update|--all-types' ' throttle update|--all-groups' ' throttle update|--all-keys' ' backup delete|--yes' ' cluster status|--own-view' ' cluster begin|--anew' ' cluster begin|--accept-loss' ' cluster rebuild|--accept-loss' ' audit|-f' ' audit|--follow' ' bench enqueue|--skewed' ' bench enqueue|--relaxed' ' bench enqueue|--force' ' bench drain|--skewed' ' bench drain|--relaxed' ' bench drain|--force' ' bench both|--skewed' ' bench both|--relaxed' ' bench both|--force' ' bench fill|--skewed' ' bench fill|--relaxed' ' bench fill|--force' ' bench idle|--relaxed' ' bench idle|--force' ' bench latency|--skewed' ' bench latency|--relaxed' ' bench latency|--force'
+      case '*|-h' '*|--help' '*|--version' '*|--no-headers' ' enqueue|--stdin-lines' ' enqueue|--all-or-none' ' enqueue|--wait' ' enqueue|--unique-while-waiting' ' task get|--payload' ' task result|--wait' ' queue purge|--yes' ' queue delete|--yes' ' queue delete|--force' ' dead redrive|--all' ' dead purge|--all' ' dead purge|--yes' ' bulk cancel|--dry-run' ' bulk cancel|--wait' ' bulk cancel|--detach' ' bulk cancel|--yes' ' bulk retry|--dry-run' ' bulk retry|--wait' ' bulk retry|--detach' ' bulk delete|--dry-run' ' bulk delete|--wait' ' bulk delete|--detach' ' bulk delete|--yes' ' bulk rerun|--dry-run' ' bulk rerun|--wait' ' bulk rerun|--detach' ' bulk rerun|--yes' ' schedule create|--paused' ' schedule create|--unique-while-waiting' ' schedule update|--no-end' ' schedule update|--unique-while-waiting' ' throttle update|--no-max-running' ' throttle update|--no-rate' ' throttle update|--all-queues' ' throttle update|--all-types' ' throttle update|--all-groups' ' throttle update|--all-keys' ' backup delete|--yes' ' cluster status|--own-view' ' cluster begin|--anew' ' cluster begin|--accept-loss' ' cluster rebuild|--accept-loss' ' cluster salvage|--accept-loss' ' audit|-f' ' audit|--follow' ' bench enqueue|--skewed' ' bench enqueue|--relaxed' ' bench enqueue|--force' ' bench drain|--skewed' ' bench drain|--relaxed' ' bench drain|--force' ' bench both|--skewed' ' bench both|--relaxed' ' bench both|--force' ' bench fill|--skewed' ' bench fill|--relaxed' ' bench fill|--force' ' bench idle|--relaxed' ' bench idle|--force' ' bench latency|--skewed' ' bench latency|--relaxed' ' bench latency|--force'
       case '*|-*=*'
       case '*|-*'
         set before $word
       case '*'
         switch "$command $word"
-          case ' status' ' top' ' enqueue' ' task' ' task get' ' task list' ' task cancel' ' task retry' ' task rerun' ' task update' ' task delete' ' task wait' ' task result' ' task link' ' task tail' ' task payload' ' task checkpoint' ' explain' ' queue' ' queue list' ' queue get' ' queue watch' ' queue create' ' queue update' ' queue pause' ' queue resume' ' queue drain' ' queue purge' ' queue delete' ' dead' ' dead list' ' dead show' ' dead redrive' ' dead purge' ' bulk' ' bulk cancel' ' bulk retry' ' bulk delete' ' bulk rerun' ' bulk list' ' bulk get' ' bulk wait' ' bulk stop' ' schedule' ' schedule list' ' schedule get' ' schedule create' ' schedule update' ' schedule pause' ' schedule resume' ' schedule run' ' schedule delete' ' schedule preview' ' throttle' ' throttle list' ' throttle get' ' throttle create' ' throttle update' ' throttle delete' ' key' ' key list' ' key release' ' worker' ' worker list' ' worker drain' ' backup' ' backup create' ' backup list' ' backup verify' ' backup delete' ' cluster' ' cluster status' ' cluster begin' ' cluster lead' ' cluster forget' ' cluster copies' ' cluster rebuild' ' access' ' access token' ' access token create' ' access check' ' access whoami' ' audit' ' tls' ' tls init' ' limits' ' bench' ' bench enqueue' ' bench drain' ' bench both' ' bench fill' ' bench idle' ' bench latency' ' completion' ' version'
+          case ' status' ' top' ' enqueue' ' task' ' task get' ' task list' ' task cancel' ' task retry' ' task rerun' ' task update' ' task delete' ' task wait' ' task result' ' task link' ' task tail' ' task payload' ' task checkpoint' ' explain' ' queue' ' queue list' ' queue get' ' queue watch' ' queue create' ' queue update' ' queue pause' ' queue resume' ' queue drain' ' queue purge' ' queue delete' ' dead' ' dead list' ' dead show' ' dead redrive' ' dead purge' ' bulk' ' bulk cancel' ' bulk retry' ' bulk delete' ' bulk rerun' ' bulk list' ' bulk get' ' bulk wait' ' bulk stop' ' schedule' ' schedule list' ' schedule get' ' schedule create' ' schedule update' ' schedule pause' ' schedule resume' ' schedule run' ' schedule delete' ' schedule preview' ' throttle' ' throttle list' ' throttle get' ' throttle create' ' throttle update' ' throttle delete' ' key' ' key list' ' key release' ' worker' ' worker list' ' worker drain' ' backup' ' backup create' ' backup list' ' backup verify' ' backup delete' ' cluster' ' cluster status' ' cluster begin' ' cluster lead' ' cluster forget' ' cluster copies' ' cluster rebuild' ' cluster salvage' ' cluster check-partitions' ' access' ' access token' ' access token create' ' access check' ' access whoami' ' audit' ' tls' ' tls init' ' limits' ' bench' ' bench enqueue' ' bench drain' ' bench both' ' bench fill' ' bench idle' ' bench latency' ' completion' ' version'
             set command "$command $word"
           case '*'
             set arguments (math $arguments + 1)
@@ -67,7 +67,7 @@ complete -c penstock -n "__penstock_at ''" -a throttle -d 'Throttles: how many t
 complete -c penstock -n "__penstock_at ''" -a key -d 'FIFO keys: see which task holds one, release it'
 complete -c penstock -n "__penstock_at ''" -a worker -d 'Connected workers'
 complete -c penstock -n "__penstock_at ''" -a backup -d 'Backups of the running broker, on its machine: create, list, verify, delete'
-complete -c penstock -n "__penstock_at ''" -a cluster -d 'Several brokers: status, begin, lead, forget, copies, rebuild'
+complete -c penstock -n "__penstock_at ''" -a cluster -d 'Several brokers: status, begin, lead, forget, copies, rebuild, and more'
 complete -c penstock -n "__penstock_at ''" -a access -d 'Who may do what: make tokens, check rights'
 complete -c penstock -n "__penstock_at ''" -a audit -d 'Who changed or destroyed what, when and from where; newest first'
 complete -c penstock -n "__penstock_at ''" -a tls -d 'Certificates for trying TLS'
@@ -513,10 +513,13 @@ complete -c penstock -n "__penstock_at ' backup create'" -l label -x -d 'Words t
 complete -c penstock -n "__penstock_at ' backup create'" -l keep -x -d 'Afterwards, delete all but the newest so many of the folder'
 complete -c penstock -n "__penstock_at ' backup list'" -l folder -x -d 'Which folder of the brokers option backup.dir'
 complete -c penstock -n "__penstock_at ' backup list'" -l partition -x -d 'In a cluster with partitions: whose backups'
+complete -c penstock -n "__penstock_at ' backup list'" -l on -x -d 'In a cluster: use only the backups of this broker'
 complete -c penstock -n "__penstock_at ' backup verify'" -l folder -x -d 'Which folder of the brokers option backup.dir'
 complete -c penstock -n "__penstock_at ' backup verify'" -l partition -x -d 'In a cluster with partitions: whose backups'
+complete -c penstock -n "__penstock_at ' backup verify'" -l on -x -d 'In a cluster: use only the backups of this broker'
 complete -c penstock -n "__penstock_at ' backup delete'" -l folder -x -d 'Which folder of the brokers option backup.dir'
 complete -c penstock -n "__penstock_at ' backup delete'" -l partition -x -d 'In a cluster with partitions: whose backups'
+complete -c penstock -n "__penstock_at ' backup delete'" -l on -x -d 'In a cluster: use only the backups of this broker'
 complete -c penstock -n "__penstock_at ' backup delete'" -l yes -d 'Do not ask for the backups number'
 complete -c penstock -n "__penstock_at ' cluster'" -a status -d 'Who leads, who is behind, what is missing; also while nobody leads'
 complete -c penstock -n "__penstock_at ' cluster'" -a begin -d 'Begins the cluster, once, with the data of the broker that has any'
@@ -524,6 +527,8 @@ complete -c penstock -n "__penstock_at ' cluster'" -a lead -d 'Lets another brok
 complete -c penstock -n "__penstock_at ' cluster'" -a forget -d 'Takes brokers that have gone for good off the list'
 complete -c penstock -n "__penstock_at ' cluster'" -a copies -d 'Goes on with fewer copies while brokers are away'
 complete -c penstock -n "__penstock_at ' cluster'" -a rebuild -d 'Makes the record anew that etcd has lost, from the newest log of all brokers'
+complete -c penstock -n "__penstock_at ' cluster'" -a salvage -d 'Lets a corrupt broker lead when no intact replica can come back'
+complete -c penstock -n "__penstock_at ' cluster'" -a check-partitions -d 'Checks a new value of cluster.partitions, and changes nothing'
 complete -c penstock -n "__penstock_at ' cluster status'" -l own-view -d 'As the first broker that answers sees it, not the leader'
 complete -c penstock -n "__penstock_at ' cluster begin'" -l anew -d 'Replace a cluster that nobody leads by the newest data among --endpoint'
 complete -c penstock -n "__penstock_at ' cluster begin'" -l accept-loss -d 'With --anew: even if acknowledged commits are missing'
@@ -531,6 +536,8 @@ complete -c penstock -n "__penstock_at ' cluster begin'" -l partition -x -d 'Onl
 complete -c penstock -n "__penstock_at ' cluster lead'" -l partition -x -d 'The partition, if the cluster has several'
 complete -c penstock -n "__penstock_at ' cluster rebuild'" -l accept-loss -d 'Even if too few brokers answer'
 complete -c penstock -n "__penstock_at ' cluster rebuild'" -l partition -x -d 'Only this partition; without it, all that need it'
+complete -c penstock -n "__penstock_at ' cluster salvage'" -l accept-loss -d 'Confirm that unreadable tasks are lost'
+complete -c penstock -n "__penstock_at ' cluster salvage'" -l partition -x -d 'The partition, if the cluster has several'
 complete -c penstock -n "__penstock_at ' access'" -a token -d 'Tokens; to withdraw one, delete its line from the access file'
 complete -c penstock -n "__penstock_at ' access'" -a check -d 'Whether somebody may do something, and by which rule; exit code 0: yes, 1: no'
 complete -c penstock -n "__penstock_at ' access'" -a whoami -d 'Who the broker takes you for, and what you may do'

@@ -1,5 +1,6 @@
-#include "broker/server/backup_keeper.h"
+#include "broker/backup/backup_keeper.h"
 
+#include <openssl/sha.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -9,12 +10,15 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/escaping.h"
 #include "broker/api/fields.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/storage/applied.h"
 #include "broker/storage/disk/log_archive.h"
 #include "broker/storage/disk/rocksdb_store.h"
 #include "broker/storage/disk/storage_files.h"
+#include "broker/storage/keys.h"
+#include "broker/storage/records.h"
 #include "common/clock.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -44,10 +48,35 @@ v1::Backup ToProto(const BackupSummary& backup, const std::string& path) {
   return out;
 }
 
+// A digest of the signing key. Unlike the cluster id, that random record stays the same through restores and changes of
+// partitions. Empty if it is not stored yet, or is unreadable, which the scrubber reports.
+std::string LineageOf(const StoreReader& store, uint8_t partition) {
+  const auto record =
+      GetRecord<records::SigningKeyRecord>(store, Family::kMeta, Keys(partition).OfApi(ApiRecord::kSigningKey, ""));
+  if (!record.ok()) return "";
+  const std::string input = "backup lineage " + record->key();
+  std::string digest(SHA256_DIGEST_LENGTH, '\0');
+  const bool hashed = SHA256(reinterpret_cast<const unsigned char*>(input.data()), input.size(),
+                             reinterpret_cast<unsigned char*>(digest.data())) != nullptr;
+  return hashed ? absl::BytesToHexString(digest) : "";
+}
+
+absl::Status CheckWritable(const std::string& directory) {
+  if (access((directory + "/.").c_str(), W_OK | X_OK) == 0) return absl::OkStatus();
+  const int error = errno;
+  return BackupFolderError(fmt::format("cannot write to {} (backup.dir)", directory), error);
+}
+
 }  // namespace
 
-BackupKeeper::BackupKeeper(BrokerOptions::Backup options, const DataDir& data, uint8_t partition)
-    : options_(std::move(options)), data_(data), partition_(partition), thread_([this] { Run(); }) {}
+BackupKeeper::BackupKeeper(const BrokerOptions& options, const DataDir& data, uint8_t partition,
+                           std::function<void()> on_corruption)
+    : options_(options.backup),
+      data_(data),
+      partition_(partition),
+      in_cluster_(options.cluster.on()),
+      on_corruption_(std::move(on_corruption)),
+      thread_([this] { Run(); }) {}
 
 void BackupKeeper::Stop() {
   {
@@ -78,8 +107,7 @@ void BackupKeeper::Post(Job job) {
 }
 
 void BackupKeeper::Run() {
-  CheckFolder();
-  LookBack();
+  Inspect();
   while (true) {
     Job job;
     absl::Status refused;
@@ -95,43 +123,97 @@ void BackupKeeper::Run() {
   }
 }
 
-void BackupKeeper::CheckFolder() {
+BackupOwner BackupKeeper::Identity() {
+  MutexLock lock(lineage_mu_);
+  if (lineage_source_ != nullptr) {
+    lineage_ = LineageOf(*lineage_source_, partition_);
+    if (!lineage_.empty()) lineage_source_ = nullptr;
+  }
+  return {data_.instance(), lineage_};
+}
+
+absl::Status BackupKeeper::CheckOwner(const std::string& folder) {
+  ASSIGN_OR_RETURN(const std::optional<BackupOwner> owner, BackupRepository::ReadOwner(PathOf(folder)));
+  const BackupOwner self = Identity();
+  // A new replica cannot tell until it has the cluster's data.
+  if (!owner || (in_cluster_ && self.lineage.empty() && !owner->lineage.empty())) return absl::OkStatus();
+  return BackupRepository::CheckOwner(PathOf(folder), *owner, self);
+}
+
+absl::Status BackupKeeper::CheckFolder() {
   // The first backup makes the folder, in the one above it.
   std::string path = options_.dir;
   if (access(path.c_str(), F_OK) != 0 && errno == ENOENT) {
     path = (std::filesystem::absolute(path) / "").parent_path().parent_path();  // whether a slash is at its end or not
   }
-  if (access(path.c_str(), W_OK | X_OK) == 0) {
-    MutexLock lock(mu_);
-    if (std::exchange(no_folder_, false)) figures_.problem.clear();
-    return;
-  }
-  const int error = errno;
-  const absl::Status status = BackupFolderError(fmt::format("cannot write to {} (backup.dir)", path), error);
-  LogFor("backup").error("no backup can be made error=\"{}\"", ToStd(status.message()));
-  MutexLock lock(mu_);
-  no_folder_ = true;
-  figures_.problem = fmt::format("no backup can be made: {}", ToStd(status.message()));
+  RETURN_IF_ERROR(CheckWritable(path));
+  // Only in a cluster is this repeated, and may a broker never try a backup before it has to.
+  if (!in_cluster_) return absl::OkStatus();
+  ASSIGN_OR_RETURN(const DiskSpace space, GetDiskSpace(path));
+  if (space.free == 0 && space.total != 0)
+    return BackupFolderError(fmt::format("cannot write to {} (backup.dir)", path), ENOSPC);
+  ASSIGN_OR_RETURN(const bool used, FileExists(PathOf(kDefaultFolder)));
+  if (used) RETURN_IF_ERROR(CheckWritable(PathOf(kDefaultFolder)));
+  return CheckOwner(kDefaultFolder);
 }
 
-void BackupKeeper::LookBack() {
+void BackupKeeper::RecordLineage(const std::string& folder) {
+  if (MutexLock lock(mu_); !jobs_.empty()) return;  // the next inspection tries again
+  Post([this, folder](const absl::Status& refused) {
+    const absl::Status status = refused.ok() ? Open(folder).status() : absl::OkStatus();
+    if (!status.ok()) LogFor("backup").warn("cannot record the owner of backups error=\"{}\"", ToStd(status.message()));
+  });
+}
+
+std::optional<BackupSummary> BackupKeeper::NewestIn(const std::string& folder) {
+  const std::string path = PathOf(folder);
+  const std::optional<BackupOwner> owner = BackupRepository::ReadOwner(path).value_or(std::nullopt);
+  const BackupOwner self = Identity();
+  if (!owner || !owner->Matches(self)) return std::nullopt;
+  if (in_cluster_ && !self.lineage.empty() && owner->lineage != self.lineage && CheckWritable(path).ok())
+    RecordLineage(folder);
+  Inspected& inspected = inspected_[folder];
+  if (std::string version = BackupRepository::CatalogVersion(path); version != inspected.version) {
+    const absl::StatusOr<BackupCatalog> catalog = BackupRepository::ReadCatalog(path);
+    if (!catalog.ok()) return std::nullopt;  // a list reports the error
+    inspected = {std::move(version), catalog->backups.empty() ? std::nullopt : std::optional(catalog->backups.back())};
+  }
+  return inspected.newest;
+}
+
+void BackupKeeper::Inspect() {
+  MutexLock inspecting(inspect_mu_);
+  const absl::Status usable = CheckFolder();
+  BackupSummary newest;
+  newest.create_time = absl::InfinitePast();
   std::error_code error;
   for (std::filesystem::directory_iterator it(options_.dir, error), end; !error && it != end; it.increment(error)) {
-    if (!std::filesystem::exists(it->path() / "BACKUPS", error)) continue;
     const std::string name = it->path().filename().string();
     const std::string folder = name.substr(0, name.find('@'));
     if (!PathOf(folder).ends_with("/" + name)) continue;  // another partition's
-    const auto repository = Open(folder);
-    if (!repository.ok()) continue;  // another broker's
-    const std::vector<BackupSummary> backups = (*repository)->List();
-    if (backups.empty()) continue;
-    MutexLock lock(mu_);
-    const absl::Duration made = ElapsedNow() - std::max(WallNow() - backups.back().create_time, absl::ZeroDuration());
-    if (made > figures_.last_success) {
-      figures_.last_success = made;
-      figures_.last_bytes = backups.back().bytes;
-    }
+    const std::optional<BackupSummary> backup = NewestIn(folder);
+    if (backup && backup->create_time > newest.create_time) newest = *backup;
   }
+  const std::string obstacle = usable.ok() ? "" : fmt::format("no backup can be made: {}", ToStd(usable.message()));
+  if (!usable.ok() && obstacle != figures().obstacle) {
+    LogFor("backup").error("no backup can be made error=\"{}\"", ToStd(usable.message()));
+  }
+  MutexLock lock(mu_);
+  figures_.obstacle = obstacle;
+  // Converted once, so that the age does not follow later changes of the clock.
+  if (std::exchange(newest_time_, newest.create_time) == newest.create_time) return;
+  figures_.last_success = ElapsedNow() - std::max(WallNow() - newest.create_time, absl::ZeroDuration());
+  figures_.last_bytes = newest.bytes;
+}
+
+absl::StatusOr<v1::ListBackupsResponse> BackupKeeper::ReadCatalog(const std::string& folder) {
+  RETURN_IF_ERROR(CheckOwner(folder));
+  const std::string path = PathOf(folder);
+  ASSIGN_OR_RETURN(const BackupCatalog catalog, BackupRepository::ReadCatalog(path));
+  v1::ListBackupsResponse list;
+  for (const BackupSummary& backup : catalog.backups) *list.add_backups() = ToProto(backup, path);
+  for (const uint32_t id : catalog.damaged) list.add_problems(fmt::format("backup {} in {} is corrupt", id, path));
+  return list;
 }
 
 std::string BackupKeeper::PathOf(const std::string& folder) const {
@@ -139,20 +221,19 @@ std::string BackupKeeper::PathOf(const std::string& folder) const {
                      partition_ == 0 ? "" : fmt::format("@{}", partition_));
 }
 
-absl::StatusOr<std::unique_ptr<BackupRepository>> BackupKeeper::Open(const std::string& folder) const {
+absl::StatusOr<std::unique_ptr<BackupRepository>> BackupKeeper::Open(const std::string& folder) {
   if (mkdir(options_.dir.c_str(), 0700) == 0) {
     RETURN_IF_ERROR(SyncFolder(options_.dir + "/.."));
   } else if (const int error = errno; error != EEXIST) {
     return BackupFolderError(fmt::format("cannot make {} (backup.dir)", options_.dir), error);
   }
-  return BackupRepository::OpenFor(PathOf(folder), data_.instance(), options_.rate);
+  return BackupRepository::OpenFor(PathOf(folder), data_.instance(), options_.rate, Identity().lineage);
 }
 
 void BackupKeeper::Create(std::string folder, std::string label, uint32_t keep, Progress progress,
                           Done<v1::CreateBackupResponse> done) {
   Answer<v1::CreateBackupResponse>(std::move(done), [this, folder = std::move(folder), label = std::move(label), keep,
                                                      progress = std::move(progress)] {
-    CheckFolder();
     const absl::Duration start = ElapsedNow();
     {
       MutexLock lock(mu_);
@@ -160,6 +241,8 @@ void BackupKeeper::Create(std::string folder, std::string label, uint32_t keep, 
     }
     absl::StatusOr<v1::CreateBackupResponse> made = MakeBackup(folder, label, keep, progress);
     const absl::Duration took = ElapsedNow() - start;
+    Inspect();
+    if (absl::IsDataLoss(made.status())) on_corruption_();
     {
       MutexLock lock(mu_);
       figures_.running = false;
@@ -168,10 +251,11 @@ void BackupKeeper::Create(std::string folder, std::string label, uint32_t keep, 
         figures_.last_success = ElapsedNow();
         figures_.last_bytes = made->backup().bytes();
         figures_.last_duration = took;
-        figures_.problem.clear();
+        figures_.failure.clear();
       } else {
         ++figures_.failed;
-        figures_.problem = fmt::format("the last backup failed: {}", ToStd(made.status().message()));
+        figures_.last_failure = ElapsedNow();
+        figures_.failure = fmt::format("the last backup failed: {}", ToStd(made.status().message()));
       }
     }
     if (made.ok()) {
@@ -186,6 +270,10 @@ void BackupKeeper::Create(std::string folder, std::string label, uint32_t keep, 
 }
 
 void BackupKeeper::SetStore(Store* store) {
+  {
+    MutexLock lock(lineage_mu_);
+    lineage_source_ = store;
+  }
   MutexLock lock(mu_);
   store_ = nullptr;
   if (current_ != nullptr) current_->Stop();
@@ -255,9 +343,9 @@ absl::Status BackupKeeper::KeepLogs(BackupRepository& repository) {
   return DropLogs(repository.log_path(), oldest);
 }
 
-void BackupKeeper::List(std::string folder, Done<v1::ListBackupsResponse> done) {
+void BackupKeeper::List(const v1::ListBackupsRequest& request, Done<v1::ListBackupsResponse> done) {
   using Response = v1::ListBackupsResponse;
-  Answer<Response>(std::move(done), [this, folder = std::move(folder)]() -> absl::StatusOr<Response> {
+  Answer<Response>(std::move(done), [this, folder = request.folder()]() -> absl::StatusOr<Response> {
     std::error_code error;
     Response list;
     // A folder that was never used is not made for a list.
@@ -268,24 +356,26 @@ void BackupKeeper::List(std::string folder, Done<v1::ListBackupsResponse> done) 
   });
 }
 
-void BackupKeeper::Verify(std::string folder, uint32_t id, Done<v1::Backup> done) {
-  Answer<v1::Backup>(std::move(done), [this, folder = std::move(folder), id]() -> absl::StatusOr<v1::Backup> {
-    ASSIGN_OR_RETURN(const auto repository, Open(folder));
-    RETURN_IF_ERROR(repository->Verify(id));
-    ASSIGN_OR_RETURN(const BackupSummary backup, repository->Get(id));
-    return ToProto(backup, repository->path());
-  });
+void BackupKeeper::Verify(const v1::VerifyBackupRequest& request, Done<v1::Backup> done) {
+  Answer<v1::Backup>(std::move(done),
+                     [this, folder = request.folder(), id = request.backup_id()]() -> absl::StatusOr<v1::Backup> {
+                       ASSIGN_OR_RETURN(const auto repository, Open(folder));
+                       RETURN_IF_ERROR(repository->Verify(id));
+                       ASSIGN_OR_RETURN(const BackupSummary backup, repository->Get(id));
+                       return ToProto(backup, repository->path());
+                     });
 }
 
-void BackupKeeper::Delete(std::string folder, uint32_t id, Done<v1::Backup> done) {
-  Answer<v1::Backup>(std::move(done), [this, folder = std::move(folder), id]() -> absl::StatusOr<v1::Backup> {
-    ASSIGN_OR_RETURN(const auto repository, Open(folder));
-    ASSIGN_OR_RETURN(const BackupSummary backup, repository->Get(id));
-    RETURN_IF_ERROR(repository->Delete(id));
-    RETURN_IF_ERROR(KeepLogs(*repository));
-    LogFor("backup").info("backup deleted id={} path={}", id, repository->path());
-    return ToProto(backup, repository->path());
-  });
+void BackupKeeper::Delete(const v1::DeleteBackupRequest& request, Done<v1::Backup> done) {
+  Answer<v1::Backup>(std::move(done),
+                     [this, folder = request.folder(), id = request.backup_id()]() -> absl::StatusOr<v1::Backup> {
+                       ASSIGN_OR_RETURN(const auto repository, Open(folder));
+                       ASSIGN_OR_RETURN(const BackupSummary backup, repository->Get(id));
+                       RETURN_IF_ERROR(repository->Delete(id));
+                       RETURN_IF_ERROR(KeepLogs(*repository));
+                       LogFor("backup").info("backup deleted id={} path={}", id, repository->path());
+                       return ToProto(backup, repository->path());
+                     });
 }
 
 BackupFigures BackupKeeper::figures() const {

@@ -1,9 +1,11 @@
-#ifndef PENSTOCK_BROKER_SERVER_BACKUP_KEEPER_H_
-#define PENSTOCK_BROKER_SERVER_BACKUP_KEEPER_H_
+#ifndef PENSTOCK_BROKER_BACKUP_BACKUP_KEEPER_H_
+#define PENSTOCK_BROKER_BACKUP_BACKUP_KEEPER_H_
 
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
+#include <optional>
 #include <string>
 #include <thread>
 #include <utility>
@@ -26,8 +28,10 @@ struct BackupFigures {
   absl::Duration last_duration;
   uint64_t succeeded = 0;  // since the broker started
   uint64_t failed = 0;
-  // What is wrong with backups, as a sentence: the last one failed, or none can be made. Empty: nothing that is known.
-  std::string problem;
+  absl::Duration last_failure = -absl::InfiniteDuration();
+  // Sentences for the status, or empty.
+  std::string failure;   // why the last backup failed
+  std::string obstacle;  // why none can be made
   bool running = false;
 };
 
@@ -35,15 +39,22 @@ struct BackupFigures {
 // waits for it. Owned by the server; stopped before the store goes.
 class BackupKeeper final : public BackupDoor {
  public:
-  // Starts the thread. No backup is made before SetStore. `data` outlives it.
-  BackupKeeper(BrokerOptions::Backup options, const DataDir& data, uint8_t partition = 0);
+  // Starts the thread. No backup is made before SetStore. `data` outlives it. `on_corruption` is called when a new
+  // backup turns out to be corrupt, which the store may be too.
+  BackupKeeper(const BrokerOptions& options, const DataDir& data, uint8_t partition,
+               std::function<void()> on_corruption);
   ~BackupKeeper() override { Stop(); }
 
   void Create(std::string folder, std::string label, uint32_t keep, Progress progress,
               Done<v1::CreateBackupResponse> done) override;
-  void List(std::string folder, Done<v1::ListBackupsResponse> done) override;
-  void Verify(std::string folder, uint32_t id, Done<v1::Backup> done) override;
-  void Delete(std::string folder, uint32_t id, Done<v1::Backup> done) override;
+  void List(const v1::ListBackupsRequest& request, Done<v1::ListBackupsResponse> done) override;
+  void Verify(const v1::VerifyBackupRequest& request, Done<v1::Backup> done) override;
+  void Delete(const v1::DeleteBackupRequest& request, Done<v1::Backup> done) override;
+
+  // These read backup.dir on the caller's thread, also while a backup is running.
+  // Updates the obstacle and the newest backup in the figures.
+  void Inspect();
+  absl::StatusOr<v1::ListBackupsResponse> ReadCatalog(const std::string& folder);
 
   BackupFigures figures() const;
 
@@ -67,22 +78,40 @@ class BackupKeeper final : public BackupDoor {
     });
   }
   void Run();
-  // When the newest backup of all folders was made.
-  void LookBack();
+  BackupOwner Identity();
   // Whether backups can be written at all, so that this is known before the first one fails some night.
-  void CheckFolder();
+  absl::Status CheckFolder();
+  absl::Status CheckOwner(const std::string& folder);
+  // Absent: the folder is empty, foreign or unreadable.
+  std::optional<BackupSummary> NewestIn(const std::string& folder) ABSL_EXCLUSIVE_LOCKS_REQUIRED(inspect_mu_);
+  // Adds the lineage to a folder that only names this data directory, so that other replicas can use it.
+  void RecordLineage(const std::string& folder);
   // Copies the store's data. REQUIRES: copying_, which is over afterwards.
   absl::StatusOr<BackupSummary> Copy(Store& store, const std::string& label, BackupRepository& repository,
                                      const Progress& progress);
   absl::StatusOr<v1::CreateBackupResponse> MakeBackup(const std::string& folder, const std::string& label,
                                                       uint32_t keep, const Progress& progress);
   absl::Status KeepLogs(BackupRepository& repository);
-  absl::StatusOr<std::unique_ptr<BackupRepository>> Open(const std::string& folder) const;
+  absl::StatusOr<std::unique_ptr<BackupRepository>> Open(const std::string& folder);
   std::string PathOf(const std::string& folder) const;
 
   const BrokerOptions::Backup options_;
   const DataDir& data_;
   const uint8_t partition_;
+  const bool in_cluster_;
+  const std::function<void()> on_corruption_;
+
+  struct Inspected {
+    std::string version;  // BackupRepository::CatalogVersion
+    std::optional<BackupSummary> newest;
+  };
+  // These two are held while files are read, which mu_ never is.
+  Mutex inspect_mu_;
+  std::map<std::string, Inspected> inspected_ ABSL_GUARDED_BY(inspect_mu_);  // by folder
+  absl::Time newest_time_ ABSL_GUARDED_BY(inspect_mu_) = absl::InfinitePast();
+  Mutex lineage_mu_;
+  const Store* lineage_source_ ABSL_GUARDED_BY(lineage_mu_) = nullptr;  // null: closed, or already read
+  std::string lineage_ ABSL_GUARDED_BY(lineage_mu_);
 
   mutable Mutex mu_;
   CondVar changed_;
@@ -92,10 +121,9 @@ class BackupKeeper final : public BackupDoor {
   bool copying_ ABSL_GUARDED_BY(mu_) = false;                 // the thread uses the store
   BackupRepository* current_ ABSL_GUARDED_BY(mu_) = nullptr;  // in which a backup is being made
   BackupFigures figures_ ABSL_GUARDED_BY(mu_);
-  bool no_folder_ ABSL_GUARDED_BY(mu_) = false;  // what figures_.problem says
   std::thread thread_;
 };
 
 }  // namespace penstock::broker
 
-#endif  // PENSTOCK_BROKER_SERVER_BACKUP_KEEPER_H_
+#endif  // PENSTOCK_BROKER_BACKUP_BACKUP_KEEPER_H_

@@ -1,0 +1,270 @@
+#include "broker/backup/cluster_backups.h"
+
+#include <algorithm>
+#include <atomic>
+#include <memory>
+#include <utility>
+
+#include "broker/api/admin/backup_calls.h"
+#include "broker/cluster/addresses.h"
+#include "common/clock.h"
+#include "common/status.h"
+#include "common/status_details.h"
+#include "fmt/format.h"
+
+namespace penstock::broker::backup {
+namespace {
+
+constexpr absl::Duration kRefreshInterval = absl::Seconds(2);
+// Half of the CLI's default timeout, so that a list still shows the brokers that respond.
+constexpr absl::Duration kListTimeout = absl::Seconds(5);
+constexpr absl::Duration kStalledAfter = absl::Minutes(1);
+constexpr size_t kQueuedMax = 64;
+
+}  // namespace
+
+ClusterBackups::ClusterBackups(const ClusterOptions& options, const DataDir& data, uint8_t partition,
+                               BackupKeeper* local)
+    : name_(BrokerName(options)),
+      partition_(partition),
+      folder_(data),
+      local_(local),
+      client_(options.tls),
+      refreshed_(ElapsedNow()),
+      thread_([this] { Run(); }) {}
+
+void ClusterBackups::Stop() {
+  {
+    MutexLock lock(mu_);
+    stopping_ = true;
+  }
+  changed_.SignalAll();
+  if (thread_.joinable()) thread_.join();
+  client_.Stop();
+}
+
+void ClusterBackups::Post(Job job) {
+  absl::Status rejected;
+  {
+    MutexLock lock(mu_);
+    if (!stopping_ && jobs_.size() < kQueuedMax) {
+      jobs_.push_back(std::move(job));
+      changed_.SignalAll();
+      return;
+    }
+    rejected = stopping_ ? absl::UnavailableError("the broker is stopping")
+                         : absl::ResourceExhaustedError("too many requests are waiting for backup.dir; check its disk");
+  }
+  job(rejected);
+}
+
+void ClusterBackups::Run() {
+  absl::Duration refresh_at = ElapsedNow();
+  for (bool stopping = false; !stopping;) {
+    std::vector<Job> jobs;
+    {
+      MutexLock lock(mu_);
+      if (jobs_.empty() && !stopping_) changed_.WaitFor(mu_, std::max(refresh_at - ElapsedNow(), absl::ZeroDuration()));
+      jobs.swap(jobs_);
+      stopping = stopping_;
+    }
+    const absl::StatusOr<ClusterRecord> record =
+        stopping ? absl::UnavailableError("the broker is stopping") : folder_.ReadRecord();
+    for (const Job& job : jobs) job(record);
+    if (stopping || ElapsedNow() < refresh_at) continue;
+    // Requests report an unreadable record; the directory is checked regardless.
+    if (local_ != nullptr) Refresh(record.value_or(ClusterRecord()));
+    refresh_at = ElapsedNow() + kRefreshInterval;
+  }
+}
+
+void ClusterBackups::Refresh(const ClusterRecord& record) {
+  local_->Inspect();
+  PeerRequest request;
+  request.mutable_newest();
+  std::vector<std::string> brokers = BrokersOf(record);
+  std::erase(brokers, name_);
+  for (const std::string& broker : brokers) {
+    Send(record, broker, request, [this, broker](const absl::StatusOr<PeerResponse>& response) {
+      // The backups of a broker that is down still exist.
+      if (!response.ok()) return;
+      MutexLock lock(mu_);
+      newest_.erase(broker);
+      if (!response->has_newest()) return;
+      newest_[broker] = {ElapsedNow() - absl::Microseconds(response->newest().age_micros()),
+                         response->newest().bytes()};
+    });
+  }
+  MutexLock lock(mu_);
+  std::erase_if(newest_,
+                [&](const auto& entry) { return std::count(brokers.begin(), brokers.end(), entry.first) == 0; });
+  refreshed_ = ElapsedNow();
+}
+
+BackupFigures ClusterBackups::figures() const {
+  BackupFigures figures = local_->figures();
+  MutexLock lock(mu_);
+  for (const auto& [broker, newest] : newest_) {
+    if (newest.time <= figures.last_success) continue;
+    figures.last_success = newest.time;
+    figures.last_bytes = newest.bytes;
+  }
+  if (figures.last_success > figures.last_failure) figures.failure.clear();
+  if (ElapsedNow() - refreshed_ > kStalledAfter) {
+    figures.obstacle = "no backup can be made: backup.dir does not respond. Check its disk or mount";
+  }
+  return figures;
+}
+
+std::vector<std::string> ClusterBackups::BrokersOf(const ClusterRecord& record) const {
+  std::vector<std::string> names;
+  names.reserve(record.brokers.size() + 1);
+  for (const BrokerCard& card : record.brokers) names.push_back(card.name);
+  names.push_back(name_);
+  std::sort(names.begin(), names.end());
+  names.erase(std::unique(names.begin(), names.end()), names.end());
+  return names;
+}
+
+void ClusterBackups::Send(const ClusterRecord& record, const std::string& broker, PeerRequest request, PeerDone done) {
+  request.set_cluster(record.cluster);
+  request.set_partition(partition_);
+  request.set_broker(broker);
+  const auto card = std::find_if(record.brokers.begin(), record.brokers.end(),
+                                 [&](const BrokerCard& one) { return one.name == broker; });
+  if (broker != name_ && card == record.brokers.end()) {
+    return done(absl::NotFoundError(fmt::format("the cluster has no broker {}", broker)));
+  }
+  const auto named = [broker, done = std::move(done)](const absl::StatusOr<PeerResponse>& response) {
+    response.ok() ? done(response) : done(Annotate(response.status(), "broker " + broker));
+  };
+  if (broker == name_) {
+    return Post([this, request, named](const absl::StatusOr<ClusterRecord>& current) {
+      current.ok() ? RunLocally(request, named) : named(current.status());
+    });
+  }
+  const absl::Duration timeout = request.has_list() || request.has_newest() ? kListTimeout : absl::InfiniteDuration();
+  client_.Send(card->address, std::move(request), timeout, named);
+}
+
+void ClusterBackups::Serve(const PeerRequest& request, PeerDone done) {
+  Post([this, request, done = std::move(done)](const absl::StatusOr<ClusterRecord>& record) {
+    if (!record.ok()) return done(record.status());
+    if (record->cluster == 0 || record->cluster != request.cluster() || request.broker() != name_) {
+      return done(
+          absl::FailedPreconditionError("the broker at its address has another name or is not in this cluster"));
+    }
+    RunLocally(request, done);
+  });
+}
+
+void ClusterBackups::RunLocally(const PeerRequest& request, const PeerDone& done) {
+  if (request.has_list() || request.has_newest()) return done(local_ == nullptr ? PeerResponse() : Read(request));
+  const auto respond = [done](const absl::StatusOr<v1::Backup>& backup) {
+    if (!backup.ok()) return done(backup.status());
+    PeerResponse response;
+    *response.mutable_backup() = *backup;
+    done(response);
+  };
+  if (!request.has_verify() && !request.has_remove()) return done(absl::UnimplementedError("unknown operation"));
+  const absl::Status valid =
+      request.has_verify() ? CheckBackupCall(local_, request.verify()) : CheckBackupCall(local_, request.remove());
+  if (!valid.ok()) return done(valid);
+  request.has_verify() ? local_->Verify(request.verify(), respond) : local_->Delete(request.remove(), respond);
+}
+
+absl::StatusOr<PeerResponse> ClusterBackups::Read(const PeerRequest& request) const {
+  PeerResponse response;
+  if (request.has_list()) {
+    RETURN_IF_ERROR(CheckBackupRequest(request.list()));
+    ASSIGN_OR_RETURN(*response.mutable_list(), local_->ReadCatalog(request.list().folder()));
+  } else if (const BackupFigures own = local_->figures(); own.last_success != -absl::InfiniteDuration()) {
+    response.mutable_newest()->set_age_micros(absl::ToInt64Microseconds(ElapsedNow() - own.last_success));
+    response.mutable_newest()->set_bytes(own.last_bytes);
+  }
+  return response;
+}
+
+void ClusterBackups::Gather(const ClusterRecord& record, const std::string& folder, const std::string& only,
+                            Gathered done) {
+  PeerRequest request;
+  request.mutable_list()->set_folder(folder);
+  const std::vector<std::string> brokers = only.empty() ? BrokersOf(record) : std::vector{only};
+  const auto listings = std::make_shared<std::vector<Listing>>(brokers.size());
+  if (only.empty() && record.cluster == 0) {
+    listings->push_back({name_, absl::UnavailableError(fmt::format(
+                                    "broker {} has not joined the cluster, and knows no other broker", name_))});
+  }
+  const auto missing = std::make_shared<std::atomic<size_t>>(brokers.size());
+  const auto finish = std::make_shared<Gathered>(std::move(done));
+  for (size_t i = 0; i < brokers.size(); ++i) {
+    (*listings)[i].broker = brokers[i];
+    Send(record, brokers[i], request, [listings, missing, finish, i](const absl::StatusOr<PeerResponse>& response) {
+      (*listings)[i].response = response;
+      if (--*missing == 0) (*finish)(*listings);
+    });
+  }
+}
+
+void ClusterBackups::Create(std::string folder, std::string label, uint32_t keep, Progress progress,
+                            Done<v1::CreateBackupResponse> done) {
+  if (local_ == nullptr) return done(Annotate(NoBackupDir(), "broker " + name_));
+  local_->Create(std::move(folder), std::move(label), keep, std::move(progress),
+                 [name = name_, done = std::move(done)](absl::StatusOr<v1::CreateBackupResponse> made) {
+                   if (made.ok()) made->mutable_backup()->set_broker(name);
+                   done(std::move(made));
+                 });
+}
+
+void ClusterBackups::List(const v1::ListBackupsRequest& request, Done<v1::ListBackupsResponse> done) {
+  Post([this, request, done = std::move(done)](const absl::StatusOr<ClusterRecord>& record) {
+    if (!record.ok()) return done(record.status());
+    Gather(*record, request.folder(), request.broker(), [request, done](const std::vector<Listing>& listings) {
+      const absl::Status& first = listings.front().response.status();
+      request.broker().empty() || first.ok() ? done(MergeListings(listings)) : done(first);
+    });
+  });
+}
+
+template <class Request>
+void ClusterBackups::SendToHolder(const Request& request, const PeerRequest& operation, Done<v1::Backup> done) {
+  Post([this, request, operation, done = std::move(done)](const absl::StatusOr<ClusterRecord>& record) {
+    if (!record.ok()) return done(record.status());
+    const auto send = [this, record, operation, done](const std::string& broker) {
+      Send(*record, broker, operation, [broker, done](const absl::StatusOr<PeerResponse>& response) {
+        if (!response.ok()) return done(response.status());
+        v1::Backup backup = response->backup();
+        backup.set_broker(broker);
+        done(backup);
+      });
+    };
+    if (!request.broker().empty()) return send(request.broker());
+    const bool deletes = operation.has_remove();
+    Gather(*record, request.folder(), "", [record, request, deletes, send, done](const std::vector<Listing>& listings) {
+      // During a rolling upgrade, a backup that an older leader has just created must remain verifiable.
+      const BrokerCard* const leader = record->CardOf(record->leader);
+      const auto is_older_leader = [leader](const Listing& listing) {
+        return listing.broker == leader->name && absl::IsUnimplemented(listing.response.status());
+      };
+      if (!deletes && leader != nullptr && std::any_of(listings.begin(), listings.end(), is_older_leader)) {
+        return done(NotLeader("the leader runs an older version, and verifies its backups itself", leader->endpoint));
+      }
+      const absl::StatusOr<std::string> holder = FindHolder(listings, request.backup_id(), /*needs_all=*/deletes);
+      holder.ok() ? send(*holder) : done(holder.status());
+    });
+  });
+}
+
+void ClusterBackups::Verify(const v1::VerifyBackupRequest& request, Done<v1::Backup> done) {
+  PeerRequest operation;
+  *operation.mutable_verify() = request;
+  SendToHolder(request, operation, std::move(done));
+}
+
+void ClusterBackups::Delete(const v1::DeleteBackupRequest& request, Done<v1::Backup> done) {
+  PeerRequest operation;
+  *operation.mutable_remove() = request;
+  SendToHolder(request, operation, std::move(done));
+}
+
+}  // namespace penstock::broker::backup

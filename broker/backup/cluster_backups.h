@@ -1,0 +1,82 @@
+#ifndef PENSTOCK_BROKER_BACKUP_CLUSTER_BACKUPS_H_
+#define PENSTOCK_BROKER_BACKUP_CLUSTER_BACKUPS_H_
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "broker/api/admin/backup_door.h"
+#include "broker/backup/backup_keeper.h"
+#include "broker/backup/listing.h"
+#include "broker/backup/peer_client.h"
+#include "broker/cluster/cluster_folder.h"
+#include "broker/cluster/cluster_options.h"
+#include "common/mutex.h"
+
+namespace penstock::broker::backup {
+
+// One partition's backups on all brokers. It finds the brokers in the data directory's copy of the cluster record, so
+// it needs neither a leader nor etcd. Its own thread reads the files, so lists do not wait for a running backup.
+class ClusterBackups final : public BackupDoor {
+ public:
+  // `local` outlives it; null: this broker has no backup.dir.
+  ClusterBackups(const ClusterOptions& options, const DataDir& data, uint8_t partition, BackupKeeper* local);
+  ~ClusterBackups() override { Stop(); }
+
+  void Create(std::string folder, std::string label, uint32_t keep, Progress progress,
+              Done<v1::CreateBackupResponse> done) override;
+  void List(const v1::ListBackupsRequest& request, Done<v1::ListBackupsResponse> done) override;
+  void Verify(const v1::VerifyBackupRequest& request, Done<v1::Backup> done) override;
+  void Delete(const v1::DeleteBackupRequest& request, Done<v1::Backup> done) override;
+
+  // Handles a request of another broker.
+  void Serve(const PeerRequest& request, PeerDone done);
+  // The local figures, with the newest backup of any broker. REQUIRES: `local` is not null.
+  BackupFigures figures() const;
+  // Fails pending requests and joins the thread. Idempotent.
+  void Stop();
+
+ private:
+  // Runs on the thread, or at once with an error.
+  using Job = std::function<void(const absl::StatusOr<ClusterRecord>&)>;
+  using Gathered = std::function<void(const std::vector<Listing>&)>;
+  struct Newest {
+    absl::Duration time;  // by ElapsedNow
+    uint64_t bytes = 0;
+  };
+
+  void Post(Job job);
+  void Run();
+  void Refresh(const ClusterRecord& record);
+  void RunLocally(const PeerRequest& request, const PeerDone& done);
+  absl::StatusOr<PeerResponse> Read(const PeerRequest& request) const;
+
+  // Sorted, and including this broker.
+  std::vector<std::string> BrokersOf(const ClusterRecord& record) const;
+  void Send(const ClusterRecord& record, const std::string& broker, PeerRequest request, PeerDone done);
+  // Lists `folder` on the broker `only`, or on all if that is empty.
+  void Gather(const ClusterRecord& record, const std::string& folder, const std::string& only, Gathered done);
+  template <class Request>
+  void SendToHolder(const Request& request, const PeerRequest& operation, Done<v1::Backup> done);
+
+  const std::string name_;
+  const uint8_t partition_;
+  const ClusterFolder folder_;
+  BackupKeeper* const local_;
+  PeerClient client_;
+
+  mutable Mutex mu_;
+  CondVar changed_;
+  bool stopping_ ABSL_GUARDED_BY(mu_) = false;
+  std::vector<Job> jobs_ ABSL_GUARDED_BY(mu_);
+  std::map<std::string, Newest> newest_ ABSL_GUARDED_BY(mu_);  // of the other brokers
+  absl::Duration refreshed_ ABSL_GUARDED_BY(mu_);
+  std::thread thread_;
+};
+
+}  // namespace penstock::broker::backup
+
+#endif  // PENSTOCK_BROKER_BACKUP_CLUSTER_BACKUPS_H_
