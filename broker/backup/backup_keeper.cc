@@ -126,7 +126,7 @@ void BackupKeeper::Run() {
 BackupOwner BackupKeeper::Identity() {
   MutexLock lock(lineage_mu_);
   if (lineage_source_ != nullptr) {
-    lineage_ = LineageOf(*lineage_source_->Snapshot(), partition_);
+    lineage_ = LineageOf(*lineage_source_, partition_);
     if (!lineage_.empty()) lineage_source_ = nullptr;
   }
   return {data_.instance(), lineage_};

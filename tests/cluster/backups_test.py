@@ -199,6 +199,14 @@ class Corruption(BackupCase):
     def test_a_corrupt_table_fails_the_backup(self):
         self.cluster.end("a", how=signal.SIGTERM)
         self.start_standalone("a")
+        db = self.cluster.data("a") / "db"
+
+        # After a read, RocksDB rewrites the recovered tables once. That must not meet the corruption first.
+        def is_compacted():
+            self.has(self.enqueue())
+            return min(table.stem for table in db.glob("*.sst")) > max(log.stem for log in db.glob("*.log"))
+
+        until("the tables are compacted", is_compacted)
         self.assert_backup_fails("*.sst")
         until("a scrub confirms it", lambda: self.metric("a", "penstock_scrub_damaged_files"))
 
