@@ -221,6 +221,7 @@ bool Replica::Begin(uint64_t least_epoch, Span now) {
 
 bool Replica::BeginAnew(uint64_t least_epoch, Span now, const ClusterRecord& origin) {
   if (term_ || watch_.changing() || watch_.state() == RecordWatch::State::kUnknown) return false;
+  if (synced_ < log_.last().sequence) return false;  // the tail may have been acknowledged
   ClusterRecord first;
   first.last = log_.At(synced_);
   first.holders = {options_.self};

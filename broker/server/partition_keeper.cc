@@ -249,6 +249,7 @@ void PartitionKeeper::LookAtIntegrity() {
 }
 
 void PartitionKeeper::LookAtStore() {
+  if (partition_.integrity().health() != StoreHealth::kIntact) return;
   api_->signing_key.Read(*partition_.store());
   // What cannot be read, the scrubber reports.
   const absl::StatusOr<ClockNote> clock = ReadClockNote(*partition_.store(), partition_.number());

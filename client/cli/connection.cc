@@ -142,6 +142,7 @@ absl::Status Connection::Ask(size_t request_bytes, absl::Duration timeout,
     const absl::Status status = CallStatus(rpc(*attempt.way, &context));
     if (status.ok()) {
       route_->OnResponse(attempt, context);
+      has_succeeded_ = true;
       return status;
     }
     const Route::Next next = absl::IsUnavailable(status) ? route_->OnFailure(attempt, status) : Route::Next();

@@ -70,6 +70,9 @@ class Connection {
     });
   }
 
+  // Whether any call has succeeded.
+  bool has_succeeded() const { return has_succeeded_; }
+
  private:
   Connection(const ClientOptions& options, std::shared_ptr<Route> route)
       : options_(options), route_(std::move(route)) {}
@@ -79,6 +82,7 @@ class Connection {
 
   const ClientOptions options_;
   const std::shared_ptr<Route> route_;
+  bool has_succeeded_ = false;
 };
 
 }  // namespace penstock::cli

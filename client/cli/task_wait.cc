@@ -41,7 +41,7 @@ absl::StatusOr<v1::Task> WaitUntilFinished(CommandContext& context, const std::s
       state = StateWord(response->task().state());
       if (look) RETURN_IF_ERROR(look(response->task()));
       if (response->finished()) return std::move(*response->mutable_task());
-    } else if (!answered || ExitCodeOf(response.status()) != kExitUnavailable) {
+    } else if (!broker->has_succeeded() || ExitCodeOf(response.status()) != kExitUnavailable) {
       return response.status();
     } else {
       absl::SleepFor(std::clamp(deadline - ElapsedNow(), absl::ZeroDuration(), kRetryDelay));

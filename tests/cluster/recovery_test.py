@@ -245,8 +245,9 @@ class Rollback(RollbackCase):
     def test_stale_brokers_do_not_lead_even_if_the_one_that_noticed_is_down(self):
         task = self.make_c_stale()
         self.restore_etcd()
+        self.await_halt("a")
         self.cluster.start("b")
-        self.await_halt("ab")
+        self.await_halt("b")
         self.cluster.end("a")
         self.cluster.start("c")
         self.await_halt("c")
