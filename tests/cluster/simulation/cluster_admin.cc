@@ -88,6 +88,9 @@ absl::StatusOr<Chosen> Choose(SimCluster& cluster, BeginRequest::Kind kind, cons
 }
 
 absl::Status Claim(SimCluster& cluster, const Chosen& chosen, const ClusterRecord& origin) {
+  // The member's thread takes no command while it syncs.
+  const MemoryLog& log = cluster.log(chosen.broker);
+  if (log.synced() < log.last().sequence) return absl::UnavailableError("the broker is syncing its log");
   if (!cluster.replica(chosen.broker)->BeginAnew(chosen.epoch, cluster.now(), origin))
     return absl::UnavailableError("the broker is about to lead");
   cluster.Wake(chosen.broker);

@@ -106,14 +106,18 @@ void Nemesis::TakeRisk(int broker) {
 void Nemesis::TryRebuild() {
   // After commits with one copy, the manual requires the last leader to answer.
   for (int broker = 0; risk_ == Risk::kOneCopy && risk_taken_ && broker < SimCluster::kBrokers; ++broker) {
-    if (!cluster_.responds(broker) ||
-        cluster_.replica(broker)->trouble(cluster_.now()) != Replica::Trouble::kRecordBehind)
-      return;
+    if (!cluster_.responds(broker)) return;
+    const Replica::Trouble trouble = cluster_.replica(broker)->trouble(cluster_.now());
+    if (trouble != Replica::Trouble::kRecordBehind && trouble != Replica::Trouble::kNoRecord) return;
   }
   refusal_ = Rebuild(cluster_);
   if (!absl::IsFailedPrecondition(refusal_)) return;
   cluster_.Count("refused rebuilds");
-  for (int broker = 0; cluster_.diverged() && broker < SimCluster::kBrokers; ++broker) {
+  // Two empty logs cannot show that the third has every commit.
+  int empty_logs = 0;
+  for (int broker = 0; broker < SimCluster::kBrokers; ++broker) empty_logs += cluster_.log(broker).last().sequence == 0;
+  if (!cluster_.diverged() && empty_logs < 2) return;
+  for (int broker = 0; broker < SimCluster::kBrokers; ++broker) {
     if (cluster_.HasSynced(broker, cluster_.last_acknowledged()) && Rebuild(cluster_, std::to_string(broker)).ok())
       return cluster_.AcceptLoss();
   }
