@@ -96,6 +96,7 @@ struct SimConfig {
   int types = 1;
   uint64_t events = 2'000;  // of the safety phase
   Span span = 60 * kSecond;
+  std::string error_detail;  // of every failed attempt
   // Derived from the seed and the features:
   Span max_delay = 0;   // of a message
   Span max_commit = 0;  // of a commit

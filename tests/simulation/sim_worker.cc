@@ -377,7 +377,7 @@ void SimWorker::Flush(bool even_empty) {
       }
       if (report.kind == OutcomeKind::kFailed || report.kind == OutcomeKind::kRejected)
         outcome.error = {"E", report.error.empty() ? "failed" : std::string_view(texts->emplace_back(report.error)),
-                         ""};
+                         world_.config().error_detail};
       input.outcomes.push_back(outcome);
     }
     AddCheckpoints(&input, texts.get());

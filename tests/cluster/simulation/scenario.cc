@@ -45,6 +45,8 @@ SimConfig DrawWorkload(uint64_t seed) {
     policy.jitter = 0;
     config.core.block_cache_bytes = 1'000;
   }
+  // Attempts and results get records of their own only after a long error.
+  if (seed % 4 == 3) config.error_detail.assign(1'100, 'e');
   config.events = UINT64_MAX;
   config.span = 45 * kSecond;
   config.max_commit = 8 * kSecond;                 // a pause, and the commit's timeout
@@ -64,8 +66,7 @@ class Scenario {
       if (random_.OneIn(kind.family == Family::kMeta ? 6 : 3))
         nemesis_.Target(kind.name, random_.Between(0, world_.config().span));
     }
-    nemesis_.Target("segment", 0);
-    nemesis_.Target("compacted block", 0);
+    for (const char* rare : {"segment", "compacted block", "attempt", "result"}) nemesis_.Target(rare, 0);
   }
 
   ScenarioResult Run() {
