@@ -107,7 +107,7 @@ class Tokens(AuthCase):
         cluster = self.begin_with_password()
         cluster.end("etcd-a")
         shutil.copytree(cluster.data("etcd-a"), cluster.folder / "old")
-        cluster.start("etcd-a")
+        self.restart("etcd-a", *FAST_HASH)
         for _ in range(20):
             self.enqueue()
         self.etcdctl("user", "passwd", "penstock", "--interactive=false", stdin="first-secret\n")

@@ -15,8 +15,10 @@ namespace {
 // etcd disconnects clients that ping more often than every 5 s.
 constexpr absl::Duration kPingInterval = absl::Seconds(10);
 constexpr absl::Duration kLoginTimeout = absl::Seconds(5);
-// An election can swallow a login, so another one may start beside it. The delay doubles with each.
+// An election can swallow a login, so another one may start beside it. The delay quadruples with each.
 constexpr absl::Duration kLoginHedge = absl::Milliseconds(500);
+// An overloaded etcd keeps hashing for logins that have timed out. Each timeout doubles both times, up to this factor.
+constexpr int kLoginSlowdownMax = 16;
 // Each attempt costs etcd a bcrypt hash.
 constexpr absl::Duration kRejectedLoginBackoff = absl::Seconds(3);
 
@@ -93,7 +95,7 @@ void Endpoint::OnResponse(Rpc rpc, const std::string& token, absl::Status status
 
 void Endpoint::LogInIfDue() {
   if (user_.empty() || ElapsedNow() < next_login_) return;
-  next_login_ = ElapsedNow() + kLoginHedge * (1 << logins_in_flight_);
+  next_login_ = ElapsedNow() + kLoginHedge * (login_slowdown_ << (2 * logins_in_flight_));
   const absl::StatusOr<std::string> password = ReadPassword(password_file_);
   if (!password.ok()) {
     login_error_ = absl::UnauthenticatedError(password.status().message());
@@ -104,7 +106,7 @@ void Endpoint::LogInIfDue() {
   request->set_password(*password);
   const auto response = std::make_shared<pb::AuthenticateResponse>();
   ++logins_in_flight_;
-  Transmit({"/etcdserverpb.Auth/Authenticate", request, response, kLoginTimeout,
+  Transmit({"/etcdserverpb.Auth/Authenticate", request, response, kLoginTimeout * login_slowdown_,
             [this, response](const absl::Status& status) { OnLogin(status, response->token()); }},
            "");
 }
@@ -114,6 +116,8 @@ void Endpoint::OnLogin(const absl::Status& status, const std::string& token) {
   {
     MutexLock lock(mu_);
     --logins_in_flight_;
+    if (absl::IsDeadlineExceeded(status) && login_slowdown_ < kLoginSlowdownMax) login_slowdown_ *= 2;
+    if (status.ok()) login_slowdown_ = 1;
     waiting.swap(awaiting_login_);
     const bool rejected = absl::IsUnauthenticated(status);
     login_error_ = rejected ? status : absl::OkStatus();

@@ -70,6 +70,7 @@ class Endpoint {
   std::optional<std::string> token_ ABSL_GUARDED_BY(mu_);  // empty: authentication is disabled in etcd
   std::vector<Rpc> awaiting_login_ ABSL_GUARDED_BY(mu_);
   int logins_in_flight_ ABSL_GUARDED_BY(mu_) = 0;
+  int login_slowdown_ ABSL_GUARDED_BY(mu_) = 1;
   absl::Duration next_login_ ABSL_GUARDED_BY(mu_);
   absl::Status login_error_ ABSL_GUARDED_BY(mu_);
 };
