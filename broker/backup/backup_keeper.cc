@@ -70,12 +70,13 @@ absl::Status CheckWritable(const std::string& directory) {
 }  // namespace
 
 BackupKeeper::BackupKeeper(const BrokerOptions& options, const DataDir& data, uint8_t partition,
-                           std::function<void()> on_corruption)
+                           std::function<void()> on_corruption, std::function<bool()> is_corrupt)
     : options_(options.backup),
       data_(data),
       partition_(partition),
       in_cluster_(options.cluster.on()),
       on_corruption_(std::move(on_corruption)),
+      is_corrupt_(std::move(is_corrupt)),
       thread_([this] { Run(); }) {}
 
 void BackupKeeper::Stop() {
@@ -299,6 +300,7 @@ absl::StatusOr<BackupSummary> BackupKeeper::Copy(Store& store, const std::string
 
 absl::StatusOr<v1::CreateBackupResponse> BackupKeeper::MakeBackup(const std::string& folder, const std::string& label,
                                                                   uint32_t keep, const Progress& progress) {
+  if (is_corrupt_()) return absl::FailedPreconditionError("the store is corrupt; see penstock cluster status");
   ASSIGN_OR_RETURN(const std::unique_ptr<BackupRepository> repository, Open(folder));
   Store* store = nullptr;
   {
@@ -329,7 +331,7 @@ absl::StatusOr<v1::CreateBackupResponse> BackupKeeper::MakeBackup(const std::str
     RETURN_IF_ERROR(Annotate(CopyLogs(data_.db_path(), repository->log_path()).status(),
                              "the backup was made, its logs were not copied"));
   }
-  if (keep > 0) {
+  if (keep > 0 && !is_corrupt_()) {
     ASSIGN_OR_RETURN(const uint64_t deleted, repository->KeepNewest(keep));
     made.set_deleted(deleted);
   }

@@ -40,9 +40,9 @@ struct BackupFigures {
 class BackupKeeper final : public BackupDoor {
  public:
   // Starts the thread. No backup is made before SetStore. `data` outlives it. `on_corruption` is called when a new
-  // backup turns out to be corrupt, which the store may be too.
+  // backup turns out to be corrupt, which the store may be too. While `is_corrupt`, no backup is made or rotated out.
   BackupKeeper(const BrokerOptions& options, const DataDir& data, uint8_t partition,
-               std::function<void()> on_corruption);
+               std::function<void()> on_corruption, std::function<bool()> is_corrupt);
   ~BackupKeeper() override { Stop(); }
 
   void Create(std::string folder, std::string label, uint32_t keep, Progress progress,
@@ -100,6 +100,7 @@ class BackupKeeper final : public BackupDoor {
   const uint8_t partition_;
   const bool in_cluster_;
   const std::function<void()> on_corruption_;
+  const std::function<bool()> is_corrupt_;
 
   struct Inspected {
     std::string version;  // BackupRepository::CatalogVersion

@@ -21,6 +21,22 @@ constexpr absl::Duration kListTimeout = absl::Seconds(5);
 constexpr absl::Duration kStalledAfter = absl::Minutes(1);
 constexpr size_t kQueuedMax = 64;
 
+bool IsOfLeader(const ClusterRecord& record, const Listing& listing) {
+  const BrokerCard* const leader = record.CardOf(record.leader);
+  return leader != nullptr && leader->name == listing.broker;
+}
+
+// During a rolling upgrade, the backups that an older leader creates must remain reachable.
+absl::Status RedirectToOlderLeader(const ClusterRecord& record, const std::vector<Listing>& listings) {
+  for (const Listing& listing : listings) {
+    if (IsOfLeader(record, listing) && absl::IsUnimplemented(listing.response.status())) {
+      return NotLeader("the leader runs an older version, and serves its backups itself",
+                       record.CardOf(record.leader)->endpoint);
+    }
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 ClusterBackups::ClusterBackups(const ClusterOptions& options, const DataDir& data, uint8_t partition,
@@ -219,7 +235,8 @@ void ClusterBackups::Create(std::string folder, std::string label, uint32_t keep
 void ClusterBackups::List(const v1::ListBackupsRequest& request, Done<v1::ListBackupsResponse> done) {
   Post([this, request, done = std::move(done)](const absl::StatusOr<ClusterRecord>& record) {
     if (!record.ok()) return done(record.status());
-    Gather(*record, request.folder(), request.broker(), [request, done](const std::vector<Listing>& listings) {
+    Gather(*record, request.folder(), request.broker(), [record, request, done](const std::vector<Listing>& listings) {
+      if (const absl::Status redirect = RedirectToOlderLeader(*record, listings); !redirect.ok()) return done(redirect);
       const absl::Status& first = listings.front().response.status();
       request.broker().empty() || first.ok() ? done(MergeListings(listings)) : done(first);
     });
@@ -240,15 +257,11 @@ void ClusterBackups::SendToHolder(const Request& request, const PeerRequest& ope
     };
     if (!request.broker().empty()) return send(request.broker());
     const bool deletes = operation.has_remove();
-    Gather(*record, request.folder(), "", [record, request, deletes, send, done](const std::vector<Listing>& listings) {
-      // During a rolling upgrade, a backup that an older leader has just created must remain verifiable.
-      const BrokerCard* const leader = record->CardOf(record->leader);
-      const auto is_older_leader = [leader](const Listing& listing) {
-        return listing.broker == leader->name && absl::IsUnimplemented(listing.response.status());
-      };
-      if (!deletes && leader != nullptr && std::any_of(listings.begin(), listings.end(), is_older_leader)) {
-        return done(NotLeader("the leader runs an older version, and verifies its backups itself", leader->endpoint));
-      }
+    Gather(*record, request.folder(), "", [record, request, deletes, send, done](std::vector<Listing> listings) {
+      if (const absl::Status redirect = RedirectToOlderLeader(*record, listings); !redirect.ok()) return done(redirect);
+      // In a shared directory the leader is chosen, since a new or corrupt replica cannot prove that it is an owner.
+      std::stable_partition(listings.begin(), listings.end(),
+                            [&](const Listing& one) { return IsOfLeader(*record, one); });
       const absl::StatusOr<std::string> holder = FindHolder(listings, request.backup_id(), /*needs_all=*/deletes);
       holder.ok() ? send(*holder) : done(holder.status());
     });

@@ -42,6 +42,12 @@ absl::StatusOr<v1::ListBackupsResponse> MergeListings(const std::vector<Listing>
 
 absl::StatusOr<std::string> FindHolder(const std::vector<Listing>& listings, uint32_t id, bool needs_all) {
   ASSIGN_OR_RETURN(const v1::ListBackupsResponse merged, MergeListings(listings));
+  for (const std::string& problem : merged.problems()) {
+    // As BackupKeeper::ReadCatalog words it.
+    if (problem.find(fmt::format(": backup {} in ", id)) != std::string::npos) return absl::DataLossError(problem);
+  }
+  const bool is_complete =
+      std::all_of(listings.begin(), listings.end(), [](const Listing& listing) { return listing.response.ok(); });
   std::vector<std::string> holders;
   for (const v1::Backup& backup : merged.backups()) {
     if (backup.backup_id() == id) holders.push_back(backup.broker());
@@ -51,7 +57,7 @@ absl::StatusOr<std::string> FindHolder(const std::vector<Listing>& listings, uin
                     fmt::format("is required, because brokers {} each have a backup {}; add --on BROKER",
                                 fmt::join(holders, " and "), id));
   }
-  if (!merged.problems().empty() && (holders.empty() || needs_all)) {
+  if (!is_complete && (holders.empty() || needs_all)) {
     return absl::FailedPreconditionError(fmt::format("cannot tell which brokers have a backup {} ({}); add --on BROKER",
                                                      id, fmt::join(merged.problems(), "; ")));
   }

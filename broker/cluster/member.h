@@ -58,6 +58,9 @@ class Member {
   // Runs `ask` on the member's thread. `done` is called once, on that thread, and the view shows the outcome by then.
   // False: the thread has ended, and neither is called.
   bool Steer(Ask ask, Steering::Done done);
+  void StopClaiming() {
+    Post([this] { replica_->StopClaiming(); });
+  }
   // A leader that is short of space hands over to a follower that is not.
   void SetShortOfSpace(bool is_short) { short_of_space_ = is_short; }
   // What is wrong with this broker apart from its cluster, for the leader's status.

@@ -40,7 +40,7 @@ Replica::Output Replica::Step(Span now, uint64_t least_epoch) {
   } else if (watch_.state() == RecordWatch::State::kKnown) {
     const bool understands = record().format <= options_.format && record().placement == options_.placement;
     const bool may_claim = HasLastCommit() && understands;  // rule 3
-    if (may_claim && !watch_.changing() && still_for_ >= Patience()) Claim(record(), least_epoch, now);
+    if (claims_ && may_claim && !watch_.changing() && still_for_ >= Patience()) Claim(record(), least_epoch, now);
     Follow(now);
   }
   if (now >= poll_at_) {

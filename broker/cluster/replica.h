@@ -69,6 +69,8 @@ class Replica {
   void OnGone(BrokerId broker);
   // A follower has commits that count and that the leader of this epoch lacks.
   void OnStaleEpoch(uint64_t epoch, Span now);
+  // The process is stopping, and would start no engine.
+  void StopClaiming() { claims_ = false; }
   void SetHealth(StoreHealth health) { health_ = health; }
   // The record that this broker keeps on its disk. Without one it never halts a cluster.
   void SetNoted(const ClusterRecord& noted);
@@ -173,6 +175,7 @@ class Replica {
   ClusterRecord noted_;
   StoreHealth health_ = StoreHealth::kIntact;
   uint64_t stale_epoch_ = 0;
+  bool claims_ = true;
 
   Span answered_;  // when etcd last did
   Span poll_at_ = 0;

@@ -102,6 +102,10 @@ absl::Status ClusterKeeper::Look() {
 }
 
 void ClusterKeeper::Resign() {
+  {
+    MutexLock lock(mu_);
+    if (member_ != nullptr) member_->StopClaiming();
+  }
   if (!partition_.leads()) return;
   const auto asked = std::make_shared<std::promise<absl::Status>>();
   std::future<absl::Status> answer = asked->get_future();

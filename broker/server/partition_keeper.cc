@@ -125,8 +125,9 @@ absl::Status PartitionKeeper::Prepare(std::shared_ptr<const AccessPolicy> access
   api_options.cluster = cluster_.get();
   api_options.bulk.runs = partition_.paused().ok();
   if (partition_.folder() != nullptr && !options_.backup.dir.empty() && partition_.paused().ok()) {
-    backups_ =
-        std::make_unique<BackupKeeper>(options_, *partition_.folder(), partition_.number(), [this] { ScrubNow(); });
+    backups_ = std::make_unique<BackupKeeper>(
+        options_, *partition_.folder(), partition_.number(), [this] { ScrubNow(); },
+        [this] { return partition_.integrity().health() != StoreHealth::kIntact; });
     partition_.AddStoreUser([this](Store* store) { backups_->SetStore(store); });
     api_options.backups = backups_.get();
   }
@@ -249,7 +250,7 @@ void PartitionKeeper::LookAtIntegrity() {
 }
 
 void PartitionKeeper::LookAtStore() {
-  if (partition_.integrity().health() != StoreHealth::kIntact) return;
+  if (partition_.integrity().health() != StoreHealth::kIntact && api_->signing_key.stored()) return;
   api_->signing_key.Read(*partition_.store());
   // What cannot be read, the scrubber reports.
   const absl::StatusOr<ClockNote> clock = ReadClockNote(*partition_.store(), partition_.number());

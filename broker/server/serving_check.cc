@@ -9,6 +9,8 @@ namespace {
 
 std::string WhyOutOfService(const ClusterView* view) {
   if (view == nullptr) return "the store is closed";
+  // A corrupt broker leads only as a last resort.
+  if (view->role == v1::ClusterBroker::ROLE_LEADS && view->cluster.data().corrupt()) return "";
   if (!view->problem.empty()) return view->problem;
   if (view->role == v1::ClusterBroker::ROLE_COPIES) return "the broker is copying the leader's store";
   if (view->role == v1::ClusterBroker::ROLE_WAITS) return "the broker has not joined the cluster yet";

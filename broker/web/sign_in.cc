@@ -87,7 +87,7 @@ void SignIn::Handle(const std::shared_ptr<Exchange>& exchange) const {
   api_.signing_key.Keep([this, exchange, text, life = end - now](const absl::Status& stored) {
     exchange->Post([this, exchange, text, life, stored] {
       // A follower has not received the cluster's key yet, so no other broker would accept its cookie.
-      if (LeaderOf(stored)) return AnswerError(*exchange, stored);
+      if (!LeaderOf(stored).value_or("").empty()) return AnswerError(*exchange, stored);
       exchange->SetHeader("Set-Cookie", Cookie(api_.signing_key.Seal(kCookiePurpose, text), life));
       exchange->Answer(204, "");
     });

@@ -197,13 +197,15 @@ class CorruptionInDepth(RecoveryCase):
         self.run_all()
 
     def test_what_no_replica_can_read_is_skipped_and_stays_reported(self):
-        cluster = self.begin_with_tables(*PATIENT, *SHORT_LOG)
+        cluster = self.begin_with_tables(*PATIENT, *SHORT_LOG, "--backup.dir", "backups")
         for name in cluster.brokers:
             self.corrupt(name)
         self.start_worker()
         self.await_problem("tasks may be lost")
         self.ok("enqueue", "q", "t", "x", "--wait", "--timeout", "2m")
         self.assertLess(self.completed(), TASKS + 1)
+        until("a load balancer finds the leader", lambda: self.http(cluster.view()["leader"], "/servingz")[0] == 200)
+        self.refused(6, "the store is corrupt", "backup", "create")
         cluster.end(*cluster.brokers)
         cluster.start()
         self.await_problem("tasks may be lost")

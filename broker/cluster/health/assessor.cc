@@ -156,9 +156,11 @@ std::optional<wire::FromLeader> Assessor::OnReport(const wire::FromFollower::Rep
 std::shared_ptr<const ClusterView> FlagIfStale(std::shared_ptr<const ClusterView> view, Span now) {
   if (view == nullptr || now - view->assessed_at < kStaleAfter) return view;
   auto flagged = std::make_shared<ClusterView>(*view);
-  flagged->cluster.add_problems(
+  flagged->problem =
       fmt::format("replication is stalled on broker {}, so this status is out of date. Check its disk and its log",
-                  view->cluster.seen_by()));
+                  view->cluster.seen_by());
+  flagged->cluster.add_problems(flagged->problem);
+  flagged->leader.lives = false;
   return flagged;
 }
 
