@@ -9,6 +9,7 @@ from google.protobuf import json_format
 from broker import METHODS, Refused, class_of, path_of
 
 ATTEMPT_SECONDS = 5
+CONCURRENT_READS = 64
 RETRYABLE = ("unavailable", "deadline_exceeded", "cancelled", "aborted")
 CHANNEL_OPTIONS = [
     ("grpc.enable_http_proxy", 0),
@@ -67,6 +68,14 @@ class Api:
             if refusal.code not in ([codes] if isinstance(codes, str) else codes):
                 raise
             return None
+
+    def get_tasks(self, ids):
+        """Yields the response for each id; None if the task does not exist."""
+        for start in range(0, len(ids), CONCURRENT_READS):
+            get = self.channel(self.brokers[0]).unary_unary(path_of("GetTask"), *codec("GetTask"))
+            batch = ids[start : start + CONCURRENT_READS]
+            for task, call in [(task, get.future({"task_id": task}, timeout=ATTEMPT_SECONDS)) for task in batch]:
+                yield self.call_unless("not_found", "GetTask", task_id=task) if call.exception() else call.result()
 
     def stream(self, name, method, requests):
         return self.channel(name).stream_stream(path_of(method), *codec(method))(requests)

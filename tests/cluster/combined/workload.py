@@ -121,17 +121,17 @@ class Workload:
             actor.wait()
         own = self.history.own_events
         with_results, with_logs = ({event["task"] for event in own if event["op"] == op} for op in ("outcome", "log"))
-        for number in sorted({event["task"] for event in self.history.events() if "task" in event}):
+        numbers = sorted({event["task"] for event in self.history.events() if "task" in event})
+        for number, response in zip(numbers, self.api.get_tasks(list(map(task_id, numbers))), strict=True):
             self.history.write(
-                "task", task=number, **self.read_task(number, number in with_results, number in with_logs)
+                "task", task=number, **self.describe_task(response, number in with_results, number in with_logs)
             )
         for queue in self.api.call("ListQueues", page_size=1000).get("queues", []):
             counts = {name: int(queue["stats"].get(name, 0)) for name in COUNTERS}
             self.history.write("counters", q=queue["name"], **counts)
         self.history.write("drained")
 
-    def read_task(self, number, with_result, with_log):
-        response = self.api.call_unless("not_found", "GetTask", task_id=task_id(number))
+    def describe_task(self, response, with_result, with_log):
         if response is None:
             return {"state": "gone"}
         task = response["task"]
@@ -141,8 +141,8 @@ class Workload:
             event["error"] = ",".join(error["message"] for error in errors if error.get("type") == "planned")
             event["result"] = decode(task.get("result", ""))
         if with_log:
-            lines = self.api.call("ListTaskLogLines", task_id=task_id(number)).get("lines", [])
+            lines = self.api.call("ListTaskLogLines", task_id=task["task_id"]).get("lines", [])
             event["text"] = ",".join(line["text"] for line in lines)
             if not lines:
-                self.cluster.fail(f"the log of task {task_id(number)} is lost")
+                self.cluster.fail(f"the log of task {task['task_id']} is lost")
         return event
