@@ -3,6 +3,7 @@
 
 import base64
 import random
+import re
 import shutil
 import signal
 import subprocess
@@ -173,8 +174,14 @@ class CorruptionInDepth(RecoveryCase):
         for name in "ab":
             self.corrupt(name)
         self.start_worker()
-        self.await_problem("penstock cluster salvage b --accept-loss")
-        self.ok("cluster", "salvage", "b", "--accept-loss", at="ab")
+
+        def follow_advice():
+            view = cluster.view()
+            advice = re.search(r"penstock (cluster salvage \w --accept-loss)", str(view.get("problems")))
+            both_know = sum(broker.get("corrupt", False) for broker in view.get("brokers", [])) == 2
+            return advice and both_know and cluster.penstock(*advice[1].split(), at="ab").returncode == 0
+
+        until("the advised salvage is accepted", follow_advice)
         self.await_problem("tasks may be lost")
         cluster.start("c")
         for name in "ab":
