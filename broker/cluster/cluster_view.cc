@@ -53,7 +53,7 @@ class Describer {
     view_.role = OwnRole();
     if (!view_.problem.empty()) out_.add_problems(view_.problem);
     if (found_.data_loss) {
-      Add("tasks may be lost: corrupt records were skipped because no replica could read them. The brokers' logs name "
+      Add("tasks may be lost: corrupt records were skipped because no replica was intact. The brokers' logs name "
           "them (\"record unreadable\"); see \"Corruption\" in docs/cluster-recovery.md");
     }
     if (!parts_.notice.empty()) out_.add_notices(fmt::format("broker {}: {}", parts_.card.name, parts_.notice));
@@ -63,7 +63,11 @@ class Describer {
         found_.epoch == 0 || (out_.data().state() == Data::STATE_RECORD_LOST && parts_.belonging.noted().cluster != 0);
     const ClusterRecord& record = by_note ? parts_.belonging.noted() : found_;
     out_.set_copies(record.copies);
-    for (const BrokerCard& card : record.brokers) AddBroker(card);
+    for (const BrokerCard& card : record.brokers) {
+      const bool is_former_self =
+          card.id != parts_.card.id && card.name == parts_.card.name && card.address == parts_.card.address;
+      if (!is_former_self) AddBroker(card);
+    }
     if (record.CardOf(parts_.card.id) == nullptr) AddBroker(parts_.card);
     if (leads()) AddLeadersProblems();
     view_.refusal = Refusal();
@@ -222,7 +226,8 @@ class Describer {
     if (trouble_ != Replica::Trouble::kNoLastCommit || leader_is_heard) return "";
     std::vector<std::string> holders;
     for (const BrokerId holder : found_.holders) {
-      if (holder != parts_.card.id && !NameOf(holder).empty()) holders.push_back(NameOf(holder));
+      if (holder != parts_.card.id && NameOf(holder) != parts_.card.name && !NameOf(holder).empty())
+        holders.push_back(NameOf(holder));
     }
     return fmt::format(
         "nobody leads, and this broker lacks {}. Start {}; if all that had the last commit are lost for good: penstock "

@@ -21,6 +21,8 @@ void Peers::OnMessage(uint64_t stream, const wire::FromFollower& message, Time w
 Peers::Peer* Peers::TakeReport(uint64_t stream, const wire::FromFollower::Report& report, Time wall, Span now) {
   if (report.cluster() != replica_.record().cluster) return nullptr;
   const BrokerCard card = FromWire(report.card());
+  // On a new disk, the last leader finds its own address in the record.
+  if (card == self_) return nullptr;
   const auto has_the_name = [&](const auto& other) {
     const Peer& peer = other.second;
     return peer.card.name == card.name && peer.card.address != card.address && Find(other.first, now) != nullptr;

@@ -404,7 +404,12 @@ CoreBatch BrokerCore::Parts::Seal() {
   checkpointer.DemandIfLanesAreFull();
   if (!started || !context.commit.empty() || context.state.has_changes() || checkpointer.unfinished()) {
     // The first batch must be on disk before anything is handed out under its epoch.
-    if (!started) context.effects.needs_sync = true;
+    if (!started) {
+      context.effects.needs_sync = true;
+      // No such key exists. It puts the time into the hash, so that two terms never start with the same commit, even
+      // if a restored etcd gave them the same epoch.
+      context.commit.Delete(Family::kMeta, AppliedKey(context.keys.partition()) + std::to_string(context.now.wall));
+    }
     started = true;
     checkpointer.Store();
     context.state.ClearChanges();

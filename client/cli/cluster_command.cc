@@ -131,9 +131,10 @@ absl::Status BeginOn(CommandContext& context, const v1::BeginClusterRequest& req
     const v1::ClusterData& data = one.beginner.cluster.data();
     text +=
         Printable(fmt::format("{} {}: {} leads{}", what, rebuilds ? "rebuilt" : "begun", response->cluster().leader(),
-                              data.used() ? ", with its data up to commit " + FormatCount(data.last_sequence())
-                              : divided   ? ", without data"
-                                          : "")) +
+                              data.used() && data.last_sequence() > 0
+                                  ? ", with its data up to commit " + FormatCount(data.last_sequence())
+                              : divided || request.accept_loss() ? ", without data"
+                                                                 : "")) +
         "\n";
     auto partitions = std::move(*all.mutable_partitions());
     if (partition == 0) all = response->cluster();

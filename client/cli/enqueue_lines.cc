@@ -175,7 +175,7 @@ class LineEnqueuer {
   }
 
   absl::Status Explain(const absl::Status& status) const {
-    if (ExitCodeOf(status) != kExitUnavailable) return status;
+    if (ExitCodeOf(status) != kExitUnavailable || LeaderOf(status)) return status;
     return absl::Status(status.code(), fmt::format("cannot reach the broker at {}: {}", context_.globals.endpoint,
                                                    WhyNotConnected(std::string(ToStd(status.message())))));
   }

@@ -301,6 +301,38 @@ class RollbackInDepth(RollbackCase):
         self.start_standalone("d")
         self.ok("task", "get", other, at="d")
 
+    def test_two_histories_with_the_same_epoch_are_told_apart(self):
+        cluster = self.begin(*PATIENT)
+        self.lead("a")
+        self.await_applied()
+        cluster.end()
+        old = cluster.folder / "old"
+        for name in ("etcd-a", "b", "c"):
+            shutil.copytree(cluster.data(name), old / name)
+        cluster.start()
+        cluster.await_well()
+        self.enqueue()
+        cluster.end()
+        for name in ("etcd-a", "b", "c"):
+            cluster.lose_disk(name)
+            (old / name).rename(cluster.data(name))
+        cluster.start("etcd-a", "b", "c")
+        cluster.await_well("b", "c")
+        self.fill()
+        cluster.start("a")
+        self.await_halt()
+        self.refused(6, "have diverged", "cluster", "rebuild")
+
+    def test_brokers_with_new_disks_name_the_one_that_has_the_data(self):
+        cluster = self.begin()
+        self.lead("a")
+        cluster.end("b")
+        self.enqueue()
+        cluster.end("a", "c")
+        cluster.lose_disk("a", "b")
+        cluster.start("a", "b")
+        self.await_problem("Start c;", at="a")
+
     def test_an_empty_broker_cannot_begin_over_a_lost_record(self):
         task = self.make_c_stale()
         self.cluster.lose_disk("etcd-a")

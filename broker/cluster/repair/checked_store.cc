@@ -1,6 +1,7 @@
 #include "broker/cluster/repair/checked_store.h"
 
 #include <string>
+#include <type_traits>
 #include <utility>
 
 #include "broker/storage/disk/storage_check.h"
@@ -42,7 +43,9 @@ class CheckedReader : public Base {
   // OK: the reader gets the store's own result. The error is retryable, since another broker is about to lead.
   absl::Status Check(const absl::Status& status) const {
     if (status.ok() || absl::IsNotFound(status)) return absl::OkStatus();
-    integrity_.OnFailedRead(status);
+    // In a last-resort term, a lookup must not use up the rotation that protects the record from the core.
+    constexpr bool kIsSnapshot = std::is_same_v<Base, StoreReader>;
+    if (!kIsSnapshot || integrity_.skipping() == Skipping::kNever) integrity_.OnFailedRead(status);
     if (!integrity_.blocked()) return absl::OkStatus();
     return NotLeader("the leader cannot read its store and is stepping down", "");
   }
