@@ -146,7 +146,7 @@ _penstock() {
     ' cluster lead') options='--partition' arguments=('') ;;
     ' cluster forget') options='' arguments=('') rest='' ;;
     ' cluster copies') options='' arguments=('') ;;
-    ' cluster rebuild') options='--accept-loss --partition' arguments=() ;;
+    ' cluster rebuild') options='--accept-loss --from --partition' arguments=() ;;
     ' cluster salvage') options='--accept-loss --partition' arguments=('') ;;
     ' cluster check-partitions') options='' arguments=('') rest='' ;;
     ' access') options='' rest='=token check whoami' ;;

@@ -535,6 +535,7 @@ complete -c penstock -n "__penstock_at ' cluster begin'" -l accept-loss -d 'With
 complete -c penstock -n "__penstock_at ' cluster begin'" -l partition -x -d 'Only this partition; without it, all that need it'
 complete -c penstock -n "__penstock_at ' cluster lead'" -l partition -x -d 'The partition, if the cluster has several'
 complete -c penstock -n "__penstock_at ' cluster rebuild'" -l accept-loss -d 'Even if too few brokers answer'
+complete -c penstock -n "__penstock_at ' cluster rebuild'" -l from -x -d 'With --accept-loss: keep this brokers commits'
 complete -c penstock -n "__penstock_at ' cluster rebuild'" -l partition -x -d 'Only this partition; without it, all that need it'
 complete -c penstock -n "__penstock_at ' cluster salvage'" -l accept-loss -d 'Confirm that unreadable tasks are lost'
 complete -c penstock -n "__penstock_at ' cluster salvage'" -l partition -x -d 'The partition, if the cluster has several'

@@ -124,7 +124,7 @@ _penstock() {
     ' cluster lead') own=('--partition:The partition, if the cluster has several') arguments=('') ;;
     ' cluster forget') own=() arguments=('') rest='' ;;
     ' cluster copies') own=() arguments=('') ;;
-    ' cluster rebuild') own=('--accept-loss:Even if too few brokers answer' '--partition:Only this partition; without it, all that need it') arguments=() ;;
+    ' cluster rebuild') own=('--accept-loss:Even if too few brokers answer' '--from:With --accept-loss - keep this brokers commits' '--partition:Only this partition; without it, all that need it') arguments=() ;;
     ' cluster salvage') own=('--accept-loss:Confirm that unreadable tasks are lost' '--partition:The partition, if the cluster has several') arguments=('') ;;
     ' cluster check-partitions') own=() arguments=('') rest='' ;;
     ' access') own=() subcommands=('token:Tokens; to withdraw one, delete its line from the access file' 'check:Whether somebody may do something, and by which rule; exit code 0 - yes, 1 - no' 'whoami:Who the broker takes you for, and what you may do') ;;
