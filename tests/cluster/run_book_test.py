@@ -98,6 +98,7 @@ class Running(ClusterCase):
         self.refused(6, "away or behind", "cluster", "lead", follower)
         self.ok("cluster", "forget", follower)
         self.assertNotIn(follower, [broker["name"] for broker in cluster.view(leader)["brokers"]])
+        until("two local brokers are no problem", lambda: cluster.penstock("cluster", "status").returncode == 0)
 
         cluster.launch(follower, [*cluster.command(follower), "--cluster.broker-name", leader])
         self.await_problem(f"another broker is called {leader}", at=follower)

@@ -77,9 +77,12 @@ void Assessor::AddRedundancy(bool on_loopback, Span now, v1::Cluster* cluster) c
                          std::any_of(cluster->brokers().begin(), cluster->brokers().end(), is_usable);
     brokers.push_back({card.name, AddressOf(card.address).host, in_sync});
   }
+  // Two brokers and one etcd member on one machine are a development setup, which claims no redundancy.
+  const bool is_minimal = on_loopback && cluster->etcd_members_size() == 1 && brokers.size() == 2 &&
+                          record.copies == 2 && brokers[0].in_sync && brokers[1].in_sync;
   for (const std::string& problem :
        CheckRedundancy(brokers, std::max(record.copies, parts_.options.copies), on_loopback)) {
-    cluster->add_problems(problem);
+    is_minimal ? cluster->add_notices(problem) : cluster->add_problems(problem);
   }
 }
 
