@@ -190,6 +190,18 @@ class CorruptionInDepth(RecoveryCase):
         self.ok("cluster", "salvage", cluster.await_well(), "--accept-loss")
         self.assertNotIn("may be lost", cluster.penstock("cluster", "status").stdout)
 
+    def test_a_corrupt_broker_leaves_only_with_accept_loss(self):
+        cluster = self.begin_with_tables(*PATIENT)
+        cluster.end(*cluster.brokers)
+        self.corrupt("a")
+        command = [*cluster.command("a"), "--leave-cluster"]
+        refused = subprocess.run(command, capture_output=True, text=True)
+        self.assertEqual(refused.returncode, 78)
+        self.assertRegex(refused.stderr, "the store is corrupt.*--accept-loss")
+        subprocess.run([*command, "--accept-loss"], check=True, capture_output=True)
+        cluster.start("b")
+        self.await_problem("has ended: broker a left", at="b")
+
     def test_a_complete_log_rebuilds_the_store_if_all_are_corrupt(self):
         cluster = self.begin_with_tables(*PATIENT)
         for name in cluster.brokers:
