@@ -22,6 +22,7 @@ struct ApiLimits {
   size_t log_line = 4 << 10;     // longer lines are cut
   size_t log = 64 << 10;         // lines of one task together; the core drops later ones
   size_t checkpoint = 64 << 10;  // what a handler saves for its next attempt
+  size_t message = 4 << 20;      // one request; the transport enforces it
   size_t tasks_per_call = 10'000;
   uint32_t concurrency = 1'000;
   size_t subscription_events = 10'000;  // that wait for a reader

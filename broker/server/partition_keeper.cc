@@ -36,6 +36,7 @@ BrokerOptions OptionsOfPartition(BrokerOptions options, uint8_t number) {
 ApiOptions MakeApiOptions(const BrokerOptions& options, uint8_t partition) {
   ApiOptions api;
   api.limits = options.api;
+  api.limits.message = options.grpc.receive_message_bytes_max;
   // These are the core's and the mailbox's, too.
   api.limits.queue_defaults = options.core.queue_defaults;
   api.limits.concurrency = options.core.max_tasks_per_worker;

@@ -365,6 +365,7 @@ void ToProto(const SessionWelcome& welcome, const ApiLimits& limits, const std::
   out->set_max_log_line_bytes(limits.log_line);
   out->set_max_log_bytes(limits.log);
   out->set_max_checkpoint_bytes(limits.checkpoint);
+  out->set_max_message_bytes(limits.message);
 }
 
 }  // namespace penstock::broker
