@@ -30,6 +30,8 @@ struct WaitReason {
     kTurn = 11,
     kBrokerStopping = 12,
     kReclaim = 13,
+    kPrefetched = 14,
+    kSuspect = 15,
   };
   Code code = Code::kUnknown;
   std::string text = {};

@@ -29,7 +29,8 @@ QueueInfo NewQueue(const std::string& name) {
       .overflow_policy = OverflowPolicy::kReject,
       .dead_key_policy = DeadKeyPolicy::kRelease,
       .group_weights = std::map<std::string, double>(),
-      .keep_input = false};
+      .keep_input = false,
+      .max_crashes = 3};
   info.create_time = WallNow();
   return info;
 }
@@ -62,6 +63,7 @@ absl::Status Apply(const QueueSettings& change, QueueSettings* settings) {
   google::protobuf::util::FieldMaskUtil::MergeMessageTo(request.queue(), request.update_mask(), replace,
                                                         changed.mutable_queue());
   const v1::QueueSettings& all = changed.queue().settings();
+  if (all.max_crashes() > 100) return InvalidField("queue.settings.max_crashes", "must be 1 to 100");
   if (change.overflow_policy == OverflowPolicy::kDropOldest && all.max_waiting() == 0 && all.max_waiting_bytes() == 0) {
     return InvalidField("queue.settings.overflow_policy",
                         "drops nothing without a limit; give max_waiting or max_waiting_bytes, too, or leave it out");

@@ -36,6 +36,7 @@ absl::StatusOr<v1::UpdateQueueRequest> ToRequest(const std::string& name, const 
        [&](auto to) { out->set_dead_key_policy(static_cast<v1::DeadKeyPolicy>(to)); });
   fill("group_weights", settings.group_weights,
        [&](const auto& to) { out->mutable_group_weights()->insert(to.begin(), to.end()); });
+  fill("max_crashes", settings.max_crashes, [&](auto to) { out->set_max_crashes(to); });
   fill("keep_input", settings.keep_input, [&](auto to) { out->set_keep_input(to); });
   return request;
 }
@@ -52,6 +53,7 @@ QueueSettings ToSettings(const v1::QueueSettings& settings) {
   out.max_waiting_bytes = settings.max_waiting_bytes();
   out.overflow_policy = static_cast<OverflowPolicy>(settings.overflow_policy());
   out.dead_key_policy = static_cast<DeadKeyPolicy>(settings.dead_key_policy());
+  if (settings.max_crashes() != 0) out.max_crashes = settings.max_crashes();
   out.keep_input = settings.keep_input();
   out.group_weights.emplace(settings.group_weights().begin(), settings.group_weights().end());
   return out;
@@ -83,6 +85,7 @@ QueueInfo ToQueueInfo(const v1::Queue& queue) {
   info.running = stats.running();
   info.retryable = stats.retryable();
   info.dead = stats.dead();
+  info.suspects = stats.suspects();
   info.waiting_bytes = stats.waiting_bytes();
   info.enqueued_total = stats.enqueued_total();
   info.completed_total = stats.completed_total();

@@ -45,6 +45,7 @@ struct QueueSettings {
   std::optional<DeadKeyPolicy> dead_key_policy = {};
   std::optional<std::map<std::string, double>> group_weights = {};  // in place of all; who is not named has 1
   std::optional<bool> keep_input = {};  // of tasks that are completed or cancelled from then on; see Client::RerunTask
+  std::optional<uint32_t> max_crashes = {};  // of workers, before a suspect is quarantined: 1 to 100
 };
 
 // All of a queue, or those of its tasks that are of one type, group or FIFO key: set one at most, and not to nothing.
@@ -89,6 +90,7 @@ struct QueueInfo {
 
   // What max_waiting counts.
   uint64_t waiting() const { return scheduled + available + retryable; }
+  uint64_t suspects = 0;  // tasks that are suspected of crashing workers
 };
 
 // A FIFO key that a task holds: the others of the key wait for that one.

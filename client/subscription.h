@@ -26,7 +26,7 @@ struct FinishedTask {
   std::string type = {};
   int attempt = 0;  // begun
   absl::Time time = {};
-  std::string dead_reason = {};  // attempts used up, rejected, expired, dropped, timed out
+  std::string dead_reason = {};  // attempts used up, rejected, expired, dropped, timed out, quarantined
 };
 
 struct SubscriptionUpdate {

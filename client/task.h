@@ -122,13 +122,15 @@ struct TaskInfo {
   std::string worker = {};                       // while it runs
   std::string result = {};                       // when completed
   std::string result_content_type = {};
-  std::string dead_reason = {};     // attempts used up, rejected, expired, dropped, timed out
+  std::string dead_reason = {};     // attempts used up, rejected, expired, dropped, timed out, quarantined
   std::string waiting_reason = {};  // why nobody runs it, if there is an outward reason
   bool cancel_requested = false;    // and its handler has not ended yet
   std::string cancel_reason = {};   // what CancelTask gave as its reason
   bool stuck = false;               // its attempt was given up, but the handler still holds a slot
   // Payload, headers, checkpoint and result are left out, because the caller lacks the right read-payloads.
   bool withheld = false;
+  uint32_t lost_runs = 0;  // consecutive deliveries that were lost with their worker
+  uint32_t crashes = 0;    // those of them that count towards QueueSettings::max_crashes
 
   bool finished() const {
     return state == TaskState::kCompleted || state == TaskState::kCancelled || state == TaskState::kDead;

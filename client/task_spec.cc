@@ -392,7 +392,7 @@ FinishedTask ToFinishedTask(const v1::TaskEvent& event) {
 }
 
 // The library has the contract's numbers in words of its own; a reason that the contract gets is one of these, too.
-static_assert(static_cast<int>(WaitReason::Code::kReclaim) == v1::WaitReason::Code_MAX);
+static_assert(static_cast<int>(WaitReason::Code::kSuspect) == v1::WaitReason::Code_MAX);
 
 TaskExplanation ToExplanation(const v1::ExplainTaskResponse& response) {
   TaskExplanation explanation;
@@ -475,6 +475,8 @@ TaskInfo ToTaskInfo(v1::Task task) {
   info.cancel_requested = task.cancel_requested();
   info.cancel_reason = task.cancel_reason();
   info.stuck = task.stuck();
+  info.lost_runs = task.lost_runs();
+  info.crashes = task.crashes();
   return info;
 }
 
