@@ -65,7 +65,7 @@ absl::Status Member::Open() {
   rules.self = card_.id;
   rules.card = card_;
   rules.life = Decoder(RandomBytes(8)).Big64();
-  rules.format = kDataFormat;
+  rules.format = kOldestLeaderFormat;
   rules.placement = options.placement().text();
   rules.copies = options.copies;
   rules.failover_after = ToMicros(options.failover_after);

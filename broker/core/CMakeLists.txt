@@ -46,6 +46,7 @@ penstock_library(penstock_core
     tasks/enqueuer.cc
     tasks/janitor.cc
   UNIT
+    quarantine/suspicion.cc
     tasks/lifecycle.cc
     tasks/lifecycle_running.cc
     tasks/lifecycle_waiting.cc

@@ -101,6 +101,8 @@ struct WaitReason {
     kTurn = 11,
     kBrokerStopping = 12,
     kReclaim = 13,
+    kPrefetched = 14,
+    kSuspect = 15,
   };
   Code code = Code::kTurn;
   std::string text;
@@ -187,6 +189,7 @@ struct QueueView {
   QueueCounters counters;
   QueueTimes times;
   uint64_t waiting_bytes = 0;                // while there is a limit
+  uint64_t suspects = 0;                     // running, or ready to run
   SpanEstimate drained_in;                   // of what is due
   Time oldest_available = kNever;            // since when the oldest available task has been so
   std::vector<std::string> unhandled_types;  // at most 10

@@ -26,6 +26,7 @@ struct QueueSettings {
   bool drop_oldest = false;                 // for a new task when it is full; otherwise that is refused
   std::optional<Span> cancelled_retention;  // absent: result_retention
   bool keep_input = false;                  // of completed and cancelled tasks
+  uint32_t max_crashes = 3;                 // of workers, before a suspect is quarantined
 
   friend bool operator==(const QueueSettings&, const QueueSettings&) = default;
 };
@@ -44,6 +45,7 @@ struct QueueSettingsChange {
   std::optional<bool> drop_oldest;
   std::optional<std::optional<Span>> cancelled_retention;
   std::optional<bool> keep_input;
+  std::optional<uint32_t> max_crashes;
 };
 
 // What is left alone for a while; the numbers equal penstock.v1.CoolScope.

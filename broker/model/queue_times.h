@@ -32,6 +32,7 @@ struct QueueTimes {
   uint64_t attempts_lost = 0;  // with their worker
   uint64_t refused = 0;        // tasks, because the queue was full
   uint64_t dropped = 0;        // tasks that were given up for others, because it was full
+  uint64_t quarantined = 0;
 };
 
 }  // namespace penstock::broker

@@ -69,6 +69,7 @@ enum class DeadReason : uint8_t {
   kExpired = 3,
   kDropped = 4,
   kTimedOut = 5,
+  kQuarantined = 6,
 };
 
 // Records that the API keeps for itself, by the letter of their keys.

@@ -95,6 +95,10 @@ void AddQueues(const std::vector<QueueView>& queues, Time now, Families* out) {
   family("penstock_tasks_dropped_total",
          "Tasks that a full queue gave up for new ones, since start; they are dead ones, too.",
          [](auto& queue) { return queue.times.dropped; });
+  family("penstock_tasks_quarantined_total", "Tasks that died because they repeatedly crashed workers, since start.",
+         [](auto& queue) { return queue.times.quarantined; });
+  family("penstock_queue_suspects", "Tasks that are suspected of crashing workers.",
+         [](auto& queue) { return queue.suspects; });
   divided("penstock_queue_tasks", "Tasks that a queue has, by state.", "state",
           {{"scheduled", &QueueCounters::scheduled},
            {"available", &QueueCounters::available},

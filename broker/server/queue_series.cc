@@ -8,8 +8,8 @@ namespace penstock::broker {
 namespace {
 
 // These begin anew with the broker's engine.
-constexpr uint64_t QueueTimes::*kSinceStart[] = {&QueueTimes::attempts_lost, &QueueTimes::refused,
-                                                 &QueueTimes::dropped};
+constexpr uint64_t QueueTimes::*kSinceStart[] = {&QueueTimes::attempts_lost, &QueueTimes::refused, &QueueTimes::dropped,
+                                                 &QueueTimes::quarantined};
 constexpr uint64_t QueueCounters::*kSinceCreation[] = {&QueueCounters::enqueued_total, &QueueCounters::completed_total,
                                                        &QueueCounters::failed_total, &QueueCounters::cancelled_total,
                                                        &QueueCounters::dead_total};
@@ -40,6 +40,7 @@ void AddGrowth(const QueueView& before, const QueueView& now, QueueView* sum) {
 void AddGauges(const QueueView& queue, QueueView* sum) {
   for (auto counter : kNow) sum->counters.*counter += queue.counters.*counter;
   sum->unhandled_types.resize(sum->unhandled_types.size() + queue.unhandled_types.size());
+  sum->suspects += queue.suspects;
   sum->oldest_available = std::min(sum->oldest_available, queue.oldest_available);
 }
 

@@ -36,6 +36,8 @@ void AddSettingFields(CLI::App& command, v1::UpdateQueueRequest* out) {
       "When an enqueue is acknowledged. sync: when it survives a power cut; relaxed: when it survives a crash of the "
       "broker, and a power cut may lose the last 100 ms");
   AddRetryFields(command, FieldsOf::kQueue, settings, given);
+  AddField(command, settings, "--max-crashes NUMBER", "max_crashes",
+           "How often a task that is suspected of crashing workers may do so before it is quarantined", 1, 100, given);
   add("--result-retention DURATION", "result_retention", "How long completed tasks are kept");
   add("--dead-retention DURATION", "dead_retention", "How long dead tasks are kept");
   add("--cancelled-retention DURATION", "cancelled_retention",
@@ -137,6 +139,9 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
   facts.Add("attempts",
             fmt::format("{} in all; waits of {} up to {}, jitter {}", policy.max_attempts(), WaitsOf(policy),
                         penstock::FormatDuration(FromProto(policy.max_backoff())), policy.jitter()));
+  if (settings.max_crashes() != 0) {
+    facts.Add("max crashes", fmt::format("{}; {} now", settings.max_crashes(), CountOf(stats.suspects(), "suspect")));
+  }
   facts.Add("run timeout", penstock::FormatDuration(FromProto(settings.run_timeout())));
   if (settings.dead_key_policy() == v1::DEAD_KEY_POLICY_BLOCK)
     facts.Add("dead keys", "block until redriven or released");

@@ -156,6 +156,11 @@ class Screen {
     }
     for (const std::string& notice : status_.broker().notices()) Warn(Printable(notice), Style::kYellow);
     for (const v1::Queue* queue : queues_) {
+      if (const uint64_t suspects = queue->stats().suspects(); suspects > 0) {
+        Warn(fmt::format("queue {}: {} suspected of crashing workers; each worker runs one at a time", queue->name(),
+                         CountOf(suspects, "task")),
+             Style::kYellow);
+      }
       const auto& types = queue->stats().unhandled_types();
       if (types.empty()) continue;
       Warn(fmt::format("queue {}: no connected worker handles {}; its tasks wait until one does", queue->name(),

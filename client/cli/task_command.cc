@@ -68,7 +68,7 @@ absl::StatusOr<int> WaitForTasks(CommandContext& context, const Ids& ids) {
         std::exchange(percent, task.progress().percent()) != task.progress().percent()) {
       context.Note(fmt::format("task {} runs: {}", task.task_id(), ProgressText(task.progress())));
     }
-    if (!task.waiting_reason().empty() && task.waiting_reason() != reason) {
+    if (task.state() == v1::TASK_STATE_AVAILABLE && !task.waiting_reason().empty() && task.waiting_reason() != reason) {
       reason = task.waiting_reason();
       context.Note(fmt::format("task {} waits: {}", task.task_id(), Printable(reason)));
     }

@@ -100,8 +100,10 @@ class Rules {
 
   void Attempts(const Task& task) {
     const Lease* previous = nullptr;
+    int64_t losses = 0;  // each may have raised max_attempts by one
     for (const Lease& lease : task.leases) {
       const Event& now = *lease.deliver;
+      if (previous != nullptr && !previous->accepted() && now.attempt > previous->deliver->attempt) ++losses;
       const int64_t before = previous == nullptr ? 0 : previous->deliver->attempt;
       // An attempt counts from its start; of one that ended without an accepted outcome, the broker may know or not.
       int64_t least = before == 0 ? 1 : before, most = before + 1;
@@ -128,7 +130,9 @@ class Rules {
         in_.Report("attempts", "a dead task was given out", {previous->answer, &now});
       }
       if (lease.content != nullptr && lease.content->max_attempts > 0 && !in_.Redriven(task, 0, now.t) &&
-          now.max_attempts != lease.content->max_attempts) {
+          now.max_attempts != lease.content->max_attempts &&
+          (now.max_attempts < lease.content->max_attempts || now.max_attempts > lease.content->max_attempts + losses ||
+           (lease.content->max_attempts == 1 && !task.changed()))) {
         in_.Report("attempts", "not the number of attempts it was enqueued with", {lease.content, &now});
       }
       previous = &lease;

@@ -18,6 +18,7 @@ from cluster_paths import BIN, ROOT
 from cluster_case import PATIENT, ClusterCase
 from local_cluster import until
 from machines import SKIPPED
+from poison import PoisonedQueue
 from steady_load import SteadyLoad, broken_promises
 
 RELEASE = "ded253e"
@@ -62,11 +63,15 @@ class RollingUpgrade(ClusterCase):
         self.upgrade("c")
         self.exercise("c", BIN)
         self.upgrade("b")
+        self.lead("b", 0)
+        poisoned = PoisonedQueue(self)
+        poisoned.make_suspects()
         self.exercise("a", self.old)
         self.lead("a", 0)
         self.upgrade("a")
 
         self.has(*self.tasks)
+        poisoned.assert_only_the_culprit_dies()
         for load in self.loads:
             self.assertEqual(broken_promises(load.finish()), [])
         cluster.end(*cluster.brokers, how=signal.SIGTERM)

@@ -132,7 +132,7 @@ TEST_F(DaemonsTest, TasksOfAKilledWorkerRunElsewhereAfterTheGrace) {
 }
 
 // The units have systemd start a worker again that ended by a signal (tests/install/units_test.py).
-TEST_F(DaemonsTest, PluginThatCrashesItsWorkerUsesUpItsOwnAttemptsAndOtherTasksRunAgain) {
+TEST_F(DaemonsTest, PluginThatCrashesItsWorkerIsQuarantinedAndOtherTasksRunAgain) {
   StartBroker({"--sessions.grace", "1s"});
   auto client = Connect();
   const auto await_run = [&](TaskId id, size_t attempt) {
@@ -143,6 +143,7 @@ TEST_F(DaemonsTest, PluginThatCrashesItsWorkerUsesUpItsOwnAttemptsAndOtherTasksR
   };
   const std::string held = MakePipe("held");
   const std::string trigger = MakePipe("trigger");
+  ASSERT_TRUE(client->Queues().Create("q", {.max_crashes = 1}).ok());
   const std::string handlers = "  - plugin: " + CrashingPluginPath() + "\n";
   auto worker = StartWorker(handlers);
   const TaskId hold = client->Enqueue("q", "hold", held).value();
@@ -158,14 +159,20 @@ TEST_F(DaemonsTest, PluginThatCrashesItsWorkerUsesUpItsOwnAttemptsAndOtherTasksR
   LetGo(trigger);
   EXPECT_EQ(worker->Wait(), 128 + SIGABRT) << worker->output();
 
+  worker = StartWorker(handlers);
+  await_run(crash, 3);
+  LetGo(trigger);
+  EXPECT_EQ(worker->Wait(), 128 + SIGABRT) << worker->output();
+
   const TaskInfo dead = client->WaitTask(crash, kLong).value();
   EXPECT_EQ(dead.state, TaskState::kDead);
-  EXPECT_EQ(dead.dead_reason, "attempts used up");
-  ASSERT_EQ(dead.attempts.size(), 2u);
+  EXPECT_EQ(dead.dead_reason, "quarantined");
+  EXPECT_EQ(dead.lost_runs, 3u);
+  ASSERT_EQ(dead.attempts.size(), 3u);
   for (const TaskAttempt& attempt : dead.attempts) {
     EXPECT_EQ(attempt.outcome, "lost");
     EXPECT_EQ(attempt.error_type, "worker lost");
-    EXPECT_THAT(attempt.error_message, HasSubstr("worker's connection broke"));
+    EXPECT_THAT(attempt.error_message, HasSubstr(attempt.number < 3 ? "connection broke" : "ran alone"));
   }
   const TaskInfo other = client->GetTask(hold).value();
   ASSERT_EQ(other.attempts.size(), 2u);

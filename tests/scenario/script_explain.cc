@@ -36,6 +36,10 @@ std::string CodeText(WaitReason::Code code) {
       return "broker stopping";
     case WaitReason::Code::kReclaim:
       return "reclaim";
+    case WaitReason::Code::kPrefetched:
+      return "prefetched";
+    case WaitReason::Code::kSuspect:
+      return "suspect";
   }
   return "?";
 }

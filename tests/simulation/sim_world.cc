@@ -676,7 +676,8 @@ void SimWorld::LogEnd() {
     if (event.op == Op::kDeliver || (event.op == Op::kEnqueued && event.phase == Phase::kOk)) tasks.insert(event.task);
   }
   for (uint64_t task : tasks) {
-    static constexpr const char* kReasons[] = {"", "attempts", "rejected", "expired", "dropped", "timed_out"};
+    static constexpr const char* kReasons[] = {"",        "attempts",  "rejected",   "expired",
+                                               "dropped", "timed_out", "quarantined"};
     EndState end = StateOf(TaskId(task));
     histcheck::Event& line = Log(Op::kTask);
     line.task = task;

@@ -77,6 +77,21 @@ struct AnyValue {
   void Show(Value value, const FieldDescriptor*, v1::QueueSettings* out) const { (out->*set)(value); }
 };
 
+// 0 means the default.
+struct CountUpTo {
+  uint32_t max;
+
+  absl::Status Read(const GivenSetting& given, uint32_t* out) const {
+    const uint32_t count = given.all.GetReflection()->GetUInt32(given.all, given.field);
+    if (count > max) return BadField(given.at, fmt::format("must be 1 to {}, is {}", max, count));
+    if (count != 0) *out = count;
+    return absl::OkStatus();
+  }
+  void Show(uint32_t value, const FieldDescriptor* field, v1::QueueSettings* out) const {
+    out->GetReflection()->SetUInt32(out, field, value);
+  }
+};
+
 struct Retries {
   absl::Status Read(const GivenSetting& given, RetryPolicy* out) const {
     ASSIGN_OR_RETURN(const auto policy, ToRetryPolicyChange(given.at, given.all.retry_policy(), given.limits));
@@ -132,6 +147,7 @@ void VisitSettings(Visit visit) {
         TwoWords{v1::OVERFLOW_POLICY_REJECT, v1::OVERFLOW_POLICY_DROP_OLDEST,
                  "no overflow policy; valid are reject and drop oldest"});
   visit("keep_input", &S::keep_input, &C::keep_input, AnyValue<bool>{&M::keep_input, &M::set_keep_input});
+  visit("max_crashes", &S::max_crashes, &C::max_crashes, CountUpTo{100});
 }
 
 const FieldDescriptor* SettingField(const char* name) { return v1::QueueSettings::descriptor()->FindFieldByName(name); }
@@ -323,6 +339,7 @@ void ToProto(const QueueView& queue, const Rates& rates, Time now, v1::Queue* ou
   SetTimestamp(queue.create_time, out->mutable_create_time());
   v1::QueueStats* stats = out->mutable_stats();
   AddToTotals(queue, now, stats);
+  stats->set_suspects(queue.suspects);
   stats->set_waiting_bytes(queue.waiting_bytes);
   stats->set_enqueue_rate(rates.enqueue);
   stats->set_finish_rate(rates.finish);

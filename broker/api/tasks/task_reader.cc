@@ -5,6 +5,7 @@
 
 #include "broker/api/fields.h"
 #include "broker/api/tasks/convert.h"
+#include "broker/model/isolation.h"
 #include "broker/storage/task_records.h"
 #include "common/status.h"
 
@@ -131,7 +132,9 @@ absl::Status TaskReader::ShowRecord(TaskId task, const records::TaskRecord& reco
   Show(record.create_time(), out->mutable_create_time());
   Show(record.run_time(), out->mutable_run_time());
   out->set_attempt(static_cast<int32_t>(record.attempt()));
-  // Those before its last redrive do not count.
+  out->set_lost_runs(record.lost_runs());
+  out->set_crashes(record.crashes());
+  // Lost runs and those before its last redrive do not count.
   if (out->max_attempts() != 0)
     out->set_max_attempts(out->max_attempts() + static_cast<int32_t>(record.attempt_base()));
   out->set_cancel_reason(record.cancel_reason());
@@ -267,6 +270,7 @@ void TaskReader::FillRunning(const TaskSnapshot& snapshot, const TaskParts& part
   out->set_worker(snapshot.worker);
   out->set_cancel_requested(snapshot.cancel_requested);
   out->set_stuck(snapshot.stuck);
+  out->set_waiting_reason(snapshot.waiting_reason);
   if (snapshot.progress_time != 0) {
     out->mutable_progress()->set_percent(snapshot.progress_percent);
     out->mutable_progress()->set_text(snapshot.progress_text);
@@ -398,7 +402,7 @@ absl::StatusOr<std::string> TaskReader::TypeName(TypeId type) {
   std::string& name = type_names_[type];
   if (name.empty()) {
     ASSIGN_OR_RETURN(const records::TypeRecord record,
-                     GetRecord<records::TypeRecord>(*store_, Family::kMeta, keys_.Type(type)));
+                     GetRecord<records::TypeRecord>(*store_, Family::kMeta, keys_.Type(WithoutIsolation(type))));
     name = record.name();
   }
   return name;

@@ -28,6 +28,7 @@ void ApplySettings(const QueueSettingsChange& change, QueueSettings* settings) {
   if (change.max_waiting) settings->max_waiting = *change.max_waiting;
   if (change.max_waiting_bytes) settings->max_waiting_bytes = *change.max_waiting_bytes;
   if (change.drop_oldest) settings->drop_oldest = *change.drop_oldest;
+  if (change.max_crashes) settings->max_crashes = *change.max_crashes;
   if (change.keep_input) settings->keep_input = *change.keep_input;
 }
 

@@ -27,6 +27,7 @@ bool EndsByItself(const WaitReason& reason) {
     case Code::kNoWorkerWithLabels:
     case Code::kWorkersDraining:
     case Code::kBrokerStopping:
+    case Code::kSuspect:
       return false;
     case Code::kKeyHeld:
       return reason.until != kNever;
@@ -59,8 +60,11 @@ void Explainer::Answer(const ExplainTaskCommand& command) {
 
 absl::StatusOr<ExplainReply> Explainer::Explain(TaskId task) {
   ExplainReply reply;
-  if (context_.state.FindLease(task) != nullptr) {
+  if (const Lease* lease = context_.state.FindLease(task)) {
     reply.state = State::kRunning;
+    if (std::string text = WaitingReason(*lease); !text.empty()) {
+      reply.reasons.push_back(Reason(Code::kPrefetched, std::move(text)));
+    }
     return reply;
   }
   auto stored = lifecycle_.Load(task);
@@ -126,6 +130,30 @@ std::string Explainer::WaitingReason(const Lifecycle::StoredTask& task) {
   return reasons.empty() ? "" : reasons.front().text;
 }
 
+std::string Explainer::WaitingReason(const Lease& lease) const {
+  if (lease.started) return "";
+  const auto& sessions = dispatcher_.sessions().all();
+  const auto session = sessions.find(lease.session);
+  if (session == sessions.end()) return "";
+  return fmt::format("worker {} (w{}) has prefetched it and has not started it yet", session->second->worker_name,
+                     lease.session.value());
+}
+
+void Explainer::AddSuspect(const Lifecycle::StoredTask& task, std::vector<WaitReason>* reasons) const {
+  if (!IsSuspect(task.type)) return;
+  std::string text = fmt::format("it is suspected of crashing workers ({} lost runs in a row), and waits for ",
+                                 task.record->lost_runs());
+  const auto& sessions = dispatcher_.sessions().all();
+  const auto reserved = sessions.find(dispatcher_.reservations().HolderOf(task.lane.queue, task.type));
+  if (reserved != sessions.end()) {
+    text += fmt::format("worker {} to finish its other tasks", reserved->second->worker_name);
+  } else {
+    text += IsolationOf(task.type) == Isolation::kAlone ? "a worker that has no other task"
+                                                        : "a worker that has no other suspect";
+  }
+  reasons->push_back(Reason(Code::kSuspect, std::move(text)));
+}
+
 std::vector<WaitReason> Explainer::Reasons(const Lifecycle::StoredTask& task, Lane* lane, Time due,
                                            uint64_t tasks_before) {
   const QueueState& queue = *lane->queue;
@@ -146,6 +174,7 @@ std::vector<WaitReason> Explainer::Reasons(const Lifecycle::StoredTask& task, La
         Reason(Code::kNotDue,
                fmt::format("it is not due yet: {} in {}", retry ? "its next attempt is" : "it runs", After(due)), due));
   }
+  AddSuspect(task, &reasons);
   AddBusy(task, *lane, workers, &reasons);
   return reasons;
 }
@@ -172,7 +201,7 @@ void Explainer::AddWorkers(const Lifecycle::StoredTask& task, const QueueState& 
 void Explainer::AddBusy(const Lifecycle::StoredTask& task, const Lane& lane, const Dispatcher::WorkersFor& workers,
                         std::vector<WaitReason>* reasons) {
   const TaskPlace place = dispatcher_.deliverer().PlaceOf(lane, task.type);
-  uint32_t busy = 0, slots = 0, held = 0;
+  uint32_t busy = 0, slots = 0, held = 0, isolating = 0;
   for (const auto& [number, session] : dispatcher_.sessions().all()) {
     const auto& fitting = workers.subscriptions;
     if (std::find(fitting.begin(), fitting.end(), session->subscription) == fitting.end()) continue;
@@ -182,6 +211,9 @@ void Explainer::AddBusy(const Lifecycle::StoredTask& task, const Lane& lane, con
       case Unwilling::kAway:
       case Unwilling::kDraining:
         continue;
+      case Unwilling::kIsolating:
+        ++isolating;
+        [[fallthrough]];
       default:
         ++busy;
         slots += session->concurrency;
@@ -194,6 +226,9 @@ void Explainer::AddBusy(const Lifecycle::StoredTask& task, const Lane& lane, con
              fmt::format("no worker that handles type {} in queue {} has room: {} of them {} {} tasks on {} slots",
                          context_.state.TypeName(task.type), lane.queue->name, busy, busy == 1 ? "has" : "have", held,
                          slots)));
+  if (isolating > 0) {
+    reasons->back().text += fmt::format("; {} reserved for a task that is suspected of crashing workers", isolating);
+  }
 }
 
 void Explainer::AddKey(const Lifecycle::StoredTask& task, Lane* lane, uint64_t tasks_before,

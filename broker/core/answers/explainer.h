@@ -24,8 +24,11 @@ class Explainer {
   void Answer(const ExplainTaskCommand& command);
   // The first reason that keeps a task that is available from being handed out, as text; empty: none.
   std::string WaitingReason(const Lifecycle::StoredTask& task);
+  // Names the worker that holds a delivered task without having started it; empty once it has started.
+  std::string WaitingReason(const Lease& lease) const;
 
  private:
+  void AddSuspect(const Lifecycle::StoredTask& task, std::vector<WaitReason>* reasons) const;
   absl::StatusOr<ExplainReply> Explain(TaskId task);
   // All reasons but its turn. `tasks_before`: of its key, if it has one.
   std::vector<WaitReason> Reasons(const Lifecycle::StoredTask& task, Lane* lane, Time due, uint64_t tasks_before);

@@ -41,7 +41,11 @@ TaskSnapshot Queries::RunningSnapshot(const Lease& lease) {
 }
 
 TaskSnapshot Queries::Snapshot(TaskId task) {
-  if (const Lease* lease = context_.state.FindLease(task)) return RunningSnapshot(*lease);
+  if (const Lease* lease = context_.state.FindLease(task)) {
+    TaskSnapshot running = RunningSnapshot(*lease);
+    running.waiting_reason = explainer_.WaitingReason(*lease);
+    return running;
+  }
   TaskSnapshot snapshot;
   snapshot.task = task;
   const BlockState* block = context_.state.FindBlock(BlockId(task.block()));

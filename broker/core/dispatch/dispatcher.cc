@@ -57,6 +57,7 @@ void Dispatcher::SessionConnected(Session* session) {
 void Dispatcher::SessionEnds(Session* session) {
   workers_counted_ = false;
   Delist(session);
+  reservations_.Release(session->number);
   Subscription* subscription = session->subscription;
   session->subscription = nullptr;
   if (subscription == nullptr || --subscription->sessions > 0) return;
@@ -70,15 +71,17 @@ void Dispatcher::SessionEnds(Session* session) {
 
 void Dispatcher::SessionChanged(Session* session) {
   workers_counted_ = false;
+  if (!session->connected() || session->draining) reservations_.Release(session->number);
   Delist(session);
   Enlist(session);
 }
 
-Unwilling Dispatcher::WhyNot(const Session& session, uint32_t running) const {
+Unwilling Dispatcher::WhyNot(const Session& session, const LeaseList& leases) const {
   if (!session.connected() || session.subscription == nullptr) return Unwilling::kAway;
   if (session.draining) return Unwilling::kDraining;
+  if (leases.alone > 0) return Unwilling::kIsolating;
   if (session.credit == 0) return Unwilling::kNoCredit;
-  return running >= context_.options.max_tasks_per_worker ? Unwilling::kManyTasks : Unwilling::kNo;
+  return leases.count >= context_.options.max_tasks_per_worker ? Unwilling::kManyTasks : Unwilling::kNo;
 }
 
 Unwilling Dispatcher::WhyNot(const Session& session, int tier, const TaskPlace& place) const {
@@ -89,17 +92,18 @@ Unwilling Dispatcher::WhyNot(const Session& session, int tier, const TaskPlace& 
 }
 
 Unwilling Dispatcher::WhyNot(const Session& session, const TaskPlace& place) const {
-  const uint32_t running = context_.state.LeasesOf(session.number).count;
-  if (const Unwilling why = WhyNot(session, running); why != Unwilling::kNo) return why;
-  return WhyNot(session, TierOf(session, running), place);
+  if (reservations_.Has(session.number)) return Unwilling::kIsolating;
+  const LeaseList& leases = context_.state.LeasesOf(session.number);
+  if (const Unwilling why = WhyNot(session, leases); why != Unwilling::kNo) return why;
+  return WhyNot(session, TierOf(session, leases.count), place);
 }
 
 void Dispatcher::Enlist(Session* session) {
   if (stopped_) return;
-  const uint32_t running = context_.state.LeasesOf(session->number).count;
-  if (WhyNot(*session, running) != Unwilling::kNo) return;
-  session->tier = TierOf(*session, running);
-  session->load = running;
+  const LeaseList& leases = context_.state.LeasesOf(session->number);
+  if (WhyNot(*session, leases) != Unwilling::kNo) return;
+  session->tier = TierOf(*session, leases.count);
+  session->load = leases.count;
   session->turn = next_turn_++;
   session->subscription->takers.insert({session->tier, session->load, session->turn, session->number});
   if (session->tier == 0) ++session->subscription->free_takers;
@@ -268,9 +272,32 @@ Lane* Dispatcher::FirstOpen(const Subscription& subscription, int urgency, Ready
   return nullptr;
 }
 
+bool Dispatcher::TakesSuspect(const Session& session, const LaneClass& lane_class) const {
+  const LeaseList& leases = context_.state.LeasesOf(session.number);
+  if (leases.suspects > 0) return false;
+  if (IsolationOf(lane_class.type) != Isolation::kAlone || leases.count == 0) return true;
+  const SessionNumber holder = reservations_.HolderOf(lane_class.queue, lane_class.type);
+  return holder.empty() || holder == session.number;
+}
+
+Lane* Dispatcher::ReservedLane(const Subscription& subscription, const Session& session) {
+  if (!reservations_.Has(session.number)) return nullptr;
+  const auto choose = [&](const LaneClass& lane_class) {
+    const bool reserved = reservations_.HolderOf(lane_class.queue, lane_class.type) == session.number;
+    return reserved ? FirstTaken(session, lane_class) : nullptr;
+  };
+  for (int urgency = 0; urgency < kUrgencies; ++urgency) {
+    if (Lane* lane = FirstOpen(subscription, urgency, choose)) return lane;
+  }
+  reservations_.Release(session.number);
+  return nullptr;
+}
+
 Lane* Dispatcher::FirstTaken(const Session& session, const LaneClass& lane_class) const {
-  if (WhyNot(session, session.tier, {lane_class.queue, lane_class.type}) != Unwilling::kNo) return nullptr;
-  if (session.tier == 0 || !meters_.CountsParts(lane_class.queue, lane_class.type)) return ready_.FirstOf(lane_class);
+  if (IsSuspect(lane_class.type) && !TakesSuspect(session, lane_class)) return nullptr;
+  const TypeId type = WithoutIsolation(lane_class.type);
+  if (WhyNot(session, session.tier, {lane_class.queue, type}) != Unwilling::kNo) return nullptr;
+  if (session.tier == 0 || !meters_.CountsParts(lane_class.queue, type)) return ready_.FirstOf(lane_class);
   // Ahead of a free slot it takes what no throttle counts, past a few others.
   Lane* first = nullptr;
   int left = kPassedOver;
@@ -322,18 +349,26 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
     const SessionNumber number = taker.session;
     Session* session = sessions_->Find(number);
     bool lower_turn = false;
-    Lane* lane = ChooseLane(subscription, *session, &lower_turn);
+    Lane* lane = ReservedLane(*subscription, *session);
+    if (lane == nullptr) lane = ChooseLane(subscription, *session, &lower_turn);
     if (lane == nullptr) {
-      // The next have no more free slots than this one: only other limits of types let them take what it does not.
-      if (session->type_credits.empty()) return false;
+      // The next have no more free slots than this one: only limits of types and of suspects set them apart.
+      if (session->type_credits.empty() && context_.state.LeasesOf(number).suspects == 0) return false;
       continue;
     }
     const LaneClass& lane_class = *lane->ready->owner;
+    const uint32_t running = context_.state.LeasesOf(number).count;
+    if (IsolationOf(lane_class.type) == Isolation::kAlone) {
+      if (running > 0) {
+        reservations_.Reserve(number, lane_class.queue, lane_class.type);
+        continue;
+      }
+      reservations_.Release(reservations_.HolderOf(lane_class.queue, lane_class.type));
+    }
     const uint32_t turn = lower_turn ? kSharedChunk : ResumeTurn(&lane);
     const Deliverer::Head head{lane_class.type, static_cast<uint8_t>(kUrgencies - 1 - lane_class.urgency),
                                lane->ready_since};
     uint64_t count = std::min<uint64_t>(session->credit, kChunk);
-    const uint32_t running = context_.state.LeasesOf(number).count;
     if (tier == 0) count = std::min<uint64_t>(count, session->concurrency - running);
     // Few tasks are shared among those who could take them: the free, or, when there are none, those who prefetch.
     const uint64_t sharers = tier == 0 ? subscription->free_takers : subscription->takers.size();
@@ -341,7 +376,7 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
     count = std::min(count, std::max<uint64_t>(1, waiting / sharers));
     if (lane->queue->shared) count = std::min<uint64_t>(count, turn);
     const bool others = ReadyIndex::HasLower(*subscription, lane_class.urgency);
-    if (lower_turn) {
+    if (lower_turn || IsSuspect(head.type)) {
       count = 1;
     } else if (others) {
       count = std::min<uint64_t>(
@@ -476,6 +511,7 @@ Time Dispatcher::OldestSince(QueueState* queue) {
 void Dispatcher::Describe(QueueState* of, QueueView* view) {
   const QueueState& queue = *of;
   view->oldest_available = OldestSince(of);
+  view->suspects = context_.state.RunningSuspects(queue.id) + ready_.Suspects(queue.id);
   std::vector<TypeId> waiting_types = ready_.ReadyTypes(queue.id);
   for (const auto& [type, lanes] : held_back_.TypesOf(queue.id)) waiting_types.push_back(type);
   std::sort(waiting_types.begin(), waiting_types.end());

@@ -12,6 +12,7 @@
 #include "broker/core/dispatch/meters.h"
 #include "broker/core/dispatch/ready_index.h"
 #include "broker/core/dispatch/sessions.h"
+#include "broker/core/quarantine/reservations.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/tasks/timers.h"
@@ -27,6 +28,7 @@ enum class Unwilling : uint8_t {
   kManyTasks,     // it holds as many as a worker may
   kNoTypeCredit,  // it runs as many of the type as it wants to
   kNoFreeSlot,    // it would have to wait at the worker, but a throttle counts it
+  kIsolating,     // it runs a suspect alone, or is being emptied for that
 };
 
 // Chooses the next lane for whoever has credit: the most urgent priority first; within it, queue by queue, the group
@@ -81,6 +83,7 @@ class Dispatcher : public SessionObserver {
   bool stopped() const { return stopped_; }
   Unwilling WhyNot(const Session& session, const TaskPlace& place) const;
   Deliverer& deliverer() { return deliverer_; }
+  const quarantine::Reservations& reservations() const { return reservations_; }
   Meters& meters() { return meters_; }
   const ReadyIndex& ready() const { return ready_; }
   const Sessions& sessions() const { return *sessions_; }
@@ -124,8 +127,11 @@ class Dispatcher : public SessionObserver {
   uint32_t ResumeTurn(Lane** lane);
   // The lane to serve next; null: none that the session takes. `lower_turn`: it is the turn of a lower priority.
   Lane* ChooseLane(Subscription* subscription, const Session& session, bool* lower_turn);
-  // `running`: tasks that it holds.
-  Unwilling WhyNot(const Session& session, uint32_t running) const;
+  // The lane that the session is reserved for. Null: there is none, or it cannot be served, which ends the reservation.
+  Lane* ReservedLane(const Subscription& subscription, const Session& session);
+  // Whether the session may get a suspect of this class, now or once it is empty.
+  bool TakesSuspect(const Session& session, const LaneClass& lane_class) const;
+  Unwilling WhyNot(const Session& session, const LeaseList& leases) const;
   Unwilling WhyNot(const Session& session, int tier, const TaskPlace& place) const;
   // The next lane of a class that the session takes; null: none.
   Lane* FirstTaken(const Session& session, const LaneClass& lane_class) const;
@@ -146,6 +152,7 @@ class Dispatcher : public SessionObserver {
   LaneOrder drop_order_;  // of queues that give up their oldest tasks: lanes that may give one; none of FIFO keys
   // Lanes with tasks that wait but are not ready: another has their key, or a meter of their group or key is closed.
   LaneOrder held_back_;
+  quarantine::Reservations reservations_;
   Sessions* sessions_ = nullptr;
   absl::btree_map<std::string, std::unique_ptr<Subscription>> subscriptions_;  // by queues and types
   struct CutTurn {

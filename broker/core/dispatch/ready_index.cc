@@ -435,6 +435,18 @@ std::pair<Time, LaneId> ReadyIndex::Oldest(QueueId queue) const {
   return oldest;
 }
 
+uint64_t ReadyIndex::Suspects(QueueId queue) const {
+  uint64_t suspects = 0;
+  auto it = classes_.lower_bound({queue, WithIsolation(TypeId(), Isolation::kSuspect), 0});
+  for (; it != classes_.end() && it->second->queue == queue; ++it) {
+    VisitLanes(*it->second, [&](Lane* lane) {
+      suspects += lane->key.fifo ? 1 : lane->timed_count();
+      return true;
+    });
+  }
+  return suspects;
+}
+
 std::vector<TypeId> ReadyIndex::ReadyTypes(QueueId queue) const {
   std::vector<TypeId> types;
   for (auto it = classes_.lower_bound({queue, TypeId(), 0}); it != classes_.end(); ++it) {

@@ -267,6 +267,8 @@ class ReadyIndex {
   void VisitReady(absl::FunctionRef<bool(const LaneClass& lane_class, const Lane& lane)> visit) const;
   // The ready lane whose head has waited longest, and since when; kNever: none is.
   std::pair<Time, LaneId> Oldest(QueueId queue) const;
+  // Suspects in ready lanes.
+  uint64_t Suspects(QueueId queue) const;
   // Types with ready lanes, ascending, each once.
   std::vector<TypeId> ReadyTypes(QueueId queue) const;
 

@@ -412,7 +412,7 @@ void Sessions::End(Session* session, bool goodbye) {
     if (goodbye) {
       lifecycle_.Release(lease, session->worker_name, false);
     } else {
-      lifecycle_.Lose(lease, session->worker_name);
+      lifecycle_.Lose(lease, session->worker_name, /*suspicious=*/!session->awaited);
     }
     ++returned;
   }

@@ -306,15 +306,16 @@ class Rebuilder {
       PutQueueRecord(new_, *queue);
     }
     if (has_type) return;
+    const TypeId type = WithoutIsolation(task.type);
     records::TypeRecord record;
     record.set_name(spec.type());
     *record.mutable_labels() = spec.worker_labels();
     const std::string labels = LabelText(record.labels());
     if (record.name().empty() || !state.FindType(record.name(), labels).empty()) {
-      record.set_name(fmt::format("recovered-{}", task.type.value()));
+      record.set_name(fmt::format("recovered-{}", type.value()));
     }
-    state.AddType(task.type, record.name(), labels);
-    new_.Put(Family::kMeta, keys_.Type(task.type), record);
+    state.AddType(type, record.name(), labels);
+    new_.Put(Family::kMeta, keys_.Type(type), record);
   }
 
   // A key's lane has one number; blocks of an earlier life of it may name another. The old state's counts, otherwise

@@ -68,13 +68,13 @@ TypeId CoreState::FindType(std::string_view name, std::string_view labels) const
 }
 
 std::string_view CoreState::TypeName(TypeId id) const {
-  auto found = type_names_.find(id);
+  auto found = type_names_.find(WithoutIsolation(id));
   return found == type_names_.end() ? std::string_view() : std::string_view(found->second.name);
 }
 
 std::string_view CoreState::TypeLabels(TypeId id) const {
   if (!labelled_types_) return {};
-  auto found = type_names_.find(id);
+  auto found = type_names_.find(WithoutIsolation(id));
   return found == type_names_.end() ? std::string_view() : std::string_view(found->second.labels);
 }
 
@@ -310,8 +310,18 @@ Lease* CoreState::AddLease(const Lease& lease) {
   list.last = index;
   ++list.count;
   if (lease.started) ++list.started;
+  if (IsSuspect(lease.type)) [[unlikely]] {
+    ++list.suspects;
+    if (IsolationOf(lease.type) == Isolation::kAlone) ++list.alone;
+    ++running_suspects_[lease.queue];
+  }
   changes_.leased.push_back(index);
   return &leases_[index];
+}
+
+uint32_t CoreState::RunningSuspects(QueueId queue) const {
+  const auto found = running_suspects_.find(queue);
+  return found == running_suspects_.end() ? 0 : found->second;
 }
 
 void CoreState::RemoveLease(uint32_t index) {
@@ -321,6 +331,11 @@ void CoreState::RemoveLease(uint32_t index) {
   (lease.next == kNoLease ? list.last : leases_[lease.next].previous) = lease.previous;
   --list.count;
   if (lease.started) --list.started;
+  if (IsSuspect(lease.type)) [[unlikely]] {
+    --list.suspects;
+    if (IsolationOf(lease.type) == Isolation::kAlone) --list.alone;
+    if (--running_suspects_[lease.queue] == 0) running_suspects_.erase(lease.queue);
+  }
   lease_index_.erase(lease.task);
   if (lease.exceptional) records_.erase(lease.task);
   if (last_lease_ == index) last_lease_ = kNoLease;

@@ -27,6 +27,7 @@
 #include "broker/core/state/lane.h"
 #include "broker/core/state/run_sketch.h"
 #include "broker/core/state/young_keys.h"
+#include "broker/model/isolation.h"
 #include "broker/model/meter.h"
 #include "broker/model/queue_times.h"
 #include "broker/model/task_terms.h"
@@ -156,6 +157,9 @@ struct LeaseList {
   uint32_t last = kNoLease;
   uint32_t count = 0;
   uint32_t started = 0;
+  // At most 1, except while a delta is replayed.
+  uint16_t suspects = 0;
+  uint16_t alone = 0;  // suspects with Isolation::kAlone
 };
 
 // Numbers that are given out once.
@@ -231,7 +235,7 @@ class CoreState {
   std::string_view TypeLabels(TypeId id) const;
   // The one that stands for all types of the same name where they count together: throttles, usual run times. The
   // oldest of them.
-  TypeId BaseType(TypeId id) const { return labelled_types_ ? FindBaseType(TypeName(id)) : id; }
+  TypeId BaseType(TypeId id) const { return labelled_types_ ? FindBaseType(TypeName(id)) : WithoutIsolation(id); }
   TypeId FindBaseType(std::string_view name) const;
   void AddType(TypeId id, std::string name, std::string labels);
   size_t type_count() const { return type_names_.size(); }
@@ -288,6 +292,7 @@ class CoreState {
   const absl::btree_map<BlockId, std::unique_ptr<BlockState>>& blocks() const { return blocks_.all(); }
 
   // --- leases ---
+  uint32_t RunningSuspects(QueueId queue) const;
   Lease* FindLease(TaskId task);
   Lease& LeaseAt(uint32_t index) { return leases_[index]; }
   LeaseList& LeasesOf(SessionNumber session);
@@ -435,6 +440,7 @@ class CoreState {
   IdMap<BlockState, 32'768> blocks_;
   std::vector<Lease> leases_;
   std::vector<uint32_t> free_leases_;
+  absl::flat_hash_map<QueueId, uint32_t> running_suspects_;
   absl::flat_hash_map<TaskId, uint32_t> lease_index_;
   uint32_t last_lease_ = kNoLease;  // that was looked up last
   absl::flat_hash_map<TaskId, Record> records_;

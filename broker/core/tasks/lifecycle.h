@@ -52,8 +52,8 @@ class Lifecycle {
   // Given back unfinished; not an attempt. `reported`: by its worker, under this lease; otherwise the broker takes it
   // back.
   void Release(Lease* lease, std::string_view worker, bool reported);
-  // Its worker is gone: an attempt, if it was started.
-  void Lose(Lease* lease, std::string_view worker);
+  // Its worker is gone. `suspicious`: a task may be the cause, as opposed to a restart of the broker.
+  void Lose(Lease* lease, std::string_view worker, bool suspicious);
   void FinishCancelled(Lease* lease, std::string_view worker, bool reported);
   // Asks for its end; the reason is kept with the task.
   void RequestCancel(Lease* lease, std::string_view reason);
@@ -187,6 +187,8 @@ class Lifecycle {
   // A running task goes back to waiting until `due`; it dies instead if its life is over by then. `stored`: as loaded
   // before; null if it cannot be read. Tells whoever watches it.
   void Return(Lease* lease, const StoredTask* stored, records::TaskRecord&& record, Time due, TimerKind kind);
+  // Returns it to the position that it had before its delivery, without an attempt.
+  void ReturnInPlace(Lease* lease, records::TaskRecord&& record);
   // The janitor passes over tasks that run, and does not know of lives that begin anew: it has to look at `deadline`.
   void NoteDeadline(TaskId task, Time deadline);
   // A task becomes due for the first time, or anew after its redrive: its life begins.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "broker/core/quarantine/suspicion.h"
 #include "broker/core/state/lane_head.h"
 #include "broker/core/tasks/backoff.h"
 #include "broker/core/tasks/lifecycle.h"
@@ -30,6 +31,7 @@ void Lifecycle::Complete(Lease* lease, std::string_view worker, std::string_view
   }
   const TaskId task = lease->task;
   records::TaskRecord record = TakeRecord(*lease);
+  quarantine::ClearSuspicion(&record);
   record.set_attempt(lease->attempt);
   record.set_last_token(lease->token.value());
   AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_COMPLETED, {}, &record);
@@ -97,6 +99,7 @@ void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& err
   QueueState* queue = context_.state.FindQueue(lease->queue);
   context_.Promise(*queue);
   records::TaskRecord record = TakeRecord(*lease);
+  quarantine::ClearSuspicion(&record);
   record.set_attempt(attempt);
   record.set_last_token(lease->token.value());
   AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_FAILED, error, &record);
@@ -121,6 +124,7 @@ void Lifecycle::Snooze(Lease* lease, std::string_view worker, Span delay) {
   records::TaskRecord record = RecordOf(*lease);
   record.set_attempt(lease->attempt - 1u);
   record.set_last_token(lease->token.value());
+  quarantine::ClearSuspicion(&record);
   AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_SNOOZED, {}, &record);
   const auto stored = LoadRunning(*lease, record);
   Return(lease, stored.ok() ? &*stored : nullptr, std::move(record), context_.now.wall + delay, TimerKind::kRetryable);
@@ -130,9 +134,14 @@ void Lifecycle::Release(Lease* lease, std::string_view worker, bool reported) {
   if (lease->cancel_requested) return FinishCancelled(lease, worker, reported);
   context_.Promise(*context_.state.FindQueue(lease->queue));
   records::TaskRecord record = RecordOf(*lease);
-  record.set_attempt(lease->attempt - 1u);
   if (lease->started) AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_RELEASED, {}, &record);
   if (reported) record.set_last_token(lease->token.value());
+  if (reported && lease->started) quarantine::ClearSuspicion(&record);
+  ReturnInPlace(lease, std::move(record));
+}
+
+void Lifecycle::ReturnInPlace(Lease* lease, records::TaskRecord&& record) {
+  record.set_attempt(lease->attempt - 1u);
   Time since = record.run_time();
   const auto stored = LoadRunning(*lease, record);
   // It waits again where it stood: a scheduled task since it was due.
@@ -143,14 +152,20 @@ void Lifecycle::Release(Lease* lease, std::string_view worker, bool reported) {
   Return(lease, stored.ok() ? &*stored : nullptr, std::move(record), since, TimerKind::kReturned);
 }
 
-void Lifecycle::Lose(Lease* lease, std::string_view worker) {
-  if (!lease->started) return Release(lease, worker, false);
+void Lifecycle::Lose(Lease* lease, std::string_view worker, bool suspicious) {
+  if (!lease->started && lease->cancel_requested) return FinishCancelled(lease, worker, false);
   QueueState* queue = context_.state.FindQueue(lease->queue);
   context_.Promise(*queue);
   records::TaskRecord record = RecordOf(*lease);
-  record.set_attempt(lease->attempt);
+  // Unstarted deliveries count too: a task can crash its worker before the start is reported.
+  const bool poison = suspicious && quarantine::CountLoss(queue->settings.max_crashes, &record);
+  if (!lease->started && !poison) return ReturnInPlace(lease, std::move(record));
+  if (lease->started) record.set_attempt(lease->attempt);
   AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_LOST,
-             {"worker lost", "the worker's connection broke or its lease ran out before the attempt ended", ""},
+             {"worker lost",
+              poison ? "the task repeatedly crashed its worker, the last time while it ran alone"
+                     : "the worker's connection broke or its lease ran out before the attempt ended",
+              ""},
              &record);
   context_.state.Count(queue, Counter::kFailedTotal, 1);
   ++queue->times.attempts_lost;
@@ -158,9 +173,13 @@ void Lifecycle::Lose(Lease* lease, std::string_view worker) {
   const RetryPolicy policy = stored.ok() ? PolicyOf(*queue, *stored) : queue->settings.retry_policy;
   if (lease->cancel_requested) {
     EndWithRecord(lease, std::move(record), State::kCancelled, DeadReason::kNone);
-  } else if (lease->attempt - record.attempt_base() >= policy.max_attempts) {
+  } else if (poison) {
+    ++queue->times.quarantined;
+    EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kQuarantined);
+  } else if (policy.max_attempts == 1) {
     EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kAttemptsUsedUp);
   } else {
+    record.set_attempt_base(record.attempt_base() + 1);
     Return(lease, stored.ok() ? &*stored : nullptr, std::move(record), context_.now.wall, TimerKind::kReturned);
   }
 }
@@ -267,7 +286,7 @@ void Lifecycle::Return(Lease* lease, const StoredTask* stored, records::TaskReco
     NoteDeadline(task, DeadlineOf(stored->extras(), create_time, &record).time);
   }
   // A lane of a FIFO key is not made anew here: its hold keeps it, and purging it, too, while its task runs.
-  Lane* lane = LaneFor(lease->lane(), lease->fifo ? 0 : lease->lane_name);
+  Lane* lane = LaneFor(LaneOf(record), lease->fifo ? 0 : lease->lane_name);
   if (lane->hold() != nullptr && lane->hold()->task == task) context_.state.SetHold(lane, KeyHold{task, due});
   context_.state.Count(lane->queue, Counter::kRunning, -1);
   record.set_state(static_cast<uint32_t>(kind == TimerKind::kRetryable ? State::kRetryable : State::kAvailable));
@@ -304,6 +323,7 @@ void Lifecycle::PutFinalRecord(TaskId task, QueueState* queue, State state, Dead
   if (state == State::kCancelled) retention = settings.cancelled_retention.value_or(retention);
   // What a redrive would go on from stays with a dead task.
   if (state != State::kDead) DropCheckpoint(task, record);
+  quarantine::EndIsolation(record);
   record->clear_slot();
   record->set_state(static_cast<uint32_t>(state));
   record->set_dead_reason(static_cast<uint32_t>(reason));

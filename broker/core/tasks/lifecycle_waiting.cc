@@ -1,5 +1,6 @@
 // Waiting tasks that leave their lane other than to a worker, and finished ones that come back or are forgotten.
 
+#include "broker/core/quarantine/suspicion.h"
 #include "broker/core/state/lane_head.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/storage/task_records.h"
@@ -194,6 +195,7 @@ void Lifecycle::Redrive(StoredTask task) {
   record.set_run_time(due);
   record.set_attempt_base(record.attempt());
   record.set_redriven(true);
+  quarantine::ClearSuspicion(&record);
   record.clear_end_time();
   record.clear_forget_time();
   record.clear_dead_reason();

@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "broker/core/quarantine/suspicion.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/storage/task_records.h"
 #include "common/status.h"
@@ -103,6 +104,7 @@ absl::StatusOr<UpdateReply> Lifecycle::Change(const StoredTask& stored, const Ta
     state = WasHandedOut(record) ? State::kRetryable : State::kScheduled;
     kind = state == State::kRetryable ? TimerKind::kRetryable : TimerKind::kPostponed;
   }
+  quarantine::ClearSuspicion(&record);
   SetLane(place.lane, place.type, task.priority, &record);
   record.set_state(static_cast<uint32_t>(state));
   record.set_lane_id(lane->id.value());

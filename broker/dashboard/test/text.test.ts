@@ -113,6 +113,7 @@ test('dead tasks are grouped by what their errors have in common', () => {
 test('a queue that is late, full or failing has troubles, and one that works has none', () => {
   assert.deepEqual(troublesOf({ stats: { available: '9', oldestAge: '59s', retryable: '50', finishRate: 1 } }), []);
   assert.equal(troublesOf({ stats: { retryable: '50' } })[0]?.kind, 'failing');
+  assert.equal(troublesOf({ stats: { suspects: '2' } })[0]?.text, '2 tasks suspected of crashing workers');
   const troubles = troublesOf({ settings: { maxWaiting: '9' }, stats: { available: '9', oldestAge: '61s' } });
   assert.deepEqual(
     troubles.map(({ kind }) => kind),

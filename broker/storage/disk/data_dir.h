@@ -18,7 +18,11 @@ namespace penstock::broker {
 // 2: slots, timers and sections of deltas of changed tasks, unique scopes and limits of queues, which format 1 has not.
 // 3: checkpoints that are stored over many commits.
 // 4: attempts within a TaskRecord, TaskRecords within the history, addresses of the history as differences.
-inline constexpr uint64_t kDataFormat = 4;
+// 5: isolation bits in the type ids of lanes, leases, TaskRecords and history (broker/model/isolation.h).
+inline constexpr uint64_t kDataFormat = 5;
+// The oldest format whose brokers may lead after this one during a rolling upgrade. A leader of format 4 keeps
+// suspects without delivering them. Raise this with the first change that such a leader would lose or misread.
+inline constexpr uint64_t kOldestLeaderFormat = 4;
 
 // An open data folder. Owned by the server; keeps other brokers out for as long as it lives. Any thread may ask.
 class DataDir {

@@ -32,6 +32,11 @@ function settingsOf(now: QueueSettings): Setting[] {
       initial: String(now.retryPolicy?.maxAttempts ?? ''),
       write: (text) => ({ retryPolicy: { maxAttempts: parseCount(text) } }),
     },
+    {
+      ...{ name: 'max-crashes', label: 'Max crashes', path: 'maxCrashes' },
+      initial: String(now.maxCrashes ?? ''),
+      write: (text) => ({ maxCrashes: parseCount(text) }),
+    },
     span('run-timeout', 'Run timeout', 'runTimeout'),
     backoff('initial-backoff', 'Initial backoff', 'initialBackoff'),
     backoff('max-backoff', 'Max backoff', 'maxBackoff'),

@@ -56,6 +56,7 @@ function Settings({ queue }: { queue: Queue }) {
       <Facts
         rows={[
           ['Max attempts', retry.maxAttempts],
+          ['Max crashes', settings.maxCrashes],
           ['Backoff', `${backoff}, from ${duration(retry.initialBackoff)} to ${duration(retry.maxBackoff)}`],
           ['Run timeout', duration(settings.runTimeout)],
           ['Max waiting', limits.length > 0 ? `${limits.join(', ')}; then ${overflow}` : 'no limit'],

@@ -66,11 +66,12 @@ function Waits({ task, why: { reasons = [], position, startsIn } }: Required<Sto
   );
 }
 
-function Runs({ task: { worker, progress, cancelRequested, stuck } }: { task: Task }) {
+function Runs({ task: { worker, progress, cancelRequested, stuck, waitingReason, lostRuns } }: { task: Task }) {
   return (
     <section class={`verdict ${stuck ? 'bad' : 'busy'}`} aria-label="Progress">
       <h2>
-        It runs on <a href={href('workers', '', { find: worker })}>{worker}</a>
+        {waitingReason ? 'Prefetched, and waiting to start on' : 'It runs on'}{' '}
+        <a href={href('workers', '', { find: worker })}>{worker}</a>
       </h2>
       {progress && (
         <>
@@ -84,6 +85,7 @@ function Runs({ task: { worker, progress, cancelRequested, stuck } }: { task: Ta
           </p>
         </>
       )}
+      {!!lostRuns && <p>Consecutive runs that were lost with their worker: {lostRuns}.</p>}
       {cancelRequested && <p>Its handler was asked to stop, and has not ended yet.</p>}
       {stuck && <p>It is stuck: the attempt was given up, but its handler still holds a slot.</p>}
     </section>

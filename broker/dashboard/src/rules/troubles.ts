@@ -8,7 +8,17 @@ export type Level = 'bad' | 'warn';
 
 export interface Trouble {
   level: Level;
-  kind: 'no worker' | 'full' | 'paused' | 'partly paused' | 'cooling' | 'draining' | 'late' | 'failing' | 'dead';
+  kind:
+    | 'no worker'
+    | 'full'
+    | 'paused'
+    | 'partly paused'
+    | 'cooling'
+    | 'draining'
+    | 'late'
+    | 'failing'
+    | 'crashing'
+    | 'dead';
   text: string;
   pause?: QueuePause;
 }
@@ -53,6 +63,10 @@ export function troublesOf({ stats = {}, settings = {}, pauses = [], paused, dra
   }
   if (num(stats.retryable) >= Math.max(failingTasks, 60 * (stats.finishRate ?? 0))) {
     troubles.push({ level: 'warn', kind: 'failing', text: `${count(stats.retryable)} tasks wait for another attempt` });
+  }
+  if (stats.suspects) {
+    const text = `${some(num(stats.suspects), 'task')} suspected of crashing workers`;
+    troubles.push({ level: 'warn', kind: 'crashing', text });
   }
   if (stats.dead) troubles.push({ level: 'warn', kind: 'dead', text: some(num(stats.dead), 'dead task') });
   return troubles;

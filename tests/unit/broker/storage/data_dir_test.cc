@@ -49,7 +49,7 @@ TEST_F(DataDirTest, NewFolderIsPrivateAndKeepsItsInstance) {
   struct stat info;
   ASSERT_EQ(stat(path_.c_str(), &info), 0);
   EXPECT_EQ(info.st_mode & 0777, 0700u);
-  EXPECT_EQ(Read(path_ + "/FORMAT"), "format=4\nmin_reader=4\ninstance=" + instance + "\n");
+  EXPECT_EQ(Read(path_ + "/FORMAT"), "format=5\nmin_reader=5\ninstance=" + instance + "\n");
   absl::StatusOr<std::unique_ptr<DataDir>> again = DataDir::Open(path_);
   ASSERT_TRUE(again.ok()) << again.status();
   EXPECT_EQ((*again)->instance(), instance);
@@ -93,13 +93,13 @@ TEST_F(DataDirTest, FileInsteadOfFolderIsRefused) {
 
 TEST_F(DataDirTest, FolderOfANewerPenstockIsRefused) {
   std::filesystem::create_directory(path_);
-  for (const char* format : {"5", "6"}) {
-    const std::string text = std::string("format=") + format + "\nmin_reader=5\ninstance=abc\nfeature=x\n";
+  for (const char* format : {"6", "7"}) {
+    const std::string text = std::string("format=") + format + "\nmin_reader=6\ninstance=abc\nfeature=x\n";
     Write(path_ + "/FORMAT", text);
     for (const absl::Status& status : {OpenError(path_), DataDir::OpenReadOnly(path_).status()}) {
       EXPECT_TRUE(absl::IsFailedPrecondition(status));
       EXPECT_EQ(Message(status), "a newer Penstock wrote " + path_ +
-                                     ": it takes one that reads storage format 5, this one reads format 4");
+                                     ": it takes one that reads storage format 6, this one reads format 5");
     }
     EXPECT_EQ(Read(path_ + "/FORMAT"), text);
   }
@@ -117,12 +117,12 @@ TEST_F(DataDirTest, FolderOfFormat1IsRaisedByABrokerAndNotByLooking) {
   const auto opened = DataDir::Open(path_);
   ASSERT_TRUE(opened.ok()) << opened.status();
   EXPECT_EQ((*opened)->instance(), "abc");
-  EXPECT_EQ(Read(path_ + "/FORMAT"), "format=4\nmin_reader=4\ninstance=abc\nfeature=x\n");
+  EXPECT_EQ(Read(path_ + "/FORMAT"), "format=5\nmin_reader=5\ninstance=abc\nfeature=x\n");
 }
 
 TEST_F(DataDirTest, NewerFormatThatThisVersionMayReadIsTaken) {
   std::filesystem::create_directory(path_);
-  Write(path_ + "/FORMAT", "format=5\nmin_reader=4\ninstance=abc\nfeature=x\n");
+  Write(path_ + "/FORMAT", "format=6\nmin_reader=5\ninstance=abc\nfeature=x\n");
   absl::StatusOr<std::unique_ptr<DataDir>> dir = DataDir::Open(path_);
   ASSERT_TRUE(dir.ok()) << dir.status();
   EXPECT_EQ((*dir)->instance(), "abc");
