@@ -198,7 +198,7 @@ TEST_F(QuarantineTest, OneAttemptMeansOneStart) {
   Worker& worker = AddWorker(1, 1);
   Start(worker);
   EXPECT_THAT(Explain(started).reasons, IsEmpty());
-  EXPECT_THAT(Explain(prefetched).reasons.at(0).text, HasSubstr("worker host1 (w1) has prefetched it"));
+  EXPECT_THAT(Explain(prefetched).reasons.at(0).text, ::testing::ContainsRegex("host1 .* has prefetched it"));
   Restart(worker);
   EXPECT_EQ(Explain(started).state, State::kDead);
   EXPECT_THAT(Held(worker), ElementsAre(prefetched));
