@@ -36,8 +36,8 @@ test_packages=(
   clang-format clang-tidy shellcheck                              # linters
 )
 
-# Caches and load balancers for the tests; install them with ensure_proxies.
-proxy_packages=(haproxy nginx libnginx-mod-stream varnish)
+# Caches, load balancers and the example applications' database; install them with ensure_proxies.
+proxy_packages=(haproxy nginx libnginx-mod-stream varnish postgresql)
 
 # For deploy/package: what CPack asks for, to find what programs depend on.
 # shellcheck disable=SC2034

@@ -15,6 +15,7 @@ CONDITIONS = {
         ["git", "-c", "safe.directory=*", "ls-files", "--error-unmatch", "CMakeLists.txt"],
         "needs git and a git checkout",
     ),
+    "postgresql": (["sh", "-c", "ls /usr/lib/postgresql/*/bin/initdb"], "needs postgresql"),
     "python-grpc": (
         ["/usr/bin/python3", "-c", "import google.protobuf, grpc, grpc_tools, yaml"],
         "needs python3-grpcio, python3-grpc-tools, python3-protobuf and python3-yaml",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import socket
 from collections.abc import Iterator
 
@@ -26,5 +27,6 @@ def _no_default_endpoint(refusing_endpoint: str, monkeypatch: pytest.MonkeyPatch
 
 @pytest.fixture(autouse=True)
 def _no_token_of_the_user(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delenv("PENSTOCK_TOKEN", raising=False)
-    monkeypatch.delenv("PENSTOCK_TOKEN_FILE", raising=False)
+    for name in list(os.environ):
+        if name.startswith(("PENSTOCK_TOKEN", "PENSTOCK_TLS")):
+            monkeypatch.delenv(name)
