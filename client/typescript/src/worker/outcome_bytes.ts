@@ -5,7 +5,8 @@ import { encodeValue, type Codecs } from '../payload';
 import type { Writer } from '../wire';
 import { RejectError, Release, RetryError, Snooze } from './outcomes';
 import { outcomeDone, outcomeOther, type Limits } from './protocol';
-import { cut, cutMiddle, type TaskContext } from './task_context';
+import type { TaskContext } from './task_context';
+import { cut, cutMiddle } from './text';
 
 const errorTypeMax = 256;
 // Fields of TaskOutcome and of Completed.

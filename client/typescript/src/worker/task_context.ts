@@ -2,10 +2,11 @@ import { invalidField, PenstockError } from '../errors';
 import { encodeTaskSpec, type Delivery, type TaskSpecInit } from '../gen/messages';
 import { checkSpec, toSpec } from '../task_spec';
 import type { AnyTasks, PayloadOf, TaskMap, TaskOptions } from '../task_types';
-import { traceHeaders } from '../tracing';
+import { injectTrace } from '../tracing';
 import { Writer } from '../wire';
 import type { CancelReason } from './outcomes';
 import type { ContextLinks } from './protocol';
+import { cut } from './text';
 
 /** What a completion may enqueue. */
 const followUpsMax = 1000;
@@ -144,8 +145,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   ): void {
     const spec = toSpec(queue, type, payload, options, this.#links.codecs);
     checkSpec(spec, followUpPayloadMax);
-    const trace = traceHeaders();
-    if (trace !== undefined) spec.headers = { ...trace, ...spec.headers };
+    injectTrace(spec);
     const w = (this.#followUps ??= new Writer());
     const start = w.pos;
     try {
@@ -188,25 +188,4 @@ function writeFollowUp(w: Writer, spec: TaskSpecInit): void {
   const at = w.begin();
   encodeTaskSpec(w, spec);
   w.end(at);
-}
-
-/** The beginning of a text, at most so many bytes of it. */
-export function cut(text: string, bytesMax: number): string {
-  if (typeof text !== 'string') text = String(text);
-  if (text.length * 3 <= bytesMax || Buffer.byteLength(text) <= bytesMax) return text;
-  const bytes = Buffer.from(text);
-  let end = bytesMax;
-  while ((bytes[end]! & 0xc0) === 0x80) end--;
-  return bytes.toString('utf8', 0, end);
-}
-
-/** Its beginning and its end, for the cause of an error mostly stands in one of them. */
-export function cutMiddle(text: string, bytesMax: number): string {
-  if (text.length * 3 <= bytesMax || Buffer.byteLength(text) <= bytesMax) return text;
-  const gap = '\n[...]\n';
-  const keep = Math.floor((bytesMax - gap.length) / 2);
-  const bytes = Buffer.from(text);
-  let from = bytes.length - keep;
-  while ((bytes[from]! & 0xc0) === 0x80) from++;
-  return cut(text, keep) + gap + bytes.toString('utf8', from);
 }

@@ -1,0 +1,118 @@
+// Turns any thrown value into plain data of bounded size. Nothing here throws, whatever the value's getters do.
+import { inspect, types } from 'node:util';
+import { PenstockError } from '../errors';
+import { cut, cutMiddle } from './text';
+
+const typeBytesMax = 256;
+const fieldBytesMax = 256;
+const fieldsMax = 16;
+/** Bounds long and circular chains of causes. */
+const errorsMax = 8;
+
+export interface ErrorReport {
+  type: string;
+  message: string;
+  /** Empty for a value that is not an Error. */
+  stack: string;
+  /** The error's own primitive properties, such as `code`. */
+  fields: Record<string, string | number | boolean>;
+  cause?: ErrorReport;
+  /** The members of an AggregateError. */
+  errors?: ErrorReport[];
+}
+
+function orElse<Value>(read: () => Value, fallback: Value): Value {
+  try {
+    return read();
+  } catch {
+    return fallback;
+  }
+}
+
+/** `instanceof`, which itself throws for a revoked proxy. */
+export function isInstance<Instance>(value: unknown, type: new (...args: never[]) => Instance): value is Instance {
+  return orElse(() => value instanceof type, false);
+}
+
+/** Also recognizes errors of another realm: under jest, those of Node's own modules are not `instanceof Error`. */
+export function isError(value: unknown): value is Error {
+  if (typeof value !== 'object' || value === null) return false;
+  if (types.isNativeError(value) || isInstance(value, Error)) return true;
+  return orElse(() => Object.prototype.toString.call(value) === '[object DOMException]', false);
+}
+
+function textOf(read: () => unknown): string {
+  return orElse(() => {
+    const value = read();
+    return typeof value === 'string' ? value : inspect(value, { breakLength: Infinity });
+  }, '(unreadable)');
+}
+
+function typeOf(error: Error): string {
+  if (error instanceof PenstockError) return error.code;
+  const className = error.constructor.name;
+  return ['', 'Error', 'DOMException'].includes(className) ? error.name : className;
+}
+
+function fieldsOf(error: Error): ErrorReport['fields'] {
+  const fields: ErrorReport['fields'] = {};
+  for (const [key, value] of Object.entries(error).slice(0, fieldsMax) as [string, unknown][]) {
+    if (['name', 'message', 'stack', 'cause'].includes(key)) continue;
+    if (typeof value === 'string') fields[key] = cut(value, fieldBytesMax);
+    else if (typeof value === 'number' || typeof value === 'boolean') fields[key] = value;
+  }
+  return fields;
+}
+
+function stackOf(error: Error, message: string, bytesMax: number): string {
+  const stack = textOf(() => error.stack ?? '');
+  // The stack repeats the message, and a long one would displace the frames.
+  const shortened = stack.replace(message, () => cutMiddle(message, 512));
+  return cutMiddle(shortened, bytesMax);
+}
+
+/** Each message and each stack of the report has at most `bytesMax` bytes. */
+export function reportError(thrown: unknown, bytesMax = 4096): ErrorReport {
+  const seen = new Set<unknown>();
+  const isNew = (value: unknown): boolean => value !== undefined && !seen.has(value) && seen.size < errorsMax;
+  const visit = (value: unknown): ErrorReport => {
+    seen.add(value);
+    const message = textOf(() => (isError(value) ? value.message : value));
+    const report: ErrorReport = { type: typeof value, message: cutMiddle(message, bytesMax), stack: '', fields: {} };
+    if (!isError(value)) return report;
+    const type = textOf(() => typeOf(value));
+    report.type = cut(type, typeBytesMax);
+    report.stack = stackOf(value, message, bytesMax);
+    report.fields = orElse(() => fieldsOf(value), {});
+    const cause = orElse(() => value.cause, undefined);
+    if (isNew(cause)) report.cause = visit(cause);
+    const members = orElse<unknown[]>(() => {
+      const { errors } = value as { errors?: unknown };
+      return Array.isArray(errors) ? (errors.slice(0, errorsMax) as unknown[]) : [];
+    }, []);
+    for (const member of members) if (isNew(member)) (report.errors ??= []).push(visit(member));
+    return report;
+  };
+  return visit(thrown);
+}
+
+/** The stacks of an error, its members and its causes. */
+export function formatReport({ type, message, stack, cause, errors = [] }: ErrorReport): string {
+  // A message that was assigned after construction is missing from the stack.
+  const heading = stack !== '' && stack.includes(message.slice(0, 40)) ? [] : [`${type}: ${message}`];
+  return [
+    ...heading,
+    ...(stack === '' ? [] : [stack]),
+    ...errors.map((member) => `including ${formatReport(member)}`),
+    ...(cause === undefined ? [] : [`caused by ${formatReport(cause)}`]),
+  ].join('\n');
+}
+
+/** An Error with the report's content, for loggers and for errors from a child process. */
+export function toError({ type, message, stack, fields, cause, errors }: ErrorReport): Error {
+  // Loggers take the type from the name of the class.
+  const Named = Object.defineProperty(class extends Error {}, 'name', { value: type });
+  Object.defineProperty(Named.prototype, 'name', { value: type, writable: true });
+  const error = Object.assign(new Named(message, cause && { cause: toError(cause) }), fields, { stack });
+  return errors === undefined ? error : Object.defineProperty(error, 'errors', { value: errors.map(toError) });
+}

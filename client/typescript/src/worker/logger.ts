@@ -1,0 +1,31 @@
+import { formatReport, reportError } from './error_report';
+
+export const logLevels = ['info', 'warn', 'error'] as const;
+export type LogLevel = (typeof logLevels)[number];
+
+/** A structured logger, such as pino or bunyan. The field `err` is an Error with its `cause`. */
+export type Logger = Record<LogLevel, (fields: Record<string, unknown>, message: string) => void>;
+
+/** A logger that passes text to `write`, for the levels from `lowest` up. */
+export function textLogger(lowest: LogLevel, write: (line: string, level: LogLevel) => void): Logger {
+  const method = (level: LogLevel): Logger[LogLevel] => {
+    if (logLevels.indexOf(level) < logLevels.indexOf(lowest)) return () => undefined;
+    return ({ err }, message) =>
+      write(err === undefined ? message : `${message}: ${formatReport(reportError(err))}`, level);
+  };
+  return { info: method('info'), warn: method('warn'), error: method('error') };
+}
+
+/** A logger that throws must not cost the worker an outcome or a slot, so its messages go to standard error. */
+export function guarded(logger: Logger): Logger {
+  const method =
+    (level: LogLevel): Logger[LogLevel] =>
+    (fields, message) => {
+      try {
+        logger[level](fields, message);
+      } catch (error) {
+        console.error(`penstock: ${message} (the logger failed: ${reportError(error).message})`);
+      }
+    };
+  return { info: method('info'), warn: method('warn'), error: method('error') };
+}
