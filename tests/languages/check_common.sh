@@ -7,7 +7,7 @@ readonly no_tests_selected=5
 kit=${root:?}/tests/languages
 PENSTOCK_BIN=$(realpath -m "${PENSTOCK_BIN:-$root/build/dev/bin}")
 export PENSTOCK_BIN PENSTOCK_BROKER_PROGRAM=$PENSTOCK_BIN/penstock-broker
-unset PENSTOCK_ENDPOINT PENSTOCK_TOKEN PENSTOCK_TOKEN_FILE
+unset PENSTOCK_ENDPOINT PENSTOCK_TOKEN PENSTOCK_TOKEN_FILE "${!PENSTOCK_TLS@}"
 filter='' full='' long='' tests_ran=''
 
 fail() {

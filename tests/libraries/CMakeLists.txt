@@ -8,7 +8,7 @@ endfunction()
 # Also the README's example, which packages the library in the same directory.
 function(penstock_library_check language)
   string(TOLOWER ${language} area)
-  penstock_package_check(${area} client/${area} python-grpc openssl etcd postgresql ${ARGN})
+  penstock_package_check(${area} client/${area} python-grpc openssl etcd nginx postgresql ${ARGN})
   penstock_check(${area}_quick_start
     COMMAND Python3::Interpreter ${PROJECT_SOURCE_DIR}/tests/docs/readme.py ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}/bin ${language}
     AREA ${area} BUILDS programs REQUIRES ${ARGN} COST 20 PROPERTIES RESOURCE_LOCK ${area})

@@ -17,8 +17,8 @@ CONDITIONS = {
     ),
     "postgresql": (["sh", "-c", "ls /usr/lib/postgresql/*/bin/initdb"], "needs postgresql"),
     "python-grpc": (
-        ["/usr/bin/python3", "-c", "import google.protobuf, grpc, grpc_tools, yaml"],
-        "needs python3-grpcio, python3-grpc-tools, python3-protobuf and python3-yaml",
+        ["/usr/bin/python3", "-c", "import google.protobuf, grpc, grpc_tools, h2, yaml"],
+        "needs python3-grpcio, python3-grpc-tools, python3-h2, python3-protobuf and python3-yaml",
     ),
     "python-venv": (
         ["python3", "-c", "import ensurepip, sys; sys.exit(sys.version_info < (3, 11))"],

@@ -149,11 +149,33 @@
     - {call: AdminService.GetQueue, with: {name: $queue}, fails: NOT_FOUND}
     - {do: enqueue, task: {}}
 
-- rule: an empty batch is refused
-  when:
-    - {do: enqueue_many, tasks: [], fails: INVALID_ARGUMENT}
+- rule: an empty batch does nothing and needs no broker
+  given:
+    - network: {c: refuse}
   then:
-    - {do: enqueue_many, tasks: [{}]}
+    - {do: enqueue_many, tasks: [], ok: []}
+
+- rule: a negative delay means now
+  when:
+    - {do: enqueue, task: {delay: -5}, ok: {task_id: !as one}}
+    - {do: enqueue_many, tasks: [{delay: -0.001, type: other}], ok: [{task_id: !as two}]}
+    - {do: work}
+    - {event: run, task_id: $one, run: !as run}
+    - {do: end, run: $run, outcome: done, enqueue: [{delay: -5, payload: follow-up}]}
+  then:
+    - {task: $two, is: {state: available}}
+    - {event: run, spec: {payload: follow-up}}
+
+- rule: a negative delay of a $each means now
+  each: [retry, snooze]
+  given:
+    - {do: work}
+    - {do: enqueue, task: {retry_policy: {initial_backoff: 600, max_backoff: 600}}, ok: {task_id: !as task}}
+    - {event: run, run: !as run}
+  when:
+    - {do: end, run: $run, outcome: $each, delay: -5}
+  then:
+    - {event: run, task_id: $task}
 
 - rule: calls that wait keep no others
   given:

@@ -8,7 +8,8 @@
       - {who: [ann], queues: ['*'], rights: [enqueue]}
       - {who: [rita], queues: ['*'], rights: [enqueue, read, read-payloads]}
       - {who: [wim], queues: ['*'], rights: [work]}
-    tokens: {ann: {who: ann}, rita: {who: rita}, wim: {who: wim}}
+      - {who: [admin], queues: ['*'], rights: [all]}
+    tokens: {ann: {who: ann}, rita: {who: rita}, wim: {who: wim}, admin: {who: admin}}
   given:
     - {do: open, token: $ann}
   when:
@@ -102,3 +103,19 @@
     - {call: AdminService.GetQueue, with: {name: $queue}, ok: {queue: {stats: {enqueued_total: 20}}}}
     - {do: open, client: unknown, token: $unknown_token, timeout: 3600}
     - {do: enqueue, client: unknown, task: {queue: mail.$queue}, fails: UNAUTHENTICATED}
+
+- rule: upserts create and update in the partition of their queue
+  cluster: true
+  partitions: *partitions
+  access: *access
+  given:
+    - {do: open, token: $admin}
+  when:
+    - {do: queue.upsert, queue: mail.$queue, settings: {max_waiting: 1}, repeat: 4}
+    - {do: schedule.upsert, schedule: {name: $name, times: {interval: 3600}, task: {queue: mail.$queue}}, repeat: 4}
+    - {do: throttle.upsert, throttle: {name: $name, queues: [mail.$queue], max_running: 1}, repeat: 4}
+  then:
+    - {do: queue.upsert, queue: mail.$queue, settings: {max_waiting: 2}, ok: {settings: {max_waiting: 2}}}
+    - {do: schedule.upsert, schedule: {name: $name, times: {interval: 7200}, task: {queue: mail.$queue}}, ok: {times: {interval: 7200}}}
+    - {do: throttle.upsert, throttle: {name: $name, queues: [mail.$queue], max_running: 2}, ok: {max_running: 2}}
+    - {do: schedule.run, name: $name, ok: {task_id: !partition 1}}

@@ -24,9 +24,12 @@ STEPS = {
     "token_file",
     "cluster",
     "producer",
+    "driver",
+    "proxy",
+    "tls_files",
 }
 """What a step is named by: its first field."""
-_FIELDS = ("rule", "slow", "broker", "access", "cluster", "partitions", "given", "when", "then")
+_FIELDS = ("rule", "each", "slow", "broker", "access", "cluster", "partitions", "given", "when", "then")
 
 
 @dataclass
@@ -41,6 +44,7 @@ class Case:
     access: dict[str, Any] | None = None
     cluster: bool = False
     partitions: list[str] = field(default_factory=list)
+    each: Any = None
 
     @property
     def setup(self) -> str:
@@ -84,7 +88,7 @@ def read_cases(folder: Path) -> list[Case]:
             found = loader.get_data()
         except yaml.YAMLError as error:
             raise BadCase(f"{path}: {error}") from None
-        cases += [_case(path, raw) for raw in found]
+        cases += [_case(path, raw, each) for raw in found for each in raw.get("each", [None])]
     names = [case.name for case in cases]
     for name in names:
         if names.count(name) > 1:
@@ -92,7 +96,7 @@ def read_cases(folder: Path) -> list[Case]:
     return cases
 
 
-def _case(path: Path, raw: dict[str, Any]) -> Case:
+def _case(path: Path, raw: dict[str, Any], each: Any) -> Case:
     unknown = raw.keys() - set(_FIELDS)
     if unknown or "rule" not in raw or "then" not in raw:
         raise BadCase(f"{path}: a case has {', '.join(_FIELDS)}; not {', '.join(unknown) or raw}")
@@ -106,4 +110,7 @@ def _case(path: Path, raw: dict[str, Any]) -> Case:
         raise BadCase(f"{path}: {raw['rule']}: only a case with `cluster: true` has partitions")
     slow, cluster = raw.get("slow", False), raw.get("cluster", False)
     access, partitions = raw.get("access"), raw.get("partitions", [])
-    return Case(raw["rule"], path.stem, raw.get("broker", {}), steps, slow, access, cluster, partitions)
+    if isinstance(slow, dict):
+        slow = each not in slow["except"]
+    name = raw["rule"].replace("$each", str(each))
+    return Case(name, path.stem, raw.get("broker", {}), steps, slow, access, cluster, partitions, each)

@@ -12,13 +12,17 @@ from typing import Any
 from kit.problem import LIMIT, Problem
 
 Json = dict[str, Any]
+_CONNECTION = ("PENSTOCK_ENDPOINT", "PENSTOCK_TOKEN", "PENSTOCK_TLS")
 
 
 class Driver:
     """A driver that runs, until close() or until it ends by itself."""
 
-    def __init__(self, command: list[str], note: Callable[[str, str], None]) -> None:
+    def __init__(
+        self, command: list[str], note: Callable[[str, str], None], variables: dict[str, str] | None = None
+    ) -> None:
         """`note` is told each line: whose it is, and the line. Any thread may call it."""
+        self.command = command
         self.note = note
         self._numbers = itertools.count(1)
         self._changed = threading.Condition()
@@ -30,8 +34,9 @@ class Driver:
         self._last = {"of": 0, "run": 0}
         self._ended = False
         self._writing = threading.Lock()
-        # A client to which a case gives no token must not find that of the user.
-        environment = {name: value for name, value in os.environ.items() if not name.startswith("PENSTOCK_TOKEN")}
+        # The user's own connection variables must not reach the library.
+        environment = {name: value for name, value in os.environ.items() if not name.startswith(_CONNECTION)}
+        environment.update(variables or {})
         pipe = subprocess.PIPE
         self._process = subprocess.Popen(
             command, stdin=pipe, stdout=pipe, stderr=pipe, env=environment, text=True, encoding="utf-8"

@@ -76,6 +76,7 @@ class Lane:
         if self._driver is None:
             self._driver = Driver(self._command, self._talk.note)
         names = names_of_case(number)
+        names.save("each", case.each)
         arguments: tuple[str, ...] = ()
         for name, value in case.broker.items():
             arguments += (f"--{name}",) if value is True else (f"--{name}", str(value))
@@ -96,7 +97,7 @@ class Lane:
                 broker = Broker(self._program, self._api, [*arguments, "--access.file", str(access.file)])
                 own.callback(broker.close)
                 broker.use_token(token)
-            player = Player(broker, self._driver, names, access)
+            player = Player(broker, self._driver, names, access, own)
             for step in case.steps:
                 self._talk.note("=", str(step))
                 player.play(step)

@@ -4,7 +4,7 @@ import importlib.util
 import shutil
 import sys
 
-_MODULES = {"grpc": "python3-grpcio", "google.protobuf": "python3-protobuf", "yaml": "python3-yaml"}
+_MODULES = {"grpc": "python3-grpcio", "google.protobuf": "python3-protobuf", "yaml": "python3-yaml", "h2": "python3-h2"}
 
 
 def check(program: str) -> None:

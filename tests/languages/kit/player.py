@@ -1,5 +1,7 @@
 """Plays the steps of one case."""
 
+import contextlib
+import functools
 import itertools
 import time
 from collections.abc import Callable
@@ -8,10 +10,13 @@ from typing import Any
 from kit.access import Access
 from kit.broker import Broker
 from kit.caller import Refused
+from kit.certificates import Certificates
 from kit.cluster import Cluster
 from kit.driver import Driver, Json
+from kit.nginx import Nginx
 from kit.problem import LIMIT, BadCase, Problem
 from kit.producer import Producer
+from kit.proxy import Proxy
 from kit.relay import Relay
 from kit.values import Names
 
@@ -48,12 +53,22 @@ def names_of_case(number: int) -> Names:
 class Player:
     """The parts of one case: names, networks, clients and workers. close() ends them."""
 
-    def __init__(self, broker: Broker | Cluster, driver: Driver, names: Names, access: Access | None) -> None:
+    def __init__(
+        self,
+        broker: Broker | Cluster,
+        driver: Driver,
+        names: Names,
+        access: Access | None,
+        cleanup: contextlib.ExitStack,
+    ) -> None:
+        """`cleanup` gets the servers and processes that must end even if the case fails."""
+        self._cleanup = cleanup
         self._broker = broker
-        self._driver = driver
+        self._driver = self._shared_driver = driver
         self._names = names
         self._access = access
         self._relays: dict[str, Relay] = {}
+        self._proxies: dict[str, Proxy | Nginx] = {}
         self._clients: set[str] = set()
         self._workers: set[str] = set()
         self._producer: Producer | None = None
@@ -72,6 +87,9 @@ class Player:
             "token_file": self._write_token_file,
             "cluster": self._steer_cluster,
             "producer": self._steer_producer,
+            "driver": self._start_driver,
+            "proxy": self._steer_proxies,
+            "tls_files": self._write_tls_files,
         }
 
     def play(self, step: Json) -> None:
@@ -95,9 +113,9 @@ class Player:
         for client in sorted(self._clients):
             self._check_ok({"do": "close", "client": client})
         self._delete_rules()
-        for relay in self._relays.values():
-            relay.close()
         self._driver.forget()
+        if self._driver is not self._shared_driver:
+            self._driver.close()
         if missed:
             raise Problem(f"nothing was lost on the network of {', '.join(missed)}, so the case shows nothing")
 
@@ -115,16 +133,30 @@ class Player:
     def _relay(self, name: str) -> Relay:
         if name not in self._relays:
             self._relays[name] = Relay(self._broker.endpoint)
+            self._cleanup.callback(self._relays[name].close)
+            self._names.save(f"{name}_address", self._relays[name].endpoint)
         return self._relays[name]
 
     def _endpoint(self, name: str) -> str:
         """What a client or worker is told. In a cluster it has a network only if the case has named that before."""
+        if name in self._proxies:
+            return self._proxies[name].endpoint
         if isinstance(self._broker, Broker):
             return self._relay(name).endpoint
         leader = self._relays[name].endpoint if name in self._relays else "$leader"
         return str(self._names.fill(f"{leader},$follower,$other_follower"))
 
     # --- the driver ---
+
+    def _start_driver(self, step: Json) -> None:
+        if self._driver is not self._shared_driver:
+            self._driver.kill()
+        elif self._clients or self._workers:
+            raise BadCase("a case must start its own driver before its first client or worker")
+        self._clients.clear()
+        self._workers.clear()
+        self._driver = Driver(self._driver.command, self._driver.note, self._names.fill(step["driver"]))
+        self._cleanup.callback(self._driver.kill)
 
     def _do(self, step: Json) -> None:
         what = step["do"]
@@ -138,6 +170,8 @@ class Player:
             request = {**_MADE_UP, "name": name, "queues": ["$queue"], **request}
         request = self._names.fill(_with_tasks(request))
         self._begin(request)
+        if request.get("endpoint", "") is None:
+            del request["endpoint"]
         if "despite" in step:
             self._ask_despite(step, request)
             return
@@ -238,6 +272,9 @@ class Player:
             raise Problem(f"expected no such event, came {found[0]}")
 
     def _handlers(self, step: Json) -> None:
+        if step["handlers"] is None:
+            self._driver.on_run(None)
+            return
         order = self._names.fill(step["handlers"])
         self._driver.on_run(lambda run: {"do": "end", "run": run["run"], **order})
 
@@ -333,5 +370,35 @@ class Player:
     # --- the network ---
 
     def _network(self, step: Json) -> None:
-        for name, what in step["network"].items():
-            self._relay(name).do(what)
+        self._for_each_name(step["network"], lambda name, what: self._relay(name).do(what))
+
+    def _for_each_name(self, orders: Json, action: Callable[[str, Any], None]) -> None:
+        for names, what in self._names.fill(orders).items():
+            for name in names.split():
+                try:
+                    action(name, what)
+                except Problem as problem:
+                    raise Problem(f"{name}: {problem}") from None
+
+    # --- proxies and TLS ---
+
+    def _steer_proxies(self, step: Json) -> None:
+        self._for_each_name(step["proxy"], self._steer_proxy)
+
+    def _steer_proxy(self, name: str, what: Any) -> None:
+        if name not in self._proxies:
+            self._proxies[name] = Nginx(self._broker.endpoint) if what == "nginx" else Proxy(self._broker.endpoint)
+            self._cleanup.callback(self._proxies[name].close)
+        proxy = self._proxies[name]
+        if isinstance(what, dict) and isinstance(proxy, Proxy):
+            proxy.restart(self._certificates.server_context(**what))
+        elif what != "nginx":
+            proxy.do(what)
+
+    @functools.cached_property
+    def _certificates(self) -> Certificates:
+        return self._cleanup.enter_context(contextlib.closing(Certificates()))
+
+    def _write_tls_files(self, step: Json) -> None:
+        for name, path in self._certificates.install(**step["tls_files"]).items():
+            self._names.save(name, path)

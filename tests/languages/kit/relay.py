@@ -1,15 +1,18 @@
 """A network between a library and the broker. It can be cut, closed and held back, and can lose what is on its way."""
 
 import contextlib
+import select
 import socket
 import struct
 import threading
+import time
 
 from kit.problem import LIMIT, BadCase, Problem
 
 _PREFACE = 24  # bytes that a client of HTTP/2 begins with
 _HEADER = 9  # bytes before each frame of HTTP/2: three of length, one of type
 _DATA = 0
+_SILENCE_LIMIT = 30.0  # seconds within which a library must give up a silent connection
 
 
 class Observer:
@@ -69,6 +72,8 @@ class Relay:
         self._held: set[str] = set()
         self._lose: dict[str, int] = {}  # of a direction: the how manieth message from now is lost
         self._closed = False
+        self._connect_delay = 0.0
+        self._silent_since = 0.0
         self._listener: socket.socket | None = None
         self.endpoint = f"127.0.0.1:{self._port}"
         self._accept()
@@ -95,6 +100,12 @@ class Relay:
                 self._lose[words[1] + "s"] = int(words[2]) if len(words) > 2 else 1
         elif what == "lost":
             self.wait_lost()
+        elif what == "silence":
+            self._silence()
+        elif what == "abandoned":
+            self._wait_abandoned()
+        elif words[:2] == ["delay", "connects"]:
+            self._connect_delay = float(words[2])
         else:
             raise BadCase(f"a network cannot {what}")
 
@@ -102,6 +113,7 @@ class Relay:
         """From now on all is well."""
         with self._changed:
             self._lose.clear()
+        self._connect_delay = 0.0
         self.do("accept")
         self.do("flow")
 
@@ -122,6 +134,22 @@ class Relay:
         self._refuse()
         self._cut()
         self._keeper.close()
+
+    def _silence(self) -> None:
+        with self._changed:
+            if not self._links:
+                raise Problem("there is no connection to silence")
+            self._silent_since = time.monotonic()
+            for link in self._links:
+                link.silence()
+
+    def _wait_abandoned(self) -> None:
+        """A close cannot overtake unsent bytes, so a new connection counts as well."""
+        with self._changed:
+            while all(link.is_silent for link in self._links) and not all(link.is_abandoned() for link in self._links):
+                if time.monotonic() > self._silent_since + _SILENCE_LIMIT:
+                    raise Problem(f"the library still uses a connection that has been silent for {_SILENCE_LIMIT} s")
+                self._changed.wait(0.1)
 
     def _accept(self) -> None:
         if self._listener is not None:
@@ -165,8 +193,9 @@ class Relay:
 
     def _pump(self, link: "_Link", direction: str, source: socket.socket, sink: socket.socket) -> None:
         frames = Frames(_PREFACE if direction == "requests" else 0)
+        time.sleep(self._connect_delay)
         try:
-            while data := source.recv(1 << 16):
+            while (data := source.recv(1 << 16)) and not link.is_silent:
                 with self._changed:
                     self._changed.wait_for(lambda: direction not in self._held or self._closed or link.is_cut)
                     count, place = frames.find(data, self._lose.get(direction, 0))
@@ -181,6 +210,8 @@ class Relay:
                     break
         except OSError:
             pass  # one of the two has gone, and so goes the other
+        if link.is_silent:
+            return  # neither side learns that the other has gone
         link.cut()
         with self._changed:
             last = link in self._links
@@ -197,6 +228,23 @@ class _Link:
         self._sockets = (near, far)
         self._lock = threading.Lock()
         self.is_cut = False
+        self.is_silent = False
+
+    def silence(self) -> None:
+        """Stops reading. The small buffer soon leaves the library with unsent bytes."""
+        self.is_silent = True
+        with self._lock:
+            if not self.is_cut:
+                self._sockets[0].setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+
+    def is_abandoned(self) -> bool:
+        """Whether the library has closed its end."""
+        with self._lock:
+            if self.is_cut:
+                return True
+            poller = select.poll()
+            poller.register(self._sockets[0], select.POLLRDHUP)
+            return bool(poller.poll(0))
 
     def cut(self) -> None:
         with self._lock:
