@@ -150,6 +150,16 @@ class Generator {
       lines.push(`  ${field.name}?: ${field.repeated ? 'readonly ' : ''}${form(field, field.value.init)} | undefined;`);
     }
     lines.push('}', `export function encode${name}(w: Writer, m: ${name}Init): void {`);
+    for (const { oneof } of type.node.oneofsArray) {
+      const members = oneof.map(camel);
+      for (const [index, member] of members.entries()) {
+        for (const other of members.slice(0, index)) {
+          lines.push(
+            `  if (m.${member} !== undefined && m.${other} !== undefined) w.conflict('${member}', '${other}');`,
+          );
+        }
+      }
+    }
     for (const field of fields) {
       const tag = `w.tag(${(field.id << 3) | field.value.wire});`;
       const own = `m.${field.name}`;

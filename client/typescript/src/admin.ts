@@ -11,18 +11,21 @@ import type {
   QueueSettings,
   Schedule,
   ScheduleChange,
-  ScheduledTask,
   ScheduleTimes,
   Throttle,
   ThrottleChange,
 } from './admin_types';
+import { invalidField } from './errors';
 import * as api from './gen/messages';
+import { checkConditions, checkOptions, isRecord, type AnyShape } from './options';
 import { Pages, type PageOptions } from './pages';
 import type { Links } from './links';
 import { elapsed } from './rpc/pause';
+import * as shapes from './shapes';
 import { toMillis, type Span } from './span';
-import { protoName, toSpec } from './task_spec';
+import { protoName, specOf } from './task_spec';
 import type { CallSettings } from './task_types';
+import { hasCode, sameTimes, upsert } from './upsert';
 import type { Method } from './wire';
 
 /** Pages of anything that the API lists. */
@@ -33,9 +36,37 @@ function pagesOf<Response extends { nextPageToken: string }, Item>(
   itemsOf: (response: Response) => Item[],
 ): Pages<Item> {
   return new Pages(options, async ({ pageSize, pageToken }) => {
-    const response = await links.calls.ask(method, { pageSize, pageToken }, links.settings(options));
+    const response = await links.calls.ask(method, { pageSize, pageToken }, links.settings(options, shapes.page));
     return { items: itemsOf(response), nextPageToken: response.nextPageToken };
   });
+}
+
+const scheduleStatus = [
+  'name',
+  'createTime',
+  'updateTime',
+  'nextTimes',
+  'lastTickTime',
+  'lastTaskId',
+  'firedTotal',
+  'skippedTotal',
+  'missedTotal',
+  'failedTotal',
+  'error',
+  'errorTime',
+];
+const throttleStatus = ['name', 'createTime', 'updateTime', 'running', 'waitingMeters', 'meters', 'moreMeters'];
+
+/** As `checkOptions`, but a modified copy of what `get` returned may keep its read-only `status` fields. */
+function checkResource(value: unknown, known: AnyShape, status: readonly string[]): void {
+  const readOnly = isRecord(value) && 'createTime' in value ? status : [];
+  checkOptions(value, { ...known, ...Object.fromEntries(readOnly.map((name) => [name, true as const])) });
+}
+
+function partOf(options: QueuePart): QueuePart {
+  const part = Object.fromEntries(Object.entries(options).filter(([name]) => Object.hasOwn(shapes.queuePart, name)));
+  checkConditions(part);
+  return { type: options.type, group: options.group, key: options.key };
 }
 
 export class Queues {
@@ -47,6 +78,7 @@ export class Queues {
   }
 
   async create(name: string, settings: QueueSettings = {}, options?: CallSettings): Promise<Queue> {
+    checkOptions(settings, shapes.queueSettings);
     return (await this.#ask(api.adminServiceCreateQueue, { queue: { name, settings } }, options)).queue!;
   }
 
@@ -60,6 +92,7 @@ export class Queues {
 
   /** Changes the settings that are given. */
   async update(name: string, settings: QueueSettings, options?: CallSettings): Promise<Queue> {
+    checkOptions(settings, shapes.queueSettings);
     const given = Object.keys(settings).filter((field) => settings[field as keyof QueueSettings] !== undefined);
     const request = {
       queue: { name, settings },
@@ -68,15 +101,28 @@ export class Queues {
     return (await this.#ask(api.adminServiceUpdateQueue, request, options)).queue!;
   }
 
+  /** Creates the queue, or changes the given settings of an existing one. */
+  async upsert(name: string, settings: QueueSettings = {}, options?: CallSettings): Promise<Queue> {
+    return upsert(
+      this.#links.settings(options),
+      (remaining) => this.update(name, settings, remaining()),
+      (remaining) => this.create(name, settings, remaining()),
+    );
+  }
+
   /** Hands out no more tasks of the queue, or of a part of it, until `resume`, or for a `duration`. */
   async pause(name: string, options: QueuePart & CallSettings & { duration?: Span } = {}): Promise<void> {
-    const { type, group, key, duration } = options;
-    await this.#ask(api.adminServicePauseQueue, { name, type, group, key, duration }, options);
+    const request = { name, ...partOf(options), duration: options.duration };
+    await this.#ask(api.adminServicePauseQueue, request, options, {
+      ...shapes.queuePart,
+      ...shapes.call,
+      duration: true,
+    });
   }
 
   async resume(name: string, options: QueuePart & CallSettings = {}): Promise<void> {
-    const { type, group, key } = options;
-    await this.#ask(api.adminServiceResumeQueue, { name, type, group, key }, options);
+    const request = { name, ...partOf(options) };
+    await this.#ask(api.adminServiceResumeQueue, request, options, { ...shapes.queuePart, ...shapes.call });
   }
 
   /** Takes no new tasks until `resume`. */
@@ -90,13 +136,21 @@ export class Queues {
   }
 
   async delete(name: string, options: CallSettings & { force?: boolean } = {}): Promise<void> {
-    await this.#ask(api.adminServiceDeleteQueue, { name, force: options.force }, options);
+    await this.#ask(api.adminServiceDeleteQueue, { name, force: options.force }, options, {
+      ...shapes.call,
+      force: true,
+    });
   }
 
   /** FIFO keys that tasks of the queue hold. */
   keys(name: string, options: PageOptions = {}): Pages<HeldKey> {
     return new Pages(options, async ({ pageSize, pageToken }) => {
-      const page = await this.#ask(api.adminServiceListKeys, { queue: name, pageSize, pageToken }, options);
+      const page = await this.#ask(
+        api.adminServiceListKeys,
+        { queue: name, pageSize, pageToken },
+        options,
+        shapes.page,
+      );
       return { items: page.keys, nextPageToken: page.nextPageToken };
     });
   }
@@ -110,8 +164,9 @@ export class Queues {
     method: Method<Request, Response>,
     request: Request,
     options?: CallSettings,
+    known?: AnyShape,
   ): Promise<Response> {
-    return this.#links.calls.ask(method, request, this.#links.settings(options));
+    return this.#links.calls.ask(method, request, this.#links.settings(options, known));
   }
 }
 
@@ -124,14 +179,45 @@ export class Schedules {
   }
 
   async create(name: string, schedule: NewSchedule, options?: CallSettings): Promise<Schedule> {
-    const request = { schedule: { ...schedule, name, task: this.#task(schedule.task) } };
+    checkResource(schedule, shapes.newSchedule, scheduleStatus);
+    const request = { schedule: this.#message(name, schedule) };
     return (await this.#ask(api.scheduleServiceCreateSchedule, request, options)).schedule!;
   }
 
   /** Changes what is given; `times` and `task` are replaced as a whole. */
   async update(name: string, change: ScheduleChange, options?: CallSettings): Promise<Schedule> {
-    const request = { ...change, name, task: change.task && this.#task(change.task) };
+    checkResource(change, shapes.scheduleChange, [...scheduleStatus, 'paused']);
+    const request = this.#message(name, change);
     return (await this.#ask(api.scheduleServiceUpdateSchedule, request, options)).schedule!;
+  }
+
+  /**
+   * Creates the schedule or replaces its definition; omitted settings return to their defaults. Unchanged times keep
+   * their ticks. `paused` applies only to a new schedule.
+   */
+  async upsert(name: string, schedule: NewSchedule, options?: CallSettings): Promise<Schedule> {
+    checkResource(schedule, shapes.newSchedule, scheduleStatus);
+    for (const field of ['times', 'task'] as const) if (!schedule[field]) throw invalidField(field, 'is required');
+    const {
+      times,
+      task,
+      startWithin = task.startWithin ?? 0,
+      catchUp = 'one',
+      overlap = 'allow',
+      note = '',
+    } = schedule;
+    const change = { task, startWithin, catchUp, overlap, note };
+    const update = async (remaining: () => CallSettings): Promise<Schedule> => {
+      try {
+        return await this.update(name, { ...change, times }, remaining());
+      } catch (error) {
+        // The broker rejects times that have ended, even if the schedule already has them.
+        if (!hasCode(error, 'INVALID_ARGUMENT') || error.field !== 'times.endTime') throw error;
+        if (!sameTimes(times, (await this.get(name, remaining())).times ?? {})) throw error;
+        return this.update(name, change, remaining());
+      }
+    };
+    return upsert(this.#links.settings(options), update, (remaining) => this.create(name, schedule, remaining()));
   }
 
   async get(name: string, options?: CallSettings): Promise<Schedule> {
@@ -165,20 +251,26 @@ export class Schedules {
     times: ScheduleTimes,
     options: CallSettings & { count?: number; afterTime?: Date } = {},
   ): Promise<Date[]> {
+    checkOptions(times, shapes.times, 'times');
+    const known = { ...shapes.call, count: true, afterTime: true } as const;
     const request = { times, count: options.count, afterTime: options.afterTime };
-    return (await this.#ask(api.scheduleServicePreviewSchedule, request, options)).tickTimes;
+    return (await this.#ask(api.scheduleServicePreviewSchedule, request, options, known)).tickTimes;
   }
 
-  #task({ queue, type, payload, ...rest }: ScheduledTask): api.TaskSpecInit {
-    return toSpec(queue, type, payload, rest, this.#links.codecs);
+  #message(name: string, { task, ...rest }: ScheduleChange): api.ScheduleInit {
+    if (task === undefined) return { ...rest, name };
+    // A task definition may have `startWithin`, which the API keeps on the schedule.
+    const { startWithin, ...spec } = specOf(task, this.#links.codecs);
+    return { ...rest, name, task: spec, startWithin: rest.startWithin ?? startWithin };
   }
 
   #ask<Request, Response>(
     method: Method<Request, Response>,
     request: Request,
     options?: CallSettings,
+    known?: AnyShape,
   ): Promise<Response> {
-    return this.#links.calls.ask(method, request, this.#links.settings(options));
+    return this.#links.calls.ask(method, request, this.#links.settings(options, known));
   }
 }
 
@@ -191,10 +283,12 @@ export class Throttles {
   }
 
   async create(name: string, throttle: NewThrottle, options?: CallSettings): Promise<Throttle> {
+    checkResource(throttle, shapes.throttle, throttleStatus);
     return toThrottle(await this.#ask(api.throttleServiceCreateThrottle, { throttle: { ...throttle, name } }, options));
   }
 
   async update(name: string, change: ThrottleChange, options?: CallSettings): Promise<Throttle> {
+    checkResource(change, shapes.throttle, throttleStatus);
     const { queues, types, groups, keys, maxRunning, rate, per, note } = change;
     const request: api.UpdateThrottleRequestInit = {
       name,
@@ -214,6 +308,21 @@ export class Throttles {
       noRate: rate === null,
     };
     return toThrottle(await this.#ask(api.throttleServiceUpdateThrottle, request, options));
+  }
+
+  /** Creates the throttle or replaces its definition; omitted settings are removed. An unchanged rate keeps its buckets. */
+  async upsert(name: string, throttle: NewThrottle, options?: CallSettings): Promise<Throttle> {
+    checkResource(throttle, shapes.throttle, throttleStatus);
+    const { per = 'all', note = '', maxRunning = null, rate = null } = throttle;
+    const change: ThrottleChange = { per, note, maxRunning, rate };
+    for (const list of ['queues', 'types', 'groups', 'keys'] as const) {
+      change[list] = throttle[list]?.length === 0 ? null : (throttle[list] ?? null);
+    }
+    return upsert(
+      this.#links.settings(options),
+      (remaining) => this.update(name, change, remaining()),
+      (remaining) => this.create(name, throttle, remaining()),
+    );
   }
 
   async get(name: string, options?: CallSettings): Promise<Throttle> {
@@ -250,6 +359,11 @@ export class Bulk {
 
   /** Begins a job, which goes on by itself. */
   async start(spec: BulkJobSpec, options?: CallSettings): Promise<BulkJob> {
+    checkOptions(spec, shapes.bulkJob);
+    if (!spec.filter?.queue) throw invalidField('filter.queue', 'is required');
+    checkConditions(spec.filter, 'filter.');
+    if (spec.limit !== undefined && spec.limit < 1)
+      throw invalidField('limit', 'must be at least 1; omit it for no limit');
     const request = { spec, requestId: randomUUID() };
     return toJob((await this.#ask(api.bulkServiceStartBulkJob, request, options)).job!);
   }
@@ -270,6 +384,7 @@ export class Bulk {
 
   /** Resolves with the job once it runs no more, or as it is when the timeout has passed. Default timeout: none. */
   async wait(jobId: string, options: CallSettings = {}): Promise<BulkJob> {
+    checkOptions(options, shapes.call);
     const deadline = elapsed() + (options.timeout === undefined ? Infinity : toMillis(options.timeout, 'timeout'));
     for (let wait = 10; ; wait = Math.min(wait * 2, 1000)) {
       const job = await this.get(jobId, { signal: options.signal });
@@ -289,6 +404,16 @@ export class Bulk {
 }
 
 function toJob({ jobId, spec, state, ...rest }: api.BulkJob): BulkJob {
-  const { action, filter, ...more } = spec!;
-  return { ...rest, id: jobId, state: state!, spec: { ...more, action: action!, filter: filter! } };
+  const { action, filter, limit, ...more } = spec!;
+  // Without its unset fields, the spec of a dry run can be passed to `start` again.
+  const conditions = Object.entries(filter!).filter(([, value]) =>
+    Array.isArray(value) ? value.length > 0 : Boolean(value),
+  );
+  const given = { queue: filter!.queue, ...Object.fromEntries(conditions) };
+  return {
+    ...rest,
+    id: jobId,
+    state: state!,
+    spec: { ...more, action: action!, filter: given, limit: limit || undefined },
+  };
 }

@@ -25,6 +25,8 @@ export interface QueueSettings {
   overflowPolicy?: 'reject' | 'drop_oldest' | undefined;
   /** Whether finished tasks keep their input. */
   keepInput?: boolean | undefined;
+  /** How often a suspect may crash a worker before it is quarantined. Default 3. */
+  maxCrashes?: number | undefined;
 }
 
 /** A part of a queue: tasks of a type, a group or a FIFO key. */
@@ -47,6 +49,8 @@ export interface QueueStats {
   running: number;
   retryable: number;
   dead: number;
+  /** Waiting or running tasks that are suspected of crashing workers. */
+  suspects: number;
   enqueuedTotal: number;
   completedTotal: number;
   failedTotal: number;

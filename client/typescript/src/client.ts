@@ -1,6 +1,8 @@
 import { Bulk, Queues, Schedules, Throttles } from './admin';
+import { enqueueThrough, type EnqueueMiddleware } from './enqueue_middleware';
 import { EnqueueStreams } from './enqueue_stream';
-import { checkOptions, invalidField, PenstockError, withField } from './errors';
+import { invalidField, PenstockError, shown, withField } from './errors';
+import { checkNotExiting } from './exit_warning';
 import { Feeds } from './feed';
 import {
   encodeTaskSpec,
@@ -22,15 +24,19 @@ import {
 import { findUnaryMethod } from './generic/method';
 import type { JsonObject, JsonRequest } from './generic/types';
 import type { Links } from './links';
+import { checkOptions, type AnyShape } from './options';
 import { Pages, type PageOptions } from './pages';
-import { decodeValue, encodeValue, type Codecs } from './payload';
-import { Calls } from './rpc/calls';
+import { checkCodecs, decodeValue, encodeValue, Raw, type Codecs } from './payload';
+import { Calls, type CallOptions } from './rpc/calls';
 import { Channel, type ChannelOptions } from './rpc/channel';
 import { toEndpoints, type TlsOptions } from './rpc/endpoint';
 import { onAbort } from './rpc/stops';
+import { findTls } from './rpc/tls';
 import { findToken, Token, type TokenOptions } from './rpc/token';
+import * as shapes from './shapes';
 import { toMillis, type Span } from './span';
-import { addOptions, protoName, toSpec, toTask } from './task_spec';
+import type { PreparedTask, TaskArguments, TaskDefinition } from './task_definition';
+import { addOptions, protoName, specOf, toSpec, toTask } from './task_spec';
 import type {
   AnyTasks,
   CallSettings,
@@ -48,6 +54,7 @@ import type {
   TaskMap,
   TaskState,
 } from './task_types';
+import { performance } from './timers';
 import { traceSend } from './tracing';
 import { Waits } from './waits';
 import { randomUUID } from 'node:crypto';
@@ -55,8 +62,8 @@ import { randomUUID } from 'node:crypto';
 export interface ClientOptions extends TokenOptions {
   /** The broker's host:port, or those of a cluster's brokers. Default: `PENSTOCK_ENDPOINT`, or else 127.0.0.1:7420. */
   endpoint?: string | readonly string[];
-  /** For a broker with TLS; `{}` checks its certificate with the authorities that Node knows. */
-  tls?: TlsOptions;
+  /** `true` or `{}` uses the system's root certificates, and `false` plaintext. Default: the `PENSTOCK_TLS*` variables. */
+  tls?: boolean | TlsOptions;
   /** How long a call may take, unless it says otherwise. Default 30 s. */
   timeout?: Span;
   /** Calls fail at once while the broker cannot be reached. Default: they wait for it until their timeout. */
@@ -108,16 +115,18 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   private readonly streams: EnqueueStreams;
   private readonly waits: Waits;
   private readonly feeds: Feeds;
+  private readonly middleware: EnqueueMiddleware[] = [];
 
   constructor(options: ClientOptions = {}) {
     checkOptions(options, ['endpoint', 'tls', 'token', 'tokenFile', 'timeout', 'failFast', 'codecs', 'inFlightBytes']);
     this.timeout = toMillis(options.timeout ?? 30_000, 'timeout');
+    checkCodecs(options.codecs);
     this.codecs = options.codecs;
     const failFast = options.failFast ?? false;
     const source = findToken(options);
     const connection: ChannelOptions = {
       endpoints: toEndpoints(options.endpoint),
-      tls: options.tls,
+      tls: findTls(options),
       token: source && new Token(source),
       reconnect: { min: 50, max: 5000 },
     };
@@ -126,14 +135,28 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     this.streams = new EnqueueStreams(channel, failFast, options.inFlightBytes ?? 16 << 20);
     this.waits = new Waits(channel, this.calls, connection, failFast);
     this.feeds = new Feeds(channel, failFast);
-    const links: Links = { calls: this.calls, codecs: this.codecs, settings: (call) => this.settings(call) };
+    const links: Links = {
+      calls: this.calls,
+      codecs: this.codecs,
+      settings: (call, known) => this.settings(call, known),
+    };
     this.queues = new Queues(links);
     this.schedules = new Schedules(links);
     this.throttles = new Throttles(links);
     this.bulk = new Bulk(links);
   }
 
-  /** Enqueues a task. Once it resolves, the task is safe on the broker's disk. */
+  /** Wraps every `enqueue` and `enqueueMany` of this client, the first middleware outermost. */
+  use(middleware: EnqueueMiddleware): this {
+    if (typeof middleware !== 'function')
+      throw invalidField('middleware', `must be a function, is ${shown(middleware)}`);
+    this.middleware.push(middleware);
+    return this;
+  }
+
+  /** Enqueues `definition.with(payload)`. Once it resolves, the task is safe on the broker's disk. */
+  enqueue<Result>(task: PreparedTask<Result>, options?: CallSettings): Promise<EnqueuedTask<Result>>;
+  /** Enqueues a task that has no definition. */
   enqueue<Type extends keyof Types & string>(
     queue: string,
     type: Type,
@@ -141,60 +164,75 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       ? [payload?: PayloadOf<Types, Type>, options?: EnqueueOptions]
       : [payload: PayloadOf<Types, Type>, options?: EnqueueOptions]
   ): Promise<EnqueuedTask<ResultOf<Types, Type>>>;
-  enqueue(queue: string, type: string, payload?: unknown, options?: EnqueueOptions): Promise<EnqueuedTask<never>> {
+  enqueue(
+    first: string | NewTask,
+    second?: string | CallSettings,
+    payload?: unknown,
+    options?: EnqueueOptions,
+  ): Promise<EnqueuedTask> {
     return new Promise((resolve, reject) => {
-      const spec = toSpec(queue, type, payload, options, this.codecs);
-      const span = traceSend(queue, type, 1);
-      if (span === undefined) {
-        this.add([spec], options, reject, (results, first) => resolve(this.enqueued(results[first]!)));
-        return;
+      if (typeof first === 'object') return this.enqueueOne(first, second as CallSettings | undefined, resolve, reject);
+      const type = second as string;
+      if (this.middleware.length === 0) {
+        const spec = toSpec(first, type, payload, options, this.codecs, shapes.enqueueOptions);
+        return this.addTraced([spec], options, reject, (results, at) => resolve(this.enqueued(results[at]!)));
       }
-      spec.headers = { ...span.headers, ...spec.headers };
-      const fail = (error: Error): void => {
-        span.end(error);
-        reject(error);
-      };
-      this.addTraced([spec], options, fail, (results, first) => {
-        span.end(undefined, results[first]!.taskId);
-        resolve(this.enqueued(results[first]!));
-      });
+      checkOptions(options ?? {}, shapes.enqueueOptions);
+      const { timeout, signal, ...rest } = options ?? {};
+      this.enqueueOne({ queue: first, type, payload, ...rest }, { timeout, signal }, resolve, reject);
     });
   }
 
-  /** Enqueues 1 to 10,000 tasks: all or none. */
-  enqueueMany(tasks: readonly NewTask<Types>[], options?: CallSettings): Promise<EnqueuedTask[]> {
-    return new Promise((resolve, reject) => {
-      if (!Array.isArray(tasks) || tasks.length === 0 || tasks.length > 10_000) {
-        throw invalidField('tasks', 'must be an array of 1 to 10,000 tasks');
-      }
-      const specs = (tasks as readonly NewTask[]).map((task, index) => {
+  /** Enqueues up to 10,000 tasks: all or none. */
+  enqueueMany<const Tasks extends readonly PreparedTask[]>(
+    tasks: Tasks,
+    options?: CallSettings,
+  ): Promise<{
+    -readonly [At in keyof Tasks]: EnqueuedTask<Tasks[At] extends PreparedTask<infer Result> ? Result : unknown>;
+  }>;
+  enqueueMany(tasks: readonly (NewTask<Types> | PreparedTask)[], options?: CallSettings): Promise<EnqueuedTask[]>;
+  async enqueueMany(tasks: readonly unknown[], options?: CallSettings): Promise<EnqueuedTask[]> {
+    checkOptions(options ?? {}, shapes.call);
+    if (!Array.isArray(tasks) || tasks.length > 10_000)
+      throw invalidField('tasks', 'must be an array of at most 10,000 tasks');
+    if (tasks.length === 0) return [];
+    return enqueueThrough(this.middleware, tasks as NewTask[], (final) => {
+      const specs = Array.from(final, (task, index) => {
         try {
-          return toSpec(task.queue, task.type, task.payload, task, this.codecs);
+          return specOf(task, this.codecs);
         } catch (error) {
           throw inTask(index, error);
         }
       });
-      const span = traceSend(specs[0]!.queue!, specs[0]!.type!, specs.length);
-      if (span !== undefined) for (const spec of specs) spec.headers = { ...span.headers, ...spec.headers };
-      const fail = (error: Error): void => {
-        span?.end(error);
-        reject(error);
-      };
-      this.addTraced(specs, options, fail, (results, first) => {
-        span?.end(undefined);
-        resolve(results.slice(first, first + specs.length).map((result) => this.enqueued(result)));
-      });
+      return this.enqueueSpecs(specs, options);
     });
   }
 
+  /** The typed result of a defined task. Rejects with `INVALID_ARGUMENT` if the task has another type. */
+  result<Payload extends TaskArguments, Result>(
+    definition: TaskDefinition<Payload, Result>,
+    taskId: string,
+    options?: CallSettings,
+  ): Promise<Result>;
   /**
    * Waits until a task is completed, and resolves with what its handler returned. Rejects with the code `ABORTED` if the
    * task is dead, `CANCELLED`, `NOT_FOUND`, or `DEADLINE_EXCEEDED` if it is not finished in time. Default timeout: none.
    */
-  async result<Result = unknown>(taskId: string, options: CallSettings = {}): Promise<Result> {
-    const task = await this.finished(taskId, options);
+  result<Result = unknown>(taskId: string, options?: CallSettings): Promise<Result>;
+  async result(
+    first: string | { type: string },
+    second?: string | CallSettings,
+    third?: CallSettings,
+  ): Promise<unknown> {
+    const defined = typeof first === 'object' && typeof second === 'string';
+    const taskId = (defined ? second : first) as string;
+    const task = await this.finished(taskId, ((defined ? third : second) as CallSettings | undefined) ?? {});
+    const type = task.spec?.type ?? '';
+    if (defined && type !== '' && type !== first.type) {
+      throw invalidField('taskId', `task ${taskId} has the type '${type}', not '${first.type}'`);
+    }
     if (task.state === 'completed') {
-      return decodeValue(task.result, task.resultContentType, this.codecs?.[task.spec?.type ?? '']?.result) as Result;
+      return decodeValue(task.result, task.resultContentType, this.codecs?.[type]?.result, 'result');
     }
     const error = task.attempts.findLast((attempt) => attempt.error !== undefined)?.error;
     if (task.state === 'dead') {
@@ -212,19 +250,22 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
 
   async get(taskId: string, options: CallSettings & { includePayload?: boolean } = {}): Promise<Task> {
     const request = { taskId, includePayload: options.includePayload ?? false };
-    const { task } = await this.calls.ask(taskServiceGetTask, request, this.settings(options));
+    const settings = this.settings(options, { ...shapes.call, includePayload: true });
+    const { task } = await this.calls.ask(taskServiceGetTask, request, settings);
     return toTask(task!, this.codecs);
   }
 
   /** A link at which anybody may read the task's result without a token. Default lifetime: 24 h. */
   async resultLink(taskId: string, options: CallSettings & { lifetime?: Span } = {}): Promise<ResultLink> {
     const request = { taskId, lifetime: options.lifetime };
-    const { url, expireTime } = await this.calls.ask(taskServiceCreateResultLink, request, this.settings(options));
+    const settings = this.settings(options, { ...shapes.call, lifetime: true });
+    const { url, expireTime } = await this.calls.ask(taskServiceCreateResultLink, request, settings);
     return { url, expireTime: expireTime! };
   }
 
   /** The task as it is, and after every change, until it is finished. */
   async *watch(taskId: string, options: { signal?: AbortSignal } = {}): AsyncGenerator<Task, void, undefined> {
+    checkOptions(options, ['signal']);
     for await (const { response } of this.feeds.read(taskServiceWatchTask, { taskId }, options.signal)) {
       const task = toTask(response.task!, this.codecs);
       yield task;
@@ -240,6 +281,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     queue: string,
     options: { type?: string; states?: readonly TaskState[]; signal?: AbortSignal } = {},
   ): AsyncGenerator<SubscriptionUpdate, void, undefined> {
+    checkOptions(options, ['type', 'states', 'signal']);
     const request = { queue, type: options.type, states: options.states };
     for await (const { response, again } of this.feeds.read(taskServiceSubscribeTasks, request, options.signal)) {
       const tasks = response.events.map(({ taskId, state, ...rest }) => ({ id: taskId, state: state!, ...rest }));
@@ -250,7 +292,8 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   /** Cancels a task: true if it is cancelled, false if it runs and was asked to stop. */
   async cancel(taskId: string, options: CallSettings & { reason?: string } = {}): Promise<boolean> {
     const request = { taskId, reason: options.reason };
-    return (await this.calls.ask(taskServiceCancelTask, request, this.settings(options))).state === 'cancelled';
+    const settings = this.settings(options, { ...shapes.call, reason: true });
+    return (await this.calls.ask(taskServiceCancelTask, request, settings)).state === 'cancelled';
   }
 
   /** Runs a scheduled or retryable task now, or a dead one again. */
@@ -271,10 +314,14 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     change: TaskChange,
     options?: CallSettings,
   ): Promise<{ revision: number; runTime: Date }> {
+    checkOptions(change, shapes.taskChange);
     const { queue, payload, clear, revision, ...rest } = change;
     const spec: TaskSpecInit = { queue };
     if (payload !== undefined) {
-      const { bytes, contentType } = encodeValue(payload, undefined, 'payload');
+      // The codec depends on the task's type, which only the broker knows.
+      const needsType = this.codecs !== undefined && !(payload instanceof Raw) && !ArrayBuffer.isView(payload);
+      const codec = needsType ? this.codecs[(await this.get(taskId, options)).type]?.payload : undefined;
+      const { bytes, contentType } = encodeValue(payload, codec, 'payload');
       Object.assign(spec, { payload: bytes, contentType });
     }
     addOptions(spec, rest);
@@ -299,16 +346,18 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   /** Tasks that fit a filter: `await` gives a page, `for await` all of them. */
   list(filter: TaskFilter, options: PageOptions = {}): Pages<Task> {
     return new Pages(options, async ({ pageSize, pageToken }) => {
-      const request = { filter, pageSize, pageToken };
-      const page = await this.calls.ask(taskServiceListTasks, request, this.settings(options));
+      checkOptions(filter, shapes.filter, 'filter');
+      const request = { filter, pageSize, pageToken, includeLastError: true };
+      const page = await this.calls.ask(taskServiceListTasks, request, this.settings(options, shapes.page));
       return { items: page.tasks.map((task) => toTask(task, this.codecs)), nextPageToken: page.nextPageToken };
     });
   }
 
   /** What the handlers of a task logged. */
-  log(taskId: string, options: CallSettings & { afterPosition?: number } = {}): Promise<TaskLog> {
+  async log(taskId: string, options: CallSettings & { afterPosition?: number } = {}): Promise<TaskLog> {
     const request = { taskId, afterPosition: options.afterPosition };
-    return this.calls.ask(taskServiceListTaskLogLines, request, this.settings(options));
+    const settings = this.settings(options, { ...shapes.call, afterPosition: true });
+    return this.calls.ask(taskServiceListTaskLogLines, request, settings);
   }
 
   /**
@@ -323,7 +372,6 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     request: JsonRequest = {},
     options: CallSettings = {},
   ): Promise<Response> {
-    checkOptions(options, ['timeout', 'signal']);
     const found = findUnaryMethod(method);
     // Any method may wait in the broker, as WaitTask does, and must not hold up other calls meanwhile.
     const settings = { ...this.settings(options), once: !found.idempotent, waits: true };
@@ -342,12 +390,20 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     return this.close();
   }
 
-  private settings(options: CallSettings | undefined): { timeout: number; signal: AbortSignal | undefined } {
-    const timeout = options?.timeout === undefined ? this.timeout : toMillis(options.timeout, 'timeout');
-    return { timeout, signal: options?.signal };
+  /** @internal */
+  protected settings(options: CallSettings | undefined, known: AnyShape = shapes.call): CallOptions {
+    checkOptions(options ?? {}, known);
+    return { timeout: this.timeoutOf(options), signal: options?.signal };
   }
 
-  private async finished(taskId: string, { timeout, signal }: CallSettings): ReturnType<Waits['wait']> {
+  private timeoutOf(options: CallSettings | undefined): number {
+    return options?.timeout === undefined ? this.timeout : toMillis(options.timeout, 'timeout');
+  }
+
+  /** @internal */
+  protected async finished(taskId: string, options: CallSettings): ReturnType<Waits['wait']> {
+    checkOptions(options, shapes.call);
+    const { timeout, signal } = options;
     const time = timeout === undefined ? Infinity : toMillis(timeout, 'timeout');
     const task = await this.waits.wait(taskId, time, signal);
     if (isFinished(task.state)) return task;
@@ -358,23 +414,68 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     return new EnqueuedTask<Result>(this as unknown as Client<never>, taskId, duplicate, replaced);
   }
 
-  /** As `add`, and fails instead of throwing, so that the span ends. */
-  private addTraced(...[specs, options, fail, resolve]: Parameters<Client['add']>): void {
-    try {
-      this.add(specs, options, fail, resolve);
-    } catch (error) {
-      fail(error as Error);
+  private enqueueOne(
+    task: NewTask,
+    options: CallSettings | undefined,
+    resolve: (task: EnqueuedTask) => void,
+    reject: (error: Error) => void,
+  ): void {
+    if (options !== undefined) checkOptions(options, shapes.call);
+    if (this.middleware.length === 0) {
+      return this.addTraced([specOf(task, this.codecs)], options, reject, (results, at) =>
+        resolve(this.enqueued(results[at]!)),
+      );
     }
+    const send = ([final]: readonly NewTask[]): Promise<EnqueuedTask[]> =>
+      this.enqueueSpecs([specOf(final!, this.codecs)], options);
+    enqueueThrough(this.middleware, [task], send).then(([enqueued]) => resolve(enqueued!), reject);
   }
 
-  /** Enqueues tasks in one call, once there is room for it. Throws if one of them cannot be written. */
-  private add(
+  private enqueueSpecs(specs: readonly TaskSpecInit[], options: CallSettings | undefined): Promise<EnqueuedTask[]> {
+    return new Promise((resolve, reject) => {
+      this.addTraced(specs, options, reject, (results, first) => {
+        resolve(results.slice(first, first + specs.length).map((result) => this.enqueued(result)));
+      });
+    });
+  }
+
+  /** As `add`, within a span if tracing is set up. */
+  private addTraced(
     specs: readonly TaskSpecInit[],
     options: CallSettings | undefined,
     reject: (error: Error) => void,
     resolve: (results: readonly EnqueueResult[], first: number) => void,
   ): void {
-    const { timeout, signal } = this.settings(options);
+    const span = traceSend(specs[0]!.queue!, specs[0]!.type!, specs.length);
+    if (span === undefined) return this.add(specs, options, reject, resolve);
+    const fail = (error: Error): void => {
+      span.end(error);
+      reject(error);
+    };
+    try {
+      for (const spec of specs) spec.headers = { ...span.headers, ...spec.headers };
+      this.add(specs, options, fail, (results, first) => {
+        span.end(undefined, specs.length === 1 ? results[first]!.taskId : undefined);
+        resolve(results, first);
+      });
+    } catch (error) {
+      fail(error as Error);
+    }
+  }
+
+  /**
+   * Enqueues tasks in one call, once there is room for it. Throws if one of them cannot be written.
+   * @internal
+   */
+  protected add(
+    specs: readonly TaskSpecInit[],
+    options: CallSettings | undefined,
+    reject: (error: Error) => void,
+    resolve: (results: readonly EnqueueResult[], first: number) => void,
+  ): void {
+    checkNotExiting();
+    const timeout = this.timeoutOf(options);
+    const signal = options?.signal;
     const stream = this.streams.for(specs);
     if (!stream.full) return this.send(specs, timeout, signal, reject, resolve);
     const begin = performance.now();

@@ -11,8 +11,8 @@ import { NotLeader, statusError } from './rpc/status';
 import { messageWriter, sealMessage } from './rpc/stream';
 import { Reader, type Writer } from './wire';
 
-/** A frame is closed at this size; a larger call travels alone. */
-const frameBytes = 1 << 20;
+/** Fits the lowest `limits.message`, because splitting a rejected frame would reorder calls. A larger call travels alone. */
+const frameBytes = (128 << 10) - 64;
 const frameTasks = 1000;
 /** With so many frames under way a small one waits for an answer: a message costs far more than a task in it. */
 const framesUnderWay = 3;

@@ -5,14 +5,16 @@
 import { randomBytes } from 'node:crypto';
 import { EnqueueFrames, type Call, type Done } from './enqueue_frames';
 import { PenstockError } from './errors';
+import { setPending } from './exit_warning';
 import { decodeEnqueueStreamResponse, taskServiceEnqueueStream } from './gen/messages';
 import { Placement, type OfQueues } from './placement';
 import { gone } from './rpc/calls';
 import { Channel } from './rpc/channel';
 import { backoff, elapsed } from './rpc/pause';
 import type { Turn } from './rpc/route';
-import { NotLeader, OtherPartition, statusError } from './rpc/status';
+import { endedEarly, NotLeader, OtherPartition, statusError } from './rpc/status';
 import type { Stream } from './rpc/stream';
+import { clearInterval, clearTimeout, nextTick, setImmediate, setInterval, setTimeout } from './timers';
 import { Reader, type Writer } from './wire';
 
 /** How often calls whose time is up are looked for, and a broker that was away is tried. */
@@ -86,6 +88,7 @@ class EnqueueStream {
   private disputes = 0;
   /** Since the last response. A proxy without a broker accepts connections, so their backoff does not apply. */
   private disconnects = 0;
+  private lastDisconnect: PenstockError | undefined;
   private closed = false;
 
   constructor(
@@ -124,11 +127,12 @@ class EnqueueStream {
     if (this.keeper === undefined) {
       // The process lives until all is answered.
       this.channel.hold();
+      setPending(this, true);
       this.keeper = setInterval(() => this.keep(), keepTime);
     }
     if (!this.flushing) {
       this.flushing = true;
-      process.nextTick(() => this.flush());
+      nextTick(() => this.flush());
     }
   }
 
@@ -198,6 +202,7 @@ class EnqueueStream {
         this.since = undefined;
         this.disputes = 0;
         this.disconnects = 0;
+        this.lastDisconnect = undefined;
         this.frames.onAnswer(response, elapsed());
         this.settled();
         if (this.stream !== undefined) this.flush();
@@ -208,11 +213,12 @@ class EnqueueStream {
         if (this.closed) return;
         if (error instanceof OtherPartition) return this.handOn(error);
         // That one frame was not taken says nothing of the others.
-        const why = left ? new PenstockError('UNAVAILABLE', error!.message) : (error ?? gone());
+        const why = left ? new PenstockError('UNAVAILABLE', error!.message) : (error ?? endedEarly());
+        this.lastDisconnect = why;
         this.frames.onCut(why, elapsed(), why.code !== 'UNAVAILABLE' || this.triedAll(turn));
         this.settled();
-        if (route.inCluster) this.pause();
-        else if (why.code !== 'UNAVAILABLE' || this.disconnects++ === 0 || this.frames.idle) this.connect();
+        if (route.inCluster && error?.code === 'UNAVAILABLE') this.pause();
+        else if (this.disconnects++ === 0 || this.frames.idle) this.connect();
         else this.pause(this.channel.pause(backoff(this.channel.options.reconnect, this.disconnects)));
       },
     });
@@ -259,7 +265,7 @@ class EnqueueStream {
   private keep(): void {
     // What has arrived while the process was busy is read first.
     setImmediate(() => {
-      this.frames.onTime(elapsed(), this.channel.failure);
+      this.frames.onTime(elapsed(), this.channel.failure ?? this.lastDisconnect);
       this.settled();
       this.flush();
     });
@@ -278,5 +284,6 @@ class EnqueueStream {
     clearInterval(this.keeper);
     this.keeper = undefined;
     this.channel.release();
+    setPending(this, false);
   }
 }

@@ -54,7 +54,9 @@ export class Feeds {
           }
         } catch (error) {
           stop.throwIfAborted();
-          if (!(error instanceof PenstockError) || error.code !== 'UNAVAILABLE') throw error;
+          // The call has no deadline, so DEADLINE_EXCEEDED is a proxy's limit.
+          if (!(error instanceof PenstockError) || !['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(error.code))
+            throw error;
           if (this.failFast && !heard && !heardBefore && this.channel.route.triedAll(since)) throw error;
         }
         if (heard) failures = 1;

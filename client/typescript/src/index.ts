@@ -1,6 +1,7 @@
 export type { Bulk, Queues, Schedules, Throttles } from './admin';
 export type * from './admin_types';
 export { Client, EnqueuedTask, type ClientOptions } from './client';
+export type { EnqueueMiddleware } from './enqueue_middleware';
 export { PenstockError, type ErrorCode, type ErrorDetails } from './errors';
 export type { JsonObject, JsonRequest, JsonValue } from './generic/types';
 export { Pages, type Page, type PageOptions } from './pages';
@@ -8,6 +9,7 @@ export { Raw, type Codec, type Codecs } from './payload';
 export type { TlsOptions } from './rpc/endpoint';
 export type { TokenOptions } from './rpc/token';
 export type { Moment, Span } from './span';
+export { defineTask, type PreparedTask, type TaskArguments, type TaskDefinition } from './task_definition';
 export type * from './task_types';
 export type { BatchHandler, BatchOptions, Handler, HandlerOptions, Middleware } from './worker/handlers';
 export { RejectError, Release, RetryError, Snooze, type CancelReason, type CoolScope } from './worker/outcomes';

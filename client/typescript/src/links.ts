@@ -1,3 +1,4 @@
+import type { AnyShape } from './options';
 import type { Codecs } from './payload';
 import type { CallOptions, Calls } from './rpc/calls';
 import type { CallSettings } from './task_types';
@@ -6,5 +7,6 @@ import type { CallSettings } from './task_types';
 export interface Links {
   calls: Calls;
   codecs: Codecs | undefined;
-  settings: (options: CallSettings | undefined) => CallOptions;
+  /** Rejects options that `known` lacks; by default all but `timeout` and `signal`. */
+  settings: (options: CallSettings | undefined, known?: AnyShape) => CallOptions;
 }

@@ -24,6 +24,12 @@ export function toMillis(span: Span, field: string): number {
   throw invalidField(field, `must be a number of milliseconds or a text such as '30s' or '1h30m', is ${shown(span)}`);
 }
 
+/** The milliseconds of a delay. A negative delay means now. */
+export function toDelay(delay: Span): number {
+  if (typeof delay === 'string' && delay.startsWith('-') && text.test(delay.slice(1))) return 0;
+  return Math.max(0, toMillis(delay, 'delay'));
+}
+
 /** A span for people: `90s`, `2h`, `1.5s`. */
 export function showMillis(millis: number): string {
   if (millis < 1000) return `${Math.round(millis)}ms`;

@@ -1,55 +1,57 @@
 // Between the tasks of users and those of the API.
 import { invalidField, PenstockError, shown } from './errors';
-import { decodeTaskSpec, type Task as TaskMessage, type TaskSpecInit, type UniqueKeyInit } from './gen/messages';
+import {
+  decodeTaskSpec,
+  encodeTaskSpec,
+  type Task as TaskMessage,
+  type TaskSpecInit,
+  type UniqueKeyInit,
+} from './gen/messages';
+import { checkOptions } from './options';
 import { decodeValue, encodeValue, type Codecs } from './payload';
-import type { Task, TaskOptions, UniqueKey } from './task_types';
-import { noBytes, Reader } from './wire';
+import * as shapes from './shapes';
+import { toDelay } from './span';
+import type { NewTask, Task, TaskOptions, UniqueKey } from './task_types';
+import { noBytes, Reader, Writer } from './wire';
 
-/** Options that are fields of TaskSpec under the same name, and those that are not. */
-const copied = new Set<string>([
-  'delay',
-  'runTime',
-  'expireTime',
-  'startWithin',
-  'runTimeout',
-  'lifeTimeout',
-  'priority',
-  'key',
-  'group',
-  'cost',
-  'workerLabels',
-  'resultRetention',
-  'keepInput',
-  'headers',
-  'tags',
-  'contentType',
-]);
-const others = new Set<string>([
-  'maxAttempts',
-  'retryPolicy',
-  'uniqueKey',
-  'timeout',
-  'signal',
-  'queue',
-  'type',
-  'payload',
-]);
+/** Options that are fields of TaskSpec under the same name. */
+const copied = new Set(Object.keys(shapes.taskOptions).filter((name) => name !== 'maxAttempts'));
 
 function toUniqueKey(unique: string | UniqueKey): UniqueKeyInit {
-  return typeof unique === 'string' ? { key: unique } : unique;
+  if (typeof unique === 'string') return { key: unique };
+  checkOptions(unique, shapes.uniqueKey, 'uniqueKey');
+  return unique;
 }
 
+/** `known` lists the names that `options` may have. */
 export function toSpec(
   queue: string,
   type: string,
   payload: unknown,
   options: TaskOptions | undefined,
   codecs: Codecs | undefined,
+  known = shapes.taskOptions,
 ): TaskSpecInit {
+  if (options !== undefined) checkOptions(options, known);
   const { bytes, contentType } = encodeValue(payload, codecs?.[type]?.payload, 'payload');
   const spec: TaskSpecInit = { queue, type, payload: bytes, contentType };
   if (options !== undefined) addOptions(spec, options);
   return spec;
+}
+
+/** The spec of a task that is given as one object. */
+export function specOf(task: NewTask, codecs: Codecs | undefined): TaskSpecInit {
+  if (typeof task !== 'object' || task === null || 'with' in task) {
+    throw invalidField('task', `must be definition.with(payload) or { queue, type, payload }, is ${shown(task)}`);
+  }
+  return toSpec(task.queue, task.type, task.payload, task, codecs, shapes.newTask);
+}
+
+/** Throws what the first enqueue of a defined task would throw. */
+export function checkDefinition(queue: string, type: string, options: TaskOptions): void {
+  const spec = toSpec(queue, type, undefined, options, undefined);
+  checkSpec(spec, 0);
+  encodeTaskSpec(new Writer(), spec);
 }
 
 /** A field's name in the API: `run_timeout` for `runTimeout`. */
@@ -57,14 +59,14 @@ export function protoName(field: string): string {
   return field.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 }
 
-/** Fills in what a task asks for. A name that is no option is an error, for it would be forgotten without a word. */
+/** Copies task options, whose names the caller has checked. */
 export function addOptions(spec: TaskSpecInit, options: TaskOptions): void {
   for (const name in options) {
     const value = options[name as keyof TaskOptions];
     if (value === undefined) continue;
     if (copied.has(name)) (spec as Record<string, unknown>)[name] = value;
-    else if (!others.has(name)) throw invalidField(name, 'is no option of a task');
   }
+  if (options.delay !== undefined) spec.delay = toDelay(options.delay);
   if (options.retryPolicy !== undefined || options.maxAttempts !== undefined) {
     spec.retryPolicy = { ...options.retryPolicy };
     if (options.maxAttempts !== undefined) spec.retryPolicy.maxAttempts = options.maxAttempts;

@@ -30,7 +30,7 @@ export interface CallSettings {
 
 export type TaskState =
   'scheduled' | 'blocked' | 'available' | 'running' | 'retryable' | 'completed' | 'cancelled' | 'dead';
-export type DeadReason = 'attempts_used_up' | 'rejected' | 'expired' | 'dropped' | 'timed_out';
+export type DeadReason = 'attempts_used_up' | 'rejected' | 'expired' | 'dropped' | 'timed_out' | 'quarantined';
 export type AttemptOutcome = 'completed' | 'failed' | 'snoozed' | 'released' | 'lost' | 'cancelled';
 
 /** How failed attempts are repeated. What is left out is the queue's. */
@@ -60,7 +60,7 @@ export interface UniqueKey {
 
 /** What a task may ask for. Names, defaults and limits are those of TaskSpec in `proto/penstock/v1/task.proto`. */
 export interface TaskOptions {
-  /** Not before this long from now. */
+  /** Not before this long from now. A negative delay means now. */
   delay?: Span | undefined;
   /** Not before; instead of `delay`. */
   runTime?: Moment | undefined;
@@ -227,6 +227,10 @@ export interface Task {
   /** Runs it may have in all; 0: not known any more. */
   maxAttempts: number;
   attempts: Attempt[];
+  /** Consecutive runs that were lost with their worker. From 2 on, the task is suspected of crashing workers. */
+  lostRuns: number;
+  /** The lost runs that count towards the queue's `maxCrashes`. */
+  crashes: number;
   progress?: Progress | undefined;
   /** The worker that runs it. */
   worker: string;
@@ -280,6 +284,7 @@ export interface TimeEstimate {
 }
 
 export interface WaitReason {
+  /** A `WaitReason.Code` of the API in lowercase, such as `prefetched` or `suspect`. */
   code?: string | undefined;
   /** The same in a sentence. */
   text: string;

@@ -1,5 +1,7 @@
 // Protobuf's wire format. The messages are in gen/messages.ts.
+import { types } from 'node:util';
 import { invalidField, shown } from './errors';
+import { isRecord } from './options';
 import { toMillis, type Moment, type Span } from './span';
 
 export type { Moment, Span } from './span';
@@ -193,7 +195,7 @@ export class Writer {
 
   bytes(value: Uint8Array | string, field: string): void {
     if (typeof value === 'string') return this.text(value);
-    if (!(value instanceof Uint8Array)) throw invalidField(field, `must be a Uint8Array, is ${shown(value)}`);
+    if (!types.isUint8Array(value)) throw invalidField(field, `must be a Uint8Array, is ${shown(value)}`);
     this.raw(value);
   }
 
@@ -205,7 +207,7 @@ export class Writer {
   }
 
   time(value: Moment, field: string): void {
-    const millis = value instanceof Date ? value.getTime() : typeof value === 'string' ? Date.parse(value) : NaN;
+    const millis = types.isDate(value) ? value.getTime() : typeof value === 'string' ? Date.parse(value) : NaN;
     if (Number.isNaN(millis)) {
       throw invalidField(field, `must be a valid Date, or a text such as '2030-01-31T12:00:00Z', is ${shown(value)}`);
     }
@@ -229,13 +231,18 @@ export class Writer {
     this.end(at);
   }
 
+  /** Two members of a oneof are set. The receiver would silently keep the last. */
+  conflict(field: string, other: string): never {
+    throw invalidField(field, `give ${other} or ${field}, not both`);
+  }
+
   list<T>(value: readonly T[], field: string): readonly T[] {
     if (!Array.isArray(value)) throw invalidField(field, `must be an array, is ${shown(value)}`);
     return value as readonly T[];
   }
 
   record<T extends object>(value: T, field: string): T {
-    if (value === null || typeof value !== 'object') {
+    if (!isRecord(value)) {
       throw invalidField(field, `must be an object, is ${shown(value)}`);
     }
     return value;

@@ -58,6 +58,6 @@ test('what is wrong with the certificates is told', async () => {
   await using stranger = new Client({ endpoint: broker.endpoint, tls: {}, failFast });
   await assert.rejects(stranger.get('a'), {
     code: 'UNAVAILABLE',
-    message: /its certificate is refused: .*\(the option tls\.ca\)/,
+    message: /its certificate is refused: .*\(the option tls\.ca, or PENSTOCK_TLS_CA\)/,
   });
 });

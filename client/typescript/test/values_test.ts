@@ -1,13 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { decodeValue, encodeValue, Raw, toJson } from '../src/payload';
+import { toJson } from '../src/json/encode';
+import { decodeValue, encodeValue, Raw } from '../src/payload';
 import { showMillis, toMillis } from '../src/span';
 
 test('JSON that would lose something is an error that names it', () => {
   const circular: Record<string, unknown> = { to: 'ada' };
   circular['self'] = { again: circular };
   const wrong: [unknown, string][] = [
-    [{ user: { id: 5n } }, 'payload.user.id: is a BigInt, which JSON has no form for; send it as a text'],
+    [
+      { user: { id: 5n } },
+      'payload.user.id: is a BigInt below 2^53, which would arrive as a number; send a number or a string',
+    ],
     [{ prices: [1, NaN] }, 'payload.prices[1]: is NaN, which JSON has no form for'],
     [{ price: Infinity, none: null }, 'payload.price: is Infinity, which JSON has no form for'],
     [[1, undefined], 'payload[1]: is undefined, which JSON has no form for; use null'],
@@ -49,7 +53,6 @@ test('what JSON can say passes', () => {
     toJson(value, 'payload'),
     '{"none":null,"empty":{},"at":"1970-01-01T00:00:00.000Z","price":"1.50","twice":[{"a":1},{"a":1}],"text":"größer"}',
   );
-  assert.equal(toJson({ f: () => 1, none: null }, 'payload'), '{"none":null}');
 });
 
 test('values come back as what they were sent', () => {

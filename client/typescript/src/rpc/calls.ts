@@ -1,11 +1,12 @@
 // Calls with one answer, repeated while the broker is away or busy.
 import { PenstockError } from '../errors';
+import { clearTimeout, setImmediate, setTimeout } from '../timers';
 import { Reader, type Method } from '../wire';
 import type { Channel } from './channel';
 import { Gate } from './gate';
 import { backoff, elapsed, RetryBudget } from './pause';
 import type { Turn } from './route';
-import { NotLeader } from './status';
+import { endedEarly, NotLeader } from './status';
 import { Stops } from './stops';
 import { messageWriter, sealMessage, type StreamEvents } from './stream';
 
@@ -157,7 +158,7 @@ export class Calls {
         message: (bytes) => (answer = bytes),
         end: (error) => {
           if (error === undefined && answer !== undefined) resolve(answer);
-          else reject(error ?? new PenstockError('INTERNAL', 'the broker answered nothing'));
+          else reject(error ?? endedEarly());
         },
       };
       const stream = this.channel.open(path, events, timeout);

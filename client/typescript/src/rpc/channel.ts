@@ -5,7 +5,7 @@ import type { Endpoint } from './endpoint';
 import { Link, type LinkOptions } from './link';
 import { elapsed } from './pause';
 import { Route, type Turn } from './route';
-import { NotLeader } from './status';
+import { endedEarly, NotLeader } from './status';
 import type { Stream, StreamEvents } from './stream';
 
 /** So many links are kept to leaders that are not in the list. */
@@ -74,22 +74,31 @@ export class Channel {
   /** Begins a call. Only while there is a connection. The route moves on if it ends with UNAVAILABLE. */
   open(path: string, events: StreamEvents, timeout?: number): Stream {
     const { turn } = this.route;
+    let responded = false;
     const message = (bytes: Buffer): void => {
+      responded = true;
       this.failure = undefined;
       events.message(bytes);
     };
     let hint: string | undefined;
     const end = (error: PenstockError | undefined): void => {
-      if (error?.code === 'UNAVAILABLE') {
-        if (turn === this.route.turn) this.renew(error);
-        this.moveOn(turn, error);
+      const failure = error ?? (responded || stream.cancelled ? undefined : endedEarly());
+      if (failure?.code === 'UNAVAILABLE') {
+        if (turn === this.route.turn) this.renew(failure);
+        this.moveOn(turn, failure);
       } else if (hint !== undefined && !this.closed) {
         this.route.followHint(turn, hint, elapsed());
         this.link = this.linkOfTurn();
       }
       events.end(error);
     };
-    return this.link.open(path, { message, end, leaderHint: (leader) => (hint = leader) }, timeout, turn.forward);
+    const stream = this.link.open(
+      path,
+      { message, end, leaderHint: (leader) => (hint = leader) },
+      timeout,
+      turn.forward,
+    );
+    return stream;
   }
 
   close(): void {

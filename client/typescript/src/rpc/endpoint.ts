@@ -1,12 +1,16 @@
 import { invalidField, PenstockError, shown } from '../errors';
 
-/** PEM texts or their bytes, as `tls.connect` takes them. */
+/** PEM data as `tls.connect` takes it, or the paths of PEM files. */
 export interface TlsOptions {
-  /** Authorities that the broker's certificate is checked with. Default: those of Node. */
+  /** Authorities that the broker's certificate is checked with. Default: the system's and Node's roots. */
   ca?: string | Buffer;
   /** Our own certificate, for a broker that asks for one; with `key`. */
   cert?: string | Buffer;
   key?: string | Buffer;
+  /** Files instead of `ca`, `cert` and `key`. They are reread at each reconnect. */
+  caFile?: string;
+  certFile?: string;
+  keyFile?: string;
   /** The name in the broker's certificate, if it is not the host of the endpoint. */
   servername?: string;
 }
@@ -49,8 +53,10 @@ export function explainFailure(
   let why = error?.message || 'it closed the connection';
   if (code === 'ECONNREFUSED') why = 'nobody listens there';
   else if (code === 'ENOTFOUND') why = `there is no host ${endpoint.host}`;
-  else if (/WRONG_VERSION_NUMBER|PACKET_LENGTH/.test(code)) why = 'it speaks no TLS, which the option tls asks for';
-  else if (/CERT|SIGNATURE|ISSUER/.test(code)) why = `its certificate is refused: ${why} (the option tls.ca)`;
+  else if (/WRONG_VERSION_NUMBER|PACKET_LENGTH/.test(code))
+    why = 'it speaks no TLS, which the option tls or a PENSTOCK_TLS variable asks for';
+  else if (/CERT|SIGNATURE|ISSUER/.test(code))
+    why = `its certificate is refused: ${why} (the option tls.ca, or PENSTOCK_TLS_CA)`;
   else if (!tls && (error === undefined || /ECONNRESET|ERR_HTTP2|EPROTO/.test(code))) {
     why = `it closed the connection (${why}); does it ask for TLS, or is it no broker?`;
   }

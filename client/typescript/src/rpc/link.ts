@@ -1,28 +1,36 @@
 // The connection to one broker, for many calls.
 import { connect, type ClientHttp2Session } from 'node:http2';
 import type { PenstockError } from '../errors';
+import { clearInterval, setImmediate, setInterval } from '../timers';
 import { isDnsName, Resolution } from './dns';
-import { explainFailure, type Endpoint, type TlsOptions } from './endpoint';
+import { explainFailure, type Endpoint } from './endpoint';
 import { backoff, elapsed, type Bounds } from './pause';
 import { messageWriter, sealMessage, Stream, type StreamEvents } from './stream';
+import { connectOptions, type TlsSettings } from './tls';
 import type { Token } from './token';
 
-const pingTime = 10_000;
 /** Patience is counted in ticks and not by the clock: while the process is busy, an answer may be there and not read. */
 const tick = 250;
 const connectTicks = 40;
+/**
+ * In a cluster, callers try the next address after 1 s. The attempt continues without them until its own timeout, which
+ * doubles from 1 s to 10 s. So a slow address connects in a later round, and a dead one never delays a failover more.
+ */
 const connectTicksInCluster = 4;
 /** The longest pause between attempts to connect in a cluster, or to a DNS name. */
 const reconnectSoon = 500;
 /** After so many ticks of silence a broker of a cluster gets a ping (2 s), and after so many it is left (1.5 s later). */
 const askAfter = 8;
 const leaveAfter = 14;
+/** The same for a standalone broker: 10 s, and 10 s more. */
+const askAloneAfter = 40;
+const leaveAloneAfter = 80;
 /** While a DNS name does not respond, it is resolved again after every so many ticks. */
 const resolveEvery = 3;
 
 export interface LinkOptions {
   endpoint: Endpoint;
-  tls: TlsOptions | undefined;
+  tls: TlsSettings | undefined;
   token: Token | undefined;
   reconnect: Bounds;
   /** A broker of a cluster is given up on sooner. */
@@ -35,8 +43,14 @@ export interface LinkOptions {
  */
 export class Link {
   private session: ClientHttp2Session | undefined;
-  private connecting: Promise<ClientHttp2Session> | undefined;
+  /** The callers that wait for `attempt`. */
+  private connecting: Promise<void> | undefined;
+  private waiters: { ticks: number; resolve: () => void; reject: (error: PenstockError) => void } | undefined;
   private attempt: ClientHttp2Session | undefined;
+  /** Attempts that timed out since the last connection. */
+  private timeouts = 0;
+  /** Whether a call was made on the newest connection. */
+  private used = false;
   private failures = 0;
   private retryAt = -Infinity;
   private lastError: PenstockError | undefined;
@@ -68,11 +82,17 @@ export class Link {
   /** Resolves once there is a connection. Rejects if this attempt fails, or at once while a pause after one lasts. */
   ready(): Promise<unknown> {
     if (this.connected) return Promise.resolve();
-    if (this.connecting === undefined) {
-      if (this.lastError !== undefined && this.pauseLeft() > 0) return Promise.reject(this.lastError);
-      this.connecting = this.connect();
+    if (this.lastError !== undefined && this.pauseLeft() > 0) return Promise.reject(this.lastError);
+    const ready = (this.connecting ??= new Promise(
+      (resolve, reject) => (this.waiters = { ticks: 0, resolve, reject }),
+    ));
+    try {
+      this.attempt ??= this.connect();
+    } catch (error) {
+      // A certificate may be half renewed. The next attempt reads the files again.
+      this.fail(error as Error);
     }
-    return this.connecting;
+    return ready;
   }
 
   /** Begins a call. Only while there is a connection. */
@@ -87,7 +107,9 @@ export class Link {
     };
     const token = this.options.token?.current();
     if (token !== undefined) headers['authorization'] = `Bearer ${token}`;
-    if (timeout !== undefined) headers['grpc-timeout'] = `${Math.min(Math.max(1, Math.ceil(timeout)), 99_999_999)}m`;
+    if (timeout !== undefined) headers['grpc-timeout'] = grpcTimeout(timeout);
+    this.used = true;
+    this.failures = 0;
     const session = this.session!;
     const request = session.request(headers, { endStream: false });
     const stream = new Stream(request, events);
@@ -118,70 +140,100 @@ export class Link {
     this.session = undefined;
   }
 
-  private connect(): Promise<ClientHttp2Session> {
-    const { endpoint, tls, reconnect, inCluster } = this.options;
-    return new Promise((resolve, reject) => {
-      const host = endpoint.host.includes(':') ? `[${endpoint.host}]` : endpoint.host;
-      // A session that is destroyed waits for its socket, which may be calling a machine that is gone.
-      const socket = new AbortController();
-      const resolution = isDnsName(endpoint.host) ? new Resolution(endpoint.host) : undefined;
-      const toSocket = { signal: socket.signal, ...(resolution && { lookup: resolution.lookup }) };
-      const session = connect(`${tls ? 'https' : 'http'}://${host}:${endpoint.port}`, {
-        ...tls,
-        ...toSocket,
-        maxSessionMemory: 1000,
-        settings: { enablePush: false, initialWindowSize: 4 << 20, maxFrameSize: 1 << 20 },
-      });
-      this.attempt = session;
-      let failure: Error | undefined;
-      let ping: NodeJS.Timeout | undefined;
-      const patience = inCluster ? connectTicksInCluster : connectTicks;
-      let ticks = 0;
-      const moved = (): void => {
-        failure = new Error('its name has a new address');
-        socket.abort();
-      };
-      const late = setInterval(() => {
-        if (++ticks % resolveEvery === 0) resolution?.check(() => session.connecting && moved());
-        if (ticks < patience) return;
-        failure = new Error(`it did not greet within ${(patience * tick) / 1000} s`);
-        socket.abort();
-      }, tick);
-      session.on('error', (error: Error) => (failure ??= error));
-      session.once('remoteSettings', () => {
-        clearInterval(late);
-        this.connecting = undefined;
-        if (this.closed) return session.destroy();
-        session.setLocalWindowSize(16 << 20);
-        this.session = session;
-        this.calls.set(session, 0);
-        this.failures = 0;
-        this.lastError = undefined;
-        if (!this.held) session.unref();
-        ping = inCluster ? watchSilence(session, () => socket.abort()) : keepAlive(session);
-        if (resolution !== undefined && !inCluster) this.watchAddress(session, resolution, moved);
-        resolve(session);
-      });
-      const gone = (): void => {
-        if (this.session === session) this.session = undefined;
-      };
-      session.on('goaway', gone);
-      session.on('close', () => {
-        clearInterval(late);
-        clearInterval(ping);
-        gone();
-        this.calls.delete(session);
-        // Without effect if it was connected.
-        const error = explainFailure(failure, endpoint, tls !== undefined);
-        if (ping === undefined) {
-          this.connecting = undefined;
-          this.lastError = error;
-          const pause = backoff(reconnect, ++this.failures);
-          this.retryAt = elapsed() + (inCluster || resolution ? Math.min(pause, reconnectSoon) : pause);
-        }
-        reject(error);
-      });
+  private connect(): ClientHttp2Session {
+    const { endpoint, tls, token, inCluster } = this.options;
+    token?.fresh();
+    const host = endpoint.host.includes(':') ? `[${endpoint.host}]` : endpoint.host;
+    // A session that is destroyed waits for its socket, which may be calling a machine that is gone.
+    const socket = new AbortController();
+    const resolution = isDnsName(endpoint.host) ? new Resolution(endpoint.host) : undefined;
+    const toSocket = { signal: socket.signal, ...(resolution && { lookup: resolution.lookup }) };
+    const session = connect(`${tls ? 'https' : 'http'}://${host}:${endpoint.port}`, {
+      ...(tls && connectOptions(tls)),
+      ...toSocket,
+      maxSessionMemory: 1000,
+      settings: { enablePush: false, initialWindowSize: 4 << 20, maxFrameSize: 1 << 20 },
     });
+    let failure: Error | undefined;
+    const drop = (why: string): void => {
+      failure ??= new Error(why);
+      session.destroy(failure);
+      socket.abort();
+    };
+    const moved = (): void => drop('its name has a new address');
+    let timer = this.watchAttempt(session, drop, () => resolution?.check(() => session.connecting && moved()));
+    session.on('error', (error: Error) => (failure ??= error));
+    session.once('remoteSettings', () => {
+      if (this.closed || session.closed || session.destroyed) return session.destroy();
+      clearInterval(timer);
+      timer = watchSilence(session, inCluster, drop);
+      this.adopt(session);
+      if (resolution !== undefined && !inCluster) this.watchAddress(session, resolution, moved);
+    });
+    const gone = (): void => {
+      if (this.session !== session) return;
+      this.session = undefined;
+      // A proxy that closes each connection right after the handshake must not be called in a loop.
+      if (!this.used && this.attempt === undefined) this.fail(failure);
+    };
+    session.on('goaway', gone);
+    session.on('close', () => {
+      clearInterval(timer);
+      gone();
+      this.calls.delete(session);
+      if (this.attempt === session) this.fail(failure);
+    });
+    return session;
+  }
+
+  private watchAttempt(
+    session: ClientHttp2Session,
+    drop: (why: string) => void,
+    resolveAgain: () => void,
+  ): NodeJS.Timeout {
+    const { inCluster } = this.options;
+    const limit = inCluster ? Math.min(connectTicksInCluster * 2 ** this.timeouts, connectTicks) : connectTicks;
+    let ticks = 0;
+    return setInterval(() => {
+      if (++ticks % resolveEvery === 0) resolveAgain();
+      const why = `it did not greet within ${(ticks * tick) / 1000} s`;
+      if (ticks === limit) this.timeouts++;
+      if (ticks >= limit || session.destroyed) drop(why);
+      else if (inCluster && this.waiters && ++this.waiters.ticks >= connectTicksInCluster)
+        this.wake(this.explain(new Error(why)));
+    }, tick);
+  }
+
+  private adopt(session: ClientHttp2Session): void {
+    session.setLocalWindowSize(16 << 20);
+    if (!this.held) session.unref();
+    this.session = session;
+    this.calls.set(session, 0);
+    this.attempt = undefined;
+    this.lastError = undefined;
+    this.timeouts = 0;
+    this.used = false;
+    this.wake();
+  }
+
+  private fail(cause: Error | undefined): void {
+    const { endpoint, reconnect, inCluster } = this.options;
+    const pause = backoff(reconnect, ++this.failures);
+    this.retryAt = elapsed() + (inCluster || isDnsName(endpoint.host) ? Math.min(pause, reconnectSoon) : pause);
+    this.attempt = undefined;
+    this.lastError = this.explain(cause);
+    this.wake(this.lastError);
+  }
+
+  private explain(cause: Error | undefined): PenstockError {
+    return explainFailure(cause, this.options.endpoint, this.options.tls !== undefined);
+  }
+
+  private wake(error?: PenstockError): void {
+    if (error === undefined) this.waiters?.resolve();
+    else this.waiters?.reject(error);
+    this.waiters = undefined;
+    this.connecting = undefined;
   }
 
   /** Calls `moved` if the broker ignores a health check and its name no longer has the connection's address. */
@@ -206,37 +258,25 @@ export class Link {
   }
 }
 
-/** Notices within seconds a leader that stands still, and so closes no connection. */
-function watchSilence(session: ClientHttp2Session, dropSocket: () => void): NodeJS.Timeout {
+/** The header allows eight digits. */
+function grpcTimeout(millis: number): string {
+  const most = 99_999_999;
+  return millis <= most ? `${Math.max(1, Math.ceil(millis))}m` : `${Math.min(Math.ceil(millis / 1000), most)}S`;
+}
+
+/** Drops a connection whose peer is frozen or unreachable, and therefore never closes it. */
+function watchSilence(session: ClientHttp2Session, inCluster: boolean, drop: (why: string) => void): NodeJS.Timeout {
+  const [ask, leave] = inCluster ? [askAfter, leaveAfter] : [askAloneAfter, leaveAloneAfter];
   let bytesRead = 0;
   let silent = 0;
   const timer = setInterval(() => {
-    if (session.destroyed) return;
+    // With unsent bytes, a destroyed session would keep its socket open, and the process alive.
+    if (session.destroyed) return drop('the connection was closed');
     silent = session.socket.bytesRead === bytesRead ? silent + 1 : 0;
     bytesRead = session.socket.bytesRead;
     // The answer counts as any other bytes do.
-    if (silent === askAfter) session.ping(() => undefined);
-    if (silent < leaveAfter) return;
-    session.destroy(new Error(`the broker has not answered for ${(leaveAfter * tick) / 1000} s`));
-    dropSocket();
+    if (silent === ask) session.ping(() => undefined);
+    if (silent >= leave) drop(`the broker has not answered for ${(leave * tick) / 1000} s`);
   }, tick);
-  return timer.unref();
-}
-
-/** Notices a broker whose machine is gone. */
-function keepAlive(session: ClientHttp2Session): NodeJS.Timeout {
-  let answered = true;
-  const timer = setInterval(() => {
-    if (session.destroyed) return;
-    if (answered) {
-      answered = false;
-      session.ping(() => (answered = true));
-      return;
-    }
-    // If the process was busy for long, the answer may be there and not read yet.
-    setTimeout(() => {
-      if (!answered) session.destroy(new Error('the broker does not answer'));
-    }, 1000).unref();
-  }, pingTime);
   return timer.unref();
 }

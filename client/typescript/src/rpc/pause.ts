@@ -1,4 +1,5 @@
 // When a call is made again.
+import { performance } from '../timers';
 
 export interface Bounds {
   /** Bound of the first pause, in milliseconds. */

@@ -87,9 +87,28 @@ export function statusError(code: number, message: string, details: readonly Any
   return new PenstockError(codes[code] ?? 'UNKNOWN', text, known);
 }
 
+/** A call ended in a way that the broker never chooses. It counts as a disconnect. */
+export function endedEarly(): PenstockError {
+  return new PenstockError('UNAVAILABLE', 'the call ended without a response; a proxy may have closed it');
+}
+
+/** As gRPC specifies. Any other status, such as 502, or 408 and 413 for a long stream, counts as a disconnect. */
+const httpCodes: Record<number, ErrorCode> = {
+  400: 'INTERNAL',
+  401: 'UNAUTHENTICATED',
+  403: 'PERMISSION_DENIED',
+  404: 'UNIMPLEMENTED',
+};
+
+export function httpError(status: number): PenstockError {
+  const message = `received HTTP ${status} instead of a gRPC response; check the endpoint and the proxy in front of the broker`;
+  return new PenstockError(httpCodes[status] ?? 'UNAVAILABLE', message);
+}
+
 /** What the end of a call says; undefined: all is well. */
 export function trailersError(trailers: IncomingHttpHeaders): PenstockError | undefined {
-  const code = Number(trailers['grpc-status'] ?? 2);
+  if (trailers['grpc-status'] === undefined) return endedEarly();
+  const code = Number(trailers['grpc-status']);
   if (code === 0) return undefined;
   let message = String(trailers['grpc-message'] ?? '');
   try {

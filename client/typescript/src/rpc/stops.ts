@@ -1,9 +1,7 @@
 // Promises that may end early: each when its signal says so, all of them when their owner is closed.
 import { setMaxListeners } from 'node:events';
 import { PenstockError } from '../errors';
-
-/** Longer ones Node takes for none. */
-const timerMax = 2 ** 31 - 1;
+import { clearTimeout, setTimeout } from '../timers';
 
 /** Calls `abort` when the signal says so. Thousands of calls may share a signal, which Node would take for a leak. */
 export function onAbort(signal: AbortSignal | undefined, abort: () => void): void {
@@ -49,7 +47,7 @@ export class Stops {
 
   sleep(millis: number, signal: AbortSignal | undefined): Promise<void> {
     return this.run(signal, (resolve) => {
-      const timer = setTimeout(resolve, Math.min(millis, timerMax));
+      const timer = setTimeout(resolve, millis);
       return () => clearTimeout(timer);
     });
   }
@@ -58,7 +56,7 @@ export class Stops {
   within<Result>(work: () => Promise<Result>, millis: number, signal: AbortSignal | undefined): Promise<Result> {
     return this.run(signal, (resolve, reject) => {
       const late = (): void => reject(new PenstockError('DEADLINE_EXCEEDED', 'the broker does not answer'));
-      const timer = setTimeout(late, Math.min(millis, timerMax));
+      const timer = setTimeout(late, millis);
       work().then(resolve, reject);
       return () => clearTimeout(timer);
     });

@@ -2,7 +2,7 @@
 import { constants, type ClientHttp2Stream, type IncomingHttpHeaders } from 'node:http2';
 import { PenstockError } from '../errors';
 import { Writer } from '../wire';
-import { trailersError } from './status';
+import { httpError, trailersError } from './status';
 
 const prefixBytes = 5;
 const receivedMax = 64 << 20;
@@ -33,10 +33,13 @@ export function sealMessage(writer: Writer): Buffer {
 
 /** One call: messages go and come until either side ends it. */
 export class Stream {
+  /** This side ended the call. */
+  cancelled = false;
   private rest: Buffer[] = [];
   private restBytes = 0;
   private wanted = 0;
   private ended = false;
+  private ignoresBody = false;
   private trailers: PenstockError | undefined | null = null;
 
   constructor(
@@ -44,10 +47,12 @@ export class Stream {
     private readonly events: StreamEvents,
   ) {
     stream.on('response', (headers) => {
-      if (headers['grpc-status'] !== undefined) this.trailers = trailersError(headers);
-      else if (headers[':status'] !== 200) {
+      if (headers['grpc-status'] !== undefined) {
+        this.trailers = trailersError(headers);
+        this.ignoresBody = true;
+      } else if (headers[':status'] !== 200 || !headers['content-type']?.startsWith('application/grpc')) {
         // The body is a proxy's error page, not a message.
-        this.cancel(new PenstockError('UNAVAILABLE', `a server that is no broker answers HTTP ${headers[':status']}`));
+        this.cancel(httpError(headers[':status'] ?? 0));
       }
     });
     stream.on('trailers', (headers: IncomingHttpHeaders) => {
@@ -61,7 +66,7 @@ export class Stream {
     });
     stream.on('data', (chunk: Buffer) => this.take(chunk));
     stream.on('error', (error: Error) =>
-      this.finish(new PenstockError('UNAVAILABLE', error.message, { cause: error })),
+      this.finish(this.trailers ?? new PenstockError('UNAVAILABLE', error.message, { cause: error })),
     );
     stream.on('close', () => {
       if (this.trailers !== null) return this.finish(this.trailers);
@@ -103,6 +108,7 @@ export class Stream {
   /** Ends the call, if it has not ended; `end` is told why. */
   cancel(why?: PenstockError): void {
     if (this.ended) return;
+    this.cancelled = true;
     this.stream.close(constants.NGHTTP2_CANCEL);
     this.finish(why);
   }
@@ -114,6 +120,7 @@ export class Stream {
   }
 
   private take(chunk: Buffer): void {
+    if (this.ended || this.ignoresBody) return;
     if (this.restBytes > 0) {
       this.rest.push(chunk);
       this.restBytes += chunk.length;

@@ -121,6 +121,8 @@ async function adminRequest(client: Client, r: Request): Promise<unknown> {
   switch (r.do) {
     case 'queue.create':
       return toKit(await queues.create(r.queue, r.settings));
+    case 'queue.upsert':
+      return toKit(await queues.upsert(r.queue, r.settings));
     case 'queue.update':
       return toKit(await queues.update(r.queue, r.settings));
     case 'queue.get':
@@ -141,6 +143,10 @@ async function adminRequest(client: Client, r: Request): Promise<unknown> {
       const { name, ...schedule } = r.schedule;
       return toKit(await schedules.create(name, scheduled(schedule)));
     }
+    case 'schedule.upsert': {
+      const { name, ...schedule } = r.schedule;
+      return toKit(await schedules.upsert(name, scheduled(schedule)));
+    }
     case 'schedule.update':
       return toKit(await schedules.update(r.name, scheduled(r.schedule)));
     case 'schedule.get':
@@ -160,6 +166,10 @@ async function adminRequest(client: Client, r: Request): Promise<unknown> {
     case 'throttle.create': {
       const { name, ...throttle } = r.throttle;
       return toKit(await throttles.create(name, throttle));
+    }
+    case 'throttle.upsert': {
+      const { name, ...throttle } = r.throttle;
+      return toKit(await throttles.upsert(name, throttle));
     }
     case 'throttle.update':
       return toKit(await throttles.update(r.name, r.throttle));

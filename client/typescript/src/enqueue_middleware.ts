@@ -1,0 +1,29 @@
+import type { EnqueuedTask } from './client';
+import { invalidField, shown } from './errors';
+import type { NewTask } from './task_types';
+
+/** Wraps `enqueue` and `enqueueMany`. It passes the tasks, or changed copies, to `next` and returns that result. */
+export type EnqueueMiddleware = (
+  tasks: readonly Readonly<NewTask>[],
+  next: (tasks: readonly NewTask[]) => Promise<EnqueuedTask[]>,
+) => Promise<EnqueuedTask[]>;
+
+/** Calls `send` through the middleware, the first one outermost. */
+export async function enqueueThrough(
+  [outer, ...inner]: readonly EnqueueMiddleware[],
+  tasks: readonly NewTask[],
+  send: (tasks: readonly NewTask[]) => Promise<EnqueuedTask[]>,
+): Promise<EnqueuedTask[]> {
+  if (outer === undefined) return send(tasks);
+  const count = tasks.length;
+  const check = (list: unknown, rule: string): void => {
+    if (Array.isArray(list) && list.length === count) return;
+    throw invalidField('middleware', `must ${rule}: expected an array of length ${count}, got ${shown(list)}`);
+  };
+  const enqueued = await outer(tasks, async (changed) => {
+    check(changed, 'pass all tasks to next()');
+    return enqueueThrough(inner, changed, send);
+  });
+  check(enqueued, 'return the result of next()');
+  return enqueued;
+}

@@ -1,0 +1,108 @@
+// Writes JSON that reads back as the same value, or throws an error that names the field.
+import { types } from 'node:util';
+import { invalidField, PenstockError, shown } from '../errors';
+import { isRecord } from '../options';
+
+/** Deeper values take the slow path, which detects cycles. */
+const plainDepthMax = 64;
+const unsupported = 'which JSON has no form for';
+const { isRawJSON } = JSON as { isRawJSON?: (value: unknown) => boolean };
+
+export function toJson(value: unknown, field: string): string {
+  try {
+    return isPlain(value, 0) ? JSON.stringify(value) : write(value, '', field, new Set());
+  } catch (error) {
+    if (error instanceof PenstockError) throw error;
+    const why = types.isNativeError(error) ? error.message : shown(error);
+    throw invalidField(field, `cannot be encoded as JSON: ${why}`, { cause: error });
+  }
+}
+
+/** Whether `JSON.stringify` writes the value as `write` would. */
+function isPlain(value: unknown, depth: number): boolean {
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return true;
+  if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER && !Object.is(value, -0);
+  if (typeof value !== 'object' || depth > plainDepthMax) return false;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (prototype === Array.prototype) {
+    for (const item of value as unknown[]) if (!isPlain(item, depth + 1)) return false;
+    return true;
+  }
+  if (prototype !== Object.prototype) return prototype === Date.prototype && !Number.isNaN(Number(value));
+  for (const key in value) {
+    const part = (value as Record<string, unknown>)[key];
+    if (part !== undefined && !isPlain(part, depth + 1)) return false;
+  }
+  return true;
+}
+
+function write(given: unknown, key: string, path: string, ancestors: Set<object>): string {
+  const value = converted(given, key, path);
+  const problem = problemOf(value);
+  if (problem !== undefined) throw invalidField(path, problem);
+  if (typeof value === 'bigint') return String(value);
+  if (typeof value === 'number') return writeNumber(value);
+  if (typeof value !== 'object' || value === null || isRawJSON?.(value)) return JSON.stringify(value);
+  if (ancestors.has(value)) throw invalidField(path, `contains itself, ${unsupported}`);
+  ancestors.add(value);
+  const parts = Array.isArray(value)
+    ? Array.from(value, (item, index) => write(item, String(index), `${path}[${index}]`, ancestors))
+    : Object.entries(value)
+        .filter(([, part]) => part !== undefined)
+        .map(([name, part]) => `${JSON.stringify(name)}:${write(part, name, `${path}.${name}`, ancestors)}`);
+  ancestors.delete(value);
+  return Array.isArray(value) ? `[${parts.join()}]` : `{${parts.join()}}`;
+}
+
+function writeNumber(value: number): string {
+  if (Object.is(value, -0)) return '-0';
+  // Plain digits would claim an exact integer, and often a different one: 2 ** 60 prints as 1152921504606847000.
+  return Math.abs(value) > Number.MAX_SAFE_INTEGER ? value.toExponential() : String(value);
+}
+
+/** Applies `toJSON` and unboxes primitives, as `JSON.stringify` does. */
+function converted(value: unknown, key: string, path: string): unknown {
+  if (value === null || (typeof value !== 'object' && typeof value !== 'bigint')) return value;
+  if (ArrayBuffer.isView(value)) return value;
+  if (types.isDate(value) && Number.isNaN(value.getTime()))
+    throw invalidField(path, `is an invalid Date, ${unsupported}`);
+  const { toJSON } = value as { toJSON?: unknown };
+  const result: unknown = typeof toJSON === 'function' ? toJSON.call(value, key) : value;
+  return types.isBoxedPrimitive(result) ? (result as object).valueOf() : result;
+}
+
+function problemOf(value: unknown): string | undefined {
+  switch (typeof value) {
+    case 'bigint':
+      if (!Number.isSafeInteger(Number(value))) return undefined;
+      return 'is a BigInt below 2^53, which would arrive as a number; send a number or a string';
+    case 'number':
+      return Number.isFinite(value) ? undefined : `is ${value}, ${unsupported}`;
+    case 'undefined':
+      return `is undefined, ${unsupported}; use null`;
+    case 'function':
+    case 'symbol':
+      return `is a ${typeof value}, ${unsupported}`;
+    case 'object':
+      return value === null || Array.isArray(value) ? undefined : problemOfObject(value);
+    default:
+      return undefined;
+  }
+}
+
+/** Avoids relying on `instanceof`, which fails for values from another realm, such as Jest's sandbox. */
+function problemOfObject(value: object): string | undefined {
+  const prototype = Object.getPrototypeOf(value) as object | null;
+  if (prototype === null || Object.getPrototypeOf(prototype) === null) return undefined;
+  if (ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value)) {
+    return `is binary data, ${unsupported}; send a Uint8Array alone, or a text in Base64`;
+  }
+  if (Symbol.iterator in value || Symbol.asyncIterator in value)
+    return `is ${shown(value)}, ${unsupported}; use an object or array`;
+  if (types.isPromise(value)) return `is a Promise, ${unsupported}; await it`;
+  if (types.isNativeError(value) || value instanceof Error) return `is an Error, ${unsupported}; send its message`;
+  if (types.isRegExp(value)) return `is a RegExp, ${unsupported}; send it as a text`;
+  if (Object.keys(value).length > 0) return undefined;
+  const hidesState = !isRecord(value) || Object.getOwnPropertyNames(prototype).some((name) => name !== 'constructor');
+  return hidesState ? `is ${shown(value)}, which would arrive as {}; use a plain object or add toJSON()` : undefined;
+}

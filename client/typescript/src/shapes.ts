@@ -1,0 +1,126 @@
+// The options of the client's calls at run time. The compiler keeps each shape in step with its type.
+import type * as admin from './admin_types';
+import type { Shape } from './options';
+import type { PageOptions } from './pages';
+import type * as tasks from './task_types';
+
+export const call: Shape<tasks.CallSettings> = { timeout: true, signal: true };
+
+export const page: Shape<PageOptions> = { ...call, pageSize: true, pageToken: true };
+
+const retryPolicy: Shape<tasks.RetryPolicy> = {
+  maxAttempts: true,
+  initialBackoff: true,
+  multiplier: true,
+  maxBackoff: true,
+  jitter: true,
+  backoff: true,
+};
+
+export const uniqueKey: Shape<tasks.UniqueKey> = { key: true, window: true, scope: true, conflict: true };
+
+export const taskOptions: Shape<tasks.TaskOptions> = {
+  delay: true,
+  runTime: true,
+  expireTime: true,
+  startWithin: true,
+  runTimeout: true,
+  lifeTimeout: true,
+  maxAttempts: true,
+  retryPolicy,
+  priority: true,
+  key: true,
+  group: true,
+  uniqueKey: true,
+  cost: true,
+  workerLabels: true,
+  resultRetention: true,
+  keepInput: true,
+  headers: true,
+  tags: true,
+  contentType: true,
+};
+
+export const enqueueOptions: Shape<tasks.EnqueueOptions> = { ...taskOptions, ...call };
+
+export const newTask: Shape<tasks.NewTask> = { queue: true, type: true, payload: true, ...taskOptions };
+
+export const taskChange: Shape<tasks.TaskChange> = {
+  ...taskOptions,
+  queue: true,
+  payload: true,
+  clear: true,
+  revision: true,
+};
+
+export const filter: Shape<tasks.TaskFilter> = {
+  queue: true,
+  states: true,
+  type: true,
+  tag: true,
+  key: true,
+  group: true,
+  startCreateTime: true,
+  endCreateTime: true,
+  error: true,
+  where: true,
+};
+
+export const queueSettings: Shape<admin.QueueSettings> = {
+  durability: true,
+  retryPolicy,
+  resultRetention: true,
+  deadRetention: true,
+  cancelledRetention: true,
+  runTimeout: true,
+  deadKeyPolicy: true,
+  groupWeights: true,
+  maxWaiting: true,
+  maxWaitingBytes: true,
+  overflowPolicy: true,
+  keepInput: true,
+  maxCrashes: true,
+};
+
+export const queuePart: Shape<admin.QueuePart> = { type: true, group: true, key: true };
+
+export const times: Shape<admin.ScheduleTimes> = {
+  cron: true,
+  interval: true,
+  timeZone: true,
+  startTime: true,
+  endTime: true,
+};
+
+export const scheduleChange: Shape<admin.ScheduleChange> = {
+  times,
+  task: newTask,
+  startWithin: true,
+  catchUp: true,
+  overlap: true,
+  note: true,
+};
+
+export const newSchedule: Shape<admin.NewSchedule> = { ...scheduleChange, paused: true };
+
+const rate: Shape<admin.ThrottleRate> = { tasks: true, period: true, burst: true };
+
+export const throttle: Shape<admin.NewThrottle> = {
+  queues: true,
+  types: true,
+  groups: true,
+  keys: true,
+  per: true,
+  maxRunning: true,
+  rate,
+  note: true,
+};
+
+export const bulkJob: Shape<admin.BulkJobSpec> = {
+  action: true,
+  filter,
+  rate: true,
+  limit: true,
+  reason: true,
+  dryRun: true,
+};

@@ -1,0 +1,70 @@
+// A task's queue, type, default options and TypeScript types, declared once for producers and workers.
+import { checkOptions, isRecord } from './options';
+import * as shapes from './shapes';
+import { checkDefinition } from './task_spec';
+import type { TaskOptions } from './task_types';
+
+/** The payload of a defined task: an object of named arguments, or `void` for none. */
+// eslint-disable-next-line @typescript-eslint/no-invalid-void-type -- makes the parameter of `with` optional
+export type TaskArguments = object | void;
+
+declare const resultType: unique symbol;
+
+/** A task with its payload and options, for `enqueue`, `enqueueMany`, follow-up tasks and schedules. */
+export interface PreparedTask<Result = unknown> extends TaskOptions {
+  queue: string;
+  type: string;
+  payload: unknown;
+  /** Exists only at compile time. */
+  readonly [resultType]: Result;
+}
+
+/** Created by `defineTask`. */
+export class TaskDefinition<Payload extends TaskArguments = void, Result = unknown> {
+  readonly queue: string;
+  readonly type: string;
+  readonly options: Readonly<TaskOptions>;
+
+  /** @internal */
+  constructor(queue: string, type: string, options: TaskOptions) {
+    checkDefinition(queue, type, options);
+    this.queue = queue;
+    this.type = type;
+    this.options = Object.freeze({ ...options });
+  }
+
+  /** Prepares one task. `options` override the definition's; `headers` and `retryPolicy` are merged by key. */
+  with(payload: Payload, options?: TaskOptions & { queue?: string | undefined }): PreparedTask<Result> {
+    const task = { queue: this.queue, type: this.type, payload, ...this.options };
+    if (options !== undefined) override(task, options);
+    return task as PreparedTask<Result>;
+  }
+}
+
+/** Declares a task type. Invalid options throw here, not at the first enqueue. */
+export function defineTask<Payload extends TaskArguments = void, Result = unknown>(
+  queue: string,
+  type: string,
+  options: TaskOptions = {},
+): TaskDefinition<Payload, Result> {
+  return new TaskDefinition(queue, type, options);
+}
+
+const overrides = { ...shapes.taskOptions, queue: true } as const;
+
+function override(task: TaskOptions, options: TaskOptions): void {
+  checkOptions(options, overrides);
+  const { headers, retryPolicy } = task;
+  // An override also replaces the default's other spelling.
+  if (options.runTime !== undefined) task.delay = undefined;
+  if (options.delay !== undefined) task.runTime = undefined;
+  if (options.retryPolicy?.maxAttempts !== undefined) task.maxAttempts = undefined;
+  assignDefined(task, options);
+  if (headers && isRecord(options.headers)) task.headers = { ...headers, ...options.headers };
+  if (retryPolicy && options.retryPolicy) task.retryPolicy = assignDefined({ ...retryPolicy }, options.retryPolicy);
+}
+
+function assignDefined<Target extends object>(target: Target, source: Target): Target {
+  for (const name in source) if (source[name] !== undefined) target[name] = source[name];
+  return target;
+}
