@@ -1,8 +1,7 @@
 // Builds dist/: one file in CommonJS, which `import` gets through small modules, so that a process has one copy of the
 // library however it is loaded; and the same as a module, for bundlers, which take that in all cases.
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
+import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
@@ -10,7 +9,8 @@ import { bundleSession, generate } from './generate.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const dist = join(root, 'dist');
-const entries = { index: /^(?!TestBroker$)/, testing: /^TestBroker$/ };
+const entries = ['index', 'testing'];
+const bundled = { bundle: true, platform: 'node', target: 'node20', logLevel: 'warning' };
 
 /** Penstock's version, which the whole project has from one place. */
 export function readVersion() {
@@ -22,7 +22,7 @@ export function readVersion() {
 
 /** Deletes the declarations that no entry refers to: those of what is generated, for instance. */
 function pruneDeclarations() {
-  const needed = new Set(Object.keys(entries).map((entry) => join(dist, `${entry}.d.ts`)));
+  const needed = new Set(entries.map((entry) => join(dist, `${entry}.d.ts`)));
   for (const file of needed) {
     for (const [, path] of readFileSync(file, 'utf8').matchAll(/(?:from|import\()\s*'(\.[^']*)'/g)) {
       needed.add(join(dirname(file), `${path}.d.ts`));
@@ -36,6 +36,12 @@ function pruneDeclarations() {
   if (generated.length > 0) throw new Error(`the public types refer to ${generated.join(', ')}`);
 }
 
+async function exportsOf(entry) {
+  const entryPoints = [join(root, `src/${entry}.ts`)];
+  const { metafile } = await build({ entryPoints, ...bundled, format: 'esm', write: false, metafile: true });
+  return Object.values(metafile.outputs)[0].exports;
+}
+
 export async function buildLibrary() {
   generate();
   await bundleSession();
@@ -43,6 +49,7 @@ export async function buildLibrary() {
   const tsc = join(root, 'node_modules/typescript-7/bin/tsc');
   execFileSync(process.execPath, [tsc, '-p', join(root, 'tsconfig.build.json')], { stdio: 'inherit' });
   pruneDeclarations();
+  const define = { PENSTOCK_VERSION: JSON.stringify(readVersion()) };
   for (const [format, file] of [
     ['cjs', 'library.js'],
     ['esm', 'library.mjs'],
@@ -50,17 +57,21 @@ export async function buildLibrary() {
     await build({
       entryPoints: [join(root, 'src/library.ts')],
       outfile: join(dist, file),
-      bundle: true,
-      platform: 'node',
-      target: 'node20',
+      ...bundled,
       format,
-      define: { PENSTOCK_VERSION: JSON.stringify(readVersion()) },
-      logLevel: 'warning',
+      define,
     });
   }
-  const names = Object.keys(createRequire(import.meta.url)(join(dist, 'library.js')));
-  for (const [entry, mine] of Object.entries(entries)) {
-    const own = names.filter((name) => mine.test(name)).join(', ');
+  await build({
+    entryPoints: [join(root, 'src/command/bin.ts')],
+    outdir: dist,
+    ...bundled,
+    define,
+    banner: { js: '#!/usr/bin/env node' },
+  });
+  chmodSync(join(dist, 'bin.js'), 0o755);
+  for (const entry of entries) {
+    const own = (await exportsOf(entry)).join(', ');
     writeFileSync(
       join(dist, `${entry}.js`),
       `const { ${own} } = require('./library.js');\nmodule.exports = { ${own} };\n`,

@@ -453,7 +453,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       reject(error);
     };
     try {
-      for (const spec of specs) spec.headers = { ...span.headers, ...spec.headers };
+      for (const spec of specs) span.inject(spec);
       this.add(specs, options, fail, (results, first) => {
         span.end(undefined, specs.length === 1 ? results[first]!.taskId : undefined);
         resolve(results, first);

@@ -11,7 +11,4 @@ export type { TokenOptions } from './rpc/token';
 export type { Moment, Span } from './span';
 export { defineTask, type PreparedTask, type TaskArguments, type TaskDefinition } from './task_definition';
 export type * from './task_types';
-export type { BatchHandler, BatchOptions, Handler, HandlerOptions, Middleware } from './worker/handlers';
-export { RejectError, Release, RetryError, Snooze, type CancelReason, type CoolScope } from './worker/outcomes';
-export { TaskCancelled, type TaskContext } from './worker/task_context';
-export { Worker, type WorkerOptions } from './worker/worker';
+export * from './worker';
