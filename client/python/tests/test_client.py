@@ -68,8 +68,8 @@ def test_all_or_none_of_many_are_stored(penstock_broker: TestBroker) -> None:
         with pytest.raises(errors.InvalidArgument, match=r"tasks\[1\].priority: must be 0 to 9") as raised:
             client.enqueue_many([NewTask("mail", "t"), NewTask("mail", "t", priority=10)])
         assert raised.value.field == "tasks[1].priority"
-        with pytest.raises(errors.InvalidArgument, match="must be 1 to 10,000"):
-            client.enqueue_many([])
+        with pytest.raises(errors.InvalidArgument, match="must be at most 10,000"):
+            client.enqueue_many([NewTask("mail", "t")] * 10_001)
         tasks = client.enqueue_many(NewTask("mail", "t", i) for i in range(3))
         assert sorted(task.id for task in client.list("mail")) == sorted(tasks)
 
@@ -77,7 +77,7 @@ def test_all_or_none_of_many_are_stored(penstock_broker: TestBroker) -> None:
 @pytest.mark.parametrize(
     ("options", "message"),
     [
-        ({"dealy": 3}, "there is no option 'dealy'; did you mean 'delay'"),
+        ({"dealy": 3}, "a task has no option 'dealy'; did you mean 'delay'"),
         ({"run_time": datetime.datetime(2026, 1, 1)}, "run_time: needs a time zone"),
         ({"tags": "new"}, r"tags: must be a list, not one str: \['new'\]"),
         ({"backoff": "none"}, "backoff: must be one of exponential, linear, fixed, is 'none'"),

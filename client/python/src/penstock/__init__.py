@@ -6,40 +6,151 @@ from pkgutil import extend_path
 __path__ = extend_path(__path__, __name__)
 
 from penstock import errors
+from penstock._admin import Part, ScheduleSettings, Times
+from penstock._admin_async import AsyncBulk, AsyncQueues, AsyncSchedules, AsyncThrottles
+from penstock._admin_client import Bulk, Queues, Schedules, Throttles
+from penstock._admin_models import (
+    Backoff,
+    BulkAction,
+    BulkJob,
+    BulkJobState,
+    CatchUp,
+    HeldKey,
+    Overlap,
+    Queue,
+    QueuePause,
+    QueueSettings,
+    QueueStats,
+    RetryPolicy,
+    Schedule,
+    ScheduleTimes,
+    Throttle,
+    ThrottleMeter,
+    ThrottlePer,
+    ThrottleRate,
+    ThrottleSettings,
+)
 from penstock._async_client import AsyncClient
+from penstock._async_stream import AsyncStream
 from penstock._client import Client
-from penstock._connection import Tls
+from penstock._codecs.resolve import register_codec
+from penstock._connection import Endpoint
 from penstock._context import Context
-from penstock._core import NewTask
 from penstock._defaults import default_client
-from penstock._models import TaskInfo
+from penstock._models import (
+    Attempt,
+    AttemptOutcome,
+    Changed,
+    DeadReason,
+    Explanation,
+    FinishedTask,
+    LogLine,
+    Page,
+    Progress,
+    QueuePosition,
+    ResultLink,
+    TaskError,
+    TaskInfo,
+    TaskLog,
+    TaskState,
+    TimeEstimate,
+    Update,
+    WaitReason,
+)
+from penstock._new_task import NewTask
+from penstock._operations import FinishedState, TaskChange, TaskFilter
+from penstock._options import EnqueueOptions
 from penstock._outcome import Cancelled, Reject, Release, Result, Retry, Snooze
-from penstock._registry import Handlers, Task
+from penstock._outgoing import on_enqueue
+from penstock._registry import Handlers
+from penstock._streams import Stream
+from penstock._task import Task
 from penstock._task_id import AsyncTaskId, TaskId
+from penstock._times import Seconds
+from penstock._tls import Tls
 from penstock._version import __version__
 from penstock._worker import Worker
+from penstock._worker_core import CancelReason
 from penstock.errors import Error
 
 __all__ = [
+    "AsyncBulk",
     "AsyncClient",
+    "AsyncQueues",
+    "AsyncSchedules",
+    "AsyncStream",
     "AsyncTaskId",
+    "AsyncThrottles",
+    "Attempt",
+    "AttemptOutcome",
+    "Backoff",
+    "Bulk",
+    "BulkAction",
+    "BulkJob",
+    "BulkJobState",
+    "CancelReason",
     "Cancelled",
+    "CatchUp",
+    "Changed",
     "Client",
     "Context",
+    "DeadReason",
+    "Endpoint",
+    "EnqueueOptions",
     "Error",
+    "Explanation",
+    "FinishedState",
+    "FinishedTask",
     "Handlers",
+    "HeldKey",
+    "LogLine",
     "NewTask",
+    "Overlap",
+    "Page",
+    "Part",
+    "Progress",
+    "Queue",
+    "QueuePause",
+    "QueuePosition",
+    "QueueSettings",
+    "QueueStats",
+    "Queues",
     "Reject",
     "Release",
     "Result",
+    "ResultLink",
     "Retry",
+    "RetryPolicy",
+    "Schedule",
+    "ScheduleSettings",
+    "ScheduleTimes",
+    "Schedules",
+    "Seconds",
     "Snooze",
+    "Stream",
     "Task",
+    "TaskChange",
+    "TaskError",
+    "TaskFilter",
     "TaskId",
     "TaskInfo",
+    "TaskLog",
+    "TaskState",
+    "Throttle",
+    "ThrottleMeter",
+    "ThrottlePer",
+    "ThrottleRate",
+    "ThrottleSettings",
+    "Throttles",
+    "TimeEstimate",
+    "Times",
     "Tls",
+    "Update",
+    "WaitReason",
     "Worker",
     "__version__",
     "default_client",
     "errors",
+    "on_enqueue",
+    "register_codec",
 ]

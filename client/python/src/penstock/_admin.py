@@ -10,9 +10,9 @@ from typing import Any, TypedDict
 from penstock import _admin_models as models
 from penstock._calls import Method
 from penstock._convert import assign, read
-from penstock._core import NewTask
+from penstock._names import check_names
+from penstock._new_task import NewTask, require_new_task
 from penstock._operations import Operation, fill_filter, nothing
-from penstock._options import write_task
 from penstock._proto import admin_service_pb2 as admin_pb
 from penstock._proto import bulk_service_pb2 as bulk_pb
 from penstock._proto import schedule_service_pb2 as schedule_pb
@@ -53,10 +53,8 @@ class ScheduleSettings(Times, total=False):
     note: str
 
 
-def _fill(message: Any, values: Mapping[str, Any], what: str) -> None:
+def _fill(message: Any, values: Mapping[str, Any]) -> None:
     for name, value in values.items():
-        if name not in message.DESCRIPTOR.fields_by_name:
-            raise TypeError(f"{what} has no {name!r}")
         if value is not None:
             assign(message, name, value)
 
@@ -83,7 +81,8 @@ def _queue(response: Any) -> models.Queue:
 def create_queue(name: str, settings: Mapping[str, Any]) -> Operation[models.Queue]:
     request = admin_pb.CreateQueueRequest()
     assign(request.queue, "name", name)
-    _fill(request.queue.settings, settings, "a queue")
+    check_names(settings, models.QueueSettings.__annotations__, "a queue")
+    _fill(request.queue.settings, settings)
     return Operation(_CREATE_QUEUE, request, _queue)
 
 
@@ -103,7 +102,8 @@ def _page(items: str, made: type[Any]) -> Callable[[Any], tuple[list[Any], str]]
 def update_queue(name: str, settings: Mapping[str, Any]) -> Operation[models.Queue]:
     request = admin_pb.UpdateQueueRequest()
     assign(request.queue, "name", name)
-    _fill(request.queue.settings, settings, "a queue")
+    check_names(settings, models.QueueSettings.__annotations__, "a queue")
+    _fill(request.queue.settings, settings)
     # Named, so that 0 and None count too.
     request.update_mask.paths.extend(f"settings.{setting}" for setting in settings)
     return Operation(_UPDATE_QUEUE, request, _queue)
@@ -111,7 +111,7 @@ def update_queue(name: str, settings: Mapping[str, Any]) -> Operation[models.Que
 
 def pause_queue(name: str, part: Mapping[str, Any], duration: Seconds | None) -> Operation[None]:
     request = admin_pb.PauseQueueRequest(name=name)
-    _fill_part(request, part)
+    _fill_part(request, part, "duration")
     if duration is not None:
         assign(request, "duration", duration)
     return Operation(_PAUSE_QUEUE, request, nothing)
@@ -123,10 +123,11 @@ def resume_queue(name: str, part: Mapping[str, Any]) -> Operation[None]:
     return Operation(_RESUME_QUEUE, request, nothing)
 
 
-def _fill_part(request: Any, part: Mapping[str, Any]) -> None:
+def _fill_part(request: Any, part: Mapping[str, Any], *options: str) -> None:
+    check_names(part, {*Part.__annotations__, *options}, "the call")
     if len(part) > 1:
         raise InvalidArgument("a part of a queue is a type, a group or a key, not several of them", field="part")
-    _fill(request, part, "a part of a queue")
+    _fill(request, part)
 
 
 def drain_queue(name: str) -> Operation[None]:
@@ -167,13 +168,23 @@ def _schedule(response: Any) -> models.Schedule:
     return read(models.Schedule, response.schedule)
 
 
+def _fill_times(message: Any, times: Mapping[str, Any]) -> None:
+    if times.get("cron") and times.get("interval") is not None:
+        raise InvalidArgument("times: pass either cron or interval, not both", field="times")
+    _fill(message, times)
+
+
 def _fill_schedule(message: Any, task: NewTask | None, settings: Mapping[str, Any]) -> None:
+    check_names(settings, ScheduleSettings.__annotations__, "a schedule")
     times = {name: value for name, value in settings.items() if name in Times.__annotations__}
-    if times:
-        _fill(message.times, times, "a schedule")
-    _fill(message, {name: value for name, value in settings.items() if name not in times}, "a schedule")
+    _fill_times(message.times, times)
+    _fill(message, {name: value for name, value in settings.items() if name not in times})
     if task is not None:
-        message.task.MergeFromString(write_task(task.queue, task.type, task.payload, task.options))
+        message.task.MergeFromString(require_new_task(task).write())
+        if message.task.HasField("start_within"):  # the broker accepts it only as a setting of the schedule
+            if not settings.get("start_within"):
+                message.start_within.CopyFrom(message.task.start_within)
+            message.task.ClearField("start_within")
 
 
 def create_schedule(name: str, task: NewTask, paused: bool, settings: Mapping[str, Any]) -> Operation[models.Schedule]:
@@ -218,7 +229,8 @@ def run_schedule(name: str) -> Operation[str]:
 
 def preview_schedule(count: int, times: Mapping[str, Any]) -> Operation[list[datetime.datetime]]:
     request = schedule_pb.PreviewScheduleRequest(count=count)
-    _fill(request.times, times, "a schedule")
+    check_names(times, {*Times.__annotations__, "count"}, "a preview")
+    _fill_times(request.times, times)
     return Operation(_PREVIEW_SCHEDULE, request, lambda response: [to_datetime(tick) for tick in response.tick_times])
 
 
@@ -247,13 +259,15 @@ def _throttle(response: Any) -> models.Throttle:
 def create_throttle(name: str, settings: Mapping[str, Any]) -> Operation[models.Throttle]:
     request = throttle_pb.CreateThrottleRequest()
     assign(request.throttle, "name", name)
-    _fill(request.throttle, settings, "a throttle")
+    check_names(settings, models.ThrottleSettings.__annotations__, "a throttle")
+    _fill(request.throttle, settings)
     return Operation(_CREATE_THROTTLE, request, _throttle)
 
 
 def update_throttle(name: str, settings: Mapping[str, Any]) -> Operation[models.Throttle]:
     request = throttle_pb.UpdateThrottleRequest(name=name)
-    _fill(request, settings, "a throttle")
+    check_names(settings, {*models.ThrottleSettings.__annotations__, *_WITHOUT.values()}, "a throttle")
+    _fill(request, settings)
     for setting, value in settings.items():
         if value is None and setting in _WITHOUT:
             setattr(request, _WITHOUT[setting], True)
@@ -290,8 +304,8 @@ def start_job(
 ) -> Operation[models.BulkJob]:
     request = bulk_pb.StartBulkJobRequest(request_id=uuid.uuid4().hex)
     assign(request.spec, "action", action)
-    _fill(request.spec, options, "a bulk job")
-    fill_filter(request.spec.filter, queue, filter)
+    _fill(request.spec, options)
+    fill_filter(request.spec.filter, queue, filter, options)
     return Operation(_START_JOB, request, _job)
 
 

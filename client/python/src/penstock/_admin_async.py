@@ -5,13 +5,15 @@ from __future__ import annotations
 import asyncio
 import builtins
 import datetime
-import time
 from typing import Any, Protocol, Unpack
 
 from penstock import _admin as admin
 from penstock import _admin_models as models
+from penstock import _upsert
 from penstock._admin import Part, ScheduleSettings, Times
-from penstock._core import NewTask
+from penstock._clock import monotonic
+from penstock._names import suggest_names
+from penstock._new_task import NewTask
 from penstock._operations import Operation, T, TaskFilter
 from penstock._times import Seconds, to_seconds
 
@@ -34,6 +36,7 @@ async def _all(do: _Do, list_page: Any, *about: str) -> list[Any]:
             return items
 
 
+@suggest_names
 class AsyncQueues:
     """`client.queues`"""
 
@@ -43,6 +46,10 @@ class AsyncQueues:
     async def create(self, name: str, **settings: Unpack[models.QueueSettings]) -> models.Queue:
         """Makes a queue with settings. Without them a queue appears with its first task."""
         return await self._do(admin.create_queue(name, settings))
+
+    async def upsert(self, name: str, **settings: Unpack[models.QueueSettings]) -> models.Queue:
+        """Creates the queue, or changes the given settings."""
+        return await _upsert.run_async(_upsert.queue(name, settings), self._do)
 
     async def get(self, name: str) -> models.Queue:
         """The queue with its settings and counts."""
@@ -85,6 +92,7 @@ class AsyncQueues:
         await self._do(admin.release_key(queue, key))
 
 
+@suggest_names
 class AsyncSchedules:
     """`client.schedules`"""
 
@@ -96,6 +104,10 @@ class AsyncSchedules:
     ) -> models.Schedule:
         """The broker makes the task at each tick: `create("nightly", NewTask("mail", "mail.digest"), cron="0 3 * * *")`."""
         return await self._do(admin.create_schedule(name, task, paused, settings))
+
+    async def upsert(self, name: str, task: NewTask, **settings: Unpack[ScheduleSettings]) -> models.Schedule:
+        """Creates the schedule, or replaces its definition. A pause stays, and unchanged times keep their ticks."""
+        return await _upsert.run_async(_upsert.schedule(name, task, settings), self._do)
 
     async def get(self, name: str) -> models.Schedule:
         """The schedule with its counts and next ticks."""
@@ -132,6 +144,7 @@ class AsyncSchedules:
         return await self._do(admin.preview_schedule(count, times))
 
 
+@suggest_names
 class AsyncThrottles:
     """`client.throttles`"""
 
@@ -141,6 +154,10 @@ class AsyncThrottles:
     async def create(self, name: str, **settings: Unpack[models.ThrottleSettings]) -> models.Throttle:
         """`create("api", types=["crm.sync"], rate={"tasks": 10, "period": 1})`"""
         return await self._do(admin.create_throttle(name, settings))
+
+    async def upsert(self, name: str, **settings: Unpack[models.ThrottleSettings]) -> models.Throttle:
+        """Creates the throttle, or replaces its definition. An unchanged rate keeps its buckets."""
+        return await _upsert.run_async(_upsert.throttle(name, settings), self._do)
 
     async def get(self, name: str) -> models.Throttle:
         """The throttle and its meters."""
@@ -159,6 +176,7 @@ class AsyncThrottles:
         await self._do(admin.delete_throttle(name))
 
 
+@suggest_names
 class AsyncBulk:
     """`client.bulk`"""
 
@@ -194,10 +212,10 @@ class AsyncBulk:
 
     async def wait(self, job: str, timeout: Seconds = 30.0) -> models.BulkJob:
         """The job when it has ended, or when the time has passed."""
-        limit = time.monotonic() + to_seconds(timeout, "timeout")
+        limit = monotonic() + to_seconds(timeout, "timeout")
         while True:
             found = await self.get(job)
-            left = limit - time.monotonic()
+            left = limit - monotonic()
             if found.state != "running" or left <= 0:
                 return found
             await asyncio.sleep(min(_LOOK, left))

@@ -9,8 +9,11 @@ from typing import Any, Protocol, Unpack
 
 from penstock import _admin as admin
 from penstock import _admin_models as models
+from penstock import _upsert
 from penstock._admin import Part, ScheduleSettings, Times
-from penstock._core import NewTask
+from penstock._clock import monotonic
+from penstock._names import suggest_names
+from penstock._new_task import NewTask
 from penstock._operations import Operation, T, TaskFilter
 from penstock._times import Seconds, to_seconds
 
@@ -33,6 +36,7 @@ def _all(do: _Do, list_page: Any, *about: str) -> list[Any]:
             return items
 
 
+@suggest_names
 class Queues:
     """`client.queues`"""
 
@@ -42,6 +46,10 @@ class Queues:
     def create(self, name: str, **settings: Unpack[models.QueueSettings]) -> models.Queue:
         """Makes a queue with settings. Without them a queue appears with its first task."""
         return self._do(admin.create_queue(name, settings))
+
+    def upsert(self, name: str, **settings: Unpack[models.QueueSettings]) -> models.Queue:
+        """Creates the queue, or changes the given settings."""
+        return _upsert.run(_upsert.queue(name, settings), self._do)
 
     def get(self, name: str) -> models.Queue:
         """The queue with its settings and counts."""
@@ -84,6 +92,7 @@ class Queues:
         self._do(admin.release_key(queue, key))
 
 
+@suggest_names
 class Schedules:
     """`client.schedules`"""
 
@@ -95,6 +104,10 @@ class Schedules:
     ) -> models.Schedule:
         """The broker makes the task at each tick: `create("nightly", NewTask("mail", "mail.digest"), cron="0 3 * * *")`."""
         return self._do(admin.create_schedule(name, task, paused, settings))
+
+    def upsert(self, name: str, task: NewTask, **settings: Unpack[ScheduleSettings]) -> models.Schedule:
+        """Creates the schedule, or replaces its definition. A pause stays, and unchanged times keep their ticks."""
+        return _upsert.run(_upsert.schedule(name, task, settings), self._do)
 
     def get(self, name: str) -> models.Schedule:
         """The schedule with its counts and next ticks."""
@@ -131,6 +144,7 @@ class Schedules:
         return self._do(admin.preview_schedule(count, times))
 
 
+@suggest_names
 class Throttles:
     """`client.throttles`"""
 
@@ -140,6 +154,10 @@ class Throttles:
     def create(self, name: str, **settings: Unpack[models.ThrottleSettings]) -> models.Throttle:
         """`create("api", types=["crm.sync"], rate={"tasks": 10, "period": 1})`"""
         return self._do(admin.create_throttle(name, settings))
+
+    def upsert(self, name: str, **settings: Unpack[models.ThrottleSettings]) -> models.Throttle:
+        """Creates the throttle, or replaces its definition. An unchanged rate keeps its buckets."""
+        return _upsert.run(_upsert.throttle(name, settings), self._do)
 
     def get(self, name: str) -> models.Throttle:
         """The throttle and its meters."""
@@ -158,6 +176,7 @@ class Throttles:
         self._do(admin.delete_throttle(name))
 
 
+@suggest_names
 class Bulk:
     """`client.bulk`"""
 
@@ -193,10 +212,10 @@ class Bulk:
 
     def wait(self, job: str, timeout: Seconds = 30.0) -> models.BulkJob:
         """The job when it has ended, or when the time has passed."""
-        limit = time.monotonic() + to_seconds(timeout, "timeout")
+        limit = monotonic() + to_seconds(timeout, "timeout")
         while True:
             found = self.get(job)
-            left = limit - time.monotonic()
+            left = limit - monotonic()
             if found.state != "running" or left <= 0:
                 return found
             time.sleep(min(_LOOK, left))

@@ -44,6 +44,7 @@ class QueueSettings(TypedDict, total=False):
     max_waiting_bytes: int
     overflow_policy: Literal["reject", "drop_oldest"]
     keep_input: bool
+    max_crashes: int
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -76,6 +77,8 @@ class QueueStats:
     finish_rate: float
     unhandled_types: list[str]
     waiting_bytes: int
+    suspects: int = 0
+    """Waiting or running tasks that are suspected of crashing workers."""
     drained_in: TimeEstimate | None
 
 

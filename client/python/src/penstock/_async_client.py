@@ -5,26 +5,30 @@ from __future__ import annotations
 import asyncio
 import uuid
 from collections.abc import AsyncIterator, Iterable, Mapping
-from typing import Any, Unpack
+from typing import Any, Unpack, overload
 
 from penstock import _models as models
 from penstock import _operations as operations
 from penstock._admin_async import AsyncBulk, AsyncQueues, AsyncSchedules, AsyncThrottles
 from penstock._async_stream import AsyncStream
-from penstock._connection import Endpoint, Tls
-from penstock._core import Core, NewTask
+from penstock._connection import Endpoint
+from penstock._core import Core
 from penstock._generic_call import generic_call
 from penstock._loop import waiter
+from penstock._names import suggest_names
+from penstock._new_task import NewTask, new_task, require_new_task
 from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
 from penstock._options import EnqueueOptions
 from penstock._proto import task_service_pb2 as pb
 from penstock._task_id import AsyncTaskId, make_id
 from penstock._times import Seconds
+from penstock._tls import TlsOption
 from penstock._token import FilePath, Token
 from penstock._waits import result_of
 from penstock.errors import DeadlineExceeded
 
 
+@suggest_names
 class AsyncClient:
     """`Client` for code on an event loop. One serves all loops of a process. Options as there."""
 
@@ -32,7 +36,7 @@ class AsyncClient:
         self,
         endpoint: Endpoint | None = None,
         *,
-        tls: Tls | None = None,
+        tls: TlsOption = None,
         token: str | None = None,
         token_file: FilePath | None = None,
         timeout: Seconds = 30.0,
@@ -66,25 +70,41 @@ class AsyncClient:
     async def __aexit__(self, *error: object) -> None:
         await self.close()
 
+    @overload
+    async def enqueue(self, task: NewTask[T], /, **options: Unpack[EnqueueOptions]) -> AsyncTaskId[T]: ...
+    @overload
     async def enqueue(
         self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]
+    ) -> AsyncTaskId[Any]: ...
+    async def enqueue(
+        self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
     ) -> AsyncTaskId[Any]:
         """Enqueues a task. When it returns, the task is on the broker's disk."""
-        return await self._enqueue(queue, type, payload, options, Any)
+        if type is not None and isinstance(queue, str):
+            return await self._enqueue(queue, type, payload, options, Any)
+        task = new_task(queue, type, payload, options)
+        return await self._enqueue(task.queue, task.type, task.payload, task.options, task._result)
 
     async def _enqueue(
         self, queue: str, type: str, payload: Any, options: EnqueueOptions, result: Any
     ) -> AsyncTaskId[Any]:
         future, done = waiter()
-        self._core.watch_exit()  # a loop may end before its tasks have their answers
-        self._core.enqueuer.add(self._core.part(queue, type, payload, options, done))
+        self._core.watched_enqueuer().add(self._core.part(queue, type, payload, options, done))
         return make_id(AsyncTaskId, (await future)[0], self, result)
 
-    async def enqueue_many(self, tasks: Iterable[NewTask], *, timeout: Seconds | None = None) -> list[AsyncTaskId[Any]]:
-        """Enqueues 1 to 10,000 tasks: all or none."""
+    async def enqueue_many(
+        self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None
+    ) -> list[AsyncTaskId[T]]:
+        """Enqueues up to 10,000 tasks: all or none."""
+        tasks = [require_new_task(task) for task in tasks]
+        if not tasks:
+            return []
         future, done = waiter()
-        self._core.enqueuer.add(self._core.part_of_many(tasks, timeout, done))
-        return [make_id(AsyncTaskId, enqueued, self, Any) for enqueued in await future]
+        self._core.watched_enqueuer().add(self._core.part_of_many(tasks, timeout, done))
+        return [
+            make_id(AsyncTaskId, enqueued, self, task._result)
+            for task, enqueued in zip(tasks, await future, strict=True)
+        ]
 
     async def wait(self, task: str, timeout: Seconds = 30.0, *, type: Any = Any) -> Any:
         """The task's result, once it is completed. Errors as `Client.wait`."""
@@ -162,7 +182,7 @@ class AsyncClient:
 
     async def update(self, task: str, *, revision: int | None = None, **changes: Unpack[TaskChange]) -> models.Changed:
         """Changes a task that waits; what is not named stays, and None takes away what it had."""
-        return await self._do(operations.update(task, revision, changes))
+        return await self._do(operations.update(task, revision, changes), changes.get("timeout"))
 
     async def delete(self, task: str) -> None:
         """Deletes a task that waits, is dead or is cancelled."""

@@ -20,35 +20,46 @@ _LONGEST = 30.0
 
 class Flushed(Protocol):
     def flush(self, timeout: float) -> int:
-        """Returns how many were not answered in time."""
+        """Returns how many bytes were not answered in time."""
 
 
 _lock = threading.Lock()
 _watched: weakref.WeakSet[Flushed] = weakref.WeakSet()
 _thread: threading.Thread | None = None
+exiting = False
+"""The final flush has begun, so nothing waits for later enqueues."""
 
 
 def wait_for(flushed: Flushed) -> None:
-    global _thread
+    global _thread, exiting
     if _thread is not None and flushed in _watched:
         return
     with _lock:
         _watched.add(flushed)
-        if _thread is None:
+        if not threading.main_thread().is_alive():
+            exiting = True
+        elif _thread is None:
             _thread = threading.Thread(target=_wait, name="penstock-exit", daemon=False)
-            _thread.start()
+            try:
+                _thread.start()
+            except RuntimeError:  # Python 3.12 starts no thread during shutdown
+                exiting = True
 
 
 def _wait() -> None:
+    global exiting
     threading.main_thread().join()
-    for flushed in list(_watched):
+    with _lock:
+        exiting, watched = True, list(_watched)
+    for flushed in watched:
         lost = flushed.flush(_LONGEST)
         if lost:
-            _log.error("the process ends, and the broker has not confirmed the last %d enqueues", lost)
+            _log.error("the process ends, and the broker has not confirmed the last %d bytes of enqueues", lost)
 
 
 def _after_fork() -> None:
-    global _thread, _lock
+    global _thread, _lock, exiting
+    exiting = False
     _lock = threading.Lock()
     _thread = None
     _watched.clear()

@@ -9,16 +9,16 @@ from __future__ import annotations
 import functools
 import logging
 import threading
-import time
 from collections.abc import Callable
 from typing import Any, Generic, TypeVar
 
 import grpc
 
-from penstock import _backoff, _timer
+from penstock import _backoff, _intercept, _timer
+from penstock._clock import GrpcTimeout, monotonic
 from penstock._connection import Connection, Way
 from penstock._status import NotTaken, in_doubt, is_refused_for_now
-from penstock.errors import Cancelled, DeadlineExceeded, Error, PermissionDenied, Unavailable
+from penstock.errors import Cancelled, DeadlineExceeded, Error, InvalidArgument, PermissionDenied, Unavailable
 
 Response = TypeVar("Response")
 
@@ -33,18 +33,14 @@ OnFailure = Callable[[Error, Way], None]
 
 
 class Method(Generic[Response]):
-    """A method of the API. `once`: it must not be made again when its answer was lost.
+    """A method of the API. `once`: it must not be made again when its answer was lost."""
 
-    `retry_unsent`: despite `once`, it is retried while a single broker is unreachable. In a cluster, every method is.
-    """
+    __slots__ = ("once", "parse", "path")
 
-    __slots__ = ("once", "parse", "path", "retry_unsent")
-
-    def __init__(self, path: str, response: type[Response], *, once: bool = False, retry_unsent: bool = False) -> None:
+    def __init__(self, path: str, response: type[Response], *, once: bool = False) -> None:
         self.path = path
         self.parse: Callable[[bytes], Response] = response.FromString  # type: ignore[attr-defined]
         self.once = once
-        self.retry_unsent = retry_unsent
 
 
 class Calls:
@@ -65,6 +61,8 @@ class Calls:
         on_failure: OnFailure | None = None,
     ) -> Response:
         """Makes a call on this thread. `deadline` is of time.monotonic."""
+        if _intercept.current is not None:
+            return method.parse(_intercept.current.call(method.path, request))
         connection = self.connection
         attempts: Attempts | None = None
         made: Any = None
@@ -74,22 +72,28 @@ class Calls:
             try:
                 generation = connection.generation
                 way = connection.way()
-                timeout = max(deadline - time.monotonic(), 0.001)
+                timeout = max(deadline - monotonic(), 0.001)
                 with way.link:
                     made = way.link.method("unary_unary", method.path)
-                    response, made = made.with_call(request, timeout=timeout, metadata=connection.token.metadata())
+                    response, made = made.with_call(
+                        request, timeout=GrpcTimeout(timeout), metadata=connection.token.metadata()
+                    )
             except grpc.RpcError as failure:
                 error = connection.failed(way, failure)
                 del failure
+            except InvalidArgument:  # an environment variable has changed to an invalid value
+                raise
             except ValueError:  # the channel was closed in this moment, and nothing was sent
                 if connection.closed:
                     raise Cancelled("the client was closed") from None
                 continue
             else:
-                if attempts is not None:
-                    attempts.on_taken()
-                connection.succeeded(way, made)
-                return method.parse(response)
+                if response is not None:
+                    if attempts is not None:
+                        attempts.on_taken()
+                    connection.succeeded(way, made)
+                    return method.parse(response)
+                error = connection.failed(way, made)
             finally:
                 made = None  # nothing of gRPC's may be left when the process is forked
                 connection.end()
@@ -106,19 +110,22 @@ class Calls:
                 attempts = Attempts(self, method, deadline, gives_up)
             again = attempts.after(error, way)
             while True:
-                if connection.closing.wait(again - time.monotonic()):
+                if connection.closing.wait(again - monotonic()):
                     raise Cancelled("the client was closed; the outcome is unknown")
                 wait = attempts.may_repeat()
                 if wait == 0:
                     break
-                again = time.monotonic() + wait
+                again = monotonic() + wait
 
     def start(
         self, method: Method[Any], request: bytes, deadline: float, done: Done, gives_up: GivesUp | None = None
     ) -> Call:
         """`done` is called once, with the response or an Error, on a thread that must not be blocked."""
         call = Call(self, method, request, deadline, done, gives_up)
-        call.send()
+        if _intercept.current is None:
+            call.send()
+        else:
+            done(_intercept.answer(lambda: self.ask(method, request, deadline)))
         return call
 
 
@@ -149,7 +156,7 @@ class Attempts:
             raise in_doubt(error)
         refused = is_refused_for_now(error)
         not_sent = isinstance(error, Unavailable) and error._not_sent
-        not_taken = isinstance(error, NotTaken) or (not_sent and self._method.retry_unsent)
+        not_taken = isinstance(error, NotTaken) or not_sent
         away = not_taken or (isinstance(error, Unavailable) and not self._method.once)
         self._in_doubt |= away and not not_taken
         connection = self._calls.connection
@@ -164,7 +171,7 @@ class Attempts:
         if away and (not not_taken or connection.tried_all(self._first_way)) and connection.is_news(way):
             _log.warning("%s; trying again until the deadline of the call", error)
         pause = _backoff.pause(self._failures)
-        again = time.monotonic() + (error.retry_after or 0.0) + (connection.pause(pause) if away else pause)
+        again = monotonic() + (error.retry_after or 0.0) + (connection.pause(pause) if away else pause)
         if again >= self._deadline:
             raise error if refused else DeadlineExceeded(error.message)
         return again
@@ -173,7 +180,7 @@ class Attempts:
         """0: now. Otherwise after how many seconds to ask again. Raises the refusal if that is too late."""
         if self._refusal is None:
             return 0.0
-        now = time.monotonic()
+        now = monotonic()
         with self._calls.lock:
             wait = self._calls.budget.take(now)
         if wait > 0 and now + wait >= self._deadline:
@@ -236,11 +243,16 @@ class Call:
         try:
             self._generation = connection.generation
             way = connection.way()
-            timeout = max(self._deadline - time.monotonic(), 0.001)
+            timeout = max(self._deadline - monotonic(), 0.001)
             with way.link:
                 method = way.link.method("unary_unary", self._method.path)
-                future = method.future(self._request, timeout=timeout, metadata=connection.token.metadata())
+                future = method.future(
+                    self._request, timeout=GrpcTimeout(timeout), metadata=connection.token.metadata()
+                )
                 way.link.enter()  # until _answered
+        except InvalidArgument as error:
+            connection.end()
+            return self._done(error)
         except (ValueError, Cancelled):  # the channel was closed in this moment
             connection.end()
             return connection.run(self.send)
@@ -252,8 +264,7 @@ class Call:
         way.link.leave()
         connection = self._calls.connection
         self._future = None
-        if future.code() is grpc.StatusCode.OK:
-            response = future.result()
+        if future.code() is grpc.StatusCode.OK and (response := future.result()) is not None:
             connection.succeeded(way, future)
             del future
             connection.end()
@@ -281,5 +292,5 @@ class Call:
         except Error as final:
             return self._done(final)
         if wait > 0:
-            return _timer.call_at(time.monotonic() + wait, self._repeat)
+            return _timer.call_at(monotonic() + wait, self._repeat)
         return self._calls.connection.run(self.send)

@@ -5,16 +5,18 @@ from __future__ import annotations
 import uuid
 from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import Future
-from typing import Any, Unpack
+from typing import Any, Unpack, overload
 
 from penstock import _models as models
 from penstock import _operations as operations
 from penstock._admin_client import Bulk, Queues, Schedules, Throttles
 from penstock._async_client import AsyncClient
-from penstock._connection import Endpoint, Tls
-from penstock._core import Core, NewTask
+from penstock._connection import Endpoint
+from penstock._core import Core
 from penstock._enqueue import Waiter
 from penstock._generic_call import generic_call
+from penstock._names import suggest_names
+from penstock._new_task import NewTask, new_task, require_new_task
 from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
 from penstock._options import EnqueueOptions
 from penstock._proto import task_service_pb2 as pb
@@ -22,11 +24,13 @@ from penstock._streams import Stream
 from penstock._submitted import Submitted
 from penstock._task_id import TaskId, make_id
 from penstock._times import Seconds
+from penstock._tls import TlsOption
 from penstock._token import FilePath, Token
 from penstock._waits import result_of
 from penstock.errors import DeadlineExceeded
 
 
+@suggest_names
 class Client:
     """Enqueues tasks and looks after them. One client serves all threads of a process, and its children after a fork.
 
@@ -36,6 +40,8 @@ class Client:
     `token`, `token_file`: what it shows a broker that has an access file; by default PENSTOCK_TOKEN_FILE, or else
     PENSTOCK_TOKEN. A file may be replaced while the client runs.
 
+    `tls`: by default the PENSTOCK_TLS variables apply. False connects in plaintext regardless of them.
+
     `timeout`: how long a call may take. While the broker is away, calls wait for it; with `fail_fast` they raise
     `errors.Unavailable` at once. `in_flight_bytes`: `submit` blocks while so much is on its way.
     """
@@ -44,7 +50,7 @@ class Client:
         self,
         endpoint: Endpoint | None = None,
         *,
-        tls: Tls | None = None,
+        tls: TlsOption = None,
         token: str | None = None,
         token_file: FilePath | None = None,
         timeout: Seconds = 30.0,
@@ -78,32 +84,53 @@ class Client:
 
     # Enqueueing.
 
-    def enqueue(self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]) -> TaskId[Any]:
+    @overload
+    def enqueue(self, task: NewTask[T], /, **options: Unpack[EnqueueOptions]) -> TaskId[T]: ...
+    @overload
+    def enqueue(self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]) -> TaskId[Any]: ...
+    def enqueue(
+        self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
+    ) -> TaskId[Any]:
         """Enqueues a task. When it returns, the task is on the broker's disk.
 
         `payload`: bytes, a Protobuf message, or what JSON can hold, dataclasses and dates included.
         """
-        return self._enqueue(queue, type, payload, options, Any)
+        if type is not None and isinstance(queue, str):
+            return self._enqueue(queue, type, payload, options, Any)
+        task = new_task(queue, type, payload, options)
+        return self._enqueue(task.queue, task.type, task.payload, task.options, task._result)
 
     def _enqueue(self, queue: str, type: str, payload: Any, options: EnqueueOptions, result: Any) -> TaskId[Any]:
         waiter = Waiter()
         results = self._core.enqueuer.ask(self._core.part(queue, type, payload, options, waiter), waiter)
         return make_id(TaskId, results[0], self, result)
 
-    def enqueue_many(self, tasks: Iterable[NewTask], *, timeout: Seconds | None = None) -> list[TaskId[Any]]:
-        """Enqueues 1 to 10,000 tasks: all or none."""
+    def enqueue_many(self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None) -> list[TaskId[T]]:
+        """Enqueues up to 10,000 tasks: all or none."""
+        tasks = [require_new_task(task) for task in tasks]
+        if not tasks:
+            return []
         waiter = Waiter()
         results = self._core.enqueuer.ask(self._core.part_of_many(tasks, timeout, waiter), waiter)
-        return [make_id(TaskId, enqueued, self, Any) for enqueued in results]
+        return [make_id(TaskId, enqueued, self, task._result) for task, enqueued in zip(tasks, results, strict=True)]
 
+    @overload
+    def submit(self, task: NewTask[T], /, **options: Unpack[EnqueueOptions]) -> Future[TaskId[T]]: ...
+    @overload
     def submit(
         self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]
+    ) -> Future[TaskId[Any]]: ...
+    def submit(
+        self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
     ) -> Future[TaskId[Any]]:
         """As `enqueue`, without waiting for the broker. The process does not end before it has the answer.
 
         An error that nobody asks the future for is logged. Its callbacks run on a thread that they must not block.
         """
-        return self._submit(queue, type, payload, options, Any)
+        if type is not None and isinstance(queue, str):
+            return self._submit(queue, type, payload, options, Any)
+        task = new_task(queue, type, payload, options)
+        return self._submit(task.queue, task.type, task.payload, task.options, task._result)
 
     def _submit(self, queue: str, type: str, payload: Any, options: EnqueueOptions, result: Any) -> Future[TaskId[Any]]:
         future: Future[TaskId[Any]] = Submitted()
@@ -115,8 +142,7 @@ class Client:
             else:
                 future.set_result(make_id(TaskId, answer[0], self, result))
 
-        self._core.watch_exit()
-        self._core.enqueuer.add(self._core.part(queue, type, payload, options, done), wait_for_room=True)
+        self._core.submit(self._core.part(queue, type, payload, options, done))
         return future
 
     # Waiting and looking.
@@ -195,7 +221,7 @@ class Client:
 
     def update(self, task: str, *, revision: int | None = None, **changes: Unpack[TaskChange]) -> models.Changed:
         """Changes a task that waits; what is not named stays, and None takes away what it had."""
-        return self._do(operations.update(task, revision, changes))
+        return self._do(operations.update(task, revision, changes), changes.get("timeout"))
 
     def delete(self, task: str) -> None:
         """Deletes a task that waits, is dead or is cancelled."""

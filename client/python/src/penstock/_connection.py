@@ -6,66 +6,39 @@ import functools
 import math
 import os
 import threading
-import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
-from pathlib import Path
 from typing import Any, NamedTuple
 
 import grpc
 
-from penstock import _fork, _timer
+from penstock import _fork, _gevent, _timer
+from penstock._clock import monotonic
 from penstock._link import Link
+from penstock._redial import FIRST_TIMEOUT, LONGEST_TIMEOUT, Redial
 from penstock._route import Route, Turn, is_dns_name, read_addresses
 from penstock._status import NotTaken, error_of
+from penstock._tls import Tls as Tls
+from penstock._tls import TlsOption, credentials_for
 from penstock._token import Token
-from penstock.errors import Cancelled, Error, InvalidArgument, Unavailable
+from penstock.errors import Cancelled, Error, Unauthenticated, Unavailable
 
 Endpoint = str | Sequence[str]
 
 DEFAULT_ENDPOINT = "127.0.0.1:7420"
 # How long a fork waits for calls under way to end, once their channel is closed.
 _FORK_WAIT = 2.0
-# How long an attempt to connect may take, in milliseconds.
-_CONNECT_MS = 10_000
-_CONNECT_IN_CLUSTER_MS = 1_000
 # So many channels are kept to leaders that are not in the list.
 _DETOURS = 4
 # How long a new channel is taken to be connecting, unless its calls end sooner.
 _CONNECTING = 0.25
 # Failures that name no leader replace a channel at most this often, in seconds.
 _RENEW_INTERVAL = 0.25
-# A channel to a DNS name that cannot connect is replaced at this age, in seconds.
-_RESOLVE_AFTER = 1.0
+# A channel with TLS or a DNS name that cannot connect is replaced at this age, in seconds.
+_REOPEN_AFTER = 1.0
 
 
 def default_endpoint() -> str:
     return os.environ.get("PENSTOCK_ENDPOINT") or DEFAULT_ENDPOINT
-
-
-@dataclass(frozen=True)
-class Tls:
-    """PEM files. With `ca_file` the broker's certificate is checked; the others, both or neither, show one of ours."""
-
-    ca_file: str
-    cert_file: str | None = None
-    key_file: str | None = None
-
-    def credentials(self) -> Any:
-        if (self.cert_file is None) != (self.key_file is None):
-            raise InvalidArgument("tls: cert_file and key_file go together", field="tls")
-        return grpc.ssl_channel_credentials(
-            _read("ca_file", self.ca_file), _read("key_file", self.key_file), _read("cert_file", self.cert_file)
-        )
-
-
-def _read(option: str, path: str | None) -> bytes | None:
-    if path is None:
-        return None
-    try:
-        return Path(path).read_bytes()
-    except OSError as error:
-        raise InvalidArgument(f"tls: {option}: cannot read {path}: {error.strerror}", field=f"tls.{option}") from None
 
 
 def _is_this_machine(endpoint: str) -> bool:
@@ -83,19 +56,20 @@ class Way(NamedTuple):
 class Connection:
     """A channel for each broker that was called, and the route that says whose turn it is. Any thread may use it."""
 
-    def __init__(self, endpoint: Endpoint | None, tls: Tls | None, token: Token) -> None:
+    def __init__(self, endpoint: Endpoint | None, tls: TlsOption, token: Token) -> None:
         """Without an endpoint it follows PENSTOCK_ENDPOINT, which may change: each test may have a broker of its own."""
         self._followed = default_endpoint() if endpoint is None else None
         self._route = Route(read_addresses(default_endpoint() if endpoint is None or endpoint == "" else endpoint))
         self.token = token
         self._tls = tls
-        self._credentials = tls.credentials() if tls else None
+        self._credentials = credentials_for(tls)
         self._reset()
         _fork.connections.add(self)
 
     def _reset(self) -> None:
         self._lock = threading.Condition(threading.Lock())
         self._links: dict[tuple[str, bool], Link] = {}
+        self._redials: dict[str, Redial] = {}
         self._draining: list[Link] = []
         self._renewed_at = -math.inf
         self._way: Way | None = None
@@ -129,9 +103,9 @@ class Connection:
             return self._link_to(address)
 
     def _follow(self, endpoint: str) -> None:
-        route = Route(read_addresses(endpoint))
+        route, credentials = Route(read_addresses(endpoint)), credentials_for(self._tls)
         with self._lock:
-            self._route, self._followed = route, endpoint
+            self._route, self._followed, self._credentials = route, endpoint, credentials
         self._close_links()
 
     def _link_to(self, address: str) -> Link:
@@ -143,10 +117,9 @@ class Connection:
         key = (address, self._route.in_cluster)
         link = self._links.get(key)
         if link is None or link.closed:
-            link = self._links[key] = Link(
-                self._opener(address), in_cluster=self._route.in_cluster, dns_name=is_dns_name(address)
-            )
-            self._connected_by = time.monotonic() + _CONNECTING
+            redial = self._redials.get(address)
+            timeout = redial.foreground_timeout if redial else FIRST_TIMEOUT
+            link = self._links[key] = self._open_link(address, timeout if self._route.in_cluster else LONGEST_TIMEOUT)
             detours = [other for other in self._links if other != key and other[0] not in self._route.addresses]
             if len(detours) >= _DETOURS:
                 # Closing waits for the channel's callbacks, and this may be one of them.
@@ -160,17 +133,45 @@ class Connection:
             error = Unavailable(f"broker at {way.turn.address}: it has stopped responding")
         if isinstance(error, Unavailable):
             leader = error.leader if isinstance(error, NotTaken) else None
-            # gRPC reconnects by itself, but after a failed DNS lookup it backs off for up to two minutes.
-            if not error._not_sent or (
-                is_dns_name(way.turn.address) and time.monotonic() - way.link.opened_at > _RESOLVE_AFTER
-            ):
+            # gRPC reconnects by itself, but with the old certificates and timeout, and after a failed DNS lookup it
+            # backs off for up to two minutes.
+            may_be_stale = self._credentials is not None or is_dns_name(way.turn.address)
+            if not error._not_sent:
                 self._renew(way, at_once=bool(leader))
+            elif way.link.in_cluster:
+                _timer.call_at(0.0, lambda: self._redial(way))
+            elif may_be_stale and monotonic() - way.link.opened_at > _REOPEN_AFTER:
+                self._renew(way, at_once=False)
             self.move_on(way, leader)
+        elif isinstance(error, Unauthenticated) and self._credentials is not None:
+            self._renew(way, at_once=False)
         return error
+
+    def _redial(self, way: Way) -> None:
+        """Replaces a channel that cannot connect as soon as a new one can."""
+        address = way.turn.address
+        with self._lock:
+            if self._forking or self._links.get((address, True)) is not way.link:
+                return
+            redial = self._redials.setdefault(address, Redial())
+            link = redial.start(functools.partial(self._open_link, address))
+        if link is None:
+            return
+
+        def finished(connected: bool) -> None:
+            unused = link
+            with self._lock:
+                redial.finish(link, connected=connected)
+                if connected and self._links.get((address, True)) is way.link:
+                    unused, self._links[address, True], self._way = way.link, link, None
+                self._draining = [each for each in (*self._draining, unused) if not each.closed]
+            unused.drain()
+
+        link.connect(2 * LONGEST_TIMEOUT, finished)
 
     def _renew(self, way: Way, *, at_once: bool) -> None:
         """Gives later calls to this address a new connection, which a load balancer may route to another broker."""
-        key, now = (way.turn.address, way.link.in_cluster), time.monotonic()
+        key, now = (way.turn.address, way.link.in_cluster), monotonic()
         with self._lock:
             if self._links.get(key) is not way.link or not (at_once or now - self._renewed_at >= _RENEW_INTERVAL):
                 return
@@ -185,12 +186,12 @@ class Connection:
         for key, value in call.trailing_metadata() or ():
             if key == "penstock-leader":
                 with self._lock:
-                    self._route.follow_hint(way.turn, value, time.monotonic())
+                    self._route.follow_hint(way.turn, value, monotonic())
                     self._way = None
 
     def move_on(self, way: Way, leader: str | None = None) -> None:
         with self._lock:
-            self._route.fail(way.turn, leader, time.monotonic())
+            self._route.fail(way.turn, leader, monotonic())
             self._way = None
 
     def tried_all(self, since: Way) -> bool:
@@ -209,21 +210,29 @@ class Connection:
     def pause(self, usual: float) -> float:
         """Before the next attempt to reach a broker."""
         with self._lock:
-            return self._route.pause(usual, time.monotonic())
+            return self._route.pause(usual, monotonic())
 
-    def _opener(self, address: str) -> Callable[[], Any]:
+    def _open_link(self, address: str, connect_timeout: float) -> Link:
+        _gevent.prepare()
+        self.token.metadata(fresh=True)
+        self._connected_by = monotonic() + _CONNECTING
+        open_channel = functools.partial(self._open_channel, address, connect_timeout)
+        return Link(open_channel, in_cluster=self._route.in_cluster, dns_name=is_dns_name(address))
+
+    def _open_channel(self, address: str, connect_timeout: float) -> Any:
         proxy = None if _is_this_machine(address) else os.environ.get("grpc_proxy")
         options: list[tuple[str, Any]] = [
             ("grpc.max_receive_message_length", 64 << 20),
             ("grpc.keepalive_time_ms", 10_000),
             # Long, for the answer is only read when some code lets go of the interpreter's lock, or every few seconds.
-            ("grpc.keepalive_timeout_ms", 20_000),
+            ("grpc.keepalive_timeout_ms", 15_000),
+            ("grpc.http2.ping_timeout_ms", 15_000),  # newer gRPC uses this one, whose default is a minute
             ("grpc.keepalive_permit_without_calls", 1),
             ("grpc.http2.max_pings_without_data", 0),
             # Short: the library has pauses of its own, and gRPC fails calls in its pause without trying.
             ("grpc.initial_reconnect_backoff_ms", 50),
             ("grpc.max_reconnect_backoff_ms", 200),
-            ("grpc.min_reconnect_backoff_ms", _CONNECT_IN_CLUSTER_MS if self._route.in_cluster else _CONNECT_MS),
+            ("grpc.min_reconnect_backoff_ms", int(connect_timeout * 1000)),
             ("grpc.dns_min_time_between_resolutions_ms", 500),
             ("grpc.use_local_subchannel_pool", 1),
             # Otherwise gRPC would take http_proxy and https_proxy too, which are meant for the web.
@@ -232,8 +241,10 @@ class Connection:
         if proxy is not None:
             options.append(("grpc.http_proxy", proxy))
         if self._credentials is None:
-            return functools.partial(grpc.insecure_channel, address, options=options)
-        return functools.partial(grpc.secure_channel, address, self._credentials, options=options)
+            return grpc.insecure_channel(address, options=options)
+        if self._credentials.server_name:
+            options.append(("grpc.ssl_target_name_override", self._credentials.server_name))
+        return grpc.secure_channel(address, self._credentials.current(), options=options)
 
     def begin(self) -> bool:
         """A call goes out on the channel. False: not now, for the process is being forked."""
@@ -273,7 +284,8 @@ class Connection:
     def _close_links(self) -> None:
         with self._lock:
             links = [*self._links.values(), *self._draining]
-            self._links, self._draining, self._way = {}, [], None
+            links += [redial.attempt for redial in self._redials.values() if redial.attempt]
+            self._links, self._redials, self._draining, self._way = {}, {}, [], None
             self.generation += 1
         for link in links:
             link.close()
@@ -286,12 +298,12 @@ class Connection:
             self._forking = True
             was_open = bool(self._links or self._draining)
             # Older gRPC keeps its threads if a channel is closed while it connects, as after the fork before this one.
-            self._lock.wait_for(lambda: self._under_way == 0, self._connected_by - time.monotonic())
+            self._lock.wait_for(lambda: self._under_way == 0, self._connected_by - monotonic())
         self._close_links()
-        give_up = time.monotonic() + _FORK_WAIT
+        give_up = monotonic() + _FORK_WAIT
         with self._lock:
-            while self._under_way > 0 and time.monotonic() < give_up:
-                self._lock.wait(give_up - time.monotonic())
+            while self._under_way > 0 and monotonic() < give_up:
+                self._lock.wait(give_up - monotonic())
         return was_open
 
     def after_fork_in_parent(self) -> None:

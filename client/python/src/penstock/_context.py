@@ -10,8 +10,10 @@ from collections.abc import Callable, Mapping
 from typing import Any, Protocol, Unpack
 
 from penstock import _payload
-from penstock._options import EnqueueOptions, write_task
+from penstock._new_task import NewTask, new_task
+from penstock._options import EnqueueOptions
 from penstock._outcome import Cancelled
+from penstock._outgoing import write_follow_up
 from penstock._times import Seconds, to_datetime, to_seconds
 from penstock._worker_core import CancelReason
 from penstock.errors import ResourceExhausted
@@ -193,12 +195,14 @@ class Context:
         """
         self._reporter.checkpoint(self._run, _payload.encode(value, "checkpoint")[0])
 
-    def enqueue(self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]) -> None:
+    def enqueue(
+        self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
+    ) -> None:
         """Enqueues a task in the commit that completes this one: both happen, or neither.
 
         It counts only if the handler returns. At most 1,000 tasks and 2 MiB.
         """
-        self._add(write_task(queue, type, payload, options))
+        self._add(write_follow_up(new_task(queue, type, payload, options)))
 
     def _add(self, spec: bytes) -> None:
         if self._tasks is None:

@@ -15,6 +15,7 @@ from typing import Any, TypeVar, Union, get_args, get_origin
 
 from google.protobuf.descriptor import EnumDescriptor, FieldDescriptor
 
+from penstock._names import check_names
 from penstock._times import set_duration, set_timestamp, to_datetime, to_timedelta
 from penstock.errors import InvalidArgument
 
@@ -73,9 +74,8 @@ def assign(message: Any, name: str, value: Any, label: str = "") -> None:
         else:
             part = getattr(message, name)
             part.SetInParent()
+            check_names(value.keys(), list(field.message_type.fields_by_name), "it")
             for key, item in value.items():
-                if key not in field.message_type.fields_by_name:
-                    raise TypeError(f"has no {key!r}; it has {', '.join(field.message_type.fields_by_name)}")
                 if item is not None:
                     assign(part, key, item, f"{label}.{key}")
     except (TypeError, ValueError, AttributeError) as error:

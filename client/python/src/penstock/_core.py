@@ -3,40 +3,29 @@
 from __future__ import annotations
 
 import os
-import time
 import weakref
-from collections.abc import Iterable
-from typing import Any, Unpack
+from typing import Any
 
-from penstock import _at_exit, _tracing
+from penstock import _at_exit, _outgoing, _tracing
 from penstock._calls import Calls
-from penstock._connection import Connection, Endpoint, Tls
+from penstock._clock import monotonic
+from penstock._connection import Connection, Endpoint
 from penstock._enqueue import Enqueuer
 from penstock._frames import Part
-from penstock._options import EnqueueOptions, varint, write_task
+from penstock._new_task import NewTask as NewTask
+from penstock._options import EnqueueOptions, varint
 from penstock._times import Seconds, to_seconds
+from penstock._tls import TlsOption
 from penstock._token import Token
 from penstock._waits import Waits
 from penstock.errors import InvalidArgument
-
-
-class NewTask:
-    """A task for `enqueue_many`."""
-
-    __slots__ = ("options", "payload", "queue", "type")
-
-    def __init__(self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]) -> None:
-        self.queue = queue
-        self.type = type
-        self.payload = payload
-        self.options = options
 
 
 class Core:
     def __init__(
         self,
         endpoint: Endpoint | None,
-        tls: Tls | None,
+        tls: TlsOption,
         token: Token,
         timeout: Seconds,
         fail_fast: bool,
@@ -59,44 +48,58 @@ class Core:
         return Connection(self._endpoint, self._tls, self._token)
 
     def deadline(self, timeout: Seconds | None) -> float:
-        return time.monotonic() + (self.timeout if timeout is None else to_seconds(timeout, "timeout"))
+        return monotonic() + (self.timeout if timeout is None else to_seconds(timeout, "timeout"))
 
     def part(self, queue: str, type: str, payload: Any, options: EnqueueOptions, done: Any) -> Part:
-        if _tracing.enabled:
-            headers, done = _tracing.of_enqueue(queue, options, done)
-            options = _tracing.with_headers(options, headers)
-        data = write_task(queue, type, payload, options)
+        deadline = self.deadline(options.get("timeout") if options else None)
+        span = _tracing.EnqueueSpan(queue, 1) if _tracing.enabled else None
+        try:
+            queue, data = _outgoing.write(queue, type, payload, options, span.headers if span else None)
+        except Exception as error:
+            if span:
+                span.end(error)
+            raise
         # The field `tasks` of EnqueueManyRequest.
-        data = b"\x12" + varint(len(data)) + data
-        return Part(data, (queue,), self.deadline(options.get("timeout") if options else None), done)
+        return Part(b"\x12" + varint(len(data)) + data, (queue,), deadline, span.before(done) if span else done)
 
-    def part_of_many(self, tasks: Iterable[NewTask], timeout: Seconds | None, done: Any) -> Part:
+    def part_of_many(self, tasks: list[NewTask], timeout: Seconds | None, done: Any) -> Part:
+        if len(tasks) > 10_000:
+            raise InvalidArgument(f"tasks: must be at most 10,000 in a call, are {len(tasks):,}", field="tasks")
         parts: list[bytes] = []
         queues: list[str] = []
-        headers = None
-        if _tracing.enabled:
-            tasks = list(tasks)
-            if tasks:
-                headers, done = _tracing.of_enqueue(tasks[0].queue, tasks[0].options, done, len(tasks))
-        for task in tasks:
-            options = _tracing.with_headers(task.options, headers) if headers else task.options
-            try:
-                data = write_task(task.queue, task.type, task.payload, options)
-            except InvalidArgument as error:
+        span = _tracing.EnqueueSpan(tasks[0].queue, len(tasks)) if _tracing.enabled else None
+        headers = span.headers if span else None
+        try:
+            for task in tasks:
+                queue, data = _outgoing.write(task.queue, task.type, task.payload, task.options, headers)
+                parts += (b"\x12", varint(len(data)), data)
+                queues.append(queue)
+        except Exception as error:
+            if span:
+                span.end(error)
+            if isinstance(error, InvalidArgument):
                 place = f"tasks[{len(queues)}]"
-                raise InvalidArgument(f"{place}.{error}", field=f"{place}.{error.field}") from None
-            parts += (b"\x12", varint(len(data)), data)
-            queues.append(task.queue)
-        count = len(queues)
-        if not 1 <= count <= 10_000:
-            raise InvalidArgument(f"tasks: must be 1 to 10,000 in a call, are {count:,}", field="tasks")
-        return Part(b"".join(parts), queues, self.deadline(timeout), done)
+                raise type(error)(f"{place}.{error}", field=f"{place}.{error.field}") from None
+            raise
+        return Part(b"".join(parts), queues, self.deadline(timeout), span.before(done) if span else done)
 
-    def watch_exit(self) -> None:
-        """Somebody goes on without waiting for an answer: the process waits for it when it ends."""
-        if not self.enqueuer.watched:
-            self.enqueuer.watched = True
-            _at_exit.wait_for(self.enqueuer)
+    def watched_enqueuer(self) -> Enqueuer:
+        """For callers that may not wait for their response. It is flushed when the main thread ends."""
+        enqueuer = self.enqueuer
+        if not enqueuer.watched:
+            _at_exit.wait_for(enqueuer)
+            enqueuer.watched = True
+        return enqueuer
+
+    def submit(self, part: Part) -> None:
+        """The process waits for the response before it exits. Once it is exiting, this call waits instead."""
+        enqueuer = self.watched_enqueuer()
+        if _at_exit.exiting:
+            enqueuer.send_now(part)
+            return
+        enqueuer.add(part, wait_for_room=True)
+        if _at_exit.exiting:  # the final flush may have just missed it
+            enqueuer.flush(self.timeout)
 
     def close(self) -> None:
         self.enqueuer.stop()

@@ -10,15 +10,17 @@ sign of partitions the client asks for them, and from then on each has messages 
 from __future__ import annotations
 
 import contextlib
+import copy
 import logging
 import math
 import threading
-import time
 import uuid
 from collections import deque
 from typing import Any
 
+from penstock import _intercept
 from penstock._calls import Calls, Method
+from penstock._clock import monotonic
 from penstock._connection import Way
 from penstock._frames import Answers, Frame, Frames, Part, nobody
 from penstock._options import varint
@@ -95,15 +97,28 @@ class Enqueuer:
 
     def ask(self, part: Part, waiter: Waiter) -> Any:
         """Enqueues on this thread, and gives the results."""
-        with self._lock:
-            frame = self._frames_for(part).add(part)
-        if frame is not None:
-            self._send(frame)
+        if _intercept.current is not None:
+            part.done(_intercept.enqueue(_intercept.current, part.data))
+        else:
+            with self._lock:
+                frame = self._frames_for(part).add(part)
+            if frame is not None:
+                self._send(frame)
         while isinstance(answer := self._wait(part, waiter), Frame):
             self._send(answer)
         if isinstance(answer, Exception):
             raise answer
         return answer
+
+    def send_now(self, part: Part) -> None:
+        """Like `add`, but sends on this thread and returns after `part.done` was called."""
+        waiter = Waiter()
+        done, part.done = part.done, waiter
+        try:
+            answer = self.ask(part, waiter)
+        except Error as error:
+            answer = copy.copy(error)  # without the traceback, whose cycle would keep the future from logging it
+        done(answer)
 
     def _wait(self, part: Part, waiter: Waiter) -> Any:
         try:
@@ -117,6 +132,9 @@ class Enqueuer:
 
     def add(self, part: Part, *, wait_for_room: bool = False) -> None:
         """`part.done` is called once, on a thread that must not be blocked."""
+        if _intercept.current is not None:
+            part.done(_intercept.enqueue(_intercept.current, part.data))
+            return
         with self._lock:
             try:
                 frames = self._frames_for(part)
@@ -135,7 +153,7 @@ class Enqueuer:
         self._waiting += 1
         try:
             while (frames := self._frames_for(part)).bytes > self.in_flight_bytes:
-                left = part.deadline - time.monotonic()
+                left = part.deadline - monotonic()
                 if left <= 0:
                     raise DeadlineExceeded("too much is on its way to the broker already; nothing was sent")
                 self._changed.wait(left)
@@ -145,12 +163,12 @@ class Enqueuer:
 
     def flush(self, timeout: float) -> int:
         """Waits until all is answered. Returns how many bytes are not."""
-        limit = time.monotonic() + timeout
+        limit = monotonic() + timeout
         with self._lock:
             self._waiting += 1
             try:
-                while self._bytes() > 0 and time.monotonic() < limit:
-                    self._changed.wait(limit - time.monotonic())
+                while self._bytes() > 0 and monotonic() < limit:
+                    self._changed.wait(limit - monotonic())
             finally:
                 self._waiting -= 1
             return self._bytes()
@@ -200,7 +218,7 @@ class Enqueuer:
         if frame.request is None:
             request_id = uuid.uuid4().hex.encode()
             frame.request = b"".join([b"\n", varint(len(request_id)), request_id, *[part.data for part in frame.parts]])
-            frame.last = time.monotonic() + _SEND_AGAIN
+            frame.last = monotonic() + _SEND_AGAIN
         deadline = min(frame.deadline, frame.last)
         # A queue that is full must not keep back the tasks of others.
         alone = len(frame.parts) == 1
@@ -278,7 +296,7 @@ class Enqueuer:
         return bool(placement.text) and len({placement.of(name) for part in frame.parts for name in part.queues}) > 1
 
     def _wonder(self, way: Way) -> None:
-        now = time.monotonic()
+        now = monotonic()
         if now >= self._asked.get(way.turn.address, -math.inf) + _ASK_EVERY:
             self._asked[way.turn.address] = now
             self._learn(way)

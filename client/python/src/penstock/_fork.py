@@ -15,6 +15,8 @@ import weakref
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from penstock._clock import monotonic
+
 if TYPE_CHECKING:
     from penstock._connection import Connection
 
@@ -48,9 +50,9 @@ def _wait_for_threads(earlier: set[Path]) -> None:
         time.sleep(0.05)
         return
     # gRPC's last act is a new thread, which has no name at first, and may begin just after a look.
-    give_up = time.monotonic() + _THREADS_END
+    give_up = monotonic() + _THREADS_END
     quiet = 0
-    while quiet < 3 and time.monotonic() < give_up:
+    while quiet < 3 and monotonic() < give_up:
         time.sleep(0.001)
         busy = _foreign_threads() - earlier or any(_name(task).startswith(_THREADS) for task in _TASKS.iterdir())
         quiet = 0 if busy else quiet + 1

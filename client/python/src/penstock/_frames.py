@@ -18,6 +18,8 @@ from penstock.errors import Error
 
 # A message is full at this size; a larger call travels alone.
 _BYTES = 1 << 20
+# Fits the smallest limits.message, 128 KiB. It applies once the broker has rejected a message as too large.
+_SAFE_BYTES = 127 << 10
 _TASKS = 1_000
 # One of this size is worth a message of its own.
 _LARGE = 64 << 10
@@ -66,6 +68,7 @@ class Frames:
         self._filling = Frame(self)
         self._full: list[Frame] = []
         self._under_way = 0
+        self._max_bytes = _BYTES
         self._last_count = 0  # tasks in the last message
         self.bytes = 0
         """Of calls that are not answered yet."""
@@ -75,7 +78,7 @@ class Frames:
         size = len(part.data)
         self.bytes += size
         filling = self._filling
-        if filling.parts and (filling.size + size > _BYTES or filling.count + part.count > _TASKS):
+        if filling.parts and (filling.size + size > self._max_bytes or filling.count + part.count > _TASKS):
             self._full.append(filling)
             filling = self._filling = Frame(self)
         filling.parts.append(part)
@@ -119,6 +122,8 @@ class Frames:
         self._under_way -= 1
         if error.limit == "limits.message":
             error.field = "payload" if frame.count == 1 else "tasks"
+            if len(frame.parts) > 1:
+                self._max_bytes = _SAFE_BYTES
         if frame.count == 1:
             _of_one_task(error)
         # Under new request ids, what may be stored already would be stored again.

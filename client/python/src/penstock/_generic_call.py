@@ -22,7 +22,7 @@ def generic_call(name: str, request: Mapping[str, Any] | None) -> Operation[dict
     idempotent = method.GetOptions().idempotency_level != MethodOptions.IDEMPOTENCY_UNKNOWN
     path = f"{method.containing_service.name}/{method.name}"
     return Operation(
-        Method(path, class_of(method.output_type), once=not idempotent, retry_unsent=True),
+        Method(path, class_of(method.output_type), once=not idempotent),
         parse_request(method.input_type, {} if request is None else request),
         json_format.MessageToDict,
     )

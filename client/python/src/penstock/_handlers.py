@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import inspect
 import traceback
-import typing
 from collections.abc import Callable
 from contextlib import AbstractContextManager, ExitStack
 from typing import Any, Literal
@@ -13,7 +11,7 @@ from penstock import _payload
 from penstock._context import Context
 from penstock._options import check_name
 from penstock._outcome import Cancelled, Decision, Outcome, Reject, Release, Result, Retry, Snooze
-from penstock._typed import Converter, converter
+from penstock._signature import Signature as Signature
 from penstock.errors import InvalidArgument, PayloadError
 
 Middleware = Callable[[Context], AbstractContextManager[Any]]
@@ -22,76 +20,6 @@ Where = Literal["thread", "loop", "process"]
 
 class _WrongPayload(Reject):
     """It is not what the handler takes, and will not be at the next attempt."""
-
-
-class Signature:
-    """What a handler's parameters are filled with."""
-
-    def __init__(self, function: Callable[..., Any], *, fields: bool, batch: bool = False) -> None:
-        """`fields`: its parameters are the fields of a JSON object. Otherwise it has one, which is the whole payload."""
-        name = getattr(function, "__qualname__", repr(function))
-        try:
-            hints = typing.get_type_hints(function, include_extras=True)
-        except NameError as error:
-            raise TypeError(f"{name}: cannot read its annotations: {error}") from None
-        except TypeError:  # a callable object
-            hints = typing.get_type_hints(type(function).__call__)
-        parameters = list(inspect.signature(function).parameters.values())
-        wanted = typing.get_args(hints.get(parameters[0].name, Any)) if batch and parameters else ()
-        self.wants_context = bool(parameters) and (hints.get(parameters[0].name) is Context or wanted == (Context,))
-        if self.wants_context:
-            parameters = parameters[1:]
-        self.result = hints.get("return", Any)
-        self.is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(
-            getattr(function, "__call__", None)  # noqa: B004 - an object with an async __call__
-        )
-        self.parameters = parameters
-        self.fields = fields
-        self.open = False  # takes fields that it does not name
-        self._required: list[str] = []
-        self._converters: dict[str, Converter] = {}
-        self.payload: Any = Any
-        if fields:
-            self._read_fields(name, parameters, hints)
-        elif len(parameters) > 1 and any(each.default is inspect.Parameter.empty for each in parameters[1:]):
-            raise TypeError(f"{name}: a handler has one parameter, the payload, and before it maybe a penstock.Context")
-        elif parameters:
-            self.payload = hints.get(parameters[0].name, Any)
-            if batch:
-                self.payload = (typing.get_args(self.payload) or (Any,))[0]
-
-    def _read_fields(self, name: str, parameters: list[inspect.Parameter], hints: dict[str, Any]) -> None:
-        for each in parameters:
-            if each.kind is each.VAR_KEYWORD:
-                self.open = True
-                continue
-            if each.kind in (each.VAR_POSITIONAL, each.POSITIONAL_ONLY):
-                raise TypeError(f"{name}: {each.name!r} has no name in the payload; make it an ordinary parameter")
-            try:
-                self._converters[each.name] = converter(hints.get(each.name, Any))
-            except TypeError as error:
-                raise TypeError(f"{name}: {each.name}: {error}") from None
-            if each.default is each.empty:
-                self._required.append(each.name)
-
-    def read(self, data: bytes, content_type: str) -> tuple[tuple[Any, ...], dict[str, Any]]:
-        """Positional and named arguments. PayloadError: it is not what the handler takes."""
-        if not self.fields:
-            if not self.parameters:
-                return (), {}
-            return (_payload.decode(data, content_type, self.payload),), {}
-        value = _payload.decode_json(data) if data else {}
-        if not isinstance(value, dict):
-            raise PayloadError("payload: must be an object with the handler's parameters", field="payload")
-        for name in self._required:
-            if name not in value:
-                raise PayloadError(f"payload.{name}: is missing", field=f"payload.{name}")
-        arguments = {
-            name: convert(value[name], f"payload.{name}") for name, convert in self._converters.items() if name in value
-        }
-        if self.open:
-            arguments.update({name: item for name, item in value.items() if name not in arguments})
-        return (), arguments
 
 
 class Handler:

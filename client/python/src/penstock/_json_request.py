@@ -13,6 +13,7 @@ from typing import Any
 
 from google.protobuf import json_format
 
+from penstock._names import nearest
 from penstock._proto._pool import class_of
 from penstock.errors import InvalidArgument
 
@@ -43,7 +44,9 @@ def _check_message(descriptor: Any, value: Any, path: str) -> dict[str, Any]:
         field = fields.get(name) or descriptor.fields_by_name.get(str(name))
         if field is None:
             known = ", ".join(fields) or "no fields"
-            raise InvalidArgument(f"{place}: unknown field; {descriptor.name} has {known}", field=place)
+            near = nearest(str(name), list(descriptor.fields_by_name))
+            hint = f"; did you mean {descriptor.fields_by_name[near].json_name!r}?" if near else ""
+            raise InvalidArgument(f"{place}: unknown field; {descriptor.name} has {known}{hint}", field=place)
         if field.json_name in checked:
             raise InvalidArgument(f"{place}: duplicate field", field=place)
         checked[field.json_name] = None if item is None else _check_field(field, item, place)

@@ -1,23 +1,23 @@
-"""The channel to one broker. In a cluster it is closed when that broker stands still.
+"""The channel to one broker. It is closed when that broker is silent for too long.
 
 A leader that stands still closes no connection, and is to be left within seconds. gRPC's pings cannot be given so little
 time: their answers are not read while some code keeps the interpreter's lock, and a worker would lose its tasks over a
 busy handler. So the library asks by itself, and counts only time in which its own threads could run.
 
-Outside a cluster, a silent channel to a DNS name is closed only if a new channel to that name gets a response. The name
+Outside a cluster, a silent channel to a DNS name is closed early if a new channel to that name gets a response. The name
 then has a new address, and the old one drops packets.
 """
 
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable
 from typing import Any
 
 import grpc
 
 from penstock import _timer
+from penstock._clock import GrpcTimeout, monotonic
 
 _TICK = 0.25
 # After so many ticks of silence the broker is asked whether it lives (2 s), and after so many it is left (1.5 s later).
@@ -25,10 +25,12 @@ _ASK_AFTER = 8
 _LEAVE_AFTER = 14
 # The ticks that a health check gets before a new channel is tried.
 _PROBE_EVERY = 3
+# Outside a cluster there is no other broker to try, so silence may last this many seconds.
+_STANDALONE_SILENCE = 21.0
 
 
-def _check_health(channel: Any) -> Any:
-    return channel.unary_unary("/grpc.health.v1.Health/Check").future(b"")
+def _check_health(channel: Any, timeout: float | None = None) -> Any:
+    return channel.unary_unary("/grpc.health.v1.Health/Check").future(b"", timeout=timeout)
 
 
 class Link:
@@ -38,10 +40,12 @@ class Link:
         self.in_cluster = in_cluster
         self.closed = False
         self.stood_still = False
-        self.opened_at = time.monotonic()
+        self.opened_at = monotonic()
         self._open_channel = open_channel
         self._channel = open_channel()
-        self._monitored = in_cluster or dns_name
+        self._may_move = dns_name and not in_cluster
+        self._period = _TICK if in_cluster or dns_name else _STANDALONE_SILENCE / _LEAVE_AFTER
+        self._leave_after = _LEAVE_AFTER if in_cluster else _STANDALONE_SILENCE / self._period
         self._draining = False
         self._streams = 0
         self._probe_channel: Any = None
@@ -68,6 +72,18 @@ class Link:
             made = self._methods[kind, path] = getattr(self._channel, kind)(f"/penstock.v1.{path}")
             return made
 
+    def connect(self, timeout: float, done: Callable[[bool], None]) -> None:
+        """Connects in the background. `done` learns, on the timer's thread, whether the address responded."""
+
+        def finished(call: Any) -> None:
+            responded = call.code().name not in ("UNAVAILABLE", "CANCELLED", "DEADLINE_EXCEEDED")
+            _timer.call_at(0.0, lambda: done(responded))
+
+        with self._lock:
+            if not self.closed:
+                self._question = _check_health(self._channel, GrpcTimeout(timeout))
+                self._question.add_done_callback(finished)
+
     def heard(self) -> None:
         """The broker has said something."""
         self._silent_ticks = 0
@@ -77,9 +93,9 @@ class Link:
         with self._lock:
             self._calls += 1
             self._used = True
-            if self._monitored and not self._ticking:
+            if not self._ticking:
                 self._ticking = True
-                _timer.call_at(time.monotonic() + _TICK, self._tick)
+                _timer.call_at(monotonic() + self._period, self._tick)
 
     def leave(self, *error: object) -> None:
         with self._lock:
@@ -119,13 +135,13 @@ class Link:
                 self._question = _check_health(self._channel)
                 self._question.add_done_callback(self._answered)
             last_probe_channel = self._probe_channel
-            self.stood_still = self._silent_ticks >= _LEAVE_AFTER if self.in_cluster else self._has_moved()
+            self.stood_still = self._silent_ticks >= self._leave_after or (self._may_move and self._has_moved())
         if last_probe_channel not in (None, self._probe_channel):
             last_probe_channel.close()
         if self.stood_still:
             self.close()
         else:
-            _timer.call_at(time.monotonic() + _TICK, self._tick)
+            _timer.call_at(monotonic() + self._period, self._tick)
 
     def _has_moved(self) -> bool:
         """Whether a new channel got a response while this one got none. The caller closes a replaced probe channel."""

@@ -10,7 +10,7 @@ from penstock import _payload
 from penstock.errors import PermissionDenied
 
 TaskState = Literal["scheduled", "blocked", "available", "running", "retryable", "completed", "cancelled", "dead"]
-DeadReason = Literal["attempts_used_up", "rejected", "expired", "dropped", "timed_out"]
+DeadReason = Literal["attempts_used_up", "rejected", "expired", "dropped", "timed_out", "quarantined"]
 AttemptOutcome = Literal["completed", "failed", "snoozed", "released", "lost", "cancelled"]
 
 T = TypeVar("T")
@@ -97,6 +97,11 @@ class TaskInfo:
     input_kept: bool
     withheld: bool
     """Payload, headers, checkpoint and result are left out, for the client lacks the right read-payloads."""
+    lost_runs: int = 0
+    """Consecutive deliveries that were lost with their worker."""
+    crashes: int = 0
+    """How many of the lost runs count towards the queue's `max_crashes`."""
+    _listed_error: TaskError | None = field(default=None, repr=False, metadata={"source": "last_error"})
 
     @property
     def finished(self) -> bool:
@@ -104,8 +109,10 @@ class TaskInfo:
 
     @property
     def error(self) -> TaskError | None:
-        """Of the last attempt that has one."""
-        return next((attempt.error for attempt in reversed(self.attempts) if attempt.error is not None), None)
+        """Of the last attempt that has one. In a list, it has no detail and at most 1 KiB of the message."""
+        return next(
+            (attempt.error for attempt in reversed(self.attempts) if attempt.error is not None), self._listed_error
+        )
 
     def value(self, type: Any = Any) -> Any:
         """The result as the handler returned it, or as a type says. Raises `errors.PermissionDenied` if it is withheld."""

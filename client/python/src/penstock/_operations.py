@@ -10,6 +10,7 @@ from penstock import _payload
 from penstock._calls import Method
 from penstock._convert import assign, read
 from penstock._core import Core
+from penstock._names import check_names
 from penstock._options import EnqueueOptions, fill_spec
 from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
@@ -59,11 +60,11 @@ class TaskFilter(TypedDict, total=False):
     """A condition on payloads that are JSON: `payload.customer == 42`. docs/bulk.md has the language."""
 
 
-def fill_filter(message: Any, queue: str, filter: Mapping[str, Any]) -> None:
+def fill_filter(message: Any, queue: str, filter: Mapping[str, Any], options: Iterable[str]) -> None:
+    """`options` are the other parameters of the call, which a misspelled name may have meant."""
+    check_names(filter, {*TaskFilter.__annotations__, *options}, "the call")
     assign(message, "queue", queue)
     for name, value in filter.items():
-        if name not in message.DESCRIPTOR.fields_by_name:
-            raise TypeError(f"there is no filter {name!r}; there are {', '.join(TaskFilter.__annotations__)}")
         if value is not None:
             assign(message, name, value)
 
@@ -88,9 +89,9 @@ def get(task: str, include_payload: bool) -> Operation[models.TaskInfo]:
 def list_page(
     queue: str, filter: Mapping[str, Any], page_size: int, page_token: str
 ) -> Operation[models.Page[models.TaskInfo]]:
-    request = pb.ListTasksRequest(page_token=page_token)
+    request = pb.ListTasksRequest(page_token=page_token, include_last_error=True)
     assign(request, "page_size", page_size)
-    fill_filter(request.filter, queue, filter)
+    fill_filter(request.filter, queue, filter, ("page_size", "page_token"))
     return Operation(
         _LIST,
         request,
@@ -132,6 +133,7 @@ def rerun(task: str, request_id: str) -> Operation[str]:
 
 def update(task: str, revision: int | None, options: Mapping[str, Any]) -> Operation[models.Changed]:
     request = pb.UpdateTaskRequest(task_id=task, revision=revision)
+    check_names(options, {*TaskChange.__annotations__, "revision"}, "an update")
     changes = dict(options)
     mask = request.update_mask.paths
     if "payload" in changes:

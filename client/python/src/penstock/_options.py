@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import datetime
-import difflib
 import functools
 import re
 from collections.abc import Iterable, Mapping
@@ -11,8 +10,9 @@ from typing import Any, Literal, TypedDict
 
 from penstock import _payload
 from penstock._convert import assign
+from penstock._names import check_names
 from penstock._proto import task_pb2 as task_pb
-from penstock._times import Seconds
+from penstock._times import Seconds, set_duration, to_seconds
 from penstock.errors import InvalidArgument
 
 
@@ -21,7 +21,7 @@ class EnqueueOptions(TypedDict, total=False):
     broker's default."""
 
     delay: Seconds | None
-    """Not before this long from now."""
+    """Not before this long from now. A negative delay means now."""
     run_time: datetime.datetime | None
     """Not before this time; instead of delay."""
     priority: int | None
@@ -96,21 +96,22 @@ _RANGES = {
     "backoff_multiplier": (1, 100),
     "backoff_jitter": (0, 1),
 }
-_NAMES = frozenset(EnqueueOptions.__annotations__)
+OPTION_NAMES = frozenset(EnqueueOptions.__annotations__)
 
 
 def fill_spec(spec: task_pb.TaskSpec, options: Mapping[str, Any]) -> None:
     for name, value in options.items():
-        if name not in _NAMES:
-            near = difflib.get_close_matches(name, _NAMES, 1)
-            raise TypeError(f"there is no option {name!r}" + (f"; did you mean {near[0]!r}?" if near else ""))
+        if name not in OPTION_NAMES:
+            check_names([name], OPTION_NAMES, "a task")
         if value is None or name == "timeout":
             continue
         if name in _RANGES and isinstance(value, int | float):
             low, high = _RANGES[name]
             if not low <= value <= high:
                 raise InvalidArgument(f"{name}: must be {low} to {high:,}, is {value}", field=name)
-        if name == "unique_while_waiting":
+        if name == "delay":
+            set_duration(spec.delay, max(to_seconds(value, name), 0), name)
+        elif name == "unique_while_waiting":
             if value:
                 spec.unique_key.scope = task_pb.UNIQUE_SCOPE_WAITING
         elif name in _PLACES:

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 
 import grpc
 
+from penstock._clock import GrpcTimeout
 from penstock._connection import Connection, Way
 from penstock._proto import task_service_pb2 as pb
 from penstock._status import OtherPartition, error_of
@@ -76,7 +77,7 @@ def ask_placement(connection: Connection, way: Way) -> Placement | None:
         with link:
             # A stream with one request and at most one answer is a plain call on the wire.
             link.method("unary_unary", "TaskService/EnqueueStream")(
-                request.SerializeToString(), timeout=_PATIENCE, metadata=connection.token.metadata()
+                request.SerializeToString(), timeout=GrpcTimeout(_PATIENCE), metadata=connection.token.metadata()
             )
     except grpc.RpcError as failure:
         error = error_of(failure, way.turn.address)

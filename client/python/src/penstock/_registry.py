@@ -2,99 +2,21 @@
 
 from __future__ import annotations
 
-import functools
-import inspect
 import sys
 from collections.abc import Awaitable, Callable
-from concurrent.futures import Future
 from pathlib import Path
-from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, Unpack, overload
+from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack, overload
 
 from penstock._client import Client
 from penstock._context import Context
-from penstock._defaults import default_client
 from penstock._handlers import Handler, Middleware, Signature, Where
 from penstock._options import EnqueueOptions
-from penstock._task_id import AsyncTaskId, TaskId
+from penstock._task import Task
 from penstock.errors import InvalidArgument
 
 P = ParamSpec("P")
 R = TypeVar("R")
 F = TypeVar("F", bound=Callable[..., Any])
-
-
-class Task(Generic[P, R]):
-    """A function that a worker runs, and that a service enqueues with the function's own arguments."""
-
-    def __init__(
-        self,
-        type: str,
-        function: Callable[..., Any],
-        signature: Signature,
-        queue: Callable[[], str],
-        client: Client | None,
-        options: EnqueueOptions,
-    ) -> None:
-        self.type = type
-        self._function = function
-        self._signature = signature
-        self._queue = queue
-        self._client = client
-        self._options = options
-        # Those that are given come by their names.
-        self._names = [each.name for each in signature.parameters if each.kind is not each.VAR_KEYWORD]
-        self._call = inspect.Signature(signature.parameters)
-        functools.update_wrapper(self, function)
-
-    def __repr__(self) -> str:
-        return f"<penstock.Task {self.type}>"
-
-    @property
-    def function(self) -> Callable[..., Any]:
-        """The function itself, for tests: a worker calls it with a `Context` first, if it wants one."""
-        return self._function
-
-    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> Any:
-        """Calls the function here and now."""
-        if self._signature.wants_context:
-            raise TypeError(f"{self.__name__} wants a penstock.Context: call {self.__name__}.function(context, ...)")  # type: ignore[attr-defined]
-        return self._function(*args, **kwargs)
-
-    def options(self, **options: Unpack[EnqueueOptions]) -> Task[P, R]:
-        """The same task with options for its enqueues: `welcome.options(delay=60).enqueue("ada@example.org")`."""
-        merged: EnqueueOptions = {**self._options, **options}
-        return Task(self.type, self._function, self._signature, self._queue, self._client, merged)
-
-    def using(self, client: Client) -> Task[P, R]:
-        """The same task, enqueued by this client."""
-        return Task(self.type, self._function, self._signature, self._queue, client, self._options)
-
-    def enqueue(self, *args: P.args, **kwargs: P.kwargs) -> TaskId[R]:
-        """Enqueues a call of the function. When it returns, the task is on the broker's disk."""
-        payload = self._payload(args, kwargs)
-        client = self._client or default_client()
-        return client._enqueue(self._queue(), self.type, payload, self._options, self._signature.result)
-
-    def submit(self, *args: P.args, **kwargs: P.kwargs) -> Future[TaskId[R]]:
-        """The same, without waiting for the broker."""
-        payload = self._payload(args, kwargs)
-        client = self._client or default_client()
-        return client._submit(self._queue(), self.type, payload, self._options, self._signature.result)
-
-    async def aenqueue(self, *args: P.args, **kwargs: P.kwargs) -> AsyncTaskId[R]:
-        """The same, for code on an event loop."""
-        payload = self._payload(args, kwargs)
-        client = (self._client or default_client()).as_async()
-        return await client._enqueue(self._queue(), self.type, payload, self._options, self._signature.result)
-
-    def _payload(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
-        if not kwargs and len(args) == len(self._names):
-            return dict(zip(self._names, args, strict=True))
-        bound = self._call.bind(*args, **kwargs).arguments
-        for each in self._signature.parameters:
-            if each.kind is each.VAR_KEYWORD:
-                bound.update(bound.pop(each.name, {}))
-        return bound
 
 
 def _name_of(function: Callable[..., Any]) -> str:

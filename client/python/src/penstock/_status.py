@@ -79,7 +79,8 @@ _TOO_LARGE = re.compile(r"larger than max \((\d+) vs\. (\d+)\)")
 # How gRPC begins to say that it had no connection to send a call on.
 _NOT_SENT = ("failed to connect to all addresses", "DNS resolution failed", "errors resolving")
 # How gRPC reports a call that ended without a status, as when a proxy loses its broker.
-_RESET = re.compile(r"RST_STREAM|^Stream removed|^No status received")
+_RESET = re.compile(r"RST_STREAM|GOAWAY|^Stream removed|^No status received|http2 header with status: 50[234]")
+_RESET_CODES = ("INTERNAL", "UNKNOWN", "RESOURCE_EXHAUSTED", "PERMISSION_DENIED")
 
 
 def error_of(call: Any, endpoint: str, *, in_cluster: bool = False) -> errors.Error:
@@ -98,7 +99,9 @@ def error_of(call: Any, endpoint: str, *, in_cluster: bool = False) -> errors.Er
             f"the call is a message of {size:,} bytes, and the broker takes at most {most:,} (its limits.message)",
             limit="limits.message",
         )
-    reset = code in (grpc.StatusCode.INTERNAL, grpc.StatusCode.UNKNOWN) and _RESET.search(message)
+    if code is grpc.StatusCode.OK:
+        return errors.Unavailable(f"broker at {endpoint}: the call ended without a response")
+    reset = code.name in _RESET_CODES and _RESET.search(message)
     if code is grpc.StatusCode.UNAVAILABLE or reset:
         not_sent = message.startswith(_NOT_SENT)
         message = f"broker at {endpoint}: {_plain(message)}"

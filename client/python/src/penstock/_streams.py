@@ -8,11 +8,15 @@ from typing import Any, Generic, TypeVar
 
 import grpc
 
-from penstock import _backoff
+from penstock import _backoff, _intercept
+from penstock._clock import monotonic
 from penstock._connection import Connection, Way
-from penstock.errors import Cancelled, Error, Unavailable
+from penstock.errors import Cancelled, Error, InvalidArgument, Unavailable
 
 T = TypeVar("T")
+
+# A stream that lasted this many seconds resets the backoff. A message does not: a proxy may cut each stream after one.
+_STABLE = 1.0
 
 
 class Stream(Generic[T]):
@@ -37,15 +41,19 @@ class Stream(Generic[T]):
         self._call: Any = None
         self._way: Way  # of the call
         self._over = False
+        self._failures = 0
+        self._opened_at = 0.0
         self._heard_before = False
 
     def __iter__(self) -> Iterator[T]:
         return self
 
     def __next__(self) -> T:
-        failures = 0
         first_way: Way | None = None
         while not self._over and not self._closed.is_set():
+            if _intercept.current is not None:
+                value, self._over = self._read(_intercept.current.call(self._path, self._request), False)
+                return value
             new = self._call is None
             try:
                 call = self._open()
@@ -55,9 +63,9 @@ class Stream(Generic[T]):
                 error: Error = Unavailable("the broker ended the call")
             except grpc.RpcError as failure:
                 error = self._connection.failed(self._way, failure)
-            except Cancelled as closed:
+            except (Cancelled, InvalidArgument) as final:
                 self._over = True
-                raise closed from None
+                raise final from None
             except ValueError:  # the channel was closed in this moment, for a fork
                 self._connection.wait_for_fork()
                 self._call = None
@@ -75,14 +83,14 @@ class Stream(Generic[T]):
             if not lost or (self._fail_fast and not self._heard_before and self._connection.tried_all(first_way)):
                 self._over = True
                 raise error
-            failures += 1
-            self._closed.wait(self._connection.pause(_backoff.pause(failures)))
+            self._failures = 1 if monotonic() - self._opened_at > _STABLE else self._failures + 1
+            self._closed.wait(self._connection.pause(_backoff.pause(self._failures)))
         raise StopIteration
 
     def _open(self) -> Any:
         with self._lock:
             if self._call is None:
-                self._way = self._connection.way()
+                self._way, self._opened_at = self._connection.way(), monotonic()
                 with self._way.link:
                     method = self._way.link.method("unary_stream", self._path)
                     self._call = method(self._request, metadata=self._connection.token.metadata())

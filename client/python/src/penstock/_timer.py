@@ -7,8 +7,9 @@ import itertools
 import logging
 import os
 import threading
-import time
 from collections.abc import Callable
+
+from penstock._clock import monotonic
 
 _log = logging.getLogger("penstock")
 
@@ -26,15 +27,20 @@ class Timer:
             heapq.heappush(self._calls, (moment, next(self._order), function))
             if self._thread is None:
                 self._thread = threading.Thread(target=self._run, name="penstock-timer", daemon=True)
-                self._thread.start()
+                try:
+                    self._thread.start()
+                except RuntimeError:
+                    self._thread = None
+                    if threading.main_thread().is_alive():  # at exit, calls rely on their deadlines alone
+                        raise
             elif self._calls[0][2] is function:
                 self._due.notify()
 
     def _run(self) -> None:
         while True:
             with self._due:
-                while not self._calls or self._calls[0][0] > time.monotonic():
-                    self._due.wait(self._calls[0][0] - time.monotonic() if self._calls else None)
+                while not self._calls or self._calls[0][0] > monotonic():
+                    self._due.wait(self._calls[0][0] - monotonic() if self._calls else None)
                 function = heapq.heappop(self._calls)[2]
             try:
                 function()

@@ -7,8 +7,8 @@ import contextlib
 import os
 import re
 import string
-import time
 
+from penstock._clock import monotonic
 from penstock.errors import InvalidArgument
 
 FilePath = str | os.PathLike[str]
@@ -41,7 +41,7 @@ class Token:
             token, file = os.environ.get(token_field) or None, os.environ.get(file_field) or None
         self._file: str | None = None
         self._metadata: Metadata | None = None
-        self._read_at = time.monotonic()
+        self._read_at = monotonic()
         if file is not None:
             self._metadata = _read(os.fspath(file), file_field)
             self._file = os.path.abspath(file)  # the process may change its folder
@@ -52,8 +52,8 @@ class Token:
 
     def metadata(self, *, fresh: bool = False) -> Metadata | None:
         """For a new call. The file is read again if the last reading is old, or with `fresh`."""
-        if self._file is not None and (fresh or time.monotonic() - self._read_at > _FRESH):
-            self._read_at = time.monotonic()
+        if self._file is not None and (fresh or monotonic() - self._read_at > _FRESH):
+            self._read_at = monotonic()
             # Somebody may be replacing the file just now, and the last token is better than none.
             with contextlib.suppress(InvalidArgument):
                 self._metadata = _read(self._file, "token_file")

@@ -5,7 +5,8 @@ The context travels in the task's headers. Spans have the names and attributes o
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+import logging
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
@@ -16,6 +17,7 @@ if TYPE_CHECKING:
     from penstock._options import EnqueueOptions
 
 try:
+    from opentelemetry import context as otel_context
     from opentelemetry import propagate, trace
 except ImportError:
     enabled = False
@@ -25,57 +27,100 @@ else:
 
 Done = Callable[[Any], None]
 
+_log = logging.getLogger("penstock")
+_MAX_HEADER_BYTES = 8 << 10
 
-def of_enqueue(queue: str, options: EnqueueOptions, done: Done, count: int = 1) -> tuple[Mapping[str, str], Done]:
-    """The headers that carry the context, and `done` with the end of the enqueue's span before it."""
-    attributes: dict[str, Any] = {
+
+def _attributes(queue: str, name: str, type: str) -> dict[str, Any]:
+    return {
         "messaging.system": "penstock",
         "messaging.destination.name": queue,
-        "messaging.operation.name": "enqueue",
-        "messaging.operation.type": "send",
+        "messaging.operation.name": name,
+        "messaging.operation.type": type,
     }
-    if count > 1:
-        attributes["messaging.batch.message_count"] = count
-    span = _tracer.start_span(f"enqueue {queue}", kind=trace.SpanKind.PRODUCER, attributes=attributes)
-    headers: dict[str, str] = {}
-    propagate.inject(headers, trace.set_span_in_context(span))
-    if not span.is_recording():
-        return headers, done
 
-    def ended(answer: Any) -> None:
+
+class EnqueueSpan:
+    __slots__ = ("_span", "headers")
+
+    def __init__(self, queue: str, count: int) -> None:
+        attributes = _attributes(queue, "enqueue", "send")
+        if count > 1:
+            attributes["messaging.batch.message_count"] = count
+        self._span = _tracer.start_span(f"enqueue {queue}", kind=trace.SpanKind.PRODUCER, attributes=attributes)
+        self.headers: dict[str, str] = {}
+        propagate.inject(self.headers, trace.set_span_in_context(self._span))
+
+    def end(self, answer: Any) -> None:
         if isinstance(answer, Exception):
-            span.set_attribute("error.type", type(answer).__qualname__)
-            span.set_status(trace.StatusCode.ERROR, str(answer))
-        elif count == 1:
-            span.set_attribute("messaging.message.id", answer[0].task_id)
-        span.end()
-        done(answer)
+            self._span.set_attribute("error.type", type(answer).__qualname__)
+            self._span.set_status(trace.StatusCode.ERROR, str(answer))
+        elif len(answer) == 1:
+            self._span.set_attribute("messaging.message.id", answer[0].task_id)
+        self._span.end()
 
-    return headers, ended
+    def before(self, done: Done) -> Done:
+        """Returns a callback that ends the span and then calls `done`."""
+        if not self._span.is_recording():
+            return done
+
+        def ended(answer: Any) -> None:
+            self.end(answer)
+            done(answer)
+
+        return ended
 
 
-def with_headers(options: EnqueueOptions, headers: Mapping[str, str]) -> EnqueueOptions:
-    """What the caller has set stays."""
-    return {**options, "headers": {**headers, **(options.get("headers") or {})}} if headers else options
+def current_headers() -> dict[str, str]:
+    headers: dict[str, str] = {}
+    propagate.inject(headers)
+    return headers
+
+
+def with_headers(options: EnqueueOptions, trace_headers: Mapping[str, str]) -> EnqueueOptions:
+    """Adds the trace headers that fit beside the caller's. Baggage is dropped first, and `traceparent` last."""
+    headers = dict(options.get("headers") or {})
+    room = _MAX_HEADER_BYTES - sum(len(f"{name}{value}".encode(errors="replace")) for name, value in headers.items())
+    for name in sorted(
+        trace_headers.keys() - headers.keys(), key=lambda name: ("baggage" in name, name != "traceparent")
+    ):
+        size = len((name + trace_headers[name]).encode())
+        if size <= room:
+            headers[name] = trace_headers[name]
+            room -= size
+        else:
+            _log.debug("dropped the trace header %s: a task's headers are limited to 8 KiB", name)
+    return {**options, "headers": headers}
 
 
 @contextmanager
 def of_run(context: Context) -> Iterator[None]:
-    """The middleware around every handler: its span is a child of the enqueue's."""
-    attributes: dict[str, Any] = {
-        "messaging.system": "penstock",
-        "messaging.destination.name": context.queue,
-        "messaging.operation.name": "process",
-        "messaging.operation.type": "process",
-        "messaging.message.id": context.id,
-        "penstock.task.type": context.type,
-        "penstock.task.attempt": context.attempt,
-    }
+    """The middleware around every handler: its span is a child of the enqueue's, and it sees the producer's baggage."""
+    token = otel_context.attach(propagate.extract(context.headers))
+    try:
+        yield from _process(context, {"messaging.message.id": context.id, "penstock.task.attempt": context.attempt}, ())
+    finally:
+        otel_context.detach(token)
+
+
+@contextmanager
+def of_batch(contexts: Sequence[Context]) -> Iterator[None]:
+    """One span for a batch, with a link to the enqueue of each task."""
+    links = []
+    for context in contexts:
+        enqueue = trace.get_current_span(propagate.extract(context.headers)).get_span_context()
+        if enqueue.is_valid:
+            links.append(trace.Link(enqueue, {"messaging.message.id": context.id}))
+    yield from _process(contexts[0], {"messaging.batch.message_count": len(contexts)}, links)
+
+
+def _process(context: Context, attributes: dict[str, Any], links: Sequence[trace.Link]) -> Iterator[None]:
+    queue = context.queue
     with _tracer.start_as_current_span(
-        f"process {context.queue}",
-        context=propagate.extract(context.headers),
+        f"process {queue}",
         kind=trace.SpanKind.CONSUMER,
-        attributes=attributes,
+        attributes={**_attributes(queue, "process", "process"), "penstock.task.type": context.type, **attributes},
+        links=links,
         record_exception=False,
         set_status_on_exception=False,
     ) as span:

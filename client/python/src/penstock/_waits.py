@@ -7,12 +7,12 @@ that are many have connections of their own.
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable
 from typing import Any
 
 from penstock import _models as models
 from penstock._calls import Call, Calls, Method
+from penstock._clock import monotonic
 from penstock._connection import Connection
 from penstock._convert import read
 from penstock._proto import task_service_pb2 as pb
@@ -56,7 +56,7 @@ class Waits:
             while True:
                 request, until = _piece(task, deadline)
                 answer = self._calls[index].ask(_WAIT, request, until)
-                if answer.finished or time.monotonic() >= deadline:
+                if answer.finished or monotonic() >= deadline:
                     return read(models.TaskInfo, answer.task)
         finally:
             self._end(index)
@@ -80,7 +80,7 @@ class Waits:
 
 def _piece(task: str, deadline: float) -> tuple[bytes, float]:
     """The next call of a wait, and its own deadline."""
-    now = time.monotonic()
+    now = monotonic()
     seconds = min(max(deadline - now, 0.0), _PIECE)
     request = pb.WaitTaskRequest(task_id=task)
     request.timeout.seconds, request.timeout.nanos = int(seconds), int(seconds % 1 * 1e9)
@@ -105,7 +105,7 @@ class Wait:
         self._call = None
         if isinstance(answer, Error):
             self._done(answer)
-        elif answer.finished or time.monotonic() >= self._deadline:
+        elif answer.finished or monotonic() >= self._deadline:
             self._done(read(models.TaskInfo, answer.task))
         else:
             self.send()

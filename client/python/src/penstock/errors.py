@@ -5,7 +5,7 @@ The classes are the status codes of docs/api.md, which has the rules for repeati
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from penstock._models import TaskInfo
@@ -28,6 +28,7 @@ __all__ = [
     "Unauthenticated",
     "Unavailable",
     "Unimplemented",
+    "WorkerStuck",
 ]
 
 
@@ -52,6 +53,16 @@ class Error(Exception):
         """The broker's option that sets the limit that was reached, for instance `limits.payload`."""
         self.retry_after = retry_after
         """After so many seconds the broker wants the call repeated."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # The default calls the constructor with the message alone, which not every subclass accepts.
+        return _restore, (type(self), self.args), vars(self)
+
+
+def _restore(kind: type[Error], args: tuple[Any, ...]) -> Error:
+    error = (OSError if issubclass(kind, OSError) else Exception).__new__(kind)
+    error.args = args
+    return error
 
 
 class InvalidArgument(Error, ValueError):
@@ -155,3 +166,9 @@ class TaskCancelled(Error):
     def __init__(self, message: str, task: TaskInfo) -> None:
         super().__init__(message)
         self.task = task
+
+
+class WorkerStuck(Error):
+    """The worker stopped because more than `max_stuck` handlers ignored their cancellation. Restart its process."""
+
+    code = "ABORTED"

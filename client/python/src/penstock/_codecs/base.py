@@ -1,0 +1,84 @@
+"""The interface of a codec, and the errors that all codecs raise."""
+
+from __future__ import annotations
+
+import dataclasses
+import datetime
+import enum
+from collections.abc import Callable
+from typing import Any, NoReturn
+
+from penstock.errors import PayloadError
+
+
+class Codec:
+    """This base class is the codec of `Any`. `place` is the path of the value, such as `payload.items[2]`."""
+
+    native: type | None = None
+    """Values of exactly this class are their own JSON form, so callers may skip both methods."""
+
+    def matches(self, value: Any) -> bool:
+        """Whether the value has the annotated class. A union uses this to choose among its members."""
+        return True
+
+    def encode(self, value: Any, place: str) -> Any:
+        """Returns the input for `untyped.dumps`. Raises PayloadError if `decode` would not restore the value."""
+        return value
+
+    def decode(self, value: Any, place: str) -> Any:
+        """Converts parsed JSON. Raises PayloadError."""
+        return value
+
+
+ANY = Codec()
+Resolver = Callable[[Any], Codec]
+
+
+def reject(place: str, problem: str) -> NoReturn:
+    raise PayloadError(f"{place}: {problem}", field=place) from None
+
+
+def mismatch(value: Any, place: str, expected: str) -> NoReturn:
+    reject(place, f"must be {expected}, is {describe(value)}")
+
+
+def describe(value: Any) -> str:
+    return "null" if value is None else f"{type(value).__name__} {value!r:.60}"
+
+
+def require_same(sent: Any, received: Any, place: str, remedy: str) -> None:
+    """Raises a PayloadError that names the innermost field that differs."""
+    if type(sent) is type(received):
+        if (sent == received) is True:
+            return
+        before, after = _parts(sent), _parts(received)
+        if before is not None and after is not None and before.keys() == after.keys():
+            for key, part in before.items():
+                step = f"[{key}]" if isinstance(sent, list | tuple) else f".{key}"
+                require_same(part, after[key], place + step, remedy)
+            return
+        by_identity = not any("__eq__" in vars(base) for base in type(sent).__mro__[:-1])
+        if (by_identity and not isinstance(sent, enum.Enum)) or repr(sent) == repr(received) == "Decimal('NaN')":
+            return
+    if hasattr(sent, "get_secret_value"):
+        reject(place, "a secret would arrive masked; pass a reference to it, or add a serializer that reveals it")
+    if isinstance(sent, datetime.datetime) and isinstance(received, datetime.datetime):
+        # During a daylight saving time change, the same instant in two time zones compares as unequal.
+        equal = sent.isoformat() == received.isoformat()
+    else:
+        result = sent == received
+        equal = result.all() if hasattr(result, "all") else result  # NumPy compares by element
+    if not equal:
+        reject(place, f"{describe(sent)} would arrive as {describe(received)}; {remedy}")
+
+
+def _parts(value: Any) -> dict[Any, Any] | None:
+    if isinstance(value, dict):
+        return value
+    if isinstance(value, list | tuple):
+        return dict(enumerate(value))
+    if dataclasses.is_dataclass(value):
+        return {field.name: getattr(value, field.name, None) for field in dataclasses.fields(value)}
+    if hasattr(type(value), "model_fields"):
+        return {name: getattr(value, name, None) for name in type(value).model_fields} | (value.model_extra or {})
+    return None

@@ -1,0 +1,68 @@
+"""The codec of Pydantic's models, dataclasses and field types. Imported only when an annotation has one."""
+
+from __future__ import annotations
+
+import inspect
+import json
+from typing import Any, get_origin
+
+import pydantic
+
+from penstock._codecs.base import Codec, reject, require_same
+from penstock._codecs.untyped import dumps, to_plain
+from penstock.errors import PayloadError
+
+# Since Pydantic 2.11, an aliased field can also be read by its name.
+_READ: dict[str, Any] = (
+    {"by_name": True} if "by_name" in inspect.signature(pydantic.TypeAdapter.validate_json).parameters else {}
+)
+# Tried in order. The second omits computed fields; the third is for aliases that apply in one direction only.
+_WRITE: tuple[dict[str, Any], ...] = (
+    {"by_alias": True},
+    {"by_alias": True, "round_trip": True},
+    {"by_alias": False, "round_trip": True},
+)
+_REMEDY = "annotate its exact type, and check the model's serializers, validators and excluded fields"
+
+
+class Pydantic(Codec):
+    """Validators and serializers can do anything, so every encoded value is decoded again and compared."""
+
+    def __init__(self, annotation: Any) -> None:
+        self._kind = get_origin(annotation) or annotation
+        self._adapter = pydantic.TypeAdapter(annotation)
+
+    def matches(self, value: Any) -> bool:
+        return isinstance(value, self._kind)
+
+    def encode(self, value: Any, place: str) -> Any:
+        if not self.matches(value):  # such as a str for EmailStr, or a dict for a model
+            plain = to_plain(value, place)
+            received = self.decode(plain, place)
+            if isinstance(value, pydantic.BaseModel) and value != received:
+                require_same(value, received, place, _REMEDY)
+            return plain
+        errors = []
+        for options in _WRITE:
+            try:
+                data = self._adapter.dump_json(value, warnings=False, **options)
+            except ValueError as error:
+                reject(place, str(error))
+            try:
+                require_same(value, self._validate(data, place), place, _REMEDY)
+                return json.loads(data)
+            except PayloadError as error:
+                errors.append(error)
+        raise errors[-1]
+
+    def decode(self, value: Any, place: str) -> Any:
+        # Strict models accept a date as a string only from JSON text.
+        return self._validate(dumps(value, place), place)
+
+    def _validate(self, data: bytes, place: str) -> Any:
+        try:
+            return self._adapter.validate_json(data, **_READ)
+        except pydantic.ValidationError as error:
+            first = error.errors()[0]
+            path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
+            reject(place + path, first["msg"])

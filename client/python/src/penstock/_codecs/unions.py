@@ -1,0 +1,91 @@
+"""Codecs of unions. JSON has no type tags, so a value is accepted only if the decoder would choose its member."""
+
+from __future__ import annotations
+
+import dataclasses
+import datetime
+from typing import Any, get_origin
+
+from penstock._codecs.base import Codec, Resolver, describe, reject, require_same
+from penstock._codecs.untyped import to_plain
+from penstock.errors import PayloadError
+
+_AMBIGUOUS = "the union is ambiguous in JSON, so use one type, or classes with a Literal field that tells them apart"
+
+
+class Nullable(Codec):
+    def __init__(self, inner: Codec) -> None:
+        self.native = inner.native
+        self._inner = inner
+
+    def matches(self, value: Any) -> bool:
+        return value is None or self._inner.matches(value)
+
+    def encode(self, value: Any, place: str) -> Any:
+        if value is None:
+            return None
+        encoded = self._inner.encode(value, place)
+        return reject(place, f"{describe(value)} would arrive as None; {_AMBIGUOUS}") if encoded is None else encoded
+
+    def decode(self, value: Any, place: str) -> Any:
+        return None if value is None else self._inner.decode(value, place)
+
+
+class OneOf(Codec):
+    def __init__(self, members: list[Any], resolve: Resolver) -> None:
+        if datetime.date in members and datetime.datetime in members:  # a datetime would also accept a date
+            members.insert(members.index(datetime.datetime), datetime.date)
+        self._fields = {resolve(member): _field_names(get_origin(member) or member) for member in members}
+        self._several_records = sum(map(bool, self._fields.values())) > 1
+        self._numbers = {kind: resolve(kind) for kind in (int, float)} if int in members and float in members else {}
+
+    def matches(self, value: Any) -> bool:
+        return any(codec.matches(value) for codec in self._fields)
+
+    def encode(self, value: Any, place: str) -> Any:
+        errors = []
+        for codec in [codec for codec in self._fields if codec.matches(value)] or self._fields:
+            try:
+                plain = to_plain(codec.encode(value, place), place)
+                chosen, received = self._choose(plain, place)
+                if chosen is not codec:
+                    if not chosen.matches(value):
+                        reject(place, f"{describe(value)} would arrive as {describe(received)}; {_AMBIGUOUS}")
+                    require_same(value, received, place, _AMBIGUOUS)
+                return plain
+            except PayloadError as error:
+                errors.append(error)
+        raise _deepest(errors)
+
+    def decode(self, value: Any, place: str) -> Any:
+        return self._choose(value, place)[1]
+
+    def _choose(self, value: Any, place: str) -> tuple[Codec, Any]:
+        if type(value) in self._numbers:
+            return self._numbers[type(value)], value
+        codecs = list(self._fields)
+        if value is None:  # a list would also accept null
+            codecs.sort(key=lambda codec: not codec.matches(None))
+        elif self._several_records and isinstance(value, dict):
+            # Unknown fields are ignored, so a class with fewer fields also fits, and would lose the others.
+            keys = value.keys()
+            codecs.sort(key=lambda codec: (len(keys - self._fields[codec]), keys != self._fields[codec]))
+        errors = []
+        for codec in codecs:
+            try:
+                return codec, codec.decode(value, place)
+            except PayloadError as error:
+                errors.append(error)
+        raise _deepest(errors)
+
+
+def _deepest(errors: list[PayloadError]) -> PayloadError:
+    return max(errors, key=lambda error: len(error.field or ""))
+
+
+def _field_names(kind: Any) -> set[str]:
+    if dataclasses.is_dataclass(kind):
+        return {field.name for field in dataclasses.fields(kind)}
+    if hasattr(kind, "__required_keys__"):
+        return set(kind.__required_keys__ | kind.__optional_keys__)
+    return {field.alias or name for name, field in getattr(kind, "model_fields", {}).items()}

@@ -1,0 +1,101 @@
+"""Writes JSON. Values that no annotation describes are encoded according to their class."""
+
+from __future__ import annotations
+
+import dataclasses
+import enum
+import json
+import math
+from collections import deque
+from collections.abc import Mapping
+from typing import Any
+
+from google.protobuf.message import Message
+
+import penstock._codecs  # `resolve` imports this module, so it is looked up at call time
+from penstock._codecs.base import reject
+
+_MAX_DEPTH = 100
+
+
+def dumps(value: Any, place: str) -> bytes:
+    try:
+        return _encode(value).encode()
+    except (TypeError, ValueError, RecursionError):
+        pass  # The slower path converts dict keys, or finds the field to report.
+    plain = to_plain(value, place)
+    try:
+        return _encode(plain).encode()
+    except ValueError as error:
+        reject(place, str(error))
+
+
+def to_plain(value: Any, place: str, *, lossy: bool = False, parents: tuple[int, ...] = ()) -> Any:
+    """Returns what a JSON parser would read. With `lossy`, Pydantic models need not round-trip."""
+    if value is None or isinstance(value, bool):
+        return value
+    if isinstance(value, int):
+        return int(value)
+    if isinstance(value, float):
+        return float(value) if math.isfinite(value) else reject(place, f"JSON has no {value}: use None or a str")
+    if isinstance(value, str):
+        try:
+            return value.encode().decode()
+        except UnicodeEncodeError:
+            reject(place, "the string has an unpaired surrogate, which UTF-8 cannot encode")
+    if id(value) in parents:
+        reject(place, "it contains itself")
+    if len(parents) > _MAX_DEPTH:
+        reject(place, "it is nested too deeply")
+    parents = (*parents, id(value))
+    if isinstance(value, list | tuple):
+        return [to_plain(item, f"{place}[{index}]", lossy=lossy, parents=parents) for index, item in enumerate(value)]
+    if isinstance(value, dict):
+        plain = {
+            key_text(key, place): to_plain(item, f"{place}.{key}", lossy=lossy, parents=parents)
+            for key, item in value.items()
+        }
+        return plain if len(plain) == len(value) else reject(place, "two of its keys are the same string in JSON")
+    if lossy and hasattr(type(value), "model_dump"):
+        return value.model_dump(mode="json", by_alias=True)
+    return to_plain(_by_class(value, place), place, lossy=lossy, parents=parents)
+
+
+def key_text(key: Any, place: str) -> str:
+    plain = to_plain(key, place)
+    if isinstance(plain, list | dict):
+        reject(place, f"its key {key!r:.60} must be a string or a number in JSON")
+    return plain if isinstance(plain, str) else json.dumps(plain)
+
+
+def _by_class(value: Any, place: str = "") -> Any:
+    resolve = penstock._codecs.resolve
+    kind = type(value)
+    for base in kind.__mro__ if resolve.registered else ():
+        if base in resolve.registered:
+            return resolve.registered[base].encode(value, place)
+    if dataclasses.is_dataclass(kind):
+        try:
+            return resolve.codec_for(kind).encode(value, place)
+        except (TypeError, RecursionError):  # The receiver may use another class, so the annotations are not binding.
+            return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    if isinstance(value, enum.Enum):
+        return value.value
+    if isinstance(value, set | frozenset | deque):
+        return list(value)
+    if isinstance(value, Mapping):
+        return dict(value)
+    if isinstance(value, bytes | bytearray | memoryview):
+        reject(place, "bytes need a parameter or field that is annotated as bytes; otherwise send a Base64 str")
+    if isinstance(value, Message):
+        reject(place, "a Protobuf message must be the whole payload; otherwise use json_format.MessageToDict")
+    try:
+        codec = resolve.codec_for(kind) if kind is not object else None
+    except TypeError:
+        codec = None
+    if codec is None:
+        reject(place, f"{kind.__qualname__} has no JSON form; use a dataclass, or call penstock.register_codec")
+    return codec.encode(value, place)
+
+
+_encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_by_class).encode

@@ -1,0 +1,36 @@
+"""Lets the test helpers take the place of the broker for every client of the process."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Protocol, TypeVar
+
+from penstock._proto import task_pb2 as task_pb
+from penstock._proto import task_service_pb2 as pb
+from penstock.errors import Error
+
+T = TypeVar("T")
+
+
+class Backend(Protocol):
+    """Called on the caller's thread."""
+
+    def enqueue(self, specs: list[task_pb.TaskSpec]) -> list[pb.EnqueueResult]: ...
+
+    def call(self, path: str, request: bytes) -> bytes:
+        """Any other RPC, such as "TaskService/GetTask". For a stream, it is called once per message."""
+
+
+current: Backend | None = None
+
+
+def enqueue(backend: Backend, request: bytes) -> list[pb.EnqueueResult] | Error:
+    return answer(lambda: backend.enqueue(list(pb.EnqueueManyRequest.FromString(request).tasks)))
+
+
+def answer(call: Callable[[], T]) -> T | Error:
+    """The argument for a completion callback."""
+    try:
+        return call()
+    except Error as error:
+        return error

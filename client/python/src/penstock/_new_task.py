@@ -1,0 +1,78 @@
+"""A task that is described but not enqueued yet."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack
+
+from penstock._names import check_names
+from penstock._options import OPTION_NAMES, EnqueueOptions, write_task
+
+if TYPE_CHECKING:
+    import typing_extensions
+
+    from penstock._client import Client
+
+    R = typing_extensions.TypeVar("R", covariant=True, default=Any)
+else:
+    R = TypeVar("R", covariant=True)
+
+
+class NewTask(Generic[R]):
+    """A task for `enqueue`, `enqueue_many`, `Context.enqueue` or a schedule. `Task.with_args` returns a typed one."""
+
+    __slots__ = ("_client", "_result", "options", "payload", "queue", "type")
+
+    def __init__(self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]) -> None:
+        if options:
+            check_names(options, OPTION_NAMES, "a task")
+        self.queue = queue
+        self.type = type
+        self.payload = payload
+        self.options = options
+        self._result: Any = Any
+        self._client: Client | None = None
+
+    def __repr__(self) -> str:
+        options = "".join(f", {name}={value!r}" for name, value in self.options.items())
+        return f"NewTask({self.queue!r}, {self.type!r}, {self.payload!r}{options})"
+
+    def __eq__(self, other: object) -> bool:
+        if not isinstance(other, NewTask):
+            return NotImplemented
+        return (self.queue, self.type, self.payload, self.options) == (
+            other.queue,
+            other.type,
+            other.payload,
+            other.options,
+        )
+
+    def __hash__(self) -> int:
+        return hash((self.queue, self.type))
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return new_task, (self.queue, self.type, self.payload, self.options)
+
+    def write(self) -> bytes:
+        """The serialized TaskSpec."""
+        return write_task(self.queue, self.type, self.payload, self.options)
+
+
+def require_new_task(task: object) -> NewTask:
+    if not isinstance(task, NewTask):
+        raise TypeError(f"expected task.with_args(...) or a penstock.NewTask, got {task!r:.80}")
+    return task
+
+
+def new_task(queue: str | NewTask, type: str | None, payload: Any, options: EnqueueOptions) -> NewTask:
+    """Accepts both forms of an enqueue: (queue, type, payload), or a NewTask whose options may be overridden."""
+    if type is not None and not isinstance(queue, NewTask):
+        return NewTask(queue, type, payload, **options)
+    if isinstance(queue, str):
+        raise TypeError("the task's type is missing: enqueue(queue, type, payload)")
+    task = require_new_task(queue)
+    if type is not None or payload is not None:
+        raise TypeError("a NewTask already has a type and a payload; only options may follow it")
+    merged: EnqueueOptions = {**task.options, **options}
+    copy = NewTask(task.queue, task.type, task.payload, **merged)
+    copy._result, copy._client = task._result, task._client
+    return copy

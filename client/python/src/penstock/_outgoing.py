@@ -1,0 +1,57 @@
+"""What happens to every task before it is sent: enqueue middleware and trace context."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from penstock import _tracing
+from penstock._new_task import NewTask
+from penstock._options import EnqueueOptions, write_task
+
+EnqueueMiddleware = Callable[[NewTask[Any]], NewTask[Any]]
+
+_middleware: list[EnqueueMiddleware] = []
+
+
+def on_enqueue(middleware: EnqueueMiddleware) -> EnqueueMiddleware:
+    """Registers a function that receives every task that this process enqueues, and returns the task to send.
+
+    It runs in the caller's thread and context, in the order of registration. An exception fails the enqueue.
+    """
+    if inspect.iscoroutinefunction(middleware):
+        raise TypeError("enqueue middleware must be a plain function, because synchronous enqueues also call it")
+    if middleware not in _middleware:
+        _middleware.append(middleware)
+    return middleware
+
+
+def write(
+    queue: str, type: str, payload: Any, options: EnqueueOptions, trace: Mapping[str, str] | None
+) -> tuple[str, bytes]:
+    """Returns the queue, which middleware may have changed, and the serialized TaskSpec."""
+    if _middleware:
+        task = _apply_middleware(NewTask(queue, type, payload, **options))
+        queue, type, payload, options = task.queue, task.type, task.payload, task.options
+    return queue, write_task(queue, type, payload, _tracing.with_headers(options, trace) if trace else options)
+
+
+def _apply_middleware(task: NewTask) -> NewTask:
+    # Copies, so that changes do not leak into the task definition.
+    options = task.options
+    options["headers"] = dict(options.get("headers") or {})
+    options["worker_labels"] = dict(options.get("worker_labels") or {})
+    if not isinstance(tags := options.get("tags"), str):
+        options["tags"] = list(tags or ())
+    for middleware in _middleware:
+        task = middleware(task)
+        if not isinstance(task, NewTask):
+            raise TypeError(f"enqueue middleware {middleware!r} must return the task, but returned {task!r:.60}")
+    return task
+
+
+def write_follow_up(task: NewTask) -> bytes:
+    """For a task that a handler enqueues with its completion. It continues the handler's trace."""
+    trace = _tracing.current_headers() if _tracing.enabled else None
+    return write(task.queue, task.type, task.payload, task.options, trace)[1]

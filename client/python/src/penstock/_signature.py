@@ -1,0 +1,202 @@
+"""Maps the parameters and the return value of a function to payloads and results."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import inspect
+import logging
+import sys
+import types
+import typing
+from collections.abc import Callable
+from typing import Any
+
+from penstock import _payload
+from penstock._codecs.base import Codec, reject
+from penstock._codecs.resolve import codec_for, codec_or_any
+from penstock._codecs.untyped import dumps, to_plain
+from penstock._context import Context
+from penstock._names import nearest
+from penstock._options import OPTION_NAMES
+from penstock.errors import PayloadError
+
+if typing.TYPE_CHECKING:
+    from penstock._periodic import Declaration
+
+if sys.version_info >= (3, 14):
+    from annotationlib import Format
+
+    _inspect = functools.partial(inspect.signature, annotation_format=Format.FORWARDREF)
+else:
+    _inspect = inspect.signature
+
+_log = logging.getLogger("penstock.worker")
+_EMPTY = inspect.Parameter.empty
+# These are understood even if they are imported only under TYPE_CHECKING.
+_OWN_NAMES = {"Context": Context, "penstock": types.SimpleNamespace(Context=Context)}
+
+
+class Signature:
+    def __init__(self, function: Callable[..., Any], *, fields: bool, batch: bool = False) -> None:
+        """With `fields`, the parameters are the fields of a JSON object. Otherwise one parameter is the whole payload."""
+        self._name = getattr(function, "__qualname__", repr(function))
+        self._definition = _definition_of(function)
+        self._batch = batch
+        self._warned = False
+        self.fields = fields
+        self.periodic: list[Declaration] = []
+        self.is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__)
+        declared = _inspect(function)
+        self._returns = declared.return_annotation
+        parameters = list(declared.parameters.values())
+        first = self._hint(parameters[0]) if parameters else None
+        self.wants_context = first is Context or (batch and typing.get_args(first) == (Context,))
+        self.parameters = parameters[self.wants_context :]
+        self._call = inspect.Signature(self.parameters)
+        self._codecs: dict[str, Codec] = {}
+        self._other_fields: Codec | None = None  # the codec of **kwargs
+        self._required = {
+            each.name for each in self.parameters if each.default is _EMPTY and each.kind is not each.VAR_KEYWORD
+        }
+        self.payload: Any = Any
+        if fields:
+            self._resolve_fields()
+        elif self.parameters:
+            self._resolve_payload()
+
+    def _evaluate(self, annotation: Any) -> Any:
+        if annotation is _EMPTY:
+            return Any
+        names = _OWN_NAMES | getattr(self._definition, "__globals__", {})
+        variables = {each.__name__: each for each in getattr(self._definition, "__type_params__", ())}
+        holder = types.SimpleNamespace(__annotations__={"value": annotation})
+        return typing.get_type_hints(holder, names, variables)["value"]
+
+    def _hint(self, parameter: inspect.Parameter) -> Any:
+        try:
+            return self._evaluate(parameter.annotation)
+        except NameError as error:
+            raise TypeError(
+                f"{self._name}: {parameter.name}: cannot read its annotation: {error}. Decoding needs the type at run "
+                "time: define or import it at module level, before the function and outside of `if TYPE_CHECKING`"
+            ) from None
+
+    def _codec(self, name: str, hint: Any) -> Codec:
+        try:
+            return codec_for(hint)
+        except TypeError as error:
+            raise TypeError(f"{self._name}: {name}: {error}") from None
+
+    def _resolve_fields(self) -> None:
+        for each in self.parameters:
+            if each.kind in (each.VAR_POSITIONAL, each.POSITIONAL_ONLY):
+                raise TypeError(
+                    f"{self._name}: {each.name!r} has no name in the payload; make it an ordinary parameter"
+                )
+            if each.kind is each.VAR_KEYWORD:
+                self._other_fields = codec_or_any(self._hint(each))
+            else:
+                self._codecs[each.name] = self._codec(each.name, self._hint(each))
+
+    def _resolve_payload(self) -> None:
+        first, *others = self.parameters
+        if any(each.default is _EMPTY for each in others):
+            raise TypeError(
+                f"{self._name}: a handler has one parameter, the payload, and before it maybe a penstock.Context"
+            )
+        hint = self._item(self._hint(first))
+        self.payload = hint if _payload.is_read_directly(hint) else self._codec(first.name, hint)
+
+    def _item(self, hint: Any) -> Any:
+        return (typing.get_args(hint) or (Any,))[0] if self._batch else hint
+
+    @functools.cached_property
+    def result(self) -> Any:
+        """How to decode the result. A return type that is unsupported or unavailable at run time counts as Any."""
+        try:
+            hint = self._item(self._evaluate(self._returns))
+            return hint if _payload.is_read_directly(hint) else codec_for(hint)
+        except (NameError, AttributeError, TypeError):
+            return Any
+
+    def encode_result(self, value: Any) -> tuple[bytes, str]:
+        """Returns the data and its content type. Raises PayloadError only if the value has no JSON form at all."""
+        try:
+            if isinstance(self.result, Codec) and not isinstance(value, _payload.BINARY):
+                return dumps(self.result.encode(value, "result"), "result"), _payload.JSON
+            return _payload.encode(value, "result")
+        except (TypeError, RecursionError) as error:
+            # The work is done, so an inaccurate annotation does not fail the task.
+            data = dumps(to_plain(value, "result", lossy=True), "result")
+            if not self._warned:
+                self._warned = True
+                _log.warning("%s: the result is stored, but cannot be read back unchanged: %s", self._name, error)
+            return data, _payload.JSON
+
+    def write(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
+        """Returns the payload for a call of the function."""
+        codecs = self._codecs
+        payload = dict(zip(codecs, args))  # noqa: B905 - `strict` doubles the cost, and the lengths may differ
+        if kwargs or len(args) != len(codecs):
+            self._check_call(args, kwargs)
+            payload.update(kwargs)
+        for name, value in payload.items():
+            codec = codecs.get(name, self._other_fields)
+            if codec is not None and type(value) is not codec.native:
+                try:
+                    payload[name] = codec.encode(value, f"payload.{name}")
+                except PayloadError:
+                    raise
+                except TypeError as error:  # a nested annotation is not supported
+                    reject(f"payload.{name}", str(error))
+                except RecursionError:
+                    reject(f"payload.{name}", "it contains itself or is nested too deeply")
+        return payload
+
+    def _check_call(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        for name in kwargs if self._other_fields is None else ():
+            if name not in self._codecs:
+                parameter, option = nearest(name, self._codecs), nearest(name, OPTION_NAMES | {"queue"})
+                hint = repr(parameter) if parameter else option and f".options({option}=...)"
+                problem = f"{self._name}() got an unexpected keyword argument {name!r}"
+                raise TypeError(f"{problem}; did you mean {hint}?" if hint else problem)
+        self._call.bind(*args, **kwargs)
+
+    def read(self, data: bytes, content_type: str) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        """Returns the positional and keyword arguments. Raises PayloadError if the payload does not match."""
+        if not self.fields:
+            return (self._read_payload(data, content_type),) if self.parameters else (), {}
+        value = _payload.decode_json(data) if data else None
+        if not isinstance(value, dict):
+            value = {} if value is None else reject("payload", "must be an object with the handler's parameters")
+        if not self._required <= value.keys():
+            reject(f"payload.{min(self._required - value.keys())}", "is missing")
+        arguments = {}
+        for name, item in value.items():
+            codec = self._codecs.get(name, self._other_fields)
+            if codec is not None:
+                arguments[name] = item if type(item) is codec.native else codec.decode(item, f"payload.{name}")
+        return (), arguments
+
+    def _read_payload(self, data: bytes, content_type: str) -> Any:
+        try:
+            return _payload.decode(data, content_type, self.payload)
+        except PayloadError:
+            if b"".join(data.split()) not in (b"", b"null", b"{}"):
+                raise
+            # All three mean "no arguments", so a handler that accepts one of them accepts all.
+            if self.parameters[0].default is not _EMPTY and not self._batch:
+                return self.parameters[0].default
+            for equivalent in (b"", b"{}"):
+                with contextlib.suppress(PayloadError):
+                    return _payload.decode(equivalent, _payload.JSON, self.payload)
+            raise
+
+
+def _definition_of(function: Any) -> Any:
+    """The plain function whose module defines the names in the annotations."""
+    function = inspect.unwrap(function)
+    if isinstance(function, functools.partial):
+        return _definition_of(function.func)
+    return function if inspect.isroutine(function) else inspect.unwrap(type(function).__call__)

@@ -1,0 +1,137 @@
+"""The typed definition of a task: a function with its type, queue and options."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import Future
+from typing import Any, Generic, ParamSpec, TypeVar, Unpack
+
+from penstock import _payload
+from penstock._admin import ScheduleSettings
+from penstock._client import Client
+from penstock._defaults import default_client
+from penstock._names import check_names
+from penstock._new_task import NewTask
+from penstock._options import OPTION_NAMES, EnqueueOptions, check_name, fill_spec
+from penstock._periodic import Declaration
+from penstock._proto import task_pb2 as task_pb
+from penstock._signature import Signature
+from penstock._task_id import AsyncTaskId, TaskId
+from penstock.errors import InvalidArgument
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+_OPTIONS = OPTION_NAMES | {"queue"}
+_DECORATOR_OPTIONS = _OPTIONS | {"type", "max_concurrency", "processes", "kill_grace"}
+
+
+class Task(Generic[P, R]):
+    """A function that a worker runs, and that a producer enqueues with the function's own arguments."""
+
+    def __init__(
+        self,
+        type: str,
+        function: Callable[..., Any],
+        signature: Signature,
+        queue: Callable[[], str],
+        client: Client | None,
+        options: EnqueueOptions,
+    ) -> None:
+        check_names(options, _DECORATOR_OPTIONS, f"task {type}")
+        functools.update_wrapper(self, function)
+        self.type = type
+        self._function = function
+        self._signature = signature
+        self._queue = queue
+        self._client = client
+        self._options = _reusable(options)
+        fill_spec(task_pb.TaskSpec(), self._options)
+
+    def __repr__(self) -> str:
+        return f"<penstock.Task {self.type}>"
+
+    @property
+    def function(self) -> Callable[..., Any]:
+        """The undecorated function, for tests. Pass it a `Context` first if it takes one."""
+        return self._function
+
+    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> Any:
+        """Calls the function directly."""
+        if self._signature.wants_context:
+            name = self._function.__name__
+            raise TypeError(f"{name} wants a penstock.Context: call {name}.function(context, ...)")
+        return self._function(*args, **kwargs)
+
+    def _copy(self) -> Task[P, R]:
+        copy: Task[P, R] = object.__new__(Task)
+        vars(copy).update(vars(self))
+        return copy
+
+    def options(self, *, queue: str | None = None, **options: Unpack[EnqueueOptions]) -> Task[P, R]:
+        """Returns a copy with another queue or options: `welcome.options(delay=60).enqueue("ada@example.org")`."""
+        check_names(options, _OPTIONS, "a task")
+        copy = self._copy()
+        copy._options = _reusable({**self._options, **options})
+        if queue is not None:
+            name = check_name(queue, "queue")
+            copy._queue = lambda: name
+        return copy
+
+    def using(self, client: Client) -> Task[P, R]:
+        """Returns a copy that this client enqueues."""
+        copy = self._copy()
+        copy._client = client
+        return copy
+
+    def with_args(self, /, *args: P.args, **kwargs: P.kwargs) -> NewTask[R]:
+        """Describes a call, for `Client.enqueue`, `enqueue_many`, `Context.enqueue` or a schedule.
+
+        The arguments are checked and copied now.
+        """
+        payload = _payload.decode_json(_payload.encode(self._signature.write(args, kwargs))[0])
+        task: NewTask[R] = NewTask(self._queue(), self.type, payload, **self._options)
+        task._result, task._client = self._signature.result, self._client
+        return task
+
+    def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> TaskId[R]:
+        """Enqueues a call of the function. When this returns, the task is on the broker's disk."""
+        payload = self._signature.write(args, kwargs)
+        client = self._client or default_client()
+        return client._enqueue(self._queue(), self.type, payload, self._options, self._signature.result)
+
+    def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> Future[TaskId[R]]:
+        """Like `enqueue`, without waiting for the broker."""
+        payload = self._signature.write(args, kwargs)
+        client = self._client or default_client()
+        return client._submit(self._queue(), self.type, payload, self._options, self._signature.result)
+
+    async def aenqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> AsyncTaskId[R]:
+        """Like `enqueue`, for asyncio."""
+        payload = self._signature.write(args, kwargs)
+        client = (self._client or default_client()).as_async()
+        return await client._enqueue(self._queue(), self.type, payload, self._options, self._signature.result)
+
+    def periodic(
+        self,
+        *,
+        name: str | None = None,
+        args: Sequence[Any] = (),
+        kwargs: Mapping[str, Any] | None = None,
+        **settings: Unpack[ScheduleSettings],
+    ) -> None:
+        """Declares a schedule, which every worker with this task upserts when it starts. Default name: QUEUE/TYPE."""
+        check_names(settings, {*ScheduleSettings.__annotations__, "name", "args", "kwargs"}, "a periodic task")
+        if (settings.get("cron") is None) == (settings.get("interval") is None):
+            raise InvalidArgument(f"periodic task {self.type}: pass either cron or interval", field="times")
+        if isinstance(args, str | bytes | Mapping):
+            raise TypeError(f"periodic task {self.type}: args must be a list or a tuple, is {args!r:.60}")
+        task = functools.partial(self.with_args, *args, **(kwargs or {}))
+        self._signature.periodic.append(Declaration(name, task, settings))
+
+
+def _reusable(options: EnqueueOptions) -> EnqueueOptions:
+    """An iterator of tags would be empty from the second enqueue on."""
+    tags = options.get("tags")
+    return {**options, "tags": list(tags)} if isinstance(tags, Iterator) else options
