@@ -11,4 +11,4 @@ export type { TokenOptions } from './rpc/token';
 export type { Moment, Span } from './span';
 export { defineTask, type PreparedTask, type TaskArguments, type TaskDefinition } from './task_definition';
 export type * from './task_types';
-export * from './worker';
+export * from './worker/index';
