@@ -10,3 +10,11 @@ penstock_check(languages_cpp COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --bin ${bin
   DEFAULT -- ${bin}/language_driver FULL --slow -- ${bin}/language_driver COST 40 ${options})
 penstock_check(languages_cpp_soak COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/soak --bin ${bin} --seconds 5 -- ${bin}/language_driver
   LABELS reliability COST 10 ${options})
+
+# Typed values between all four libraries.
+penstock_program(payload_peer SOURCES payloads/peer.cc DEPENDS penstock_client penstock_worker)
+target_include_directories(payload_peer SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})
+penstock_unoptimised(payload_peer)
+penstock_check(languages_payloads COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/payloads_test.py FILTER unittest
+  BUILDS programs payload_peer REQUIRES python-grpc python-venv node>=20 npm go>=1.25 COST 15 TIMEOUT 1200)
+set_tests_properties(languages_payloads PROPERTIES RESOURCE_LOCK "python;typescript;go")

@@ -87,3 +87,15 @@
     - {do: get, client: reader, task_id: $task, later: get}
     - {do: end, run: $run, outcome: done, result: bye}
   then: *recovered
+
+- rule: calls survive the GOAWAY that nginx sends after keepalive_requests
+  slow: true
+  given:
+    - proxy: {c: nginx}
+    - {do: enqueue, task: {}, ok: {task_id: !as task}}
+  when:
+    - {do: get, task_id: $task, repeat: 100, later: get}
+    - {do: enqueue, task: {}, repeat: 100, ok: {duplicate: false}}
+  then:
+    - {answer: get, ok: {task_id: $task}}
+    - {call: AdminService.GetQueue, with: {name: $queue}, ok: {queue: {stats: {enqueued_total: 101}}}}

@@ -1,4 +1,4 @@
-"""A real nginx as a gRPC proxy. It cuts streams that are idle for a second."""
+"""A real nginx as a gRPC proxy. It cuts streams that are idle for a second, and sends GOAWAY after 20 calls."""
 
 import os
 import shutil
@@ -20,6 +20,7 @@ http {{
     server {{
         listen {endpoint} http2;
         client_max_body_size 0;
+        keepalive_requests 20;
         location / {{ grpc_pass {target}; grpc_read_timeout 1s; }}
     }}
 }}

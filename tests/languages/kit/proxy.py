@@ -5,6 +5,7 @@ import collections
 import contextlib
 import socket
 import ssl
+import sys
 import threading
 import time
 from collections.abc import Callable, Coroutine
@@ -14,7 +15,7 @@ from h2 import events
 from h2.config import H2Configuration
 from h2.connection import H2Connection
 from h2.errors import ErrorCodes
-from h2.exceptions import StreamClosedError
+from h2.exceptions import ProtocolError, StreamClosedError
 
 from kit.backoff import check_backoff
 from kit.problem import LIMIT, BadCase
@@ -129,7 +130,12 @@ class _Peer(asyncio.Protocol):
         self._link.close()
 
     def data_received(self, data: bytes) -> None:
-        received = self.http.receive_data(data) if self._transport else []
+        try:
+            received = self.http.receive_data(data) if self._transport else []
+        except ProtocolError as error:
+            print(f"the proxy closes a connection: {error!r} in {data[:60]!r}", file=sys.stderr)
+            self._link.close()
+            return
         if any(isinstance(event, events.ConnectionTerminated) for event in received):
             self._link.close()
         for event in received:

@@ -1,0 +1,1 @@
+"""The programs and values of payloads_test.py."""
