@@ -220,8 +220,7 @@ class Conversation:
             time.sleep(order["seconds"])
         else:
             for spec in order.get("enqueue", []):
-                task = new_task(spec)
-                context.enqueue(task.queue, task.type, task.payload, **task.options)
+                context.enqueue(new_task(spec))
             self.ended[number] = outcome_of(order)
 
     def answers(self) -> list[Any]:
@@ -300,7 +299,18 @@ def tls_of(request: Json) -> penstock.Tls | None:
 
 
 def work(request: Json) -> Json:
-    names = ("endpoint", "queues", "concurrency", "lease", "drain_grace", "labels", "name", "prefetch", *_TOKENS)
+    names = (
+        "endpoint",
+        "queues",
+        "concurrency",
+        "lease",
+        "drain_grace",
+        "labels",
+        "name",
+        "prefetch",
+        "max_stuck",
+        *_TOKENS,
+    )
     name = request["worker"]
     worker = penstock.Worker(tls=tls_of(request), **{option: request[option] for option in names if option in request})
     for each in request["types"]:
@@ -435,9 +445,9 @@ def preview(client: Any, request: Json) -> Json:
     return {"tick_times": show(ticks)}
 
 
-def create_schedule(client: Any, request: Json) -> Any:
+def store_schedule(store: Callable[..., Any], request: Json) -> Any:
     task, schedule = schedule_of(request["schedule"])
-    return show(now(client.schedules.create(request["schedule"]["name"], task, **schedule)))
+    return show(now(store(request["schedule"]["name"], task, **schedule)))
 
 
 def update_schedule(client: Any, request: Json) -> Any:
@@ -479,6 +489,7 @@ CALLS: dict[str, Callable[[Any, Json], Any]] = {
         show_update,
     ),
     "queue.create": lambda c, r: show(now(c.queues.create(r["queue"], **r.get("settings", {})))),
+    "queue.upsert": lambda c, r: show(now(c.queues.upsert(r["queue"], **r.get("settings", {})))),
     "queue.update": lambda c, r: show(now(c.queues.update(r["queue"], **r["settings"]))),
     "queue.get": lambda c, r: show(now(c.queues.get(r["queue"]))),
     "queue.list": lambda c, r: {"queues": show(now(c.queues.list()))},
@@ -487,7 +498,8 @@ CALLS: dict[str, Callable[[Any, Json], Any]] = {
     "queue.drain": lambda c, r: now(c.queues.drain(r["queue"])) or {},
     "queue.purge": lambda c, r: {"purged": now(c.queues.purge(r["queue"]))},
     "queue.delete": lambda c, r: now(c.queues.delete(r["queue"], force=r.get("force", False))) or {},
-    "schedule.create": create_schedule,
+    "schedule.create": lambda c, r: store_schedule(c.schedules.create, r),
+    "schedule.upsert": lambda c, r: store_schedule(c.schedules.upsert, r),
     "schedule.update": update_schedule,
     "schedule.get": lambda c, r: show(now(c.schedules.get(r["name"]))),
     "schedule.list": lambda c, r: {"schedules": show(now(c.schedules.list()))},
@@ -497,6 +509,7 @@ CALLS: dict[str, Callable[[Any, Json], Any]] = {
     "schedule.run": lambda c, r: {"task_id": now(c.schedules.run(r["name"]))},
     "schedule.preview": preview,
     "throttle.create": lambda c, r: show(now(c.throttles.create(r["throttle"]["name"], **throttle_of(r)))),
+    "throttle.upsert": lambda c, r: show(now(c.throttles.upsert(r["throttle"]["name"], **throttle_of(r)))),
     "throttle.update": lambda c, r: show(now(c.throttles.update(r["name"], **throttle_of(r)))),
     "throttle.get": lambda c, r: show(now(c.throttles.get(r["name"]))),
     "throttle.list": lambda c, r: {"throttles": show(now(c.throttles.list()))},

@@ -49,13 +49,17 @@ def test_generic_call_waits_for_an_unreachable_broker(refusing_endpoint: str) ->
             asyncio.run(client.as_async().call("AdminService.PauseQueue"))
 
 
-def test_generic_call_with_fail_fast_and_wrappers_raise_unavailable(refusing_endpoint: str) -> None:
+def test_generic_call_with_fail_fast_raises_unavailable(refusing_endpoint: str) -> None:
     with Client(refusing_endpoint, fail_fast=True) as client, pytest.raises(errors.Unavailable) as raised:
         client.call("AdminService.PauseQueue")
     assert raised.type is errors.Unavailable
-    with Client(refusing_endpoint) as client, pytest.raises(errors.Unavailable) as raised:
-        client.queues.delete("mail")
-    assert raised.type is errors.Unavailable
+
+
+def test_admin_wrappers_wait_for_an_unreachable_broker(refusing_endpoint: str) -> None:
+    with Client(refusing_endpoint, timeout=0.05) as client:
+        for call in (client.queues.create, client.queues.delete, client.schedules.run, client.throttles.delete):
+            with pytest.raises(errors.DeadlineExceeded):
+                call("mail")
 
 
 def test_generic_call_explains_an_unserved_method(penstock_broker: TestBroker) -> None:
