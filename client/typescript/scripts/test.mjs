@@ -20,7 +20,7 @@ const { values, positionals } = parseArgs({
   options: { full: { type: 'boolean' }, 'build-only': { type: 'boolean' } },
   allowPositionals: true,
 });
-const fullTierOnly = ['package_test.ts'];
+const fullTierOnly = ['frameworks_test.ts', 'package_test.ts'];
 const tests = readdirSync(join(root, 'test')).filter(
   (file) => file.endsWith('_test.ts') && (values.full || !fullTierOnly.includes(file)),
 );
@@ -43,4 +43,5 @@ await build({
 });
 const files = tests.map((file) => join(out, file.replace(/ts$/, 'js')));
 Object.assign(process.env, { PENSTOCK_BROKER_PROGRAM: broker, PENSTOCK_TOKEN: '', PENSTOCK_TOKEN_FILE: '' });
+for (const name of Object.keys(process.env)) if (name.startsWith('PENSTOCK_TLS')) delete process.env[name];
 if (!values['build-only']) process.exitCode = runTests('typescript', files, positionals.join(' '));

@@ -79,15 +79,15 @@ export class Queues {
 
   async create(name: string, settings: QueueSettings = {}, options?: CallSettings): Promise<Queue> {
     checkOptions(settings, shapes.queueSettings);
-    return (await this.#ask(api.adminServiceCreateQueue, { queue: { name, settings } }, options)).queue!;
+    return toQueue((await this.#ask(api.adminServiceCreateQueue, { queue: { name, settings } }, options)).queue!);
   }
 
   async get(name: string, options?: CallSettings): Promise<Queue> {
-    return (await this.#ask(api.adminServiceGetQueue, { name }, options)).queue!;
+    return toQueue((await this.#ask(api.adminServiceGetQueue, { name }, options)).queue!);
   }
 
   list(options: PageOptions = {}): Pages<Queue> {
-    return pagesOf(this.#links, api.adminServiceListQueues, options, ({ queues }) => queues);
+    return pagesOf(this.#links, api.adminServiceListQueues, options, ({ queues }) => queues.map(toQueue));
   }
 
   /** Changes the settings that are given. */
@@ -98,7 +98,7 @@ export class Queues {
       queue: { name, settings },
       updateMask: { paths: given.map((field) => `settings.${protoName(field)}`) },
     };
-    return (await this.#ask(api.adminServiceUpdateQueue, request, options)).queue!;
+    return toQueue((await this.#ask(api.adminServiceUpdateQueue, request, options)).queue!);
   }
 
   /** Creates the queue, or changes the given settings of an existing one. */
@@ -168,6 +168,11 @@ export class Queues {
   ): Promise<Response> {
     return this.#links.calls.ask(method, request, this.#links.settings(options, known));
   }
+}
+
+/** A broker without quarantine reports no `maxCrashes`, and would reject it in an update. */
+function toQueue({ settings, ...queue }: api.Queue): Queue {
+  return { ...queue, settings: settings && { ...settings, maxCrashes: settings.maxCrashes || undefined } };
 }
 
 export class Schedules {

@@ -36,7 +36,7 @@ import { findToken, Token, type TokenOptions } from './rpc/token';
 import * as shapes from './shapes';
 import { toMillis, type Span } from './span';
 import type { PreparedTask, TaskArguments, TaskDefinition } from './task_definition';
-import { addOptions, protoName, specOf, toSpec, toTask } from './task_spec';
+import { addOptions, checkIsTask, protoName, specOf, toSpec, toTask } from './task_spec';
 import type {
   AnyTasks,
   CallSettings,
@@ -420,6 +420,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     resolve: (task: EnqueuedTask) => void,
     reject: (error: Error) => void,
   ): void {
+    checkIsTask(task);
     if (options !== undefined) checkOptions(options, shapes.call);
     if (this.middleware.length === 0) {
       return this.addTraced([specOf(task, this.codecs)], options, reject, (results, at) =>

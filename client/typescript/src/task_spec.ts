@@ -39,11 +39,15 @@ export function toSpec(
   return spec;
 }
 
-/** The spec of a task that is given as one object. */
-export function specOf(task: NewTask, codecs: Codecs | undefined): TaskSpecInit {
+export function checkIsTask(task: NewTask): void {
   if (typeof task !== 'object' || task === null || 'with' in task) {
     throw invalidField('task', `must be definition.with(payload) or { queue, type, payload }, is ${shown(task)}`);
   }
+}
+
+/** The spec of a task that is given as one object. */
+export function specOf(task: NewTask, codecs: Codecs | undefined): TaskSpecInit {
+  checkIsTask(task);
   return toSpec(task.queue, task.type, task.payload, task, codecs, shapes.newTask);
 }
 

@@ -1,11 +1,11 @@
 // A broker with TLS that asks for certificates.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { Client, Worker } from '../src/index';
+import { Client, Worker, type ClientOptions } from '../src/index';
 import { TestBroker } from '../src/testing';
 
 const folder = mkdtempSync(join(tmpdir(), 'penstock-tls-'));
@@ -60,4 +60,46 @@ test('what is wrong with the certificates is told', async () => {
     code: 'UNAVAILABLE',
     message: /its certificate is refused: .*\(the option tls\.ca, or PENSTOCK_TLS_CA\)/,
   });
+});
+
+/** Creates a client while the variables are set. */
+function clientWith(variables: Record<string, string>, options: ClientOptions = {}): Client {
+  const original = process.env;
+  process.env = { ...original, ...variables };
+  try {
+    return new Client({ endpoint: broker.endpoint, ...options });
+  } finally {
+    process.env = original;
+  }
+}
+
+const identity = { PENSTOCK_TLS_CERT: file('client.pem'), PENSTOCK_TLS_KEY: file('client.key') };
+
+test('the variables configure TLS, with the system roots by default', async () => {
+  for (const name of ['PENSTOCK_TLS_CA', 'SSL_CERT_FILE', 'NODE_EXTRA_CA_CERTS']) {
+    await using client = clientWith({ ...identity, [name]: file('broker.pem') }, { failFast: true });
+    await client.enqueue('q', 't');
+  }
+});
+
+test('invalid variables are errors, unless code or PENSTOCK_TLS=0 overrides them', () => {
+  const missing = { PENSTOCK_TLS_CA: file('missing') };
+  assert.throws(() => clientWith(missing), /PENSTOCK_TLS_CA: cannot read/);
+  assert.throws(() => clientWith({ PENSTOCK_TLS: 'yes' }), { field: 'PENSTOCK_TLS' });
+  assert.throws(() => clientWith({ ...identity, PENSTOCK_TLS_KEY: '' }), { field: 'PENSTOCK_TLS_KEY' });
+  assert.throws(() => clientWith({}, { tls: { ca: 'ca.pem' } }), /use tls.caFile/);
+  assert.doesNotThrow(() => [
+    clientWith(missing, { tls: {} }),
+    clientWith(missing, { tls: false }),
+    clientWith({ ...missing, PENSTOCK_TLS: '0' }),
+  ]);
+});
+
+test('a half-renewed certificate fails calls only until its key follows', async () => {
+  const tls = { caFile: file('broker.pem'), certFile: file('client.pem'), keyFile: file('renewed.key') };
+  copyFileSync(file('broker.key'), tls.keyFile);
+  await using client = new Client({ endpoint: broker.endpoint, tls });
+  await assert.rejects(client.enqueue('q', 't', 1, { timeout: 200 }), /key values mismatch/);
+  copyFileSync(file('client.key'), tls.keyFile);
+  await client.enqueue('q', 't');
 });

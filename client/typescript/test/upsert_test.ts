@@ -1,0 +1,85 @@
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { Client } from '../src/index';
+import { TestBroker } from '../src/testing';
+
+let broker: TestBroker;
+let client: Client;
+
+before(async () => {
+  broker = await TestBroker.start({ stillClock: true });
+  client = new Client({ endpoint: broker.endpoint });
+});
+after(async () => {
+  await client.close();
+  await broker.close();
+});
+
+const task = { queue: 'ticks', type: 'tick' };
+const hourly = { times: { interval: '1h' }, task };
+
+test('concurrent upserts succeed across a broker restart, and each tick happens once', async () => {
+  await broker.stop();
+  const upserts = Array.from({ length: 10 }, () => [
+    client.queues.upsert('race', { maxWaiting: 7 }),
+    client.schedules.upsert('race', hourly),
+    client.throttles.upsert('race', { maxRunning: 1 }),
+  ]);
+  await Promise.all([broker.restart(), ...upserts.flat()]);
+  await broker.advance('1h');
+  assert.equal((await client.schedules.get('race')).firedTotal, 1);
+});
+
+test('a schedule upsert replaces the definition, and keeps ticks and pauses', async () => {
+  const first = await client.schedules.upsert('s', {
+    ...hourly,
+    note: 'n',
+    overlap: 'skip',
+    catchUp: 'all',
+    startWithin: '1m',
+  });
+  await broker.advance('10m');
+  const second = await client.schedules.upsert('s', { ...hourly, task: { ...task, payload: { version: 2 } } });
+  assert.deepEqual(second.nextTimes, first.nextTimes);
+  assert.deepEqual([second.note, second.overlap, second.catchUp, second.startWithin], ['', 'allow', 'one', undefined]);
+  await broker.advance('50m');
+  const { lastTaskId } = await client.schedules.pause('s');
+  assert.deepEqual((await client.get(lastTaskId, { includePayload: true })).payload, { version: 2 });
+  assert.equal((await client.schedules.upsert('s', { ...hourly, paused: false })).paused, true);
+});
+
+test('a schedule that has ended can be upserted with the same times only', async () => {
+  const endTime = new Date((await broker.advance(1)).getTime() + 5_400_000);
+  for (const [name, when] of Object.entries({ cron: { cron: '@hourly' }, interval: { interval: '1h' } })) {
+    await client.schedules.upsert(name, { task, times: { ...when, endTime } });
+  }
+  for (const note of ['after the last tick', 'after the end']) {
+    await broker.advance('70m');
+    assert.equal(
+      (await client.schedules.upsert('cron', { task, note, times: { cron: '@hourly', endTime } })).note,
+      note,
+    );
+    assert.equal(
+      (await client.schedules.upsert('interval', { task, note, times: { interval: '60m', endTime } })).note,
+      note,
+    );
+  }
+  for (const name of ['interval', 'new']) {
+    await assert.rejects(client.schedules.upsert(name, { task, times: { interval: '2h', endTime } }), /has passed/);
+  }
+});
+
+test('a throttle upsert resets what is omitted, and a queue upsert keeps it', async () => {
+  await client.throttles.upsert('t', { queues: ['a'], types: ['b'], per: 'type', maxRunning: 1, note: 'n' });
+  const { queues, types, per, maxRunning, note } = await client.throttles.upsert('t', {
+    types: [],
+    rate: { tasks: 1, period: '1s' },
+  });
+  assert.deepEqual([queues, types, per, maxRunning, note], [[], [], 'all', undefined, '']);
+
+  await client.queues.upsert('q', { maxWaiting: 5 });
+  await client.queues.pause('q');
+  await client.queues.upsert('q', { keepInput: true });
+  const { settings, paused } = await client.queues.upsert('q');
+  assert.deepEqual([settings?.maxWaiting, settings?.keepInput, paused], [5, true, true]);
+});
