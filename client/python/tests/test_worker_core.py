@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import random
 from typing import Any
+
+import pytest
 
 from penstock._outcome import Outcome
 from penstock._proto import worker_service_pb2 as pb
@@ -130,7 +133,7 @@ def test_a_task_that_comes_again_was_taken_from_us() -> None:
 
 
 def test_an_attempt_whose_time_is_up_has_failed_and_its_handler_keeps_the_slot() -> None:
-    core = make(concurrency=1)
+    core = make(concurrency=1, hand_back=False)
     frame(core)
     run = start(core, "a", timeout=5)
     frame(core)
@@ -183,7 +186,7 @@ def test_words_that_do_not_fit_go_first_and_outcomes_wait() -> None:
         core.on_log(run, i, "x" * 1_000)
     core.on_finish(run, Outcome("done"), 1.0)
     first, second, third = (frame(core, size_max=5_000) for _ in range(3))
-    assert [sum(len(each.lines) for each in told.log_reports) for told in (first, second, third)] == [5, 5, 0]
+    assert [sum(len(each.lines) for each in told.log_reports) for told in (first, second, third)] == [4, 4, 2]
     assert [outcomes(told) for told in (first, second, third)] == [{}, {}, {"a": "completed"}]
 
 
@@ -195,7 +198,10 @@ def test_tasks_that_wait_for_long_go_back() -> None:
     frame(core)
     assert core.next_time(0.0) == 1.0
     core.on_time(1.0)
-    assert outcomes(frame(core, 1.0)) == {"c": "released", "b": "released"}
+    assert outcomes(frame(core, 1.0)) == dict.fromkeys("abc", "released")
+    deliver(core, "a", 1.1)  # on credit from before
+    told = frame(core, 1.1)
+    assert (outcomes(told), told.credit) == ({"a": "released"}, 0)
 
 
 def test_draining_hands_back_what_waits_and_finishes_what_runs() -> None:
@@ -246,3 +252,75 @@ def test_errors_are_cut_in_their_middle_where_a_letter_ends() -> None:
     assert len((error.message + error.detail).encode()) <= 16_384
     assert "\n[...]\n" in error.message
     assert error.message.endswith("ß")
+
+
+def test_a_task_that_waits_for_its_batch_in_a_free_slot_stays() -> None:
+    core = make(batch_waits={"t": 5.0})
+    deliver(core, "a")
+    core.on_time(9.0)
+    assert not frame(core, 9.0).outcomes
+
+
+def test_stuck_slots_are_replaced_up_to_the_limit_also_for_a_limited_type() -> None:
+    core = make(concurrency=1, max_stuck=1, type_limits={"t": 1})
+    frame(core)
+    start(core, "a", timeout=5)
+    core.on_time(5.0)
+    core.on_time(6.0)
+    told = frame(core, 6.0)
+    assert (told.credit, told.type_credits[0].credit, told.draining) == (1, 1, False)
+    start(core, "a", 6.0, token=2, timeout=5)
+    core.on_stale("a", 2)  # a handler can also hang after losing its lease
+    core.on_time(11.0)
+    assert not core.too_many_stuck
+    core.on_time(12.0)
+    told = frame(core, 12.0)
+    assert (list(told.stuck_task_ids), told.credit, told.draining) == (["a", "a"], 0, True)
+
+
+def test_an_announced_start_waits_for_an_acknowledgement_on_the_current_stream() -> None:
+    core = make()
+    run = deliver(core, "a")
+    core.announce(run)
+    for number in (1, 2):
+        core.on_welcome(True, 30.0, [], [], 0.0)
+        told = frame(core)
+        assert (told.frame_number, len(told.starts)) == (number, 1)
+        assert core.wants_frame(0.0)
+        assert core.build_frame(0.0) == b""
+        assert not core.wants_frame(0.0)
+        core.on_acknowledged(number - 1)
+        assert core.awaits_broker(run)
+    core.on_acknowledged(2)
+    assert not core.awaits_broker(run)
+
+
+@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("limit_is_known", [True, False])
+def test_every_outcome_arrives_within_the_message_limit(seed: int, limit_is_known: bool) -> None:
+    rng, core, limit = random.Random(seed), make(concurrency=100), 150_000
+    core.limits.error_text = 1 << 20
+    expected = {}
+    for task in map(str, range(30)):
+        run, size = start(core, task), rng.choice([0, 60_000, limit - 300, limit, 3 * limit])
+        core.on_checkpoint(run, bytes(rng.randrange(2 * limit)))
+        for _ in range(rng.randrange(20)):
+            core.on_log(run, 0.0, "語" * 1_300)
+        fails = rng.random() < 0.5
+        core.on_finish(run, Outcome("retry", message="x" * size) if fails else Outcome("done", result=bytes(size)), 1.0)
+        expected[task] = "failed" if fails or size >= limit else "completed"
+    if limit_is_known:
+        core.limits.message = limit
+    arrived: dict[str, str | None] = {}
+    for _ in range(300):
+        told = frame(core)
+        if told.ByteSize() > limit:
+            assert not limit_is_known
+            core.on_frame_too_large(None)
+            core.on_welcome(True, 30.0, [], [], 0.0)
+            continue
+        assert not arrived.keys() & {each.task_id for each in told.log_reports}
+        assert not arrived.keys() & {each.task_id for each in told.progress_reports}
+        arrived |= outcomes(told)
+        core.on_acknowledged(told.frame_number)
+    assert arrived == expected

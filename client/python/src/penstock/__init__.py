@@ -36,7 +36,10 @@ from penstock._client import Client
 from penstock._codecs.resolve import register_codec
 from penstock._connection import Endpoint
 from penstock._context import Context
+from penstock._current import TaskLogFilter, current_task
 from penstock._defaults import default_client
+from penstock._health import Health
+from penstock._hooks import Failure
 from penstock._models import (
     Attempt,
     AttemptOutcome,
@@ -99,9 +102,11 @@ __all__ = [
     "EnqueueOptions",
     "Error",
     "Explanation",
+    "Failure",
     "FinishedState",
     "FinishedTask",
     "Handlers",
+    "Health",
     "HeldKey",
     "LogLine",
     "NewTask",
@@ -135,6 +140,7 @@ __all__ = [
     "TaskId",
     "TaskInfo",
     "TaskLog",
+    "TaskLogFilter",
     "TaskState",
     "Throttle",
     "ThrottleMeter",
@@ -149,6 +155,7 @@ __all__ = [
     "WaitReason",
     "Worker",
     "__version__",
+    "current_task",
     "default_client",
     "errors",
     "on_enqueue",

@@ -4,18 +4,13 @@ from __future__ import annotations
 
 import argparse
 import importlib
-import logging
 import os
 import sys
 import traceback
-from typing import Any, NoReturn
+from typing import Any
 
-from penstock import Error, Worker
-
-
-def fail(message: str) -> NoReturn:
-    print(f"penstock: {message}", file=sys.stderr)
-    sys.exit(2)
+from penstock import Handlers, Worker, _command
+from penstock._command import fail
 
 
 def find_worker(name: str) -> Worker:
@@ -34,13 +29,20 @@ def find_worker(name: str) -> Worker:
             if not hasattr(found, part):
                 fail(f"{module_name} has no {path!r}")
             found = getattr(found, part)
-        if not isinstance(found, Worker):
+        if not isinstance(found, Handlers):
             fail(f"{name} is no penstock.Worker but {type(found).__qualname__}")
-        return found
+        return found if isinstance(found, Worker) else Worker(found)
     workers = {key: value for key, value in vars(module).items() if isinstance(value, Worker)}
     if len(workers) != 1:
         fail(f"{module_name} has {len(workers) or 'no'} workers: name one, as in {module_name}:worker")
     return next(iter(workers.values()))
+
+
+def _load(name: str) -> Worker:
+    worker = find_worker(name)
+    module = worker._settings.program = name.partition(":")[0]
+    worker._settings.modules.insert(0, module)
+    return worker
 
 
 def _problem(module: str, error: BaseException) -> str:
@@ -55,21 +57,13 @@ def main() -> None:
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
     worker = commands.add_parser("worker", help="run a worker until SIGTERM or Ctrl-C")
     worker.add_argument(
-        "worker", metavar="MODULE:WORKER", help="where the penstock.Worker is, for instance shop.mail:worker"
+        "worker", metavar="MODULE:WORKER", help="run this penstock.Worker or Handlers, such as shop.mail:worker"
     )
-    worker.add_argument(
-        "--log-level", default="info", choices=["debug", "info", "warning", "error"], help="default: %(default)s"
-    )
+    _command.add_arguments(worker)
     arguments = parser.parse_args()
     if "" not in sys.path and os.getcwd() not in sys.path:
         sys.path.insert(0, os.getcwd())
-    logging.basicConfig(
-        level=arguments.log_level.upper(), format="%(asctime)s %(levelname)s %(name)s: %(message)s", stream=sys.stderr
-    )
-    try:
-        find_worker(arguments.worker).run()
-    except Error as error:
-        fail(str(error))
+    _command.run(lambda: _load(arguments.worker), vars(arguments))
 
 
 if __name__ == "__main__":

@@ -5,11 +5,11 @@ from __future__ import annotations
 import datetime
 import logging
 import threading
-import time
 from collections.abc import Callable, Mapping
 from typing import Any, Protocol, Unpack
 
 from penstock import _payload
+from penstock._clock import monotonic
 from penstock._new_task import NewTask, new_task
 from penstock._options import EnqueueOptions
 from penstock._outcome import Cancelled
@@ -52,7 +52,7 @@ class Context:
         self._delivery = delivery
         self._reporter = reporter
         self._run = run
-        self._began = time.monotonic()
+        self._began = monotonic()
         self._reason: CancelReason | None = None
         self._stop: threading.Event | None = None
         self._callbacks: list[Callable[[], None]] = []
@@ -119,7 +119,7 @@ class Context:
         """Seconds until the attempt fails by its run timeout."""
         timeout = self._delivery.run_timeout
         limit: float = timeout.seconds + timeout.nanos / 1e9
-        return self._began + limit - time.monotonic() if limit > 0 else float("inf")
+        return self._began + limit - monotonic() if limit > 0 else float("inf")
 
     # Ending early.
 
@@ -157,7 +157,7 @@ class Context:
         for callback in callbacks:
             try:
                 callback()
-            except Exception:
+            except BaseException:  # even sys.exit must not end the thread of the session
                 _log.exception("a callback of on_cancel failed task=%s", self.id)
         return True
 

@@ -8,39 +8,51 @@ is through with them before another has the interpreter's lock.
 from __future__ import annotations
 
 import asyncio
+import functools
 import logging
 import threading
-import time
+import traceback
 from collections import deque
 from collections.abc import Callable, Mapping
 
 from penstock import _timer
-from penstock._batch import run_batch, run_batch_async
+from penstock._attempt import run_on_thread, start_on_loop
+from penstock._binding import BoundHandler
+from penstock._clock import monotonic
 from penstock._context import Context, Reporter
-from penstock._handlers import Handler, Middleware, ended_early, outcome_of, run_async, run_plain
-from penstock._outcome import Outcome
+from penstock._current import running
+from penstock._event_loop import EventLoop
+from penstock._outcome import Outcome, clean_middle
+from penstock._processes import Processes
 from penstock._run_queue import RunQueue
+from penstock._verdict import of_error, settle
 from penstock._worker_core import CancelReason, Run, WorkerCore
 
 _log = logging.getLogger("penstock.worker")
 
 # After so long without a turn the threads that run are stuck in their handlers.
 _LOOK = 0.005
+# Bytes of an error in one log record.
+_LOGGED_MAX = 16 << 10
+_VERBS = {"done": "completed", "retry": "failed", "reject": "rejected", "snooze": "snoozed", "release": "released"}
 
 Ended = list[tuple[Run, Outcome]]
 
 
-def _log_failures(ended: Ended) -> None:
-    for run, outcome in ended:
-        if outcome.surprise:
-            _log.error(
-                "attempt failed task=%s type=%s attempt=%d/%d: %s",
-                run.id,
-                run.type,
-                run.context.attempt,
-                run.context.max_attempts,
-                outcome.detail.rstrip() or outcome.message,
-            )
+def _log_end(run: Run, outcome: Outcome, level: int) -> None:
+    context = run.context
+    problem = outcome.detail.rstrip() if outcome.surprise and outcome.detail else outcome.message
+    _log.log(
+        logging.ERROR if outcome.surprise else level,
+        "attempt %s task=%s type=%s attempt=%d/%d duration=%.3fs%s",
+        "failed" if outcome.surprise else _VERBS.get(outcome.kind, outcome.kind),
+        run.id,
+        run.type,
+        context.attempt,
+        context.max_attempts,
+        monotonic() - run.start,
+        f": {clean_middle(problem, _LOGGED_MAX)}" if problem else "",
+    )
 
 
 class Executor:
@@ -48,24 +60,30 @@ class Executor:
         self,
         core: WorkerCore,
         lock: threading.Lock,
-        handlers: Mapping[str, Handler],
-        middleware: list[Middleware],
-        concurrency: int,
+        handlers: Mapping[str, BoundHandler],
         reporter: Reporter,
         told: Callable[[float], None],
-        run_in_process: Callable[[Handler, Context], Outcome],
+        loop: EventLoop,
+        processes: Processes | None,
+        log_level: int,
     ) -> None:
         self._core = core
         self._lock = lock
         self._handlers = handlers
-        self._middleware = middleware
+        self._log_level = log_level  # for attempts that end without an unexpected error
         self._reporter = reporter
         self._told = told  # with the lock: there may be something to send
-        self._run_in_process = run_in_process
+        self._processes = processes
         self.queue = RunQueue(
-            {type_: (each.batch_size, each.batch_wait) for type_, each in handlers.items() if each.is_batch}
+            {
+                type_: (min(each.batch_size, core.slots), each.batch_wait)
+                for type_, each in handlers.items()
+                if each.is_batch
+            }
         )
-        self._free = concurrency
+        self._busy = 0  # slots
+        # Have a slot, and wait until the broker has recorded their start.
+        self._announced: deque[list[Run]] = deque()
         # Have a slot, and wait until their start is on its way.
         self._untold: list[list[Run]] = []
         self._telling: list[list[Run]] = []  # their message is being sent
@@ -81,24 +99,34 @@ class Executor:
         self._turns_seen = 0
         self._stuck = False  # they were, and none has ended its handler since
         self._stopping = False
-        self.loop: asyncio.AbstractEventLoop | None = None
+        self._loop = loop
         self._loop_called = False
-        self._loop_thread = 0
-        self._async_tasks: dict[Run, asyncio.Task[None]] = {}
+        self._async_tasks: dict[Run, tuple[asyncio.Task[list[Outcome]], list[Run]]] = {}
         self._async_ended: Ended = []
 
     # With the lock.
 
     def assign(self, now: float) -> None:
         """Gives free slots to what waits."""
-        while self._free > 0:
-            runs = self.queue.take(self._free, now)
+        core = self._core
+        while self._announced and not any(map(core.awaits_broker, self._announced[0])):
+            self._busy -= len(self._announced[0])
+            if runs := [run for run in self._announced.popleft() if run.ours]:
+                self._hand_over(self._begin(runs, now))
+        while self._busy < core.slots:
+            runs = self.queue.take(core.slots - self._busy, now)
             if not runs:
                 break
             runs = [run for run in runs if run.ours]  # others were handed back or lost
             if not runs:
                 continue
-            told = self._core.starts_may_wait
+            if runs[0].is_last or (len(runs) > 1 and any(run.is_last for run in runs)):
+                for run in runs:
+                    core.announce(run)
+                self._busy += len(runs)
+                self._announced.append(runs)
+                continue
+            told = core.starts_may_wait
             runs = self._begin(runs, now)
             if told:
                 self._hand_over(runs)
@@ -128,11 +156,9 @@ class Executor:
         (self._for_loop if self._handlers[runs[0].type].where == "loop" else self._for_threads).append(runs)
 
     def _call(self) -> None:
-        if self._for_loop and not self._loop_called and self.loop is not None:
+        if self._for_loop and not self._loop_called:
             self._loop_called = True
-            # On the loop itself _finish_async goes on with them.
-            if threading.get_ident() != self._loop_thread:
-                self.loop.call_soon_threadsafe(self._start_async)
+            self._loop.call_soon(self._start_async)
         if self._for_threads and not self._waking:
             self._call_thread()
 
@@ -144,7 +170,7 @@ class Executor:
         elif not self._looking:
             self._looking = True
             self._turns_seen = self._turns
-            _timer.call_at(time.monotonic() + _LOOK, self._look)
+            _timer.call_at(monotonic() + _LOOK, self._look)
 
     def _look(self) -> None:
         with self._lock:
@@ -179,13 +205,13 @@ class Executor:
         for run in runs:
             self._core.on_start(run, now)
             run.context = Context(run.delivery, self._reporter, run)
-        self._free -= len(runs)
+        self._busy += len(runs)
         return runs
 
     def _finish(self, ended: Ended, now: float) -> None:
         for run, outcome in ended:
             self._core.on_finish(run, outcome, now)
-        self._free += len(ended)
+        self._busy -= len(ended)
 
     # Threads.
 
@@ -194,7 +220,7 @@ class Executor:
         here = False
         while True:
             with self._lock:
-                now = time.monotonic()
+                now = monotonic()
                 if not here:
                     here = True
                     self._waking = False
@@ -216,45 +242,51 @@ class Executor:
                 self._turns += 1
                 if self._for_threads and not self._waking:
                     self._call_thread()
-            ended = self._run(runs)
-            _log_failures(ended)
+            ended = self._ended(runs, self._run(runs))
 
-    def _run(self, runs: list[Run]) -> Ended:
+    def _run(self, runs: list[Run]) -> list[Outcome]:
         handler = self._handlers[runs[0].type]
-        if handler.is_batch:
-            return run_batch(handler, runs, self._middleware)
-        run = runs[0]
-        if handler.where == "process":
-            try:
-                outcome = self._run_in_process(handler, run.context)
-            except Exception as error:
-                outcome = outcome_of(error)
-        else:
-            outcome = run_plain(handler, run.context, self._middleware)
-        return [(run, ended_early(run.context, outcome))]
+        contexts = [run.context for run in runs]
+        try:
+            if handler.where == "process" and self._processes is not None:
+                return [settle(contexts[0], self._processes.run(handler, contexts[0]))]
+            return run_on_thread(handler, contexts, self._loop)
+        except BaseException as error:
+            return [settle(context, of_error(error)) for context in contexts]
+
+    def _ended(self, runs: list[Run], outcomes: list[Outcome]) -> Ended:
+        ended = [(runs[0], outcomes[0])] if len(runs) == 1 else list(zip(runs, outcomes, strict=True))
+        for run, outcome in ended:
+            if outcome.surprise or _log.isEnabledFor(self._log_level):
+                token = running.set(run.context)
+                try:
+                    _log_end(run, outcome, self._log_level)
+                except Exception:  # a faulty log filter must not cost the outcome and the slot
+                    traceback.print_exc()
+                running.reset(token)
+        return ended
 
     # The event loop.
 
     def _start_async(self) -> None:
-        self._loop_thread = threading.get_ident()
         with self._lock:
             self._loop_called = False
             started = list(self._for_loop)
             self._for_loop.clear()
         for runs in started:
-            task = asyncio.get_running_loop().create_task(self._run_async(runs))
+            task = start_on_loop(self._handlers[runs[0].type], [run.context for run in runs])
+            task.add_done_callback(functools.partial(self._on_async_done, runs))
             for run in runs:
-                self._async_tasks[run] = task
+                self._async_tasks[run] = (task, runs)
+            if runs[0].context.cancelled:  # before it had a task
+                self._cancel_async(runs[0])
 
-    async def _run_async(self, runs: list[Run]) -> None:
-        handler = self._handlers[runs[0].type]
-        ended: Ended
-        if handler.is_batch:
-            ended = await run_batch_async(handler, runs, self._middleware)
-        else:
-            run = runs[0]
-            ended = [(run, ended_early(run.context, await run_async(handler, run.context, self._middleware)))]
-        _log_failures(ended)
+    def _on_async_done(self, runs: list[Run], task: asyncio.Task[list[Outcome]]) -> None:
+        try:
+            outcomes = task.result()
+        except BaseException as error:  # a task that is cancelled before its first step runs none of its code
+            outcomes = [settle(run.context, of_error(error)) for run in runs]
+        ended = self._ended(runs, outcomes)
         for run in runs:
             del self._async_tasks[run]
         # What ends in the same turn of the loop is told together.
@@ -265,12 +297,12 @@ class Executor:
     def _finish_async(self) -> None:
         ended, self._async_ended = self._async_ended, []
         with self._lock:
-            now = time.monotonic()
+            now = monotonic()
+            self._loop_called = True  # directly below
             self._finish(ended, now)
             self.assign(now)
             self._told(now)
-        if self._for_loop:
-            self._start_async()
+        self._start_async()
 
     # Without the lock.
 
@@ -278,13 +310,12 @@ class Executor:
         context: Context | None = run.context
         if context is None or not context._cancel(reason):
             return
-        if self.loop is not None and self._handlers[run.type].where == "loop":
-            self.loop.call_soon_threadsafe(self._cancel_async, run)
+        if self._handlers[run.type].where == "loop":
+            self._loop.cancel_soon(self._cancel_async, run)
 
     def _cancel_async(self, run: Run) -> None:
-        task = self._async_tasks.get(run)
-        # A batch is cancelled when all of its tasks are.
-        if task is not None and all(
-            each.context.cancelled for each, other in self._async_tasks.items() if other is task
-        ):
-            task.cancel()
+        if run in self._async_tasks:
+            task, runs = self._async_tasks[run]
+            # A batch is cancelled when all of its tasks are.
+            if all(each.context.cancelled for each in runs):
+                task.cancel()

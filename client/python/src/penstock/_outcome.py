@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Literal
+from typing import Any, Literal, get_args
 
 from penstock._times import Seconds, to_seconds
+from penstock.errors import InvalidArgument
 
 CoolScope = Literal["queue", "type", "group", "key"]
 
@@ -14,6 +15,8 @@ Kind = Literal["done", "retry", "reject", "snooze", "release", "cancelled"]
 # The longest that a task may be put off, and that a handler can keep others waiting.
 SNOOZE_MAX = 365 * 86_400.0
 COOL_MAX = 3_600.0
+# What a frame with one checkpoint needs besides: the progress text and the scalar fields.
+REPORT_OVERHEAD = 2 << 10
 
 
 @dataclass(slots=True)
@@ -25,6 +28,17 @@ class Limits:
     log_line: int = 4 << 10
     log: int = 64 << 10
     checkpoint: int = 64 << 10
+    message: int = 64 << 20  # the highest setting, until the broker reports its own
+
+    def check_checkpoint(self, data: bytes) -> None:
+        most, limit = min((self.checkpoint, "limits.checkpoint"), (self.message - REPORT_OVERHEAD, "limits.message"))
+        if len(data) > most:
+            raise InvalidArgument(
+                f"checkpoint: must be at most {most:,} bytes (the broker's {limit}), has {len(data):,}; store it "
+                "elsewhere and save its location",
+                field="checkpoint",
+                limit=limit,
+            )
 
 
 class Outcome:
@@ -35,6 +49,7 @@ class Outcome:
         "cool",
         "delay",
         "detail",
+        "error",
         "error_type",
         "kind",
         "message",
@@ -67,6 +82,23 @@ class Outcome:
         self.delay = delay
         self.cool = cool
         self.surprise = surprise  # a failure that the handler did not decide on
+        self.error: BaseException | None = None
+
+    @property
+    def finished_work(self) -> bool:
+        """The handler returned, even if its result cannot be stored."""
+        return self.kind == "done" or (self.kind == "reject" and self.error_type == "result")
+
+    def pack(self) -> list[Any]:
+        """For another process. The exception stays here, since many cannot be unpickled."""
+        return [None if name == "error" else getattr(self, name) for name in self.__slots__]
+
+    @staticmethod
+    def unpack(values: list[Any]) -> Outcome:
+        outcome = Outcome("done")
+        for name, value in zip(Outcome.__slots__, values, strict=True):
+            setattr(outcome, name, value)
+        return outcome
 
 
 class Result:
@@ -82,6 +114,15 @@ class Result:
 class Decision(Exception):
     """What a handler raises to decide about its task."""
 
+    delay: float | None = None
+    cool: CoolScope | None = None
+
+
+def _check_cool(cool: CoolScope | None) -> CoolScope | None:
+    if cool and cool not in get_args(CoolScope):
+        raise InvalidArgument(f"cool: must be one of {', '.join(get_args(CoolScope))}, is {cool!r}", field="cool")
+    return cool
+
 
 class Retry(Decision):
     """The attempt failed; another follows after the task's backoff, or after `delay`, if it has one left.
@@ -92,7 +133,7 @@ class Retry(Decision):
     def __init__(self, message: str = "", *, delay: Seconds | None = None, cool: CoolScope | None = None) -> None:
         super().__init__(message)
         self.delay = None if delay is None else to_seconds(delay, "delay")
-        self.cool = cool
+        self.cool = _check_cool(cool)
 
 
 class Snooze(Decision):
@@ -100,8 +141,11 @@ class Snooze(Decision):
 
     def __init__(self, delay: Seconds, *, cool: CoolScope | None = None) -> None:
         super().__init__(f"snoozed for {delay}")
-        self.delay = to_seconds(delay, "delay")
-        self.cool = cool
+        self.delay: float = to_seconds(delay, "delay")
+        self.cool = _check_cool(cool)
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return type(self), (self.delay,), vars(self)
 
 
 class Reject(Decision):

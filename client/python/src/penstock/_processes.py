@@ -1,208 +1,251 @@
-"""Handlers in processes of their own: one that crashes costs its task, not the worker, and one that is cancelled is ended.
+"""The worker's side of handlers in child processes: a crash costs one attempt, and a cancelled handler can be killed.
 
-A child is started anew, not forked, so that it shares nothing with the worker's threads and connections. It imports the
-handler by its name, runs one task after the other, and ends with the worker.
+A child is spawned, not forked, so it shares no threads or connections with the worker. It leads a process group, which is
+killed when the child ends. `_child` is its main program.
 """
 
 from __future__ import annotations
 
+import atexit
 import contextlib
-import importlib
+import copy
 import logging
 import multiprocessing
 import os
-import pickle
 import signal
+import sys
 import threading
-import time
-from collections.abc import Callable
-from multiprocessing.connection import Connection
+from collections.abc import Iterable
+from dataclasses import dataclass
 from typing import Any
 
-from penstock import _timer
-from penstock._context import Context, Reporter
-from penstock._handlers import Handler, Middleware, Signature, ended_early, run_plain
-from penstock._outcome import Cancelled, Outcome
-from penstock._proto import worker_service_pb2 as pb
+from penstock import _child, _timer
+from penstock._binding import BoundHandler
+from penstock._child_setup import ChildSetup
+from penstock._clock import monotonic
+from penstock._context import Context
+from penstock._outcome import Limits, Outcome
+from penstock._references import refer
+from penstock.errors import InvalidArgument
 
 _log = logging.getLogger("penstock.worker")
-_CANCEL = getattr(signal, "SIGUSR1", signal.SIGTERM)
+# How long an idle child may take for its stop hooks and its exit.
+_EXIT_WAIT = 5.0
+# A process that the handler forked keeps the pipes open after the child's death, so the child is also polled.
+_POLL = 0.5
 
 
-def reference(handler: Handler, middleware: list[Middleware]) -> bytes:
-    """What a child finds the handler by."""
-    function = handler.function
-    module, name = getattr(function, "__module__", None), getattr(function, "__qualname__", "")
-    if not module or "<" in name:
-        raise TypeError(
-            f"{handler.type}: a handler in a process is found by its name: define {name or function!r} at the top of a module"
-        )
-    try:
-        return pickle.dumps((handler.type, module, name, handler.signature.fields, middleware))
-    except Exception as error:
-        raise TypeError(f"{handler.type}: a middleware of handlers in processes needs a name: {error}") from None
+@dataclass(frozen=True)
+class Recycling:
+    """When a child is replaced after an attempt."""
+
+    max_tasks: int | None = None
+    max_memory: int | None = None
+
+    def __post_init__(self) -> None:
+        if self.max_tasks is not None and self.max_tasks < 1:
+            raise InvalidArgument(
+                f"max_tasks_per_child: must be at least 1, is {self.max_tasks}", field="max_tasks_per_child"
+            )
+        if self.max_memory is not None and self.max_memory < 8 << 20:
+            raise InvalidArgument(
+                f"max_memory_per_child: must be at least 8 MiB, is {self.max_memory:,} bytes",
+                field="max_memory_per_child",
+            )
+        if self.max_memory is not None and os.name == "nt":
+            raise InvalidArgument(
+                "max_memory_per_child: is not supported on Windows; use max_tasks_per_child",
+                field="max_memory_per_child",
+            )
+
+    def is_due(self, tasks: int, memory: int) -> bool:
+        return tasks == self.max_tasks or (self.max_memory is not None and memory > self.max_memory)
 
 
 class Processes:
-    """Children that wait for tasks."""
+    """A pool of children that grows on demand. Any thread may call it."""
 
-    def __init__(self, reporter: Reporter, references: dict[str, bytes]) -> None:
-        self._reporter = reporter
-        self._references = references
+    def __init__(
+        self, handlers: Iterable[BoundHandler], setup: ChildSetup, recycling: Recycling, limits: Limits
+    ) -> None:
+        if "gevent.monkey" in sys.modules and sys.modules["gevent.monkey"].is_module_patched("threading"):
+            raise InvalidArgument(
+                "processes: not supported with gevent; run these handlers in a worker without monkey patching",
+                field="processes",
+            )
+        self._references = {
+            each.type: _child.HandlerReference(
+                refer(each.type, each.function),
+                each.signature.fields,
+                [refer("middleware", middleware) for middleware in each.middleware],
+            )
+            for each in handlers
+        }
+        self._setup = setup
+        self._recycling = recycling
+        self._limits = limits
         self._lock = threading.Lock()
-        self._idle: list[_Child] = []
-        self._all: set[_Child] = set()
+        self._idle: list[_Process] = []
+        self._all: set[_Process] = set()
+        self._stopped = False
+        atexit.register(self.close)  # multiprocessing would wait forever for the children of a running worker
 
-    def run(self, handler: Handler, context: Context) -> Outcome:
-        """Blocks its thread until the task has ended, or its process."""
-        with self._lock:
-            child = self._idle.pop() if self._idle else None
-        if child is None or not child.process.is_alive():
-            child = _Child()
+    def run(self, handler: BoundHandler, context: Context) -> Outcome:
+        """Blocks until the attempt or its process has ended."""
+        child = self._take()
+        try:
+            outcome, reusable, memory = child.run(self._references[handler.type], handler, context, self._limits)
+        except BaseException:
+            self._retire(child, 0)
+            raise
+        context._tasks = outcome.tasks
+        if context.cancelled or not reusable:
+            # Its programs must be gone before another attempt can start.
+            self._retire(child, 0)
+        elif self._recycling.is_due(child.tasks, memory):
+            _log.info("recycling a child process pid=%s tasks=%d memory=%s", child.pid, child.tasks, memory or "-")
+            child.ask_to_exit()
+            threading.Thread(target=self._retire, args=(child, _EXIT_WAIT), name="penstock-retire", daemon=True).start()
+        else:
             with self._lock:
-                self._all.add(child)
-        outcome, goes_on = child.run(self._references[handler.type], handler, context, self._reporter)
-        with self._lock:
-            if goes_on:
                 self._idle.append(child)
-            else:
-                self._all.discard(child)
-        if not goes_on:
-            child.close()
         return outcome
 
-    def stop(self) -> None:
+    def _take(self) -> _Process:
+        while True:
+            with self._lock:
+                if self._stopped:
+                    raise RuntimeError("the worker has stopped")
+                if not self._idle:
+                    child = _Process(self._setup, measure=self._recycling.max_memory is not None)
+                    self._all.add(child)
+                    return child
+                child = self._idle.pop()
+            if child.exit_code() is None:
+                return child
+            self._retire(child, 0)
+
+    def _retire(self, child: _Process, wait: float) -> None:
+        child.end(wait)
+        child.close_pipes()
         with self._lock:
-            children, self._all = list(self._all), set()
-        for child in children:
-            child.process.kill()
-        for child in children:
-            child.close()
-
-
-class _Child:
-    def __init__(self) -> None:
-        spawn = multiprocessing.get_context("spawn")
-        self.pipe, childs_pipe = spawn.Pipe()
-        # No daemon in the sense of multiprocessing: those may have no children of their own.
-        self.process = spawn.Process(target=_serve, args=(childs_pipe,), name="penstock-handler", daemon=False)
-        self.process.start()
-        childs_pipe.close()
-        self._known: set[str] = set()
-        self._runs: Context | None = None
-
-    def run(self, reference: bytes, handler: Handler, context: Context, reporter: Reporter) -> tuple[Outcome, bool]:
-        """How the task ended, and whether the process takes another."""
-        try:
-            delivery = context._delivery.SerializeToString()
-            self.pipe.send((None if handler.type in self._known else reference, handler.type, delivery))
-            self._known.add(handler.type)
-            self._runs = context
-            context.on_cancel(lambda: self._cancel(context, handler.kill_grace))
-            while True:
-                kind, value = self.pipe.recv()
-                if kind == "ended":
-                    self._runs = None
-                    values, context._tasks = value
-                    outcome = Outcome("done")
-                    for name, each in values.items():
-                        setattr(outcome, name, each)
-                    # One that was interrupted may have left anything behind.
-                    return outcome, not context.cancelled
-                getattr(reporter, kind)(context._run, *value)
-        except (EOFError, OSError):
-            self._runs = None
-            self.process.join()
-            code = self.process.exitcode or 0
-            how = f"by {signal.Signals(-code).name}" if code < 0 else f"with exit code {code}"
-            message = f"the handler's process ended {how}"
-            return Outcome("retry", error_type="process", message=message, surprise=True), False
-
-    def _cancel(self, context: Context, grace: float) -> None:
-        pid = self.process.pid
-        if self._runs is not context or pid is None or self.process.exitcode is not None:
-            return
-        with contextlib.suppress(ProcessLookupError):
-            os.kill(pid, _CANCEL)
-        _timer.call_at(time.monotonic() + grace, self.process.kill)
+            self._all.discard(child)
 
     def close(self) -> None:
-        self.pipe.close()
-        self.process.join(5)
-
-
-# In the child.
-
-
-class _Reports:
-    """Sends the handler's words to the worker."""
-
-    def __init__(self, pipe: Connection) -> None:
-        self._pipe = pipe
-        self._lock = threading.Lock()
-
-    def send(self, kind: str, *value: Any) -> None:
+        atexit.unregister(self.close)
         with self._lock:
-            self._pipe.send((kind, value))
+            self._stopped = True
+            idle, self._idle, children = self._idle, [], list(self._all)
+        for child in idle:
+            child.ask_to_exit()
+        deadline = monotonic() + _EXIT_WAIT
+        for child in sorted(children, key=lambda each: each.exiting):
+            child.end(max(deadline - monotonic(), 0) if child.exiting else 0)
+        for child in idle:
+            child.close_pipes()
 
-    def progress(self, run: Any, percent: float, text: str) -> None:
-        self.send("progress", percent, text)
 
-    def log(self, run: Any, line: str) -> None:
-        self.send("log", line)
+class _Process:
+    def __init__(self, setup: ChildSetup, measure: bool) -> None:
+        spawn = multiprocessing.get_context("spawn")
+        requests, self._requests = spawn.Pipe(duplex=False)
+        self._reports, reports = spawn.Pipe(duplex=False)
+        cancels, self._cancels = spawn.Pipe(duplex=False)
+        # A daemon in the sense of multiprocessing could not have children.
+        self._process = spawn.Process(
+            target=_child.serve,
+            args=(requests, reports, cancels, setup, measure),
+            name="penstock-handler",
+            daemon=False,
+        )
+        with requests, reports, cancels:
+            self._process.start()
+        assert self._process.pid is not None
+        self.pid = self._process.pid
+        self.tasks = 0
+        self.exiting = False
+        self._types: set[str] = set()
+        self._limits: Limits | None = None
+        self._lock = threading.Lock()
+        self._running: Context | None = None
+        self._killed = False
+        self._watch()
 
-    def checkpoint(self, run: Any, data: bytes) -> None:
-        self.send("checkpoint", data)
-
-
-def _serve(pipe: Connection) -> None:
-    """The child's life."""
-    handlers: dict[str, tuple[Handler, list[Middleware]]] = {}
-    running: list[Context] = []
-
-    def cancel(number: int, frame: Any) -> None:
-        if running:
-            running[0]._cancel("cancelled")
-            raise Cancelled("cancelled")
-
-    # Signals to the whole group, as Ctrl-C sends them, are the worker's business: it drains.
-    signal.signal(signal.SIGINT, lambda number, frame: None)
-    if _CANCEL is not signal.SIGTERM:
-        signal.signal(signal.SIGTERM, lambda number, frame: None)
-    signal.signal(_CANCEL, cancel)
-    parent = multiprocessing.parent_process()
-    if parent is not None:
-        threading.Thread(target=_end_with, args=(parent.join,), daemon=True).start()
-    reports = _Reports(pipe)
-    while True:
+    def run(
+        self, reference: _child.HandlerReference, handler: BoundHandler, context: Context, limits: Limits
+    ) -> tuple[Outcome, bool, int]:
+        """Returns the outcome, whether the child can run another attempt, and its resident memory."""
+        self.tasks += 1
+        self._running = context
+        context.on_cancel(lambda: self._cancel(context, handler.kill_grace))
         try:
-            reference, type_, data = pipe.recv()
+            self._requests.send(self._request(reference, context, limits))
+            while True:
+                kind, values = self._reports.recv()
+                if kind == "ended":
+                    return Outcome.unpack(values[0]), values[1], values[2]
+                getattr(context._reporter, kind)(context._run, *values)
         except (EOFError, OSError):
-            return
-        if reference is not None:
-            handlers[type_] = _load(reference)
-        handler, middleware = handlers[type_]
-        context = Context(pb.Delivery.FromString(data), reports)
-        running.append(context)
-        try:
-            outcome = run_plain(handler, context, middleware)
-        except Cancelled:  # in the moment in which it ended
-            outcome = Outcome("cancelled")
-        running.clear()
-        outcome = ended_early(context, outcome)
-        values = {name: getattr(outcome, name) for name in Outcome.__slots__}
-        reports.send("ended", values, context._tasks)
+            self.end(_POLL)
+            return Outcome("retry", error_type="process", message=self._describe_end(), surprise=True), False, 0
+        finally:
+            with self._lock:
+                self._running = None
 
+    def _request(self, reference: _child.HandlerReference, context: Context, limits: Limits) -> tuple[Any, ...]:
+        """Leaves out what the child already has."""
+        is_new, changed = context.type not in self._types, limits != self._limits
+        self._types.add(context.type)
+        if changed:
+            self._limits = copy.copy(limits)
+        return context._delivery.SerializeToString(), reference if is_new else None, self._limits if changed else None
 
-def _end_with(parent_ends: Callable[[], None]) -> None:
-    parent_ends()
-    os._exit(1)
+    def _describe_end(self) -> str:
+        code = self.exit_code() or 0
+        if code >= 0:
+            return f"the handler's process ended with exit code {code}"
+        names = {each.value: each.name for each in signal.Signals}
+        return f"the handler's process ended by {names.get(-code, f'signal {-code}')}"
 
+    def _cancel(self, context: Context, grace: float) -> None:
+        with self._lock:
+            if self._running is context:
+                _timer.call_at(monotonic() + grace, self._kill)
+                with contextlib.suppress(BrokenPipeError):  # it has died, which `run` reports
+                    self._cancels.send(context.cancel_reason)
 
-def _load(reference: bytes) -> tuple[Handler, list[Middleware]]:
-    type_, module, name, fields, middleware = pickle.loads(reference)
-    found: Any = importlib.import_module(module)
-    for part in name.split("."):
-        found = getattr(found, part)
-    function = getattr(found, "__wrapped__", found)  # the decorator of a task leaves a Task in its place
-    return Handler(type_, function, Signature(function, fields=fields)), middleware
+    def exit_code(self) -> int | None:
+        return self._process.exitcode
+
+    def _watch(self) -> None:
+        if self._process.exitcode is not None:
+            self._kill()
+        elif not self._killed:
+            _timer.call_at(monotonic() + _POLL, self._watch)
+
+    def _kill(self) -> None:
+        with self._lock:
+            if self._killed:  # the process id may have been reused since
+                return
+            self._killed = True
+            self._process.kill()  # a child that is still starting has no group
+            if sys.platform != "win32":
+                with contextlib.suppress(ProcessLookupError, PermissionError):  # no member is left that we may kill
+                    os.killpg(self.pid, signal.SIGKILL)
+
+    def ask_to_exit(self) -> None:
+        self.exiting = True
+        with contextlib.suppress(BrokenPipeError):
+            self._requests.send(None)
+
+    def end(self, wait: float) -> None:
+        """Waits up to `wait` seconds for the child's exit, then kills its group."""
+        self._process.join(wait)
+        self._kill()
+        deadline = monotonic() + _EXIT_WAIT
+        while self.exit_code() is None and monotonic() < deadline:  # another thread may be reaping it
+            self._process.join(_POLL)
+
+    def close_pipes(self) -> None:
+        for pipe in (self._requests, self._reports, self._cancels):
+            pipe.close()

@@ -2,28 +2,53 @@
 
 from __future__ import annotations
 
+import inspect
+import itertools
+import logging
 import sys
+import weakref
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack, overload
 
+from penstock._binding import BoundHandler, Middleware
 from penstock._client import Client
 from penstock._context import Context
-from penstock._handlers import Handler, Middleware, Signature, Where
-from penstock._options import EnqueueOptions
+from penstock._handlers import Handler, Signature, Where
+from penstock._hooks import Failure, Hooks
+from penstock._names import suggest_names
+from penstock._options import EnqueueOptions, check_name
+from penstock._references import remember
 from penstock._task import Task
 from penstock.errors import InvalidArgument
 
 P = ParamSpec("P")
 R = TypeVar("R")
 F = TypeVar("F", bound=Callable[..., Any])
+M = TypeVar("M", bound=Middleware)
+LifecycleHook = TypeVar("LifecycleHook", bound=Callable[[], object])
+FailureHook = TypeVar("FailureHook", bound=Callable[[Context, Failure], object])
+
+_log = logging.getLogger("penstock.worker")
+_live: weakref.WeakValueDictionary[int, Handlers] = weakref.WeakValueDictionary()
+_serial = itertools.count()
+
+
+def find_handler(type: str) -> BoundHandler | None:
+    """For test helpers: the newest handler of a type, as the outermost `Handlers` that includes it would run it."""
+    live = list(_live.values())[::-1]
+    owner = next((each for each in live if type in each._handlers), None)
+    if owner is None:
+        return None
+    including = [each for each in live if owner in each._tree()]
+    return max(including, key=lambda each: len(each._tree()))._resolve()[type]
 
 
 def _name_of(function: Callable[..., Any]) -> str:
     """The type of its tasks: the same in the program that is run and in those that import it."""
     module = function.__module__
-    if module == "__main__":
-        main = sys.modules["__main__"]
+    if module in ("__main__", "__mp_main__"):  # the second is the main program in a child process
+        main = sys.modules[module]
         spec = getattr(main, "__spec__", None)
         module = (
             spec.name.removesuffix(".__main__") if spec is not None else Path(getattr(main, "__file__", "main")).stem
@@ -31,6 +56,7 @@ def _name_of(function: Callable[..., Any]) -> str:
     return f"{module}.{function.__qualname__}".replace(".<locals>", "")
 
 
+@suggest_names
 class Handlers:
     """Tasks and handlers of a module or an application. A `Worker` runs them.
 
@@ -44,6 +70,8 @@ class Handlers:
         self._middleware: list[Middleware] = []
         self._included: list[Handlers] = []
         self._named_queues = {queue} if queue else set()
+        self._hooks = Hooks()
+        _live[next(_serial)] = self
 
     def _queue_of_tasks(self) -> str:
         if self._queue is None:
@@ -87,10 +115,13 @@ class Handlers:
         def decorate(function: Callable[..., Any]) -> Task[Any, Any]:
             signature = Signature(function, fields=True)
             name = _name_of(function) if type is None or callable(type) else type
+            task: Task[Any, Any] = Task(
+                name, function, signature, lambda: queue or self._queue_of_tasks(), self._client, options
+            )
             self._add(name, function, signature, max_concurrency, processes, kill_grace)
             if queue:
-                self._named_queues.add(queue)
-            return Task(name, function, signature, lambda: queue or self._queue_of_tasks(), self._client, options)
+                self._named_queues.add(check_name(queue, "queue"))
+            return task
 
         return decorate(type) if callable(type) else decorate
 
@@ -135,30 +166,87 @@ class Handlers:
 
         return decorate
 
-    def use(self, middleware: Middleware) -> Middleware:
-        """Wraps every handler in a context manager that is called with the task's `Context`. The first is the outermost.
+    def use(self, middleware: M) -> M:
+        """Wraps these handlers, and the included ones, in a sync or async context manager. The first is the outermost.
 
-        An exception that it raises is the handler's: `Reject`, `Snooze`.
+        It is called with the task's `Context`. An exception that it raises counts as the handler's.
         """
-        self._middleware.append(middleware)
-        return middleware
+        bare = (inspect.iscoroutinefunction, inspect.isgeneratorfunction, inspect.isasyncgenfunction)
+        if any(is_bare(middleware) for is_bare in bare):
+            raise TypeError(
+                "a middleware must return a context manager: yield once, and decorate it with "
+                "contextlib.contextmanager or asynccontextmanager"
+            )
+        return self._register("middleware", self._middleware, middleware, "context")
+
+    def on_start(self, hook: LifecycleHook) -> LifecycleHook:
+        """Calls the hook before the first task, in the worker and in each child process. An exception fails the start."""
+        return self._register("on_start", self._hooks.start, hook)
+
+    def on_stop(self, hook: LifecycleHook) -> LifecycleHook:
+        """Calls the hook after the last task, in the worker and in each child process that exits normally."""
+        return self._register("on_stop", self._hooks.stop, hook)
+
+    def on_failed(self, hook: FailureHook) -> FailureHook:
+        """Calls `hook(context, failure)` after the broker has recorded a failed attempt of one of these handlers."""
+        return self._register("on_failed", self._hooks.failed, hook, "context", "failure")
+
+    def on_dead(self, hook: FailureHook) -> FailureHook:
+        """Like `on_failed`, for a rejection or the failure of a last attempt. It is not called if the broker ends the
+        task by itself, as after a worker's crash or an expiry."""
+        return self._register("on_dead", self._hooks.dead, hook, "context", "failure")
+
+    def _register(self, role: str, functions: list[Any], function: F, *parameters: str) -> F:
+        self._check_open(role)
+        try:
+            inspect.signature(function, follow_wrapped=False).bind(*parameters)
+        except TypeError:
+            raise TypeError(f"{role}: {function!r} must be callable as f({', '.join(parameters)})") from None
+        except ValueError:  # a built-in function without a signature
+            pass
+        remember(role, function)
+        functions.append(function)
+        return function
+
+    def _check_open(self, what: str) -> None:
+        """Raises if it is too late to register something."""
 
     def include(self, handlers: Handlers) -> None:
-        """Takes over the tasks and handlers of another module, with its middleware."""
-        self._take_over(handlers, {self})
+        """Adds the tasks and handlers of another module, also later ones. Its middleware wraps only those."""
+        self._check_open("include")
+        _merge([*self._tree(), *handlers._tree()])
         self._included.append(handlers)
 
-    def _take_over(self, handlers: Handlers, seen: set[Handlers]) -> None:
-        """What they have by now, and those that they include. Doing it again adds only what is new."""
-        if handlers in seen:
-            return
-        seen.add(handlers)
-        for each in handlers._handlers.values():
-            self._put(each)
-        self._middleware += [each for each in handlers._middleware if each not in self._middleware]
-        self._named_queues |= handlers._named_queues
-        for included in handlers._included:
-            self._take_over(included, seen)
+    def _tree(self) -> list[Handlers]:
+        """This object, and all that it includes directly or indirectly."""
+        tree = [self]
+        for node in tree:
+            tree += [each for each in dict.fromkeys(node._included) if each not in tree]
+        return tree
+
+    def _resolve(self) -> dict[str, BoundHandler]:
+        """All handlers, each with the middleware and hooks of its owner and of those that include the owner."""
+        outermost_first = sorted(self._tree(), key=lambda node: -len(node._tree()))
+        scopes = [(node, _merge(node._tree())) for node in outermost_first]
+        bound = {}
+        for type_, handler in _merge(self._tree()).items():
+            nodes = [node for node, types in scopes if type_ in types]
+            middleware: list[Middleware] = []
+            for node in nodes:
+                middleware += [each for each in node._middleware if each not in middleware]
+            bound[type_] = BoundHandler(handler, middleware, Hooks.merge(node._hooks for node in nodes))
+        return bound
+
+    def _all_hooks(self) -> Hooks:
+        return Hooks.merge(node._hooks for node in self._tree())
+
+    def _all_queues(self) -> list[str]:
+        return sorted({queue for node in self._tree() for queue in node._named_queues})
+
+    def _warn_of_unused(self) -> None:
+        for node in self._tree():
+            for each in () if _merge(node._tree()) else (*node._middleware, *node._hooks.failed, *node._hooks.dead):
+                _log.warning("%r has no effect, because its Handlers has no handler; register it on the Worker", each)
 
     def _add(
         self,
@@ -177,10 +265,24 @@ class Handlers:
         )
 
     def _put(self, handler: Handler) -> None:
-        known = self._handlers.get(handler.type)
-        if known is not None and known.function is not handler.function:
-            raise ValueError(f"{handler.type} has two handlers: {known.function!r} and {handler.function!r}")
+        self._check_open(handler.type)
+        for node in self._tree():
+            _check_same(node._handlers.get(handler.type, handler), handler)
+        remember(handler.type, handler.function)
         self._handlers[handler.type] = handler
+
+
+def _merge(nodes: list[Handlers]) -> dict[str, Handler]:
+    merged: dict[str, Handler] = {}
+    for node in nodes:
+        for type_, handler in node._handlers.items():
+            _check_same(merged.setdefault(type_, handler), handler)
+    return merged
+
+
+def _check_same(known: Handler, handler: Handler) -> None:
+    if known.function is not handler.function:
+        raise ValueError(f"{handler.type} has two handlers: {known.function!r} and {handler.function!r}")
 
 
 class _TaskDecorator:

@@ -81,6 +81,12 @@ class RunQueue:
                 moment = due
         return moment
 
+    def prune(self) -> None:
+        """Removes tasks that were handed back or lost."""
+        self._single = deque(each for each in self._single if each[1].ours)
+        for line in self._lines.values():
+            line.waiting = deque(each for each in line.waiting if each[2].ours)
+
     def clear(self) -> None:
         self._single.clear()
         for line in self._lines.values():

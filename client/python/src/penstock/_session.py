@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import logging
 import os
+import re
 import socket
 import threading
 import time
@@ -17,8 +18,11 @@ from typing import Any
 import grpc
 
 from penstock import _timer
+from penstock._clock import monotonic
 from penstock._connection import Connection, Way
 from penstock._executor import Executor
+from penstock._health import Health
+from penstock._hooks import FailureHooks
 from penstock._outcome import clean
 from penstock._proto import worker_service_pb2 as pb
 from penstock._times import to_timedelta
@@ -32,6 +36,7 @@ from penstock.errors import (
     Unauthenticated,
     Unavailable,
     Unimplemented,
+    WorkerStuck,
 )
 
 _log = logging.getLogger("penstock.worker")
@@ -40,10 +45,13 @@ _AFTER_CANCEL = 1.0
 # At the end: for the last outcomes to be acknowledged (the broker may be away), and for the goodbye to be answered.
 _FLUSH = 5.0
 _GOODBYE = 2.0
+_WAIT_SLICE = 0.1
 # How long it waits for a welcome. A connection that lives says nothing of who is behind it.
 _WELCOME = 30.0
 # Connecting again would be answered in the same way.
 _FOR_GOOD = (InvalidArgument, PermissionDenied, Unauthenticated, Unimplemented)
+# How gRPC reports a frame over the broker's limit.
+_TOO_LARGE = re.compile(r"larger than max(?: \(\d+ vs\. (\d+)\))?")
 
 
 @dataclass(frozen=True)
@@ -53,6 +61,7 @@ class SessionOptions:
     types: dict[str, int]  # with the most that run at once; 0: no limit of its own
     concurrency: int
     lease: float
+    drain_grace: float
     labels: Mapping[str, str] = field(default_factory=dict)
 
 
@@ -94,10 +103,15 @@ class Session:
         self._asked_to_drain = False
         self._stopping = False
         self.refused: Error | None = None
+        self.error: Error | None = None
+        """Why the worker cannot continue."""
+        self._drain_deadline = float("inf")
+        self._hooks: FailureHooks | None = None
         self.executor: Executor
         self._thread = threading.Thread(target=self._serve, name="penstock-session", daemon=True)
 
-    def start(self, executor: Executor) -> None:
+    def start(self, executor: Executor, hooks: FailureHooks | None) -> None:
+        self._hooks = hooks
         self.executor = executor
         self._thread.start()
 
@@ -135,19 +149,27 @@ class Session:
                 self._call = call
                 if self._closing:
                     call.cancel()
-            _timer.call_at(time.monotonic() + _WELCOME, lambda: self._give_up_hello(requests, way))
+            _timer.call_at(monotonic() + _WELCOME, lambda: self._give_up_hello(requests, way))
             with way.link:
                 for message in call:
                     way.link.heard()
                     self._on_response(pb.WorkResponse.FromString(message))
+            self._connection.move_on(way)  # unless it follows a goodbye, only a proxy ends the stream with OK
             return None
         except grpc.RpcError as failure:
+            if self._welcomed and (too_large := _TOO_LARGE.search(failure.details() or "")):
+                with self.lock:
+                    self.core.on_frame_too_large(int(too_large[1] or 0))
             return self._connection.failed(way, failure)
+        except Error as error:  # a token or certificate file that is being replaced
+            return Unavailable(error.message)
         except ValueError:  # the channel was closed in this moment, for a fork
             return Unavailable("the connection was closed")
         finally:
             with self.lock:
                 requests.ended = True
+                if self._call is not None:
+                    self._call.cancel()
                 self._requests = self._call = None
                 self._writer.notify_all()
 
@@ -183,10 +205,11 @@ class Session:
         with self.lock:
             self.executor.on_sent()  # the message before
             while not requests.ended:
-                now = time.monotonic()
+                now = monotonic()
                 if self._welcomed and self.core.wants_frame(now):
                     frame = self.core.build_frame(now)
-                    self.executor.on_sending()
+                    if frame:
+                        self.executor.on_sending()
                     self._plan(now)
                     return frame
                 if self._goodbye:
@@ -201,7 +224,7 @@ class Session:
         cancels: list[Cancel] = []
         runs = [Run(delivery) for delivery in response.deliveries]
         with self.lock:
-            now = time.monotonic()
+            now = monotonic()
             if response.HasField("welcome"):
                 cancels += self._on_welcome(response.welcome, now)
             for run in runs:
@@ -209,23 +232,34 @@ class Session:
                 cancels += taken
                 if wanted:
                     self.executor.queue.add(run, now)
-            if response.acknowledged_frame:
-                self.core.on_acknowledged(response.acknowledged_frame)
             for refusal in response.refusals:
+                self.core.outbox.on_refused(refusal)
                 if refusal.reason == pb.Refusal.REASON_INVALID:
                     _log.error("report refused task=%s problem=%r", refusal.task_id, refusal.message)
                 elif refusal.reason == pb.Refusal.REASON_STALE_LEASE:
                     cancels += self.core.on_stale(refusal.task_id, refusal.fencing_token)
             for task in response.cancelled_task_ids:
                 cancels += self.core.on_cancelled(task)
+            if response.acknowledged_frame:
+                self.core.on_acknowledged(response.acknowledged_frame)
+            self._take_notices()
             if response.drain and not self._asked_to_drain:
                 self._asked_to_drain = True
                 _log.info("asked to drain running=%d", self.core.running)
                 self._drain()
-            if runs:
-                self.executor.assign(now)
+            self.executor.assign(now)
             self.told(now)
         self._cancel(cancels)
+
+    def _take_notices(self) -> None:
+        outbox = self.core.outbox
+        for problem in outbox.problems:
+            _log.error("%s", problem)
+        for run, outcome in outbox.failures:
+            if self._hooks is not None and not run.cancel_requested:
+                self._hooks.post(run.context, outcome)
+        outbox.problems.clear()
+        outbox.failures.clear()
 
     def _on_welcome(self, welcome: pb.Welcome, now: float) -> list[Cancel]:
         self._id = welcome.session_id
@@ -234,6 +268,7 @@ class Session:
         limits.error_text = welcome.max_error_bytes or limits.error_text
         limits.log_line = welcome.max_log_line_bytes or limits.log_line
         limits.checkpoint = welcome.max_checkpoint_bytes or limits.checkpoint
+        limits.message = welcome.max_message_bytes or limits.message
         if welcome.HasField("max_log_bytes"):
             limits.log = welcome.max_log_bytes
         lost = list(welcome.lost_task_ids)
@@ -255,7 +290,7 @@ class Session:
             if not was_welcomed and isinstance(error, _FOR_GOOD):
                 error.args = (f"the broker at {self._address} refuses this worker: {error.message}",)
                 _log.error("%s", error)  # nobody may be waiting for a worker in the background
-                self.refused = error
+                self.refused = self.error = error
             self.core.on_disconnected()
             self.executor.on_disconnected()
             if isinstance(error, NotFound) and self._id:
@@ -263,7 +298,7 @@ class Session:
                 self._id = ""
                 cancels = self.core.on_session_lost()
                 _log.warning("session lost running=%d; beginning a new one", len(cancels))
-            pause = 0.0 if forked else self._connection.pause(self.core.next_pause(time.monotonic()))
+            pause = 0.0 if forked else self._connection.pause(self.core.next_pause(monotonic()))
             reason = str(error or "the broker ended the stream")
             if not (forked or self._closing or self.refused) and reason != self._away_reasons.get(self._address):
                 self._away_reasons[self._address] = reason
@@ -297,86 +332,117 @@ class Session:
         with self.lock:
             if self._closing or moment != self._wakes_at:  # another look was planned since
                 return
-            now = time.monotonic()
+            now = monotonic()
             self._wakes_at = float("inf")
             cancels = self.core.on_time(now)
+            if self.core.too_many_stuck and not self._stopping:
+                self._fail(self._stuck_error())
+            if self.core.congested:
+                self.executor.queue.prune()
             self.executor.assign(now)
             self.told(now)
         for run, _ in cancels:
-            _log.warning("attempt timed out task=%s; its handler keeps its slot until it returns", run.id)
+            _log.warning("attempt timed out task=%s; its handler was asked to stop", run.id)
         self._cancel(cancels)
+
+    def _stuck_error(self) -> WorkerStuck:
+        stuck = self.core.stuck
+        types = ", ".join(sorted({run.type for run in stuck}))
+        return WorkerStuck(
+            f"more handlers are stuck after their run timeout than max_stuck allows (stuck: {len(stuck)}; types: {types}); "
+            "restart the process, and add timeouts to blocking calls or use processes=True"
+        )
+
+    def health(self) -> Health:
+        with self.lock:
+            live, stuck = self.error is None and not self._closing, len(self.core.stuck)
+            ready = live and self._welcomed and not self.core.draining
+            return Health(live, ready, self._welcomed, self.core.running - stuck, stuck)
 
     # The handlers' side.
 
     def progress(self, run: Run, percent: float, text: str) -> None:
         with self.lock:
             self.core.on_progress(run, percent, text)
-            self.told(time.monotonic())
+            self.told(monotonic())
 
     def log(self, run: Run, line: str) -> None:
         with self.lock:
             self.core.on_log(run, time.time(), line)
-            self.told(time.monotonic())
+            self.told(monotonic())
 
     def checkpoint(self, run: Run, data: bytes) -> None:
-        if len(data) > self.core.limits.checkpoint:
-            raise InvalidArgument(
-                f"checkpoint: must be at most {self.core.limits.checkpoint:,} bytes (the broker's limits.checkpoint), has "
-                f"{len(data):,}; store it elsewhere and save where",
-                field="checkpoint",
-                limit="limits.checkpoint",
-            )
+        self.core.limits.check_checkpoint(data)
         with self.lock:
             self.core.on_checkpoint(run, data)
-            self.told(time.monotonic())
+            self.told(monotonic())
 
     # The end.
 
     def _drain(self) -> None:
         self.core.drain()
         self.executor.queue.clear()
-        self.told(time.monotonic())
+        self.told(monotonic())
 
     def drain(self) -> None:
         with self.lock:
             self._drain()
 
-    def wait(self) -> bool:
-        """Until the worker ends. True: an operator has drained it. Raises if the broker refuses it for good."""
+    def fail(self, error: Error) -> None:
         with self.lock:
-            self._wait_until(None, lambda: self._stopping or self.refused is not None or self._drained())
-            if self.refused is not None:
-                raise self.refused
-            return not self._stopping
+            self._fail(error)
 
-    def _drained(self) -> bool:
-        return self._asked_to_drain and self.core.idle
+    def _fail(self, error: Error) -> None:
+        if self.error is None:
+            self.error = error
+            self._drain_deadline = monotonic() + self._options.drain_grace
+            _log.error("the worker stops taking tasks: %s", error)
+            self._drain()
 
-    def _wait_until(self, timeout: float | None, true: Callable[[], bool]) -> bool:
-        limit = None if timeout is None else time.monotonic() + timeout
+    def has_ended(self) -> bool:
+        """Waits briefly for the end. On Windows, Ctrl-C does not interrupt a longer wait."""
+        with self.lock:
+            return self._wait_until(_WAIT_SLICE, self._ended)
+
+    def wait(self) -> bool:
+        """Waits until the worker ends, and raises its error. True: an operator has drained it."""
+        while not self.has_ended():
+            pass
+        if self.error is not None:
+            raise self.error
+        return not self._stopping
+
+    def _ended(self) -> bool:
+        if self._stopping or self.refused is not None or monotonic() >= self._drain_deadline:
+            return True
+        return (self._asked_to_drain or self.error is not None) and self.core.idle
+
+    def _wait_until(self, timeout: float, true: Callable[[], bool]) -> bool:
+        limit = monotonic() + timeout
         while not true():
-            left = None if limit is None else limit - time.monotonic()
-            if left is not None and left <= 0:
+            left = limit - monotonic()
+            if left <= 0:
                 return False
-            self._changed.wait(left)
+            self._changed.wait(min(left, _WAIT_SLICE))
         return True
 
-    def stop(self, grace: float) -> None:
+    def stop(self) -> None:
         """Finishes what runs, hands back what does not end in time, and says goodbye."""
         core = self.core
         with self.lock:
             self._stopping = True
             self._drain()
             cancels: list[Cancel] = []
-            if not self._wait_until(grace, lambda: core.running == 0):
+            grace = min(self._options.drain_grace, self._drain_deadline - monotonic())
+            if not self._wait_until(grace, lambda: core.active == 0):
                 cancels = core.running_tasks()
                 _log.warning("drain grace is over running=%d; cancelling them", core.running)
         self._cancel(cancels)
         with self.lock:
             if cancels:
-                self._wait_until(_AFTER_CANCEL, lambda: core.running == 0)
+                self._wait_until(_AFTER_CANCEL, lambda: core.active == 0)
                 core.hand_back_running()
-                self.told(time.monotonic())
+                self.told(monotonic())
             if not self._wait_until(_FLUSH, lambda: not core.unconfirmed or self.refused is not None):
                 # It may have taken them all the same.
                 _log.warning(
@@ -392,4 +458,3 @@ class Session:
                 self._call.cancel()
             self.executor.stop()
         self._thread.join(5)
-        self._connection.close()

@@ -39,23 +39,18 @@ class OutcomeWriter:
 
 
 def _fill(report: pb.TaskOutcome, outcome: Outcome, limits: Limits) -> None:
-    if outcome.kind == "done" and len(outcome.result) <= limits.result:
+    if outcome.kind == "done":
         report.completed.result = outcome.result
         report.completed.content_type = outcome.content_type if outcome.result else ""
         for spec in outcome.tasks or ():
             report.completed.enqueue.add().MergeFromString(spec)
-    elif outcome.kind == "done":
-        report.failed.error.type = "result too large"
-        report.failed.error.message = (
-            f"the result has {len(outcome.result):,} bytes; the broker takes {limits.result:,}: store it elsewhere and "
-            "return where"
-        )
-        report.failed.reject = True
     elif outcome.kind in ("retry", "reject"):
         error = report.failed.error
         error.type = clean(outcome.error_type, _ERROR_TYPE_MAX)
-        error.message = clean_middle(outcome.message, limits.error_text)
-        error.detail = clean_middle(outcome.detail, max(limits.error_text - len(error.message.encode()), 0))
+        room = min(limits.error_text, limits.message // 2)
+        # A long message leaves up to half of the room to the traceback.
+        error.message = clean_middle(outcome.message, room - len(clean(outcome.detail, room // 2).encode()))
+        error.detail = clean_middle(outcome.detail, room - len(error.message.encode()))
         report.failed.reject = outcome.kind == "reject"
         if outcome.delay is not None:
             _set_delay(report.failed.retry_after, report.failed, outcome)

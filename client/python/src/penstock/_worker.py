@@ -3,34 +3,42 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 import os
-import signal
-import socket
-import sys
 import threading
-from collections.abc import Iterable, Mapping
-from typing import Any
+from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import ExitStack, closing
 
-from penstock import _tracing
+from penstock import _intercept, _signals
+from penstock._binding import BoundHandler
+from penstock._child_setup import ChildSetup
 from penstock._client import Client
-from penstock._connection import Connection, Endpoint, Tls, default_endpoint
+from penstock._connection import Connection, Endpoint, default_endpoint
+from penstock._event_loop import EventLoop
 from penstock._executor import Executor
-from penstock._handlers import Handler
-from penstock._options import check_name
-from penstock._processes import Processes, reference
+from penstock._health import Health
+from penstock._hooks import FailureHooks, Hooks
+from penstock._loop import waiter
+from penstock._names import suggest_names
+from penstock._periodic import Periodic
+from penstock._processes import Processes, Recycling
+from penstock._references import importing_module
 from penstock._registry import Handlers
 from penstock._session import Session, SessionOptions
 from penstock._times import Seconds, to_seconds
+from penstock._tls import TlsOption
 from penstock._token import FilePath, Token
-from penstock._worker_core import CoreOptions, WorkerCore
+from penstock._version import __version__
+from penstock._worker_core import WorkerCore
+from penstock._worker_settings import Settings
 from penstock.errors import Error, InvalidArgument
 
 _log = logging.getLogger("penstock.worker")
-_TASKS_MAX = 1_000
+# How long a stopping worker waits for the hooks of the last failures.
+_HOOKS_WAIT = 5.0
 
 
+@suggest_names
 class Worker(Handlers):
     """Runs tasks and handlers: its own, and those of the `Handlers` that it includes.
 
@@ -41,6 +49,10 @@ class Worker(Handlers):
     runs in a process. `drain_grace`: how long running handlers may take to end when the worker stops.
     `endpoint`, `token`, `token_file`: as of a `Client`. `client`: what enqueues the worker's own tasks; by default one with its
     `endpoint`, `tls` and token.
+
+    `max_stuck`: how many slots of stuck handlers are replaced before the worker ends with `WorkerStuck`; by default the
+    concurrency. `processes`: runs all handlers in child processes, except coroutines and batches. `max_tasks_per_child`,
+    `max_memory_per_child` (bytes): when a child is replaced. `health_address`: HOST:PORT for /healthz and /readyz.
     """
 
     def __init__(
@@ -50,7 +62,7 @@ class Worker(Handlers):
         concurrency: int = 8,
         prefetch: int | None = None,
         endpoint: Endpoint | None = None,
-        tls: Tls | None = None,
+        tls: TlsOption = None,
         token: str | None = None,
         token_file: FilePath | None = None,
         name: str = "",
@@ -58,132 +70,163 @@ class Worker(Handlers):
         lease: Seconds = 300.0,
         drain_grace: Seconds = 25.0,
         client: Client | None = None,
+        max_stuck: int | None = None,
+        processes: bool = False,
+        max_tasks_per_child: int | None = None,
+        max_memory_per_child: int | None = None,
+        health_address: str | None = None,
     ) -> None:
         if isinstance(queues, str):
             raise InvalidArgument(f"queues: must be a list of names: [{queues!r}]", field="queues")
+        if not isinstance(processes, bool):
+            raise InvalidArgument("processes: must be True or False; concurrency sets their number", field="processes")
         self.queues = list(queues)
         # Without these options the environment counts, as it is when the worker starts.
         self._token = None if token is None and token_file is None else Token(token, token_file)
-        if client is None and (endpoint or tls or self._token):
+        if client is None and (endpoint or tls is not None or self._token):
             client = Client(endpoint, tls=tls, token=token, token_file=token_file)
         super().__init__(self.queues[0] if len(self.queues) == 1 else None, client=client)
-        self._session: Session | None = None
+        self._session: Session | None = None  # the latest one, also after it has stopped
+        self._shutdown: ExitStack | None = None  # set while the worker runs
         for each in include:
             self.include(each)
-        self._concurrency = concurrency
-        self._prefetch = prefetch
         self._endpoint = endpoint
         self._tls = tls
-        self._name = name
-        self._labels = dict(labels or {})
-        self._lease = to_seconds(lease, "lease")
-        self._drain_grace = to_seconds(drain_grace, "drain_grace")
-        self._processes: Processes | None = None
-        self._loop: asyncio.AbstractEventLoop | None = None
-        self._loop_thread: threading.Thread | None = None
+        self._new_client = lambda: Client(endpoint or default_endpoint(), tls=tls, token=token, token_file=token_file)
+        self._settings = Settings(
+            concurrency=concurrency,
+            prefetch=prefetch,
+            name=name,
+            labels=dict(labels or {}),
+            lease=to_seconds(lease, "lease"),
+            drain_grace=to_seconds(drain_grace, "drain_grace"),
+            max_stuck=max_stuck,
+            processes=processes,
+            max_tasks_per_child=max_tasks_per_child,
+            max_memory_per_child=max_memory_per_child,
+            health_address=health_address,
+            modules=[module] if (module := importing_module()) else [],
+        )
 
-    def _put(self, handler: Handler) -> None:
-        if self._session is not None:
-            raise RuntimeError(f"{handler.type}: handlers are registered before the worker starts")
-        super()._put(handler)
+    def _check_open(self, what: str) -> None:
+        if self._shutdown is not None:
+            raise RuntimeError(f"{what}: register it before the worker starts")
 
     # Running.
 
     def run(self) -> None:
         """Runs until SIGTERM or Ctrl-C, and then finishes what it has begun. A second signal ends it at once.
 
-        Raises an error if the broker refuses the worker. While the broker is away, it waits for it.
+        Raises an error if the broker rejects the worker, or `WorkerStuck`. It waits for a broker that is down.
         """
-        stop = threading.Event()
-        old = {}
+        signals: list[int] = []  # not an Event, whose lock the interrupted code may hold
 
-        def on_signal(number: int, frame: Any) -> None:
-            if stop.is_set():
+        def on_signal(number: int) -> None:
+            if signals:
                 os._exit(128 + number)
-            stop.set()
+            signals.append(number)
             # Not by print, which may be what the signal has interrupted.
             os.write(2, b"penstock: finishing what runs; a second signal ends it at once\n")
 
-        if threading.current_thread() is threading.main_thread():
-            old = {number: signal.signal(number, on_signal) for number in (signal.SIGTERM, signal.SIGINT)}
-        try:
-            self.start()
-
-            def wait() -> None:
-                # What it raises, the call below raises again.
-                with contextlib.suppress(Error):
-                    self.wait()
-                stop.set()
-
-            threading.Thread(target=wait, name="penstock-wait", daemon=True).start()
-            stop.wait()
+        with _signals.handled(_signals.STOP, on_signal), self:
             session = self._session
-            self.stop()
-            if session is not None and session.refused is not None:
-                raise session.refused
-        finally:
-            for number, handler in old.items():
-                signal.signal(number, handler)
+            assert session is not None
+            while not signals and not session.has_ended():
+                pass
+        if session.error is not None:
+            raise session.error
 
     def wait(self) -> bool:
         """Waits until a worker that was started ends. True: an operator has drained it; then stop it.
 
-        Raises an error if the broker refuses the worker.
+        Raises an error if the broker rejects the worker, or `WorkerStuck`.
         """
         session = self._session
         return session.wait() if session is not None else False
 
     def start(self, *, loop: asyncio.AbstractEventLoop | None = None) -> None:
         """Runs in the background until `stop`. `loop`: where coroutine functions run; by default on one of its own."""
-        if self._session is not None:
+        if self._shutdown is not None:
             raise RuntimeError("the worker runs already")
-        for included in self._included:  # their modules may have been imported since
-            self._take_over(included, {self})
-        core_options, session_options = self._options()
-        processes = {each.type: each for each in self._handlers.values() if each.where == "process"}
-        connection = Connection(
-            default_endpoint() if self._endpoint is None else self._endpoint, self._tls, self._token or Token()
-        )
+        if _intercept.current is not None:
+            raise RuntimeError(
+                "a Worker cannot start while a TestQueue is active; call run_until_idle(), or use TestBroker"
+            )
+        settings, handlers, hooks = self._settings, self._resolve(), self._all_hooks()
+        for each in handlers.values():
+            if settings.processes and each.where == "thread" and not each.is_batch:
+                each.where = "process"
+        core_options = settings.core_options(handlers.values())
+        options = settings.session_options(handlers.values(), self.queues or self._all_queues())
+        periodic = Periodic(handlers.values())
         core = WorkerCore(core_options)
-        session = Session(connection, session_options, core)
-        # Its span is around all else.
-        middleware = [_tracing.of_run, *self._middleware] if _tracing.enabled else list(self._middleware)
-        self._processes = Processes(session, {type_: reference(each, middleware) for type_, each in processes.items()})
-        executor = Executor(
-            core, session.lock, dict(self._handlers), middleware, self._concurrency, session, session.told,
-            self._processes.run,
-        )  # fmt: skip
-        if loop is None and any(each.where == "loop" for each in self._handlers.values()):
-            loop = self._start_loop()
-        executor.loop = loop
-        self._session = session
-        session.start(executor)
+        endpoint = default_endpoint() if self._endpoint is None else self._endpoint
+        # What is set up here is shut down in reverse order, also if a later step fails.
+        with ExitStack() as stack:
+            connection = stack.enter_context(closing(Connection(endpoint, self._tls, self._token or Token())))
+            processes = self._open_processes(stack, handlers.values(), hooks, core)
+            self._open_probe(stack)
+            event_loop = stack.enter_context(closing(EventLoop(loop)))
+            _log_banner(options, endpoint, handlers.values())
+            self._warn_of_unused()
+            hooks.run_start(event_loop)
+            stack.callback(hooks.run_stop, event_loop)
+            failure_hooks = None
+            if core_options.collect_failures:
+                failure_hooks = FailureHooks({type_: each.hooks for type_, each in handlers.items()}, event_loop)
+                stack.callback(failure_hooks.close, _HOOKS_WAIT)
+            if processes is not None:
+                stack.callback(processes.close)  # before the hooks, since their tasks have gone to other workers
+            session = self._session = Session(connection, options, core)
+            executor = Executor(
+                core, session.lock, handlers, session, session.told, event_loop, processes, settings.task_log_level
+            )
+            session.start(executor, failure_hooks)
+            stack.callback(session.stop)
+            if periodic:
+                self._upsert(stack, periodic, session)
+            self._shutdown = stack.pop_all()
 
-    def _start_loop(self) -> asyncio.AbstractEventLoop:
-        loop = self._loop = asyncio.new_event_loop()
-        self._loop_thread = threading.Thread(target=loop.run_forever, name="penstock-loop", daemon=True)
-        self._loop_thread.start()
-        return loop
+    def _open_processes(
+        self, stack: ExitStack, handlers: Collection[BoundHandler], hooks: Hooks, core: WorkerCore
+    ) -> Processes | None:
+        if not (isolated := [each for each in handlers if each.where == "process"]):
+            return None
+        recycling = Recycling(self._settings.max_tasks_per_child, self._settings.max_memory_per_child)
+        setup = ChildSetup(self._settings.modules, hooks)
+        return stack.enter_context(closing(Processes(isolated, setup, recycling, core.limits)))
+
+    def _open_probe(self, stack: ExitStack) -> None:
+        if self._settings.health_address is not None:
+            from penstock._probe import Probe  # importing http.server would slow the start of every producer
+
+            stack.enter_context(closing(Probe(self._settings.health_address, self.health)))
+
+    def _upsert(self, stack: ExitStack, periodic: Periodic, session: Session) -> None:
+        def upsert() -> None:
+            try:
+                periodic.upsert(client)
+            except Error as error:
+                session.fail(error)
+
+        client = self._new_client()
+        stack.callback(client.close, wait=False)
+        threading.Thread(target=upsert, name="penstock-periodic", daemon=True).start()
+
+    def health(self) -> Health:
+        """Returns the state of the connection and the numbers of running and stuck handlers."""
+        return Health() if self._session is None else self._session.health()
 
     def drain(self) -> None:
         """Takes no more tasks, and finishes those that run."""
-        if self._session is not None:
+        if self._session is not None and self._shutdown is not None:
             self._session.drain()
 
     def stop(self) -> None:
         """Finishes what runs, for at most `drain_grace`; then handlers are cancelled and their tasks go to others."""
-        session, self._session = self._session, None
-        if session is None:
-            return
-        session.stop(self._drain_grace)
-        if self._processes is not None:
-            self._processes.stop()
-        if self._loop is not None and self._loop_thread is not None:
-            self._loop.call_soon_threadsafe(self._loop.stop)
-            self._loop_thread.join(2)
-            if not self._loop_thread.is_alive():
-                self._loop.close()
-            self._loop = self._loop_thread = None
+        shutdown, self._shutdown = self._shutdown, None
+        if shutdown is not None:
+            shutdown.close()
 
     def __enter__(self) -> Worker:
         self.start()
@@ -195,68 +238,46 @@ class Worker(Handlers):
     async def serve(self) -> None:
         """Runs on the running event loop until it is cancelled, or drained by an operator."""
         loop = asyncio.get_running_loop()
-        self.start(loop=loop)
-        session = self._session
-        assert session is not None
-        ended = loop.create_future()
-
-        def end() -> None:
-            if not ended.done():
-                ended.set_result(None)
-
-        def wait() -> None:
-            with contextlib.suppress(Error):
-                session.wait()
-            loop.call_soon_threadsafe(end)
-
-        threading.Thread(target=wait, name="penstock-wait", daemon=True).start()
+        if self._all_hooks().start:  # they block, and may need the loop
+            starting = _on_thread(lambda: self.start(loop=loop))
+        else:
+            self.start(loop=loop)
+            starting = loop.create_future()
+            starting.set_result(None)
         try:
-            await ended
+            await asyncio.shield(starting)
+            await _on_thread(self.wait)
         finally:
-            await asyncio.shield(asyncio.to_thread(self.stop))
-        if session.refused is not None:
-            raise session.refused
+            await starting
+            await asyncio.shield(_on_thread(self.stop, daemon=False))
 
-    def _options(self) -> tuple[CoreOptions, SessionOptions]:
-        if not self._handlers:
-            raise InvalidArgument("the worker has no handlers: decorate functions with task or handler", field="types")
-        queues = self.queues or sorted(self._named_queues)
-        if not queues:
-            raise InvalidArgument("queues: the worker has none: Worker(queues=[...])", field="queues")
-        for queue in queues:
-            check_name(queue, "queues")
-        if not 1 <= self._concurrency <= _TASKS_MAX:
-            raise InvalidArgument(
-                f"concurrency: must be 1 to {_TASKS_MAX:,}, is {self._concurrency}", field="concurrency"
-            )
-        if self._prefetch is not None and not 0 <= self._prefetch <= _TASKS_MAX:
-            raise InvalidArgument(f"prefetch: must be 0 to {_TASKS_MAX:,}, is {self._prefetch}", field="prefetch")
-        handlers = list(self._handlers.values())
-        batches = [each for each in handlers if each.is_batch]
-        room = _TASKS_MAX - self._concurrency
-        prefetch = self._prefetch
-        if prefetch is None:
-            prefetch = min(
-                max([self._concurrency, *[each.batch_size for each in batches]]), room, 64 if not batches else room
-            )
-        limits = {each.type: each.max_concurrency for each in handlers if each.max_concurrency}
-        core = CoreOptions(
-            concurrency=self._concurrency,
-            prefetch=prefetch,
-            prefetch_most=prefetch if self._prefetch is not None else room,
-            lease=self._lease,
-            type_limits=limits,
-            batch_waits={each.type: each.batch_wait for each in batches},
-            # The process is gone when its attempt counts as failed.
-            end_graces={each.type: each.kill_grace + 1 for each in handlers if each.where == "process"},
-        )
-        program = os.path.basename(sys.argv[0]) or "python"
-        session = SessionOptions(
-            name=self._name or f"{program}@{socket.gethostname()}",
-            queues=queues,
-            types={each.type: each.max_concurrency for each in handlers},
-            concurrency=self._concurrency,
-            lease=self._lease,
-            labels=self._labels,
-        )
-        return core, session
+
+def _on_thread(function: Callable[[], object], *, daemon: bool = True) -> asyncio.Future[object]:
+    """Avoids the loop's thread pool, which stuck handlers may have filled."""
+    future, resolve = waiter()
+
+    def call() -> None:
+        try:
+            resolve(function())
+        except Exception as error:
+            resolve(error)
+        except BaseException as error:
+            resolve(RuntimeError(f"a hook raised {error!r}"))
+
+    threading.Thread(target=call, name="penstock-serve", daemon=daemon).start()
+    return future
+
+
+def _log_banner(options: SessionOptions, endpoint: Endpoint, handlers: Collection[BoundHandler]) -> None:
+    _log.info(
+        "starting name=%s version=%s pid=%d broker=%s queues=%s concurrency=%d",
+        options.name,
+        __version__,
+        os.getpid(),
+        endpoint if isinstance(endpoint, str) else ",".join(endpoint),
+        ",".join(options.queues),
+        options.concurrency,
+    )
+    for where in sorted({each.where for each in handlers}):
+        types = sorted(each.type for each in handlers if each.where == where)
+        _log.info("handlers mode=%s types=%s", where, ",".join(types))

@@ -6,7 +6,7 @@ and does as it says.
 A task is ours from its delivery until its outcome is decided. Decided means told: the outcome is pending, then sent, then
 acknowledged. A handler that is still in it by then (its time was up, its lease is lost, the worker ended) is given up: it
 keeps its slot until it returns, and what it returns is nobody's business. Meanwhile the same task may come again under a
-newer lease.
+newer lease. Past its run timeout such a handler is stuck, and after a short grace its slot is replaced.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from penstock import _backoff
+from penstock._outbox import Outbox
 from penstock._outcome import Limits, Outcome, clean
 from penstock._proto import worker_service_pb2 as pb
-from penstock._wire import OutcomeWriter
 
 CancelReason = Literal["cancelled", "lease_lost", "timeout", "shutdown"]
 
@@ -37,8 +37,12 @@ _WAIT_MAX = 1.0
 _HOPE = 15.0
 # Tasks are taken ahead for so long: the broker's answer takes about that on a bad day, with the interpreter's lock busy.
 _AHEAD = 0.050
-# What one more part of a message takes besides its texts.
-_PART_BYTES = 64
+# A handler that returns this soon after its run timeout does not count towards max_stuck.
+_STUCK_GRACE = 1.0
+# A stream that ends sooner than this after its welcome does not reset the backoff.
+_STABLE = 1.0
+# The lowest limits.message that a broker can have.
+_MESSAGE_MIN = 128 << 10
 _NEVER = float("inf")
 
 
@@ -46,8 +50,8 @@ class Run:
     """A delivery, and what becomes of it here."""
 
     __slots__ = (
-        "checkpoint", "context", "deadline", "delivery", "id", "log_bytes", "ours", "percent", "since", "start",
-        "started", "stuck", "text", "timed_out", "token", "type",
+        "announced", "cancel_requested", "checkpoint", "context", "deadline", "delivery", "id", "is_last", "log_bytes",
+        "ours", "percent", "since", "start", "started", "stuck", "text", "timed_out", "token", "type",
     )  # fmt: skip
 
     def __init__(self, delivery: Any) -> None:
@@ -55,7 +59,10 @@ class Run:
         self.id: str = delivery.task_id
         self.token: int = delivery.fencing_token
         self.type: str = delivery.spec.type
+        self.is_last: bool = 0 < delivery.max_attempts <= delivery.attempt
         self.ours = True
+        self.announced = False  # it has a slot, and starts once the broker has recorded the start
+        self.cancel_requested = False
         self.started = False
         self.start = 0.0
         self.since = 0.0  # when it could have started, had there been a slot
@@ -75,26 +82,15 @@ class CoreOptions:
     concurrency: int = 8
     prefetch: int = 8  # at least
     prefetch_most: int = 8  # while tasks are short
+    hand_back: bool = True  # prefetched tasks that wait for too long
+    max_stuck: int = 8
+    collect_failures: bool = False
     lease: float = 30.0
     type_limits: dict[str, int] = field(default_factory=dict)
     # Types that run in batches: how long a task may wait for company.
     batch_waits: dict[str, float] = field(default_factory=dict)
     # Types whose attempts fail when their handler has ended, or so long after the run timeout.
     end_graces: dict[str, float] = field(default_factory=dict)
-
-
-class _Report:
-    """One outcome on its way."""
-
-    __slots__ = ("checkpoint", "data", "id", "started", "token")
-
-    def __init__(self, run: Run, data: bytes, checkpoint: bytes | None) -> None:
-        self.id = run.id
-        self.token = run.token
-        self.started = run.started
-        self.data = data  # a TaskOutcome on the wire, as a field of WorkRequest
-        # What the next attempt has to receive: told again should the connection break before this is acknowledged.
-        self.checkpoint = checkpoint
 
 
 Cancel = tuple[Run, CancelReason]
@@ -104,13 +100,14 @@ class WorkerCore:
     def __init__(self, options: CoreOptions) -> None:
         self._options = options
         self.limits = Limits()
-        self._writer = OutcomeWriter()
+        self.outbox = Outbox(self.limits, options.collect_failures)
         self._lease = options.lease
         self.connected = False
         self.draining = False
         self._draining_told = False
         self._failures = 0
-        self._away_since = 0.0
+        self._away_since: float | None = None
+        self._welcomed_at = 0.0
         self._last_sent = 0.0
         self._credit_out = 0  # granted and not delivered yet
         self._credit_due = False  # a slot came free that no outcome tells of
@@ -118,7 +115,12 @@ class WorkerCore:
         self._type_held = dict.fromkeys(options.type_limits, 0)  # slots taken
         self.tasks: dict[str, Run] = {}
         self._given_up: set[Run] = set()
-        self._waiting: deque[Run] = deque()  # in the order in which they start; started ones stay until they are first
+        self._hung: set[Run] = set()  # given up, and stuck for longer than the grace
+        self.too_many_stuck = False
+        self.slots = options.concurrency
+        """Including those that replace the slots of stuck handlers."""
+        self._next_hand_back = _NEVER  # at the earliest
+        self.congested = False  # tasks were handed back, and no short run has ended since
         self._prefetch = options.prefetch
         self._finished = 0
         self._finished_since = 0.0
@@ -129,20 +131,16 @@ class WorkerCore:
         self._starts: list[Run] = []
         self._starts_due = 0.0
         self._short_runs = 0
-        self._pending: deque[_Report] = deque()
-        self._unacknowledged: deque[tuple[int, list[_Report]]] = deque()
-        self._next_frame = 1
-        self._progress: dict[str, tuple[int, float, str, bytes | None]] = {}
-        self._logs: dict[str, tuple[int, list[tuple[float, str]]]] = {}
+        self._unrecorded: dict[Run, float] = {}  # announced starts, with the number of their frame once they are sent
+        self._flushed = True  # the last frame was empty, which makes the broker acknowledge without delay
+        self._frame_bytes = 1 << 20
+        self._largest_frame = 0  # of this stream
 
     # The connection.
 
     def held(self) -> list[tuple[str, int, bool]]:
         """What a Hello tells of tasks held from before: id, token, started. A newer lease takes the place of an older one."""
-        held = {}
-        for _, reports in self._unacknowledged:
-            held.update({report.id: (report.id, report.token, report.started) for report in reports})
-        held.update({report.id: (report.id, report.token, report.started) for report in self._pending})
+        held = self.outbox.held()
         held.update({run.id: (run.id, run.token, run.started) for run in self.tasks.values()})
         return list(held.values())
 
@@ -151,30 +149,24 @@ class WorkerCore:
     ) -> list[Cancel]:
         """All is told anew. `lost` is not ours; in a new session nothing is. Returns whom to cancel."""
         self.connected = True
-        self._failures = 0
+        self._away_since = None
+        self._welcomed_at = now
+        self._largest_frame = 0
         self._lease = lease
         self._last_sent = now
         self._credit_out = 0
         self._type_credit_out = dict.fromkeys(self._options.type_limits, 0)
         self._draining_told = False
-        # What was sent and not acknowledged is sent again, before anything newer.
-        again = [report for _, reports in self._unacknowledged for report in reports]
-        self._pending.extendleft(reversed(again))
-        self._unacknowledged.clear()
         cancels = [] if resumed else self.on_session_lost()
-        gone = set(lost)
-        if gone:
-            self._pending = deque(report for report in self._pending if report.id not in gone)
-            for task in lost:
-                self._progress.pop(task, None)
-                cancels += self._lose(task)
-        # What was saved may not have arrived; it goes before the outcomes.
-        for report in self._pending:
-            if report.checkpoint is not None:
-                self._progress[report.id] = (report.token, 0.0, "", report.checkpoint)
+        self.outbox.on_resumed(set(lost))
+        for task in lost:
+            cancels += self._lose(task)
+        self._starts = [run for run in self._starts if not run.announced]
+        for run in self._unrecorded:
+            self.announce(run)
         for run in self.tasks.values():
             if run.percent or run.text or run.checkpoint is not None:
-                self._progress[run.id] = (run.token, run.percent, run.text, run.checkpoint)
+                self.outbox.progress[run.id] = (run.token, run.percent, run.text, run.checkpoint)
         self._stuck_changed = any(run.stuck for run in self._given_up)
         for task in cancelled:
             cancels += self.on_cancelled(task)
@@ -183,28 +175,32 @@ class WorkerCore:
     def on_disconnected(self) -> None:
         self.connected = False
 
+    def on_frame_too_large(self, limit: int | None) -> None:
+        """The stream ended over a frame's size, as with a broker that is too old to report its limit."""
+        if self._largest_frame > _MESSAGE_MIN:
+            self.limits.message = max(limit or self._largest_frame - 1, _MESSAGE_MIN)
+            self._frame_bytes = _MESSAGE_MIN
+
     def on_session_lost(self) -> list[Cancel]:
         """The session has ended without us: everything was given to others. Returns whom to cancel."""
         cancels = [cancel for task in list(self.tasks) for cancel in self._lose(task)]
-        self._pending.clear()
-        self._unacknowledged.clear()
+        self.outbox.on_session_lost()
         self._starts.clear()
-        self._progress.clear()
-        self._logs.clear()
-        self._next_frame = 1  # another session counts anew
         return cancels
 
     def next_pause(self, now: float) -> float:
         """How long to wait before connecting again. Not for long at first: the broker keeps the tasks for some seconds."""
-        if self._failures == 0:
+        if self._away_since is None:
             self._away_since = now
+            if now - self._welcomed_at >= _STABLE:
+                self._failures = 0
         self._failures += 1
         return _backoff.pause(self._failures, 0.1, 10.0 if now - self._away_since > _HOPE else 1.0)
 
     # From the broker.
 
     def on_delivery(self, run: Run, now: float) -> tuple[bool, list[Cancel]]:
-        """False: the worker drains, and it goes back. A task that is delivered while we believe to hold it was taken
+        """False: the worker drains or is busy, and it goes back. A task that is delivered while we believe to hold it was taken
         from us in between: its old handler is to be cancelled."""
         if self._credit_out > 0:
             self._credit_out -= 1
@@ -212,7 +208,8 @@ class WorkerCore:
         if limited and self._type_credit_out[run.type] > 0:
             self._type_credit_out[run.type] -= 1
         cancels = self._lose(run.id) if run.id in self.tasks else []
-        if self.draining:  # it was on its way
+        # Credit cannot be withdrawn, only used up.
+        if self.draining or (self.congested and self._surplus() >= 0):
             run.ours = False
             self._report(run, Outcome("release"), now)
             return False, cancels
@@ -220,12 +217,15 @@ class WorkerCore:
             self._type_held[run.type] += 1
         self.tasks[run.id] = run
         run.since = now + self._options.batch_waits.get(run.type, 0.0)
-        self._waiting.append(run)
+        if run.since + _WAIT_MAX < self._next_hand_back and self._options.hand_back:
+            self._next_hand_back = run.since + _WAIT_MAX
         return True, cancels
 
     def on_acknowledged(self, frame: int) -> None:
-        while self._unacknowledged and self._unacknowledged[0][0] <= frame:
-            self._unacknowledged.popleft()
+        """Call it after the refusals of the same response."""
+        self.outbox.on_acknowledged(frame)
+        if self._unrecorded:
+            self._unrecorded = {run: sent_in for run, sent_in in self._unrecorded.items() if sent_in > frame}
 
     def on_stale(self, task: str, token: int) -> list[Cancel]:
         run = self.tasks.get(task)
@@ -236,6 +236,7 @@ class WorkerCore:
         if run is None:
             return []
         if run.started:
+            run.cancel_requested = True
             return [(run, "cancelled")]
         self._report(run, Outcome("cancelled"), 0.0)
         self._drop(run)
@@ -245,8 +246,7 @@ class WorkerCore:
         run = self.tasks.get(task)
         if run is None:
             return []
-        self._progress.pop(task, None)
-        self._logs.pop(task, None)
+        self.outbox.forget(task)
         self._drop(run)
         if run.started:
             return [(run, "lease_lost")]
@@ -254,6 +254,17 @@ class WorkerCore:
         return []
 
     # From the handlers.
+
+    def announce(self, run: Run) -> None:
+        """Sends the start of a last attempt ahead of its handler. If the handler killed the process before the broker
+        had recorded the start, the task would run more often than max_attempts allows."""
+        run.announced = True
+        self._unrecorded[run] = _NEVER
+        self._starts.append(run)
+        self._starts_due = 0.0
+
+    def awaits_broker(self, run: Run) -> bool:
+        return run in self._unrecorded
 
     def on_start(self, run: Run, now: float) -> bool:
         """False: it shall not start, for it was handed back or lost."""
@@ -268,14 +279,10 @@ class WorkerCore:
             run.deadline = now + seconds
             if run.deadline < self._next_timeout:
                 self._next_timeout = run.deadline
-        if not self._starts:
-            self._starts_due = now + _START_WAIT if self.starts_may_wait else now
-        self._starts.append(run)
-        waiting = self._waiting
-        while waiting and (waiting[0].started or not waiting[0].ours):
-            waiting.popleft()
-        if len(waiting) > 2 * len(self.tasks) + 64:
-            self._forget_started()
+        if not run.announced:
+            if not self._starts:
+                self._starts_due = now + _START_WAIT if self.starts_may_wait else now
+            self._starts.append(run)
         return True
 
     @property
@@ -299,8 +306,10 @@ class WorkerCore:
             self._finished = 0
         self.running -= 1
         if run.ours:
+            if self.congested and now - run.start < _WAIT_MAX:
+                self.congested = False
             self._short_runs = min(self._short_runs + 1, _SHORT_RUNS) if now - run.start < _SHORT_RUN else 0
-            if run.timed_out and outcome.kind != "done":
+            if run.timed_out and not outcome.finished_work:
                 outcome = _timed_out(run)
             self._report(run, outcome, now)
             run.ours = False
@@ -308,20 +317,16 @@ class WorkerCore:
             self._free_slot(run)
         elif run in self._given_up:
             self._given_up.remove(run)
-            self._free_slot(run)
+            if run in self._hung:
+                self._hung.remove(run)
+                self._count_slots()
+            else:
+                self._free_slot(run)
             self._stuck_changed |= run.stuck
             self._credit_due = True
 
     def _report(self, run: Run, outcome: Outcome, now: float) -> None:
-        done = outcome.kind == "done"
-        if self._progress:
-            # Of what was told of its progress only a checkpoint still counts, if there may be another attempt.
-            told = self._progress.get(run.id)
-            if told is not None and (done or told[3] is None):
-                del self._progress[run.id]
-        duration = max(now - run.start, 1e-6) if run.started else 0.0
-        data = self._writer.write(run.id, run.token, outcome, duration, self.limits)
-        self._pending.append(_Report(run, data, None if done else run.checkpoint))
+        self.outbox.add(run, outcome, max(now - run.start, 1e-6) if run.started else 0.0)
 
     def _drop(self, run: Run) -> None:
         """It is ours no more. A started one keeps its slot until its handler returns."""
@@ -331,6 +336,7 @@ class WorkerCore:
             self._given_up.add(run)
             self._stuck_changed |= run.stuck
         else:
+            self._unrecorded.pop(run, None)
             self._free_slot(run)
 
     def _free_slot(self, run: Run) -> None:
@@ -342,13 +348,18 @@ class WorkerCore:
             return
         run.percent = min(percent, 100.0) if percent >= 0 else 0.0  # not a number: 0
         run.text = clean(text, _PROGRESS_TEXT_MAX)
-        told = self._progress.get(run.id)
-        self._progress[run.id] = (run.token, run.percent, run.text, told[3] if told and told[0] == run.token else None)
+        told = self.outbox.progress.get(run.id)
+        self.outbox.progress[run.id] = (
+            run.token,
+            run.percent,
+            run.text,
+            told[3] if told and told[0] == run.token else None,
+        )
 
     def on_checkpoint(self, run: Run, checkpoint: bytes) -> None:
         if run.ours:
             run.checkpoint = checkpoint
-            self._progress[run.id] = (run.token, run.percent, run.text, checkpoint)
+            self.outbox.progress[run.id] = (run.token, run.percent, run.text, checkpoint)
 
     def on_log(self, run: Run, time: float, line: str) -> None:
         # One line more than is kept, for the broker to see that some are missing.
@@ -356,16 +367,16 @@ class WorkerCore:
             return
         line = clean(line, self.limits.log_line)
         run.log_bytes += len(line.encode()) + 16
-        report = self._logs.get(run.id)
+        report = self.outbox.logs.get(run.id)
         if report is None or report[0] != run.token:
-            report = self._logs[run.id] = (run.token, [])
+            report = self.outbox.logs[run.id] = (run.token, deque())
         report[1].append((time, line))
 
     # Time.
 
     def on_time(self, now: float) -> list[Cancel]:
         """Attempts whose time is up fail, at once or after their type's grace; their handlers keep their slots. Tasks that
-        were taken ahead because others were short, and wait for long now, go back. Returns whom to cancel."""
+        were prefetched and have waited too long go back. Returns whom to cancel."""
         cancels: list[Cancel] = []
         if now >= self._next_timeout:
             for run in [run for run in self.tasks.values() if run.started and run.deadline <= now]:
@@ -377,26 +388,60 @@ class WorkerCore:
                         run.deadline = now + self._options.end_graces[run.type]
                         continue
                 self._report(run, _timed_out(run), now)
-                run.stuck = True
                 self._drop(run)
-            self._next_timeout = min((run.deadline for run in self.tasks.values() if run.started), default=_NEVER)
-        self._hand_back_surplus(now)
+                self._mark_stuck(run, now)
+            for run in [run for run in self._given_up if run.deadline <= now]:
+                if run.stuck:
+                    self._replace_slot(run)
+                else:  # it lost its lease earlier
+                    self._mark_stuck(run, now + self._options.end_graces.get(run.type, 0.0))
+            self._next_timeout = min((run.deadline for run in (*self.tasks.values(), *self._given_up)), default=_NEVER)
+        if now >= self._next_hand_back:
+            self._hand_back_surplus(now)
         return cancels
 
-    def _forget_started(self) -> None:
-        self._waiting = deque(run for run in self._waiting if run.ours and not run.started)
+    def _mark_stuck(self, run: Run, now: float) -> None:
+        run.stuck = self._stuck_changed = True
+        run.deadline = now + _STUCK_GRACE
+
+    def _replace_slot(self, run: Run) -> None:
+        run.deadline = _NEVER
+        self._hung.add(run)
+        self._count_slots()
+        self._free_slot(run)
+        self._credit_due = True
+        if len(self._hung) > self._options.max_stuck:
+            self.too_many_stuck = True
+            self.drain()
+
+    def _count_slots(self) -> None:
+        self.slots = self._options.concurrency + min(len(self._hung), self._options.max_stuck)
+
+    @property
+    def stuck(self) -> list[Run]:
+        return [run for run in self._given_up if run.stuck]
+
+    @property
+    def active(self) -> int:
+        """Running handlers that are worth waiting for."""
+        return self.running - len(self._hung)
+
+    def _surplus(self) -> int:
+        """How many tasks have no slot; negative if slots are free."""
+        return len(self.tasks) + len(self._given_up) - self.slots
 
     def _hand_back_surplus(self, now: float) -> None:
-        if len(self._waiting) <= self._options.prefetch:
+        waiting = [run for run in self.tasks.values() if not run.started and not run.announced]
+        self._next_hand_back = min((run.since for run in waiting), default=_NEVER) + _WAIT_MAX
+        if now < self._next_hand_back:
             return
-        self._forget_started()
-        if not self._waiting or now - self._waiting[0].since < _WAIT_MAX:
-            return
-        self._prefetch = self._options.prefetch
-        while len(self._waiting) > self._options.prefetch:
-            run = self._waiting.pop()
+        while waiting and self._surplus() > 0:
+            self.congested = True
+            self._prefetch = self._options.prefetch
+            run = waiting.pop()
             self._report(run, Outcome("release"), now)
             self._drop(run)
+        self._next_hand_back = now + _WAIT_MAX if waiting else _NEVER
 
     def next_time(self, now: float) -> float:
         """When on_time or build_frame next has something to do that they do not have yet."""
@@ -407,9 +452,7 @@ class WorkerCore:
                 moment = renewal
             if self._starts and now < self._starts_due < moment:
                 moment = self._starts_due
-        if len(self._waiting) > self._options.prefetch:
-            moment = min(moment, self._waiting[0].since + _WAIT_MAX)
-        return moment
+        return moment if moment < self._next_hand_back else self._next_hand_back
 
     # The end.
 
@@ -440,7 +483,7 @@ class WorkerCore:
     @property
     def unconfirmed(self) -> int:
         """Outcomes that were not told, or not acknowledged yet."""
-        return len(self._pending) + sum(len(reports) for _, reports in self._unacknowledged)
+        return self.outbox.unconfirmed
 
     @property
     def idle(self) -> bool:
@@ -450,7 +493,7 @@ class WorkerCore:
     # Messages.
 
     def _capacity(self) -> int:
-        return self._options.concurrency + self._prefetch
+        return self.slots if self.congested else self.slots + self._prefetch
 
     def _free_credit(self) -> int:
         if self.draining:
@@ -460,12 +503,16 @@ class WorkerCore:
 
     def wants_frame(self, now: float) -> bool:
         """Something is to be told, or the lease wants renewing."""
-        if not self.connected:
-            return False
+        return self.connected and (self._has_news(now) or self._needs_flush())
+
+    def _needs_flush(self) -> bool:
+        return not self._flushed and self.outbox.awaits_acknowledgement
+
+    def _has_news(self, now: float) -> bool:
         if (
-            self._pending
-            or self._progress
-            or self._logs
+            self.outbox.pending
+            or self.outbox.progress
+            or self.outbox.logs
             or self._stuck_changed
             or self.draining != self._draining_told
             or (self._starts and now >= self._starts_due)
@@ -477,10 +524,13 @@ class WorkerCore:
         credit = self._free_credit()
         return credit > 0 and (self._credit_out == 0 or credit * 4 >= self._capacity())
 
-    def build_frame(self, now: float, size_max: int = 1 << 20) -> bytes:
-        """A WorkRequest on the wire, of about so many bytes; or with one outcome, however large."""
-        request = pb.WorkRequest()
+    def build_frame(self, now: float, size_max: int | None = None) -> bytes:
+        """A serialized WorkRequest of at most `size_max` bytes, or with one larger part that the broker accepts."""
         self._last_sent = now
+        self._flushed = self._needs_flush()
+        if self._flushed:
+            return b""
+        request = pb.WorkRequest()
         credit = self._free_credit()
         if credit:
             request.credit = credit
@@ -492,21 +542,7 @@ class WorkerCore:
                 if room > 0:
                     request.type_credits.add(type=type_, credit=room)
                     self._type_credit_out[type_] += room
-        # An outcome that is larger than a message shall be one that the broker takes, with what goes before it.
-        room = size_max // 4 if self._pending and len(self._pending[0].data) > size_max else size_max
-        size = self._take_reports(request, room) if self._progress or self._logs else 0
-        outcomes: list[bytes] = []
-        if self._pending and size < room:
-            request.frame_number = self._next_frame
-            sent: list[_Report] = []
-            while self._pending:
-                size += len(self._pending[0].data)
-                if size > size_max and sent:
-                    break
-                sent.append(self._pending.popleft())
-                outcomes.append(sent[-1].data)
-            self._unacknowledged.append((self._next_frame, sent))
-            self._next_frame += 1
+        announced = [run for run in self._starts if run in self._unrecorded] if self._unrecorded else []
         for run in self._starts:
             # What has ended meanwhile tells its start with its outcome.
             if run.ours:
@@ -515,37 +551,14 @@ class WorkerCore:
         if self._stuck_changed:
             self._stuck_changed = False
             request.stuck_changed = True
-            request.stuck_task_ids.extend(sorted({run.id for run in self._given_up if run.stuck}))
+            request.stuck_task_ids.extend(sorted(run.id for run in self.stuck))
         request.draining = self.draining
         self._draining_told = self.draining
-        data = request.SerializeToString()
-        return b"".join([data, *outcomes]) if outcomes else data
-
-    def _take_reports(self, request: pb.WorkRequest, room: int) -> int:
-        """A task's words go before its outcome: after it they would not count. So outcomes wait while words do not fit."""
-        size = 0
-        while self._progress and size < room:
-            task = next(iter(self._progress))
-            token, percent, text, checkpoint = self._progress.pop(task)
-            report = request.progress_reports.add(task_id=task, fencing_token=token, percent=percent, text=text)
-            if checkpoint is not None:
-                report.checkpoint = checkpoint
-            size += report.ByteSize() + _PART_BYTES
-        while self._logs and size < room:
-            task, (token, lines) = next(iter(self._logs.items()))
-            log = request.log_reports.add(task_id=task, fencing_token=token)
-            taken = 0
-            for time, text in lines:
-                if size >= room:
-                    break
-                line = log.lines.add(text=text)
-                line.time.seconds, line.time.nanos = int(time), int(time % 1 * 1e9)
-                size += len(text) + _PART_BYTES
-                taken += 1
-            del lines[:taken]
-            if not lines:
-                del self._logs[task]
-        return size
+        frame = self.outbox.fill(request, size_max or self._frame_bytes, awaited=bool(announced))
+        for run in announced:
+            self._unrecorded[run] = request.frame_number
+        self._largest_frame = max(self._largest_frame, len(frame))
+        return frame
 
 
 def _timeout_of(run: Run) -> float:

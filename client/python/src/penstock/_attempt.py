@@ -1,0 +1,129 @@
+"""Runs one attempt, or one batch: the span, the middleware, decoding, the handler and encoding."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import inspect
+from collections.abc import Iterator
+from contextlib import AsyncExitStack, ExitStack
+from typing import Any
+
+from penstock import _batch, _django_connections, _hooks, _tracing
+from penstock._binding import BoundHandler, enter
+from penstock._context import Context
+from penstock._current import running
+from penstock._event_loop import EventLoop
+from penstock._outcome import Outcome
+from penstock._verdict import of_error, of_result, settle
+
+
+def run_on_thread(handler: BoundHandler, contexts: list[Context], loop: EventLoop) -> list[Outcome]:
+    """For a thread that the worker owns. The attempt inherits no context variables and no broken connections."""
+    return contextvars.Context().run(_django_connections.around, _run, handler, contexts, loop)
+
+
+def start_on_loop(handler: BoundHandler, contexts: list[Context]) -> asyncio.Task[list[Outcome]]:
+    """The equivalent for a coroutine function, on the running loop."""
+    run = _run_async_with_django if _django_connections.is_set_up() else _run_async
+    return asyncio.get_running_loop().create_task(run(handler, contexts), context=contextvars.Context())
+
+
+def run_inline(handler: BoundHandler, contexts: list[Context]) -> list[Outcome]:
+    """For test helpers: also calls the hooks, whose exceptions propagate, and leaves Django's connections open."""
+    if handler.where == "loop" and asyncio._get_running_loop() is None:
+        with asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:
+            return runner.run(run_inline_async(handler, contexts), context=contextvars.Context())
+    variables = contextvars.Context()
+    with contextlib.closing(EventLoop()) as loop:
+        outcomes = variables.run(_run, handler, contexts, loop)
+        for hook, context, failure in _due_hooks(handler, contexts, outcomes):
+            variables.run(_hooks.call, hook, loop, context, failure)
+    return outcomes
+
+
+async def run_inline_async(handler: BoundHandler, contexts: list[Context]) -> list[Outcome]:
+    """Like `run_inline`, on the running loop. It works on a copy of the caller's context variables, which asgiref needs
+    to find the caller's thread."""
+    outcomes = await asyncio.create_task(_run_async(handler, contexts))
+    for hook, context, failure in _due_hooks(handler, contexts, outcomes):
+        if _django_connections.is_set_up() and not inspect.iscoroutinefunction(hook):
+            from asgiref.sync import sync_to_async
+
+            hook = sync_to_async(hook)
+        if inspect.isawaitable(value := hook(context, failure)):
+            await value
+    return outcomes
+
+
+def _due_hooks(
+    handler: BoundHandler, contexts: list[Context], outcomes: list[Outcome]
+) -> Iterator[tuple[_hooks.Hook, Context, _hooks.Failure]]:
+    for context, outcome in zip(contexts, outcomes, strict=True):
+        if outcome.kind in ("retry", "reject"):
+            failure = _hooks.failure_of(context, outcome)
+            for hook in handler.hooks.for_failure(failure):
+                yield hook, context, failure
+
+
+def _run(handler: BoundHandler, contexts: list[Context], loop: EventLoop) -> list[Outcome]:
+    if handler.is_batch:
+        return _batch.run(handler, contexts, loop)
+    context = contexts[0]
+    running.set(context)
+    outcome = None
+    try:
+        if not handler.middleware and not _tracing.enabled:
+            outcome = _call(handler, context, loop)
+        else:
+            with ExitStack() as stack:
+                if _tracing.enabled:
+                    stack.enter_context(_tracing.of_run(context))
+                for middleware in handler.middleware:
+                    stack.enter_context(loop.adapt(middleware(context)))
+                outcome = _call(handler, context, loop)
+    except BaseException as error:
+        outcome = of_error(error)
+    return [settle(context, outcome or Outcome("done"))]  # none: a middleware suppressed the exception
+
+
+def _call(handler: BoundHandler, context: Context, loop: EventLoop) -> Outcome:
+    positional, named = handler.arguments(context)
+    value = handler.function(*positional, **named)
+    while value is not None and hasattr(type(value), "__await__"):  # a coroutine function behind a plain decorator
+        value = loop.wait(value, [context])
+    return of_result(handler, value)
+
+
+async def _run_async_with_django(handler: BoundHandler, contexts: list[Context]) -> list[Outcome]:
+    return await _django_connections.around_async(_run_async(handler, contexts))
+
+
+async def _run_async(handler: BoundHandler, contexts: list[Context]) -> list[Outcome]:
+    if handler.is_batch:
+        return await _batch.run_async(handler, contexts)
+    context = contexts[0]
+    running.set(context)
+    outcome = None
+    try:
+        if not handler.middleware and not _tracing.enabled:
+            outcome = await _call_async(handler, context)
+        else:
+            async with AsyncExitStack() as stack:
+                if _tracing.enabled:
+                    stack.enter_context(_tracing.of_run(context))
+                for middleware in handler.middleware:
+                    await enter(stack, middleware(context))
+                outcome = await _call_async(handler, context)
+    except BaseException as error:
+        outcome = of_error(error)
+    return [settle(context, outcome or Outcome("done"))]
+
+
+async def _call_async(handler: BoundHandler, context: Context) -> Outcome:
+    positional, named = handler.arguments(context)
+    value: Any = handler.function(*positional, **named)
+    while value is not None and hasattr(type(value), "__await__"):
+        value = await value
+    return of_result(handler, value)

@@ -1,0 +1,181 @@
+"""The main program of a child process, which runs one attempt at a time for `_processes`."""
+
+from __future__ import annotations
+
+import contextlib
+import multiprocessing
+import os
+import signal
+import sys
+import threading
+from multiprocessing.connection import Connection
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from penstock import _signals
+from penstock._attempt import run_on_thread
+from penstock._binding import BoundHandler
+from penstock._child_setup import ChildSetup
+from penstock._context import Context
+from penstock._event_loop import EventLoop
+from penstock._handlers import Handler
+from penstock._hooks import Hooks
+from penstock._outcome import Cancelled, Limits, Outcome
+from penstock._proto import worker_service_pb2 as pb
+from penstock._references import resolve
+from penstock._signature import Signature
+from penstock._verdict import of_error
+from penstock._worker_core import CancelReason
+
+# The child sends it to its own main thread, to interrupt a handler that blocks.
+_INTERRUPT = getattr(signal, "SIGUSR1", signal.SIGINT)
+
+
+class HandlerReference(NamedTuple):
+    function: bytes
+    fields: bool
+    middleware: list[bytes]
+
+
+def serve(requests: Connection, reports: Connection, cancels: Connection, setup: ChildSetup, measure: bool) -> None:
+    """`measure`: report the resident memory with each outcome."""
+    if sys.platform != "win32":
+        os.setsid()
+        for pipe in (requests, reports, cancels):
+            os.set_inheritable(pipe.fileno(), False)
+    _end_with_worker()
+    child = _Child(reports, setup)
+    # A service manager may send SIGTERM to all processes. The worker drains then, so the child continues.
+    with _signals.handled({*_signals.STOP, _INTERRUPT}, child.on_signal), contextlib.closing(child):
+        threading.Thread(target=child.await_cancel, args=(cancels,), name="penstock-cancel", daemon=True).start()
+        with contextlib.suppress(EOFError):  # the worker has died
+            for request in iter(requests.recv, None):
+                outcome, reusable = child.run(*request)
+                for stream in (sys.stdout, sys.stderr):
+                    if stream is not None and not getattr(stream, "closed", False):
+                        stream.flush()
+                child.send("ended", outcome.pack(), reusable, _resident_bytes() if measure else 0)
+
+
+class _Child:
+    """Also the `Reporter` of its contexts. A child runs no further attempt after a cancellation."""
+
+    def __init__(self, reports: Connection, setup: ChildSetup) -> None:
+        self._reports = reports
+        self._setup = setup
+        self._hooks: Hooks | None = None
+        self._handlers: dict[str, BoundHandler] = {}
+        self._limits = Limits()
+        self._loop = EventLoop()
+        self._send_lock = threading.Lock()
+        self._running: Context | None = None
+        self._reason: CancelReason | None = None
+        self._interrupt_due = False
+        self._main_is_sending = False
+
+    def run(self, data: bytes, reference: HandlerReference | None, limits: Limits | None) -> tuple[Outcome, bool]:
+        """Returns the outcome, and whether the child can run another attempt. None stands for the previous value."""
+        context = Context(pb.Delivery.FromString(data), self)
+        self._limits = limits or self._limits
+        try:
+            if reference is not None:
+                self._load(context.type, reference)
+        except BaseException as error:
+            outcome = of_error(error)
+            outcome.message = f"cannot set up the handler's process: {outcome.message}"
+            return outcome, False
+        outcome = Outcome("cancelled")
+        try:
+            self._running = context
+            if self._reason is None:
+                outcome = run_on_thread(self._handlers[context.type], [context], self._loop)[0]
+            self._running = None
+        except Cancelled:  # just before or after the handler
+            self._running = None
+        return outcome, True
+
+    def _load(self, type_: str, reference: HandlerReference) -> None:
+        if self._hooks is None:
+            hooks = self._setup.apply()
+            hooks.run_start(self._loop)
+            self._hooks = hooks
+        function = resolve(reference.function)
+        handler = Handler(type_, function, Signature(function, fields=reference.fields))
+        self._handlers[type_] = BoundHandler(handler, [resolve(each) for each in reference.middleware], Hooks())
+
+    def close(self) -> None:
+        if self._hooks is not None:
+            self._hooks.run_stop(self._loop)
+        self._loop.close()
+
+    def await_cancel(self, cancels: Connection) -> None:
+        try:
+            self._reason = reason = cancels.recv()
+        except EOFError:
+            return
+        if (context := self._running) is not None:
+            self._interrupt_due = True
+            if sys.platform == "win32":
+                signal.raise_signal(_INTERRUPT)
+            else:
+                signal.pthread_kill(threading.main_thread().ident or 0, _INTERRUPT)
+            context._cancel(reason)  # its callbacks may be what unblocks the main thread
+
+    def on_signal(self, number: int) -> None:
+        # An exception in the middle of a message would corrupt the pipe, so `send` calls this again.
+        if self._interrupt_due and self._reason and self._running is not None and not self._main_is_sending:
+            self._interrupt_due = False
+            self._running._cancel(self._reason)
+            raise Cancelled(self._reason)
+
+    def send(self, kind: str, *values: Any) -> None:
+        on_main = threading.current_thread() is threading.main_thread()
+        if on_main:
+            self._main_is_sending = True
+        try:
+            with self._send_lock:
+                self._reports.send((kind, values))
+        finally:
+            if on_main:
+                self._main_is_sending = False
+                self.on_signal(_INTERRUPT)
+
+    def progress(self, run: Any, percent: float, text: str) -> None:
+        self.send("progress", percent, text)
+
+    def log(self, run: Any, line: str) -> None:
+        self.send("log", line)
+
+    def checkpoint(self, run: Any, data: bytes) -> None:
+        self._limits.check_checkpoint(data)
+        self.send("checkpoint", data)
+
+
+def _end_with_worker() -> None:
+    """Kills the child's process group when the worker dies."""
+    worker = multiprocessing.parent_process()
+    assert worker is not None
+    if sys.platform == "linux":
+        import fcntl
+
+        # The kernel signals when the pipe closes, which also works while a handler holds the interpreter lock.
+        fcntl.fcntl(worker.sentinel, fcntl.F_SETOWN, -os.getpid())
+        fcntl.fcntl(worker.sentinel, fcntl.F_SETSIG, signal.SIGKILL)
+        fcntl.fcntl(worker.sentinel, fcntl.F_SETFL, os.O_ASYNC)
+
+    def watch() -> None:
+        worker.join()
+        if sys.platform != "win32":
+            os.killpg(os.getpid(), signal.SIGKILL)
+        os._exit(1)
+
+    threading.Thread(target=watch, name="penstock-parent", daemon=True).start()
+
+
+def _resident_bytes() -> int:
+    if sys.platform == "linux":  # where ru_maxrss would include the worker's own peak
+        return int(Path("/proc/self/statm").read_bytes().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+    else:
+        import resource
+
+        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if sys.platform == "darwin" else 1024)

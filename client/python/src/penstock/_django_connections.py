@@ -1,0 +1,80 @@
+"""Manages Django's database connections around an attempt, as Django does around a request.
+
+Nothing here imports Django unless the application has set it up.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import sys
+from collections.abc import Awaitable, Callable
+from concurrent.futures import Future, ThreadPoolExecutor
+from typing import Any, TypeVar
+
+_log = logging.getLogger("penstock.worker")
+R = TypeVar("R")
+
+
+def is_set_up() -> bool:
+    module = sys.modules.get("django.apps")
+    return module is not None and hasattr(module, "apps") and bool(module.apps.ready)
+
+
+def around(function: Callable[..., R], *arguments: Any) -> R:
+    """Calls the function, and closes the thread's broken or expired connections before and after."""
+    if not is_set_up():
+        return function(*arguments)
+    _close()
+    try:
+        return function(*arguments)
+    finally:
+        _close()
+
+
+async def around_async(awaitable: Awaitable[R]) -> R:
+    """Gives the async ORM a thread for this attempt alone, as under ASGI, and closes that thread's connections.
+
+    On asgiref's shared thread, one attempt would close a connection that another is using.
+    """
+    if not is_set_up():
+        return await awaitable
+    from asgiref.sync import SyncToAsync, ThreadSensitiveContext
+
+    async with ThreadSensitiveContext() as scope:
+        try:
+            return await awaitable
+        finally:
+            if (executor := SyncToAsync.context_to_thread_executor.get(scope)) is not None:
+                closed = asyncio.wrap_future(executor.submit(_close, everything=True))
+                # The handler has ended, so a late cancellation must not discard its outcome.
+                while not closed.done():
+                    with contextlib.suppress(asyncio.CancelledError):
+                        await asyncio.shield(closed)
+
+
+class ThreadPool(ThreadPoolExecutor):
+    """Runs the functions that coroutine handlers pass to `asyncio.to_thread`."""
+
+    def submit(self, fn: Callable[..., R], /, *args: Any, **kwargs: Any) -> Future[R]:
+        return super().submit(around, lambda: fn(*args, **kwargs))
+
+
+def _close(everything: bool = False) -> None:
+    from django.db import connections
+
+    for connection in connections.all(initialized_only=True):
+        connection.queries_log.clear()
+        try:
+            if everything or connection.in_atomic_block:
+                connection.close()
+            else:
+                connection.close_if_unusable_or_obsolete()
+            # Django never reconnects inside a transaction, so one that a handler left open would fail all later tasks.
+            if connection.in_atomic_block:
+                _log.error("rolled back a transaction that a handler left open database=%s", connection.alias)
+                del connections[connection.alias]
+        except Exception:
+            _log.exception("cannot close a Django connection database=%s", connection.alias)
+            del connections[connection.alias]

@@ -1,0 +1,216 @@
+"""Outcomes, progress and log lines on their way to the broker, packed into frames within its message limit.
+
+Pure, and owned by `WorkerCore`. A task's progress and log lines never follow its outcome, because the broker would reject
+them then. Sizes are checked when a frame is built, since the limit can change with each connection.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from penstock._outcome import REPORT_OVERHEAD, Limits, Outcome
+from penstock._proto import worker_service_pb2 as pb
+from penstock._wire import OutcomeWriter
+
+if TYPE_CHECKING:
+    from penstock._worker_core import Run
+
+# An upper bound for the scalar fields of a frame, or of one part of it.
+_OVERHEAD = 64
+_FAILURES = ("retry", "reject")
+
+
+class _Report:
+    """One outcome that the broker has not acknowledged."""
+
+    __slots__ = ("checkpoint", "data", "duration", "id", "outcome", "run", "token")
+
+    def __init__(self, run: Run, outcome: Outcome, duration: float, data: bytes, for_hooks: bool) -> None:
+        self.id = run.id
+        self.token = run.token
+        self.outcome = outcome
+        self.duration = duration  # 0: it never started
+        self.data = data  # a serialized TaskOutcome, as a field of WorkRequest
+        self.run = run if for_hooks else None
+        # The next attempt needs it, so it is resent with the outcome.
+        self.checkpoint = None if outcome.kind == "done" else run.checkpoint
+
+
+class Outbox:
+    def __init__(self, limits: Limits, collect_failures: bool) -> None:
+        self._limits = limits
+        self._collect_failures = collect_failures
+        self._writer = OutcomeWriter()
+        self.pending: deque[_Report] = deque()
+        self.progress: dict[str, tuple[int, float, str, bytes | None]] = {}
+        self.logs: dict[str, tuple[int, deque[tuple[float, str]]]] = {}
+        self._unacknowledged: deque[tuple[int, list[_Report]]] = deque()
+        self._next_frame = 1
+        self._awaited_frame = 0
+        self.failures: list[tuple[Run, Outcome]] = []
+        """Failed attempts that the broker has recorded. The session takes them for the hooks."""
+        self.problems: list[str] = []
+        """What exceeded a limit. The session takes them for the log."""
+        # The frame that is being built.
+        self._size = 0
+        self._size_max = 0
+        self._is_empty = True
+
+    def add(self, run: Run, outcome: Outcome, duration: float) -> None:
+        if len(outcome.result) > self._limits.result:
+            outcome = self._too_large(run.id, "the result", len(outcome.result), "result")
+        if self.progress:
+            # Only a checkpoint still matters, and only if another attempt may follow.
+            progress = self.progress.get(run.id)
+            if progress is not None and (outcome.kind == "done" or progress[3] is None):
+                del self.progress[run.id]
+        if not self._collect_failures:
+            outcome.error = None  # its traceback keeps the handler's variables alive
+        data = self._writer.write(run.id, run.token, outcome, duration, self._limits)
+        self.pending.append(_Report(run, outcome, duration, data, self._collect_failures))
+
+    def _too_large(self, task: str, what: str, size: int, limit: str) -> Outcome:
+        message = (
+            f"{what} has {size:,} bytes, but the broker's limits.{limit} allows {getattr(self._limits, limit):,}; "
+            "store large data elsewhere and pass its location"
+        )
+        self.problems.append(f"attempt failed task={task}: {message}")
+        return Outcome("reject", error_type="result too large", message=message)
+
+    def _sent(self) -> Iterator[_Report]:
+        return (report for _, reports in self._unacknowledged for report in reports)
+
+    def held(self) -> dict[str, tuple[str, int, bool]]:
+        return {each.id: (each.id, each.token, each.duration > 0) for each in (*self._sent(), *self.pending)}
+
+    @property
+    def unconfirmed(self) -> int:
+        return len(self.pending) + sum(len(reports) for _, reports in self._unacknowledged)
+
+    @property
+    def awaits_acknowledgement(self) -> bool:
+        """A handler or a hook waits for an acknowledgement, so the broker must not delay it."""
+        return bool(self._unacknowledged) and self._unacknowledged[0][0] <= self._awaited_frame
+
+    # From the broker.
+
+    def on_acknowledged(self, frame: int) -> None:
+        while self._unacknowledged and self._unacknowledged[0][0] <= frame:
+            self._on_recorded(self._unacknowledged.popleft()[1])
+
+    def _on_recorded(self, reports: list[_Report]) -> None:
+        if self._collect_failures:
+            self.failures += [
+                (each.run, each.outcome) for each in reports if each.run and each.outcome.kind in _FAILURES
+            ]
+
+    def on_refused(self, refusal: pb.Refusal) -> None:
+        """Corrects what the hooks will see of an outcome that the broker did not accept as it was sent."""
+        for report in self._sent() if self._collect_failures else ():
+            if (report.id, report.token) != (refusal.task_id, refusal.fencing_token):
+                continue
+            if refusal.reason == pb.Refusal.REASON_STALE_LEASE:
+                report.run = None
+            elif refusal.reason == pb.Refusal.REASON_INVALID and report.outcome.tasks:
+                report.outcome = Outcome("retry", error_type="enqueue refused", message=refusal.message)
+
+    def on_resumed(self, lost: set[str]) -> None:
+        """Unacknowledged outcomes are resent first. One whose lease has ended arrived before the disconnect."""
+        self._on_recorded([report for report in self._sent() if report.id in lost])
+        self.pending = deque(report for report in (*self._sent(), *self.pending) if report.id not in lost)
+        self._unacknowledged.clear()
+        for task in lost:
+            self.forget(task)
+        for report in self.pending:
+            if report.checkpoint is not None:
+                self.progress[report.id] = (report.token, 0.0, "", report.checkpoint)
+
+    def forget(self, task: str) -> None:
+        self.progress.pop(task, None)
+        self.logs.pop(task, None)
+
+    def on_session_lost(self) -> None:
+        self.pending.clear()
+        self._unacknowledged.clear()
+        self.progress.clear()
+        self.logs.clear()
+        self._next_frame, self._awaited_frame = 1, 0
+
+    # Frames.
+
+    def fill(self, request: pb.WorkRequest, size_max: int, awaited: bool) -> bytes:
+        """Adds what fits into `size_max` bytes, or a single larger part, and serializes the request.
+
+        `awaited`: the request needs a frame number and a prompt acknowledgement even without outcomes.
+        """
+        self._size = request.ByteSize() + _OVERHEAD
+        self._size_max = min(size_max, self._limits.message)
+        self._is_empty = True
+        sent = self._take_outcomes()
+        if self.logs or self.progress:
+            self._take_logs(request)
+            self._take_progress(request)
+            sent += self._take_outcomes()
+        if sent or awaited:
+            request.frame_number = self._next_frame
+            if awaited or (self._collect_failures and any(each.outcome.kind in _FAILURES for each in sent)):
+                self._awaited_frame = self._next_frame
+            self._unacknowledged.append((self._next_frame, sent))
+            self._next_frame += 1
+        return b"".join([request.SerializeToString(), *[report.data for report in sent]])
+
+    def _reserve(self, size: int) -> bool:
+        if self._size + size > (self._limits.message if self._is_empty else self._size_max):
+            return False
+        self._size += size
+        self._is_empty = False
+        return True
+
+    def _take_outcomes(self) -> list[_Report]:
+        taken = []
+        largest = self._limits.message - 2 * _OVERHEAD
+        while self.pending:
+            report = self.pending[0]
+            if len(report.data) > largest:
+                self._shrink(report)
+            if report.id in self.progress or report.id in self.logs or not self._reserve(len(report.data)):
+                break
+            taken.append(self.pending.popleft())
+        return taken
+
+    def _shrink(self, report: _Report) -> None:
+        """Turns a completion into a rejection, or truncates an error to the current limit."""
+        if report.outcome.kind == "done":
+            what = "the result with its follow-up tasks"
+            report.outcome = self._too_large(report.id, what, len(report.data) + 2 * _OVERHEAD, "message")
+        report.data = self._writer.write(report.id, report.token, report.outcome, report.duration, self._limits)
+
+    def _take_logs(self, request: pb.WorkRequest) -> None:
+        for task, (token, lines) in list(self.logs.items()):
+            log = None
+            while lines and self._reserve(len(lines[0][1].encode()) + _OVERHEAD):
+                if log is None:
+                    log = request.log_reports.add(task_id=task, fencing_token=token)
+                time, text = lines.popleft()
+                line = log.lines.add(text=text)
+                line.time.seconds, line.time.nanos = int(time), int(time % 1 * 1e9)
+            if lines:
+                return
+            del self.logs[task]
+
+    def _take_progress(self, request: pb.WorkRequest) -> None:
+        for task, (token, percent, text, checkpoint) in list(self.progress.items()):
+            if checkpoint is not None and len(checkpoint) + REPORT_OVERHEAD > self._limits.message:
+                self.problems.append(
+                    f"checkpoint not saved task={task}: its {len(checkpoint):,} bytes exceed the broker's limits.message"
+                )
+                checkpoint = None
+                self.progress[task] = (token, percent, text, None)
+            if not self._reserve(len(text.encode()) + len(checkpoint or b"") + _OVERHEAD):
+                return
+            del self.progress[task]
+            request.progress_reports.add(
+                task_id=task, fencing_token=token, percent=percent, text=text, checkpoint=checkpoint
+            )

@@ -1,0 +1,74 @@
+"""The HTTP endpoints /healthz and /readyz of a worker."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import logging
+import socket
+import socketserver
+import threading
+from collections.abc import Callable
+from http.server import BaseHTTPRequestHandler
+from typing import Any
+
+from penstock._health import Health
+from penstock.errors import InvalidArgument
+
+_log = logging.getLogger("penstock.worker")
+_SHUTDOWN_POLL = 0.1
+
+
+class Probe(socketserver.ThreadingTCPServer):
+    allow_reuse_address = True
+    daemon_threads = True
+
+    def __init__(self, address: str, health: Callable[[], Health]) -> None:
+        host, _, port = str(address).rpartition(":")
+        if not host or not port.isdecimal() or int(port) > 65_535:
+            raise InvalidArgument(
+                f"health_address: must be HOST:PORT, such as 127.0.0.1:8080, is {address!r}", field="health_address"
+            )
+        self.health = health
+        self.address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        try:
+            super().__init__((host.strip("[]"), int(port)), _Request)
+        except OSError as error:
+            raise InvalidArgument(
+                f"health_address: cannot listen on {address}: {error.strerror}; choose another address",
+                field="health_address",
+            ) from None
+        threading.Thread(target=self.serve_forever, args=(_SHUTDOWN_POLL,), name="penstock-probe", daemon=True).start()
+        _log.info("health probe listening url=http://%s:%d", host, self.server_address[1])
+
+    def handle_error(self, request: Any, client_address: Any) -> None:
+        _log.debug("health request failed", exc_info=True)  # probes often reset their connections
+
+    def close(self) -> None:
+        self.shutdown()
+        self.server_close()
+
+
+class _Request(BaseHTTPRequestHandler):
+    server: Probe
+    timeout = 5
+
+    def do_GET(self) -> None:
+        health = self.server.health()
+        passed = {"/healthz": health.live, "/readyz": health.ready}.get(self.path.partition("?")[0])
+        if passed is None:
+            self.send_error(404, explain="Use /healthz or /readyz")
+            return
+        body = json.dumps(dataclasses.asdict(health)).encode()
+        self.send_response(200 if passed else 503)
+        self.send_header("Content-Type", "application/json")
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        if self.command == "GET":
+            self.wfile.write(body)
+
+    def do_HEAD(self) -> None:
+        self.do_GET()
+
+    def log_message(self, format: str, *args: Any) -> None:
+        _log.debug("health request %r", format % args)

@@ -1,0 +1,119 @@
+"""Turns what a handler returned or raised into the outcome of its attempt. These functions never raise."""
+
+from __future__ import annotations
+
+import os
+import traceback
+from collections.abc import Iterator
+from typing import Any
+
+from penstock._context import Context
+from penstock._handlers import Handler, _WrongPayload
+from penstock._outcome import Cancelled, Decision, Outcome, Reject, Release, Result, Retry, Snooze, clean_middle
+
+_CONTENT_TYPE_MAX = 128
+# For each frame and each message in a traceback, so that no message displaces the frames.
+_TRACE_PART_MAX = 2 << 10
+_LIBRARY = os.path.join(os.path.dirname(__file__), "_")
+
+
+def of_result(handler: Handler, value: Any) -> Outcome:
+    if value is None:
+        return Outcome("done")
+    try:
+        if not isinstance(value, Result):
+            data, content_type = handler.signature.encode_result(value)
+        else:
+            data, content_type = bytes(memoryview(value.data)), value.content_type
+            if len(content_type.encode()) > _CONTENT_TYPE_MAX:
+                raise ValueError(f"content_type: must be at most {_CONTENT_TYPE_MAX} bytes")
+    except BaseException as error:
+        return of_invalid_result(error)
+    return Outcome("done", result=data, content_type=content_type)
+
+
+def of_invalid_result(error: BaseException) -> Outcome:
+    """The work is done, and a retry would only repeat it."""
+    message = f"the handler finished, but its result cannot be stored: {_message(error)}"
+    outcome = Outcome("reject", error_type="result", message=message, surprise=True)
+    outcome.error = error
+    return outcome
+
+
+def of_error(raised: BaseException) -> Outcome:
+    error = _decisive(raised) if isinstance(raised, BaseExceptionGroup) else raised
+    if isinstance(error, Snooze):
+        return Outcome("snooze", delay=error.delay, cool=error.cool)
+    if isinstance(error, Release):
+        return Outcome("release")
+    if isinstance(error, Cancelled):
+        return Outcome("cancelled")
+    outcome = Outcome(
+        "reject" if isinstance(error, Reject) else "retry",
+        error_type=type(error).__qualname__,
+        message=_message(error),
+    )
+    outcome.error = raised
+    if isinstance(error, _WrongPayload):
+        outcome.error_type, outcome.surprise = "payload", True
+    elif not isinstance(error, Decision):
+        outcome.detail, outcome.surprise = _trace(raised), True
+    else:
+        if isinstance(error, Retry):
+            outcome.delay, outcome.cool = error.delay, error.cool
+        if (cause := error.__cause__) is not None:
+            outcome.error_type = type(cause).__qualname__
+            outcome.message = outcome.message or _message(cause)
+            outcome.detail = _trace(cause)
+        if error is not raised:
+            outcome.detail = _trace(raised)
+    return outcome
+
+
+def settle(context: Context, outcome: Outcome) -> Outcome:
+    """Adds the follow-up tasks. A handler that was asked to stop counts as cancelled unless it finished its work."""
+    if outcome.kind == "done":
+        outcome.tasks = context._tasks
+        return outcome
+    reason = context.cancel_reason
+    if reason is None or outcome.finished_work:
+        return outcome
+    return Outcome("release" if reason == "shutdown" else "cancelled")
+
+
+def _decisive(group: BaseExceptionGroup[BaseException]) -> BaseException:
+    """The member that decides for a group: a Reject, else a Retry, else an ordinary exception, else the first."""
+    return min(
+        _leaves(group),
+        key=lambda each: (not isinstance(each, Reject), not isinstance(each, Retry), isinstance(each, Decision)),
+    )
+
+
+def _leaves(error: BaseException) -> Iterator[BaseException]:
+    stack = [error]
+    while stack:
+        if isinstance(error := stack.pop(), BaseExceptionGroup):
+            stack += reversed(error.exceptions)
+        else:
+            yield error
+
+
+def _message(error: BaseException) -> str:
+    for render in (str, repr):
+        try:
+            return render(error)
+        except BaseException:  # the application's __str__ is faulty; try the next form
+            continue
+    return f"<unprintable {type(error).__qualname__}>"
+
+
+def _trace(error: BaseException) -> str:
+    """The traceback without the library's leading frames."""
+    trace = error.__traceback__
+    while trace is not None and trace.tb_next is not None and trace.tb_frame.f_code.co_filename.startswith(_LIBRARY):
+        trace = trace.tb_next
+    try:
+        parts = traceback.format_exception(type(error), error, trace)
+    except BaseException:  # such as a __getattr__ that raises KeyError for __notes__
+        parts = [*traceback.format_tb(trace), f"{type(error).__qualname__}: {_message(error)}\n"]
+    return "".join(clean_middle(part, _TRACE_PART_MAX) for part in parts)

@@ -1,0 +1,157 @@
+"""Handlers in child processes."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from penstock import default_client
+from worker_support import PATIENCE, death_of, is_running, python, until, worker_command
+
+pytestmark = pytest.mark.usefixtures("penstock_broker")
+
+
+def test_a_child_runs_exactly_what_was_registered(tmp_path: Path) -> None:
+    source = """
+        import functools, penstock
+        worker = penstock.Worker(queues=["q"], concurrency=1)
+        def bare(function): return lambda: f"({function()})"
+        def wrapping(function): return functools.wraps(function)(bare(function))
+        @worker.handler("below", processes=True)
+        @wrapping
+        def below(): return "below"
+        @wrapping
+        @worker.handler("above", processes=True)
+        def above(): return "above"
+        @worker.task("bare", processes=True)
+        @bare
+        def unnamed(): return "bare"
+        @worker.task(processes=True)
+        def named(): return named.type
+        @worker.task("save", processes=True)
+        def save(context: penstock.Context):
+            try: context.save_checkpoint(bytes(100_000))
+            except penstock.Error as error: return error.limit
+        if __name__ == "__main__":
+            worker.handler("guarded", processes=True)(lambda: None)
+            worker.run()
+    """
+    expected = {
+        "below": "(below)",
+        "above": "above",
+        "bare": "(bare)",
+        "app.named": "app.named",
+        "save": "limits.checkpoint",
+    }
+    with python(tmp_path, source):
+        client = default_client()
+        assert {type: client.enqueue("q", type, max_attempts=1).wait(PATIENCE) for type in expected} == expected
+        assert "register it outside `if __name__" in death_of(client.enqueue("q", "guarded", max_attempts=1))[1]
+
+
+def test_a_child_is_set_up_like_the_worker(tmp_path: Path) -> None:
+    (tmp_path / "config.py").write_text("INSTALLED_APPS = ['django.contrib.contenttypes']")
+    (tmp_path / "jobs.py").write_text(
+        "import logging\n"
+        "from django.contrib.contenttypes.models import ContentType\n"
+        "steps = []\n"
+        "def job(): logging.info('steps %s', steps)\n"
+    )
+    source = """
+        import contextlib, os, django, penstock
+        os.environ["DJANGO_SETTINGS_MODULE"] = "config"
+        django.setup()
+        import jobs
+        jobs.steps.append("import")
+        worker = penstock.Worker(queues=["q"])
+        worker.task("t", processes=True)(jobs.job)
+        worker.on_start(lambda: jobs.steps.append("hook"))
+        worker.on_stop(lambda: print("stopped after", jobs.steps[-1]))
+        for name in "ab":
+            worker.use(lambda context, name=name: contextlib.nullcontext(jobs.steps.append(name)))
+    """
+    with worker_command(tmp_path, source) as worker:
+        task = default_client().enqueue("q", "t")
+        worker.read_until(f"[{task}] root: steps ['import', 'hook', 'a', 'b']")
+        worker.terminate()
+        worker.read_until("stopped after b")
+        worker.read_until("stopped after hook")
+        assert worker.wait() == 0
+
+
+def test_programs_end_with_their_handlers_process(tmp_path: Path) -> None:
+    source = """
+        import ctypes, os, time, penstock
+        worker = penstock.Worker(queues=["q"])
+        def handler(context: penstock.Context, how: str):
+            if (pid := os.fork()) == 0:
+                time.sleep(300)
+                os._exit(0)
+            try:
+                print("forked", pid)
+                if how == "crash": os._exit(3)
+                (time if how == "sleep" else ctypes.PyDLL(None)).sleep(300)
+            except penstock.Cancelled:
+                print("interrupted:", context.cancel_reason)
+                raise
+        worker.handler("patient", processes=True, kill_grace=300)(handler)
+        worker.handler("hasty", processes=True, kill_grace=0.01)(handler)
+    """
+    client = default_client()
+
+    def start(type: str, how: str) -> tuple[str, int]:
+        return client.enqueue("q", type, how, max_attempts=1), int(worker.read_until("forked").split()[1])
+
+    def await_end(pid: int) -> None:
+        until(lambda: not is_running(pid))
+
+    with worker_command(tmp_path, source) as worker:
+        task, pid = start("patient", "sleep")
+        client.cancel(task)
+        worker.read_until("interrupted: cancelled")
+        await_end(pid)
+        task, pid = start("hasty", "hold the interpreter lock")
+        client.cancel(task)
+        await_end(pid)
+        task, pid = start("patient", "crash")
+        assert "exit code 3" in death_of(task)[1]
+        await_end(pid)
+        _, pid = start("patient", "hold the interpreter lock")
+        worker.kill()
+        await_end(pid)
+
+
+def test_no_child_inherits_signal_handlers_or_masks(tmp_path: Path) -> None:
+    source = """
+        import multiprocessing, subprocess, time, penstock
+        worker = penstock.Worker(queues=["q"])
+        def handler():
+            forked = multiprocessing.get_context("fork").Process(target=time.sleep, args=[60])
+            forked.start()
+            forked.terminate()
+            forked.join()
+            program = subprocess.Popen(["sleep", "60"])
+            program.terminate()
+            return forked.exitcode, program.wait()
+        worker.handler("thread")(handler)
+        worker.handler("process", processes=True)(handler)
+    """
+    with worker_command(tmp_path, source):
+        for type in ("thread", "process"):
+            assert default_client().enqueue("q", type).wait(PATIENCE) == [-15, -15]
+
+
+def test_children_are_recycled_by_tasks_and_by_memory(tmp_path: Path) -> None:
+    source = """
+        import os, penstock
+        worker, leak = penstock.Worker(queues=["q"]), []
+        @worker.handler("t")
+        def handler(mebibytes: int):
+            leak.append(b"x" * (mebibytes << 20))
+            return os.getpid()
+    """
+    with worker_command(tmp_path, source, "--processes=1", "--max-tasks-per-child=2", "--max-memory-per-child=150MiB"):
+        pids = [default_client().enqueue("q", "t", size, max_attempts=1).wait(PATIENCE) for size in (0, 0, 150, 0)]
+        assert [pids.index(pid) for pid in pids] == [0, 0, 2, 3]
+        until(lambda: not any(map(is_running, pids[:3])))
