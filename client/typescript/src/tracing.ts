@@ -58,8 +58,6 @@ function addHeaders(task: WithHeaders, trace: Record<string, string>): void {
 export interface SendSpan {
   /** Adds the trace context to a task's headers. */
   inject: (task: WithHeaders) => void;
-  /** For the headers of the tasks, from which their handlers go on with the trace. */
-  headers: Record<string, string>;
   end: (error: unknown, taskId?: string) => void;
 }
 
@@ -82,7 +80,6 @@ export function traceSend(queue: string, type: string, count: number): SendSpan 
   const headers: Record<string, string> = {};
   propagation.inject(trace.setSpan(context.active(), span), headers);
   return {
-    headers,
     inject: (task) => addHeaders(task, headers),
     end: (error, taskId) => {
       if (taskId !== undefined) span.setAttribute('messaging.message.id', taskId);

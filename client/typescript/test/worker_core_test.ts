@@ -29,6 +29,7 @@ class Rig {
         prefetch: 0,
         prefetchMost: 0,
         lease,
+        confirmDeaths: true,
         reconnect: { min: 100, max: 10_000 },
         typeLimits: {},
         batchWaits: {},
@@ -40,10 +41,13 @@ class Rig {
   }
 
   /** The place of a new delivery; -1: it is not wanted. */
-  deliver(id: string, { now = 0, type = 'work', runTimeout = 0 } = {}): number {
+  deliver(id: string, { now = 0, type = 'work', runTimeout = 0, lastAttempt = false } = {}): number {
     const w = new Writer();
     encodeTaskStart(w, { taskId: id, fencingToken: ++this.token });
-    return this.core.onDelivery({ id, lease: Buffer.from(w.written()), type, runTimeout }, now, this.cancels) ?? -1;
+    return (
+      this.core.onDelivery({ id, lease: Buffer.from(w.written()), type, runTimeout, lastAttempt }, now, this.cancels) ??
+      -1
+    );
   }
 
   begin(index: number, now = 0): boolean {
@@ -62,7 +66,7 @@ class Rig {
   request(now = 0): WorkRequest | undefined {
     if (!this.core.wantsRequest(now)) return undefined;
     const w = new Writer();
-    this.core.writeRequest(w, now, 1 << 20);
+    this.core.writeRequest(w, now);
     return decodeWorkRequest(new Reader(w.written()), w.pos);
   }
 }
@@ -116,7 +120,7 @@ test('outcomes are told until they are acknowledged, before newer ones', () => {
   const request = rig.request(3)!;
   assert.deepEqual(outcomeOf(request), ['a completed', 'b completed']);
   assert.equal(rig.core.settled, false);
-  rig.core.onAcknowledged(request.frameNumber);
+  rig.core.onAcknowledged(request.frameNumber, 3);
   assert.equal(rig.core.settled, true);
 });
 

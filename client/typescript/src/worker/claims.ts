@@ -1,20 +1,22 @@
 // Who has a task that was delivered: the thread that talks to the broker may take it back until the main thread begins
 // its handler. Both see the same memory, so that a main thread that is blocked by a handler holds up nobody.
+import { performance } from '../timers';
 
 const free = 0;
 const waiting = 1;
-const started = 2;
-const takenBack = 3;
+const takenBack = 2;
+const started = 3;
+const finished = 4;
+const timedOut = 5;
 
 export interface ClaimsMemory {
   states: SharedArrayBuffer;
   starts: SharedArrayBuffer;
 }
 
-/** Milliseconds on a clock that all threads of a process share. */
-export function now(): number {
-  const [seconds, nanos] = process.hrtime();
-  return seconds * 1000 + nanos / 1e6;
+/** When this thread's `performance.now()` was zero, on a monotonic clock that all threads of the process share. */
+export function clockOrigin(): number {
+  return process.uptime() * 1000 - performance.now();
 }
 
 export class Claims {
@@ -51,9 +53,19 @@ export class Claims {
     return Atomics.compareExchange(this.states, index, waiting, takenBack) === waiting;
   }
 
+  /** The main thread ends a handler. False: the attempt has timed out before. */
+  finish(index: number): boolean {
+    return Atomics.compareExchange(this.states, index, started, finished) === started;
+  }
+
+  /** The thread fails an attempt for its run timeout. False: its handler has ended before. */
+  timeOut(index: number): boolean {
+    return Atomics.compareExchange(this.states, index, started, timedOut) === started;
+  }
+
   /** When the handler began; undefined: it has not. */
   startOf(index: number): number | undefined {
-    return Atomics.load(this.states, index) === started ? this.starts[index] : undefined;
+    return Atomics.load(this.states, index) >= started ? this.starts[index] : undefined;
   }
 
   isTakenBack(index: number): boolean {

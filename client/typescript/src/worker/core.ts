@@ -2,16 +2,16 @@
 // timed out, what to hand back. Session does as it says.
 //
 // A task is ours from its delivery until its outcome is decided. A handler that still runs by then (its time was up, its
-// lease is lost, the worker ends) is given up: it keeps its slot until it ends, and what it returns is nobody's business.
+// lease is lost, the worker ends) is given up: its result is ignored, and it keeps its slot until it ends or is found stuck.
 import { decodeTaskStart, encodeTaskOutcome, type HeldTaskInit } from '../gen/messages';
 import { backoff } from '../rpc/pause';
-import { showMillis } from '../span';
 import { Reader, Writer, type Wide } from '../wire';
 import type { Claims } from './claims';
-import { Outbox, type Lease } from './outbox';
-import type { CancelReason } from './outcomes';
+import { Confirmations } from './confirmations';
+import { Outbox, partBytes, type Lease } from './outbox';
+import { timeoutMessage, type CancelReason } from './outcomes';
 import { Prefetch } from './prefetch';
-import { defaultLimits, outcomeDone, type CoreOptions, type Limits } from './protocol';
+import { defaultLimits, outcomeDead, outcomeDone, type CoreOptions, type Limits, type ToMain } from './protocol';
 
 /** That a request may ask for. */
 const creditMax = 10_000;
@@ -24,12 +24,21 @@ const shortRun = 20;
 const startWait = 100;
 /** A task that waits here for so long may start sooner elsewhere. */
 const waitMax = 1000;
+const frameBytes = 1 << 20;
+/** The lowest limits.message that a broker can have. */
+const safeFrameBytes = 128 << 10;
+/** Stands for the Hello where a frame's number is expected. */
+const helloFrame = 0;
+/** A stream that ends sooner counts as a failure, but the backoff for those stays well within the session grace of 3 s. */
+const stableTime = 1000;
+const flapsMax = 4;
 
 export interface Delivery {
   id: string;
   lease: Lease;
   type: string;
   runTimeout: number;
+  lastAttempt: boolean;
 }
 
 /** A delivery, from its coming until the main thread has given its place back. */
@@ -43,6 +52,8 @@ interface Run extends Delivery {
   waitingSince: number;
   logBytes: number;
   stuck: boolean;
+  /** Its slot was given to other tasks. */
+  replaced: boolean;
   percent: number;
   text: string;
   checkpoint: Uint8Array | undefined;
@@ -62,7 +73,13 @@ export class WorkerCore {
   draining = false;
   /** Tasks in the main thread's queue were taken back since this was last set to false. */
   tookBack = false;
-  private readonly outbox = new Outbox();
+  /** The broker has credit that this busy worker cannot serve. Only a new stream revokes credit. */
+  wantsNewStream = false;
+  /** For the main thread; the session takes them out. */
+  readonly messages: ToMain[] = [];
+  private readonly outbox = new Outbox((text) => this.messages.push({ kind: 'notice', text }));
+  /** Last attempts whose handlers run only once the broker has recorded their start. */
+  private readonly unconfirmed = new Confirmations<Run>();
   private readonly prefetch: Prefetch;
   private readonly runs: (Run | undefined)[] = [];
   private readonly freePlaces: number[];
@@ -72,6 +89,8 @@ export class WorkerCore {
   private connected = false;
   private drainingTold = false;
   private failures = 0;
+  private flaps = 0;
+  private welcomeTime: number | undefined;
   private lastSent = 0;
   /** Granted, and not delivered yet. */
   private outstanding = 0;
@@ -99,7 +118,7 @@ export class WorkerCore {
     this.freePlaces = Array.from({ length: claims.size }, (_, index) => claims.size - 1 - index);
   }
 
-  /** Handlers that run, given up or not. */
+  /** Handlers that run, given up or not, without those whose slots were replaced. */
   get running(): number {
     return this.started;
   }
@@ -114,6 +133,22 @@ export class WorkerCore {
     return this.tasks.size === 0 && this.settled;
   }
 
+  /** Something waits for an acknowledgement, so it must not be late. */
+  get awaitsAcknowledgement(): boolean {
+    return this.unconfirmed.size > 0 || this.outbox.deaths.size > 0;
+  }
+
+  get hasTimedOutHandlers(): boolean {
+    return this.runs.some((run) => run?.stuck);
+  }
+
+  /** Some attempt is still within its run timeout. */
+  hasTimeLeft(now: number): boolean {
+    return [...this.tasks.values()].some(
+      ({ start, runTimeout }) => start !== undefined && (runTimeout === 0 || start + runTimeout > now),
+    );
+  }
+
   // --- the connection ---
 
   /** What a Hello tells of tasks held from before. */
@@ -125,6 +160,7 @@ export class WorkerCore {
     }
     for (const run of this.tasks.values()) {
       held.set(run.id, { taskId: run.id, fencingToken: tokenOf(run.lease), started: this.hasBegun(run) });
+      this.unconfirmed.sent(run, helloFrame);
     }
     return [...held.values()];
   }
@@ -138,6 +174,8 @@ export class WorkerCore {
   ): Cancel[] {
     this.connected = true;
     this.failures = 0;
+    this.welcomeTime = now;
+    this.wantsNewStream = false;
     this.lease = lease;
     this.lastSent = now;
     this.outstanding = 0;
@@ -147,14 +185,16 @@ export class WorkerCore {
     const cancels = resumed ? [] : this.onSessionLost();
     for (const id of lost) {
       this.outbox.forget(id, true);
+      this.denyDeath(id);
       this.lose(id, cancels);
     }
     this.outbox.repeatCheckpoints();
     for (const run of this.tasks.values()) {
       if (run.percent !== 0 || run.text !== '' || run.checkpoint !== undefined) this.tellProgress(run, run.checkpoint);
     }
-    this.stuckChanged = this.runs.some((run) => run?.stuck);
+    this.stuckChanged = this.hasTimedOutHandlers;
     for (const id of toCancel) this.onCancelled(id, cancels);
+    this.confirmStarts(helloFrame, now);
     return cancels;
   }
 
@@ -166,13 +206,26 @@ export class WorkerCore {
   onSessionLost(): Cancel[] {
     const cancels: Cancel[] = [];
     for (const id of [...this.tasks.keys()]) this.lose(id, cancels);
+    this.settleDeaths(Infinity, false);
     this.outbox.clear();
     this.starts = [];
     return cancels;
   }
 
-  reconnectPause(): number {
-    return backoff(this.options.reconnect, ++this.failures);
+  reconnectPause(now: number): number {
+    const { welcomeTime } = this;
+    this.welcomeTime = undefined;
+    this.failures++;
+    if (welcomeTime === undefined) return backoff(this.options.reconnect, this.failures);
+    this.flaps = now - welcomeTime < stableTime ? Math.min(this.flaps + 1, flapsMax) : 0;
+    return backoff(this.options.reconnect, this.flaps);
+  }
+
+  /** Writes the last request of a stream that is about to be replaced, and returns its frame number. */
+  writeLastRequest(w: Writer): number {
+    this.wantsNewStream = false;
+    this.connected = false;
+    return this.outbox.writeNumber(w);
   }
 
   // --- from the broker ---
@@ -190,6 +243,7 @@ export class WorkerCore {
       lease: task.lease,
       type: task.type,
       runTimeout: task.runTimeout,
+      lastAttempt: task.lastAttempt,
       index: index ?? -1,
       ours: true,
       start: undefined,
@@ -197,6 +251,7 @@ export class WorkerCore {
       waitingSince: now + (this.options.batchWaits[task.type] ?? 0),
       logBytes: 0,
       stuck: false,
+      replaced: false,
       percent: 0,
       text: '',
       checkpoint: undefined,
@@ -213,16 +268,21 @@ export class WorkerCore {
     return index;
   }
 
-  onAcknowledged(frame: number): void {
+  /** Comes after the refusals of the same response. */
+  onAcknowledged(frame: number, now: number): void {
     this.outbox.acknowledged(frame);
+    this.confirmStarts(frame, now);
+    this.settleDeaths(frame, true);
   }
 
   onStale(id: string, token: Wide, cancels: Cancel[]): void {
+    this.denyDeath(id);
     const run = this.tasks.get(id);
     if (run !== undefined && tokenOf(run.lease) === token) this.lose(id, cancels);
   }
 
   onCancelled(id: string, cancels: Cancel[]): void {
+    this.denyDeath(id);
     const run = this.tasks.get(id);
     if (run === undefined) return;
     if (this.takeBack(run, cancelled)) return;
@@ -242,7 +302,9 @@ export class WorkerCore {
     this.hasBegun(run);
     this.prefetch.onFinish(now);
     this.stalled = false;
-    this.started--;
+    if (!run.replaced) this.started--;
+    if (run.lastAttempt) this.unconfirmed.delete(run);
+    if (kind === outcomeDead) this.expectDeath(run);
     if (run.ours) {
       const duration = Math.max(now - run.start!, 0.001);
       this.shortRunsInRow = duration < shortRun ? Math.min(this.shortRunsInRow + 1, shortRuns) : 0;
@@ -250,11 +312,24 @@ export class WorkerCore {
       this.report(run, bytes, from, to, kind === outcomeDone, duration);
       this.tasks.delete(run.id);
     } else {
-      this.givenUp--;
+      if (!run.replaced) this.givenUp--;
       this.stuckChanged ||= run.stuck;
       this.creditDue = true;
     }
     this.freePlace(run);
+  }
+
+  /** Gives the slot of a handler that was given up to other tasks. */
+  onStuck(index: number): void {
+    const run = this.runs[index]!;
+    this.stuckChanged ||= !run.stuck;
+    run.stuck = true;
+    run.replaced = true;
+    this.started--;
+    this.givenUp--;
+    if (this.isLimited(run.type)) add(this.heldTypes, run.type, -1);
+    this.stalled = false;
+    this.creditDue = true;
   }
 
   /** The main thread has found that a task in its queue was taken back. */
@@ -300,8 +375,10 @@ export class WorkerCore {
           this.nextDeadline = Math.min(this.nextDeadline, run.deadline);
           continue;
         }
+        if (!this.claims.timeOut(run.index)) continue;
+        if (run.lastAttempt) this.expectDeath(run);
         const w = new Writer();
-        const message = `the attempt did not end within its run timeout of ${showMillis(run.runTimeout)}`;
+        const message = timeoutMessage(run.runTimeout);
         encodeTaskOutcome(w, { failed: { error: { type: 'timeout', message } } });
         this.report(run, w.buffer, 0, w.pos, false, now - run.start!);
         this.giveUp(run, true);
@@ -313,7 +390,9 @@ export class WorkerCore {
     if (surplus > 0) {
       this.prefetch.reset();
       this.stalled = true;
-      for (const run of [...this.waiting].slice(this.prefetch.least)) this.takeBack(run, released);
+      for (const run of [...this.waiting].slice(this.prefetch.least)) {
+        if (this.takeBack(run, released) && this.outstanding > 0) this.wantsNewStream = true;
+      }
     }
     return cancels;
   }
@@ -324,7 +403,7 @@ export class WorkerCore {
     next = Math.min(next, this.nextDeadline);
     if (this.starts.length > 0 && this.connected) next = Math.min(next, this.startsDue);
     // The main thread tells of what it begins, but not while runs are short.
-    if (this.waiting.size > 0) next = Math.min(next, now + (this.claims.wantsStarts ? waitMax : startWait));
+    if (this.waiting.size > 0) next = Math.min(next, now + (this.claims.wantsStarts ? waitMax / 4 : startWait));
     return next;
   }
 
@@ -365,8 +444,10 @@ export class WorkerCore {
     );
   }
 
-  /** Writes what there is to tell, about `bytes` of it, as a WorkRequest. */
-  writeRequest(w: Writer, now: number, bytes: number): void {
+  /** Writes as much of what there is to tell as fits one WorkRequest. */
+  writeRequest(w: Writer, now: number): void {
+    const limit = this.limits.message;
+    const target = limit === Infinity ? safeFrameBytes : Math.min(limit, frameBytes);
     this.lastSent = now;
     const credit = this.freeCredit();
     this.outstanding += credit;
@@ -376,16 +457,6 @@ export class WorkerCore {
       w.varint(credit);
     }
     if (credit > 0 || !this.draining) this.writeTypeCredits(w);
-    for (const run of this.starts) {
-      // What has ended meanwhile tells its start with its outcome.
-      if (!run.ours) continue;
-      w.tag(34);
-      const at = w.begin();
-      w.copy(run.lease);
-      w.end(at);
-    }
-    this.starts = [];
-    this.outbox.write(w, bytes);
     if (this.stuckChanged) {
       for (const run of this.runs) {
         if (!run?.stuck) continue;
@@ -401,6 +472,49 @@ export class WorkerCore {
       w.varint(1);
     }
     this.drainingTold = this.draining;
+    const numbered = this.writeStarts(w, target);
+    this.outbox.write(w, target, limit, numbered);
+  }
+
+  /** True: one of them waits for the frame's acknowledgement. */
+  private writeStarts(w: Writer, target: number): boolean {
+    let numbered = false;
+    let count = 0;
+    for (const run of this.starts) {
+      if (w.pos + partBytes > target) break;
+      count++;
+      // What has ended meanwhile tells its start with its outcome.
+      if (!run.ours) continue;
+      w.tag(34);
+      const at = w.begin();
+      w.copy(run.lease);
+      w.end(at);
+      if (!this.unconfirmed.has(run)) continue;
+      this.unconfirmed.sent(run, this.outbox.frameNumber);
+      numbered = true;
+    }
+    this.starts = this.starts.slice(count);
+    return numbered;
+  }
+
+  private confirmStarts(frame: number, now: number): void {
+    const runs = this.unconfirmed.takeUpTo(frame);
+    for (const run of runs) this.startClock(run, now);
+    if (runs.length > 0) this.messages.push({ kind: 'confirmed', indexes: runs.map(({ index }) => index) });
+  }
+
+  private expectDeath({ id, ours }: Run): void {
+    if (!this.options.confirmDeaths) return;
+    if (ours) this.outbox.deaths.add(id);
+    else this.messages.push({ kind: 'death', id, confirmed: false });
+  }
+
+  private denyDeath(id: string): void {
+    if (this.outbox.deaths.delete(id)) this.messages.push({ kind: 'death', id, confirmed: false });
+  }
+
+  private settleDeaths(frame: number, confirmed: boolean): void {
+    for (const id of this.outbox.deaths.takeUpTo(frame)) this.messages.push({ kind: 'death', id, confirmed });
   }
 
   private writeTypeCredits(w: Writer): void {
@@ -441,14 +555,19 @@ export class WorkerCore {
     this.waiting.delete(run);
     this.started++;
     run.start = start;
-    if (run.runTimeout > 0) {
-      run.deadline = start + run.runTimeout;
-      this.nextDeadline = Math.min(this.nextDeadline, run.deadline);
-    }
-    const short = this.shortRunsInRow >= shortRuns;
-    if (this.starts.length === 0) this.startsDue = short ? start + startWait : start;
+    if (run.lastAttempt) this.unconfirmed.add(run);
+    else this.startClock(run, start);
+    const due = this.shortRunsInRow >= shortRuns && !run.lastAttempt ? start + startWait : start;
+    this.startsDue = this.starts.length === 0 ? due : Math.min(this.startsDue, due);
     this.starts.push(run);
     return true;
+  }
+
+  private startClock(run: Run, start: number): void {
+    run.start = start;
+    if (run.runTimeout === 0) return;
+    run.deadline = start + run.runTimeout;
+    this.nextDeadline = Math.min(this.nextDeadline, run.deadline);
   }
 
   private onStartsByTime(): void {
@@ -481,6 +600,7 @@ export class WorkerCore {
   /** Ends our holding of a task whose handler goes on. */
   private giveUp(run: Run, stuck: boolean): void {
     run.ours = false;
+    this.unconfirmed.delete(run);
     run.stuck = stuck;
     run.deadline = Infinity;
     this.stuckChanged ||= stuck;
@@ -499,7 +619,7 @@ export class WorkerCore {
   }
 
   private freePlace(run: Run): void {
-    if (this.isLimited(run.type)) add(this.heldTypes, run.type, -1);
+    if (this.isLimited(run.type) && !run.replaced) add(this.heldTypes, run.type, -1);
     this.runs[run.index] = undefined;
     this.claims.free(run.index);
     this.freePlaces.push(run.index);

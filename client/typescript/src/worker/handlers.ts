@@ -1,9 +1,7 @@
-// The handlers of a worker, and how each is called.
-import { invalidField, shown } from '../errors';
-import { decodeValue, type Codecs } from '../payload';
+// The types of handlers and their options.
+import type { ScheduleChange, ScheduleTimes } from '../admin_types';
 import type { Span } from '../span';
 import type { AnyTasks, PayloadOf, ResultOf, TaskMap } from '../task_types';
-import { RejectError } from './outcomes';
 import type { TaskContext } from './task_context';
 
 export type Handler<Payload = unknown, Result = unknown, Types extends TaskMap<Types> = AnyTasks> = (
@@ -22,24 +20,33 @@ export type Middleware<Types extends TaskMap<Types> = AnyTasks> = (
   next: () => Promise<unknown>,
 ) => unknown;
 
-export interface HandlerOptions {
+/** A schedule that is declared beside its handler. It needs either `cron` or `interval`. */
+export type Periodic<Payload = unknown> = Pick<ScheduleTimes, 'cron' | 'interval' | 'timeZone'> &
+  Pick<ScheduleChange, 'overlap' | 'catchUp'> & {
+    /** The schedule's name. Default: `QUEUE/TYPE`. */
+    name?: string;
+    /** Default: the queue of the task definition, or else the worker's only queue. */
+    queue?: string;
+  } & (undefined extends Payload
+    ? { payload?: Payload }
+    : object extends Payload
+      ? { payload?: Payload }
+      : { payload: Payload });
+
+export interface HandlerOptions<Payload = unknown> {
   /** Tasks of this type that run at once in this worker. Default: as many as the worker's concurrency allows. */
   concurrency?: number;
+  /** The worker creates or updates these schedules when it starts. */
+  periodic?: Periodic<Payload> | readonly Periodic<Payload>[];
+  /** Runs the handler and its middleware in a child process; see the worker's option `sandbox`. */
+  sandboxed?: boolean;
 }
 
-export interface BatchOptions extends HandlerOptions {
+export interface BatchOptions<Payload = unknown> extends Omit<HandlerOptions<Payload>, 'sandboxed'> {
   /** Tasks that the handler gets at most. Default: the worker's concurrency. */
   maxSize?: number;
   /** How long a task waits for company. Default 10 ms, at most 10 s. */
   maxWait?: Span;
-}
-
-export interface Registered {
-  type: string;
-  options: BatchOptions;
-  /** Runs one task. */
-  handler?: Handler;
-  batch?: BatchHandler;
 }
 
 export type HandlerFor<Types extends TaskMap<Types>, Type extends keyof Types> = Handler<
@@ -47,78 +54,3 @@ export type HandlerFor<Types extends TaskMap<Types>, Type extends keyof Types> =
   ResultOf<Types, Type>,
   Types
 >;
-
-/** The payload as the handler gets it. One that cannot be read will not get better: the task is rejected. */
-export function payloadOf(task: TaskContext, codecs: Codecs | undefined): unknown {
-  try {
-    return decodeValue(task.payloadBytes, task.contentType, codecs?.[task.type]?.payload);
-  } catch (error) {
-    const problem = error instanceof Error ? error.message : shown(error);
-    throw new RejectError(`the payload cannot be read: ${problem}`, { cause: error });
-  }
-}
-
-/** Calls a handler through the middleware, the first one outermost. */
-export function callThrough(middleware: readonly Middleware[], task: TaskContext, handler: () => unknown): unknown {
-  const enter = (layer: number): unknown => {
-    const wrap = middleware[layer];
-    return wrap === undefined ? handler() : wrap(task, () => Promise.resolve().then(() => enter(layer + 1)));
-  };
-  return enter(0);
-}
-
-/**
- * Calls a batch handler through the middleware of each task. All of them are entered before the handler is called, and
- * each sees the result of its own task.
- */
-export async function callBatch(
-  batch: BatchHandler,
-  middleware: readonly Middleware[],
-  tasks: readonly { payload: unknown; task: TaskContext }[],
-): Promise<PromiseSettledResult<unknown>[]> {
-  const entered: { payload: unknown; task: TaskContext }[] = [];
-  let call: () => void = () => undefined;
-  const results = new Promise<readonly unknown[]>((resolve) => {
-    call = () => resolve(entered.length === 0 ? [] : resultsOf(batch, entered));
-  });
-  let outside = tasks.length;
-  const arrive = (): void => {
-    if (--outside === 0) call();
-  };
-  const runs = tasks.map(async (item) => {
-    let arrived = false;
-    try {
-      return await callThrough(middleware, item.task, async () => {
-        if (arrived) throw new Error('a middleware called next() twice, which a batch does not allow');
-        arrived = true;
-        const place = entered.push(item) - 1;
-        arrive();
-        const result = (await results)[place];
-        if (result instanceof Error) throw result;
-        return result;
-      });
-    } finally {
-      // It ended in the middleware: the others still have to go.
-      if (!arrived) arrive();
-    }
-  });
-  return Promise.allSettled(runs);
-}
-
-async function resultsOf(
-  batch: BatchHandler,
-  tasks: readonly { payload: unknown; task: TaskContext }[],
-): Promise<readonly unknown[]> {
-  const results: unknown = await batch(tasks);
-  if (Array.isArray(results) && results.length === tasks.length) return results as unknown[];
-  const count = Array.isArray(results) ? `${results.length} results` : shown(results);
-  throw new Error(
-    `the batch handler returned ${count} for ${tasks.length} tasks; it has to return an array with one for each`,
-  );
-}
-
-export function checkCount(value: number | undefined, field: string, max: number): void {
-  if (value !== undefined && (!Number.isInteger(value) || value < 1 || value > max)) {
-    throw invalidField(field, `must be 1 to ${max}, is ${shown(value)}`);
-  }
-}

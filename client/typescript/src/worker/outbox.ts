@@ -1,6 +1,9 @@
 // What a worker has to tell the broker of its tasks: outcomes, which are repeated until they are acknowledged, and what
 // handlers said before, which goes first.
-import type { Writer } from '../wire';
+import { encodeTaskOutcome } from '../gen/messages';
+import { Writer } from '../wire';
+import { Confirmations } from './confirmations';
+import { cut } from './text';
 
 // Fields of WorkRequest and its parts.
 const outcomesTag = 42;
@@ -8,8 +11,17 @@ const progressTag = 50;
 const logsTag = 58;
 const frameNumberTag = 72;
 
-/** What one more part of a frame takes besides its texts. */
-const partBytes = 64;
+/** An upper bound on what a part of a frame takes besides its content, the frame's number included. */
+export const partBytes = 128;
+
+/** Why an outcome of this size can never be sent; undefined if it fits. */
+export function oversizeProblem(size: number, messageBytes: number): string | undefined {
+  if (size + 2 * partBytes <= messageBytes) return undefined;
+  return (
+    `the outcome has ${size} bytes, follow-up tasks included, and does not fit the broker's limits.message of ` +
+    `${messageBytes} bytes; enqueue the tasks with a client, or raise the limit`
+  );
+}
 
 /** The fields task_id and fencing_token as they came: all that is told of a task begins with the same two. */
 export type Lease = Uint8Array;
@@ -40,11 +52,20 @@ interface Log {
 }
 
 export class Outbox {
+  /** Ids of tasks that are dead once their outcomes are acknowledged. */
+  readonly deaths = new Confirmations<string>();
   private pending: Outcome[] = [];
   private unacknowledged: { number: number; outcomes: Outcome[] }[] = [];
   private readonly progress = new Map<string, Progress>();
   private readonly logs = new Map<string, Log>();
   private nextFrame = 1;
+
+  constructor(private readonly warn: (text: string) => void) {}
+
+  /** The number that the next numbered frame gets. */
+  get frameNumber(): number {
+    return this.nextFrame;
+  }
 
   get empty(): boolean {
     return this.pending.length === 0 && this.progress.size === 0 && this.logs.size === 0;
@@ -86,6 +107,7 @@ export class Outbox {
 
   /** On a new stream all is told again, before anything newer. */
   repeat(): void {
+    this.deaths.onNewStream();
     this.pending = this.outcomes();
     this.unacknowledged = [];
   }
@@ -113,31 +135,56 @@ export class Outbox {
     this.nextFrame = 1;
   }
 
-  /** Writes about `bytes` of what there is to tell; or one outcome, however large, with a quarter of them. */
-  write(w: Writer, bytes: number): void {
+  /**
+   * Fills the frame in `w` up to `target` bytes. A larger part travels alone, in a frame of at most `limit` bytes.
+   * With `numbered`, the frame gets a number even without outcomes.
+   */
+  write(w: Writer, target: number, limit: number, numbered: boolean): void {
     const begin = w.pos;
-    const first = this.pending[0];
-    const room = first !== undefined && first.to - first.from + partBytes > bytes ? bytes / 4 : bytes;
-    this.writeReports(w, begin + room);
-    // Words about a task go before its outcome: after it they would not count. So outcomes wait while words do not fit.
-    if (first === undefined || w.pos - begin >= room) return;
+    const fits = (size: number): boolean => w.pos + size + partBytes <= (w.pos === begin ? limit : target);
     let count = 0;
-    for (const outcome of this.pending) {
-      if (count > 0 && w.pos - begin + outcome.to - outcome.from > bytes) break;
-      writeOutcome(w, outcome);
-      count++;
+    // Reports about a task go before its outcome, because the broker ignores them afterwards.
+    if (this.writeProgress(w, limit, fits) && this.writeLogs(w, limit, fits)) {
+      for (const outcome of this.pending) {
+        this.rejectIfOversized(outcome, limit);
+        if (!fits(outcome.to - outcome.from)) break;
+        writeOutcome(w, outcome);
+        if (this.deaths.size > 0) this.deaths.sent(outcome.id, this.nextFrame);
+        count++;
+      }
     }
-    const outcomes = count === this.pending.length ? this.pending : this.pending.slice(0, count);
-    this.pending = count === this.pending.length ? [] : this.pending.slice(count);
-    const number = this.nextFrame++;
-    this.unacknowledged.push({ number, outcomes });
-    w.tag(frameNumberTag);
-    w.long(number, 'frameNumber');
+    if (count > 0) this.unacknowledged.push({ number: this.nextFrame, outcomes: this.pending.splice(0, count) });
+    if (count > 0 || numbered) this.writeNumber(w);
   }
 
-  private writeReports(w: Writer, end: number): void {
+  writeNumber(w: Writer): number {
+    w.tag(frameNumberTag);
+    w.long(this.nextFrame, 'frameNumber');
+    return this.nextFrame++;
+  }
+
+  /** The limit may have been unknown, or higher, when the handler ended. */
+  private rejectIfOversized(outcome: Outcome, limit: number): void {
+    const message = oversizeProblem(outcome.to - outcome.from, limit);
+    if (message === undefined) return;
+    const w = new Writer();
+    encodeTaskOutcome(w, { failed: { reject: true, error: { type: 'RejectError', message } } });
+    Object.assign(outcome, { bytes: w.buffer, from: 0, to: w.pos });
+    this.warn(`task ${outcome.id} failed: ${message}`);
+  }
+
+  /** False: the frame is full. */
+  private writeProgress(w: Writer, limit: number, fits: (size: number) => boolean): boolean {
     for (const [id, report] of this.progress) {
-      if (w.pos >= end) return;
+      const size = Buffer.byteLength(report.text) + (report.checkpoint?.length ?? 0);
+      if (size + 2 * partBytes > limit) {
+        this.warn(
+          `the checkpoint of task ${id} is not saved: it exceeds the broker's limits.message of ${limit} bytes`,
+        );
+        this.progress.delete(id);
+        continue;
+      }
+      if (!fits(size)) return false;
       w.tag(progressTag);
       const at = w.begin();
       w.copy(report.lease);
@@ -152,27 +199,36 @@ export class Outbox {
       w.end(at);
       this.progress.delete(id);
     }
+    return true;
+  }
+
+  /** False: the frame is full. */
+  private writeLogs(w: Writer, limit: number, fits: (size: number) => boolean): boolean {
+    const lineBytesMax = limit - 2 * partBytes;
+    const lineFits = (text: string): boolean => fits(Math.min(Buffer.byteLength(text), lineBytesMax));
     for (const [id, log] of this.logs) {
-      if (w.pos >= end) return;
+      if (!lineFits(log.lines[0]!.text)) return false;
       w.tag(logsTag);
       const at = w.begin();
       w.copy(log.lease);
       let count = 0;
       for (const { time, text } of log.lines) {
-        if (w.pos >= end) break;
+        if (count > 0 && !lineFits(text)) break;
         w.tag(26);
         const line = w.begin();
         w.tag(10);
         w.time(new Date(time), 'time');
         w.tag(26);
-        w.string(text, 'text');
+        w.string(cut(text, lineBytesMax), 'text');
         w.end(line);
         count++;
       }
       w.end(at);
-      if (count === log.lines.length) this.logs.delete(id);
-      else log.lines.splice(0, count);
+      log.lines.splice(0, count);
+      if (log.lines.length > 0) return false;
+      this.logs.delete(id);
     }
+    return true;
   }
 }
 

@@ -1,27 +1,46 @@
 // What became of a task, as the broker is told.
-import { PenstockError, shown } from '../errors';
 import { encodeTaskOutcome, type TaskOutcomeFailedInit } from '../gen/messages';
-import { encodeValue, type Codecs } from '../payload';
+import { encodeValue } from '../payload';
+import { toDelay } from '../span';
 import type { Writer } from '../wire';
+import { formatReport, isError, isInstance, reportError, toError } from './error_report';
+import { oversizeProblem } from './outbox';
 import { RejectError, Release, RetryError, Snooze } from './outcomes';
-import { outcomeDone, outcomeOther, type Limits } from './protocol';
-import type { TaskContext } from './task_context';
-import { cut, cutMiddle } from './text';
+import { outcomeDead, outcomeDone, outcomeFailed, outcomeOther, type ContextLinks, type Limits } from './protocol';
+import { TaskCancelled, type TaskContext } from './task_context';
+import { cutMiddle } from './text';
 
-const errorTypeMax = 256;
+const contentTypeMax = 128;
 // Fields of TaskOutcome and of Completed.
 const completedTag = 26;
 const resultTag = 10;
 const contentTypeTag = 18;
 
-/** Writes the outcome of a handler that returned, and returns its kind. */
-export function writeResult(
+export interface Verdict {
+  /** One of the `outcome...` constants. */
+  kind: number;
+  /** Set if the attempt failed. */
+  error?: Error | undefined;
+}
+
+const completed: Verdict = { kind: outcomeDone };
+
+export function timeoutVerdict(task: TaskContext): Verdict {
+  return { kind: task.isLastAttempt ? outcomeDead : outcomeFailed, error: new TaskCancelled('timeout') };
+}
+
+/** Writes the outcome of a handler that returned or threw `value`. It does not throw. */
+export function writeOutcome(
   w: Writer,
   task: TaskContext,
+  returned: boolean,
   value: unknown,
-  codecs: Codecs | undefined,
-  limits: Limits,
-): number {
+  links: ContextLinks,
+): Verdict {
+  return returned ? writeResult(w, task, value, links) : writeFailure(w, task, value, links.limits);
+}
+
+function writeResult(w: Writer, task: TaskContext, value: unknown, { codecs, limits }: ContextLinks): Verdict {
   const start = w.pos;
   try {
     const { bytes, contentType } = encodeValue(value, codecs?.[task.type]?.result, 'result');
@@ -39,6 +58,8 @@ export function writeResult(
           );
         }
       }
+      if (contentType!.length > contentTypeMax)
+        throw new RejectError(`the result's content type must have at most ${contentTypeMax} bytes`);
       w.tag(contentTypeTag);
       w.string(contentType!, 'contentType');
     }
@@ -49,65 +70,71 @@ export function writeResult(
       w.pos += followUps.pos;
     }
     w.end(at);
-    return outcomeDone;
+    const problem = oversizeProblem(w.pos - start, limits.message);
+    if (problem !== undefined) throw new RejectError(problem);
+    return completed;
   } catch (error) {
     // The work is done, and doing it again would end the same.
     w.pos = start;
-    const problem = error instanceof Error ? error.message : shown(error);
-    return writeFailure(w, task, error instanceof RejectError ? error : new RejectError(problem), limits);
+    const rejection = isInstance(error, RejectError) ? error : new RejectError(reportError(error).message);
+    return writeFailed(w, task, rejection, { reject: true }, limits);
   }
 }
 
-/** Writes the outcome of a handler that threw, and returns its kind. */
-export function writeFailure(w: Writer, task: TaskContext, thrown: unknown, limits: Limits): number {
+function writeFailure(w: Writer, task: TaskContext, thrown: unknown, limits: Limits): Verdict {
   const start = w.pos;
   try {
-    writeThrown(w, task, thrown, limits);
+    return writeThrown(w, task, thrown, limits);
   } catch (error) {
-    // What it threw has a wrong field, for instance a delay that is none.
+    // What it threw has an invalid field, such as its delay.
     w.pos = start;
-    encodeTaskOutcome(w, { failed: { error: errorOf(error, limits.error) } });
+    return writeFailed(w, task, error, {}, limits);
   }
-  return outcomeOther;
 }
 
-function writeThrown(w: Writer, task: TaskContext, thrown: unknown, limits: Limits): void {
+function writeThrown(w: Writer, task: TaskContext, thrown: unknown, limits: Limits): Verdict {
   if (task.cancelReason !== undefined) {
     encodeTaskOutcome(w, task.cancelReason === 'shutdown' ? { released: {} } : { cancelled: {} });
-  } else if (thrown instanceof Release) {
+    return { kind: outcomeOther };
+  }
+  const decision = decisionIn(thrown);
+  if (decision instanceof Release) {
     encodeTaskOutcome(w, { released: {} });
-  } else if (thrown instanceof Snooze) {
-    encodeTaskOutcome(w, { snoozed: { delay: thrown.delay, cool: thrown.cool } });
+  } else if (decision instanceof Snooze) {
+    encodeTaskOutcome(w, { snoozed: { delay: toDelay(decision.delay ?? 0), cool: decision.cool } });
+  } else if (decision instanceof RetryError) {
+    const retryAfter = decision.delay === undefined || decision.delay === null ? undefined : toDelay(decision.delay);
+    return writeFailed(w, task, thrown, { retryAfter, cool: decision.cool }, limits);
   } else {
-    const failed: TaskOutcomeFailedInit = { error: errorOf(thrown, limits.error) };
-    if (thrown instanceof RejectError) failed.reject = true;
-    if (thrown instanceof RetryError) {
-      failed.retryAfter = thrown.delay;
-      failed.cool = thrown.cool;
-    }
-    encodeTaskOutcome(w, { failed });
+    return writeFailed(w, task, thrown, { reject: decision !== undefined }, limits);
   }
+  return { kind: outcomeOther };
 }
 
-function errorOf(thrown: unknown, bytesMax: number): { type: string; message: string; detail: string } {
-  if (!(thrown instanceof Error)) {
-    return {
-      type: typeof thrown,
-      message: cutMiddle(`the handler threw ${shown(thrown)}, which is no Error`, bytesMax),
-      detail: '',
-    };
-  }
-  const type = thrown instanceof PenstockError ? thrown.code : thrown.constructor.name || thrown.name;
-  const message = cutMiddle(thrown.message, bytesMax);
+/** The outcome that a handler asked for. An AggregateError asks for one if all of its errors ask for the same kind. */
+function decisionIn(thrown: unknown): unknown {
+  const errors: unknown[] = isInstance(thrown, AggregateError) ? thrown.errors : [thrown];
+  const agree = [Release, Snooze, RetryError, RejectError].some((type) =>
+    errors.every((each) => isInstance<Error>(each, type)),
+  );
+  return agree ? errors[0] : undefined;
+}
+
+function writeFailed(
+  w: Writer,
+  task: TaskContext,
+  thrown: unknown,
+  failed: TaskOutcomeFailedInit,
+  limits: Limits,
+): Verdict {
+  const bytesMax = Math.min(limits.error, limits.message / 2);
+  // The message leaves at least half of the room to the stack.
+  const report = reportError(thrown, bytesMax >> 1);
+  const { type, message } = report;
   const room = bytesMax - Buffer.byteLength(message);
-  // How it came to say so is of no interest.
-  const expected = thrown instanceof RejectError || thrown instanceof RetryError;
-  const detail = expected && thrown.cause === undefined ? '' : stackOf(thrown);
-  return { type: cut(type, errorTypeMax), message, detail: room > 64 ? cutMiddle(detail, room) : '' };
-}
-
-function stackOf(error: Error): string {
-  const stack = error.stack ?? '';
-  const { cause } = error;
-  return cause instanceof Error ? `${stack}\ncaused by ${stackOf(cause)}` : stack;
+  const deliberate = (isInstance(thrown, RejectError) || isInstance(thrown, RetryError)) && report.cause === undefined;
+  const detail = deliberate || !isError(thrown) || room <= 64 ? '' : cutMiddle(formatReport(report), room);
+  encodeTaskOutcome(w, { failed: { ...failed, error: { type, message, detail } } });
+  const kind = failed.reject || task.isLastAttempt ? outcomeDead : outcomeFailed;
+  return { kind, error: isError(thrown) ? thrown : toError(report) };
 }

@@ -1,5 +1,6 @@
 // What a handler throws to say what becomes of its task.
-import type { Span } from '../span';
+import { checkOptions } from '../options';
+import { showMillis, type Span } from '../span';
 
 /** Why a handler is asked to end. */
 export type CancelReason = 'cancelled' | 'timeout' | 'lease_lost' | 'shutdown';
@@ -15,6 +16,7 @@ export class RetryError extends Error {
 
   constructor(message: string, options: { delay?: Span; cool?: CoolScope; cause?: unknown } = {}) {
     super(message, options);
+    checkOptions(options, ['delay', 'cool', 'cause']);
     this.delay = options.delay;
     this.cool = options.cool;
   }
@@ -33,6 +35,7 @@ export class Snooze extends Error {
 
   constructor(delay: Span, options: { cool?: CoolScope } = {}) {
     super('the task runs again later');
+    checkOptions(options, ['cool']);
     this.delay = delay;
     this.cool = options.cool;
   }
@@ -45,4 +48,8 @@ export class Release extends Error {
   constructor() {
     super('the task goes to another worker');
   }
+}
+
+export function timeoutMessage(runTimeout: number): string {
+  return `the attempt did not end within its run timeout of ${showMillis(runTimeout)}`;
 }

@@ -11,6 +11,9 @@ import type { CancelReason } from './outcomes';
 /** How a handler ended, as far as the session cares. */
 export const outcomeDone = 0;
 export const outcomeOther = 1;
+export const outcomeFailed = 2;
+/** The attempt failed, and no other will follow. */
+export const outcomeDead = 3;
 
 export interface CoreOptions {
   concurrency: number;
@@ -18,6 +21,8 @@ export interface CoreOptions {
   prefetch: number;
   prefetchMost: number;
   lease: number;
+  /** The main thread wants `death` messages. */
+  confirmDeaths: boolean;
   reconnect: Bounds;
   /** Types with a concurrency of their own. */
   typeLimits: Readonly<Record<string, number>>;
@@ -32,7 +37,11 @@ export interface SessionOptions {
   hello: HelloInit;
   core: CoreOptions;
   drainGrace: number;
+  /** End the process if a timed-out handler blocks the event loop. */
+  exitWhenBlocked: boolean;
   claims: ClaimsMemory;
+  /** Of the main thread. Times in Claims count from it. */
+  clockOrigin: number;
 }
 
 /** What the broker keeps of what handlers say, in bytes. */
@@ -42,6 +51,8 @@ export interface Limits {
   logLine: number;
   log: number;
   checkpoint: number;
+  /** Infinity while it is unknown. */
+  message: number;
 }
 
 export const defaultLimits: Limits = {
@@ -50,6 +61,7 @@ export const defaultLimits: Limits = {
   logLine: 4 << 10,
   log: 64 << 10,
   checkpoint: 64 << 10,
+  message: Infinity,
 };
 
 export interface PlainError {
@@ -63,6 +75,12 @@ export type ToMain =
   | { kind: 'tasks'; bytes: Uint8Array; at: number[] }
   /** So many `started` were passed on to the broker, or there is none. */
   | { kind: 'begin'; count: number }
+  /** The broker has recorded the starts of these last attempts. */
+  | { kind: 'confirmed'; indexes: number[] }
+  /** Whether the broker has accepted an outcome that makes this task dead. */
+  | { kind: 'death'; id: string; confirmed: boolean }
+  /** Asks for a `pong`, to learn whether the event loop runs. */
+  | { kind: 'ping' }
   /** Tasks in the main thread's queue were taken back. */
   | { kind: 'takenBack' }
   | { kind: 'cancel'; index: number; reason: CancelReason }
@@ -80,7 +98,9 @@ export type ToThread =
   | { kind: 'progress'; index: number; percent: number; text: string }
   | { kind: 'checkpoint'; index: number; checkpoint: Uint8Array }
   | { kind: 'log'; index: number; time: number; line: string }
-  | { kind: 'drain' }
+  /** The handler has outlived its run timeout and ignored its signal. */
+  | { kind: 'stuck'; index: number }
+  | { kind: 'pong' }
   | { kind: 'stop' };
 
 /** What the context of a task needs of its worker. */

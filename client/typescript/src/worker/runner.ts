@@ -1,23 +1,28 @@
 // Runs handlers on the main thread: takes tasks that the session's thread has got, and tells it what became of them.
-import { shown } from '../errors';
 import { decodeDelivery, type Delivery } from '../gen/messages';
 import type { Codecs } from '../payload';
-import { toMillis } from '../span';
-import { traceRun } from '../tracing';
+import type { SandboxPool } from '../sandbox/pool';
+import { clearTimeout, nextTick, performance, setImmediate, setTimeout } from '../timers';
 import { Reader, Writer } from '../wire';
-import { now, type Claims } from './claims';
-import { callBatch, callThrough, payloadOf, type Middleware, type Registered } from './handlers';
-import { Release, RetryError, Snooze, type CancelReason } from './outcomes';
-import { writeFailure, writeResult } from './outcome_bytes';
-import { defaultLimits, type ContextLinks, type ToMain, type ToThread } from './protocol';
+import type { Claims } from './claims';
+import { toError } from './error_report';
+import type { Executor, Settle } from './executor';
+import { timeoutVerdict, writeOutcome, type Verdict } from './outcome_bytes';
+import type { CancelReason } from './outcomes';
+import { defaultLimits, outcomeOther, type ContextLinks, type ToMain, type ToThread } from './protocol';
+import { batchSize, type Registered } from './registry';
+import type { Reporter } from './reporter';
 import { TaskContext } from './task_context';
 
 /** After so many milliseconds of beginning handlers everything else gets its turn. */
 const turnTime = 5;
+/** A handler has this long after its run timeout to react to its signal. Then it counts as stuck. */
+const stuckGrace = 1000;
 
-/** What a handler did not throw to say what becomes of its task. */
-function isSurprise(error: unknown): boolean {
-  return !(error instanceof RetryError || error instanceof Snooze || error instanceof Release);
+/** A handler whose attempt has timed out or lost its lease. */
+interface Abandoned {
+  timer: NodeJS.Timeout | undefined;
+  stuck: boolean;
 }
 
 interface Waiting {
@@ -35,20 +40,30 @@ interface Gathering {
 export interface RunnerOptions {
   concurrency: number;
   handlers: ReadonlyMap<string, Registered>;
-  middleware: readonly Middleware[];
+  maxStuck: number;
+  executor: Executor;
+  pool: SandboxPool;
+  reporter: Reporter;
   codecs: Codecs | undefined;
   claims: Claims;
   post: (message: ToThread, move?: ArrayBuffer[]) => void;
-  log: (line: string) => void;
+  onTooManyStuck: () => void;
 }
 
 export class Runner {
+  /** Slots in use. */
+  running = 0;
+  stuck = 0;
+  private slots: number;
+  private readonly abandoned = new Map<TaskContext, Abandoned>();
+  /** Last attempts that wait until the broker has recorded their start, by their place in Claims. */
+  private readonly unconfirmed = new Map<number, () => void>();
+  private startsToTell = false;
   private readonly links: ContextLinks;
   private queue: Waiting[] = [];
   private queueHead = 0;
   private readonly gathering = new Map<string, Gathering>();
   private readonly contexts: (TaskContext | undefined)[] = [];
-  private running = 0;
   private ended: number[] = [];
   private dropped: number[] = [];
   private writer = new Writer(1024);
@@ -58,6 +73,7 @@ export class Runner {
   private readonly told: (() => void)[][] = [];
 
   constructor(private readonly options: RunnerOptions) {
+    this.slots = options.concurrency;
     this.links = { tell: options.post, limits: defaultLimits, codecs: options.codecs };
   }
 
@@ -77,7 +93,27 @@ export class Runner {
   }
 
   onCancel(index: number, reason: CancelReason): void {
-    this.contexts[index]?.cancel(reason);
+    const task = this.contexts[index];
+    if (task === undefined) return;
+    task.cancel(reason);
+    if (reason === 'timeout' || reason === 'lease_lost') this.abandon(task, reason);
+    // If its handler has not started, it ends now without it.
+    this.onConfirmed([index]);
+  }
+
+  onConfirmed(indexes: readonly number[]): void {
+    for (const index of indexes) {
+      const proceed = this.unconfirmed.get(index);
+      this.unconfirmed.delete(index);
+      proceed?.();
+    }
+  }
+
+  /** The session has ended. */
+  close(): void {
+    this.slots = 0;
+    for (const task of this.contexts) task?.cancel('shutdown');
+    for (const { timer } of [...this.abandoned.values(), ...this.gathering.values()]) clearTimeout(timer);
   }
 
   /** Gives back the places of tasks that were taken back, whose turn would never come. */
@@ -101,11 +137,15 @@ export class Runner {
     this.flush();
     const begin = performance.now();
     this.startBatches();
-    while (this.running < this.options.concurrency && this.queueHead < this.queue.length) {
-      const next = this.queue[this.queueHead++]!;
-      const task = this.start(next);
-      if (task !== undefined) this.begin(() => this.run(task, next.index));
-      if (performance.now() - begin > turnTime) {
+    let time = this.gathering.size === 0 ? begin : performance.now();
+    while (this.running < this.slots && this.queueHead < this.queue.length) {
+      const task = this.start(this.queue[this.queueHead++]!, time);
+      if (task !== undefined) {
+        if (task.isLastAttempt || this.options.claims.wantsStarts) this.begin([task], () => this.run(task));
+        else this.run(task);
+      }
+      time = performance.now();
+      if (time - begin > turnTime) {
         this.turnDue = true;
         setImmediate(() => this.turn());
         break;
@@ -115,7 +155,8 @@ export class Runner {
       this.queue = [];
       this.queueHead = 0;
     }
-    if (this.toBegin.length > 0) {
+    if (this.startsToTell) {
+      this.startsToTell = false;
       this.told.push(this.toBegin);
       this.toBegin = [];
       this.options.post({ kind: 'started' });
@@ -129,11 +170,20 @@ export class Runner {
 
   /**
    * Begins a handler: at once while runs are short. Otherwise the broker hears of it first, for a task that ends the
-   * process each time must use up its attempts.
+   * process each time must be noticed. A last attempt even waits for the broker's acknowledgement, so it starts only once.
    */
-  private begin(run: () => void): void {
-    if (this.options.claims.wantsStarts) this.toBegin.push(run);
-    else run();
+  private begin(tasks: readonly TaskContext[], run: () => void): void {
+    const last = tasks.filter((task) => task.isLastAttempt);
+    let missing = last.length;
+    if (missing === 0 && !this.options.claims.wantsStarts) return run();
+    this.startsToTell = true;
+    if (missing === 0) this.toBegin.push(run);
+    for (const task of last) {
+      this.unconfirmed.set(task.index, () => {
+        task.restartClock();
+        if (--missing === 0) run();
+      });
+    }
   }
 
   private flush(): void {
@@ -150,72 +200,97 @@ export class Runner {
   }
 
   /** Takes a slot for a task. Undefined: it was taken back. */
-  private start({ delivery, index }: Waiting): TaskContext | undefined {
-    if (!this.options.claims.start(index, now())) {
+  private start({ delivery, index }: Waiting, time: number): TaskContext | undefined {
+    if (!this.options.claims.start(index, time)) {
       this.dropped.push(index);
       this.soon();
       return undefined;
     }
     this.running++;
-    return (this.contexts[index] = new TaskContext(delivery, index, this.links));
+    return (this.contexts[index] = new TaskContext(delivery, index, this.links, time));
   }
 
-  private run(task: TaskContext, index: number): void {
-    const { middleware, codecs, handlers } = this.options;
-    const handler = handlers.get(task.type)!.handler!;
-    let result: unknown;
-    try {
-      const payload = payloadOf(task, codecs);
-      const run = (): unknown =>
-        middleware.length === 0 ? handler(payload, task) : callThrough(middleware, task, () => handler(payload, task));
-      result = traceRun(task, run);
-    } catch (error) {
-      return this.fail(task, index, error);
-    }
-    if (typeof (result as Promise<unknown> | undefined)?.then !== 'function') return this.finish(task, index, result);
-    (result as Promise<unknown>).then(
-      (value) => this.finish(task, index, value),
-      (error: unknown) => this.fail(task, index, error),
+  /** Ends an attempt that was cancelled between taking its slot and the start of its handler. */
+  private endIfCancelled(task: TaskContext): boolean {
+    if (task.cancelReason === undefined) return false;
+    this.settle(task, false, undefined);
+    return true;
+  }
+
+  private isSandboxed(task: TaskContext): boolean {
+    return this.options.handlers.get(task.type)!.sandboxed === true;
+  }
+
+  private run(task: TaskContext): void {
+    if (this.endIfCancelled(task)) return;
+    if (!this.isSandboxed(task)) return this.options.executor.run(task, this.settle);
+    this.options.pool.run(task, this.links).then(
+      ({ bytes, outcomeKind, error }) => {
+        const start = this.writer.pos;
+        this.writer.copy(bytes);
+        this.end(task, { kind: outcomeKind, error: error && toError(error) }, start);
+      },
+      (error: unknown) => this.settle(task, false, error),
     );
   }
 
-  private finish(task: TaskContext, index: number, value: unknown): void {
+  private readonly settle: Settle = (task, returned, value) => {
     const start = this.writer.pos;
-    const kind = writeResult(this.writer, task, value, this.options.codecs, this.links.limits);
-    this.end(task, index, kind, start);
-  }
+    this.end(task, writeOutcome(this.writer, task, returned, value, this.links), start);
+  };
 
-  private fail(task: TaskContext, index: number, error: unknown): void {
-    const start = this.writer.pos;
-    const kind = writeFailure(this.writer, task, error, this.links.limits);
-    if (isSurprise(error) && task.cancelReason === undefined) {
-      const which = `task ${task.id} (${task.type}), attempt ${task.attempt} of ${task.maxAttempts}`;
-      this.options.log(`${which}, failed: ${error instanceof Error ? (error.stack ?? error.message) : shown(error)}`);
-    }
-    this.end(task, index, kind, start);
-  }
-
-  private end(task: TaskContext, index: number, kind: number, start: number): void {
+  private end(task: TaskContext, verdict: Verdict, start: number): void {
+    const { index } = task;
     task.end();
+    // A handler that blocked the event loop ends before the message about its timeout is read.
+    if (!this.options.claims.finish(index)) this.abandon(task, 'timeout');
+    const abandoned = this.abandoned.size === 0 ? undefined : this.abandoned.get(task);
     this.contexts[index] = undefined;
-    this.ended.push(index, kind, start, this.writer.pos);
+    this.ended.push(index, abandoned ? outcomeOther : verdict.kind, start, this.writer.pos);
+    if (abandoned?.stuck) this.stuck--;
+    else this.running--;
+    this.soon();
+    if (abandoned === undefined) return this.options.reporter.onVerdict(task, verdict);
+    clearTimeout(abandoned.timer);
+    this.abandoned.delete(task);
+  }
+
+  private abandon(task: TaskContext, reason: CancelReason): void {
+    if (this.abandoned.has(task)) return;
+    const abandoned: Abandoned = { timer: undefined, stuck: false };
+    this.abandoned.set(task, abandoned);
+    if (reason === 'timeout') this.options.reporter.onVerdict(task, timeoutVerdict(task));
+    // The pool kills a sandboxed handler. One that has only lost its lease may be healthy until its run timeout.
+    if (this.isSandboxed(task)) return;
+    abandoned.timer = setTimeout(() => this.replaceSlot(task, abandoned), Math.max(task.timeLeft, 0) + stuckGrace);
+  }
+
+  private replaceSlot(task: TaskContext, abandoned: Abandoned): void {
+    abandoned.stuck = true;
     this.running--;
+    this.stuck++;
+    this.options.reporter.onStuck(task);
+    if (this.stuck > this.options.maxStuck) {
+      this.slots = 0;
+      this.options.onTooManyStuck();
+    }
+    this.options.post({ kind: 'stuck', index: task.index });
     this.soon();
   }
 
   private soon(): void {
     if (this.turnDue) return;
     this.turnDue = true;
-    process.nextTick(() => this.turn());
+    nextTick(() => this.turn());
   }
 
   // --- batches ---
 
-  private gather({ type, options }: Registered, waiting: Waiting): void {
+  private gather({ type, maxWait }: Registered, waiting: Waiting): void {
     let gathering = this.gathering.get(type);
     if (gathering === undefined) this.gathering.set(type, (gathering = { tasks: [], timer: undefined, due: false }));
     gathering.tasks.push(waiting);
-    gathering.timer ??= this.timer(gathering, toMillis(options.maxWait ?? 10, 'maxWait'));
+    gathering.timer ??= this.timer(gathering, maxWait!);
   }
 
   private timer(gathering: Gathering, wait: number): NodeJS.Timeout {
@@ -228,43 +303,27 @@ export class Runner {
   private startBatches(): void {
     for (const [type, gathering] of this.gathering) {
       const registered = this.options.handlers.get(type)!;
-      const size = registered.options.maxSize!;
+      const size = batchSize(registered, this.options.concurrency);
       while (gathering.tasks.length >= size || (gathering.due && gathering.tasks.length > 0)) {
-        const room = this.options.concurrency - this.running;
+        const room = this.slots - this.running;
         if (room <= 0 || (room < Math.min(size, gathering.tasks.length) && !gathering.due)) break;
-        const batch = gathering.tasks.splice(0, Math.min(size, room)).flatMap((waiting) => {
-          const task = this.start(waiting);
-          return task === undefined ? [] : [{ task, index: waiting.index }];
-        });
+        const time = performance.now();
+        const batch = gathering.tasks
+          .splice(0, Math.min(size, room))
+          .flatMap((waiting) => this.start(waiting, time) ?? []);
         clearTimeout(gathering.timer);
         gathering.timer = undefined;
         gathering.due = false;
         if (gathering.tasks.length > 0) {
-          gathering.timer = this.timer(gathering, toMillis(registered.options.maxWait ?? 10, 'maxWait'));
+          gathering.timer = this.timer(gathering, registered.maxWait!);
         }
-        if (batch.length > 0) this.begin(() => void this.runBatch(registered, batch));
+        if (batch.length > 0) this.begin(batch, () => this.runBatch(batch));
       }
     }
   }
 
-  private async runBatch(
-    registered: Registered,
-    batch: readonly { task: TaskContext; index: number }[],
-  ): Promise<void> {
-    const tasks: { payload: unknown; task: TaskContext; index: number }[] = [];
-    for (const { task, index } of batch) {
-      try {
-        tasks.push({ payload: payloadOf(task, this.options.codecs), task, index });
-      } catch (error) {
-        // It is rejected alone.
-        this.fail(task, index, error);
-      }
-    }
-    const results = await callBatch(registered.batch!, this.options.middleware, tasks);
-    results.forEach((result, i) => {
-      const { task, index } = tasks[i]!;
-      if (result.status === 'fulfilled') this.finish(task, index, result.value);
-      else this.fail(task, index, result.reason);
-    });
+  private runBatch(batch: readonly TaskContext[]): void {
+    const tasks = batch.filter((task) => !this.endIfCancelled(task));
+    void this.options.executor.runBatch(tasks, this.settle);
   }
 }

@@ -13,11 +13,13 @@ import { Channel } from '../rpc/channel';
 import { messageWriter, sealMessage, type Stream } from '../rpc/stream';
 import { Token } from '../rpc/token';
 import { noBytes, Reader } from '../wire';
-import { Claims, now } from './claims';
+import { Claims, clockOrigin } from './claims';
 import { WorkerCore, type Cancel, type Delivery } from './core';
+import { forceExit } from './forced_exit';
 import type { PlainError, SessionOptions, ToMain, ToThread } from './protocol';
 
-const frameBytes = 1 << 20;
+/** Longer waits take several timers, because Node fires one of more than 24.8 days at once. */
+const timerMax = 60_000;
 /** How long a stream waits for a welcome. A connection that lives says nothing of who is behind it. */
 const welcomeTime = 30_000;
 /** Handlers that were cancelled get this long before their tasks are handed back. */
@@ -28,6 +30,10 @@ const goodbyeTime = 2000;
 
 /** Connecting again would be answered in the same way. */
 const forGood = new Set(['INVALID_ARGUMENT', 'UNAUTHENTICATED', 'PERMISSION_DENIED', 'UNIMPLEMENTED']);
+
+const clockOffset = clockOrigin() - (workerData as SessionOptions).clockOrigin;
+/** Milliseconds on the main thread's clock. */
+const now = (): number => performance.now() + clockOffset;
 
 class Session {
   private readonly core: WorkerCore;
@@ -51,6 +57,13 @@ class Session {
   /** `started` messages that are not answered yet, and those whose answer waits for a write. */
   private begins = 0;
   private beginsAfterWrite = 0;
+  /** The stream is replaced once this frame is acknowledged, and with it everything sent before. */
+  private lastFrame = Infinity;
+  /** Of a broker that is too old to state its limit in the Welcome. */
+  private learnedMessageBytes = Infinity;
+  private everWelcomed = false;
+  /** Of the ping that the main thread has not answered. */
+  private pingTime: number | undefined;
 
   constructor(
     private readonly options: SessionOptions,
@@ -61,6 +74,7 @@ class Session {
     const { endpoints, tls, token, core } = options;
     this.channel = new Channel({ endpoints, tls, token: token && new Token(token), reconnect: core.reconnect });
     this.channel.hold();
+    if (options.exitWhenBlocked) setInterval(() => this.watchEventLoop(), afterCancel).unref();
     void this.connect();
   }
 
@@ -89,8 +103,11 @@ class Session {
       case 'log':
         core.onLog(message.index, message.time, message.line);
         break;
-      case 'drain':
-        core.drain();
+      case 'stuck':
+        core.onStuck(message.index);
+        break;
+      case 'pong':
+        this.pingTime = undefined;
         break;
       case 'stop':
         void this.stop();
@@ -102,13 +119,14 @@ class Session {
   // --- the stream ---
 
   private async connect(): Promise<void> {
+    if (this.ended) return;
     this.address = this.channel.route.turn.endpoint.text;
     try {
       await this.channel.ready();
     } catch (error) {
       return this.away(error as PenstockError);
     }
-    this.welcomed = false;
+    if (this.ended) return;
     // The file is read anew, for a token that the broker has withdrawn would end the worker.
     this.channel.options.token?.fresh();
     const stream = this.channel.open(workerServiceWork.path, {
@@ -121,7 +139,8 @@ class Session {
       },
     });
     const late = setTimeout(() => {
-      if (!this.welcomed) stream.cancel(new PenstockError('UNAVAILABLE', 'the broker does not answer'));
+      if (!this.welcomed && this.stream === stream)
+        stream.cancel(new PenstockError('UNAVAILABLE', 'the broker does not answer'));
     }, welcomeTime);
     this.stream = stream;
     stream.onDrain(() => this.soon());
@@ -131,12 +150,18 @@ class Session {
     stream.send(sealMessage(w));
   }
 
-  private onEnd(error: PenstockError | undefined): void {
+  private leaveStream(): void {
     this.stream = undefined;
+    this.lastFrame = Infinity;
     this.letBegin();
-    const wasConnected = this.welcomed;
     this.welcomed = false;
     this.core.onDisconnected();
+  }
+
+  private onEnd(error: PenstockError | undefined): void {
+    const wasConnected = this.welcomed;
+    this.leaveStream();
+    if (wasConnected) this.learnedMessageBytes = messageLimitIn(error);
     if (error?.code === 'NOT_FOUND' && this.sessionId !== '') {
       // What we hold was given to others. A new session begins with the next Hello.
       this.sessionId = '';
@@ -144,7 +169,9 @@ class Session {
       this.cancelAll(cancels);
       this.tell({ kind: 'notice', text: `the session is lost, and with it ${cancels.length} running tasks` });
     }
-    if (!wasConnected && error !== undefined && forGood.has(error.code) && !this.stopping) {
+    // A proxy without a backend may respond with HTTP 404, which gRPC maps to UNIMPLEMENTED.
+    const noBackend = error?.code === 'UNIMPLEMENTED' && this.everWelcomed;
+    if (!wasConnected && error !== undefined && forGood.has(error.code) && !noBackend && !this.stopping) {
       // A token may be withdrawn while handlers run, and nobody will hear of their outcomes.
       this.core.drain();
       this.cancelAll(this.core.runningTasks());
@@ -157,12 +184,12 @@ class Session {
 
   private away(error: PenstockError): void {
     this.notify();
-    if (this.ended || (this.stopping && this.core.settled)) return;
+    if (this.ended || (this.stopping && this.core.idle)) return;
     if (this.awayReasons.get(this.address) !== error.message) {
       this.awayReasons.set(this.address, error.message);
       this.tell({ kind: 'disconnected', reason: error.message });
     }
-    setTimeout(() => void this.connect(), this.channel.pause(this.core.reconnectPause()));
+    setTimeout(() => void this.connect(), this.channel.pause(this.core.reconnectPause(now())));
   }
 
   private onResponse(bytes: Buffer): void {
@@ -170,6 +197,7 @@ class Session {
     const reader = new Reader(bytes);
     const cancels: Cancel[] = [];
     const at: number[] = [];
+    let acknowledged = 0;
     while (reader.pos < bytes.length) {
       const tag = reader.uint32();
       const size = tag & 7 ? reader.uint32() : 0;
@@ -178,7 +206,7 @@ class Session {
         const start = reader.pos;
         const index = this.core.onDelivery(readDelivery(reader, end), time, cancels);
         if (index !== undefined) at.push(index, start, end);
-      } else if (tag === 24) this.core.onAcknowledged(reader.long());
+      } else if (tag === 24) acknowledged = reader.long();
       else if (tag === 10) this.onWelcome(decodeWelcome(reader, end), time, cancels);
       else if (tag === 34) this.onRefusal(decodeRefusal(reader, end), cancels);
       else if (tag === 42) this.core.onCancelled(bytes.toString('latin1', reader.pos, end), cancels);
@@ -186,11 +214,17 @@ class Session {
       else if ((tag & 7) === 0) reader.skip(0);
       if (size > 0) reader.pos = end;
     }
+    if (acknowledged > 0) this.core.onAcknowledged(acknowledged, time);
     // Before the tasks that they name may be delivered again.
     this.cancelAll(cancels);
     if (at.length > 0) {
       const copy = new Uint8Array(bytes);
       this.tell({ kind: 'tasks', bytes: copy, at }, [copy.buffer]);
+    }
+    if (acknowledged >= this.lastFrame) {
+      // The broker ends the old stream when the new one resumes the session, so the session never breaks.
+      this.leaveStream();
+      void this.connect();
     }
     this.notify();
     this.soon();
@@ -199,6 +233,7 @@ class Session {
   private onWelcome(welcome: Welcome, time: number, cancels: Cancel[]): void {
     this.sessionId = welcome.sessionId;
     this.welcomed = true;
+    this.everWelcomed = true;
     this.awayReasons.clear();
     const { limits } = this.core;
     this.core.limits = {
@@ -207,6 +242,7 @@ class Session {
       logLine: welcome.maxLogLineBytes || limits.logLine,
       log: welcome.maxLogBytes ?? limits.log,
       checkpoint: welcome.maxCheckpointBytes || limits.checkpoint,
+      message: welcome.maxMessageBytes || this.learnedMessageBytes,
     };
     const { resumed, lease, lostTaskIds, cancelledTaskIds } = welcome;
     cancels.push(...this.core.onWelcome(resumed, lease ?? 30_000, lostTaskIds, cancelledTaskIds, time));
@@ -229,6 +265,12 @@ class Session {
 
   private cancelAll(cancels: readonly Cancel[]): void {
     for (const { index, reason } of cancels) this.tell({ kind: 'cancel', index, reason });
+    // After the cancellations, so that no cancelled attempt is confirmed first.
+    this.passOnMessages();
+  }
+
+  private passOnMessages(): void {
+    for (const message of this.core.messages.splice(0)) this.tell(message);
   }
 
   // --- requests ---
@@ -250,15 +292,28 @@ class Session {
       this.core.tookBack = false;
       this.tell({ kind: 'takenBack' });
     }
+    let sent = false;
+    if (this.core.wantsNewStream && this.welcomed && !this.core.draining) {
+      const w = messageWriter();
+      this.lastFrame = this.core.writeLastRequest(w);
+      this.stream?.send(sealMessage(w));
+      sent = true;
+    }
     while (this.stream !== undefined && this.welcomed && !this.stream.full && this.core.wantsRequest(time)) {
       const w = messageWriter(this.requestBytes);
-      this.core.writeRequest(w, time, frameBytes);
-      this.requestBytes = Math.min(Math.max(1024, w.pos * 1.25), frameBytes) | 0;
+      this.core.writeRequest(w, time);
+      sent = true;
+      this.requestBytes = Math.min(Math.max(1024, w.pos * 1.25), 1 << 20) | 0;
       const { begins } = this;
       this.begins = 0;
       this.beginsAfterWrite += begins;
       this.stream.send(sealMessage(w), begins === 0 ? undefined : (): void => this.letBegin());
     }
+    // An empty request flushes late acknowledgements, but only as long as it is the latest request.
+    if (sent && (this.core.awaitsAcknowledgement || this.lastFrame !== Infinity)) {
+      this.stream?.send(sealMessage(messageWriter()));
+    }
+    this.passOnMessages();
     if (this.begins > 0) {
       this.tell({ kind: 'begin', count: this.begins });
       this.begins = 0;
@@ -267,7 +322,7 @@ class Session {
     if (at >= this.timerAt) return;
     clearTimeout(this.timer);
     this.timerAt = at;
-    this.timer = setTimeout(() => this.onTimer(), Math.min(Math.max(at - time, 1), 60_000));
+    this.timer = setTimeout(() => this.onTimer(), Math.min(Math.max(at - time, 1), timerMax));
   }
 
   /** The broker hears of a start before the handler can end the process. */
@@ -284,6 +339,20 @@ class Session {
     this.soon();
   }
 
+  /** A main thread that a timed-out handler blocks can neither replace the slot nor stop the worker. */
+  private watchEventLoop(): void {
+    const time = now();
+    if (this.ended || !this.core.hasTimedOutHandlers || this.core.hasTimeLeft(time)) {
+      this.pingTime = undefined;
+    } else if (this.pingTime === undefined) {
+      this.pingTime = time;
+      this.tell({ kind: 'ping' });
+    } else if (time - this.pingTime > Math.max(this.options.drainGrace, afterCancel)) {
+      this.end(undefined);
+      forceExit('a stuck handler blocks the event loop after its run timeout; run it with the option sandboxed');
+    }
+  }
+
   // --- the end ---
 
   private notify(): void {
@@ -297,7 +366,7 @@ class Session {
       const left = limit - now();
       if (left <= 0) return false;
       await new Promise<void>((resolve) => {
-        const timer = setTimeout(resolve, left);
+        const timer = setTimeout(resolve, Math.min(left, timerMax));
         this.changed.push(() => {
           clearTimeout(timer);
           resolve();
@@ -341,9 +410,17 @@ class Session {
   }
 }
 
+/** The limit that gRPC names when it rejects a message as too large; Infinity for any other end of a stream. */
+function messageLimitIn(error: PenstockError | undefined): number {
+  if (error?.code !== 'RESOURCE_EXHAUSTED') return Infinity;
+  return Number(/larger than max \(\d+ vs\. (\d+)\)/.exec(error.message)?.[1] ?? Infinity);
+}
+
 /** What this thread needs of a delivery. The main thread reads the rest. */
 function readDelivery(reader: Reader, end: number): Delivery {
-  const task: Delivery = { id: '', lease: noBytes, type: '', runTimeout: 0 };
+  const task: Delivery = { id: '', lease: noBytes, type: '', runTimeout: 0, lastAttempt: false };
+  let attempt = 0;
+  let maxAttempts = 0;
   const start = reader.pos;
   while (reader.pos < end) {
     const tag = reader.uint32();
@@ -354,6 +431,8 @@ function readDelivery(reader: Reader, end: number): Delivery {
       task.lease = Buffer.allocUnsafe(reader.pos - start);
       reader.buffer.copy(task.lease, 0, start, reader.pos);
     } else if (tag === 58) task.runTimeout = reader.span();
+    else if (tag === 24) attempt = reader.uint32();
+    else if (tag === 32) maxAttempts = reader.uint32();
     else if (tag === 50) {
       const last = reader.uint32() + reader.pos;
       while (reader.pos < last) {
@@ -363,6 +442,7 @@ function readDelivery(reader: Reader, end: number): Delivery {
       }
     } else reader.skip(tag & 7);
   }
+  task.lastAttempt = attempt >= maxAttempts;
   return task;
 }
 

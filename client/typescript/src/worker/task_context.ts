@@ -1,6 +1,8 @@
-import { invalidField, PenstockError } from '../errors';
+import { invalidField, PenstockError, shown } from '../errors';
 import { encodeTaskSpec, type Delivery, type TaskSpecInit } from '../gen/messages';
-import { checkSpec, toSpec } from '../task_spec';
+import { checkSpec, specOf, toSpec } from '../task_spec';
+import type { PreparedTask } from '../task_definition';
+import { performance } from '../timers';
 import type { AnyTasks, PayloadOf, TaskMap, TaskOptions } from '../task_types';
 import { injectTrace } from '../tracing';
 import { Writer } from '../wire';
@@ -34,7 +36,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   readonly #delivery: Delivery;
   readonly #links: ContextLinks;
   readonly #index: number;
-  readonly #begin = performance.now();
+  #begin: number;
   #abort: AbortController | undefined;
   #cancelled: TaskCancelled | undefined;
   #followUps: Writer | undefined;
@@ -42,7 +44,8 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   #ended = false;
 
   /** @internal */
-  constructor(delivery: Delivery, index: number, links: ContextLinks) {
+  constructor(delivery: Delivery, index: number, links: ContextLinks, begin = performance.now()) {
+    this.#begin = begin;
     this.#delivery = delivery;
     this.#index = index;
     this.#links = links;
@@ -99,7 +102,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   /** Milliseconds until the attempt fails for taking too long. */
   get timeLeft(): number {
     const { runTimeout } = this.#delivery;
-    return runTimeout === undefined ? Infinity : this.#begin + runTimeout - performance.now();
+    return runTimeout === undefined ? Infinity : runTimeout - this.elapsed;
   }
 
   /** Is aborted when the handler should end; its reason is a TaskCancelled. Pass it on to `fetch` and the like. */
@@ -113,6 +116,9 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
 
   /** How far the task is, 0 to 100, for those who watch it. */
   progress(percent: number, text = ''): void {
+    if (typeof percent === 'bigint' || (typeof percent === 'object' && percent !== null)) {
+      throw invalidField('percent', `must be a number from 0 to 100, is ${shown(percent)}; put details into the text`);
+    }
     if (!this.#ended) {
       this.#links.tell({ kind: 'progress', index: this.#index, percent, text: cut(text, 1024) });
     }
@@ -127,6 +133,9 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
 
   /** Keeps something for the next attempt, should there be one: a text, or bytes. */
   saveCheckpoint(checkpoint: string | Uint8Array): void {
+    if (typeof checkpoint !== 'string' && !(Array.isArray(checkpoint) || 'byteLength' in Object(checkpoint))) {
+      throw invalidField('checkpoint', `must be a string or a Uint8Array, is ${shown(checkpoint)}; use JSON.stringify`);
+    }
     const bytes = typeof checkpoint === 'string' ? Buffer.from(checkpoint) : new Uint8Array(checkpoint);
     const max = this.#links.limits.checkpoint;
     if (bytes.length > max) {
@@ -137,13 +146,25 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   /** Enqueues a task if, and only if, this one is completed. */
+  enqueue(task: PreparedTask): void;
   enqueue<Type extends keyof Types & string>(
     queue: string,
     type: Type,
     payload?: PayloadOf<Types, Type>,
     options?: TaskOptions,
-  ): void {
-    const spec = toSpec(queue, type, payload, options, this.#links.codecs);
+  ): void;
+  enqueue(first: string | PreparedTask, type?: string, payload?: unknown, options?: TaskOptions): void {
+    if (this.#ended) {
+      throw new PenstockError(
+        'FAILED_PRECONDITION',
+        `the attempt of task ${this.id} has ended; enqueue before the handler returns, or use a client`,
+      );
+    }
+    if (typeof first !== 'string' && type !== undefined) {
+      throw invalidField('options', 'pass the payload and options to definition.with(payload, options)');
+    }
+    const { codecs } = this.#links;
+    const spec = typeof first === 'string' ? toSpec(first, type!, payload, options, codecs) : specOf(first, codecs);
     checkSpec(spec, followUpPayloadMax);
     injectTrace(spec);
     const w = (this.#followUps ??= new Writer());
@@ -162,6 +183,31 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   /** @internal */
+  get delivery(): Delivery {
+    return this.#delivery;
+  }
+
+  /** @internal */
+  get index(): number {
+    return this.#index;
+  }
+
+  /** @internal */
+  get isLastAttempt(): boolean {
+    return this.attempt >= this.maxAttempts;
+  }
+
+  /** @internal */
+  get elapsed(): number {
+    return performance.now() - this.#begin;
+  }
+
+  /** @internal */
+  restartClock(): void {
+    this.#begin = performance.now();
+  }
+
+  /** @internal */
   get cancelReason(): CancelReason | undefined {
     return this.#cancelled?.reason;
   }
@@ -177,7 +223,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   /** @internal */
-  cancel(reason: CancelReason): void {
+  cancel(reason: CancelReason = 'cancelled'): void {
     this.#cancelled ??= new TaskCancelled(reason);
     this.#abort?.abort(this.#cancelled);
   }

@@ -63,6 +63,8 @@ function work(request: Request, send: Send): Json {
     tokenFile,
     ...tlsOption(r.tlsCa),
     name: r.name,
+    maxStuck: r.maxStuck,
+    prefetch: r.prefetch,
   });
   for (const { type, maxConcurrency, batch, batchWait } of r.types) {
     const options = { concurrency: maxConcurrency };

@@ -1,0 +1,37 @@
+// Messages between a worker and its sandbox processes. Each travels as `{ penstock: message }`, because application
+// code may call `process.send` too.
+import type { Delivery } from '../gen/messages';
+import type { ErrorReport } from '../worker/error_report';
+import type { CancelReason } from '../worker/outcomes';
+import type { Limits, ToThread } from '../worker/protocol';
+
+export type ToChild =
+  | { kind: 'run'; delivery: Delivery; index: number; limits: Limits }
+  | { kind: 'cancel'; reason: CancelReason }
+  | { kind: 'stop' };
+
+export interface Ready {
+  kind: 'ready';
+  /** What importing the module has registered. */
+  types: string[];
+  middleware: number;
+}
+
+export interface Finished {
+  kind: 'finished';
+  /** The encoded outcome, and its verdict. */
+  bytes: Uint8Array;
+  outcomeKind: number;
+  error: ErrorReport | undefined;
+  residentBytes: number;
+}
+
+export type FromChild =
+  | Ready
+  | Finished
+  /** Progress, a log line or a checkpoint. */
+  | { kind: 'report'; report: ToThread }
+  /** An uncaught error, which is about to end the process. */
+  | { kind: 'crash'; text: string };
+
+export type Envelope<Message> = { penstock?: Message } | null;

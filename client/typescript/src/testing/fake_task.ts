@@ -1,0 +1,95 @@
+import { randomUUID } from 'node:crypto';
+import { decodeDelivery, decodeTaskOutcomeCompleted, encodeDelivery } from '../gen/messages';
+import { checkOptions } from '../options';
+import { checkCodecs, type Codecs } from '../payload';
+import type { Span } from '../span';
+import type { AnyTasks, TaskMap } from '../task_types';
+import { noBytes, Reader } from '../wire';
+import { taskStorage } from '../worker/current_task';
+import type { CancelReason } from '../worker/outcomes';
+import { defaultLimits, type ToThread } from '../worker/protocol';
+import { TaskContext } from '../worker/task_context';
+import { overTheWire, toRecorded, type RecordedTask } from './recorded';
+
+export interface FakeTaskOptions extends Partial<
+  Pick<
+    TaskContext,
+    'id' | 'queue' | 'type' | 'attempt' | 'maxAttempts' | 'key' | 'group' | 'headers' | 'tags' | 'fencingToken'
+  >
+> {
+  /** What the previous attempt saved. */
+  checkpoint?: string | Uint8Array;
+  /** Sets `timeLeft`. The signal is aborted only by `cancel`. */
+  runTimeout?: Span;
+  /** For follow-up tasks. */
+  codecs?: Codecs;
+}
+
+/** A handler's context that records what the handler does with it. */
+export interface FakeTask<Types extends TaskMap<Types> = AnyTasks> extends TaskContext<Types> {
+  readonly recorded: {
+    readonly progress: { percent: number; text: string }[];
+    readonly logs: string[];
+    readonly checkpoints: Buffer[];
+    readonly enqueued: RecordedTask[];
+  };
+  /** Aborts `signal`. */
+  cancel(reason?: CancelReason): void;
+  /** Calls `code` with this task as `currentTask()`. */
+  run<Result>(code: () => Result): Result;
+}
+
+/** Creates a context for calling a handler directly. */
+export function fakeTask<Types extends TaskMap<Types> = AnyTasks>(options: FakeTaskOptions = {}): FakeTask<Types> {
+  checkOptions(options, [
+    'id',
+    'queue',
+    'type',
+    'attempt',
+    'maxAttempts',
+    'key',
+    'group',
+    'headers',
+    'tags',
+    'fencingToken',
+    'checkpoint',
+    'runTimeout',
+    'codecs',
+  ]);
+  const { id = randomUUID(), attempt = 1, maxAttempts = 20, fencingToken = 1n, checkpoint, runTimeout } = options;
+  const { queue = 'test', type = 'test', key, group, headers, tags, codecs } = options;
+  checkCodecs(codecs);
+  const spec = { queue, type, key, group, headers, tags };
+  const delivery = {
+    taskId: id,
+    attempt,
+    maxAttempts,
+    fencingToken,
+    checkpoint,
+    runTimeout,
+    createTime: new Date(),
+    spec,
+  };
+  const recorded: FakeTask['recorded'] = {
+    progress: [],
+    logs: [],
+    checkpoints: [],
+    get enqueued() {
+      const bytes = task.followUps?.written() ?? noBytes;
+      return decodeTaskOutcomeCompleted(new Reader(bytes), bytes.length).enqueue.map((each) =>
+        toRecorded(each, codecs),
+      );
+    },
+  };
+  const tell = (report: ToThread): void => {
+    if (report.kind === 'progress') recorded.progress.push({ percent: report.percent, text: report.text });
+    else if (report.kind === 'log') recorded.logs.push(report.line);
+    else if (report.kind === 'checkpoint') recorded.checkpoints.push(Buffer.from(report.checkpoint));
+  };
+  const task = new TaskContext(overTheWire(delivery, encodeDelivery, decodeDelivery), 0, {
+    tell,
+    limits: defaultLimits,
+    codecs,
+  });
+  return Object.assign(task, { recorded, run: <Result>(code: () => Result) => taskStorage.run(task, code) });
+}

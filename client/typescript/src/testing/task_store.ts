@@ -1,0 +1,139 @@
+// The part of a broker that TestQueue models: the states of tasks, their order, and a virtual clock.
+import { randomUUID } from 'node:crypto';
+import { PenstockError } from '../errors';
+import * as api from '../gen/messages';
+import { checkSpec } from '../task_spec';
+import { overTheWire } from './recorded';
+
+const payloadMax = 1 << 20;
+const defaultMaxAttempts = 20;
+const defaultPriority = 5;
+
+export interface StoredTask extends api.Task {
+  spec: api.TaskSpec;
+  createTime: Date;
+  runTime: Date;
+}
+
+export function notModeled(what: string): PenstockError {
+  return new PenstockError('UNIMPLEMENTED', `TestQueue does not model ${what}; use TestBroker`);
+}
+
+export class TaskStore {
+  /** In the order of their enqueues. */
+  readonly tasks = new Map<string, StoredTask>();
+  readonly unfinished = new Set<StoredTask>();
+  /** Moves only by `advance`. */
+  private advanced = 0;
+  private readonly origin = Date.now();
+
+  advance(by: number): void {
+    this.advanced += by;
+    for (const task of this.unfinished) if (task.state === 'scheduled') this.schedule(task, +task.runTime - this.now);
+  }
+
+  /** Stores all tasks or none. */
+  add(inits: readonly api.TaskSpecInit[]): api.EnqueueResult[] {
+    const specs = inits.map((init) => {
+      checkSpec(init, payloadMax);
+      return overTheWire(init, api.encodeTaskSpec, api.decodeTaskSpec);
+    });
+    const conflict = specs.find((spec, at) => {
+      if ((spec.uniqueKey?.conflict ?? 'keep') === 'keep') return false;
+      return this.duplicateOf(spec) !== undefined || specs.slice(0, at).some((other) => sameUniqueKey(spec, other));
+    });
+    if (conflict !== undefined) throw notModeled(`uniqueKey.conflict '${conflict.uniqueKey!.conflict}'`);
+    return specs.map((spec) => {
+      const duplicate = this.duplicateOf(spec);
+      return { taskId: (duplicate ?? this.insert(spec)).taskId, duplicate: duplicate !== undefined, replaced: false };
+    });
+  }
+
+  /** The tasks that may start, the next one first. */
+  ready(): StoredTask[] {
+    const heldKeys = new Set<string>();
+    const ready = [...this.unfinished].filter(({ spec, state }) => {
+      const key = spec.key && `${spec.queue} ${spec.key}`;
+      const blocked = heldKeys.has(key);
+      if (key !== '') heldKeys.add(key);
+      return !blocked && state === 'available';
+    });
+    return ready.sort((a, b) => b.priority! - a.priority!);
+  }
+
+  /** Throws for a task that a broker might have expired. */
+  checkDeadlines({ spec, createTime }: StoredTask): void {
+    const limit = Math.min(spec.startWithin ?? Infinity, spec.lifeTimeout ?? Infinity);
+    if (this.now - +createTime >= limit || (spec.expireTime !== undefined && this.delayUntil(spec.expireTime) <= 0)) {
+      throw notModeled('what happens when expireTime, startWithin or lifeTimeout passes');
+    }
+  }
+
+  finish(task: StoredTask, { completed, failed, snoozed }: api.TaskOutcome): void {
+    if (completed) {
+      this.end(task, { state: 'completed', result: completed.result, resultContentType: completed.contentType });
+      this.add(completed.enqueue);
+    } else if (failed) {
+      const attempt = { number: task.attempt, outcome: 'failed', error: failed.error } as const;
+      task.attempts.push(overTheWire<api.AttemptInit, api.Attempt>(attempt, api.encodeAttempt, api.decodeAttempt));
+      if (failed.reject) this.end(task, { state: 'dead', deadReason: 'rejected' });
+      else if (task.attempt >= task.maxAttempts) this.end(task, { state: 'dead', deadReason: 'attempts_used_up' });
+      else this.schedule(task, 0);
+    } else {
+      task.attempt--;
+      this.schedule(task, snoozed?.delay ?? 0);
+    }
+    if (failed?.cool ?? snoozed?.cool) throw notModeled('cooldowns (the option cool)');
+  }
+
+  private get now(): number {
+    return this.origin + this.advanced;
+  }
+
+  /** Applications compute absolute times from the real clock. */
+  private delayUntil(time: Date): number {
+    return +time - Date.now() - this.advanced;
+  }
+
+  private insert(spec: api.TaskSpec): StoredTask {
+    const task = overTheWire<api.TaskInit, api.Task>(
+      {
+        taskId: randomUUID(),
+        spec,
+        createTime: new Date(this.now),
+        maxAttempts: spec.retryPolicy?.maxAttempts || defaultMaxAttempts,
+        priority: spec.priority ?? defaultPriority,
+      },
+      api.encodeTask,
+      api.decodeTask,
+    ) as StoredTask;
+    this.schedule(task, spec.runTime === undefined ? (spec.delay ?? 0) : this.delayUntil(spec.runTime));
+    this.tasks.set(task.taskId, task);
+    this.unfinished.add(task);
+    return task;
+  }
+
+  private schedule(task: StoredTask, delay: number): void {
+    task.runTime = new Date(this.now + delay);
+    task.state = delay > 0 ? 'scheduled' : 'available';
+  }
+
+  private end(task: StoredTask, change: Partial<api.Task>): void {
+    Object.assign(task, change, { endTime: new Date(this.now) });
+    this.unfinished.delete(task);
+  }
+
+  private duplicateOf(spec: api.TaskSpec): StoredTask | undefined {
+    if (spec.uniqueKey === undefined) return undefined;
+    return [...this.tasks.values()].find((task) => {
+      if (!sameUniqueKey(spec, task.spec)) return false;
+      const { window, scope } = task.spec.uniqueKey!;
+      if (scope === 'waiting' && task.attempt > 0) return false;
+      return window ? this.now < +task.createTime + window : this.unfinished.has(task);
+    });
+  }
+}
+
+function sameUniqueKey(a: api.TaskSpec, b: api.TaskSpec): boolean {
+  return a.queue === b.queue && a.uniqueKey?.key === b.uniqueKey?.key;
+}

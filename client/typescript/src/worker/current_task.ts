@@ -1,0 +1,10 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { TaskContext } from './task_context';
+
+/** @internal */
+export const taskStorage = new AsyncLocalStorage<TaskContext | undefined>();
+
+/** The task whose handler, middleware or hook has called this code. Undefined elsewhere, and in a batch handler. */
+export function currentTask(): TaskContext | undefined {
+  return taskStorage.getStore();
+}

@@ -1,0 +1,181 @@
+// Calls handlers in the same way for a worker, a sandbox process and TestQueue: payload, async context, span, middleware.
+import { AsyncResource } from 'node:async_hooks';
+import { shown } from '../errors';
+import { decodeValue, type Codecs } from '../payload';
+import { traceBatch, traceRun } from '../tracing';
+import { taskStorage } from './current_task';
+import { isError, reportError } from './error_report';
+import type { BatchHandler, Middleware } from './handlers';
+import { RejectError } from './outcomes';
+import type { Registry } from './registry';
+import type { TaskContext } from './task_context';
+
+/** Called exactly once for each task, with what its handler returned or threw. */
+export type Settle = (task: TaskContext, returned: boolean, value: unknown) => void;
+
+interface BatchItem {
+  payload: unknown;
+  task: TaskContext;
+}
+
+export class Executor {
+  /** Every attempt starts from a copy of this context. No application code runs in it, so it never changes. */
+  private readonly root = new AsyncResource('PenstockWorker');
+
+  constructor(
+    private readonly registry: Registry,
+    private readonly codecs: Codecs | undefined,
+  ) {}
+
+  /** Calls `run` in a fresh async context, so that `AsyncLocalStorage.enterWith` does not outlive it. */
+  isolated<Result>(task: TaskContext | undefined, run: () => Result): Result {
+    return this.root.runInAsyncScope(inNewScope<Result>, undefined, task, run);
+  }
+
+  run(task: TaskContext, settle: Settle): void {
+    let result: unknown;
+    try {
+      result = this.isolated(task, () => adopted(traceRun(task, () => this.call(task))));
+    } catch (error) {
+      return settle(task, false, error);
+    }
+    if (!(result instanceof Promise)) return settle(task, true, result);
+    result.then(
+      (value) => settle(task, true, value),
+      (error: unknown) => settle(task, false, error),
+    );
+  }
+
+  async runBatch(tasks: readonly TaskContext[], settle: Settle): Promise<void> {
+    const items: BatchItem[] = [];
+    for (const task of tasks) {
+      try {
+        items.push({ payload: this.payloadOf(task), task });
+      } catch (error) {
+        settle(task, false, error);
+      }
+    }
+    if (items.length === 0) return;
+    const readable = items.map(({ task }) => task);
+    const { handlers, middleware } = this.registry;
+    const handler = handlers.get(readable[0]!.type)!.batch!;
+    const results = await this.isolated(undefined, () =>
+      traceBatch(readable, () =>
+        middleware.length === 0 ? callBatch(handler, items) : callBatchThrough(middleware, handler, items),
+      ),
+    ).catch((reason: unknown) => items.map(() => rejected(reason)));
+    results.forEach((result, i) => {
+      if (result.status === 'fulfilled') settle(readable[i]!, true, result.value);
+      else settle(readable[i]!, false, result.reason);
+    });
+  }
+
+  private call(task: TaskContext): unknown {
+    const { handlers, middleware } = this.registry;
+    const handler = handlers.get(task.type)!.handler!;
+    const payload = this.payloadOf(task);
+    return middleware.length === 0
+      ? handler(payload, task)
+      : callThrough(middleware, task, () => handler(payload, task));
+  }
+
+  /** A retry would not make an unreadable payload readable, so its task is rejected. */
+  private payloadOf(task: TaskContext): unknown {
+    try {
+      const payload = decodeValue(task.payloadBytes, task.contentType, this.codecs?.[task.type]?.payload);
+      return payload ?? this.registry.handlers.get(task.type)!.normalize(payload);
+    } catch (error) {
+      throw new RejectError(`the payload cannot be read: ${reportError(error).message}`, { cause: error });
+    }
+  }
+}
+
+/** Calls `run` in a copy of the current async context. */
+function inNewScope<Result>(task: TaskContext | undefined, run: () => Result): Result {
+  return new AsyncResource('PenstockTask').runInAsyncScope(() => {
+    taskStorage.enterWith(task);
+    return run();
+  });
+}
+
+/** Turns a thenable, such as a lazy database query, into a promise. Unlike a thenable, that settles only once. */
+function adopted(value: unknown): unknown {
+  return typeof (value as PromiseLike<unknown> | undefined)?.then === 'function' ? Promise.resolve(value) : value;
+}
+
+function rejected(reason: unknown): PromiseSettledResult<unknown> {
+  return { status: 'rejected', reason };
+}
+
+/** Calls a handler through the middleware, the first one outermost. */
+function callThrough(middleware: readonly Middleware[], task: TaskContext, handler: () => unknown): unknown {
+  const enter = (layer: number): unknown => {
+    const wrap = middleware[layer];
+    return wrap === undefined ? handler() : wrap(task, () => Promise.resolve().then(() => enter(layer + 1)));
+  };
+  return enter(0);
+}
+
+async function callBatch(handler: BatchHandler, items: readonly BatchItem[]): Promise<PromiseSettledResult<unknown>[]> {
+  try {
+    const results: unknown = await handler([...items]);
+    if (Array.isArray(results) && results.length === items.length) {
+      return Array.from(results, (value: unknown) =>
+        isError(value) ? rejected(value) : { status: 'fulfilled', value },
+      );
+    }
+    const count = Array.isArray(results) ? `${results.length} results` : shown(results);
+    throw new Error(
+      `the batch handler returned ${count} for ${items.length} tasks; it has to return an array with one for each`,
+    );
+  } catch (error) {
+    return items.map(() => rejected(error));
+  }
+}
+
+/**
+ * Enters the middleware of every task, calls the batch handler inside that of the last one, and leaves the middleware
+ * in reverse order. Each middleware sees the result of its own task.
+ */
+async function callBatchThrough(
+  middleware: readonly Middleware[],
+  handler: BatchHandler,
+  items: readonly BatchItem[],
+): Promise<PromiseSettledResult<unknown>[]> {
+  const entered: { at: number; scope: AsyncResource; resume: (result: PromiseSettledResult<unknown>) => void }[] = [];
+  const chains: Promise<PromiseSettledResult<unknown>>[] = [];
+  const enter = (task: TaskContext, at: number, arrive: () => void): void => {
+    let called = false;
+    const innermost = async (): Promise<unknown> => {
+      if (called) throw new Error('a middleware called next() twice or too late, which a batch does not allow');
+      called = true;
+      const result = await new Promise<PromiseSettledResult<unknown>>((resume) => {
+        entered.push({ at, scope: new AsyncResource('PenstockBatch'), resume });
+        arrive();
+      });
+      if (result.status === 'rejected') throw result.reason;
+      return result.value;
+    };
+    chains[at] = inNewScope(task, async (): Promise<PromiseSettledResult<unknown>> => {
+      try {
+        return { status: 'fulfilled', value: await callThrough(middleware, task, innermost) };
+      } catch (error) {
+        return rejected(error);
+      } finally {
+        // A task that ends in its middleware must not hold up the others.
+        called = true;
+        arrive();
+      }
+    });
+  };
+  await Promise.all(items.map(({ task }, at) => new Promise<void>((arrive) => enter(task, at, arrive))));
+  const batch = entered.map(({ at }) => items[at]!);
+  const results = await entered
+    .at(-1)
+    ?.scope.runInAsyncScope(() => inNewScope(undefined, () => callBatch(handler, batch)));
+  for (const [place, { at, resume }] of [...entered.entries()].reverse()) {
+    resume(results![place]!);
+    await chains[at];
+  }
+  return Promise.all(chains);
+}

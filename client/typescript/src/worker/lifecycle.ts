@@ -1,0 +1,266 @@
+// One run of a worker: starts its parts, passes messages between them, and stops them in order.
+import { hostname } from 'node:os';
+import { Worker as Thread } from 'node:worker_threads';
+import { Client } from '../client';
+import { PenstockError } from '../errors';
+import { sessionCode } from '../gen/session_code';
+import { SandboxPool } from '../sandbox/pool';
+import { version } from '../version';
+import { Claims, clockOrigin } from './claims';
+import { reportError, toError } from './error_report';
+import { Executor } from './executor';
+import { serveProbes, type WorkerHealth } from './health';
+import { upsertSchedule } from './periodic';
+import type { CoreOptions, SessionOptions, ToMain, ToThread } from './protocol';
+import type { Registry } from './registry';
+import { Reporter } from './reporter';
+import { Runner } from './runner';
+import type { Settings } from './settings';
+
+/** Tasks that a worker holds at most, running and waiting, unless its concurrency is higher. */
+const tasksMax = 1000;
+const hooksTimeout = 10_000;
+
+export class Lifecycle {
+  private state: WorkerHealth['state'] = 'starting';
+  private connected = false;
+  private failure: PenstockError | undefined;
+  private thread: Thread | undefined;
+  private scheduling: Promise<void> | undefined;
+  private readonly ended = new AbortController();
+  private readonly session: SessionOptions;
+  private readonly pool: SandboxPool;
+  private readonly reporter: Reporter;
+  private readonly runner: Runner;
+
+  constructor(
+    private readonly settings: Settings,
+    private readonly registry: Registry,
+    ownsProcess: boolean,
+  ) {
+    const { endpoints, tls, token, drainGrace, logger, maxStuck } = settings;
+    const core = this.coreOptions();
+    const claims = Claims.make(2 * (core.concurrency + core.prefetchMost) + maxStuck);
+    const hello = this.hello(core);
+    this.session = {
+      endpoints,
+      tls,
+      token,
+      drainGrace,
+      hello,
+      core,
+      claims: claims.memory,
+      clockOrigin: clockOrigin(),
+      exitWhenBlocked: ownsProcess,
+    };
+    const executor = new Executor(registry, settings.codecs);
+    this.pool = new SandboxPool(settings.sandbox, logger);
+    this.reporter = new Reporter(logger, settings.options.logger !== undefined, registry.hooks, executor);
+    this.runner = new Runner({
+      concurrency: settings.concurrency,
+      maxStuck,
+      codecs: settings.codecs,
+      handlers: registry.handlers,
+      executor,
+      pool: this.pool,
+      reporter: this.reporter,
+      claims,
+      post: (message, move) => this.post(message, move),
+      onTooManyStuck: () => {
+        const message = `more than ${maxStuck} handlers are stuck (the option maxStuck), so the worker stops; restart its process`;
+        this.fail(new PenstockError('RESOURCE_EXHAUSTED', message, { limit: 'maxStuck' }));
+      },
+    });
+  }
+
+  get health(): WorkerHealth {
+    const { running, stuck } = this.runner;
+    return { state: this.failure ? 'failed' : this.state, connected: this.connected, running, stuck };
+  }
+
+  /** Settles when the worker has stopped. An error is also logged, because nobody may be waiting for it. */
+  async run(): Promise<void> {
+    const { logger, healthAddress } = this.settings;
+    const { hooks, hasSandboxed } = this.registry;
+    this.logBanner();
+    let closeProbes: (() => void) | undefined;
+    await this.step('cannot listen on healthAddress', async () => {
+      closeProbes = healthAddress && (await serveProbes(healthAddress, () => this.health, logger));
+    });
+    if (await this.step('a start hook failed', () => hooks.start())) {
+      if (hasSandboxed) await this.step('cannot start a sandbox process', () => this.pool.start(this.registry));
+      if (this.state === 'starting') await this.step("the worker's thread failed", () => this.runSession());
+      this.state = 'draining';
+      this.thread = undefined;
+      this.connected = false;
+      this.ended.abort();
+      this.runner.close();
+      await this.pool.close();
+      await this.reporter.drain(hooksTimeout);
+      await hooks.stop((error) => logger.error({ err: toError(reportError(error)) }, 'a stop hook threw'));
+    }
+    closeProbes?.();
+    this.state = 'stopped';
+    if (this.failure) throw this.failure;
+    logger.info({}, 'the worker has stopped');
+  }
+
+  stop(): void {
+    if (this.state === 'running') this.settings.logger.info({}, `draining; running tasks: ${this.runner.running}`);
+    if (this.state !== 'stopped') this.state = 'draining';
+    this.post({ kind: 'stop' });
+  }
+
+  /** False: this step or an earlier one has failed. */
+  private async step(problem: string, run: () => Promise<void>): Promise<boolean> {
+    try {
+      if (!this.failure) await run();
+    } catch (cause) {
+      this.fail(new PenstockError('FAILED_PRECONDITION', `${problem}: ${reportError(cause).message}`, { cause }));
+    }
+    return !this.failure;
+  }
+
+  private fail(error: PenstockError): void {
+    if (this.failure) return;
+    this.failure = error;
+    const fields = error.cause === undefined ? {} : { err: toError(reportError(error.cause)) };
+    this.settings.logger.error({ code: error.code, ...fields }, error.message);
+    this.stop();
+  }
+
+  private post(message: ToThread, move?: ArrayBuffer[]): void {
+    this.thread?.postMessage(message, move);
+  }
+
+  private logBanner(): void {
+    const { name, concurrency, endpoints, logger } = this.settings;
+    const endpoint = endpoints.map(({ text }) => text).join(',');
+    const fields = {
+      worker: name,
+      endpoint,
+      queues: this.queues,
+      concurrency,
+      types: [...this.registry.handlers.keys()],
+    };
+    const text = Object.entries(fields).map(([key, value]) => `${key}=${String(value)}`);
+    logger.info(fields, `starting Penstock ${version}: ${text.join(' ')}`);
+    const unserved = this.registry.queues.filter((queue) => !this.queues.includes(queue));
+    if (unserved.length > 0) {
+      logger.warn(
+        { queues: unserved },
+        `this worker has handlers for queues that it takes no tasks from: ${unserved.join(', ')}`,
+      );
+    }
+  }
+
+  private runSession(): Promise<void> {
+    // Without the program's own options and preloaded modules, which are not meant for it.
+    const thread = new Thread(sessionCode, {
+      eval: true,
+      workerData: this.session,
+      env: {},
+      execArgv: [],
+      name: 'penstock',
+    });
+    this.thread = thread;
+    this.state = 'running';
+    return new Promise((resolve, reject) => {
+      thread.on('error', reject).on('exit', () => resolve());
+      thread.on('message', (message: ToMain) => {
+        if (message.kind !== 'ended') return this.onMessage(message);
+        if (message.error) this.fail(new PenstockError(message.error.code, message.error.message, message.error));
+        resolve();
+      });
+    });
+  }
+
+  private onMessage(message: ToMain): void {
+    const { runner } = this;
+    const { logger } = this.settings;
+    switch (message.kind) {
+      case 'tasks':
+        return runner.onTasks(message);
+      case 'begin':
+        return runner.onBegin(message.count);
+      case 'confirmed':
+        return runner.onConfirmed(message.indexes);
+      case 'takenBack':
+        return runner.onTakenBack();
+      case 'cancel':
+        return runner.onCancel(message.index, message.reason);
+      case 'death':
+        return this.reporter.onDeath(message.id, message.confirmed);
+      case 'ping':
+        return this.post({ kind: 'pong' });
+      case 'connected':
+        runner.limits = message.limits;
+        this.scheduling ??= this.upsertSchedules().catch((error: unknown) => this.fail(error as PenstockError));
+        if (this.connected) return;
+        this.connected = true;
+        return logger.info({}, 'connected to the broker');
+      case 'disconnected':
+        this.connected = false;
+        return logger.warn({}, `${message.reason}; connecting again`);
+      case 'notice':
+        return logger.warn({}, message.text);
+      case 'draining':
+        this.state = 'draining';
+        return logger.warn({}, 'an operator drains this worker');
+    }
+  }
+
+  private async upsertSchedules(): Promise<void> {
+    if (this.registry.schedules.size === 0) return;
+    const { endpoints, options, logger } = this.settings;
+    const { tls, token, tokenFile, codecs } = options;
+    const client = new Client({ endpoint: endpoints.map(({ text }) => text), tls, token, tokenFile, codecs });
+    try {
+      for (const [name, schedule] of this.registry.schedules)
+        await upsertSchedule(client, name, schedule, logger, this.ended.signal);
+    } finally {
+      await client.close();
+    }
+  }
+
+  private get queues(): readonly string[] {
+    return this.settings.queues ?? this.registry.queues;
+  }
+
+  private coreOptions(): CoreOptions {
+    const { concurrency, prefetch, lease } = this.settings;
+    const room = Math.max(0, tasksMax - concurrency);
+    const types = [...this.registry.handlers.values()];
+    const limited = types.filter((each) => each.concurrency !== undefined);
+    const batches = types.filter(({ batch }) => batch !== undefined);
+    return {
+      concurrency,
+      prefetch: Math.min(prefetch ?? 0, room),
+      prefetchMost: Math.min(prefetch ?? room, room),
+      lease,
+      confirmDeaths: this.registry.hooks.lists.dead.length > 0,
+      reconnect: { min: 100, max: 10_000 },
+      typeLimits: Object.fromEntries(limited.map((each) => [each.type, Math.min(each.concurrency!, concurrency)])),
+      batchWaits: Object.fromEntries(batches.map(({ type, maxWait }) => [type, maxWait!])),
+    };
+  }
+
+  private hello({ concurrency, lease, typeLimits }: CoreOptions): SessionOptions['hello'] {
+    return {
+      workerName: this.settings.name,
+      queues: [...this.queues],
+      types: [...this.registry.handlers].map(([type, each]) => ({
+        type,
+        maxConcurrency: each.concurrency && typeLimits[type],
+      })),
+      concurrency,
+      lease,
+      host: hostname(),
+      pid: process.pid,
+      version: `typescript ${version}`,
+      labels: this.settings.labels,
+      // Fewer messages. The session flushes an acknowledgement that something waits for.
+      lateAcknowledgements: true,
+    };
+  }
+}

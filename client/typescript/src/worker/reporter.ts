@@ -1,0 +1,85 @@
+// Logs how attempts end, and calls the failed and dead hooks.
+import { clearTimeout, setTimeout } from '../timers';
+import { isInstance, reportError, toError } from './error_report';
+import type { Executor } from './executor';
+import type { Hooks } from './hooks';
+import type { Logger } from './logger';
+import type { Verdict } from './outcome_bytes';
+import { RetryError } from './outcomes';
+import { outcomeDead, outcomeDone } from './protocol';
+import type { TaskContext } from './task_context';
+
+function fieldsOf({ id, queue, type, attempt, maxAttempts }: TaskContext): Record<string, unknown> {
+  return { taskId: id, queue, type, attempt, maxAttempts };
+}
+
+function nameOf(task: TaskContext): string {
+  return `task ${task.id} (${task.type}), attempt ${task.attempt} of ${task.maxAttempts},`;
+}
+
+export class Reporter {
+  /** Failures that wait for the broker's confirmation, by task id. */
+  private readonly dying = new Map<string, { task: TaskContext; error: Error; failedHooks: Promise<void> }>();
+  private readonly runningHooks = new Set<Promise<void>>();
+
+  constructor(
+    private readonly logger: Logger,
+    private readonly logsCompletions: boolean,
+    private readonly hooks: Hooks,
+    private readonly executor: Executor,
+  ) {}
+
+  onVerdict(task: TaskContext, { kind, error }: Verdict): void {
+    if (kind === outcomeDone && this.logsCompletions) {
+      const durationMs = Math.round(task.elapsed);
+      this.logger.info({ ...fieldsOf(task), durationMs }, `${nameOf(task)} completed in ${durationMs} ms`);
+    }
+    if (error === undefined) return;
+    const dead = kind === outcomeDead;
+    const level = dead ? 'error' : isInstance(error, RetryError) ? 'info' : 'warn';
+    this.logger[level]({ ...fieldsOf(task), err: toError(reportError(error)) }, `${nameOf(task)} failed`);
+    const failedHooks = this.track(this.notify('failed', task, error));
+    if (dead && this.hooks.lists.dead.length > 0) this.dying.set(task.id, { task, error, failedHooks });
+  }
+
+  onDeath(id: string, confirmed: boolean): void {
+    const death = this.dying.get(id);
+    this.dying.delete(id);
+    if (death && confirmed) void this.track(death.failedHooks.then(() => this.notify('dead', death.task, death.error)));
+  }
+
+  onStuck(task: TaskContext): void {
+    const remedy = 'pass task.signal to whatever it waits for, or use the option sandboxed';
+    this.logger.warn(
+      fieldsOf(task),
+      `${nameOf(task)} is stuck: its handler still runs after the run timeout; ${remedy}`,
+    );
+  }
+
+  /** Waits for the hooks that still run, for at most `timeout` milliseconds. */
+  async drain(timeout: number): Promise<void> {
+    let timer: NodeJS.Timeout | undefined;
+    await Promise.race([
+      Promise.all(this.runningHooks),
+      new Promise<void>((resolve) => (timer = setTimeout(resolve, timeout))),
+    ]);
+    clearTimeout(timer);
+    if (this.runningHooks.size > 0) this.logger.warn({}, 'a failed or dead hook has not returned; stopping without it');
+  }
+
+  private notify(event: 'failed' | 'dead', task: TaskContext, error: Error): Promise<void> {
+    const onError = (thrown: unknown): void => {
+      this.logger.error(
+        { ...fieldsOf(task), err: toError(reportError(thrown)) },
+        `the ${event} hook of task ${task.id} threw`,
+      );
+    };
+    return this.executor.isolated(task, () => this.hooks.notify(event, task, error, onError));
+  }
+
+  private track(hooks: Promise<void>): Promise<void> {
+    const tracked = hooks.then(() => void this.runningHooks.delete(tracked));
+    this.runningHooks.add(tracked);
+    return tracked;
+  }
+}
