@@ -13,7 +13,6 @@ import itertools
 import json
 import os
 import subprocess
-import sys
 import tempfile
 import unittest
 from collections.abc import Iterable
