@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import traceback
-import types
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path
@@ -93,7 +92,7 @@ def test_a_file_is_read_again_after_a_second_and_the_last_token_outlives_it(
     file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = 0.0
-    monkeypatch.setattr(_token, "time", types.SimpleNamespace(monotonic=lambda: now))
+    monkeypatch.setattr(_token, "monotonic", lambda: now)
     file.write_text("first")
     token = Token(file=file)
     file.write_text("second")

@@ -15,7 +15,7 @@ openssl = shutil.which("openssl")
 
 
 @pytest.mark.skipif(openssl is None, reason="needs the program openssl, to make a certificate")
-def test_clients_and_workers_show_and_check_certificates(tmp_path: Path) -> None:
+def test_clients_and_workers_show_and_check_certificates(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert openssl is not None
     cert, key = str(tmp_path / "cert.pem"), str(tmp_path / "key.pem")
     command = [openssl, "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"]
@@ -30,6 +30,14 @@ def test_clients_and_workers_show_and_check_certificates(tmp_path: Path) -> None
         for wrong in (None, Tls(cert)):  # no TLS, and no certificate of the client's
             with Client(broker.endpoint, tls=wrong, fail_fast=True) as client, pytest.raises(errors.Unavailable):
                 client.enqueue("mail", "t")
+        monkeypatch.setenv("SSL_CERT_FILE", cert)
+        monkeypatch.setenv("PENSTOCK_TLS_SERVER_NAME", "replaced.by.the.code")
+        with Client(broker.endpoint, tls=Tls(cert_file=cert, key_file=key)) as client:
+            assert client.enqueue("mail", "t")
+    with pytest.raises(errors.InvalidArgument, match="ca_file: .* is not a certificate"):
+        Client(tls=Tls(key))
+    with pytest.raises(errors.InvalidArgument, match="key_file: .* unencrypted PEM key"):
+        Client(tls=Tls(cert, cert, cert))
 
 
 def test_a_certificate_that_cannot_be_read_is_named() -> None:

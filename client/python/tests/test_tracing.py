@@ -6,12 +6,13 @@ import asyncio
 
 import pytest
 
-from penstock import Client, NewTask, Reject, Worker
+from penstock import Client, Context, NewTask, Reject, Worker
 from penstock.testing import TestBroker
 
 pytest.importorskip("opentelemetry.sdk")
 
-from opentelemetry import trace
+from opentelemetry import baggage, trace
+from opentelemetry import context as otel_context
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
@@ -60,3 +61,28 @@ def test_a_handler_continues_the_trace_of_the_enqueue(
     assert process.parent.span_id == enqueue.context.span_id
     assert (enqueue.kind, process.kind) == (trace.SpanKind.PRODUCER, trace.SpanKind.CONSUMER)
     assert (process.attributes or {})["error.type"] == "Reject"
+
+
+@pytest.mark.parametrize("padding", [0, 4070])
+def test_follow_up_tasks_get_the_trace_and_the_baggage_that_fits(
+    penstock_broker: TestBroker, provider: InMemorySpanExporter, padding: int
+) -> None:
+    worker, client = Worker(queues=["mail"]), penstock_broker.client()
+
+    @worker.task("first")
+    def first(context: Context) -> object:
+        context.enqueue("later", "second")
+        return baggage.get_baggage("a")
+
+    value = "x" + "x" * padding
+    token = otel_context.attach(baggage.set_baggage("a", value, baggage.set_baggage("b", value)))
+    try:
+        with trace.get_tracer("test").start_as_current_span("request") as request:
+            task = first.enqueue()
+    finally:
+        otel_context.detach(token)
+    with worker:
+        assert task.wait() == (None if padding else "x")
+    headers = client.get(next(client.list("later")).id, include_payload=True).headers
+    assert f"{request.get_span_context().trace_id:032x}" in headers["traceparent"]
+    assert ("baggage" in headers) == (not padding)

@@ -15,7 +15,7 @@ from penstock._connection import Endpoint
 from penstock._core import Core
 from penstock._generic_call import generic_call
 from penstock._loop import waiter
-from penstock._names import suggest_names
+from penstock._names import check_names, suggest_names
 from penstock._new_task import NewTask, new_task, require_new_task
 from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
 from penstock._options import EnqueueOptions
@@ -140,8 +140,12 @@ class AsyncClient:
         """Why the task is not running."""
         return await self._do(operations.explain(task))
 
-    async def list(self, queue: str, **filter: Unpack[TaskFilter]) -> AsyncIterator[models.TaskInfo]:
+    def list(self, queue: str, **filter: Unpack[TaskFilter]) -> AsyncIterator[models.TaskInfo]:
         """Tasks of a queue, fetched as you iterate. Without payloads, results and attempts."""
+        check_names(filter, {*TaskFilter.__annotations__, "page_size"}, "list")
+        return self._list(queue, filter)
+
+    async def _list(self, queue: str, filter: TaskFilter) -> AsyncIterator[models.TaskInfo]:
         token = ""
         while True:
             page = await self.list_page(queue, page_token=token, **filter)

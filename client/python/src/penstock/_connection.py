@@ -33,8 +33,6 @@ _DETOURS = 4
 _CONNECTING = 0.25
 # Failures that name no leader replace a channel at most this often, in seconds.
 _RENEW_INTERVAL = 0.25
-# A channel with TLS or a DNS name that cannot connect is replaced at this age, in seconds.
-_REOPEN_AFTER = 1.0
 
 
 def default_endpoint() -> str:
@@ -140,7 +138,7 @@ class Connection:
                 self._renew(way, at_once=bool(leader))
             elif way.link.in_cluster:
                 _timer.call_at(0.0, lambda: self._redial(way))
-            elif may_be_stale and monotonic() - way.link.opened_at > _REOPEN_AFTER:
+            elif may_be_stale:
                 self._renew(way, at_once=False)
             self.move_on(way, leader)
         elif isinstance(error, Unauthenticated) and self._credentials is not None:

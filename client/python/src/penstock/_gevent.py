@@ -6,6 +6,9 @@ import functools
 import importlib
 import sys
 
+# Each call in flight occupies a thread of gevent's pool, which has 10 by default. Threads start only when needed.
+_POOL_SIZE = 10_000
+
 
 def prepare() -> None:
     """Called before a channel is opened, because gunicorn applies gevent's patches only after it forks."""
@@ -17,3 +20,5 @@ def prepare() -> None:
 @functools.cache
 def _initialize() -> None:
     importlib.import_module("grpc.experimental.gevent").init_gevent()
+    pool = importlib.import_module("gevent").get_hub().threadpool
+    pool.maxsize = max(pool.maxsize, _POOL_SIZE)

@@ -32,8 +32,10 @@ class Array(Codec):
             value = list(value)
         if not _need_no_conversion(value, self._item):
             value = [self._item.encode(item, f"{place}[{index}]") for index, item in enumerate(value)]
-        if self._concrete in (set, frozenset) and self._item.native not in (str, int):
-            self.decode(to_plain(value, place), place)  # an unannotated tuple would arrive as an unhashable list
+        if self._concrete in (set, frozenset):
+            plain = value if self._item.native in (str, int) else to_plain(value, place)
+            if len(self.decode(plain, place)) < len(value):
+                reject(place, "two of its items are equal, and a set would keep only one")
         return value
 
     def decode(self, value: Any, place: str) -> Any:

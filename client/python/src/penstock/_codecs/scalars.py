@@ -48,6 +48,8 @@ class Scalar(Codec):
         received = self.decode(plain, place)
         if type(plain) in _NUMBER and self._write is _float and float(received) != plain:
             reject(place, f"{describe(value)} would be rounded to {received!r}")
+        if not isinstance(value, str | numbers.Real) and self.native is None:  # such as a date for a datetime
+            mismatch(value, place, self._expected)
         return plain
 
     def decode(self, value: Any, place: str) -> Any:
