@@ -7,12 +7,14 @@ import uuid
 from collections.abc import AsyncIterator, Iterable, Mapping
 from typing import Any, Unpack, overload
 
+from penstock import _intercept
 from penstock import _models as models
 from penstock import _operations as operations
 from penstock._admin_async import AsyncBulk, AsyncQueues, AsyncSchedules, AsyncThrottles
 from penstock._async_stream import AsyncStream
 from penstock._connection import Endpoint
 from penstock._core import Core
+from penstock._frames import Part
 from penstock._generic_call import generic_call
 from penstock._loop import waiter
 from penstock._names import check_names, suggest_names
@@ -89,7 +91,7 @@ class AsyncClient:
         self, queue: str, type: str, payload: Any, options: EnqueueOptions, result: Any
     ) -> AsyncTaskId[Any]:
         future, done = waiter()
-        self._core.watched_enqueuer().add(self._core.part(queue, type, payload, options, done))
+        await self._send(self._core.part(queue, type, payload, options, done))
         return make_id(AsyncTaskId, (await future)[0], self, result)
 
     async def enqueue_many(
@@ -100,11 +102,17 @@ class AsyncClient:
         if not tasks:
             return []
         future, done = waiter()
-        self._core.watched_enqueuer().add(self._core.part_of_many(tasks, timeout, done))
+        await self._send(self._core.part_of_many(tasks, timeout, done))
         return [
             make_id(AsyncTaskId, enqueued, self, task._result)
             for task, enqueued in zip(tasks, await future, strict=True)
         ]
+
+    async def _send(self, part: Part) -> None:
+        if _intercept.current is None:
+            self._core.watched_enqueuer().add(part)
+        else:
+            part.done(await _intercept.aenqueue(_intercept.current, part.data))
 
     async def wait(self, task: str, timeout: Seconds = 30.0, *, type: Any = Any) -> Any:
         """The task's result, once it is completed. Errors as `Client.wait`."""
@@ -115,6 +123,8 @@ class AsyncClient:
 
     async def wait_task(self, task: str, timeout: Seconds = 30.0) -> models.TaskInfo:
         """The task when it is finished, however it ended, or when the time has passed."""
+        if _intercept.current is not None:
+            await _intercept.current.before_wait(task)
         future, done = waiter()
         wait = self._core.waits.start(task, self._core.deadline(timeout), done)
         try:

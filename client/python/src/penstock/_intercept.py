@@ -17,6 +17,11 @@ class Backend(Protocol):
 
     def enqueue(self, specs: list[task_pb.TaskSpec]) -> list[pb.EnqueueResult]: ...
 
+    async def aenqueue(self, specs: list[task_pb.TaskSpec]) -> list[pb.EnqueueResult]: ...
+
+    async def before_wait(self, task_id: str) -> None:
+        """Lets handlers run on the caller's event loop before an async client waits for the task."""
+
     def call(self, path: str, request: bytes) -> bytes:
         """Any other RPC, such as "TaskService/GetTask". For a stream, it is called once per message."""
 
@@ -26,6 +31,13 @@ current: Backend | None = None
 
 def enqueue(backend: Backend, request: bytes) -> list[pb.EnqueueResult] | Error:
     return answer(lambda: backend.enqueue(list(pb.EnqueueManyRequest.FromString(request).tasks)))
+
+
+async def aenqueue(backend: Backend, request: bytes) -> list[pb.EnqueueResult] | Error:
+    try:
+        return await backend.aenqueue(list(pb.EnqueueManyRequest.FromString(request).tasks))
+    except Error as error:
+        return error
 
 
 def answer(call: Callable[[], T]) -> T | Error:

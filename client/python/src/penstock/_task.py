@@ -42,6 +42,7 @@ class Task(Generic[P, R]):
         check_names(options, _DECORATOR_OPTIONS, f"task {type}")
         functools.update_wrapper(self, function)
         self.type = type
+        self._definition = self  # copies keep the original
         self._function = function
         self._signature = signature
         self._queue = queue

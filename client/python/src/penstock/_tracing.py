@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from penstock._outcome import Decision, Reject, Retry
+from penstock._outcome import clean_middle
 
 if TYPE_CHECKING:
     from penstock._context import Context
@@ -127,9 +127,19 @@ def _process(context: Context, attributes: dict[str, Any], links: Sequence[trace
         try:
             yield
         except BaseException as error:
-            # To snooze or to hand back is no failure.
-            if not isinstance(error, Decision) or isinstance(error, Retry | Reject):
-                span.record_exception(error)
-                span.set_attribute("error.type", type(error).__qualname__)
-                span.set_status(trace.StatusCode.ERROR, str(error))
+            if span.is_recording():
+                _record_failure(span, error)
             raise
+
+
+def _record_failure(span: trace.Span, error: BaseException) -> None:
+    """A snooze or a release is not a failure."""
+    from penstock._verdict import of_error  # which imports this module through Context
+
+    outcome = of_error(error)
+    if outcome.kind in ("retry", "reject"):
+        message = clean_middle(outcome.message, 4096)
+        details = {"type": outcome.error_type, "message": message, "stacktrace": clean_middle(outcome.detail, 16_384)}
+        span.add_event("exception", {f"exception.{name}": value for name, value in details.items()})
+        span.set_attribute("error.type", outcome.error_type)
+        span.set_status(trace.StatusCode.ERROR, message)
