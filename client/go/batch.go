@@ -38,6 +38,7 @@ func (b *batchCall) bottom(place int) (run Handler, ended func()) {
 		if err != nil {
 			return Payload{}, Reject(fmt.Errorf("the payload %w", err))
 		}
+		task.setContext(ctx)
 		self := &member{ctx: ctx, task: task, input: input, err: errGoexit} // unless it returns
 		joined := false
 		once.Do(func() {
@@ -45,7 +46,7 @@ func (b *batchCall) bottom(place int) (run Handler, ended func()) {
 			b.come(place, self)
 		})
 		if !joined { // a middleware that calls `next` once more runs its task alone
-			b.handler.batch(ctx, []*member{self})
+			b.call(ctx, []*member{self})
 			return self.result, self.err
 		}
 		<-b.done
@@ -61,9 +62,14 @@ func (b *batchCall) come(place int, one *member) {
 	b.coming--
 	last := b.coming == 0
 	b.mu.Unlock()
-	if !last {
-		return
+	if last && one != nil {
+		b.run()
+	} else if last {
+		go b.run() // this goroutine still has to report its task, even if the handler calls runtime.Goexit
 	}
+}
+
+func (b *batchCall) run() {
 	defer close(b.done)
 	members := slices.DeleteFunc(b.members, func(one *member) bool { return one == nil })
 	if len(members) == 0 {
@@ -71,6 +77,14 @@ func (b *batchCall) come(place int, one *member) {
 	}
 	ctx, cancel := contextOfAll(members)
 	defer cancel()
+	b.call(context.WithValue(ctx, batchSizeKey{}, len(members)), members)
+}
+
+type batchSizeKey struct{}
+
+func (b *batchCall) call(ctx context.Context, members []*member) {
+	ctx, endSpan := traceBatch(ctx, members)
+	defer endSpan()
 	b.handler.batch(ctx, members)
 }
 

@@ -34,10 +34,8 @@ func (c *Client) Call(ctx context.Context, method string, request any) (json.Raw
 	once := rpc.Once(options.GetIdempotencyLevel() == descriptorpb.MethodOptions_IDEMPOTENCY_UNKNOWN)
 	path := string(descriptor.Parent().Name() + "/" + descriptor.Name())
 	response := dynamicpb.NewMessage(descriptor.Output())
-	ctx, cancel := c.scope(ctx)
-	defer cancel()
-	if err := c.caller.Call(ctx, path, message, response, once); err != nil {
-		return nil, c.errorOf(err)
+	if err := c.invoke(ctx, path, message, response, once); err != nil {
+		return nil, err
 	}
 	return protojson.Marshal(response)
 }

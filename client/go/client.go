@@ -4,8 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"fmt"
 	"iter"
 	"os"
 	"sync"
@@ -17,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
+	"penstock.internal/penstock/internal/bridge"
 	"penstock.internal/penstock/internal/enqueue"
 	"penstock.internal/penstock/internal/hook"
 	"penstock.internal/penstock/internal/pb"
@@ -29,7 +28,8 @@ type ClientOptions struct {
 	// Endpoint is the broker's host:port. For a cluster it names several, "a:7420,b:7420,c:7420", and the client finds
 	// the leader. Default: what PENSTOCK_ENDPOINT says, else 127.0.0.1:7420.
 	Endpoint string
-	// TLS is how to talk TLS with the broker; LoadTLS makes it of PEM files. Default: plain text.
+	// TLS is how to talk TLS with the broker; LoadTLS makes it of PEM files. Default: the PENSTOCK_TLS variables, else
+	// plain text.
 	TLS *tls.Config
 	// Token is for a broker with an access file. Default: the file that PENSTOCK_TOKEN_FILE names, else PENSTOCK_TOKEN.
 	Token Token
@@ -41,6 +41,8 @@ type ClientOptions struct {
 	FailFast bool
 	// InFlightBytes of tasks may be on their way to the broker; further enqueues wait for room. Default: 16 MiB.
 	InFlightBytes int
+	// EnqueueMiddleware wraps every enqueue of this client, the first one outermost.
+	EnqueueMiddleware []EnqueueMiddleware
 }
 
 // A Client is how a service hands over tasks and learns what became of them. Any goroutine may use it; concurrent
@@ -56,15 +58,19 @@ type Client struct {
 	closing context.Context // ends with Close
 	close   context.CancelFunc
 	closed  sync.Once
+
+	middleware []EnqueueMiddleware
+	backend    bridge.Backend // replaces all connections in a client of penstocktest.Queue
 }
 
 // NewClient makes a client, which connects in the background: no broker need be there yet.
 func NewClient(options ClientOptions) (*Client, error) {
-	connection, err := connectionOf(options.Endpoint, options.TLS)
+	return newClient(options, os.Getenv)
+}
+
+func newClient(options ClientOptions, getenv environment) (*Client, error) {
+	connection, err := connectionOf(options, getenv)
 	if err != nil {
-		return nil, err
-	}
-	if connection.Token, err = findToken(options.Token, options.TokenFile); err != nil {
 		return nil, err
 	}
 	if options.Timeout < 0 {
@@ -90,46 +96,9 @@ func NewClient(options ClientOptions) (*Client, error) {
 		caller:  rpc.NewCaller(connection, channel),
 		stream:  enqueue.NewStream(channel, connection, options.InFlightBytes),
 		waits:   waits{options: connection, connections: []*waitConnection{{channel: channel}}},
+
+		middleware: options.EnqueueMiddleware,
 	}, nil
-}
-
-// connectionOf is what a client and a worker have in common.
-func connectionOf(endpoint string, config *tls.Config) (rpc.Options, error) {
-	if endpoint == "" {
-		endpoint = os.Getenv("PENSTOCK_ENDPOINT")
-	}
-	if endpoint == "" {
-		endpoint = "127.0.0.1:7420"
-	}
-	addresses, err := rpc.ReadAddresses(endpoint)
-	if err != nil {
-		return rpc.Options{}, invalid("Endpoint", "%v", err)
-	}
-	return rpc.Options{Addresses: addresses, TLS: config, PauseMin: 50 * time.Millisecond, PauseMax: 5 * time.Second}, nil
-}
-
-// LoadTLS reads PEM files: the authority that vouches for the broker (empty: the system's), and a certificate to show
-// with its key (empty: none).
-func LoadTLS(authority, certificate, key string) (*tls.Config, error) {
-	config := &tls.Config{MinVersion: tls.VersionTLS12}
-	if authority != "" {
-		text, err := os.ReadFile(authority)
-		if err != nil {
-			return nil, fmt.Errorf("penstock: the authority: %w", err)
-		}
-		config.RootCAs = x509.NewCertPool()
-		if !config.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("penstock: the authority: %s has no PEM certificate", authority)
-		}
-	}
-	if certificate != "" || key != "" {
-		pair, err := tls.LoadX509KeyPair(certificate, key)
-		if err != nil {
-			return nil, fmt.Errorf("penstock: the certificate and its key: %w", err)
-		}
-		config.Certificates = []tls.Certificate{pair}
-	}
-	return config, nil
 }
 
 // Close ends the client. Calls that are under way fail with ErrClosed.
@@ -137,7 +106,9 @@ func (c *Client) Close() error {
 	var err error
 	c.closed.Do(func() {
 		c.close()
-		c.stream.Stop()
+		if c.backend == nil {
+			c.stream.Stop()
+		}
 		err = c.waits.close()
 	})
 	return err
@@ -158,21 +129,27 @@ func (c *Client) Enqueue(ctx context.Context, queue, taskType string, payload an
 
 // EnqueueTask is Enqueue for a task that is a value, and says whether it is a duplicate.
 func (c *Client) EnqueueTask(ctx context.Context, task NewTask) (Enqueued, error) {
-	spec, err := task.spec()
-	if err != nil {
-		return Enqueued{}, err
-	}
-	results, err := c.enqueue(ctx, []*pb.TaskSpec{spec})
+	results, err := c.EnqueueMany(ctx, []NewTask{task})
 	if err != nil {
 		return Enqueued{}, ofOneTask(err)
 	}
 	return results[0], nil
 }
 
-// EnqueueMany stores 1 to 10,000 tasks, all or none. An error names the task: tasks[3].queue.
+// EnqueueMany stores up to 10,000 tasks, all or none. An error names the task: tasks[3].queue.
 func (c *Client) EnqueueMany(ctx context.Context, tasks []NewTask) ([]Enqueued, error) {
-	if len(tasks) == 0 || len(tasks) > 10_000 {
-		return nil, invalid("tasks", "must be 1 to 10,000, are %d", len(tasks))
+	if len(c.middleware) > 0 && len(tasks) > 0 {
+		return enqueueThrough(ctx, c.middleware, tasks, c.enqueueTasks)
+	}
+	return c.enqueueTasks(ctx, tasks)
+}
+
+func (c *Client) enqueueTasks(ctx context.Context, tasks []NewTask) ([]Enqueued, error) {
+	if len(tasks) == 0 {
+		return []Enqueued{}, nil
+	}
+	if len(tasks) > 10_000 {
+		return nil, invalid("tasks", "must be at most 10,000, are %d", len(tasks))
 	}
 	specs := make([]*pb.TaskSpec, len(tasks))
 	for i, task := range tasks {
@@ -201,29 +178,21 @@ func (c *Client) enqueue(ctx context.Context, specs []*pb.TaskSpec) (enqueued []
 	if err != nil {
 		return nil, err
 	}
-	results, err := c.stream.Enqueue(ctx, specs, bytes, c.options.Timeout)
+	var results []*pb.EnqueueResult
+	if c.backend != nil {
+		results, err = c.enqueueOffline(ctx, specs)
+	} else {
+		results, err = c.stream.Enqueue(ctx, specs, bytes, c.options.Timeout)
+		err = c.errorOf(err)
+	}
 	if err != nil {
-		return nil, c.errorOf(err)
+		return nil, err
 	}
 	enqueued = make([]Enqueued, len(results))
 	for i, result := range results {
 		enqueued[i] = Enqueued{ID: result.TaskId, Duplicate: result.Duplicate, Replaced: result.Replaced}
 	}
 	return enqueued, nil
-}
-
-// addHeaders adds a trace's headers to tasks. Those that the caller has set stay.
-func addHeaders(specs []*pb.TaskSpec, headers map[string]string) {
-	for _, spec := range specs {
-		for name, value := range headers {
-			if _, set := spec.Headers[name]; !set {
-				if spec.Headers == nil {
-					spec.Headers = make(map[string]string, len(headers))
-				}
-				spec.Headers[name] = value
-			}
-		}
-	}
 }
 
 // encodeTasks makes the field `tasks` of an EnqueueStreamRequest.
@@ -279,10 +248,17 @@ func askUnless[Response any, P interface {
 	*Response
 	proto.Message
 }](ctx context.Context, c *Client, method string, request proto.Message, once rpc.Once) (P, error) {
+	response := P(new(Response))
+	return response, c.invoke(ctx, method, request, response, once)
+}
+
+func (c *Client) invoke(ctx context.Context, method string, request, response proto.Message, once rpc.Once) error {
+	if c.backend != nil {
+		return c.errorOf(c.backend.Call(method, request, response))
+	}
 	ctx, cancel := c.scope(ctx)
 	defer cancel()
-	response := P(new(Response))
-	return response, c.errorOf(c.caller.Call(ctx, method, request, response, once))
+	return c.errorOf(c.caller.Call(ctx, method, request, response, once))
 }
 
 func taskInfo(task *pb.Task) *TaskInfo {
@@ -405,7 +381,7 @@ func (c *Client) Tasks(ctx context.Context, filter TaskFilter) iter.Seq2[*TaskIn
 // TaskPage is a part of what Tasks tells: at most `size` tasks, 1 to 1,000, from a token on that the page before had. A
 // page may be short, even empty, and not the last.
 func (c *Client) TaskPage(ctx context.Context, filter TaskFilter, size int, token string) (*TaskPage, error) {
-	request := &pb.ListTasksRequest{Filter: &pb.TaskFilter{}, PageSize: int32(min(max(size, -1), 1<<30)), PageToken: token}
+	request := &pb.ListTasksRequest{Filter: &pb.TaskFilter{}, PageSize: int32(min(max(size, -1), 1<<30)), PageToken: token, IncludeLastError: true}
 	if err := shape.Write(filter, request.Filter); err != nil {
 		return nil, invalid("filter", "%v", err)
 	}

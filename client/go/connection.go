@@ -39,10 +39,12 @@ func (w *Worker) keep(closing context.Context) {
 		now := w.now()
 		cancels := w.core.OnTime(now)
 		for _, one := range cancels {
-			w.options.Logger.Warn("penstock: an attempt timed out; its handler keeps its slot until it returns", "task", one.Run.Delivery.TaskId, "type", one.Run.Delivery.Spec.Type)
+			w.options.Logger.Warn("penstock: an attempt timed out", "task", one.Run.Delivery.TaskId, "type", one.Run.Delivery.Spec.Type)
 		}
 		w.cancel(cancels)
+		w.checkStuck()
 		w.begin(now)
+		w.notify()
 		if w.core.WantsFrame(now) {
 			w.signal()
 		}
@@ -57,14 +59,17 @@ func (w *Worker) connect(closing context.Context) {
 	defer w.parts.Done()
 	log := w.options.Logger
 	told := map[string]string{} // by address: a reason is logged once, not at every attempt
-	sessionID := ""
+	sessionID, shortSessions := "", 0
 	for failures := 1; closing.Err() == nil; failures++ {
-		turn := w.route.Turn()
+		turn, began := w.route.Turn(), time.Now()
 		welcomed, err := w.session(closing, turn, &sessionID)
 		w.route.Note(turn, err, time.Now())
 		w.mu.Lock()
 		w.connected = false
 		w.core.OnDisconnected()
+		if welcomed {
+			w.core.OnMessageLimit(rpc.MessageLimit(err))
+		}
 		if status.Code(err) == codes.NotFound && sessionID != "" {
 			// The session has ended: what we hold was given to others. A new one begins with the next hello.
 			sessionID = ""
@@ -88,7 +93,8 @@ func (w *Worker) connect(closing context.Context) {
 			return
 		}
 		if welcomed {
-			failures = 1
+			shortSessions = rpc.FailuresAfter(shortSessions+1, time.Since(began))
+			failures = shortSessions
 			clear(told)
 		}
 		if why := w.connection.Cause(status.Convert(err).Message()); err != nil && why != told[turn.Address] && closing.Err() == nil {
@@ -117,7 +123,9 @@ func (w *Worker) session(closing context.Context, turn rpc.Turn, sessionID *stri
 	ctx, cancel := context.WithCancelCause(closing)
 	defer cancel(nil)
 	// A connection for each attempt: no pause of gRPC's is added to ours.
-	conn, err := rpc.Dial(w.connection, turn.Address, w.route.InCluster())
+	options := w.connection
+	options.ConnectTimeout = w.route.ConnectTimeout()
+	conn, err := rpc.Dial(options, turn.Address, w.route.InCluster())
 	if err != nil {
 		return false, status.Error(codes.Unavailable, err.Error())
 	}
@@ -144,6 +152,7 @@ func (w *Worker) session(closing context.Context, turn rpc.Turn, sessionID *stri
 		return false, rpc.CallError(closing, err)
 	}
 	silence.Stop()
+	w.route.Reached()
 	*sessionID = response.Welcome.GetSessionId()
 	w.take(response)
 	end := make(chan error, 1)
@@ -216,7 +225,7 @@ func (w *Worker) take(response *pb.WorkResponse) {
 	if welcome := response.Welcome; welcome != nil {
 		cancels = w.core.OnWelcome(welcome, now)
 		w.connected = true
-		w.options.Logger.Info("penstock: connected", "broker", w.route.Turn().Address, "resumed", welcome.Resumed, "lost", len(cancels))
+		w.options.Logger.Info("penstock: connected", "broker", w.route.Turn().Address, "queues", w.options.Queues, "resumed", welcome.Resumed, "lost", len(cancels))
 	}
 	for _, delivery := range response.Deliveries {
 		_, cancels = w.core.OnDelivery(delivery, now, cancels)
@@ -225,12 +234,10 @@ func (w *Worker) take(response *pb.WorkResponse) {
 		w.core.OnAcknowledged(response.AcknowledgedFrame)
 	}
 	for _, refusal := range response.Refusals {
-		switch refusal.Reason {
-		case pb.Refusal_REASON_INVALID:
+		if refusal.Reason == pb.Refusal_REASON_INVALID {
 			w.options.Logger.Error("penstock: the broker refused a report", "task", refusal.TaskId, "problem", refusal.Message)
-		case pb.Refusal_REASON_STALE_LEASE:
-			cancels = w.core.OnStale(refusal.TaskId, refusal.FencingToken, cancels)
 		}
+		cancels = w.core.OnRefusal(refusal, cancels)
 	}
 	for _, id := range response.CancelledTaskIds {
 		cancels = w.core.OnCancelled(id, cancels)

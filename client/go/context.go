@@ -14,6 +14,7 @@ type taskContext struct {
 	base     context.Context // of the worker
 	deadline time.Time       // zero: none
 	task     *Task
+	failure  error // that the handler returned; guarded by the worker's lock
 
 	mu     sync.Mutex
 	cause  error // why it has ended

@@ -63,8 +63,9 @@ type Error struct {
 	// RetryAfter says when the call may work. Zero: nobody knows, or never.
 	RetryAfter time.Duration
 
-	code codes.Code
-	kind error
+	code  codes.Code
+	kind  error
+	cause error
 }
 
 func (e *Error) Error() string { return "penstock: " + e.Message }
@@ -72,11 +73,20 @@ func (e *Error) Error() string { return "penstock: " + e.Message }
 // Is says whether the error is one of this package's Err..., or of package context's.
 func (e *Error) Is(target error) bool { return target == e.kind }
 
+// Unwrap returns the underlying error, such as that of an unreadable file, or nil.
+func (e *Error) Unwrap() error { return e.cause }
+
 // GRPCStatus lets google.golang.org/grpc/status read the error's code.
 func (e *Error) GRPCStatus() *status.Status { return status.New(e.code, e.Message) }
 
 func invalid(field, format string, args ...any) *Error {
 	return &Error{Message: field + ": " + fmt.Sprintf(format, args...), Field: field, code: codes.InvalidArgument, kind: ErrInvalid}
+}
+
+func invalidBecause(field string, cause error) *Error {
+	e := invalid(field, "%v", cause)
+	e.cause = cause
+	return e
 }
 
 // checkName says what is wrong with the name of a queue, type or label.

@@ -2,7 +2,7 @@ package penstock
 
 import (
 	"context"
-	"errors"
+	"runtime/debug"
 	"time"
 
 	"penstock.internal/penstock/internal/hook"
@@ -115,8 +115,8 @@ func (w *Worker) work(starts []*session.Run) {
 	for starts != nil {
 		handler := w.handlers[starts[0].Delivery.Spec.Type]
 		if handler.batch == nil {
-			outcome := w.execute(starts[0], handler.single, func() {})
-			starts = w.finish(starts[0], outcome)
+			outcome, err := w.execute(starts[0], handler.single, nil)
+			starts = w.finish(starts[0], outcome, err)
 			continue
 		}
 		call := newBatchCall(handler, len(starts))
@@ -133,16 +133,17 @@ func (w *Worker) workInBatch(one *session.Run, call *batchCall, place int) {
 
 func (w *Worker) workOne(one *session.Run, call *batchCall, place int) []*session.Run {
 	bottom, ended := call.bottom(place)
-	outcome := w.execute(one, bottom, ended)
+	outcome, err := w.execute(one, bottom, ended)
 	ended()
-	return w.finish(one, outcome)
+	return w.finish(one, outcome, err)
 }
 
 // finish tells what came of a run, and takes what is next for its slot.
-func (w *Worker) finish(run *session.Run, outcome *pb.TaskOutcome) []*session.Run {
+func (w *Worker) finish(run *session.Run, outcome *pb.TaskOutcome, err error) []*session.Run {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.now()
+	run.Value.(*taskContext).failure = err
 	w.core.OnFinish(run, outcome, now)
 	next := w.next(now)
 	w.after(now)
@@ -151,63 +152,59 @@ func (w *Worker) finish(run *session.Run, outcome *pb.TaskOutcome) []*session.Ru
 
 // logFailure tells of an error or a panic of a handler, unless that is its decision.
 func (w *Worker) logFailure(ctx context.Context, task *Task, err error) {
-	var decided *decision
-	if errors.As(err, &decided) {
-		return
+	if findError[*decision](err) == nil {
+		w.options.Logger.ErrorContext(ctx, "penstock: an attempt failed", errorFields(err, "task", task.ID, "type", task.Type, "attempt", task.Attempt)...)
 	}
-	fields := []any{"task", task.ID, "type", task.Type, "attempt", task.Attempt, "error", err}
-	var panicked *panicError
-	if errors.As(err, &panicked) {
-		fields = append(fields, "stack", panicked.stack)
-	}
-	w.options.Logger.ErrorContext(ctx, "penstock: an attempt failed", fields...)
 }
 
-// execute calls a handler with all that is around it.
-func (w *Worker) execute(one *session.Run, run Handler, ended func()) *pb.TaskOutcome {
-	returned := false
-	traced := func(error) {}
-	defer func() {
-		if returned {
-			return
-		}
-		traced(errGoexit)
-		// The handler called runtime.Goexit, as t.FailNow in a test does: this goroutine ends here.
-		ended()
-		if next := w.finish(one, outcomeOf(Payload{}, errGoexit)); next != nil {
-			go w.work(next)
-		}
-	}()
+// execute calls a handler with its middleware and tracing. leaveBatch is nil unless the task is part of a batch.
+func (w *Worker) execute(one *session.Run, run Handler, leaveBatch func()) (*pb.TaskOutcome, error) {
 	own := one.Value.(*taskContext)
 	defer own.release()
 	task := newTask(w, one)
 	own.task = task
 	ctx := context.Context(own)
+	endSpan := func(*hook.Failure) {}
 	if hook.Run != nil {
-		ctx, traced = hook.Run(ctx, hook.Message{Queue: task.Queue, Type: task.Type, ID: task.ID, Attempt: task.Attempt, Headers: task.Headers})
+		if ctx = hook.Extract(ctx, task.Headers); leaveBatch == nil {
+			ctx, endSpan = hook.Run(ctx, hook.Message{Queue: task.Queue, Type: task.Type, ID: task.ID, Attempt: task.Attempt})
+		}
 	}
-	for i := len(w.middleware) - 1; i >= 0; i-- {
-		run = w.middleware[i](run)
-	}
+	task.ctx = ctx
+	var outcome *pb.TaskOutcome
+	defer func() {
+		if outcome != nil {
+			return
+		}
+		// User code called runtime.Goexit, as t.FailNow in a test does: this goroutine ends here.
+		err := &panicError{errGoexit.message, string(debug.Stack())}
+		outcome := outcomeOf(Payload{}, err)
+		endSpan(spanFailure(outcome))
+		w.logFailure(ctx, task, err)
+		if leaveBatch != nil {
+			leaveBatch()
+		}
+		if next := w.finish(one, outcome, err); next != nil {
+			go w.work(next)
+		}
+	}()
 	var result Payload
-	err := protect(func() error {
-		var err error
+	err := protect(func() (err error) {
+		for i := len(w.middleware) - 1; i >= 0; i-- {
+			run = w.middleware[i](run)
+		}
 		result, err = run(ctx, task)
 		return err
 	})
-	returned = true
-	outcome := outcomeOf(result, err)
-	if outcome.GetFailed() == nil {
-		err = nil // a snooze, for instance, is no mistake
-	}
-	traced(err)
-	if err != nil && own.Err() == nil {
+	outcome = outcomeOf(result, err)
+	endSpan(spanFailure(outcome))
+	if outcome.GetFailed() != nil && own.Err() == nil {
 		w.logFailure(ctx, task, err)
 	}
 	if completed := outcome.GetCompleted(); completed != nil {
 		task.mu.Lock()
-		completed.Enqueue = task.next
+		completed.Enqueue, task.ended = task.next, true
 		task.mu.Unlock()
 	}
-	return outcome
+	return outcome, err
 }

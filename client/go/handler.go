@@ -3,7 +3,6 @@ package penstock
 import (
 	"context"
 	"fmt"
-	"runtime/debug"
 	"time"
 
 	"penstock.internal/penstock/internal/session"
@@ -54,10 +53,11 @@ type handler struct {
 // context.Cause says which. A panic is a failed attempt.
 func Handle[In, Out any](worker *Worker, taskType string, handle func(ctx context.Context, task *Task, in In) (Out, error), options ...HandlerOptions) {
 	run := func(ctx context.Context, task *Task) (Payload, error) {
-		in, err := decode[In](task.Payload)
+		in, err := decodeInput[In](task.Payload)
 		if err != nil {
 			return Payload{}, Reject(fmt.Errorf("the payload %w", err))
 		}
+		task.setContext(ctx)
 		out, err := handle(ctx, task, in)
 		if err != nil {
 			return Payload{}, err
@@ -73,7 +73,11 @@ func Handle[In, Out any](worker *Worker, taskType string, handle func(ctx contex
 }
 
 func encodeResult(out any) (Payload, error) {
-	result, err := encode(out)
+	var result Payload
+	err := protect(func() (err error) {
+		result, err = encode(out)
+		return err
+	})
 	if err != nil {
 		return Payload{}, Reject(fmt.Errorf("the result: %w", err)) // the next attempt's would be no better
 	}
@@ -97,7 +101,7 @@ type BatchTask[In, Out any] struct {
 func HandleBatch[In, Out any](worker *Worker, taskType string, handle func(ctx context.Context, tasks []*BatchTask[In, Out]) error, options BatchOptions) {
 	worker.register(taskType, &handler{
 		options: session.TypeOptions{MaxConcurrency: options.MaxConcurrency, BatchSize: options.MaxSize, BatchWait: options.MaxWait},
-		prepare: func(payload Payload) (any, error) { return decode[In](payload) },
+		prepare: func(payload Payload) (any, error) { return decodeInput[In](payload) },
 		batch: func(ctx context.Context, members []*member) {
 			tasks := make([]*BatchTask[In, Out], len(members))
 			for i, member := range members {
@@ -117,25 +121,4 @@ func HandleBatch[In, Out any](worker *Worker, taskType string, handle func(ctx c
 			}
 		},
 	})
-}
-
-// A panicError is what a handler's panic becomes.
-type panicError struct {
-	message string
-	stack   string
-}
-
-func (e *panicError) Error() string { return e.message }
-
-// errGoexit is what runtime.Goexit in a handler becomes.
-var errGoexit = &panicError{message: "the handler ended its goroutine without returning (runtime.Goexit)"}
-
-// protect calls a function of the user's. A panic is an error.
-func protect(call func() error) (err error) {
-	defer func() {
-		if thrown := recover(); thrown != nil {
-			err = &panicError{fmt.Sprint(thrown), string(debug.Stack())}
-		}
-	}()
-	return call()
 }

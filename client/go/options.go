@@ -29,9 +29,9 @@ func checked(field string, set func(*pb.TaskSpec) error) TaskOption {
 	return TaskOption{field: field, set: set}
 }
 
-// Delay starts the task no sooner than this long from now.
+// Delay starts the task no sooner than this long from now. A negative delay means now.
 func Delay(delay time.Duration) TaskOption {
-	return option("delay", func(spec *pb.TaskSpec) { spec.Start = &pb.TaskSpec_Delay{Delay: durationpb.New(delay)} })
+	return option("delay", func(spec *pb.TaskSpec) { spec.Start = &pb.TaskSpec_Delay{Delay: durationpb.New(max(delay, 0))} })
 }
 
 // RunAt starts the task no sooner than at this time. A time that has passed means now.

@@ -1,7 +1,6 @@
 package penstock
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
@@ -49,7 +48,8 @@ const (
 
 func (d *decision) Error() string {
 	if d.err != nil {
-		return d.err.Error()
+		text, _ := errorText(d.err)
+		return text
 	}
 	switch d.kind {
 	case snooze:
@@ -95,13 +95,12 @@ func outcomeOf(result Payload, err error) *pb.TaskOutcome {
 			Result: result.Bytes, ContentType: result.ContentType,
 		}}}
 	}
-	failed := &pb.TaskOutcome_Failed{Error: &pb.TaskError{Type: typeOf(err), Message: err.Error()}}
-	var panicked *panicError
-	if errors.As(err, &panicked) {
+	text, _ := errorText(err)
+	failed := &pb.TaskOutcome_Failed{Error: &pb.TaskError{Type: typeOf(err), Message: text}}
+	if panicked := findError[*panicError](err); panicked != nil {
 		failed.Error.Detail = panicked.stack
 	}
-	var decided *decision
-	if errors.As(err, &decided) {
+	if decided := findError[*decision](err); decided != nil {
 		delay, cool := durationpb.New(min(max(decided.delay, 0), delayMax)), pb.CoolScope(decided.cooling)
 		if decided.cooling != 0 {
 			delay = durationpb.New(min(delay.AsDuration(), coolMax))
@@ -121,18 +120,4 @@ func outcomeOf(result Payload, err error) *pb.TaskOutcome {
 		}
 	}
 	return &pb.TaskOutcome{Outcome: &pb.TaskOutcome_Failed_{Failed: failed}}
-}
-
-// typeOf names the kind of an error: the type of the first in its chain that has one of its own.
-func typeOf(err error) string {
-	for ; err != nil; err = errors.Unwrap(err) {
-		switch name := fmt.Sprintf("%T", err); name {
-		case "*errors.errorString", "*fmt.wrapError", "*fmt.wrapErrors", "*errors.joinError", "*penstock.decision":
-		case "*penstock.panicError":
-			return "panic"
-		default:
-			return name
-		}
-	}
-	return "error"
 }

@@ -1,12 +1,14 @@
 package penstock
 
 import (
-	"encoding/json"
+	"bytes"
 	"fmt"
 	"reflect"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
+
+	"penstock.internal/penstock/internal/exactjson"
 )
 
 const (
@@ -40,7 +42,7 @@ func encode(value any) (Payload, error) {
 		bytes, err := proto.Marshal(value)
 		return Payload{bytes, protobufType}, err
 	}
-	bytes, err := json.Marshal(value)
+	bytes, err := exactjson.Marshal(value)
 	return Payload{bytes, jsonType}, err
 }
 
@@ -53,6 +55,37 @@ func decode[T any](payload Payload) (T, error) {
 		return made.(T), decodeInto(payload, made)
 	}
 	return value, decodeInto(payload, &value)
+}
+
+// decodeInput decodes a handler's input. An empty payload, null and {} all mean "no arguments".
+func decodeInput[T any](payload Payload) (T, error) {
+	if !hasNoArguments(payload.Bytes) {
+		return decode[T](payload)
+	}
+	var zero T
+	switch any(zero).(type) {
+	case []byte, Payload:
+		return decode[T](payload)
+	case proto.Message:
+		if value, err := decode[T](payload); err == nil { // valid Protobuf can look like white space
+			return value, nil
+		}
+		return decode[T](Payload{})
+	}
+	// A handler that takes a pointer to a struct gets an empty struct, not nil.
+	of := reflect.TypeFor[T]()
+	if of.Kind() == reflect.Pointer && of.Elem().Kind() == reflect.Struct || of.Kind() == reflect.Struct && len(payload.Bytes) == 0 {
+		payload.Bytes = []byte("{}")
+	}
+	if value, err := decode[T](payload); err == nil {
+		return value, nil
+	}
+	return decode[T](Payload{Bytes: []byte("null")})
+}
+
+func hasNoArguments(payload []byte) bool {
+	payload = bytes.TrimSpace(payload)
+	return len(payload) == 0 || string(payload) == "null" || payload[0] == '{' && string(bytes.TrimSpace(payload[1:])) == "}"
 }
 
 // decodeInto fills what a pointer points to. Its errors go on after "the payload".
@@ -79,7 +112,7 @@ func decodeInto(payload Payload, into any) error {
 		}
 		return fmt.Errorf("is empty, and no JSON for %v", reflect.TypeOf(into).Elem())
 	}
-	if err := json.Unmarshal(payload.Bytes, into); err != nil {
+	if err := exactjson.Unmarshal(payload.Bytes, into); err != nil {
 		return fmt.Errorf("is no JSON for %v: %w%s", reflect.TypeOf(into).Elem(), err, whatItIs(payload, jsonType))
 	}
 	return nil

@@ -52,6 +52,7 @@ type QueueSettings struct {
 	DeadKeyPolicy      DeadKeyPolicy
 	GroupWeights       map[string]float64
 	KeepInput          *bool // of tasks that are completed or cancelled
+	MaxCrashes         int   // how often a task may crash workers before it is quarantined
 }
 
 // A QueuePart is the tasks of a queue that are of one type, group or FIFO key. The zero value is the whole queue.
@@ -86,6 +87,7 @@ type QueueStats struct {
 	UnhandledTypes []string      // that wait, and no connected worker handles
 	WaitingBytes   int           // counted while there is a MaxWaitingBytes
 	DrainedIn      *TimeEstimate // when all that is due will have run; nil: nobody can tell
+	Suspects       int           // tasks that are suspected of crashing workers
 }
 
 // A Queue is a named set of tasks with common settings.
@@ -113,7 +115,7 @@ type HeldKey struct {
 // Queues makes, steers and shows queues; see Client.Queues.
 type Queues struct{ client *Client }
 
-// Queues has the calls about queues. All but Create fail with ErrNotFound where there is no such queue.
+// Queues has the calls about queues. All but Create and Upsert fail with ErrNotFound where there is no such queue.
 func (c *Client) Queues() Queues { return Queues{c} }
 
 func queueOf(queue *pb.Queue, err error) (*Queue, error) {

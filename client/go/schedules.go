@@ -97,14 +97,24 @@ func scheduleOf(schedule *pb.Schedule, err error) (*Schedule, error) {
 	return made, nil
 }
 
-// Create makes a schedule. ErrExists: there is one of that name, perhaps of this very call, when its answer got lost.
-func (s Schedules) Create(ctx context.Context, schedule NewSchedule) (*Schedule, error) {
+func (s NewSchedule) write() (*pb.Schedule, error) {
 	made := &pb.Schedule{}
-	if err := shape.Write(schedule, made); err != nil {
+	err := shape.Write(s, made)
+	if err != nil {
 		return nil, invalid("schedule", "%v", err)
 	}
-	var err error
-	if made.Task, err = schedule.Task.spec(); err != nil {
+	if made.Task, err = s.Task.spec(); err != nil {
+		return nil, err
+	}
+	// The broker accepts StartWithin only on the schedule, but a Definition sets it on the task.
+	made.StartWithin, made.Task.StartWithin = orDefault(made.StartWithin, made.Task.StartWithin), nil
+	return made, nil
+}
+
+// Create makes a schedule. ErrExists: there is one of that name, perhaps of this very call, when its answer got lost.
+func (s Schedules) Create(ctx context.Context, schedule NewSchedule) (*Schedule, error) {
+	made, err := schedule.write()
+	if err != nil {
 		return nil, err
 	}
 	response, err := ask[pb.CreateScheduleResponse](ctx, s.client, "ScheduleService/CreateSchedule", &pb.CreateScheduleRequest{Schedule: made})
@@ -123,6 +133,7 @@ func (s Schedules) Update(ctx context.Context, name string, change ScheduleChang
 		if request.Task, err = change.Task.spec(); err != nil {
 			return nil, err
 		}
+		request.StartWithin, request.Task.StartWithin = orDefault(request.StartWithin, request.Task.StartWithin), nil
 	}
 	response, err := ask[pb.UpdateScheduleResponse](ctx, s.client, "ScheduleService/UpdateSchedule", request)
 	return scheduleOf(response.GetSchedule(), err)

@@ -20,7 +20,7 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		message proto.Message
 		without string
 	}{
-		{TaskInfo{}, &pb.Task{}, "last_error"}, // only in lists that ask for it, which the library does not
+		{TaskInfo{}, &pb.Task{}, ""},
 		{ResultLink{}, &pb.CreateResultLinkResponse{}, ""},
 		{TaskSpec{}, &pb.TaskSpec{}, ""},
 		{RetryPolicy{}, &pb.RetryPolicy{}, ""},

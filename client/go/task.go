@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
 	"penstock.internal/penstock/internal/pb"
@@ -58,8 +60,10 @@ type Task struct {
 	worker *Worker
 	run    *session.Run
 	mu     sync.Mutex
-	next   []*pb.TaskSpec // enqueued with the completion
-	bytes  int            // of those
+	ctx    context.Context // of the handler, for follow-up tasks
+	next   []*pb.TaskSpec  // enqueued with the completion
+	bytes  int             // of those
+	ended  bool            // the attempt is over
 }
 
 func newTask(worker *Worker, run *session.Run) *Task {
@@ -142,7 +146,36 @@ const (
 // Enqueue enqueues a task together with the completion of this one: both happen, or neither. It counts only if the handler
 // returns no error.
 func (t *Task) Enqueue(queue, taskType string, payload any, options ...TaskOption) error {
-	spec, err := makeSpec(queue, taskType, payload, options)
+	return t.EnqueueTask(NewTask{queue, taskType, payload, options})
+}
+
+// EnqueueTask is Enqueue for a NewTask, such as one from Definition.With.
+func (t *Task) EnqueueTask(task NewTask) error {
+	t.mu.Lock()
+	ctx := orDefault(t.ctx, context.Background())
+	t.mu.Unlock()
+	if t.worker == nil || len(t.worker.options.EnqueueMiddleware) == 0 {
+		return t.addFollowUp(ctx, task)
+	}
+	_, err := enqueueThrough(ctx, t.worker.options.EnqueueMiddleware, []NewTask{task}, func(ctx context.Context, tasks []NewTask) ([]Enqueued, error) {
+		for _, task := range tasks {
+			if err := t.addFollowUp(ctx, task); err != nil {
+				return nil, err
+			}
+		}
+		return make([]Enqueued, len(tasks)), nil
+	})
+	return err
+}
+
+func (t *Task) setContext(ctx context.Context) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.ctx = ctx
+}
+
+func (t *Task) addFollowUp(ctx context.Context, task NewTask) error {
+	spec, err := task.spec()
 	if err != nil {
 		return err
 	}
@@ -152,13 +185,14 @@ func (t *Task) Enqueue(queue, taskType string, payload any, options ...TaskOptio
 	if _, err := encodeTasks([]*pb.TaskSpec{spec}); err != nil { // texts that are no UTF-8
 		return ofOneTask(err)
 	}
-	for _, name := range traceHeaders { // what follows belongs to the same trace
-		if value, ok := t.Headers[name]; ok {
-			addHeaders([]*pb.TaskSpec{spec}, map[string]string{name: value})
-		}
-	}
+	// The task is sent later, and the handler may reuse its buffers meanwhile.
+	spec.Payload, spec.Tags = slices.Clone(spec.Payload), slices.Clone(spec.Tags)
+	continueTrace(ctx, t, spec)
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.ended {
+		return &Error{Message: "the attempt has ended; enqueue through a Client instead", code: codes.FailedPrecondition, kind: ErrState}
+	}
 	size := proto.Size(spec)
 	if len(t.next) == nextTasksMax {
 		return overLimit("a completion enqueues at most %d tasks; let one of them enqueue the rest, or use a Client", nextTasksMax)
@@ -170,8 +204,6 @@ func (t *Task) Enqueue(queue, taskType string, payload any, options ...TaskOptio
 	t.bytes += size
 	return nil
 }
-
-var traceHeaders = []string{"traceparent", "tracestate", "baggage"}
 
 type taskKey struct{}
 

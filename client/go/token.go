@@ -3,7 +3,6 @@ package penstock
 import (
 	"fmt"
 	"io"
-	"os"
 
 	"penstock.internal/penstock/internal/token"
 )
@@ -20,14 +19,14 @@ func (Token) Format(state fmt.State, _ rune) { _, _ = io.WriteString(state, hidd
 func (Token) MarshalText() ([]byte, error) { return []byte(hidden), nil }
 
 // findToken takes what the options say, or else the environment. Nil: there is no token.
-func findToken(text Token, file string) (*token.Source, error) {
+func findToken(text Token, file string, getenv environment) (*token.Source, error) {
 	textField, fileField := "Token", "TokenFile"
 	if text != "" && file != "" {
 		return nil, invalid(textField, "give Token or TokenFile, not both")
 	}
 	if text == "" && file == "" {
 		textField, fileField = "PENSTOCK_TOKEN", "PENSTOCK_TOKEN_FILE"
-		text, file = Token(os.Getenv(textField)), os.Getenv(fileField)
+		text, file = Token(getenv(textField)), getenv(fileField)
 	}
 	switch {
 	case file != "":

@@ -142,7 +142,7 @@ type TaskInfo struct {
 	Worker            string
 	Result            []byte
 	ResultContentType string
-	DeadReason        string // attempts_used_up, rejected, expired, dropped or timed_out
+	DeadReason        string // attempts_used_up, rejected, expired, dropped, timed_out or quarantined
 	CancelRequested   bool
 	CancelReason      string
 	WaitingReason     string // why nobody runs it, if there is an outward reason
@@ -152,7 +152,10 @@ type TaskInfo struct {
 	Checkpoint        []byte
 	Revision          int
 	InputKept         bool
-	Withheld          bool // payload, headers, checkpoint and result are left out, for the client lacks the right read-payloads
+	Withheld          bool         // payload, headers, checkpoint and result are left out, for the client lacks the right read-payloads
+	LostRuns          int          // consecutive deliveries that were lost with their worker
+	Crashes           int          // lost runs that count towards QueueSettings.MaxCrashes
+	ListedError       *TaskFailure `api:"last_error"` // replaces Attempts in lists; LastError reads both
 }
 
 // LastError is why the last attempt that failed did so; nil: none has.
@@ -162,7 +165,7 @@ func (t *TaskInfo) LastError() *TaskFailure {
 			return t.Attempts[i].Error
 		}
 	}
-	return nil
+	return t.ListedError
 }
 
 // A ResultLink is where anybody may read a result, and until when.
@@ -257,7 +260,7 @@ type QueuePosition struct {
 
 // A WaitReason is one thing that keeps a task from running.
 type WaitReason struct {
-	Code     string   // for programs, for instance "throttled"; new ones may come
+	Code     string   // for programs, for instance "throttled", "prefetched" or "suspect"; new ones may come
 	Text     string   // the same in a sentence
 	TaskIDs  []string // in its way
 	Throttle string

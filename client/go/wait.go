@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"penstock.internal/penstock/internal/bridge"
 	"penstock.internal/penstock/internal/enqueue"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/rpc"
@@ -82,6 +83,9 @@ func (w *waits) close() error {
 // Wait returns the task once it is finished, however it ended, with its result. It waits as long as the context allows,
 // also over restarts of the broker. Thousands of goroutines may wait.
 func (c *Client) Wait(ctx context.Context, id string) (*TaskInfo, error) {
+	if c.backend != nil {
+		return c.waitOffline(ctx, id)
+	}
 	connection, err := c.waits.take()
 	if err != nil {
 		return nil, c.errorOf(err)
@@ -231,15 +235,20 @@ func repeat[Response any, P interface {
 	proto.Message
 }](ctx context.Context, c *Client, method string, request proto.Message) iter.Seq2[told[P], error] {
 	return func(yield func(told[P], error) bool) {
+		if c.backend != nil {
+			yield(told[P]{}, fromStatus(bridge.Unsupported(method)))
+			return
+		}
 		ctx, cancel := c.scope(ctx)
 		defer cancel()
 		heardBefore := false
 		var search rpc.Search
 		route := c.caller.Channel.Route
 		for failures := 1; ; failures++ {
-			heard, goOn := false, true
+			heard, goOn, began := false, true, time.Now()
 			turn, err := c.caller.Channel.Use(func(conn *grpc.ClientConn, _ rpc.Turn) (err error) {
 				heard, goOn, err = read(ctx, conn, method, request, func(message P, first bool) bool {
+					route.Reached()
 					return yield(told[P]{message, first && heardBefore}, nil)
 				})
 				return err
@@ -248,7 +257,7 @@ func repeat[Response any, P interface {
 				return
 			}
 			if heard {
-				heardBefore, failures = true, 1
+				heardBefore, failures = true, rpc.FailuresAfter(failures, time.Since(began))
 			}
 			if err == nil {
 				err = status.Error(codes.Unavailable, "the broker stopped")

@@ -19,9 +19,9 @@ import (
 	"penstock.internal/penstock/internal/session"
 )
 
-// WorkerOptions of a worker. Only Queues is required.
+// WorkerOptions of a worker.
 type WorkerOptions struct {
-	// Queues that tasks are taken from. They need not exist.
+	// Queues that tasks are taken from. They need not exist. Default: the queues of the worker's Definitions.
 	Queues []string
 	// Concurrency is how many tasks run at once. Default: 100.
 	Concurrency int
@@ -37,8 +37,8 @@ type WorkerOptions struct {
 	// Labels are what this worker is or has, for instance "gpu": "yes". Tasks may ask for them; see WorkerLabels.
 	Labels map[string]string
 	// Prefetch is how many tasks the worker takes beyond its free slots, so that a slot need not wait for the broker.
-	// Default: as many as slots, at most 64, and more while tasks are short. NoPrefetch is for long tasks that another
-	// worker might start sooner.
+	// Default: as many as slots, at most 64, and more while tasks are short. By default a task that has not started
+	// after a second goes back to the broker; with an explicit number the worker keeps its tasks.
 	Prefetch int
 	// Lease is how long the broker waits for a silent worker before others get its tasks. Default: 30 s. The worker
 	// renews it by itself, however long handlers run.
@@ -48,6 +48,13 @@ type WorkerOptions struct {
 	DrainGrace time.Duration
 	// Logger is told of connections, and of errors and panics of handlers. Default: slog.Default().
 	Logger *slog.Logger
+	// MaxStuck is how many stuck handlers get a replacement slot. A handler is stuck if it is still running a second after
+	// its attempt timed out. With one more, the worker drains and ends with ErrStuck. Default: Concurrency.
+	MaxStuck int
+	// Hooks are called when the worker starts and stops, and when attempts fail.
+	Hooks Hooks
+	// EnqueueMiddleware wraps Task.Enqueue and Task.EnqueueTask, the first one outermost.
+	EnqueueMiddleware []EnqueueMiddleware
 }
 
 // NoPrefetch for WorkerOptions.Prefetch takes a task only when a slot is free.
@@ -63,7 +70,10 @@ type Worker struct {
 	route      *rpc.Route
 	handlers   map[string]*handler
 	middleware []Middleware
-	mistake    error // of a registration; Start tells it
+	queues     []string // of its Definitions
+	periodic   []NewSchedule
+	starting   sync.Mutex // held during Start
+	mistake    error      // of a registration; Start tells it
 	start      time.Time
 	base       context.Context // of all handlers
 
@@ -79,13 +89,16 @@ type Worker struct {
 	gone      bool // was said
 	asked     bool // to drain, by an operator
 	refused   error
+	failure   error // why the worker stopped itself
+	hooks     int   // failure hooks that are running
+	stuck     int   // handlers, as last logged
 	stopping  bool
 	closing   context.CancelFunc // ends the connection
 	calling   bool               // a goroutine was called to work and has not come yet
 	idle      []chan struct{}    // goroutines that wait to be called, the last one first
 	over      bool               // they are not called any more
 	ended     chan struct{}      // the worker has stopped
-	parts     sync.WaitGroup     // keeper and connection
+	parts     sync.WaitGroup     // keeper, connection and periodic tasks
 }
 
 // NewWorker makes a worker. What is wrong with its options Start and Run tell.
@@ -132,6 +145,10 @@ func orDefault[T comparable](value, otherwise T) T {
 func (w *Worker) prepare() (session.Options, error) {
 	o := &w.options
 	o.Concurrency = orDefault(o.Concurrency, 100)
+	o.MaxStuck = orDefault(o.MaxStuck, o.Concurrency)
+	if len(o.Queues) == 0 {
+		o.Queues = w.queues
+	}
 	o.Lease = orDefault(o.Lease, 30*time.Second)
 	o.DrainGrace = orDefault(o.DrainGrace, 25*time.Second)
 	o.Logger = orDefault(o.Logger, slog.Default())
@@ -150,6 +167,8 @@ func (w *Worker) prepare() (session.Options, error) {
 		return session.Options{}, invalid("Concurrency", "must be 1 to 10,000, is %d", o.Concurrency)
 	case o.Prefetch < NoPrefetch || o.Prefetch > 64:
 		return session.Options{}, invalid("Prefetch", "must be NoPrefetch or 1 to 64, is %d", o.Prefetch)
+	case o.MaxStuck < NoStuck:
+		return session.Options{}, invalid("MaxStuck", "must be NoStuck or positive, is %d", o.MaxStuck)
 	case o.DrainGrace < 0:
 		return session.Options{}, invalid("DrainGrace", "must not be negative")
 	}
@@ -195,14 +214,17 @@ func (w *Worker) prepare() (session.Options, error) {
 	case NoPrefetch:
 		prefetch, most = 0, 0
 	}
-	return session.Options{Concurrency: o.Concurrency, Prefetch: prefetch, PrefetchMax: most, Lease: o.Lease, Types: types}, nil
+	return session.Options{
+		Concurrency: o.Concurrency, Prefetch: prefetch, PrefetchMax: most, KeepPrefetched: o.Prefetch != 0,
+		Lease: o.Lease, Types: types, OnFailure: w.onFailure,
+	}, w.checkPeriodic()
 }
 
 // Run runs tasks until the context ends, or until SIGTERM or SIGINT. Then it takes no more, waits for the handlers that
 // run (DrainGrace), and returns. A second signal ends the process at once. An error says that the worker cannot work: an
-// option is wrong, or the broker refuses it.
+// option is wrong, the broker refuses it, or too many handlers are stuck.
 func (w *Worker) Run(ctx context.Context) error {
-	signals := make(chan os.Signal, 2)
+	signals, received := make(chan os.Signal, 2), 0
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
 	if err := w.Start(ctx); err != nil {
@@ -213,14 +235,21 @@ func (w *Worker) Run(ctx context.Context) error {
 	case <-w.ended:
 		return w.Wait()
 	case got := <-signals:
+		received++
 		w.options.Logger.Info("penstock: draining; a second signal ends the process", "signal", got.String(), "running", w.Running())
 	}
 	go func() {
-		select {
-		case got := <-signals:
-			number, _ := got.(syscall.Signal)
-			os.Exit(128 + int(number)) // as a shell tells it
-		case <-w.ended:
+		for {
+			select {
+			case got := <-signals:
+				// The context may have ended first, even because of this signal.
+				if received++; received == 2 {
+					number, _ := got.(syscall.Signal)
+					os.Exit(128 + int(number)) // as a shell tells it
+				}
+			case <-w.ended:
+				return
+			}
 		}
 	}()
 	w.Stop()
@@ -228,25 +257,30 @@ func (w *Worker) Run(ctx context.Context) error {
 }
 
 // Start begins to work, in the background. The context gives handlers its values; its end does not stop the worker. An
-// error says that an option is wrong.
-func (w *Worker) Start(ctx context.Context) error {
+// error says that an option is wrong, or that Hooks.OnStart failed.
+func (w *Worker) Start(ctx context.Context) error { return w.startWith(ctx, os.Getenv) }
+
+func (w *Worker) startWith(ctx context.Context, getenv environment) error {
+	w.starting.Lock()
+	defer w.starting.Unlock()
+	if w.core != nil {
+		return fmt.Errorf("penstock: the worker was started before; make a new one")
+	}
 	options, err := w.prepare()
 	if err != nil {
 		return err
 	}
-	connection, err := connectionOf(w.options.Endpoint, w.options.TLS)
+	settings := ClientOptions{Endpoint: w.options.Endpoint, TLS: w.options.TLS, Token: w.token(), TokenFile: w.options.TokenFile}
+	connection, err := connectionOf(settings, getenv)
 	if err != nil {
 		return err
 	}
-	if connection.Token, err = findToken(w.token(), w.options.TokenFile); err != nil {
+	connection.PauseMin, connection.PauseMax = 100*time.Millisecond, 10*time.Second
+	if err := w.onStart(ctx); err != nil {
 		return err
 	}
-	connection.PauseMin, connection.PauseMax = 100*time.Millisecond, 10*time.Second
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.core != nil {
-		return fmt.Errorf("penstock: the worker was started before; make a new one")
-	}
 	w.connection, w.route = connection, rpc.NewRoute(connection.Addresses)
 	w.base = context.WithoutCancel(ctx)
 	w.core = session.New(options)
@@ -255,16 +289,33 @@ func (w *Worker) Start(ctx context.Context) error {
 	w.parts.Add(2)
 	go w.keep(closing)
 	go w.connect(closing)
+	if len(w.periodic) > 0 {
+		w.parts.Go(func() {
+			if err := w.upsertPeriodic(closing, settings, getenv); err != nil {
+				w.tell(func(*session.Core) { w.fail(err) })
+			}
+		})
+	}
 	return nil
 }
 
-// Wait returns when the worker has stopped: after Stop, after an operator drained it, or with the reason why the broker
-// refuses it.
+// Wait returns when the worker has stopped: after Stop, after an operator drained it, or with the reason why it cannot
+// continue.
 func (w *Worker) Wait() error {
 	<-w.ended
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.refused
+	return orDefault(w.refused, w.failure)
+}
+
+// fail drains the worker and makes Wait return the error. Under the lock.
+func (w *Worker) fail(err error) {
+	if w.failure == nil && !w.stopping {
+		w.failure = err
+		w.options.Logger.Error(err.Error())
+		w.core.Drain()
+		go w.Stop()
+	}
 }
 
 // Running is the number of handlers that run.
@@ -307,11 +358,13 @@ func (w *Worker) Stop() {
 	w.core.Drain()
 	w.signal()
 	log := w.options.Logger
-	if !w.waitUntil(w.options.DrainGrace, func() bool { return w.core.Running() == 0 }) {
+	graceEnd := time.Now().Add(w.options.DrainGrace)
+	drained := func() bool { return w.core.Running() == 0 || w.failure != nil && w.core.Running() == w.core.Stuck() }
+	if !w.waitUntil(w.options.DrainGrace, drained) {
 		cancels := w.core.CancelRunning()
 		log.Warn("penstock: the drain grace is over; cancelling handlers", "running", len(cancels))
 		w.cancel(cancels)
-		w.waitUntil(afterCancel, func() bool { return w.core.Running() == 0 })
+		w.waitUntil(afterCancel, drained)
 		w.core.HandBackRunning()
 		w.signal()
 	}
@@ -324,6 +377,9 @@ func (w *Worker) Stop() {
 		w.signal()
 		w.waitUntil(goodbyeTime, func() bool { return !w.connected })
 	}
+	if !w.waitUntil(max(time.Until(graceEnd), afterCancel), func() bool { return w.hooks == 0 }) {
+		log.Warn("penstock: stopping while hooks are still running", "hooks", w.hooks)
+	}
 	w.over = true
 	for _, idle := range w.idle {
 		close(idle)
@@ -332,7 +388,8 @@ func (w *Worker) Stop() {
 	w.mu.Unlock()
 	w.closing()
 	w.parts.Wait()
-	close(w.ended)
+	defer close(w.ended)
+	w.onStop(w.base)
 }
 
 // waitUntil waits for a condition, under the lock, which it gives away meanwhile.

@@ -12,9 +12,11 @@ import (
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/baggage"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc/status"
 
 	"penstock.internal/penstock"
 	"penstock.internal/penstock/internal/hook"
@@ -23,6 +25,8 @@ import (
 func init() {
 	hook.Enqueue = enqueue
 	hook.Run = run
+	hook.Extract = extract
+	hook.Inject = inject
 }
 
 func tracer() trace.Tracer {
@@ -49,7 +53,7 @@ func attributes(message hook.Message, name, kind string) trace.SpanStartOption {
 	if message.ID != "" {
 		set = append(set, attribute.String("messaging.message.id", message.ID), attribute.Int("penstock.task.attempt", message.Attempt))
 	}
-	if message.Count > 1 {
+	if message.Count > 1 || message.Batch != nil {
 		set = append(set, attribute.Int("messaging.batch.message_count", message.Count))
 	}
 	return trace.WithAttributes(set...)
@@ -57,26 +61,53 @@ func attributes(message hook.Message, name, kind string) trace.SpanStartOption {
 
 func enqueue(ctx context.Context, message hook.Message) (map[string]string, func(id string, err error)) {
 	ctx, span := tracer().Start(ctx, "enqueue "+message.Queue, trace.WithSpanKind(trace.SpanKindProducer), attributes(message, "enqueue", "send"))
-	headers := propagation.MapCarrier{}
-	propagator().Inject(ctx, headers)
-	return headers, func(id string, err error) {
+	return inject(ctx), func(id string, err error) {
 		if id != "" {
 			span.SetAttributes(attribute.String("messaging.message.id", id))
 		}
-		finish(span, err)
+		var failure *hook.Failure
+		if err != nil {
+			failure = &hook.Failure{Type: status.Code(err).String(), Message: err.Error()}
+		}
+		finish(span, failure)
 	}
 }
 
-func run(ctx context.Context, message hook.Message) (context.Context, func(err error)) {
-	ctx = propagator().Extract(ctx, propagation.MapCarrier(message.Headers))
-	ctx, span := tracer().Start(ctx, "run "+message.Queue, trace.WithSpanKind(trace.SpanKindConsumer), attributes(message, "run", "process"))
-	return ctx, func(err error) { finish(span, err) }
+func inject(ctx context.Context) map[string]string {
+	headers := propagation.MapCarrier{}
+	propagator().Inject(ctx, headers)
+	return headers
 }
 
-func finish(span trace.Span, err error) {
-	if err != nil {
-		span.RecordError(err)
-		span.SetStatus(codes.Error, err.Error())
+func extract(ctx context.Context, headers map[string]string) context.Context {
+	return propagator().Extract(withoutTrace(ctx), propagation.MapCarrier(headers))
+}
+
+// withoutTrace keeps a task from inheriting the trace of the worker's start, and a batch that of its first task.
+func withoutTrace(ctx context.Context) context.Context {
+	return trace.ContextWithSpanContext(baggage.ContextWithoutBaggage(ctx), trace.SpanContext{})
+}
+
+func run(ctx context.Context, message hook.Message) (context.Context, func(*hook.Failure)) {
+	if message.Batch != nil {
+		ctx = withoutTrace(ctx)
+	}
+	var links []trace.Link
+	for _, task := range message.Batch {
+		if link := trace.LinkFromContext(task); link.SpanContext.IsValid() {
+			links = append(links, link)
+		}
+	}
+	ctx, span := tracer().Start(ctx, "process "+message.Queue,
+		trace.WithSpanKind(trace.SpanKindConsumer), trace.WithLinks(links...), attributes(message, "process", "process"))
+	return ctx, func(failure *hook.Failure) { finish(span, failure) }
+}
+
+func finish(span trace.Span, failure *hook.Failure) {
+	if failure != nil {
+		span.AddEvent("exception", trace.WithAttributes(attribute.String("exception.type", failure.Type), attribute.String("exception.message", failure.Message)))
+		span.SetAttributes(attribute.String("error.type", failure.Type))
+		span.SetStatus(codes.Error, failure.Message)
 	}
 	span.End()
 }

@@ -58,7 +58,7 @@ func TestATraceGoesFromTheEnqueueToTheHandler(t *testing.T) {
 		status := span.Status().Description
 		parents[span.Name()+status] = names[span.Parent().SpanID().String()]
 	}
-	for span, parent := range map[string]string{"enqueue mail": "request", "run mail": "enqueue mail", "inside": "run mail", "run mailoh": "enqueue mail"} {
+	for span, parent := range map[string]string{"enqueue mail": "request", "process mail": "enqueue mail", "inside": "process mail", "process mailoh": "process mail"} {
 		if parents[span] != parent {
 			t.Errorf("the parent of %q is %q, not %q", span, parents[span], parent)
 		}

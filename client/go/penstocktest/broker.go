@@ -1,5 +1,5 @@
 // Package penstocktest gives tests a broker of their own, which keeps all in memory and whose clock they move: a year of
-// schedules and retries takes a second.
+// schedules and retries takes a second. Tests without a broker use NewQueue or NewAttempt.
 package penstocktest
 
 import (
@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -128,10 +129,23 @@ func (b *Broker) Close() error {
 	return b.ended
 }
 
-// Client makes a client of the broker, which is closed with the test. It panics outside of a test.
+// getenv hides the user's connection variables. Only a broker with an access file needs a token.
+func (b *Broker) getenv(name string) string {
+	if name == "PENSTOCK_ENDPOINT" {
+		return b.Endpoint
+	}
+	guarded := slices.ContainsFunc(b.command.Args, func(argument string) bool { return strings.HasPrefix(argument, "--access") })
+	if guarded && strings.HasPrefix(name, "PENSTOCK_TOKEN") {
+		return os.Getenv(name)
+	}
+	return ""
+}
+
+// Client makes a client of the broker, which is closed with the test. It ignores the PENSTOCK_* connection variables,
+// except for a token that the broker requires, and panics outside of a test.
 func (b *Broker) Client() *penstock.Client {
 	b.tb.Helper()
-	client, err := penstock.NewClient(penstock.ClientOptions{Endpoint: b.Endpoint})
+	client, err := library.Connect(b.getenv)
 	if err != nil {
 		b.tb.Fatal(err)
 	}
@@ -139,10 +153,11 @@ func (b *Broker) Client() *penstock.Client {
 	return client
 }
 
-// Work starts a worker, and stops it with the test.
+// Work starts a worker, and stops it with the test. The worker ignores the same variables as Client, and its
+// default endpoint is this broker.
 func (b *Broker) Work(worker *penstock.Worker) {
 	b.tb.Helper()
-	if err := worker.Start(context.Background()); err != nil {
+	if err := library.Start(worker, b.getenv); err != nil {
 		b.tb.Fatal(err)
 	}
 	b.tb.Cleanup(worker.Stop)

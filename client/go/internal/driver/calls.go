@@ -95,6 +95,9 @@ var calls = map[string]call{
 	"queue.create": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
 		return shown(c.Queues().Create(ctx, text(r, "queue"), get(r, "settings", penstock.QueueSettings{})))
 	},
+	"queue.upsert": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		return shown(c.Queues().Upsert(ctx, text(r, "queue"), get(r, "settings", penstock.QueueSettings{})))
+	},
 	"queue.update": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
 		return shown(c.Queues().Update(ctx, text(r, "queue"), get(r, "settings", penstock.QueueSettings{})))
 	},
@@ -125,13 +128,10 @@ var calls = map[string]call{
 	},
 
 	"schedule.create": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
-		schedule, task := splitTask(r["schedule"].(object))
-		made := penstock.NewSchedule{}
-		read(schedule, &made)
-		if task != nil {
-			made.Task = *task
-		}
-		return shown(c.Schedules().Create(ctx, made))
+		return shown(c.Schedules().Create(ctx, scheduleOf(r)))
+	},
+	"schedule.upsert": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		return shown(c.Schedules().Upsert(ctx, scheduleOf(r)))
 	},
 	"schedule.update": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
 		schedule, task := splitTask(r["schedule"].(object))
@@ -167,6 +167,9 @@ var calls = map[string]call{
 	"throttle.create": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
 		return shown(c.Throttles().Create(ctx, get(r, "throttle", penstock.Throttle{})))
 	},
+	"throttle.upsert": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		return shown(c.Throttles().Upsert(ctx, get(r, "throttle", penstock.Throttle{})))
+	},
 	"throttle.update": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
 		return shown(c.Throttles().Update(ctx, text(r, "name"), get(r, "throttle", penstock.ThrottleChange{})))
 	},
@@ -195,6 +198,16 @@ var calls = map[string]call{
 	"bulk.wait": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
 		return shown(c.Bulk().Wait(ctx, text(r, "job_id")))
 	},
+}
+
+func scheduleOf(request object) penstock.NewSchedule {
+	schedule, task := splitTask(request["schedule"].(object))
+	made := penstock.NewSchedule{}
+	read(schedule, &made)
+	if task != nil {
+		made.Task = *task
+	}
+	return made
 }
 
 // splitTask takes the task out of a schedule.

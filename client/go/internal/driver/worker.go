@@ -202,6 +202,11 @@ func (d *driver) newWorker(request object, config *tls.Config) *penstock.Worker 
 			options.Prefetch = penstock.NoPrefetch
 		}
 	}
+	if _, ok := request["max_stuck"]; ok {
+		if options.MaxStuck = get(request, "max_stuck", 0); options.MaxStuck == 0 {
+			options.MaxStuck = penstock.NoStuck
+		}
+	}
 	worker := penstock.NewWorker(options)
 	for _, one := range request["types"].([]any) {
 		handled := one.(object)

@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -27,8 +26,9 @@ import (
 )
 
 const (
-	// A frame is closed at this size; a larger call travels alone.
-	frameBytes = 1 << 20
+	// A frame is closed at this size; a larger call travels alone. Shared frames fit the smallest limits.message, because
+	// one that was in flight at a disconnect cannot be split.
+	frameBytes = 128<<10 - frameOverhead
 	frameTasks = 1000
 	// A message costs far more than a task in it. So with this many frames under way a small one waits for an answer,
 	// which takes no longer than the commit that it could have joined.
@@ -401,11 +401,7 @@ func (f *frames) onDenied(err error) {
 // onRefused: the stream ended because a message was too large, or so it seems.
 func (f *frames) onRefused(err error, now time.Duration) {
 	message := status.Convert(err).Message()
-	size, limit := 0, 0
-	if at := strings.Index(message, "larger than max ("); at >= 0 {
-		_, _ = fmt.Sscanf(message[at:], "larger than max (%d vs. %d)", &size, &limit) // 0: it does not say
-	}
-	if limit > 0 {
+	if limit := rpc.MessageLimit(err); limit > 0 {
 		f.messageMax = limit
 	}
 	if f.filling != nil {

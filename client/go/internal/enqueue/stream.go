@@ -370,6 +370,7 @@ func (l *lane) read(stream grpc.ClientStream, turn rpc.Turn) error {
 				return status.Error(codes.Unavailable, response.ErrorMessage)
 			}
 		}
+		l.channel.Route.Reached()
 		l.mu.Lock()
 		l.frames.onAnswer(response, l.now())
 		l.makeRoom()

@@ -38,6 +38,7 @@ type Channel struct {
 type link struct {
 	address   string
 	inCluster bool
+	timeout   time.Duration // to connect
 	conn      *grpc.ClientConn
 	calls     int  // in flight
 	draining  bool // it takes no new calls, and closes after the last one
@@ -69,17 +70,25 @@ func (c *Channel) acquire(address string, inCluster bool) (*link, error) {
 	if c.closed {
 		return nil, status.Error(codes.Canceled, "the client was closed")
 	}
+	options := c.options
+	options.ConnectTimeout = c.Route.ConnectTimeout()
 	for _, known := range c.links {
 		if known.address == address && known.inCluster == inCluster && !known.draining {
+			// The connect timeout of a ClientConn cannot be changed.
+			if inCluster && known.timeout != options.ConnectTimeout && isDown(known.conn) {
+				known.draining = true
+				c.closeIfDrained(known)
+				break
+			}
 			known.calls++
 			return known, nil
 		}
 	}
-	conn, err := Dial(c.options, address, inCluster)
+	conn, err := Dial(options, address, inCluster)
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
-	added := &link{address: address, inCluster: inCluster, conn: conn, calls: 1}
+	added := &link{address: address, inCluster: inCluster, timeout: options.ConnectTimeout, conn: conn, calls: 1}
 	c.links = append(c.links, added)
 	c.dropDetour()
 	return added, nil
@@ -95,7 +104,17 @@ func (c *Channel) release(used *link, err error) {
 			used.draining, c.renewedAt = true, time.Now()
 		}
 	}
-	if used.calls--; used.draining && used.calls == 0 {
+	used.calls--
+	c.closeIfDrained(used)
+}
+
+func isDown(conn *grpc.ClientConn) bool {
+	state := conn.GetState()
+	return state == connectivity.Idle || state == connectivity.TransientFailure
+}
+
+func (c *Channel) closeIfDrained(used *link) {
+	if used.draining && used.calls == 0 {
 		c.links = slices.DeleteFunc(c.links, func(known *link) bool { return known == used })
 		go func() { _ = used.conn.Close() }() // may wait for the socket; fails only for one that is closed
 	}
@@ -108,6 +127,9 @@ func (c *Channel) Invoke(ctx context.Context, method string, request, response p
 	turn, err := c.Use(func(conn *grpc.ClientConn, _ Turn) error {
 		return CallError(ctx, conn.Invoke(ctx, Method(method), request, response, options...))
 	})
+	if code := status.Code(err); code != codes.Unavailable && code != codes.DeadlineExceeded && code != codes.Canceled {
+		c.Route.Reached()
+	}
 	if err != nil {
 		c.Route.Note(turn, err, time.Now())
 	} else if hints := trailer["penstock-leader"]; len(hints) > 0 {

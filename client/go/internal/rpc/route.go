@@ -95,6 +95,7 @@ type Route struct {
 	streakTurn  int
 	streakBegan time.Time
 	lastFailure time.Time
+	round       connectRound
 
 	unreachable    string // the last named leader that did not respond
 	unreachableAt  time.Time
@@ -142,6 +143,7 @@ func (r *Route) Note(turn Turn, err error, now time.Time) {
 	if at := slices.Index(r.addresses, turn.Address); at >= 0 {
 		r.failed[at] = turn.number
 	}
+	r.noteRound(turn, err, now)
 	if turn.forward {
 		r.forwardFailed = turn.number
 	}

@@ -2,6 +2,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -17,13 +18,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"penstock.internal/penstock/internal/tlsfiles"
 	"penstock.internal/penstock/internal/token"
 )
 
@@ -36,6 +37,8 @@ type Options struct {
 	FailFast  bool
 	// The pause before a new attempt is drawn from 0 to a bound that doubles from the first to the second.
 	PauseMin, PauseMax time.Duration
+	// ConnectTimeout applies in a cluster; see Route.ConnectTimeout.
+	ConnectTimeout time.Duration
 }
 
 const (
@@ -48,17 +51,17 @@ const (
 func Dial(options Options, address string, inCluster bool) (*grpc.ClientConn, error) {
 	secrets := insecure.NewCredentials()
 	if options.TLS != nil {
-		secrets = credentials.NewTLS(options.TLS)
+		secrets = tlsfiles.Credentials(options.TLS)
 	}
 	connect := grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: options.PauseMin, Multiplier: 2, Jitter: 0.5, MaxDelay: options.PauseMax},
-		MinConnectTimeout: 10 * time.Second,
+		MinConnectTimeout: connectTimeoutMax,
 	}
 	settings := []grpc.DialOption{grpc.WithTransportCredentials(secrets)}
 	guard := &silenceGuard{TransportCredentials: secrets}
 	if inCluster {
 		connect.Backoff.MaxDelay = min(options.PauseMax, time.Second/3) // 500 ms with the jitter
-		connect.MinConnectTimeout = time.Second
+		connect.MinConnectTimeout = options.ConnectTimeout
 		settings = guard.options()
 	}
 	host, port, isName := dnsName(address)
@@ -234,7 +237,9 @@ func (o Options) Cause(message string) string {
 	return message
 }
 
-var endedWithoutStatus = regexp.MustCompile(`RST_STREAM|without sending trailers|unexpected EOF$`)
+// gRPC distinguishes its own errors from the server's only by their messages.
+var endedWithoutStatus = regexp.MustCompile(`RST_STREAM|without sending trailers|unexpected EOF$|received no response message|` +
+	`HTTP status code received from server: (2|408|5)|^transport: received unexpected content-type|^malformed header|grpc-status|^$`)
 
 // CallError is the error of a call. Two that gRPC's server gives by itself mean a broker that
 // is away for the moment: one that stops cancels what it has no time to answer; and where its connections have nearly used
@@ -254,10 +259,29 @@ func CallError(ctx context.Context, err error) error {
 		return status.Error(codes.Unavailable, "the broker has no memory for the call just now: "+said.Message())
 	}
 	// A proxy that loses its broker ends the call without a status.
-	if said.Code() == codes.Internal && endedWithoutStatus.MatchString(said.Message()) {
-		return status.Error(codes.Unavailable, said.Message())
+	reset := strings.HasPrefix(said.Message(), "stream terminated by RST_STREAM") && said.Code() != codes.DeadlineExceeded && ctx.Err() == nil
+	if reset || (said.Code() == codes.Internal || said.Code() == codes.Unknown) && endedWithoutStatus.MatchString(said.Message()) {
+		return status.Error(codes.Unavailable, cmp.Or(said.Message(), "the call ended without a status"))
 	}
 	return said.Err()
+}
+
+// MessageLimit returns the limit named by an error about an oversized message, or 0.
+func MessageLimit(err error) int {
+	var size, limit int
+	_, numbers, _ := strings.Cut(status.Convert(err).Message(), "larger than max (")
+	if _, scanErr := fmt.Sscanf(numbers, "%d vs. %d)", &size, &limit); scanErr != nil || status.Code(err) != codes.ResourceExhausted {
+		return 0
+	}
+	return limit
+}
+
+// FailuresAfter is the failure count after a stream that worked. Streams that a proxy keeps ending at once still back off.
+func FailuresAfter(failures int, lasted time.Duration) int {
+	if lasted >= time.Second {
+		return 1
+	}
+	return min(failures, 5)
 }
 
 // RetryAfter is when a broker that refuses for now wants to be asked again. False: it does not refuse, or not for now.

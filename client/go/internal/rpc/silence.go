@@ -78,6 +78,7 @@ func (g *silenceGuard) ClientHandshake(ctx context.Context, authority string, ra
 func (g *silenceGuard) watch(open context.Context, socket *guardedSocket) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
+	connected := false // until then the connect timeout applies
 	for silent := 0; !g.givesUp(open, socket, silent); {
 		select {
 		case <-open.Done():
@@ -86,8 +87,8 @@ func (g *silenceGuard) watch(open context.Context, socket *guardedSocket) {
 		}
 		used := g.used.Swap(false) || g.calls.Load() > 0
 		if socket.heard.Swap(false) {
-			silent = 0
-		} else if used {
+			silent, connected = 0, true
+		} else if used && connected {
 			if silent++; silent == askAfter {
 				go g.ask(open)
 			}

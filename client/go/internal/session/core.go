@@ -3,7 +3,7 @@
 //
 // A task is ours from its delivery until its outcome is decided. Decided means told: the outcome is pending, then sent,
 // then acknowledged. A handler that still runs by then (its time was up, its lease is lost, the worker ends) is given up:
-// it keeps its slot until it returns, and what it returns is nobody's business. Meanwhile the same task may come again
+// it keeps its slot until it returns or is stuck, and its result is ignored. Meanwhile the same task may come again
 // under a newer lease.
 package session
 
@@ -30,7 +30,9 @@ const (
 	// A task that waits for a free slot for so long may start sooner elsewhere.
 	waitMax = time.Second
 	// What one more part of a frame takes besides its texts.
-	partBytes = 64
+	partBytes = 96
+	// A handler that is still running this long after its attempt timed out is stuck, and its slot is replaced.
+	stuckAfter = time.Second
 	// About the size of a frame.
 	frameBytes = 1 << 20
 )
@@ -53,6 +55,12 @@ type Options struct {
 	PrefetchMax int // while tasks are short
 	Lease       time.Duration
 	Types       map[string]TypeOptions
+	// KeepPrefetched keeps up to Prefetch tasks however long they wait.
+	KeepPrefetched bool
+	// Offline starts last attempts without an acknowledgement.
+	Offline bool
+	// OnFailure, if set, is called for each failed attempt. It must not call the core.
+	OnFailure func(*Run, *pb.TaskOutcome_Failed)
 }
 
 // A Core belongs to its owner's lock.
@@ -74,8 +82,18 @@ type Core struct {
 	givenUp   map[*Run]struct{} // hold slots too
 	waiting   int               // of runs: those that have not begun
 	running   int               // handlers that run, given up or not
+	stuck     int               // of running: those whose slots were replaced
 	queue     runQueue
 	deadlines deadlines // of runs that have begun
+
+	starting       [][]*Run // tasks and batches that wait for the acknowledgement of their start
+	reserved       int      // slots of those
+	lastStartFrame uint64
+	acknowledged   uint64
+	flushDue       bool // the broker delays acknowledgements unless the latest request is empty
+
+	observedLimit int  // the message limit that ended the previous stream; 0: none did
+	outcomeAlone  bool // the next outcome needs a frame of its own
 
 	starts       []*Run // not told yet
 	startsDue    time.Duration
@@ -132,7 +150,8 @@ func (c *Core) Held() []*pb.HeldTask {
 	}
 	add(c.pending)
 	for id, run := range c.runs {
-		held[id] = &pb.HeldTask{TaskId: id, FencingToken: run.Delivery.FencingToken, Started: run.state == running}
+		run.inHello = run.state != waiting
+		held[id] = &pb.HeldTask{TaskId: id, FencingToken: run.Delivery.FencingToken, Started: run.inHello}
 	}
 	list := make([]*pb.HeldTask, 0, len(held))
 	for _, id := range slices.Sorted(maps.Keys(held)) {
@@ -144,7 +163,8 @@ func (c *Core) Held() []*pb.HeldTask {
 // OnWelcome says that the session has begun, or goes on: all is told anew. It returns whom to cancel.
 func (c *Core) OnWelcome(welcome *pb.Welcome, now time.Duration) []Cancel {
 	c.connected, c.lastSent, c.credit, c.drainingTold = true, now, 0, false
-	c.limits.take(welcome)
+	c.limits.take(welcome, c.observedLimit)
+	c.observedLimit, c.outcomeAlone, c.lastStartFrame, c.flushDue = 0, false, 0, false
 	if lease := welcome.Lease.AsDuration(); lease > 0 {
 		c.lease = lease
 	}
@@ -169,13 +189,17 @@ func (c *Core) OnWelcome(welcome *pb.Welcome, now time.Duration) []Cancel {
 	// Nobody acknowledges reports, and a broker that was started anew knows nothing of percent and text. What we hold
 	// under a newer lease comes last.
 	for _, o := range c.pending {
+		if c.fit(o) { // the limits may be lower now
+			c.noteFailure(o)
+		}
 		if len(o.checkpoint) > 0 {
 			c.progress[o.message.TaskId] = &pb.ProgressReport{TaskId: o.message.TaskId, FencingToken: o.message.FencingToken, Checkpoint: o.checkpoint}
 		}
 	}
 	for id, run := range c.runs {
+		run.resumed = run.inHello
 		if run.report != nil {
-			c.progress[id] = proto.CloneOf(run.report)
+			c.progress[id] = proto.Clone(run.report).(*pb.ProgressReport)
 		}
 	}
 	for run := range c.givenUp {
@@ -190,6 +214,9 @@ func (c *Core) OnWelcome(welcome *pb.Welcome, now time.Duration) []Cancel {
 // OnDisconnected says that the stream is broken. Handlers go on.
 func (c *Core) OnDisconnected() { c.connected = false }
 
+// OnMessageLimit records the limit that ended a stream, for a broker whose Welcome does not report it.
+func (c *Core) OnMessageLimit(bytes int) { c.observedLimit = bytes }
+
 // OnSessionLost says that the session has ended without us: everything was given to others. It returns whom to cancel.
 func (c *Core) OnSessionLost() []Cancel {
 	var cancels []Cancel
@@ -199,7 +226,7 @@ func (c *Core) OnSessionLost() []Cancel {
 	c.pending, c.unconfirmed, c.starts = nil, nil, nil
 	clear(c.progress)
 	clear(c.logs)
-	c.nextFrame = 1 // another session counts anew
+	c.nextFrame, c.acknowledged = 1, 0 // another session counts anew
 	return cancels
 }
 
@@ -215,7 +242,8 @@ func (c *Core) OnDelivery(delivery *pb.Delivery, now time.Duration, cancels []Ca
 	}
 	cancels = c.lose(delivery.TaskId, cancels)
 	run := &Run{Delivery: delivery, arrived: now, index: -1}
-	if c.draining { // it was on its way
+	// Credit cannot be revoked, so unwanted tasks may still arrive.
+	if c.draining || c.prefetch.suspended && c.waiting >= c.freeSlots() {
 		c.report(run, released(), now)
 		run.state = gone
 		return run, cancels
@@ -234,16 +262,18 @@ func (c *Core) OnDelivery(delivery *pb.Delivery, now time.Duration, cancels []Ca
 
 // OnAcknowledged says that the outcomes of all frames up to this one are on the broker's disk.
 func (c *Core) OnAcknowledged(frame uint64) {
+	c.acknowledged = max(c.acknowledged, frame)
 	for len(c.unconfirmed) > 0 && c.unconfirmed[0].number <= frame {
 		c.unconfirmed[0].outcomes = nil
 		c.unconfirmed = c.unconfirmed[1:]
 	}
 }
 
-// OnStale says that a lease is not ours any more.
-func (c *Core) OnStale(id string, token uint64, cancels []Cancel) []Cancel {
-	if run := c.runs[id]; run != nil && run.Delivery.FencingToken == token {
-		return c.lose(id, cancels)
+// OnRefusal drops a task whose lease is stale or whose start was rejected.
+func (c *Core) OnRefusal(refusal *pb.Refusal, cancels []Cancel) []Cancel {
+	run := c.runs[refusal.TaskId]
+	if run != nil && run.Delivery.FencingToken == refusal.FencingToken && (run.state == starting || refusal.Reason == pb.Refusal_REASON_STALE_LEASE) {
+		return c.lose(refusal.TaskId, cancels)
 	}
 	return cancels
 }
@@ -290,13 +320,20 @@ func (c *Core) lose(id string, cancels []Cancel) []Cancel {
 
 // --- time ---
 
-// OnTime fails attempts whose time is up, at once or after their type's grace; their handlers keep their slots. Tasks
-// that were taken ahead because others were short, and wait for long now, go back. It returns whom to cancel.
+// OnTime fails attempts that timed out, replaces the slots of stuck handlers, and hands back prefetched tasks that have
+// waited too long. It returns whom to cancel.
 func (c *Core) OnTime(now time.Duration) []Cancel {
 	var cancels []Cancel
 	for len(c.deadlines) > 0 && c.deadlines[0].deadline <= now {
 		run := c.deadlines[0]
 		c.deadlines.remove(run)
+		if run.state == givenUp {
+			c.stuckChanged = c.stuckChanged || !run.stuck
+			run.stuck, run.replaced, c.creditDue = true, true, true
+			c.stuck++
+			c.freeSlot(run)
+			continue
+		}
 		if run.reason != TimedOut {
 			cancels = c.cancel(run, TimedOut, cancels)
 			run.reason = TimedOut
@@ -307,17 +344,30 @@ func (c *Core) OnTime(now time.Duration) []Cancel {
 		}
 		c.report(run, timedOut(run), now)
 		c.drop(run, true)
+		c.deadlines.add(run, now+stuckAfter)
 	}
 	c.handBackSurplus(now)
 	return cancels
 }
 
+func (c *Core) freeSlots() int { return c.options.Concurrency + c.stuck - c.running - c.reserved }
+
+// mayWait is the number of unstarted tasks that are never handed back.
+func (c *Core) mayWait() int {
+	if c.options.KeepPrefetched {
+		return c.freeSlots() + c.prefetch.least
+	}
+	return c.freeSlots()
+}
+
 func (c *Core) handBackSurplus(now time.Duration) {
-	if since := c.queue.since(); since == Never || now-since < waitMax {
+	if c.waiting <= c.mayWait() || now-c.queue.since() < waitMax {
 		return
 	}
-	c.prefetch.value = c.prefetch.least
-	for _, run := range c.queue.surplus(c.prefetch.least) {
+	if !c.options.KeepPrefetched {
+		c.prefetch.value, c.prefetch.suspended = 0, true
+	}
+	for _, run := range c.queue.surplus(c.mayWait()) {
 		c.report(run, released(), now)
 		c.drop(run, false)
 	}
@@ -336,10 +386,10 @@ func (c *Core) NextDeadline() time.Duration {
 		next = min(next, c.deadlines[0].deadline)
 	}
 	// What it may hold for long needs no look.
-	if c.waiting > c.prefetch.least {
+	if c.waiting > c.mayWait() {
 		next = min(next, c.queue.since()+waitMax)
 	}
-	return min(next, c.queue.nextBatch(c.options.Concurrency-c.running))
+	return min(next, c.queue.nextBatch(c.freeSlots()))
 }
 
 // --- the end ---
@@ -351,7 +401,7 @@ func (c *Core) Drain() {
 	}
 	c.draining = true
 	for _, id := range slices.Sorted(maps.Keys(c.runs)) {
-		if run := c.runs[id]; run.state == waiting {
+		if run := c.runs[id]; run.state != running {
 			c.report(run, released(), 0)
 			c.drop(run, false)
 		}
@@ -389,6 +439,9 @@ func (c *Core) Draining() bool { return c.draining }
 
 // Running is the number of handlers that run, given up or not.
 func (c *Core) Running() int { return c.running }
+
+// Stuck is the number of running handlers whose slots were replaced.
+func (c *Core) Stuck() int { return c.stuck }
 
 // Unconfirmed is the number of outcomes that were not told, or not acknowledged yet.
 func (c *Core) Unconfirmed() int {

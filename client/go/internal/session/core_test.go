@@ -297,7 +297,7 @@ func TestStartsOfShortTasksTravelWithTheirOutcome(t *testing.T) {
 }
 
 func TestABatchWaitsForCompany(t *testing.T) {
-	s := play(t, Options{Concurrency: 4, Prefetch: 3, Types: map[string]TypeOptions{"x": {BatchSize: 3, BatchWait: time.Second}}})
+	s := play(t, Options{Concurrency: 4, Prefetch: 3, KeepPrefetched: true, Types: map[string]TypeOptions{"x": {BatchSize: 3, BatchWait: time.Second}}})
 	s.frame()
 	s.deliver("x", "a b")
 	s.expect("two wait", s.begin(), "")
@@ -329,7 +329,12 @@ func TestWhatWaitsForLongGoesBack(t *testing.T) {
 	s.frame()
 	s.now = waitMax
 	s.core.OnTime(s.now)
-	s.expect("told", s.frame(), "released:c released:d released:e #1")
+	s.expect("told", s.frame(), "released:b released:c released:d released:e #1")
+	s.finish("a", done())
+	s.expect("no prefetch after a long task", s.frame(), "credit=1 completed:a #2")
+	s.deliver("x", "b")
+	s.finish("b", done())
+	s.expect("prefetch after a short task", s.frame(), "credit=2 completed:b #3")
 }
 
 func TestTextsAreCutWhereALetterEnds(t *testing.T) {

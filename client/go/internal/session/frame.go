@@ -16,14 +16,15 @@ func (c *Core) freeCredit() int {
 	if c.draining {
 		return 0
 	}
-	return min(max(c.capacity()-len(c.runs)-len(c.givenUp)-c.credit, 0), creditMax)
+	return min(max(c.capacity()+c.stuck-len(c.runs)-len(c.givenUp)-c.credit, 0), creditMax)
 }
 
 // WantsFrame says that something is to be told, or that the lease wants renewing.
 func (c *Core) WantsFrame(now time.Duration) bool {
-	if !c.connected {
-		return false
-	}
+	return c.connected && (c.flushDue || c.hasNews(now))
+}
+
+func (c *Core) hasNews(now time.Duration) bool {
 	// Credit alone is worth a message when a fair part has gathered; else it travels with the outcomes that freed it.
 	credit := c.freeCredit()
 	return len(c.pending) > 0 || len(c.starts) > 0 && now >= c.startsDue || len(c.progress) > 0 || len(c.logs) > 0 ||
@@ -31,97 +32,142 @@ func (c *Core) WantsFrame(now time.Duration) bool {
 		credit > 0 && (c.credit == 0 || credit*4 >= c.capacity())
 }
 
-// Frame is what there is to tell: about a megabyte, or one outcome, however large, with a quarter of that.
+// frameSpace tracks the size of a frame.
+type frameSpace struct{ used, limit int }
+
+// take reserves space for a part. The first part of its kind may exceed the usual frame size, but never the limit.
+func (s *frameSpace) take(bytes int, first bool) bool {
+	if s.used+bytes > s.limit || s.used+bytes > frameBytes && !first {
+		return false
+	}
+	s.used += bytes
+	return true
+}
+
+// Frame returns the next request, which is within the broker's message limit.
 func (c *Core) Frame(now time.Duration) *pb.WorkRequest {
-	request := &pb.WorkRequest{Credit: int32(c.freeCredit())}
+	request := &pb.WorkRequest{}
+	if c.flushDue && !c.hasNews(now) {
+		c.flushDue = false
+		return request
+	}
+	space := &frameSpace{used: partBytes, limit: c.limits.Message}
+	if c.outcomeAlone {
+		c.takeOutcomes(request, space)
+	} else {
+		c.takeCredit(request, space, now)
+		c.takeStarts(request, space)
+		// Reports that arrive after their task's outcome are ignored, so outcomes wait for them.
+		if c.takeProgress(request, space) && c.takeLogs(request, space) {
+			c.takeOutcomes(request, space)
+		}
+		c.takeStuck(request, space)
+	}
+	request.Draining, c.drainingTold = c.draining, c.draining
+	c.flushDue = c.lastStartFrame > c.acknowledged
+	return request
+}
+
+// number makes the broker acknowledge a request.
+func (c *Core) number(request *pb.WorkRequest) uint64 {
+	if request.FrameNumber == 0 {
+		request.FrameNumber = c.nextFrame
+		c.nextFrame++
+	}
+	return request.FrameNumber
+}
+
+func (c *Core) takeCredit(request *pb.WorkRequest, space *frameSpace, now time.Duration) {
+	request.Credit = int32(c.freeCredit())
 	c.lastSent, c.creditDue = now, false
 	c.credit += int(request.Credit)
 	if !c.draining {
 		for name, limited := range c.limited {
 			if room := limited.max - limited.held - limited.granted; room > 0 {
+				if !space.take(partBytes+len(name), false) {
+					c.creditDue = true
+					return
+				}
 				request.TypeCredits = append(request.TypeCredits, &pb.TypeCredit{Type: name, Credit: int32(min(room, creditMax))})
 				limited.granted += room
 			}
 		}
 	}
-	// An outcome that is larger than a frame shall be one message that the broker takes, with what goes before it.
-	room := frameBytes
-	if len(c.pending) > 0 && c.pending[0].size > frameBytes {
-		room = frameBytes / 4
-	}
-	size := c.takeReports(request, room)
-	if len(c.pending) > 0 && size < room {
-		c.takeOutcomes(request, size)
-	}
-	for _, run := range c.starts {
-		// What has ended meanwhile tells its start with its outcome.
-		if run.state == running {
-			request.Starts = append(request.Starts, &pb.TaskStart{TaskId: run.Delivery.TaskId, FencingToken: run.Delivery.FencingToken})
-		}
-	}
-	clear(c.starts)
-	c.starts = c.starts[:0]
-	if c.stuckChanged {
-		c.stuckChanged, request.StuckChanged = false, true
-		for run := range c.givenUp {
-			if run.stuck {
-				request.StuckTaskIds = append(request.StuckTaskIds, run.Delivery.TaskId)
-			}
-		}
-		slices.Sort(request.StuckTaskIds)
-		request.StuckTaskIds = slices.Compact(request.StuckTaskIds)
-	}
-	request.Draining, c.drainingTold = c.draining, c.draining
-	return request
 }
 
-func (c *Core) takeOutcomes(request *pb.WorkRequest, size int) {
-	count := 0
-	for ; count < len(c.pending); count++ {
-		size += c.pending[count].size
-		if size > frameBytes && count > 0 { // one at least, however large
-			break
-		}
-		request.Outcomes = append(request.Outcomes, c.pending[count].message)
+func (c *Core) takeStuck(request *pb.WorkRequest, space *frameSpace) {
+	if !c.stuckChanged {
+		return
 	}
-	request.FrameNumber = c.nextFrame
-	c.nextFrame++
-	c.unconfirmed = append(c.unconfirmed, sentFrame{request.FrameNumber, c.pending[:count:count]})
-	c.pending = c.pending[count:]
-}
-
-// takeReports takes the words of tasks. They go before its outcome: after it they would not count. So outcomes wait while
-// words do not fit.
-func (c *Core) takeReports(request *pb.WorkRequest, room int) int {
+	var ids []string
 	size := 0
-	if len(c.progress) > 0 {
-		for _, id := range slices.Sorted(maps.Keys(c.progress)) {
-			if size >= room {
-				return size
-			}
-			report := c.progress[id]
-			size += partBytes + proto.Size(report)
-			request.ProgressReports = append(request.ProgressReports, report)
-			delete(c.progress, id)
+	for run := range c.givenUp {
+		if run.stuck && size < space.limit/2 {
+			ids = append(ids, run.Delivery.TaskId)
+			size += 2 + len(run.Delivery.TaskId)
 		}
 	}
-	if len(c.logs) > 0 {
-		for _, id := range slices.Sorted(maps.Keys(c.logs)) {
-			if size >= room {
-				return size
-			}
-			report := c.logs[id]
-			part := &pb.LogReport{TaskId: id, FencingToken: report.FencingToken}
-			for size < room && len(report.Lines) > 0 {
-				size += partBytes + len(report.Lines[0].Text)
-				part.Lines = append(part.Lines, report.Lines[0])
-				report.Lines = report.Lines[1:]
-			}
-			request.LogReports = append(request.LogReports, part)
-			if len(report.Lines) == 0 {
-				delete(c.logs, id)
-			}
+	if space.take(size, true) {
+		slices.Sort(ids)
+		c.stuckChanged, request.StuckChanged, request.StuckTaskIds = false, true, ids
+	}
+}
+
+func (c *Core) takeOutcomes(request *pb.WorkRequest, space *frameSpace) {
+	count := 0
+	for ; count < len(c.pending) && space.take(c.pending[count].size, count == 0); count++ {
+		request.Outcomes = append(request.Outcomes, c.pending[count].message)
+		if c.outcomeAlone { // later outcomes may have unsent reports
+			space.used = space.limit
 		}
 	}
-	return size
+	c.outcomeAlone = count == 0 && len(c.pending) > 0
+	if count > 0 {
+		c.unconfirmed = append(c.unconfirmed, sentFrame{c.number(request), c.pending[:count:count]})
+		c.pending = c.pending[count:]
+	}
+}
+
+// takeProgress reports whether all progress reports fit.
+func (c *Core) takeProgress(request *pb.WorkRequest, space *frameSpace) bool {
+	if len(c.progress) == 0 {
+		return true
+	}
+	for _, id := range slices.Sorted(maps.Keys(c.progress)) {
+		report := c.progress[id]
+		if !c.limits.fitsCheckpoint(report.Checkpoint) { // it was saved before this limit was known
+			report.Checkpoint = nil
+			c.addLog(id, report.FencingToken, &pb.LogLine{Text: "penstock: a checkpoint was dropped because it exceeds the broker's limits.message"})
+		}
+		if !space.take(partBytes+proto.Size(report), len(request.ProgressReports) == 0) {
+			return false
+		}
+		request.ProgressReports = append(request.ProgressReports, report)
+		delete(c.progress, id)
+	}
+	return true
+}
+
+// takeLogs reports whether all log lines fit.
+func (c *Core) takeLogs(request *pb.WorkRequest, space *frameSpace) bool {
+	if len(c.logs) == 0 {
+		return true
+	}
+	for _, id := range slices.Sorted(maps.Keys(c.logs)) {
+		report := c.logs[id]
+		part := &pb.LogReport{TaskId: id, FencingToken: report.FencingToken}
+		for _, line := range report.Lines {
+			line.Text = cleanText(line.Text, c.limits.LogLine)
+			if !space.take(partBytes+len(id)+len(line.Text), len(request.LogReports) == 0) {
+				report.Lines = report.Lines[len(part.Lines):]
+				return false
+			}
+			if len(part.Lines) == 0 {
+				request.LogReports = append(request.LogReports, part)
+			}
+			part.Lines = append(part.Lines, line)
+		}
+		delete(c.logs, id)
+	}
+	return true
 }

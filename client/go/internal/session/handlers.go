@@ -2,6 +2,7 @@ package session
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -13,20 +14,24 @@ import (
 
 // HasNext says whether Next has any.
 func (c *Core) HasNext(now time.Duration) bool {
-	next, _ := c.queue.find(c.options.Concurrency-c.running, now)
-	return next != nil
+	next, _ := c.queue.find(c.freeSlots(), now)
+	return next != nil || c.hasConfirmedStart()
 }
 
 // Next returns tasks whose handler is to begin now: one, or a batch. Empty: none.
 func (c *Core) Next(now time.Duration) []*Run {
-	next := c.queue.next(c.options.Concurrency-c.running, now)
+	if confirmed := c.takeConfirmed(); confirmed != nil {
+		c.begin(confirmed, now)
+		return confirmed
+	}
+	next := c.queue.next(c.freeSlots(), now)
+	for !c.options.Offline && slices.ContainsFunc(next, (*Run).IsLastAttempt) {
+		c.reserve(next)
+		next = c.queue.next(c.freeSlots(), now)
+	}
+	c.waiting -= len(next)
+	c.begin(next, now)
 	for _, run := range next {
-		run.state, run.started = running, now
-		c.waiting--
-		c.running++
-		if timeout := run.Delivery.RunTimeout.AsDuration(); timeout > 0 {
-			c.deadlines.add(run, now+timeout)
-		}
 		if len(c.starts) == 0 {
 			c.startsDue = now
 			if c.shortRuns >= shortRunsMin {
@@ -38,14 +43,29 @@ func (c *Core) Next(now time.Duration) []*Run {
 	return next
 }
 
+func (c *Core) begin(runs []*Run, now time.Duration) {
+	c.running += len(runs)
+	for _, run := range runs {
+		run.state, run.started = running, now
+		if timeout := run.Delivery.RunTimeout.AsDuration(); timeout > 0 {
+			c.deadlines.add(run, now+timeout)
+		}
+	}
+}
+
 // OnFinish takes what a handler said when it returned: its slot is free.
 func (c *Core) OnFinish(run *Run, message *pb.TaskOutcome, now time.Duration) {
-	c.prefetch.onFinish(now)
+	c.prefetch.onFinish(now, now-run.started)
 	c.running--
 	if run.state != running { // given up
 		delete(c.givenUp, run)
 		run.state = gone
-		c.freeSlot(run)
+		c.deadlines.remove(run)
+		if run.replaced {
+			c.stuck--
+		} else {
+			c.freeSlot(run)
+		}
 		c.stuckChanged = c.stuckChanged || run.stuck
 		c.creditDue = true
 		return
@@ -79,8 +99,9 @@ func (c *Core) OnFinish(run *Run, message *pb.TaskOutcome, now time.Duration) {
 // report puts an outcome on its way.
 func (c *Core) report(run *Run, message *pb.TaskOutcome, now time.Duration) {
 	setDuration(message, run, now)
-	c.limits.clean(message)
-	o := &outcome{message: message, size: sizeOf(message), started: run.state == running}
+	o := &outcome{run: run, message: message, started: run.state == running}
+	c.fit(o)
+	c.noteFailure(o)
 	id := run.Delivery.TaskId
 	// Of what was told of its progress only a checkpoint still counts, if there may be another attempt.
 	if isCompleted(message) {
@@ -94,9 +115,25 @@ func (c *Core) report(run *Run, message *pb.TaskOutcome, now time.Duration) {
 	c.pending = append(c.pending, o)
 }
 
-// drop ends our holding of a task. One that runs keeps its slot until its handler returns.
+// fit applies the broker's limits to an outcome, and reports whether that turned a completion into a failure.
+func (c *Core) fit(o *outcome) bool {
+	completed := isCompleted(o.message)
+	o.size = c.limits.clean(o.message)
+	return completed && !isCompleted(o.message)
+}
+
+func (c *Core) noteFailure(o *outcome) {
+	if failure := o.message.GetFailed(); failure != nil && c.options.OnFailure != nil {
+		c.options.OnFailure(o.run, failure)
+	}
+}
+
+// drop ends our holding of a task. One that runs keeps its slot until its handler returns or is stuck.
 func (c *Core) drop(run *Run, stuck bool) {
-	c.deadlines.remove(run)
+	if run.index >= 0 {
+		c.deadlines.remove(run)
+		c.deadlines.add(run, run.deadline+stuckAfter)
+	}
 	delete(c.runs, run.Delivery.TaskId)
 	if run.state == running {
 		run.state, run.stuck = givenUp, stuck
@@ -104,8 +141,12 @@ func (c *Core) drop(run *Run, stuck bool) {
 		c.stuckChanged = c.stuckChanged || stuck
 		return
 	}
+	if run.state == starting {
+		c.reserved--
+	} else {
+		c.waiting--
+	}
 	run.state = gone
-	c.waiting--
 	c.freeSlot(run)
 }
 
@@ -147,6 +188,9 @@ func (c *Core) OnCheckpoint(run *Run, checkpoint []byte) error {
 	if len(checkpoint) > c.limits.Checkpoint {
 		return fmt.Errorf("must be at most %d bytes (the broker's limits.checkpoint), has %d; store it elsewhere and save where", c.limits.Checkpoint, len(checkpoint))
 	}
+	if !c.limits.fitsCheckpoint(checkpoint) {
+		return fmt.Errorf("has %d bytes and does not fit into a message of %d (the broker's limits.message); store it elsewhere and save a reference", len(checkpoint), c.limits.Message)
+	}
 	if run.state == running {
 		next, last := c.reportOf(run)
 		last.Checkpoint = append([]byte{}, checkpoint...) // never nil: an empty one counts
@@ -163,11 +207,14 @@ func (c *Core) OnLog(run *Run, at time.Time, line string) {
 	}
 	line = cleanText(line, c.limits.LogLine)
 	run.logBytes += len(line) + 16
-	id := run.Delivery.TaskId
+	c.addLog(run.Delivery.TaskId, run.Delivery.FencingToken, &pb.LogLine{Time: timestamppb.New(at), Text: line})
+}
+
+func (c *Core) addLog(id string, token uint64, line *pb.LogLine) {
 	report := c.logs[id]
-	if report == nil || report.FencingToken != run.Delivery.FencingToken {
-		report = &pb.LogReport{TaskId: id, FencingToken: run.Delivery.FencingToken}
+	if report == nil || report.FencingToken != token {
+		report = &pb.LogReport{TaskId: id, FencingToken: token}
 		c.logs[id] = report
 	}
-	report.Lines = append(report.Lines, &pb.LogLine{Time: timestamppb.New(at), Text: line})
+	report.Lines = append(report.Lines, line)
 }

@@ -4,6 +4,7 @@ import (
 	"container/heap"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -24,7 +25,8 @@ const (
 type state int
 
 const (
-	waiting state = iota // for a slot, or for company
+	waiting  state = iota // for a slot, or for company
+	starting              // has a slot, and waits for the acknowledgement of its start
 	running
 	givenUp // its outcome is decided, but its handler has not returned
 	gone
@@ -43,9 +45,17 @@ type Run struct {
 	index    int           // in deadlines; -1: none
 	reason   Reason        // why it was asked to end
 	stuck    bool          // given up for its time was over
+	replaced bool          // stuck for so long that it no longer occupies a slot
 	logBytes int
 	report   *pb.ProgressReport // as told last; nil: nothing was
+
+	startFrame uint64 // that carried the start of a last attempt
+	inHello    bool   // a hello listed it as started
+	resumed    bool   // and the broker resumed the session
 }
+
+// TimedOut reports whether the run timeout has passed.
+func (r *Run) TimedOut() bool { return r.reason == TimedOut }
 
 // A Cancel is a handler to be asked to end.
 type Cancel struct {
@@ -92,10 +102,15 @@ type prefetch struct {
 	least, most, value int
 	since              time.Duration
 	finished           int
+	suspended          bool // tasks were handed back; nothing is prefetched until a short task finishes
 }
 
-func (p *prefetch) onFinish(now time.Duration) {
+func (p *prefetch) onFinish(now, took time.Duration) {
 	const ahead = 10 * time.Millisecond
+	if p.suspended && took >= waitMax {
+		return
+	}
+	p.suspended = false
 	p.finished++
 	passed := now - p.since
 	if passed < ahead {
@@ -107,6 +122,7 @@ func (p *prefetch) onFinish(now time.Duration) {
 
 // An outcome is one on its way to the broker.
 type outcome struct {
+	run     *Run
 	message *pb.TaskOutcome
 	size    int
 	started bool
@@ -114,13 +130,13 @@ type outcome struct {
 	checkpoint []byte
 }
 
-// sizeOf is about what an outcome takes in a frame.
+// sizeOf is an upper bound of what an outcome takes in a frame.
 func sizeOf(message *pb.TaskOutcome) int {
-	size := partBytes
+	size := partBytes + len(message.TaskId)
 	if completed := message.GetCompleted(); completed != nil {
-		size += len(completed.Result)
+		size += len(completed.Result) + len(completed.ContentType)
 		for _, task := range completed.Enqueue {
-			size += proto.Size(task)
+			size += 1 + protowire.SizeBytes(proto.Size(task))
 		}
 	}
 	if failure := message.GetFailed().GetError(); failure != nil {

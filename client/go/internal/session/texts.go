@@ -2,6 +2,7 @@ package session
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"unicode/utf8"
 
@@ -14,6 +15,7 @@ import (
 const (
 	progressTextMax = 1 << 10
 	errorTypeMax    = 256
+	contentTypeMax  = 128
 )
 
 // Limits is how many bytes a handler may say of one task. The broker names its own in its welcome.
@@ -23,12 +25,13 @@ type Limits struct {
 	LogLine    int // more is cut
 	Log        int // all lines; later ones are dropped
 	Checkpoint int // more is refused
+	Message    int // one frame
 }
 
 // DefaultLimits are those of a broker without configuration.
-var DefaultLimits = Limits{Result: 1 << 20, ErrorText: 16 << 10, LogLine: 4 << 10, Log: 64 << 10, Checkpoint: 64 << 10}
+var DefaultLimits = Limits{Result: 1 << 20, ErrorText: 16 << 10, LogLine: 4 << 10, Log: 64 << 10, Checkpoint: 64 << 10, Message: math.MaxInt32}
 
-func (l *Limits) take(welcome *pb.Welcome) {
+func (l *Limits) take(welcome *pb.Welcome, observedLimit int) {
 	set := func(limit *int, said uint64) {
 		if said > 0 {
 			*limit = int(said)
@@ -38,28 +41,49 @@ func (l *Limits) take(welcome *pb.Welcome) {
 	set(&l.ErrorText, welcome.MaxErrorBytes)
 	set(&l.LogLine, welcome.MaxLogLineBytes)
 	set(&l.Checkpoint, welcome.MaxCheckpointBytes)
+	l.Message = DefaultLimits.Message
+	set(&l.Message, welcome.MaxMessageBytes)
+	set(&l.Message, uint64(observedLimit))
+	l.ErrorText, l.LogLine = min(l.ErrorText, l.Message/4), min(l.LogLine, l.Message/4)
 	if welcome.MaxLogBytes != nil {
 		l.Log = int(*welcome.MaxLogBytes)
 	}
 }
 
-// clean makes an outcome one that the broker takes.
-func (l *Limits) clean(message *pb.TaskOutcome) {
+func (l *Limits) fitsCheckpoint(checkpoint []byte) bool {
+	return len(checkpoint)+progressTextMax+4*partBytes <= l.Message
+}
+
+// clean makes an outcome acceptable to the broker and returns its size. A completion that exceeds a limit becomes a
+// rejection, because a retry would repeat finished work with the same result.
+func (l *Limits) clean(message *pb.TaskOutcome) int {
+	reject := func(kind, format string, args ...any) {
+		message.Outcome = failed(kind, fmt.Sprintf(format, args...), "").Outcome
+		message.GetFailed().Reject = true
+	}
 	if completed := message.GetCompleted(); completed != nil {
-		if len(completed.Result) > l.Result {
-			text := fmt.Sprintf("the result has %d bytes; the broker takes %d (limits.result): store it elsewhere and return where", len(completed.Result), l.Result)
-			message.Outcome = failed("result too large", text, "").Outcome
-			message.GetFailed().Reject = true
-			return
+		switch size := sizeOf(message); {
+		case len(completed.Result) > l.Result:
+			reject("result too large", "the result has %d bytes; the broker takes %d (limits.result): store it elsewhere and return where", len(completed.Result), l.Result)
+		case len(completed.ContentType) > contentTypeMax:
+			reject("invalid result", "the result's content type has %d bytes; use at most %d", len(completed.ContentType), contentTypeMax)
+		case size+partBytes > l.Message:
+			reject("outcome too large", "the result and follow-up tasks have %d bytes, but the broker accepts %d (limits.message); make them smaller or raise the limit", size+partBytes, l.Message)
+		default:
+			completed.ContentType = strings.ToValidUTF8(completed.ContentType, "?")
+			return size
 		}
-		completed.ContentType = strings.ToValidUTF8(completed.ContentType, "?")
 	}
 	if failure := message.GetFailed(); failure != nil {
 		failure.Error.Type = cleanText(failure.Error.Type, errorTypeMax)
 		failure.Error.Message = cleanError(failure.Error.Message, l.ErrorText)
 		failure.Error.Detail = cleanError(failure.Error.Detail, l.ErrorText)
 	}
+	return sizeOf(message)
 }
+
+// Abridge shortens an error message or stack for logs and spans.
+func Abridge(text string) string { return cleanError(text, 4<<10) }
 
 // cleanText keeps the front of a text.
 func cleanText(text string, most int) string {

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -179,6 +180,9 @@ func writeMessage(from reflect.Value, into protoreflect.Message) error {
 		if value.IsZero() {
 			continue
 		}
+		if oneof := pair.field.ContainingOneof(); oneof != nil && into.WhichOneof(oneof) != nil {
+			return fmt.Errorf("set %s or %s, not both", into.WhichOneof(oneof).Name(), pair.field.Name())
+		}
 		if err := writeField(value, pair.field, into); err != nil {
 			return fmt.Errorf("%s: %w", pair.field.Name(), err)
 		}
@@ -240,6 +244,9 @@ func writeOne(value reflect.Value, field protoreflect.FieldDescriptor, made prot
 		number, err := EnumNumber(field.Enum(), value.String())
 		return protoreflect.ValueOfEnum(number), err
 	case protoreflect.StringKind:
+		if !utf8.ValidString(value.String()) {
+			return protoreflect.Value{}, fmt.Errorf("must be valid UTF-8")
+		}
 		return protoreflect.ValueOfString(value.String()), nil
 	case protoreflect.BoolKind:
 		return protoreflect.ValueOfBool(value.Bool()), nil

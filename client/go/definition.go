@@ -1,0 +1,75 @@
+package penstock
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"penstock.internal/penstock/internal/exactjson"
+)
+
+// A Definition holds the queue, type, default options, input type and result type of a task. Producers, handlers,
+// schedules and tests share it, so the compiler checks their payloads.
+type Definition[In, Out any] struct{ task NewTask }
+
+// Define creates a Definition, usually in a package-level variable. Like regexp.MustCompile it panics on a programming
+// error: an invalid name or option, or a type that cannot be decoded.
+func Define[In, Out any](queue, taskType string, options ...TaskOption) Definition[In, Out] {
+	task := NewTask{Queue: queue, Type: taskType, Options: slices.Clone(options)}
+	spec, err := task.spec()
+	if err == nil {
+		err = checkSpec(spec)
+	}
+	for _, of := range []reflect.Type{reflect.TypeFor[In](), reflect.TypeFor[Out]()} {
+		if err == nil && (of.Kind() == reflect.Interface || !of.Implements(reflect.TypeFor[proto.Message]())) {
+			err = exactjson.CheckDecodable(of)
+		}
+	}
+	if err != nil {
+		panic(fmt.Errorf("penstock.Define(%q, %q): %w", queue, taskType, err))
+	}
+	return Definition[In, Out]{task}
+}
+
+// With returns a task for Client.EnqueueMany, Task.EnqueueTask or a schedule. Its options override the defaults.
+func (d Definition[In, Out]) With(in In, options ...TaskOption) NewTask {
+	return NewTask{d.task.Queue, d.task.Type, in, slices.Concat(d.task.Options, options)}
+}
+
+// OnQueue returns a copy of the definition that uses another queue.
+func (d Definition[In, Out]) OnQueue(queue string) Definition[In, Out] {
+	d.task.Queue = queue
+	return d
+}
+
+// Enqueue stores a task and returns its id; see Client.Enqueue.
+func (d Definition[In, Out]) Enqueue(ctx context.Context, client *Client, in In, options ...TaskOption) (string, error) {
+	enqueued, err := client.EnqueueTask(ctx, d.With(in, options...))
+	return enqueued.ID, err
+}
+
+// Result waits for a task and returns its result; see the function Result.
+func (d Definition[In, Out]) Result(ctx context.Context, client *Client, id string) (Out, error) {
+	return Result[Out](ctx, client, id)
+}
+
+// Handle registers the task's handler; see the function Handle.
+func (d Definition[In, Out]) Handle(worker *Worker, handle func(ctx context.Context, task *Task, in In) (Out, error), options ...HandlerOptions) {
+	Handle(worker, d.task.Type, handle, options...)
+	worker.addDefaultQueue(d.task.Queue)
+}
+
+// HandleBatch registers the task's batch handler; see the function HandleBatch.
+func (d Definition[In, Out]) HandleBatch(worker *Worker, handle func(ctx context.Context, tasks []*BatchTask[In, Out]) error, options BatchOptions) {
+	HandleBatch(worker, d.task.Type, handle, options)
+	worker.addDefaultQueue(d.task.Queue)
+}
+
+func (w *Worker) addDefaultQueue(queue string) {
+	if !slices.Contains(w.queues, queue) {
+		w.queues = append(w.queues, queue)
+	}
+}

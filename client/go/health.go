@@ -1,0 +1,67 @@
+package penstock
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+)
+
+// NoStuck for WorkerOptions.MaxStuck stops the worker at the first stuck handler.
+const NoStuck = -1
+
+// ErrStuck ends a worker with more than WorkerOptions.MaxStuck stuck handlers. Go cannot stop a goroutine, so the program
+// should exit and be restarted.
+var ErrStuck = errors.New("penstock: too many handlers are stuck")
+
+// checkStuck enforces MaxStuck. Under the lock.
+func (w *Worker) checkStuck() {
+	stuck, limit := w.core.Stuck(), max(w.options.MaxStuck, 0)
+	if stuck > limit {
+		w.fail(fmt.Errorf("%w: %d still running after the run timeout, and MaxStuck is %d; make handlers return when their context ends, and restart the process", ErrStuck, stuck, limit))
+	} else if stuck > w.stuck {
+		w.options.Logger.Warn("penstock: a handler is stuck after its run timeout; its slot was replaced", "stuck", stuck, "max_stuck", limit)
+	}
+	w.stuck = stuck
+}
+
+// Health is a snapshot of a worker's state.
+type Health struct {
+	Live      bool `json:"live"` // the worker has neither stopped nor failed
+	Connected bool `json:"connected"`
+	Draining  bool `json:"draining"`
+	Running   int  `json:"running"` // handlers, without the stuck ones
+	Stuck     int  `json:"stuck"`
+}
+
+// Health returns the worker's current state.
+func (w *Worker) Health() Health {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.core == nil {
+		return Health{Live: true}
+	}
+	return Health{
+		Live: !w.over && w.failure == nil && w.refused == nil, Connected: w.connected, Draining: w.core.Draining(),
+		Running: w.core.Running() - w.core.Stuck(), Stuck: w.core.Stuck(),
+	}
+}
+
+// HealthHandler serves Health as JSON with status 200 or 503. /healthz succeeds while the worker is live, even if the
+// broker is down. /readyz also requires that it is connected and not draining.
+func (w *Worker) HealthHandler() http.Handler {
+	probe := func(ok func(Health) bool) http.HandlerFunc {
+		return func(response http.ResponseWriter, _ *http.Request) {
+			health := w.Health()
+			response.Header().Set("Content-Type", "application/json")
+			if !ok(health) {
+				response.WriteHeader(http.StatusServiceUnavailable)
+			}
+			_ = json.NewEncoder(response).Encode(health) // fails only if the prober has disconnected
+		}
+	}
+	mux := http.NewServeMux()
+	mux.Handle("/healthz", probe(func(h Health) bool { return h.Live }))
+	mux.Handle("/readyz", probe(func(h Health) bool { return h.Live && h.Connected && !h.Draining }))
+	return mux
+}

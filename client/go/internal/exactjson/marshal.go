@@ -1,0 +1,188 @@
+package exactjson
+
+import (
+	"bytes"
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"math"
+	"reflect"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+// The nesting that json.Unmarshal accepts.
+const depthMax = 10_000
+
+// A problem is a part of a value that JSON would change.
+type problem struct {
+	path, text   string
+	needsPointer bool
+}
+
+func (p *problem) Error() string {
+	if p.path == "" {
+		return p.text
+	}
+	return "field " + strings.TrimPrefix(p.path, ".") + ": " + p.text
+}
+
+func (p *problem) in(step string) *problem {
+	p.path = step + p.path
+	if len(p.path) > 200 {
+		p.path = strings.ToValidUTF8(p.path[:200], "") + "..."
+	}
+	return p
+}
+
+func problemf(format string, args ...any) *problem {
+	return &problem{text: fmt.Sprintf(format, args...)}
+}
+
+// Marshal is json.Marshal for a non-nil value, but fails with the field's path where that would alter or drop data.
+func Marshal(value any) ([]byte, error) {
+	data, err := json.Marshal(value)
+	// json.Marshal writes \ufffd for invalid UTF-8.
+	c := checker{thorough: err != nil || bytes.Contains(data, []byte(`\ufffd`)) || !utf8.Valid(data)}
+	root := reflect.ValueOf(value)
+	found := c.check(root, 0)
+	if found == nil {
+		return data, err
+	}
+	if found.needsPointer && root.Kind() != reflect.Pointer {
+		addressable := reflect.New(root.Type())
+		addressable.Elem().Set(root)
+		return Marshal(addressable.Interface())
+	}
+	return nil, found
+}
+
+type checker struct {
+	thorough bool // the output shows a problem, so every part is inspected
+}
+
+func (c checker) check(value reflect.Value, depth int) *problem {
+	if depth > depthMax {
+		return problemf("is cyclic or nested too deeply")
+	}
+	if kind := value.Kind(); kind == reflect.Pointer || kind == reflect.Interface {
+		if value.IsNil() {
+			return nil
+		}
+		return c.check(value.Elem(), depth+1)
+	}
+	info := infoOf(value.Type())
+	switch {
+	case !c.thorough && !info.needsCheck():
+		return nil
+	case info.marshals || info.pointerMarshals && value.CanAddr():
+		return c.checkMarshaler(value, info)
+	case info.pointerMarshals && (info.unmarshals || info.opaque):
+		return &problem{text: fmt.Sprintf("%v is encoded correctly only through a pointer; use *%[1]v", value.Type()), needsPointer: true}
+	case info.opaque && !value.IsZero():
+		return problemf("%v has no exported fields and would arrive empty; export them or implement json.Marshaler", value.Type())
+	}
+	switch value.Kind() {
+	case reflect.String:
+		return checkText([]byte(value.String()), nil)
+	case reflect.Float32, reflect.Float64:
+		if number := value.Float(); math.IsNaN(number) || math.IsInf(number, 0) {
+			return problemf("JSON cannot represent %v; use a string or nil", number)
+		}
+	case reflect.Chan, reflect.Func, reflect.Complex64, reflect.Complex128, reflect.UnsafePointer:
+		return problemf("unsupported type: %v", value.Type())
+	case reflect.Slice, reflect.Array:
+		for i := range value.Len() {
+			if found := c.check(value.Index(i), depth+1); found != nil {
+				return found.in(fmt.Sprintf("[%d]", i))
+			}
+		}
+	case reflect.Map:
+		for entries := value.MapRange(); entries.Next(); {
+			found := c.check(entries.Value(), depth+1)
+			if found == nil && c.thorough {
+				found = c.check(entries.Key(), depth+1)
+			}
+			if found != nil {
+				return found.in(fmt.Sprintf("[%q]", fmt.Sprint(entries.Key())))
+			}
+		}
+	case reflect.Struct:
+		return c.checkFields(value, info, depth)
+	}
+	return nil
+}
+
+func (c checker) checkFields(value reflect.Value, info *typeInfo, depth int) *problem {
+	for _, f := range info.fields {
+		part, err := value.FieldByIndexErr(f.index) // fails below an embedded nil pointer
+		if err != nil || (f.ambiguous || f.omitZero) && part.IsZero() {
+			continue
+		}
+		if f.ambiguous {
+			return problemf("several fields have this JSON name and would be dropped; give them distinct json tags").in("." + f.name)
+		}
+		if found := c.check(part, depth+1); found != nil {
+			return found.in("." + f.name)
+		}
+	}
+	return nil
+}
+
+func (c checker) checkMarshaler(value reflect.Value, info *typeInfo) *problem {
+	if !value.CanInterface() {
+		return nil
+	}
+	if moment, ok := reflect.TypeAssert[time.Time](value); ok {
+		if _, offset := moment.Zone(); offset%60 != 0 {
+			return problemf("RFC 3339 cannot represent a zone offset with seconds; convert the time with UTC()")
+		}
+	}
+	if found := checkEmbeddedTime(value, info); found != nil || !c.thorough {
+		return found
+	}
+	if value.CanAddr() {
+		value = value.Addr()
+	}
+	if _, ok := value.Interface().(json.Marshaler); ok {
+		return checkText(json.Marshal(value.Interface()))
+	}
+	return checkText(value.Interface().(encoding.TextMarshaler).MarshalText())
+}
+
+// checkEmbeddedTime detects a struct that inherits MarshalJSON from time.Time, which drops its other fields.
+func checkEmbeddedTime(value reflect.Value, info *typeInfo) *problem {
+	if len(info.fields) == 0 {
+		return nil
+	}
+	embedded, ok := value.Interface().(interface {
+		json.Marshaler
+		Round(time.Duration) time.Time
+	})
+	if !ok {
+		return nil
+	}
+	if f, found := value.Type().FieldByName("Time"); !found || f.Type != reflect.TypeFor[time.Time]() || len(f.Index) > 1 {
+		return nil
+	}
+	if data, err := embedded.MarshalJSON(); err != nil || string(data) != `"`+embedded.Round(0).Format(time.RFC3339Nano)+`"` {
+		return nil
+	}
+	for _, f := range info.fields {
+		if part, err := value.FieldByIndexErr(f.index); err == nil && !part.IsZero() && part.Kind() != reflect.Bool { // a bool may mark null
+			return problemf("would be dropped because %v embeds time.Time; give that field a name", value.Type()).in("." + f.name)
+		}
+	}
+	return nil
+}
+
+func checkText(text []byte, err error) *problem {
+	if err != nil {
+		return problemf("%v", err)
+	}
+	if !utf8.Valid(text) {
+		return problemf("is not valid UTF-8; use []byte for binary data, or strings.ToValidUTF8")
+	}
+	return nil
+}

@@ -1,0 +1,75 @@
+package exactjson
+
+import (
+	"bytes"
+	"encoding/json"
+	"reflect"
+	"strings"
+)
+
+// Unmarshal is json.Unmarshal, except that an integer beyond ±2^53 in an `any` becomes a json.Number instead of a rounded
+// float64.
+func Unmarshal(data []byte, into any) error {
+	if into == nil || !infoOf(reflect.TypeOf(into)).hasAny() || !hasLongNumber(data) || !json.Valid(data) {
+		return json.Unmarshal(data, into)
+	}
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber()
+	if err := decoder.Decode(into); err != nil {
+		return err
+	}
+	restoreFloats(reflect.ValueOf(into))
+	return nil
+}
+
+// hasLongNumber reports whether there is a run of digits as long as 2^53, other than a fraction.
+func hasLongNumber(data []byte) bool {
+	digits := 0
+	for i, letter := range data {
+		if letter < '0' || letter > '9' {
+			digits = 0
+		} else if digits++; digits == 16 && (i < digits || data[i-digits] != '.') {
+			return true
+		}
+	}
+	return false
+}
+
+// restoreFloats converts the numbers in interfaces to float64, except for large integers.
+func restoreFloats(value reflect.Value) {
+	if !value.IsValid() || !infoOf(value.Type()).hasAny() {
+		return
+	}
+	switch value.Kind() {
+	case reflect.Interface:
+		if number, ok := value.Interface().(json.Number); !ok {
+			restoreFloats(value.Elem())
+		} else if float, err := number.Float64(); err == nil && !isLargeInteger(number) && value.CanSet() {
+			value.Set(reflect.ValueOf(float))
+		}
+	case reflect.Pointer:
+		restoreFloats(value.Elem())
+	case reflect.Slice, reflect.Array:
+		for i := range value.Len() {
+			restoreFloats(value.Index(i))
+		}
+	case reflect.Map:
+		element := reflect.New(value.Type().Elem()).Elem()
+		for entries := value.MapRange(); entries.Next(); {
+			element.SetIterValue(entries)
+			restoreFloats(element)
+			value.SetMapIndex(entries.Key(), element)
+		}
+	case reflect.Struct:
+		for _, f := range infoOf(value.Type()).fields {
+			if part, err := value.FieldByIndexErr(f.index); err == nil { // fails below an embedded nil pointer
+				restoreFloats(part)
+			}
+		}
+	}
+}
+
+func isLargeInteger(number json.Number) bool {
+	integer, err := number.Int64()
+	return !strings.ContainsAny(string(number), ".eE") && (err != nil || integer > 1<<53 || integer < -1<<53)
+}

@@ -1,0 +1,93 @@
+package session
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"penstock.internal/penstock/internal/pb"
+)
+
+func TestRandomReportsStayWithinTheMessageLimit(t *testing.T) {
+	const limit, tasks = 128 << 10, 12
+	for seed := range uint64(100) {
+		random := rand.New(rand.NewPCG(seed, 39))
+		s := play(t, Options{Concurrency: tasks})
+		for i := range tasks {
+			id, outcome := fmt.Sprint(i), done()
+			s.deliver("x", id)
+			s.core.OnLog(s.runs[id], time.Now(), strings.Repeat("x", random.IntN(5000)))
+			if err := s.core.OnCheckpoint(s.runs[id], make([]byte, random.IntN(64<<10))); err != nil {
+				t.Fatal(err)
+			}
+			outcome.GetCompleted().Result = make([]byte, []int{random.IntN(limit), limit + 50 - random.IntN(500)}[random.IntN(2)])
+			if random.IntN(3) == 0 {
+				outcome = failed("x", strings.Repeat("x", limit), "")
+			}
+			s.finish(id, outcome)
+		}
+		s.frame()
+		s.core.OnMessageLimit(limit) // an old broker ended the stream
+		s.welcome(&pb.Welcome{Resumed: true})
+		ended := map[string]bool{}
+		for frames := 0; s.core.WantsFrame(s.now); frames++ {
+			request := s.core.Frame(s.now)
+			if proto.Size(request) > limit || frames > 10*tasks {
+				t.Fatalf("seed %d: frame %d has %d bytes", seed, frames, proto.Size(request))
+			}
+			for _, report := range request.ProgressReports {
+				if ended[report.TaskId] {
+					t.Fatalf("seed %d: a checkpoint follows its outcome", seed)
+				}
+			}
+			for _, outcome := range request.Outcomes {
+				ended[outcome.TaskId] = true
+			}
+		}
+		if len(ended) != tasks {
+			t.Fatalf("seed %d: only %d outcomes were sent", seed, len(ended))
+		}
+	}
+}
+
+func TestALastAttemptRunsOnlyAfterItsStartIsConfirmed(t *testing.T) {
+	s := play(t, Options{Concurrency: 4})
+	s.frame()
+	deliver := func(id string) {
+		s.deliverOne(&pb.Delivery{TaskId: id, FencingToken: 1, Attempt: 1, MaxAttempts: 1, Spec: &pb.TaskSpec{Type: "x"}})
+	}
+	deliver("a")
+	deliver("b")
+	s.expect("numbered", s.frame(), "start:a start:b #1")
+	if len(s.runs) > 0 || !s.core.WantsFrame(s.now) || proto.Size(s.core.Frame(s.now)) > 0 {
+		t.Error("expected no handler yet, and an empty request")
+	}
+	s.core.OnAcknowledged(1)
+	s.core.OnRefusal(&pb.Refusal{TaskId: "b", FencingToken: 1}, nil)
+	s.expect("acknowledged", s.begin(), "a")
+	deliver("c")
+	s.core.Held()
+	deliver("d")
+	s.welcome(&pb.Welcome{Resumed: true})
+	s.expect("only what the hello listed", s.begin(), "c")
+}
+
+func TestOnlyHandlersThatIgnoreTheirTimeoutAreStuck(t *testing.T) {
+	s := play(t, Options{Concurrency: 3})
+	s.deliver("x", "prompt hangs lost")
+	s.core.OnRefusal(&pb.Refusal{TaskId: "lost", FencingToken: 1, Reason: pb.Refusal_REASON_STALE_LEASE}, nil)
+	s.now = time.Minute
+	s.core.OnTime(s.now)
+	s.expect("at the timeout", fmt.Sprint(s.core.Stuck()), "0")
+	s.finish("prompt", done())
+	s.frame()
+	s.now += stuckAfter
+	s.core.OnTime(s.now)
+	s.expect("replaced", s.frame(), "credit=2 stuck=[hangs lost]")
+	s.finish("hangs", done())
+	s.expect("no extra slot", s.frame(), "stuck=[lost]")
+}

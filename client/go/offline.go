@@ -1,0 +1,132 @@
+package penstock
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"penstock.internal/penstock/internal/bridge"
+	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/session"
+)
+
+// testSupport implements the interface of penstocktest's variable `library`.
+type testSupport struct{}
+
+func init() { bridge.Library = testSupport{} }
+
+func (testSupport) Connect(getenv func(string) string) (*Client, error) {
+	return newClient(ClientOptions{}, getenv)
+}
+
+func (testSupport) Start(worker *Worker, getenv func(string) string) error {
+	return worker.startWith(context.Background(), getenv)
+}
+
+func (testSupport) Encode(task NewTask) (*pb.TaskSpec, error) { return task.spec() }
+
+func (testSupport) NewClient(backend bridge.Backend, middleware []EnqueueMiddleware) *Client {
+	closing, end := context.WithCancel(context.Background())
+	return &Client{closing: closing, close: end, backend: backend, middleware: middleware}
+}
+
+func (c *Client) enqueueOffline(ctx context.Context, specs []*pb.TaskSpec) ([]*pb.EnqueueResult, error) {
+	if err := cmp.Or(ctx.Err(), c.closing.Err()); err != nil {
+		return nil, c.errorOf(status.FromContextError(err).Err())
+	}
+	for i, spec := range specs {
+		if err := checkSpec(spec); err != nil {
+			return nil, ofTask(err, i)
+		}
+	}
+	results, err := c.backend.Enqueue(specs)
+	return results, fromStatus(err)
+}
+
+func (c *Client) waitOffline(ctx context.Context, id string) (*TaskInfo, error) {
+	response, err := ask[pb.WaitTaskResponse](ctx, c, "TaskService/WaitTask", &pb.WaitTaskRequest{TaskId: id})
+	if err != nil {
+		return nil, err
+	}
+	return taskInfo(response.Task), nil
+}
+
+func (testSupport) NewRunner(ctx context.Context, worker *Worker) (bridge.Runner, error) {
+	options, err := worker.prepare()
+	if err != nil {
+		return nil, err
+	}
+	return offlineRunner{context.WithoutCancel(ctx), worker, options.Types}, worker.onStart(ctx)
+}
+
+type offlineRunner struct {
+	ctx    context.Context
+	worker *Worker
+	types  map[string]session.TypeOptions
+}
+
+func (r offlineRunner) BatchSize(spec *pb.TaskSpec) int {
+	options, takes := r.types[spec.Type]
+	for key, value := range spec.WorkerLabels {
+		takes = takes && r.worker.options.Labels[key] == value
+	}
+	if !takes || !slices.Contains(r.worker.options.Queues, spec.Queue) {
+		return 0
+	}
+	return max(options.BatchSize, 1)
+}
+
+func (r offlineRunner) Run(deliveries []*pb.Delivery) *pb.WorkRequest {
+	w := NewWorker(r.worker.options)
+	w.handlers, w.middleware = r.worker.handlers, r.worker.middleware
+	w.work(w.startOffline(r.ctx, deliveries))
+	w.mu.Lock()
+	w.waitUntil(session.Never, func() bool { return w.core.Running() == 0 && w.hooks == 0 })
+	w.mu.Unlock()
+	return w.takeReports()
+}
+
+func (r offlineRunner) Stop() { r.worker.onStop(r.ctx) }
+
+func (testSupport) NewTask(ctx context.Context, delivery *pb.Delivery) (context.Context, func() *pb.WorkRequest) {
+	w := NewWorker(WorkerOptions{})
+	run := w.startOffline(ctx, []*pb.Delivery{delivery})[0]
+	own := run.Value.(*taskContext)
+	own.task = newTask(w, run)
+	own.task.ctx = own
+	return own, w.takeReports
+}
+
+func (testSupport) FollowUps(task *Task) []*pb.TaskSpec {
+	task.mu.Lock()
+	defer task.mu.Unlock()
+	return slices.Clone(task.next)
+}
+
+// startOffline gives a new worker a session in which exactly these deliveries have started.
+func (w *Worker) startOffline(ctx context.Context, deliveries []*pb.Delivery) []*session.Run {
+	w.base = ctx
+	w.core = session.New(session.Options{
+		Concurrency: len(deliveries), Lease: year, Offline: true, OnFailure: w.onFailure,
+		Types: map[string]session.TypeOptions{deliveries[0].Spec.Type: {BatchSize: len(deliveries)}},
+	})
+	w.core.OnWelcome(&pb.Welcome{}, 0)
+	for _, delivery := range deliveries {
+		w.core.OnDelivery(delivery, 0, nil)
+	}
+	return w.next(w.now())
+}
+
+// takeReports merges all unsent frames.
+func (w *Worker) takeReports() *pb.WorkRequest {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	all := &pb.WorkRequest{}
+	for now := w.now(); w.core.WantsFrame(now); {
+		proto.Merge(all, w.core.Frame(now))
+	}
+	return all
+}

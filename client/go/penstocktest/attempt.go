@@ -1,0 +1,71 @@
+package penstocktest
+
+import (
+	"context"
+	"crypto/rand"
+	"sync"
+	"testing"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"penstock.internal/penstock"
+	"penstock.internal/penstock/internal/pb"
+)
+
+// An Attempt has the arguments for calling a handler function directly, and records what the handler does with them.
+// Enqueued and AssertEnqueued show its follow-up tasks.
+type Attempt struct {
+	recorder
+	Context context.Context
+	// Task is in its first attempt. A test may change its fields, such as Attempt or Checkpoint.
+	Task *penstock.Task
+	// Cancel ends Context with a cause such as penstock.ErrTaskCancelled.
+	Cancel context.CancelCauseFunc
+
+	take     func() *pb.WorkRequest
+	mu       sync.Mutex
+	reported Reported
+}
+
+// Reported is what a handler has reported through its Task.
+type Reported struct {
+	Progress   penstock.Progress // the latest
+	Checkpoint []byte            // the latest
+	Log        []string
+}
+
+// NewAttempt creates a fake handler context for a task. It needs neither a broker nor a worker.
+func NewAttempt(tb testing.TB, task penstock.NewTask) *Attempt {
+	tb.Helper()
+	spec, err := library.Encode(task)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	base, cancel := context.WithCancelCause(tb.Context())
+	ctx, take := library.NewTask(base, &pb.Delivery{
+		TaskId: rand.Text(), FencingToken: 1, Attempt: 1, MaxAttempts: maxAttempts(spec),
+		CreateTime: timestamppb.Now(), Spec: spec, RunTimeout: spec.RunTimeout,
+	})
+	attempt := &Attempt{Context: ctx, Task: penstock.TaskFrom(ctx), Cancel: cancel, take: take}
+	attempt.recorder = recorder{tb, func() []*pb.TaskSpec { return library.FollowUps(attempt.Task) }}
+	return attempt
+}
+
+// Reported returns the handler's progress, checkpoint and log so far.
+func (a *Attempt) Reported() Reported {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	request := a.take()
+	for _, report := range request.ProgressReports {
+		a.reported.Progress = penstock.Progress{Percent: report.Percent, Text: report.Text}
+		if report.Checkpoint != nil {
+			a.reported.Checkpoint = report.Checkpoint
+		}
+	}
+	for _, report := range request.LogReports {
+		for _, line := range report.Lines {
+			a.reported.Log = append(a.reported.Log, line.Text)
+		}
+	}
+	return a.reported
+}

@@ -1,0 +1,22 @@
+package penstocktest
+
+import (
+	"context"
+
+	"penstock.internal/penstock"
+	"penstock.internal/penstock/internal/bridge"
+	"penstock.internal/penstock/internal/pb"
+)
+
+// library has the unexported parts of package penstock that the helpers need.
+var library = bridge.Library.(interface {
+	Connect(getenv func(string) string) (*penstock.Client, error)
+	Start(worker *penstock.Worker, getenv func(string) string) error
+
+	Encode(task penstock.NewTask) (*pb.TaskSpec, error)
+	NewClient(backend bridge.Backend, middleware []penstock.EnqueueMiddleware) *penstock.Client
+	NewRunner(ctx context.Context, worker *penstock.Worker) (bridge.Runner, error)
+	// NewTask returns a handler's context, and a function that takes the reports since its last call.
+	NewTask(ctx context.Context, delivery *pb.Delivery) (context.Context, func() *pb.WorkRequest)
+	FollowUps(task *penstock.Task) []*pb.TaskSpec
+})

@@ -1,0 +1,159 @@
+package penstocktest
+
+import (
+	"cmp"
+	"crypto/rand"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"penstock.internal/penstock/internal/bridge"
+	"penstock.internal/penstock/internal/pb"
+)
+
+// The broker's defaults.
+const (
+	defaultMaxAttempts = 20
+	defaultPriority    = 5
+	payloadBytesMax    = 1 << 20
+)
+
+func maxAttempts(spec *pb.TaskSpec) int32 {
+	return cmp.Or(spec.RetryPolicy.GetMaxAttempts(), defaultMaxAttempts)
+}
+
+// A store holds the tasks of a Queue and serves its client. Handlers run without its lock.
+type store struct {
+	inline bool
+
+	mu       sync.Mutex
+	advanced time.Duration
+	tasks    []*task // in the order of their enqueue
+	open     []*task // the unfinished ones
+	byID     map[string]*task
+	runners  []bridge.Runner
+	token    uint64
+}
+
+type task struct {
+	*pb.Task
+	firstDue, due time.Duration // on the scale of store.advanced, so that real time decides nothing
+	log           []*pb.LogLine
+}
+
+func (t *task) finished() bool { return t.EndTime != nil }
+
+func newStore(inline bool) *store { return &store{inline: inline, byID: map[string]*task{}} }
+
+func (s *store) now() *timestamppb.Timestamp { return timestamppb.New(time.Now().Add(s.advanced)) }
+
+func (s *store) specs() []*pb.TaskSpec {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	specs := make([]*pb.TaskSpec, len(s.tasks))
+	for i, task := range s.tasks {
+		specs[i] = proto.Clone(task.Spec).(*pb.TaskSpec)
+	}
+	return specs
+}
+
+func (s *store) Enqueue(specs []*pb.TaskSpec) ([]*pb.EnqueueResult, error) {
+	s.mu.Lock()
+	results, err := s.add(specs)
+	s.mu.Unlock()
+	if err == nil && s.inline {
+		err = s.runUntilIdle()
+	}
+	return results, err
+}
+
+// add stores all tasks or none.
+func (s *store) add(specs []*pb.TaskSpec) ([]*pb.EnqueueResult, error) {
+	tasks := s.tasks
+	var results []*pb.EnqueueResult
+	for _, spec := range specs {
+		if len(spec.Payload) > payloadBytesMax {
+			return nil, bridge.Unsupported("payloads above the default limits.payload of 1 MiB")
+		}
+		holder, err := holderOfKey(tasks, spec)
+		if err != nil {
+			return nil, err
+		}
+		if holder != nil {
+			results = append(results, &pb.EnqueueResult{TaskId: holder.TaskId, Duplicate: true})
+			continue
+		}
+		due := s.advanced + spec.GetDelay().AsDuration()
+		if at := spec.GetRunTime(); at != nil {
+			due = max(due, time.Until(at.AsTime()))
+		}
+		added := &task{firstDue: due, due: due, Task: &pb.Task{
+			TaskId: rand.Text(), State: pb.TaskState_TASK_STATE_AVAILABLE, Spec: proto.Clone(spec).(*pb.TaskSpec),
+			CreateTime: s.now(), MaxAttempts: maxAttempts(spec), Priority: cmp.Or(spec.Priority, proto.Int32(defaultPriority)),
+		}}
+		tasks = append(tasks, added)
+		results = append(results, &pb.EnqueueResult{TaskId: added.TaskId})
+	}
+	for _, added := range tasks[len(s.tasks):] {
+		s.byID[added.TaskId] = added
+		s.open = append(s.open, added)
+	}
+	s.tasks = tasks
+	return results, nil
+}
+
+func holderOfKey(tasks []*task, spec *pb.TaskSpec) (*task, error) {
+	if spec.UniqueKey == nil {
+		return nil, nil
+	}
+	plain := &pb.UniqueKey{Key: spec.UniqueKey.Key}
+	for _, other := range tasks {
+		switch {
+		case other.Spec.Queue != spec.Queue || other.Spec.UniqueKey.GetKey() != plain.Key:
+		case !proto.Equal(spec.UniqueKey, plain) || !proto.Equal(other.Spec.UniqueKey, plain):
+			return nil, bridge.Unsupported("duplicates of a unique key with a window, scope or conflict policy")
+		case !other.finished():
+			return other, nil
+		}
+	}
+	return nil, nil
+}
+
+func (s *store) Call(method string, request, response proto.Message) error {
+	ofTask, ok := request.(interface{ GetTaskId() string })
+	if !ok || !slices.Contains([]string{"TaskService/GetTask", "TaskService/WaitTask", "TaskService/ListTaskLogLines"}, method) {
+		return bridge.Unsupported(method)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	id := ofTask.GetTaskId()
+	found := s.byID[id]
+	if found == nil {
+		return status.Errorf(codes.NotFound, "there is no task %s", id)
+	}
+	shown := proto.Clone(found.Task).(*pb.Task)
+	if found.due > s.advanced {
+		shown.State = pb.TaskState_TASK_STATE_SCHEDULED
+	}
+	if get, _ := request.(*pb.GetTaskRequest); !get.GetIncludePayload() {
+		shown.Spec.Payload, shown.Checkpoint = nil, nil
+	}
+	switch request := request.(type) {
+	case *pb.GetTaskRequest:
+		proto.Merge(response, &pb.GetTaskResponse{Task: shown})
+	case *pb.WaitTaskRequest:
+		if !found.finished() {
+			return status.Errorf(codes.FailedPrecondition, "task %s has not finished; call Queue.RunUntilIdle, after Queue.Advance if the task is delayed", id)
+		}
+		proto.Merge(response, &pb.WaitTaskResponse{Task: shown, Finished: true})
+	case *pb.ListTaskLogLinesRequest:
+		last := uint64(len(found.log))
+		proto.Merge(response, &pb.ListTaskLogLinesResponse{Lines: found.log[min(request.AfterPosition, last):], LastPosition: last})
+	}
+	return nil
+}
