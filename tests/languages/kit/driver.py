@@ -13,6 +13,7 @@ from kit.problem import LIMIT, Problem
 
 Json = dict[str, Any]
 _CONNECTION = ("PENSTOCK_ENDPOINT", "PENSTOCK_TOKEN", "PENSTOCK_TLS")
+_START_LIMIT = 100.0  # seconds for an interpreter to start on a busy machine
 
 
 class Driver:
@@ -32,6 +33,7 @@ class Driver:
         self._open_runs: set[int] = set()
         self._old = {"of": 0, "run": 0}  # numbers of requests and runs up to which events are of earlier cases
         self._last = {"of": 0, "run": 0}
+        self._started = False
         self._ended = False
         self._writing = threading.Lock()
         # The user's own connection variables must not reach the library.
@@ -64,6 +66,8 @@ class Driver:
     def answer(self, number: int, what: str, limit: float = LIMIT) -> Json:
         """Waits for the answer to a request."""
         with self._changed:
+            if not self._started:
+                limit += _START_LIMIT
             if not self._changed.wait_for(lambda: number in self._answers or self._ended, limit):
                 raise Problem(f"no answer to {what} after {limit:.0f} s")
             if number not in self._answers:
@@ -151,6 +155,7 @@ class Driver:
 
     def _take(self, said: Json) -> None:
         with self._changed:
+            self._started = True
             if "event" not in said:
                 self._answers[said.get("id", 0)] = said
                 self._changed.notify_all()

@@ -400,5 +400,5 @@ class Player:
         return self._cleanup.enter_context(contextlib.closing(Certificates()))
 
     def _write_tls_files(self, step: Json) -> None:
-        for name, path in self._certificates.install(**step["tls_files"]).items():
+        for name, path in self._certificates.install(**self._names.fill(step["tls_files"])).items():
             self._names.save(name, path)
