@@ -11,8 +11,8 @@ import { NotLeader, statusError } from './rpc/status';
 import { messageWriter, sealMessage } from './rpc/stream';
 import { Reader, type Writer } from './wire';
 
-/** Fits the lowest `limits.message`, because splitting a rejected frame would reorder calls. A larger call travels alone. */
-const frameBytes = (128 << 10) - 64;
+/** A frame is closed at this size; a larger call travels alone. */
+const frameBytes = 1 << 20;
 const frameTasks = 1000;
 /** With so many frames under way a small one waits for an answer: a message costs far more than a task in it. */
 const framesUnderWay = 3;
@@ -38,6 +38,8 @@ export interface Call {
 
 export interface Frame {
   number: number;
+  /** Its place in the order of sending: its number, or that of the frame it was split from. */
+  rank: number;
   writer: Writer;
   calls: Call[];
   tasks: number;
@@ -173,10 +175,12 @@ export class EnqueueFrames {
     // "Received message larger than max (5242932 vs. 4194304)"
     const max = error.code === 'RESOURCE_EXHAUSTED' ? /larger than max \(\d+ vs\. (\d+)\)/.exec(error.message) : null;
     this.messageMax = max === null ? Infinity : Number(max[1]);
-    const [tooLong, others] = [
-      frames.filter((frame) => frame.writer.pos - 5 > this.messageMax),
-      frames.filter((frame) => frame.writer.pos - 5 <= this.messageMax),
-    ];
+    const fits = (frame: Frame): boolean => frame.writer.pos - 5 <= this.messageMax;
+    // Frames that were filled before the limit was known would each end another stream.
+    if (max !== null && this.filling !== undefined) this.seal();
+    const tooLong = [...frames, ...this.waiting].filter((frame) => !fits(frame));
+    const others = frames.filter(fits);
+    this.waiting = this.waiting.filter(fits);
     for (const frame of tooLong) {
       this.refuseOrSplit(frame, tooLarge(frame.tasks, frame.writer.pos, this.messageMax));
     }
@@ -297,6 +301,7 @@ export class EnqueueFrames {
     const writer = messageWriter(this.sizeHint);
     return {
       number: 0,
+      rank: 0,
       writer,
       calls: [],
       tasks: 0,
@@ -313,11 +318,12 @@ export class EnqueueFrames {
     return this.inFlight.size >= framesUnderWay && frame.tasks < smallFrameTasks && frame.writer.pos < smallFrameBytes;
   }
 
-  private seal(): void {
+  private seal(rank = this.nextNumber): void {
     const frame = this.filling!;
     this.filling = undefined;
     this.sizeHint = Math.min(Math.max(frame.writer.pos * 1.25, 1024), frameBytes * 1.25) | 0;
     frame.number = this.nextNumber++;
+    frame.rank = rank;
     this.finish(frame);
     this.waiting.push(frame);
   }
@@ -370,12 +376,12 @@ export class EnqueueFrames {
         continue;
       }
       this.append(frame.writer.buffer.subarray(call.start, call.end), call);
-      this.seal();
+      this.seal(frame.rank);
     }
   }
 
   private putBack(frames: readonly Frame[]): void {
-    this.waiting = [...this.waiting, ...frames].sort((a, b) => a.number - b.number);
+    this.waiting = [...this.waiting, ...frames].sort((a, b) => a.rank - b.rank || a.number - b.number);
   }
 }
 

@@ -56,15 +56,6 @@ export function invalidField(field: string, problem: string, details: ErrorDetai
   return new PenstockError('INVALID_ARGUMENT', `${field}: ${problem}`, { ...details, field });
 }
 
-/** Refuses a name that is no option: a default would count instead, such as the address of another broker. */
-export function checkOptions<Options>(options: Options, known: readonly (keyof Options & string)[]): void {
-  if (typeof options !== 'object' || options === null) {
-    throw invalidField('options', `must be an object with some of ${known.join(', ')}; is ${shown(options)}`);
-  }
-  const wrong = Object.keys(options).find((name) => !known.some((each) => each === name));
-  if (wrong !== undefined) throw invalidField(wrong, `is no option; there are ${known.join(', ')}`);
-}
-
 /** A wrong value as it stands in a message: short, and telling its type. */
 export function shown(value: unknown): string {
   if (typeof value === 'string') return value.length > 40 ? `'${value.slice(0, 40)}...'` : `'${value}'`;

@@ -191,10 +191,10 @@ test('a call that is larger than the broker takes is refused, and others are not
   assert.throws(() => stream.add('larger', { size: 6000 }), { field: 'payload', limit: 'limits.message' });
 });
 
-test('a frame has at most 128 KiB, and a larger call travels alone', () => {
+test('a frame has at most 1 MiB, and a larger call travels alone', () => {
   const stream = new Stream();
-  stream.add('a', { size: 70_000 });
-  stream.add('b', { size: 70_000 });
+  stream.add('a', { size: 600_000 });
+  stream.add('b', { size: 600_000 });
   stream.add('c', { size: 2_000_000 });
   assert.deepEqual(stream.sent(), ['1: a', '2: b', '3: c']);
 });

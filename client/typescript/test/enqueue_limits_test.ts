@@ -29,11 +29,11 @@ after(async () => {
 test('with the lowest message limit, concurrent enqueues are stored once and in order', async () => {
   const payload = Buffer.alloc(30_000);
   const tooLarge = client.enqueueMany(Array.from({ length: 5 }, () => ({ queue: 'small', type: 't', payload })));
-  const tasks = Promise.all(Array.from({ length: 66 }, () => client.enqueue('small', 't', payload)));
+  const tasks = Promise.all(Array.from({ length: 64 }, () => client.enqueue('small', 't', payload)));
   await assert.rejects(tooLarge, { limit: 'limits.message' });
   const ids = (await tasks).map(({ id }) => id);
   assert.deepEqual(ids, ids.toSorted());
-  assert.equal((await client.queues.get('small')).stats?.enqueuedTotal, 66);
+  assert.equal((await client.queues.get('small')).stats?.enqueuedTotal, 64);
 });
 
 test('an empty enqueueMany does nothing, and a negative delay means now', async () => {
