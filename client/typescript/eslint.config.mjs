@@ -3,7 +3,7 @@ import { defineConfig } from 'eslint/config';
 import ts from 'typescript-eslint';
 
 export default defineConfig(
-  { ignores: ['build/', 'dist/', 'src/gen/', 'bench/node_modules/'] },
+  { ignores: ['build/', '**/dist/', 'src/gen/', 'bench/node_modules/'] },
   js.configs.recommended,
   { files: ['**/*.ts'], extends: [ts.configs.strict] },
   {
