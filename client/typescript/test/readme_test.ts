@@ -1,7 +1,7 @@
-// Every example of README.md is checked by TypeScript, runs, and prints what it says.
+// Every example of README.md and docs/ is checked by TypeScript, runs, and prints what it says.
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { promisify } from 'node:util';
@@ -28,15 +28,15 @@ await worker.stop();
 await client.close();
 `;
 
-const readme = readFileSync(join(root, 'README.md'), 'utf8');
-const examples = [...readme.matchAll(/^#+ (.*)$|^```(js|ts)\n([^]*?)^```/gm)]
-  .reduce<{ name: string; code: string; typed: boolean }[]>((found, [, title, language, code]) => {
-    const last = found.at(-1);
-    if (title !== undefined) return [...found, { name: title, code: '', typed: false }];
-    assert.equal(last!.code, '', `one example a section, for the test names them by it: ${last!.name}`);
-    return [...found.slice(0, -1), { name: last!.name, code: whole(code!), typed: language === 'ts' }];
-  }, [])
-  .filter(({ code }) => code !== '');
+const pages = ['README.md', ...readdirSync(join(root, 'docs')).map((page) => `docs/${page}`)];
+const examples = pages.flatMap((page) => {
+  const text = readFileSync(join(root, page), 'utf8');
+  return [...text.matchAll(/^```(js|ts)\n([^]*?)^```/gm)].map(({ 1: language, 2: code, index }) => ({
+    name: `${page}:${text.slice(0, index).split('\n').length}`,
+    code: whole(code!),
+    typed: language === 'ts',
+  }));
+});
 const fileOf = (name: string): string => join(folder, `${name.toLowerCase().replace(/\W+/g, '_')}.mts`);
 
 let broker: TestBroker;
