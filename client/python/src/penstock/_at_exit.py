@@ -36,14 +36,14 @@ def wait_for(flushed: Flushed) -> None:
         return
     with _lock:
         _watched.add(flushed)
-        if not threading.main_thread().is_alive():
-            exiting = True
-        elif _thread is None:
-            _thread = threading.Thread(target=_wait, name="penstock-exit", daemon=False)
-            try:
-                _thread.start()
-            except RuntimeError:  # Python 3.12 starts no thread during shutdown
-                exiting = True
+        exiting |= not threading.main_thread().is_alive()
+        if exiting or _thread is not None:
+            return
+        _thread = threading.Thread(target=_wait, name="penstock-exit", daemon=False)
+    try:
+        _thread.start()
+    except RuntimeError:  # Python 3.12 starts no thread during shutdown
+        exiting = True
 
 
 def _wait() -> None:

@@ -23,6 +23,7 @@ from penstock._calls import Calls, Method
 from penstock._clock import monotonic
 from penstock._connection import Way
 from penstock._frames import Answers, Frame, Frames, Part, nobody
+from penstock._gevent import start_daemon
 from penstock._options import varint
 from penstock._placement import Placement, ask_placement
 from penstock._proto import task_service_pb2 as pb
@@ -191,7 +192,7 @@ class Enqueuer:
             senders.work.notify()
         elif senders.running < _SENDERS:
             senders.running += 1
-            threading.Thread(target=self._run_sender, args=(senders,), name="penstock-sender", daemon=True).start()
+            start_daemon("penstock-sender", lambda: self._run_sender(senders))
 
     def _run_sender(self, senders: _Senders) -> None:
         while True:

@@ -10,6 +10,7 @@ import threading
 from collections.abc import Callable
 
 from penstock._clock import monotonic
+from penstock._gevent import start_daemon
 
 _log = logging.getLogger("penstock")
 
@@ -19,18 +20,17 @@ class Timer:
         self._due = threading.Condition(threading.Lock())
         self._calls: list[tuple[float, int, Callable[[], None]]] = []
         self._order = itertools.count()
-        self._thread: threading.Thread | None = None
+        self._started = False
 
     def call_at(self, moment: float, function: Callable[[], None]) -> None:
         """`moment` is of time.monotonic. The function must not block."""
         with self._due:
             heapq.heappush(self._calls, (moment, next(self._order), function))
-            if self._thread is None:
-                self._thread = threading.Thread(target=self._run, name="penstock-timer", daemon=True)
+            if not self._started:
                 try:
-                    self._thread.start()
+                    start_daemon("penstock-timer", self._run)
+                    self._started = True
                 except RuntimeError:
-                    self._thread = None
                     if threading.main_thread().is_alive():  # at exit, calls rely on their deadlines alone
                         raise
             elif self._calls[0][2] is function:
