@@ -86,7 +86,6 @@ function(penstock_install_doc component)
 endfunction()
 
 # The contract and examples.
-penstock_install_doc(cli FILES client/python/examples/django_orders.py DESTINATION ${PENSTOCK_DOC_DIR}/client/python/examples)
 install(DIRECTORY proto/penstock/v1 DESTINATION ${CMAKE_INSTALL_DATADIR}/penstock/proto/penstock COMPONENT dev
   FILES_MATCHING PATTERN *.proto)
 penstock_install_doc(dev DIRECTORY client/examples/greetings DESTINATION ${PENSTOCK_DOC_DIR}/client/examples)
@@ -122,6 +121,11 @@ penstock_install_doc(cli FILES deploy/README.md deploy/broker.yaml deploy/worker
 penstock_install_doc(cli DIRECTORY deploy/load-balancers DESTINATION ${PENSTOCK_DOC_DIR}/deploy)
 foreach(folder broker/api broker/cluster broker/core broker/storage client/python client/typescript client/go tests tests/checker tests/languages tests/mutations)
   penstock_install_doc(cli FILES ${folder}/README.md DESTINATION ${PENSTOCK_DOC_DIR}/${folder})
+endforeach()
+file(GLOB library_pages CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} client/*/docs/*.md client/*/examples/*/README.md)
+foreach(page IN LISTS library_pages)
+  cmake_path(GET page PARENT_PATH folder)
+  penstock_install_doc(cli FILES ${page} DESTINATION ${PENSTOCK_DOC_DIR}/${folder})
 endforeach()
 penstock_install_doc(cli DIRECTORY proto/penstock/v1 DESTINATION ${PENSTOCK_DOC_DIR}/proto/penstock PATTERN *.proto)
 penstock_install_doc(cli FILES tests/promises.md DESTINATION ${PENSTOCK_DOC_DIR}/tests)

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-pytest_plugins = ["check_plugin"]
+pytest_plugins = ["check_plugin", "services"]
 
 
 @pytest.fixture

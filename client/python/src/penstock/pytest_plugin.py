@@ -8,14 +8,29 @@ from typing import TYPE_CHECKING
 import pytest
 
 if TYPE_CHECKING:
-    from penstock.testing import TestBroker
+    from penstock.testing import TestBroker, TestQueue
 
 
 @pytest.fixture
 def penstock_broker(monkeypatch: pytest.MonkeyPatch) -> Iterator[TestBroker]:
     """A broker for this test, to which clients, tasks and workers without an endpoint connect."""
+    from penstock import Client, _defaults
     from penstock.testing import TestBroker  # only where it is used
 
     with TestBroker() as broker:
         monkeypatch.setenv("PENSTOCK_ENDPOINT", broker.endpoint)
+        monkeypatch.setenv("PENSTOCK_TLS", "0")
+        # Django's settings may name a production broker. This variable also reaches child processes.
+        monkeypatch.setenv("PENSTOCK_TEST_BROKER", "1")
+        if _defaults._create is not Client:
+            monkeypatch.setattr(_defaults, "_client", None)
         yield broker
+
+
+@pytest.fixture
+def penstock_queue() -> Iterator[TestQueue]:
+    """Records every enqueue of this test, without a broker."""
+    from penstock.testing import TestQueue
+
+    with TestQueue() as queue:
+        yield queue

@@ -1,12 +1,4 @@
-"""For tests of code that uses Penstock: a broker of its own for each test, with a clock that the test moves.
-
-    with TestBroker() as broker:
-        client = broker.client()
-        task = client.enqueue("mail", "mail.remind", delay=86_400)
-        broker.advance(86_400)
-
-`FakeContext` is for handlers that are tested without a broker. The pytest fixture `penstock_broker` gives one to which clients, tasks and workers without an endpoint connect.
-"""
+"""A real in-memory broker for one test, with a clock that the test advances."""
 
 from __future__ import annotations
 
@@ -14,88 +6,22 @@ import datetime
 import os
 import shutil
 import subprocess
-from collections.abc import Mapping
-from typing import Any, Unpack
+from typing import Any
 
 import grpc
 
-from penstock import _payload
 from penstock._client import Client
-from penstock._context import Context
+from penstock._clock import GrpcTimeout
 from penstock._convert import assign
-from penstock._core import NewTask
-from penstock._options import EnqueueOptions
+from penstock._names import suggest_names
 from penstock._proto import dev_service_pb2 as pb
-from penstock._proto import worker_service_pb2 as worker_pb
 from penstock._status import error_of
 from penstock._times import Seconds, to_datetime
-from penstock._worker_core import CancelReason
 
 _PROGRAM = "penstock-broker"
 
 
-class _Nobody:
-    def progress(self, run: Any, percent: float, text: str) -> None: ...
-    def log(self, run: Any, line: str) -> None: ...
-    def checkpoint(self, run: Any, data: bytes) -> None: ...
-
-
-_NOBODY = _Nobody()
-
-
-class FakeContext(Context):
-    """A `Context` for calling a handler in a test: `welcome.function(FakeContext(attempt=2), "ada@example.org")`.
-
-    It keeps what the handler says. `cancel` asks the handler to stop.
-    """
-
-    __slots__ = ("enqueued", "lines", "reports", "saved")
-
-    def __init__(
-        self,
-        *,
-        id: str = "0000000000001",
-        queue: str = "test",
-        type: str = "test",
-        attempt: int = 1,
-        max_attempts: int = 20,
-        headers: Mapping[str, str] | None = None,
-        checkpoint: Any = None,
-    ) -> None:
-        delivery = worker_pb.Delivery(task_id=id, attempt=attempt, max_attempts=max_attempts, fencing_token=attempt)
-        delivery.spec.queue, delivery.spec.type = queue, type
-        for name, value in (headers or {}).items():
-            delivery.spec.headers[name] = value
-        if checkpoint is not None:
-            delivery.checkpoint = _payload.encode(checkpoint, "checkpoint")[0]
-        super().__init__(delivery, _NOBODY)
-        self.reports: list[tuple[float, str]] = []
-        """What `progress` was called with."""
-        self.lines: list[str] = []
-        """What was logged."""
-        self.saved: list[Any] = []
-        """Checkpoints."""
-        self.enqueued: list[NewTask] = []
-        """Tasks that come with the completion."""
-
-    def cancel(self, reason: CancelReason = "cancelled") -> None:
-        self._cancel(reason)
-
-    def progress(self, percent: float, text: str = "") -> None:
-        self.reports.append((percent, text))
-
-    def log(self, line: str) -> None:
-        self.lines.append(line)
-
-    def save_checkpoint(self, value: Any) -> None:
-        _payload.encode(value, "checkpoint")  # as the real one, it refuses what cannot be saved
-        self.saved.append(value)
-
-    def enqueue(self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]) -> None:
-        super().enqueue(queue, type, payload, **options)
-        self.enqueued.append(NewTask(queue, type, payload, **options))
-
-
+@suggest_names
 class TestBroker:
     """A broker that keeps all in memory: `penstock-broker --dev`. It ends with this process.
 
@@ -128,6 +54,7 @@ class TestBroker:
 
     def client(self, **options: Any) -> Client:
         """A client of this broker. It is closed with the broker."""
+        options.setdefault("tls", False)
         client = Client(self.endpoint, **options)
         self._clients.append(client)
         return client
@@ -154,7 +81,7 @@ class TestBroker:
             self._channel = grpc.insecure_channel(self._dev_endpoint, options=[("grpc.enable_http_proxy", 0)])
         try:
             answer: bytes = self._channel.unary_unary(f"/penstock.v1.DevService/{method}")(
-                request.SerializeToString(), timeout=30
+                request.SerializeToString(), timeout=GrpcTimeout(30)
             )
         except grpc.RpcError as error:
             raise error_of(error, self._dev_endpoint) from None

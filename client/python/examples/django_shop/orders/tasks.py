@@ -1,0 +1,59 @@
+import smtplib
+from itertools import islice
+from uuid import UUID
+
+from django.conf import settings
+from django.core.mail import EmailMessage
+from django.db import transaction
+
+import penstock
+from orders.models import Order, Receipt
+
+tasks = penstock.Handlers("mail")
+
+
+@tasks.task("orders.send_receipt", run_timeout=120)
+def send_receipt(order_id: UUID) -> None:
+    """Sends the receipt unless it was sent before. Database and SMTP errors are retried with backoff."""
+    with transaction.atomic():
+        # The row lock keeps two attempts from sending at the same time.
+        order = Order.objects.select_for_update().filter(pk=order_id, receipt=Receipt.PENDING).first()
+        if order is None:
+            return
+        order.receipt = _send(order)
+        order.save(update_fields=["receipt"])
+    if order.receipt == Receipt.UNDELIVERABLE:
+        raise penstock.Reject(f"the mail server rejected the recipient of order {order_id}")
+
+
+def _send(order: Order) -> Receipt:
+    message = EmailMessage(
+        subject=f"Receipt for order {order.pk}",
+        body=f"Thank you for your payment of ${order.cents / 100:.2f}.",
+        to=[order.email],
+        # A crash between sending and committing repeats the message. The fixed id identifies it as a duplicate.
+        headers={"Message-ID": f"<receipt-{order.pk}@example.org>"},
+    )
+    try:
+        message.send()
+    except smtplib.SMTPRecipientsRefused as error:
+        if any(code < 500 for code, _ in error.recipients.values()):
+            raise  # a temporary failure, such as greylisting
+        return Receipt.UNDELIVERABLE
+    return Receipt.SENT
+
+
+def receipt_task(order_id: UUID) -> penstock.NewTask[None]:
+    """The unique key makes an enqueue a no-op while the order has an unfinished task."""
+    return send_receipt.options(unique_key=f"receipt:{order_id}").with_args(order_id)
+
+
+@tasks.task("orders.sweep_receipts", max_attempts=3)
+def sweep_receipts() -> None:
+    """Recovers receipts whose enqueue was lost after the commit, in a crash or a broker outage."""
+    pending = Order.objects.filter(receipt=Receipt.PENDING).values_list("pk", flat=True).iterator()
+    while batch := list(islice(pending, 1_000)):
+        penstock.default_client().enqueue_many(map(receipt_task, batch))
+
+
+sweep_receipts.periodic(interval=settings.RECEIPT_SWEEP_SECONDS)

@@ -1,0 +1,35 @@
+from uuid import UUID
+
+from django import forms
+from django.db import transaction
+from django.http import HttpRequest, JsonResponse
+from django.shortcuts import get_object_or_404
+from django.views import View
+
+from orders.models import Order
+from orders.tasks import receipt_task
+from penstock.django import enqueue_on_commit
+
+
+class OrderForm(forms.Form):
+    email = forms.EmailField(max_length=254)
+    cents = forms.IntegerField(min_value=1, max_value=100_000_000)
+
+
+class OrderView(View):
+    def post(self, request: HttpRequest, order_id: UUID) -> JsonResponse:
+        """Places an order. The caller chooses the id, so that it can safely retry the request."""
+        form = OrderForm(request.POST)
+        if not form.is_valid():
+            return JsonResponse({"errors": form.errors}, status=400)
+        with transaction.atomic():
+            order, created = Order.objects.get_or_create(pk=order_id, defaults=form.cleaned_data)
+            if created:
+                # Robust: if the broker is down, the request succeeds and sweep_receipts enqueues the task later.
+                enqueue_on_commit(receipt_task(order.pk), robust=True)
+        if form.cleaned_data != {"email": order.email, "cents": order.cents}:
+            return JsonResponse({"errors": {"id": ["A different order has this id."]}}, status=409)
+        return JsonResponse({"receipt": order.receipt}, status=201 if created else 200)
+
+    def get(self, request: HttpRequest, order_id: UUID) -> JsonResponse:
+        return JsonResponse({"receipt": get_object_or_404(Order, pk=order_id).receipt})

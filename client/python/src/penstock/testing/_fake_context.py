@@ -1,0 +1,83 @@
+"""A handler context that records what the handler reports."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any, Unpack
+
+from penstock import _payload
+from penstock._context import Context
+from penstock._names import suggest_names
+from penstock._new_task import NewTask, new_task
+from penstock._options import EnqueueOptions, fill_spec
+from penstock._outcome import Limits
+from penstock._proto import worker_service_pb2 as worker_pb
+from penstock._worker_core import CancelReason
+
+
+class _Nobody:
+    def progress(self, run: Any, percent: float, text: str) -> None: ...
+    def log(self, run: Any, line: str) -> None: ...
+    def checkpoint(self, run: Any, data: bytes) -> None: ...
+
+
+_NOBODY = _Nobody()
+
+
+@suggest_names
+class FakeContext(Context):
+    """A `Context` for calling a handler in a test: `welcome.function(FakeContext(attempt=2), "ada@example.org")`.
+
+    It keeps what the handler says. `cancel` asks the handler to stop.
+    """
+
+    __slots__ = ("enqueued", "lines", "reports", "saved")
+
+    def __init__(
+        self,
+        *,
+        id: str = "0000000000001",
+        queue: str = "test",
+        type: str = "test",
+        attempt: int = 1,
+        max_attempts: int = 20,
+        headers: Mapping[str, str] | None = None,
+        checkpoint: Any = None,
+        key: str = "",
+        group: str = "",
+        tags: Iterable[str] = (),
+    ) -> None:
+        delivery = worker_pb.Delivery(task_id=id, attempt=attempt, max_attempts=max_attempts, fencing_token=attempt)
+        delivery.spec.queue, delivery.spec.type = queue, type
+        fill_spec(delivery.spec, {"headers": headers, "key": key, "group": group, "tags": tags})
+        if checkpoint is not None:
+            delivery.checkpoint = _payload.encode(checkpoint, "checkpoint")[0]
+        super().__init__(delivery, _NOBODY)
+        self.reports: list[tuple[float, str]] = []
+        """What `progress` was called with."""
+        self.lines: list[str] = []
+        """What was logged."""
+        self.saved: list[Any] = []
+        """Checkpoints."""
+        self.enqueued: list[NewTask] = []
+        """Tasks that come with the completion."""
+
+    def cancel(self, reason: CancelReason = "cancelled") -> None:
+        self._cancel(reason)
+
+    def progress(self, percent: float, text: str = "") -> None:
+        self.reports.append((percent, text))
+
+    def log(self, line: str) -> None:
+        self.lines.append(line)
+
+    def save_checkpoint(self, value: Any) -> None:
+        Limits().check_checkpoint(_payload.encode(value, "checkpoint")[0])
+        self.saved.append(value)
+
+    def enqueue(
+        self, queue: str | NewTask[Any], type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
+    ) -> None:
+        task = new_task(queue, type, payload, options)
+        super().enqueue(task)
+        self.enqueued.append(task)

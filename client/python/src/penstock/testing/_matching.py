@@ -1,0 +1,75 @@
+"""Compares recorded tasks with what a test expects."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from google.protobuf.message import Message
+from google.protobuf.text_format import MessageToString
+
+from penstock import _payload
+from penstock._new_task import NewTask
+from penstock._options import fill_spec
+from penstock._proto import task_pb2 as pb
+from penstock._task import Task
+from penstock.testing._store import DEFAULT_PRIORITY
+
+
+class Pattern:
+    """Matches tasks that have everything it specifies; they may have further options and headers."""
+
+    def __init__(self, task: NewTask[Any] | Task[..., Any] | str, options: Mapping[str, Any]) -> None:
+        if isinstance(task, NewTask):
+            self.spec = pb.TaskSpec.FromString(task.write())
+        elif isinstance(task, str):
+            self.spec = pb.TaskSpec(type=task)
+        elif isinstance(task, Task):
+            self.spec = pb.TaskSpec(type=task.type)
+            # Only what options() changed: an enqueue may override the options of the definition.
+            definition = task._definition
+            if task._queue is not definition._queue:
+                self.spec.queue = task._queue()
+            fill_spec(
+                self.spec,
+                {name: value for name, value in task._options.items() if value != definition._options.get(name)},
+            )
+        else:
+            raise TypeError(f"expected task.with_args(...), a task function or the name of a task type, got {task!r}")
+        self._has_payload = isinstance(task, NewTask)
+        fill_spec(self.spec, options)
+
+    def matches(self, spec: pb.TaskSpec) -> bool:
+        return _contains(spec, self.spec) and (not self._has_payload or _arguments(spec) == _arguments(self.spec))
+
+
+def _contains(actual: Message, expected: Message) -> bool:
+    for field, value in expected.ListFields():
+        found = getattr(actual, field.name)
+        if field.has_presence and not actual.HasField(field.name):
+            matches = (field.name, value) == ("priority", DEFAULT_PRIORITY)
+        elif field.name in ("retry_policy", "unique_key"):
+            matches = _contains(found, value)
+        elif field.name == "headers":
+            matches = dict(value).items() <= dict(found).items()
+        else:
+            matches = field.name == "payload" or found == value
+        if not matches:
+            return False
+    return True
+
+
+def _arguments(spec: pb.TaskSpec) -> object:
+    if spec.payload in (b"", b"null", b"{}"):
+        return None
+    return json.loads(spec.payload) if spec.content_type == _payload.JSON else spec.payload
+
+
+def describe(spec: pb.TaskSpec) -> str:
+    options = pb.TaskSpec()
+    options.CopyFrom(spec)
+    for name in ("type", "payload", "content_type"):
+        options.ClearField(name)
+    payload = spec.payload[:500].decode(errors="backslashreplace")
+    return f"{spec.type} {payload} {MessageToString(options, as_one_line=True)}".rstrip()

@@ -1,0 +1,215 @@
+"""Serves the calls of intercepted clients from a `Store`, and runs its tasks on the caller's thread.
+
+Every operation is a generator of attempts, so that synchronous and asynchronous callers share its logic.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import threading
+from collections.abc import Generator
+from concurrent.futures import Future
+from contextlib import closing
+from dataclasses import dataclass, field
+from itertools import zip_longest
+from typing import Any
+
+from penstock import _registry
+from penstock._attempt import run_inline, run_inline_async
+from penstock._binding import BoundHandler
+from penstock._context import Context
+from penstock._convert import read
+from penstock._current import running
+from penstock._models import TaskInfo
+from penstock._outcome import Outcome
+from penstock._proto import task_pb2 as pb
+from penstock._proto import task_service_pb2 as service_pb
+from penstock._registry import Handlers
+from penstock._waits import result_of
+from penstock.errors import DeadlineExceeded, TaskDead
+from penstock.testing._store import NotModeled, Store
+
+_ATTEMPTS_MAX = 10_000
+_GET = "TaskService/GetTask"
+_WAIT = "TaskService/WaitTask"
+
+
+@dataclass(eq=False)
+class Attempt:
+    """One call of a handler. Whoever runs it fills in the outcomes."""
+
+    handler: BoundHandler
+    contexts: list[Context]
+    outcomes: list[Outcome] = field(default_factory=list)
+    ended: Future[None] = field(default_factory=Future)
+
+
+# A step is an attempt to run, or the end of another caller's attempt to wait for.
+Steps = Generator[Attempt | Future[None], None, None]
+
+
+class Runner:
+    def __init__(self, store: Store, handlers: list[Handlers], *, inline: bool) -> None:
+        self._store = store
+        self.handlers = handlers
+        self._lock = threading.Lock()
+        self._in_flight: list[Attempt] = []
+        self._inline = inline
+        self.django = False
+
+    # The interface of `_intercept`.
+
+    def enqueue(self, specs: list[pb.TaskSpec]) -> list[service_pb.EnqueueResult]:
+        results = self._store.add(specs)
+        self.run(self._inline_attempts())
+        return results
+
+    async def aenqueue(self, specs: list[pb.TaskSpec]) -> list[service_pb.EnqueueResult]:
+        results = self._store.add(specs)
+        await self.arun(self._inline_attempts())
+        return results
+
+    async def before_wait(self, task_id: str) -> None:
+        await self.arun(self.attempts(raise_dead=False, until=self._store.get(task_id)))
+
+    def call(self, path: str, request: bytes) -> bytes:
+        if path == _GET:
+            task = self._store.get(service_pb.GetTaskRequest.FromString(request).task_id)
+            return service_pb.GetTaskResponse(task=task).SerializeToString()
+        if path != _WAIT:
+            raise NotModeled(path)
+        task = self._store.get(service_pb.WaitTaskRequest.FromString(request).task_id)
+        self.run(self.attempts(raise_dead=False, until=task))
+        if not task.HasField("end_time"):
+            raise DeadlineExceeded(
+                f"task {task.task_id} ({task.spec.type}) is {read(TaskInfo, task).state}, and TestQueue has nothing "
+                "to run; call advance() to make delayed and snoozed tasks due"
+            )
+        return service_pb.WaitTaskResponse(task=task, finished=True).SerializeToString()
+
+    # Choosing attempts.
+
+    def _inline_attempts(self) -> Steps:
+        # What a handler enqueues runs after that handler.
+        if self._inline and running.get() is None:
+            yield from self.attempts(raise_dead=True)
+
+    def attempts(self, *, raise_dead: bool, until: pb.Task | None = None) -> Steps:
+        limit = len(self._store) + _ATTEMPTS_MAX
+        for _ in range(limit):
+            with self._lock:
+                if until is not None and until.HasField("end_time"):
+                    return
+                step = self._start() or self._blocker_of(until)
+            if step is None:
+                return
+            if isinstance(step, Future):
+                yield step
+                continue
+            try:
+                yield step
+            finally:
+                self._finish(step)
+            for context, outcome in zip(step.contexts, step.outcomes, strict=True):
+                _check(self._store.get(context.id), outcome, raise_dead)
+        if runnable := self._store.next_runnable():
+            raise RuntimeError(
+                f"TestQueue is not idle after {limit:,} attempts; does {runnable[0].spec.type} enqueue or "
+                "release itself without a delay?"
+            )
+
+    def _start(self) -> Attempt | None:
+        runnable = self._store.next_runnable()
+        if not runnable:
+            return None
+        type_ = runnable[0].spec.type
+        preferred = (handlers._resolve().get(type_) for handlers in self.handlers)
+        handler = next(filter(None, preferred), None) or _registry.find_handler(type_)
+        if handler is None:
+            raise LookupError(f"no handler for task type {type_!r}; import its module or pass it to TestQueue(...)")
+        tasks = self._store.next_runnable(handler.batch_size or 1, type_)
+        self._in_flight.append(Attempt(handler, [self._store.start(task) for task in tasks]))
+        return self._in_flight[-1]
+
+    def _blocker_of(self, task: pb.Task | None) -> Future[None] | None:
+        """Another thread or coroutine may be running the task, or its predecessor with the same FIFO key."""
+        if task is None or running.get() is not None:
+            return None
+        for attempt in self._in_flight:
+            if any(each.id == task.task_id or each.key == task.spec.key != "" for each in attempt.contexts):
+                return attempt.ended
+        return None
+
+    def _finish(self, attempt: Attempt) -> None:
+        with self._lock:
+            self._in_flight.remove(attempt)
+            attempt.ended.set_result(None)
+            # There are no outcomes if the caller was interrupted or a hook raised.
+            for context, outcome in zip_longest(attempt.contexts, attempt.outcomes):
+                self._store.finish(self._store.get(context.id), outcome or Outcome("release"))
+
+    # Running them. As in a worker, a handler inherits no context variables.
+
+    def run(self, steps: Steps) -> None:
+        with closing(steps):
+            for step in steps:
+                if (self.django or isinstance(step, Future)) and _on_event_loop():
+                    raise RuntimeError(
+                        "TestQueue cannot run this task from a blocking call on an event loop; await aenqueue() or "
+                        "arun_until_idle() instead"
+                    )
+                if isinstance(step, Future):
+                    step.result()
+                else:
+                    step.outcomes = contextvars.Context().run(self._run, step)
+
+    async def arun(self, steps: Steps) -> None:
+        with closing(steps):
+            for step in steps:
+                if isinstance(step, Future):
+                    await asyncio.shield(asyncio.wrap_future(step))
+                else:
+                    step.outcomes = await asyncio.create_task(self._arun(step), context=contextvars.Context())
+
+    # Under Django, asgiref keeps ORM calls on the thread that has the test's transaction.
+
+    def _run(self, attempt: Attempt) -> list[Outcome]:
+        if self.django and attempt.handler.where == "loop":
+            from asgiref.sync import async_to_sync
+
+            return async_to_sync(run_inline_async)(attempt.handler, attempt.contexts)
+        return run_inline(attempt.handler, attempt.contexts)
+
+    async def _arun(self, attempt: Attempt) -> list[Outcome]:
+        if attempt.handler.where == "loop":
+            return await run_inline_async(attempt.handler, attempt.contexts)
+        if self.django:
+            from asgiref.sync import sync_to_async
+
+            return await sync_to_async(run_inline)(attempt.handler, attempt.contexts)
+        return run_inline(attempt.handler, attempt.contexts)
+
+
+def _on_event_loop() -> bool:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True
+
+
+def _check(task: pb.Task, outcome: Outcome, raise_dead: bool) -> None:
+    # A retry must not hide Ctrl-C, a cancellation of the test, pytest.fail() or a failed assertion.
+    error = outcome.error
+    if error is not None and (
+        isinstance(error, AssertionError | NotModeled) or not isinstance(error, Exception | SystemExit)
+    ):
+        raise error
+    if outcome.cool:
+        raise NotModeled("cooldowns (cool=)")
+    if raise_dead and task.state == pb.TASK_STATE_DEAD:
+        try:
+            result_of(read(TaskInfo, task), Any)
+        except TaskDead as dead:
+            raise dead from error

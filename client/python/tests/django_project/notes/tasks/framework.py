@@ -1,0 +1,42 @@
+import json
+import os
+from typing import Any
+
+import django
+
+if django.VERSION >= (6,):
+    from django.tasks import task
+else:
+    from django_tasks import task
+
+
+@task
+def add(a: int, b: int) -> int:
+    return a + b
+
+
+@task
+async def add_async(a: int, b: int) -> int:
+    return a + b
+
+
+@task
+def parse(text: str) -> Any:
+    return json.loads(text)
+
+
+@task
+def pid() -> int:
+    return os.getpid()
+
+
+@task(backend="retrying")
+def not_json() -> object:
+    return object()
+
+
+@task(backend="retrying", takes_context=True)
+def third_time(context: Any) -> Any:
+    if context.attempt < 3:
+        raise OSError("not yet")
+    return context.task_result.id

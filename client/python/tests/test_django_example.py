@@ -1,0 +1,148 @@
+"""examples/django_shop with gunicorn, PostgreSQL, a broker that writes to disk, and an SMTP server."""
+
+from __future__ import annotations
+
+import asyncio
+import email
+import os
+import queue
+import socket
+import sys
+import threading
+import uuid
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+from aiosmtpd.smtp import SMTP
+
+from services import TIMEOUT, Postgres, Program, Start, until
+
+EXAMPLE = Path(__file__).parents[1] / "examples" / "django_shop"
+
+
+class MailServer:
+    """Keeps a sender waiting for the response to its message until `release` is called."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+        self._responses: list[asyncio.Event] = []
+        self.received: queue.Queue[str] = queue.Queue()
+
+    async def handle_DATA(self, server: Any, session: Any, envelope: Any) -> str:  # noqa: N802
+        self._responses.append(response := asyncio.Event())
+        self.received.put(str(email.message_from_bytes(envelope.content)["Message-ID"]))
+        await response.wait()
+        return "250 OK"
+
+    def expect(self, order: str) -> None:
+        assert self.received.get(timeout=TIMEOUT) == f"<receipt-{order}@example.org>"
+
+    def release(self) -> None:
+        self._loop.call_soon_threadsafe(self._responses.pop(0).set)
+
+
+@pytest.fixture
+def mail(monkeypatch: pytest.MonkeyPatch) -> Iterator[MailServer]:
+    loop = asyncio.new_event_loop()
+    handler = MailServer(loop)
+    server = loop.run_until_complete(loop.create_server(lambda: SMTP(handler, hostname="test"), "127.0.0.1", 0))
+    monkeypatch.setenv("EMAIL_HOST", "127.0.0.1")
+    monkeypatch.setenv("EMAIL_PORT", str(server.sockets[0].getsockname()[1]))
+    monkeypatch.setenv("EMAIL_TIMEOUT", str(TIMEOUT))
+    thread = threading.Thread(target=loop.run_forever, daemon=True)
+    thread.start()
+    yield handler
+    loop.call_soon_threadsafe(loop.stop)
+    thread.join()
+    server.close()
+    loop.close()
+
+
+@pytest.fixture
+def python(start_program: Start, postgres: Postgres, monkeypatch: pytest.MonkeyPatch) -> Start:
+    monkeypatch.setenv("DATABASE_URL", postgres.url)
+    monkeypatch.setenv("SECRET_KEY", "test")
+    monkeypatch.setenv("RECEIPT_SWEEP_SECONDS", "1")
+    return lambda *arguments: start_program(sys.executable, *arguments, cwd=EXAMPLE)
+
+
+@pytest.fixture
+def endpoint(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
+    """An address that stays reserved while the broker is down."""
+    with socket.socket() as reserved:
+        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reserved.bind(("127.0.0.1", 0))
+        monkeypatch.setenv("PENSTOCK_ENDPOINT", address := f"127.0.0.1:{reserved.getsockname()[1]}")
+        yield address
+
+
+def test_its_unit_tests_pass(python: Start) -> None:
+    assert python("-m", "pytest", "-q", "-p", "no:cacheprovider").finish() == 0
+
+
+def test_every_order_gets_its_receipt_despite_restarts(
+    python: Start, start_program: Start, postgres: Postgres, mail: MailServer, endpoint: str, tmp_path: Path
+) -> None:
+    def start_broker() -> Program:
+        program = os.environ["PENSTOCK_BROKER_PROGRAM"]
+        flags = ("--http.address", "", "--sessions.grace=1s", "--disk.ballast=0", "--disk.watermark=0")
+        return start_program(program, f"--data-dir={tmp_path}", f"--grpc.address={endpoint}", *flags)
+
+    broker = start_broker()
+    assert python("manage.py", "migrate").finish() == 0
+    worker = python("manage.py", "penstock_worker")
+    web = python(
+        "-m",
+        "gunicorn",
+        "--preload",
+        "--workers=2",
+        "--bind=127.0.0.1:0",
+        "--timeout=0",
+        "--no-control-socket",
+        "shop.wsgi",
+    )
+    http = httpx.Client(base_url=web.expect(r"Listening at: (\S+) ")[1], timeout=TIMEOUT, trust_env=False)
+
+    def place_order() -> str:
+        order = str(uuid.uuid4())
+        assert http.post(f"/orders/{order}", data={"email": "customer@example.org", "cents": 1250}).status_code == 201
+        return order
+
+    def complete(order: str) -> None:
+        mail.release()
+        until(lambda: http.get(f"/orders/{order}").json() == {"receipt": "sent"})
+
+    # The broker crashes during a task. The periodic sweep recovers an order that is placed in the outage.
+    mail.expect(order := place_order())
+    broker.kill()
+    broker.finish()
+    lost = place_order()
+    web.expect("enqueue failed after the commit")
+    complete(order)
+    start_broker()
+    mail.expect(lost)
+    complete(lost)
+
+    # The database restarts between sending and committing: the message is repeated with the same id.
+    mail.expect(order := place_order())
+    postgres.control("restart")
+    mail.release()
+    mail.expect(order)
+    complete(order)
+
+    # The worker is killed during a task, and its successor is stopped gracefully during the same task.
+    mail.expect(order := place_order())
+    worker.kill()
+    worker.finish()
+    mail.release()
+    worker = python("manage.py", "penstock_worker")
+    mail.expect(order)
+    worker.terminate()
+    worker.expect("second signal")
+    complete(order)
+    assert worker.finish() == 0
+    assert mail.received.empty()
+    http.close()
