@@ -90,7 +90,7 @@ class PayloadsTest(unittest.TestCase):
         try:
             for sample in samples:
                 request = {"do": "enqueue", "kind": sample.kind, "notation": sample.notation}
-                for producer, consumer in itertools.product(sample.producers, sample.consumers):
+                for producer, consumer in itertools.product(sample.producers, LANGUAGES):
                     sent.append((sample, producer, consumer, self.peers[producer].send({**request, "queue": consumer})))
             for sample, producer, consumer, number in sent:
                 response = self.peers[producer].answer(number, f"an enqueue in {producer}")

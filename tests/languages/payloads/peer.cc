@@ -26,7 +26,7 @@ using Json = nlohmann::json;
 std::vector<std::string> Words(const std::string& text) { return absl::StrSplit(text, ' ', absl::SkipEmpty()); }
 
 Json ParseInteger(const std::string& text) { return std::stoll(text); }
-std::string ShowInteger(const Json& value) { return std::to_string(value.get<int64_t>()); }
+std::string ShowInteger(const Json& value) { return value.dump(); }
 
 Json ParseOptional(const std::string& text) { return text == "none" ? Json() : ParseInteger(text); }
 std::string ShowOptional(const Json& value) { return value.is_null() ? "none" : ShowInteger(value); }

@@ -32,7 +32,6 @@ class Sample:
     kind: str
     notation: str
     producers: tuple[str, ...] = LANGUAGES
-    consumers: tuple[str, ...] = LANGUAGES
 
     @property
     def expected(self) -> str:
@@ -56,7 +55,7 @@ def unportable() -> Iterator[Sample]:
     """Values that JSON or some language cannot represent. C++ programs write their JSON themselves."""
     for integer in (2**63, 2**64 - 1, 2**64 + 1, -(2**63) - 1, 10**40 + 1):
         for kind, prefix in (("integer", ""), ("list", "1 "), ("map", "61=")):
-            yield Sample(kind, f"{prefix}{integer}", producers=("python", "typescript"), consumers=_WITHOUT_CPP)
+            yield Sample(kind, f"{prefix}{integer}", producers=("python", "typescript"))
     for number in (math.nan, math.inf, -math.inf):
         yield Sample("float", _bits(number), producers=_WITHOUT_CPP)
     # An unpaired surrogate in Python and TypeScript, and invalid UTF-8 in Go.
