@@ -14,5 +14,6 @@
 //	})
 //	err := worker.Run(ctx) // until SIGTERM
 //
-// README.md has more examples; package penstocktest has a broker for tests.
+// [Define] declares a task's queue, type, options and Go types once for both sides. README.md links to the guides, and
+// package penstocktest has helpers for tests.
 package penstock

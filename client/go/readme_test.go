@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -20,7 +21,7 @@ import (
 	"penstock.internal/penstock/penstocktest"
 )
 
-// The examples of README.md, word for word. Its first one is a program, which `check` runs.
+// The examples of README.md and docs, word for word. The first one is a program, which `check` runs.
 
 type Welcome struct {
 	To string `json:"to"`
@@ -31,23 +32,22 @@ type Report struct{ Pages int }
 type Book struct{ Pages int }
 
 func TestTheReadmeHasTheseExamples(t *testing.T) {
-	readme, err := os.ReadFile("README.md")
-	if err != nil {
-		t.Fatal(err)
+	var readme, source []byte
+	for _, page := range append(must(filepath.Glob("docs/*.md"))(t), "README.md") {
+		readme = append(readme, must(os.ReadFile(page))(t)...)
 	}
-	source, err := os.ReadFile("readme_test.go")
-	if err != nil {
-		t.Fatal(err)
+	for _, file := range []string{"readme_test.go", "docs_test.go"} {
+		source = append(source, must(os.ReadFile(file))(t)...)
 	}
 	flat := func(text string) string { return regexp.MustCompile(`(?m)^\s+`).ReplaceAllString(text, "") }
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(string(readme), -1)
 	for _, block := range blocks {
 		if !strings.HasPrefix(block[1], "package main") && !strings.Contains(flat(string(source)), flat(block[1])) {
-			t.Errorf("this example of README.md is in no test:\n%s", block[1])
+			t.Errorf("this documented example is in no test:\n%s", block[1])
 		}
 	}
-	if len(blocks) < 9 {
-		t.Errorf("README.md has %d examples", len(blocks))
+	if len(blocks) < 18 {
+		t.Errorf("the docs have %d examples", len(blocks))
 	}
 }
 

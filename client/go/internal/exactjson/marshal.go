@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -45,6 +46,9 @@ func Marshal(value any) ([]byte, error) {
 	data, err := json.Marshal(value)
 	// json.Marshal writes \ufffd for invalid UTF-8.
 	c := checker{thorough: err != nil || bytes.Contains(data, []byte(`\ufffd`)) || !utf8.Valid(data)}
+	if !c.thorough && isBasic(value) {
+		return data, nil
+	}
 	root := reflect.ValueOf(value)
 	found := c.check(root, 0)
 	if found == nil {
@@ -58,6 +62,24 @@ func Marshal(value any) ([]byte, error) {
 	return nil, found
 }
 
+// isBasic recognizes common untyped values without reflection. The value must not be cyclic.
+func isBasic(value any) bool {
+	switch value := value.(type) {
+	case nil, bool, string, int, int64, float64:
+		return true
+	case []any:
+		return !slices.ContainsFunc(value, func(element any) bool { return !isBasic(element) })
+	case map[string]any:
+		for _, element := range value {
+			if !isBasic(element) {
+				return false
+			}
+		}
+		return true
+	}
+	return false
+}
+
 type checker struct {
 	thorough bool // the output shows a problem, so every part is inspected
 }
@@ -68,6 +90,9 @@ func (c checker) check(value reflect.Value, depth int) *problem {
 	}
 	if kind := value.Kind(); kind == reflect.Pointer || kind == reflect.Interface {
 		if value.IsNil() {
+			return nil
+		}
+		if kind == reflect.Interface && !c.thorough && value.CanInterface() && isBasic(value.Interface()) {
 			return nil
 		}
 		return c.check(value.Elem(), depth+1)

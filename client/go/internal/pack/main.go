@@ -65,12 +65,12 @@ func addAll(archive *zip.Writer, prefix string) error {
 		}
 		if entry.IsDir() {
 			switch path {
-			case "build", "bench", "internal/driver", "internal/pack", "internal/testreport":
+			case "build", "bench", "examples", "internal/driver", "internal/pack", "internal/testreport":
 				return fs.SkipDir
 			}
 			return nil
 		}
-		if strings.HasSuffix(path, "_test.go") || filepath.Ext(path) != ".go" && path != "go.mod" && path != "go.sum" && path != "README.md" {
+		if strings.HasSuffix(path, "_test.go") || filepath.Ext(path) != ".go" && path != "go.mod" && path != "go.sum" && filepath.Ext(path) != ".md" {
 			return nil
 		}
 		return add(archive, prefix+filepath.ToSlash(path), path)
