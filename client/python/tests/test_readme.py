@@ -1,4 +1,4 @@
-"""Every Python example of README.md runs, and prints what it says."""
+"""Every Python example in README.md and docs/ runs, and prints what its comments say."""
 
 from __future__ import annotations
 
@@ -6,28 +6,34 @@ import re
 import sys
 import types
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from penstock.testing import TestBroker
 
-README = Path(__file__).parent.parent / "README.md"
-BLOCKS = re.findall(r"^```python\n(.*?)^```$", README.read_text(encoding="utf-8"), re.MULTILINE | re.DOTALL)
+ROOT = Path(__file__).parent.parent
+EXAMPLES = {
+    page.name: re.findall(r"^```python\n(.*?)^```$", page.read_text(encoding="utf-8"), re.MULTILINE | re.DOTALL)
+    for page in [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))]
+}
+PAGES = [page for page, blocks in EXAMPLES.items() if blocks]
 
 
+@pytest.mark.parametrize("page", PAGES)
 def test_examples_run_and_print_what_they_say(
-    penstock_broker: TestBroker, capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+    page: str,
+    penstock_broker: TestBroker,
+    capfd: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    module = types.ModuleType("readme")
-    monkeypatch.setitem(sys.modules, "readme", module)
-    names: dict[str, Any] = vars(module)
-    for block in BLOCKS:
+    module = types.ModuleType("__main__" if page == "README.md" else "example")
+    monkeypatch.setitem(sys.modules, module.__name__, module)
+    monkeypatch.setattr("penstock._outgoing._middleware", [])
+    for block in EXAMPLES[page]:
         expected = re.findall(r"print\(.*\)  # (.*)$", block, re.MULTILINE)
-        exec(compile(block, str(README), "exec", dont_inherit=True), names)
+        exec(compile(block, page, "exec", dont_inherit=True), vars(module))
         assert capfd.readouterr().out.splitlines() == expected, block
-    names["test_reminder"](penstock_broker)
 
 
 def test_there_are_examples() -> None:
-    assert len(BLOCKS) > 5
+    assert len(PAGES) > 5

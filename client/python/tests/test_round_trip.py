@@ -5,6 +5,7 @@ import dataclasses
 import enum
 import ipaddress
 import random
+import threading
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, time, timedelta, timezone
@@ -64,6 +65,7 @@ class Crate(Box[date]):
 @dataclass
 class Stamped:
     id: UUID = field(init=False, default_factory=uuid4)
+    done: threading.Event = field(init=False, default_factory=threading.Event, compare=False, repr=False)
 
 
 @dataclass
@@ -121,6 +123,7 @@ KEYS: dict[Any, list[Any]] = {
 }
 LEAVES: dict[Any, list[Any]] = KEYS | {
     Size: list(Size),
+    bytes | None: [b"", None],
     Point: [Point(1, DAY)],
     Row: [{"id": UUID(int=2)}],
     Crate: [Crate(DAY, 2)],
@@ -209,7 +212,7 @@ def test_random_values_round_trip_unless_their_union_is_ambiguous(penstock_broke
         (dict[str, int], {1: 1, "1": 2}, ""),
         (str | UUID, UUID(int=1), ""),
         (Box[date], Crate(DAY, 2), ""),
-        (Box[complex], Box(1j), ""),
+        (Box[range], Box(range(1)), ""),
         (Row, {"id": UUID(int=1), "notes": "x"}, ".notes"),
         (Row, {}, ".id"),
         (Cents, Cents(1), ".amount"),

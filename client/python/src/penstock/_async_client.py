@@ -98,7 +98,7 @@ class AsyncClient:
         self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None
     ) -> list[AsyncTaskId[T]]:
         """Enqueues up to 10,000 tasks: all or none."""
-        tasks = [require_new_task(task) for task in tasks]
+        tasks = [task if type(task) is NewTask else require_new_task(task) for task in tasks]
         if not tasks:
             return []
         future, done = waiter()

@@ -107,7 +107,7 @@ class Client:
 
     def enqueue_many(self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None) -> list[TaskId[T]]:
         """Enqueues up to 10,000 tasks: all or none."""
-        tasks = [require_new_task(task) for task in tasks]
+        tasks = [task if type(task) is NewTask else require_new_task(task) for task in tasks]
         if not tasks:
             return []
         waiter = Waiter()

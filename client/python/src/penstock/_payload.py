@@ -20,7 +20,7 @@ BINARY = (bytes, bytearray, memoryview, Message)
 
 def encode(value: Any, what: str = "payload") -> tuple[bytes, str]:
     """The bytes, and their content type."""
-    if not isinstance(value, BINARY):
+    if type(value) is dict or not isinstance(value, BINARY):
         return dumps(value, what), JSON
     return (value.SerializeToString(), PROTOBUF) if isinstance(value, Message) else (bytes(value), BYTES)
 

@@ -123,7 +123,9 @@ class Signature:
     def encode_result(self, value: Any) -> tuple[bytes, str]:
         """Returns the data and its content type. Raises PayloadError only if the value has no JSON form at all."""
         try:
-            if isinstance(self.result, Codec) and not isinstance(value, _payload.BINARY):
+            # Empty data would be read as None.
+            raw = isinstance(value, _payload.BINARY) and value != b""
+            if isinstance(self.result, Codec) and not raw:
                 return dumps(self.result.encode(value, "result"), "result"), _payload.JSON
             return _payload.encode(value, "result")
         except (TypeError, RecursionError) as error:

@@ -46,10 +46,19 @@ def describe(value: Any) -> str:
     return "null" if value is None else f"{type(value).__name__} {value!r:.60}"
 
 
+def equal(first: Any, second: Any) -> bool:
+    """Like ==, but NumPy arrays compare as a whole. A container of arrays is unequal, so its items are compared."""
+    try:
+        result = first == second
+    except ValueError:
+        return False
+    return result is True or (hasattr(result, "all") and bool(result.all()))
+
+
 def require_same(sent: Any, received: Any, place: str, remedy: str) -> None:
     """Raises a PayloadError that names the innermost field that differs."""
     if type(sent) is type(received):
-        if (sent == received) is True:
+        if equal(sent, received):
             return
         before, after = _parts(sent), _parts(received)
         if before is not None and after is not None and before.keys() == after.keys():
@@ -64,11 +73,10 @@ def require_same(sent: Any, received: Any, place: str, remedy: str) -> None:
         reject(place, "a secret would arrive masked; pass a reference to it, or add a serializer that reveals it")
     if isinstance(sent, datetime.datetime) and isinstance(received, datetime.datetime):
         # During a daylight saving time change, the same instant in two time zones compares as unequal.
-        equal = sent.isoformat() == received.isoformat()
+        same = sent.isoformat() == received.isoformat()
     else:
-        result = sent == received
-        equal = result.all() if hasattr(result, "all") else result  # NumPy compares by element
-    if not equal:
+        same = equal(sent, received)
+    if not same:
         reject(place, f"{describe(sent)} would arrive as {describe(received)}; {remedy}")
 
 

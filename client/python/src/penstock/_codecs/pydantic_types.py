@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import inspect
-import json
 from typing import Any, get_origin
 
 import pydantic
+import pydantic_core
 
-from penstock._codecs.base import Codec, reject, require_same
-from penstock._codecs.untyped import dumps, to_plain
+from penstock._codecs.base import Codec, equal, reject, require_same
+from penstock._codecs.untyped import to_plain
+from penstock._payload import decode_json
 from penstock.errors import PayloadError
 
 # Since Pydantic 2.11, an aliased field can also be read by its name.
@@ -30,13 +31,16 @@ class Pydantic(Codec):
 
     def __init__(self, annotation: Any) -> None:
         self._kind = get_origin(annotation) or annotation
+        self._is_model = issubclass(self._kind, pydantic.BaseModel)
         self._adapter = pydantic.TypeAdapter(annotation)
 
     def matches(self, value: Any) -> bool:
         return isinstance(value, self._kind)
 
     def encode(self, value: Any, place: str) -> Any:
-        if not self.matches(value):  # such as a str for EmailStr, or a dict for a model
+        if type(value) is not self._kind and not self.matches(
+            value
+        ):  # such as a str for EmailStr, or a dict for a model
             plain = to_plain(value, place)
             received = self.decode(plain, place)
             if isinstance(value, pydantic.BaseModel) and value != received:
@@ -49,15 +53,21 @@ class Pydantic(Codec):
             except ValueError as error:
                 reject(place, str(error))
             try:
-                require_same(value, self._validate(data, place), place, _REMEDY)
-                return json.loads(data)
+                received = self._validate(data, place)
+                if not (self._is_model and _same_model(value, received)):
+                    require_same(value, received, place, _REMEDY)
+                return decode_json(data)
             except PayloadError as error:
                 errors.append(error)
         raise errors[-1]
 
     def decode(self, value: Any, place: str) -> Any:
         # Strict models accept a date as a string only from JSON text.
-        return self._validate(dumps(value, place), place)
+        try:
+            data = pydantic_core.to_json(value)
+        except ValueError as error:
+            reject(place, str(error))
+        return self._validate(data, place)
 
     def _validate(self, data: bytes, place: str) -> Any:
         try:
@@ -66,3 +76,10 @@ class Pydantic(Codec):
             first = error.errors()[0]
             path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
             reject(place + path, first["msg"])
+
+
+def _same_model(sent: Any, received: Any) -> bool:
+    """A faster test than BaseModel.__eq__."""
+    return type(sent) is type(received) and equal(
+        (vars(sent), sent.model_extra), (vars(received), received.model_extra)
+    )

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Any, get_args, get_origin
 
 from penstock._codecs.base import ANY, Codec, Resolver, mismatch, reject, require_same
+from penstock._codecs.unions import Nullable
 from penstock._codecs.untyped import to_plain
 
 
@@ -36,6 +37,7 @@ class _Record(Codec):
         self._kind: Any = get_origin(annotation) or annotation
         self._variables = _type_variables(annotation)
         self._resolve = resolve
+        self._not_in_init: list[str] = []
 
     def _declared(self) -> dict[str, bool]:
         """The names of the fields, and whether each is required."""
@@ -55,9 +57,11 @@ class _Record(Codec):
         hints, fields = self._hints, {}
         for name in self._declared():
             try:
-                fields[name] = self._resolve(substitute(hints.get(name, Any), self._variables))
+                codec = self._resolve(substitute(hints.get(name, Any), self._variables))
+                fields[name] = Nullable(codec) if name in self._not_in_init and codec is not ANY else codec
             except TypeError as error:
-                raise TypeError(f"{self._kind.__qualname__}.{name}: {error}") from None
+                if name not in self._not_in_init:  # otherwise it is local state, such as a lock
+                    raise TypeError(f"{self._kind.__qualname__}.{name}: {error}") from None
         return fields
 
     @functools.cached_property
@@ -165,7 +169,7 @@ class Dataclass(_Record):
 
     def decode(self, value: Any, place: str) -> Any:
         fields = self._decode_fields(value, place)
-        later = [(name, fields.pop(name)) for name in self._not_in_init if name in fields]
+        later = [(name, fields.pop(name)) for name in self._not_in_init if name in fields] if self._not_in_init else ()
         try:
             made = self._kind(**fields)
         except (TypeError, ValueError) as error:
