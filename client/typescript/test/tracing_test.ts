@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { context, propagation, SpanKind, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
-import { W3CTraceContextPropagator } from '@opentelemetry/core';
+import { CompositePropagator, W3CBaggagePropagator, W3CTraceContextPropagator } from '@opentelemetry/core';
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base';
-import { Client, Worker } from '../src/index';
+import { Client, Snooze, Worker } from '../src/index';
 import { TestBroker } from '../src/testing';
 
 const exporter = new InMemorySpanExporter();
@@ -16,6 +16,15 @@ before(async () => {
 });
 after(() => broker.close());
 
+/** Later calls have no effect. */
+function setUpTracing(): void {
+  context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
+  propagation.setGlobalPropagator(
+    new CompositePropagator({ propagators: [new W3CBaggagePropagator(), new W3CTraceContextPropagator()] }),
+  );
+  trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }));
+}
+
 test('without a tracer tasks have no headers of ours', async () => {
   await using client = new Client({ endpoint: broker.endpoint });
   const { id } = await client.enqueue('mail', 'a');
@@ -23,10 +32,7 @@ test('without a tracer tasks have no headers of ours', async () => {
 });
 
 test('a trace goes from the enqueue to the handler, and on to what that enqueues', async () => {
-  context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
-  propagation.setGlobalPropagator(new W3CTraceContextPropagator());
-  trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }));
-
+  setUpTracing();
   const worker = new Worker({ endpoint: broker.endpoint, queues: ['traced'], log: () => undefined });
   const inHandler: (string | undefined)[] = [];
   worker.handle('first', async (_, task) => {
@@ -65,4 +71,40 @@ test('a trace goes from the enqueue to the handler, and on to what that enqueues
   assert.equal(first!.attributes['messaging.destination.name'], 'traced');
   assert.equal(failed!.status.message, 'it fails');
   assert.deepEqual(inHandler, [request!.spanContext().traceId]);
+});
+
+test('baggage reaches the handler, and is dropped where it does not fit', async () => {
+  setUpTracing();
+  await using client = new Client({ endpoint: broker.endpoint });
+  await using worker = new Worker({ endpoint: broker.endpoint, queues: ['baggage'] });
+  const large = { headers: { large: 'x'.repeat(6000) }, maxAttempts: 1 };
+  worker.handle('read', (_, task) => {
+    task.enqueue('elsewhere', 'next', 1, large);
+    return [propagation.getActiveBaggage()?.getEntry('a')?.value.length ?? 0, 'traceparent' in task.headers];
+  });
+  worker.start();
+  const baggage = propagation.createBaggage({ a: { value: 'x'.repeat(4000) } });
+  await context.with(propagation.setBaggage(context.active(), baggage), async () => {
+    assert.deepEqual(await (await client.enqueue('baggage', 'read', 1, { maxAttempts: 1 })).result(), [4000, true]);
+    assert.deepEqual(await (await client.enqueue('baggage', 'read', 1, large)).result(), [0, true]);
+  });
+});
+
+test('a snooze is not an error, and a batch has one span that is linked to each task', async () => {
+  setUpTracing();
+  await using client = new Client({ endpoint: broker.endpoint });
+  await using worker = new Worker({ endpoint: broker.endpoint, queues: ['snooze', 'rows'] });
+  let runs = 0;
+  worker.handle('snooze', () => ++runs > 1 || Promise.reject(new Snooze(0)));
+  worker.handleBatch('rows', (rows) => rows.map(() => 1), { maxSize: 2, maxWait: '10s' }).start();
+  await Promise.all(['snooze', 'rows', 'rows'].map(async (name) => (await client.enqueue(name, name)).result()));
+  const spans = (name: string) => exporter.getFinishedSpans().filter((span) => span.name === name);
+  assert.deepEqual(
+    spans('process snooze').map(({ status }) => status.code),
+    [0, 0],
+  );
+  assert.deepEqual(
+    spans('process rows').map(({ links }) => links.map((link) => link.context.spanId)),
+    [spans('enqueue rows').map((span) => span.spanContext().spanId)],
+  );
 });

@@ -67,6 +67,7 @@ class Rig {
     if (!this.core.wantsRequest(now)) return undefined;
     const w = new Writer();
     this.core.writeRequest(w, now);
+    assert.ok(w.pos <= this.core.limits.message);
     return decodeWorkRequest(new Reader(w.written()), w.pos);
   }
 }
@@ -285,4 +286,73 @@ test('while runs are short, starts travel with their outcomes', () => {
     rig.request(300)!.starts.map(({ taskId }) => taskId),
     ['long'],
   );
+});
+
+test('a last attempt is confirmed only by the acknowledgement of its start, and its run timeout counts from then', () => {
+  const rig = new Rig();
+  const [index, refused] = ['a', 'b'].map((id) => rig.deliver(id, { lastAttempt: true, runTimeout: 100 }));
+  rig.begin(index!);
+  rig.begin(refused!);
+  const { frameNumber, starts } = rig.request()!;
+  assert.deepEqual([frameNumber, starts.length, rig.core.onTime(500), rig.core.messages], [1, 2, [], []]);
+  rig.core.onStale('b', 2, rig.cancels);
+  rig.core.onAcknowledged(frameNumber, 500);
+  assert.deepEqual(rig.core.messages, [{ kind: 'confirmed', indexes: [index] }]);
+  assert.equal(rig.core.nextTime(500), 600);
+});
+
+test('a resumed session confirms only the starts that its Hello listed', () => {
+  const rig = new Rig();
+  const [listed, later] = ['a', 'b'].map((id) => rig.deliver(id, { lastAttempt: true }));
+  rig.begin(listed!);
+  rig.request();
+  rig.core.onDisconnected();
+  rig.core.held();
+  rig.begin(later!);
+  rig.core.onWelcome(true, lease, [], [], 1);
+  assert.deepEqual(rig.core.messages.splice(0), [{ kind: 'confirmed', indexes: [listed] }]);
+  rig.core.onAcknowledged(rig.request(1)!.frameNumber, 2);
+  assert.deepEqual(rig.core.messages, [{ kind: 'confirmed', indexes: [later] }]);
+});
+
+test('a failure that the broker refuses is not a death', () => {
+  const rig = new Rig();
+  for (const id of ['a', 'b']) rig.begin(rig.deliver(id, { lastAttempt: true, runTimeout: 10 }));
+  rig.core.onAcknowledged(rig.request()!.frameNumber, 0);
+  rig.core.onTime(10);
+  const { frameNumber } = rig.request(10)!;
+  rig.core.onStale('a', 1, rig.cancels);
+  rig.core.onAcknowledged(frameNumber, 11);
+  assert.deepEqual(rig.core.messages.slice(1), [
+    { kind: 'death', id: 'a', confirmed: false },
+    { kind: 'death', id: 'b', confirmed: true },
+  ]);
+});
+
+test('resent outcomes respect a message limit that has shrunk', () => {
+  const rig = new Rig();
+  const message = 128 << 10;
+  rig.core.limits = { ...rig.core.limits, message: 4 << 20 };
+  for (const [id, size] of Object.entries({ a: 70_000, b: message - 300, c: message, d: 70_000 })) {
+    const index = rig.deliver(id);
+    rig.begin(index);
+    rig.end(index, 1, { completed: { result: Buffer.alloc(size) } });
+  }
+  assert.equal(rig.request()!.outcomes.length, 4);
+  rig.core.limits.message = message;
+  rig.core.onWelcome(true, lease, [], [], 2);
+  assert.deepEqual(
+    [1, 2, 3].flatMap(() => outcomeOf(rig.request(2))),
+    ['a completed', 'b completed', 'c failed', 'd completed'],
+  );
+});
+
+test('streams that end right after the Welcome are retried with backoff', (t) => {
+  t.mock.method(Math, 'random', () => 1);
+  const { core } = new Rig();
+  const pauses = [1, 1, 1, 1, 1, 5000].map((lifetime) => {
+    core.onWelcome(true, lease, [], [], 0);
+    return core.reconnectPause(lifetime);
+  });
+  assert.deepEqual(pauses, [100, 200, 400, 800, 800, 100]);
 });

@@ -4,36 +4,12 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { after, before, test, type TestContext } from 'node:test';
-import { Client, RejectError, RetryError, Snooze, TaskCancelled, Worker, type WorkerOptions } from '../src/index';
+import { test, type TestContext } from 'node:test';
+import { Client, RejectError, RetryError, Snooze, TaskCancelled, Worker } from '../src/index';
 import { TestBroker } from '../src/testing';
+import { broker, client, makeWorker, useBroker } from './worker_setup';
 
-let broker: TestBroker;
-let client: Client;
-
-before(async () => {
-  broker = await TestBroker.start();
-  client = new Client({ endpoint: broker.endpoint });
-});
-after(async () => {
-  await client.close();
-  await broker.close();
-});
-
-let queues = 0;
-
-/** A worker of a queue of its own, which ends with the test. */
-function makeWorker(
-  t: TestContext,
-  options: Partial<WorkerOptions> = {},
-): { worker: Worker; queue: string; lines: string[] } {
-  const queue = `queue${++queues}`;
-  const lines: string[] = [];
-  const log = (line: string): void => void lines.push(line);
-  const worker = new Worker({ endpoint: broker.endpoint, queues: [queue], drainGrace: 0, log, ...options });
-  t.after(() => worker.stop());
-  return { worker, queue, lines };
-}
+useBroker();
 
 test('a handler gets its task, and its result comes back', async (t) => {
   const { worker, queue } = makeWorker(t);
@@ -287,14 +263,11 @@ async function isDraining(): Promise<boolean> {
   return reasons.some(({ code }) => code === 'workers_draining' || code === 'no_worker');
 }
 
-test('a task that ends its worker each time uses up its attempts', async (t) => {
-  const task = await client.enqueue('slow', 'slow.wait', 'exit', {
-    maxAttempts: 2,
-    retryPolicy: { initialBackoff: 1, maxBackoff: 1 },
-  });
-  for (let attempt = 1; attempt <= 2; attempt++) {
-    const { child } = startProgram(t);
-    assert.deepEqual(await once(child, 'exit'), [9, null]);
-  }
-  assert.equal((await client.wait(task.id)).deadReason, 'attempts_used_up');
+test('a task with one attempt starts once, even if it ends the process after many short tasks', async (t) => {
+  await client.enqueueMany(Array.from({ length: 200 }, () => ({ queue: 'slow', type: 'slow.wait', payload: 0 })));
+  const { id } = await client.enqueue('slow', 'slow.wait', 'exit', { maxAttempts: 1 });
+  const { child } = startProgram(t);
+  assert.deepEqual(await once(child, 'exit'), [9, null]);
+  await broker.advance('1m');
+  for await (const { state } of client.watch(id)) assert.match(state, /running|dead/);
 });

@@ -1,0 +1,180 @@
+// The worker command, and sandboxed handlers under it.
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, test, type TestContext } from 'node:test';
+import type { SandboxOptions } from '../src/index';
+import { inheritedOptions } from '../src/sandbox/bootstrap';
+import { broker, client, makeWorker, until, useBroker } from './worker_setup';
+
+const app = join(__dirname, 'programs/worker_app.js');
+const exportApp = `module.exports = require(${JSON.stringify(app)}).worker`;
+
+function directory(t: TestContext, files: Record<string, string> = {}): string {
+  const path = mkdtempSync(join(tmpdir(), 'penstock-command-'));
+  t.after(() => rmSync(path, { recursive: true }));
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(path, name), text);
+  return path;
+}
+
+function command(t: TestContext, args: string[], env = {}, cwd?: string) {
+  const child = spawn(process.execPath, ['--title=inherited', join(__dirname, 'programs/worker_command.js'), ...args], {
+    stdio: ['ignore', 'ignore', 'pipe'],
+    env: { ...process.env, PENSTOCK_ENDPOINT: broker.endpoint, ...env },
+    cwd,
+  });
+  t.after(() => child.kill('SIGKILL'));
+  let output = '';
+  child.stderr.on('data', (text) => (output += String(text)));
+  const exitCode = once(child, 'close').then(([code]) => code);
+  const printed = (pattern: RegExp) =>
+    until(() => pattern.exec(output)).catch(() => assert.fail(`no ${pattern} in ${output}`));
+  return { child, exitCode, printed };
+}
+
+function sandboxed(t: TestContext, queue: string, sandbox: SandboxOptions = {}, env = {}) {
+  const run = async (type: string) => (await client.enqueue(queue, type, 1, { maxAttempts: 1 })).result();
+  return {
+    run,
+    ...command(t, [app, '-Q', queue], { SANDBOXED: '1', WORKER_OPTIONS: JSON.stringify({ sandbox }), ...env }),
+  };
+}
+
+function hasEnded(pid: string): boolean {
+  try {
+    return readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z ');
+  } catch {
+    return true;
+  }
+}
+
+describe('worker processes', { concurrency: 3 }, () => {
+  useBroker();
+
+  test('flags override the options, and stuck handlers exit with code 70', async (t) => {
+    const { printed, exitCode } = command(t, [app, '--queues', 'a,b', '--concurrency', '1']);
+    await printed(/worker=worker_app.js@.* queues=a,b concurrency=1 types=hang,block/);
+    for (const queue of ['a', 'b']) await client.enqueue(queue, 'hang', 1, { runTimeout: 20, maxAttempts: 1 });
+    assert.equal(await exitCode, 70);
+  });
+
+  test('a timed-out handler that blocks the event loop exits with code 70', async (t) => {
+    const { printed, exitCode } = command(t, [app, '-Q', 'blocked']);
+    await client.enqueue('blocked', 'block', 1, { runTimeout: 20, maxAttempts: 1 });
+    assert.equal(await exitCode, 70);
+    await printed(/blocks the event loop/);
+  });
+
+  test('invalid usage names the remedy', async (t) => {
+    const cwd = directory(t, { 'empty.mjs': '', 'starts.cjs': `(${exportApp}).start()` });
+    const cases: [string[], number, RegExp][] = [
+      [[app, '--concurrency', 'many'], 2, /positive integer/],
+      [['missing.js'], 2, /does not exist/],
+      [['empty.mjs'], 2, /export default worker/],
+      [['starts.cjs'], 1, /without starting it/],
+    ];
+    for (const [args, code, message] of cases) {
+      const { printed, exitCode } = command(t, args, {}, cwd);
+      assert.equal(await exitCode, code);
+      await printed(message);
+    }
+  });
+
+  test('--reload follows replaced files and survives a syntax error', async (t) => {
+    const cwd = directory(t, { 'app.cjs': `${exportApp}.handle('version', require('./version.cjs'))` });
+    const save = (code: string): void => {
+      writeFileSync(join(cwd, 'swap'), `module.exports = ${code}`);
+      renameSync(join(cwd, 'swap'), join(cwd, 'version.cjs'));
+    };
+    save('() => 1');
+    const { child, printed, exitCode } = command(t, ['app.cjs', '--reload', '-Q', 'reload'], {}, cwd);
+    assert.equal(await (await client.enqueue('reload', 'version')).result(), 1);
+    await printed(/\(version\), attempt 1 of 20, completed in/);
+    save('(');
+    await printed(/stopped \d+.*SyntaxError.*waiting for a file to change/s);
+    save('() => 2');
+    assert.equal(await (await client.enqueue('reload', 'version')).result(), 2);
+    child.kill('SIGINT');
+    assert.equal(await exitCode, 0);
+  });
+
+  test('a sandbox is set up like the worker, and stops with it', async (t) => {
+    const { child, run, printed, exitCode } = sandboxed(t, 'setup');
+    const { id } = await client.enqueue('setup', 'describe', 1, { headers: { tenant: 'acme' } });
+    assert.deepEqual(await client.result(id), {
+      started: true,
+      title: 'inherited',
+      signalHandlers: 0,
+      tenant: 'acme',
+      id,
+      checkpoint: 'saved',
+    });
+    assert.equal((await client.log(id)).lines.length, 2);
+    assert.equal((await client.queues.get('follow-ups')).stats!.enqueuedTotal, 1);
+    const pid = await run('pid');
+    assert.notEqual(pid, child.pid);
+    child.kill('SIGTERM');
+    assert.equal(await exitCode, 0);
+    await printed(new RegExp(`stopped ${pid}\n`));
+  });
+
+  test('a sandbox that crashes or cannot load fails one attempt with the cause', async (t) => {
+    const broken = join(directory(t), 'broken');
+    const { run, printed } = sandboxed(t, 'crash', {}, { BROKEN_FILE: broken });
+    await assert.rejects(run('throw'), /RangeError: too far/);
+    await printed(/dead: RangeError/);
+    await assert.rejects(run('exit'), /SandboxError: the sandbox process exited with code 3/);
+    writeFileSync(broken, '');
+    await assert.rejects(run('pid'), /the module is broken/);
+    rmSync(broken);
+    await assert.rejects(run('uncaught'), /SyntaxError/);
+    assert.ok(await run('pid'));
+  });
+
+  test('a sandbox is replaced at maxTasks and at maxMemory', async (t) => {
+    const byTasks = sandboxed(t, 'tasks', { maxTasks: 2, maxMemory: '8GiB' });
+    const first = await byTasks.run('pid');
+    assert.equal(await byTasks.run('pid'), first);
+    assert.notEqual(await byTasks.run('pid'), first);
+    await until(() => hasEnded(first));
+    const byMemory = sandboxed(t, 'memory', { maxMemory: '1MiB' });
+    assert.notEqual(await byMemory.run('pid'), await byMemory.run('pid'));
+  });
+
+  test('a cancellation ends the sandbox and the programs that it started', async (t) => {
+    const { printed } = sandboxed(t, 'cancel', { killGrace: 100 });
+    for (const mode of ['listens', 'blocks']) {
+      const { id } = await client.enqueue('cancel', 'spawn', mode);
+      const [, ...pids] = await printed(new RegExp(`${mode} (\\d+) (\\d+)\n`));
+      await client.cancel(id);
+      assert.equal((await client.wait(id)).state, 'cancelled');
+      await until(() => pids.every(hasEnded));
+    }
+  });
+
+  test('a blocked sandbox and its programs end when the worker is killed', async (t) => {
+    const { child, printed } = sandboxed(t, 'orphan');
+    await client.enqueue('orphan', 'spawn', 'blocks');
+    const [, ...pids] = await printed(/blocks (\d+) (\d+)\n/);
+    child.kill('SIGKILL');
+    await until(() => pids.every(hasEnded));
+  });
+
+  test('a sandbox that would run something else fails the start', async (t) => {
+    const run = (type: string, module?: string) =>
+      makeWorker(t, { sandbox: { module } })
+        .worker.handle(type, () => 1, { sandboxed: true })
+        .run();
+    await assert.rejects(run('other'), { field: 'sandbox.module' });
+    await assert.rejects(run('other', app), /does not register the handler of 'other'/);
+    await assert.rejects(run('block', app), /does not register the same middleware/);
+  });
+
+  test('a sandbox inherits loaders, but not the debugger or another program', () => {
+    const options = ['--inspect=9229', '--import', 'tsx', '-e', 'main()', '--watch-path', 'src', '--expose-gc'];
+    assert.deepEqual(inheritedOptions(options), ['--import', 'tsx', '--expose-gc']);
+  });
+});

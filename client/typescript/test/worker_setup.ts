@@ -1,0 +1,50 @@
+// What the tests of workers share: a broker for each file, and a worker with its own queue for each test.
+import { after, before, type TestContext } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
+import { Client, Worker, type WorkerOptions } from '../src/index';
+import { TestBroker } from '../src/testing';
+
+export let broker: TestBroker;
+export let client: Client;
+let queues = 0;
+
+export function useBroker(...options: string[]): void {
+  before(async () => {
+    broker = await TestBroker.start({ options });
+    client = new Client({ endpoint: broker.endpoint });
+  });
+  after(async () => {
+    await client.close();
+    await broker.close();
+  });
+}
+
+export function makeWorker(
+  t: TestContext,
+  options: WorkerOptions = {},
+): { worker: Worker; queue: string; lines: string[] } {
+  const queue = `queue${++queues}`;
+  const lines: string[] = [];
+  const log = options.logger ? undefined : (line: string): void => void lines.push(line);
+  const worker = new Worker({ endpoint: broker.endpoint, queues: [queue], drainGrace: 0, log, ...options });
+  t.after(() => worker.stop());
+  return { worker, queue, lines };
+}
+
+/** Polls a state that has no event. */
+export async function until<Value>(read: () => Value | Promise<Value>): Promise<NonNullable<Value>> {
+  for (const deadline = Date.now() + 120_000; Date.now() < deadline; await setTimeout(20)) {
+    const value = await read();
+    if (value) return value;
+  }
+  throw new Error(`never true: ${String(read)}`);
+}
+
+export function latch<Value = undefined>(): Promise<Value> & { open: (value?: Value) => void } {
+  let open: (value?: Value) => void;
+  const promise = new Promise<Value>((resolve) => (open = resolve as typeof open));
+  return Object.assign(promise, { open: open! });
+}
+
+export const forever = (): Promise<never> => new Promise(() => undefined);
+export const noBackoff = { retryPolicy: { initialBackoff: 1, maxBackoff: 1 } };
