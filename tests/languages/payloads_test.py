@@ -52,7 +52,7 @@ class PayloadsTest(unittest.TestCase):
         variables = {"PENSTOCK_ENDPOINT": cls.broker.endpoint, "TZ": "Asia/Tokyo"}
         for language in LANGUAGES:
             settings = {"retry_policy": {"max_attempts": 1}}
-            cls.broker.call("AdminService.CreateQueue", {"name": language, "settings": settings})
+            cls.broker.call("AdminService.CreateQueue", {"queue": {"name": language, "settings": settings}})
             cls.peers[language] = Driver(commands[language], cls.note, variables)
             cls.addClassCleanup(cls.peers[language].close)
 

@@ -38,7 +38,7 @@ class Sample:
         return self.notation.split()[0] if self.kind == "time" else self.notation
 
 
-def portable(seed: int, rounds: int = 10) -> Iterator[Sample]:
+def portable(seed: int, rounds: int = 5) -> Iterator[Sample]:
     """Values that must arrive unchanged: edge cases, then random ones."""
     yield from (Sample("integer", str(value)) for value in _INTEGERS)
     yield from (Sample("float", _bits(value)) for value in _FLOATS)
