@@ -84,6 +84,13 @@ class PayloadsTest(unittest.TestCase):
         self.assertEqual(self.deliver("typescript", "time", "1970-01-01T09:00:00"), {"ok": "0"})
         self.assertIn(FIELD, self.deliver("go", "time", "1970-01-01T09:00:00")["error"])
 
+    def test_durations_have_the_documented_units(self) -> None:
+        request = {"do": "enqueue", "kind": "duration", "notation": "5000"}
+        to_go = self.peers["python"].ask({**request, "queue": "go"})["ok"]
+        to_python = self.peers["go"].ask({**request, "queue": "python"})["ok"]
+        self.assertIn(FIELD, self.outcome(to_go)["error"])
+        self.assertEqual(self.outcome(to_python), {"ok": str(5000 * 10**9)})
+
     def check(self, samples: Iterable[Sample], may_fail: bool) -> None:
         sent = []
         failures = []

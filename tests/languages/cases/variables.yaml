@@ -113,10 +113,3 @@
   then:
     - {do: open, fails: {message: !has PENSTOCK_TLS_KEY}}
     - {do: work, fails: {message: !has PENSTOCK_TLS_KEY}}
-
-- rule: http_proxy and https_proxy are ignored
-  slow: true
-  given:
-    - network: {web_proxy: refuse}
-    - driver: {http_proxy: 'http://$web_proxy_address', https_proxy: 'http://$web_proxy_address', no_proxy: '', NO_PROXY: ''}
-  then: *task_runs

@@ -79,6 +79,9 @@ func parseTime(text string) time.Time {
 	return time.UnixMilli(numbers[0]).In(time.FixedZone("", int(numbers[1])*60))
 }
 
+func parseDuration(text string) time.Duration { return must(time.ParseDuration(text + "ms")) }
+func showDuration(value time.Duration) string { return showInteger(value.Milliseconds()) }
+
 func parseList(text string) (values []int64) {
 	for _, word := range strings.Fields(text) {
 		values = append(values, parseInteger(word))
@@ -114,6 +117,7 @@ func main() {
 	register("string", parseString, showString)
 	register("bytes", parseBytes, hex.EncodeToString)
 	register("time", parseTime, showTime)
+	register("duration", parseDuration, showDuration)
 	register("list", parseList, showList)
 	register("map", parseMap, showMap)
 	check(worker.Start(context.Background()))

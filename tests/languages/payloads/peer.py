@@ -57,6 +57,7 @@ register(
 register("string", str, parse_string, show_string)
 register("bytes", bytes, bytes.fromhex, bytes.hex)
 register("time", datetime, parse_time, lambda value: str((value - EPOCH) // MILLISECOND))
+register("duration", timedelta, lambda text: int(text) * MILLISECOND, lambda value: str(value // MILLISECOND))
 register("list", list[int], lambda text: list(map(int, text.split())), lambda values: " ".join(map(repr, values)))
 register("map", dict[str, int], parse_map, show_map)
 

@@ -4,6 +4,7 @@ integer, optional   decimal; `none` for an absent value
 float               the IEEE 754 bits, in hexadecimal
 string, bytes       the bytes in hexadecimal; UTF-8 for a string
 time                milliseconds since 1970, a space, and the producer's UTC offset in minutes; handlers omit the offset
+duration            milliseconds; only in Python and Go
 list                integers, separated by spaces
 map                 pairs of a string and an integer as KEY=VALUE, sorted and separated by spaces
 """
