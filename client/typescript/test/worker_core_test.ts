@@ -356,3 +356,16 @@ test('streams that end right after the Welcome are retried with backoff', (t) =>
   });
   assert.deepEqual(pauses, [100, 200, 400, 800, 800, 100]);
 });
+
+test('a worker that hands tasks back revokes its remaining credit first', () => {
+  const rig = new Rig({ concurrency: 10 });
+  rig.request();
+  rig.deliver('a');
+  rig.core.onTime(1000);
+  assert.equal(rig.core.wantsNewStream, true);
+  rig.core.writeLastRequest(new Writer());
+  assert.equal(rig.request(1000), undefined);
+  rig.core.onWelcome(true, lease, [], [], 1001);
+  const request = rig.request(1001)!;
+  assert.deepEqual([outcomeOf(request), request.credit], [['a released'], 0]);
+});

@@ -181,15 +181,17 @@ test('follow-up tasks that can never fit fail their task once', async (t) => {
 });
 
 test('a busy worker hands a prefetched task back and does not take it again', async (t) => {
-  const { worker, queue } = makeWorker(t, { concurrency: 1 });
-  const [started, release] = [latch(), latch()];
-  worker.handle('work', (payload) => payload === 'long' && (started.open(), release));
+  const concurrency = 100;
+  const { worker, queue } = makeWorker(t, { concurrency });
+  const release = latch();
+  let started = 0;
+  worker.handle('work', (payload) => payload === 'long' && (started++, release));
   // Short tasks make the worker ask for many more than it has slots.
   await many(queue, 'work', 2000);
-  await client.enqueue(queue, 'work', 'long');
+  await client.enqueueMany(Array.from({ length: concurrency }, () => ({ queue, type: 'work', payload: 'long' })));
   const waiting = await client.enqueue(queue, 'work');
   worker.start();
-  await started;
+  await until(() => started === concurrency);
   await until(async () => (await client.get(waiting.id)).state === 'available');
   assert.equal((await client.get((await client.enqueue(queue, 'work')).id)).state, 'available');
   release.open();
