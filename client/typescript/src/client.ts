@@ -411,7 +411,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   private enqueued<Result>({ taskId, duplicate, replaced }: EnqueueResult): EnqueuedTask<Result> {
-    return new EnqueuedTask<Result>(this as unknown as Client<never>, taskId, duplicate, replaced);
+    return new EnqueuedTask<Result>(this, taskId, duplicate, replaced);
   }
 
   private enqueueOne(

@@ -15,6 +15,7 @@ export function setTimeout(callback: () => void, delay: number): NodeJS.Timeout 
 }
 
 // Jest can install its fake before this module loads, and no module exports the original.
+// eslint-disable-next-line @typescript-eslint/unbound-method -- it is inspected, not called
 const nextTickIsFake = 'clock' in process.nextTick || 'mock' in process.nextTick;
 
 export const nextTick: (callback: () => void) => void = nextTickIsFake ? setImmediate : process.nextTick.bind(process);
