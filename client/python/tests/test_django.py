@@ -52,7 +52,10 @@ def test_the_project_of_the_manual(start_program: Start, tmp_path: Path) -> None
 
 @pytest.mark.parametrize(
     "connections",
-    [{"CONN_MAX_AGE": None}, {"OPTIONS": {"pool": {"min_size": 1, "max_size": 1}}}],
+    [
+        {"CONN_MAX_AGE": None},
+        pytest.param({"OPTIONS": {"pool": {"min_size": 1, "max_size": 1}}}, marks=pytest.mark.full),
+    ],
     ids=["persistent", "pool"],
 )
 def test_threads_coroutines_and_processes_use_postgresql_across_a_restart(
@@ -95,6 +98,7 @@ def test_flags_apply_to_framework_tasks(start_worker: Start, penstock_broker: Te
     assert client.get(ignored).state == "available"
 
 
+@pytest.mark.full
 def test_reload_survives_a_broken_module(start_worker: Start, penstock_broker: TestBroker, tmp_path: Path) -> None:
     project = shutil.copytree(PROJECT, tmp_path / "project")
     worker = start_worker("--reload", project=project)
