@@ -45,7 +45,7 @@ def main():
     unused = set(ALLOWED)
     for path in sorted(path for folder in FOLDERS for path in (root / folder).rglob("*") if path.suffix in (".cc", ".h")):
         name = path.relative_to(root).as_posix()
-        if name.startswith(EXAMPLES):
+        if name.startswith(EXAMPLES) or {"node_modules", "build"} & set(name.split("/")):
             continue
         looked_at += 1
         found = list(asks(path.read_text()))

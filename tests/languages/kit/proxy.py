@@ -5,7 +5,6 @@ import collections
 import contextlib
 import socket
 import ssl
-import sys
 import threading
 import time
 from collections.abc import Callable, Coroutine
@@ -23,6 +22,7 @@ from kit.problem import LIMIT, BadCase
 Headers = list[tuple[str, str]]
 
 _GRPC_HEADERS = [(":status", "200"), ("content-type", "application/grpc")]
+_TLS_HANDSHAKE = b"\x16\x03"  # the C++ library probes for TLS after a disconnect
 _ERROR_PAGE = b"<html><body>The upstream server is unavailable.</body></html>"
 _ENDINGS: dict[str, bytes | Headers] = {
     "no trailers": b"",
@@ -132,8 +132,9 @@ class _Peer(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         try:
             received = self.http.receive_data(data) if self._transport else []
-        except ProtocolError as error:
-            print(f"the proxy closes a connection: {error!r} in {data[:60]!r}", file=sys.stderr)
+        except ProtocolError:
+            if not data.startswith(_TLS_HANDSHAKE):
+                raise
             self._link.close()
             return
         if any(isinstance(event, events.ConnectionTerminated) for event in received):
