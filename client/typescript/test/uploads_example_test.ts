@@ -120,7 +120,6 @@ test('an import survives a broker restart, a killed worker and a database restar
 
   worker.kill('SIGKILL');
   await once(worker, 'exit');
-  await broker.advance('2m');
   worker = start('worker');
   // The killed worker's statement is still blocked too.
   await until(async () => (await blocked()) === 2);
