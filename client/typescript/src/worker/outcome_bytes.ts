@@ -26,7 +26,10 @@ export interface Verdict {
 const completed: Verdict = { kind: outcomeDone };
 
 export function timeoutVerdict(task: TaskContext): Verdict {
-  return { kind: task.isLastAttempt ? outcomeDead : outcomeFailed, error: new TaskCancelled('timeout') };
+  const error = new TaskCancelled('timeout');
+  // The frames would be the worker's, not the handler's.
+  error.stack = String(error);
+  return { kind: task.isLastAttempt ? outcomeDead : outcomeFailed, error };
 }
 
 /** Writes the outcome of a handler that returned or threw `value`. It does not throw. */
