@@ -4,7 +4,7 @@ penstock_library(penstock_task_spec
   DEPENDS penstock_status_details)
 penstock_library(penstock_client
   SOURCES backoff.cc client.cc enqueue_stream.cc grpc_bulk.cc grpc_calls.cc grpc_client.cc grpc_queues.cc grpc_schedules.cc
-          grpc_throttles.cc generic_call.cc task_streams.cc wait_calls.cc
+          grpc_throttles.cc generic_call.cc task_streams.cc upsert.cc wait_calls.cc
   UNIT    fake_bulk.cc fake_client.cc fake_queues.cc fake_schedules.cc fake_throttles.cc
   DEPENDS penstock_task_spec penstock_grpc)
 penstock_public(client HEADERS client/client.h client/fake_client.h client/trace_context.h)

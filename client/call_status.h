@@ -1,6 +1,8 @@
 #ifndef PENSTOCK_CLIENT_CALL_STATUS_H_
 #define PENSTOCK_CLIENT_CALL_STATUS_H_
 
+#include <cstdio>
+#include <optional>
 #include <string>
 
 #include "absl/status/status.h"
@@ -21,12 +23,27 @@ inline absl::Status CallStatus(const grpc::Status& status) {
     return absl::UnavailableError("the broker has no memory for the call just now: " + status.error_message());
   }
   // An HTTP/2 proxy resets or truncates the stream when its broker dies.
-  if ((status.error_code() == grpc::StatusCode::INTERNAL &&
-       status.error_message().starts_with("Received RST_STREAM")) ||
-      (status.error_code() == grpc::StatusCode::UNKNOWN && status.error_message() == "Stream removed")) {
-    return absl::UnavailableError("the call was interrupted: " + status.error_message());
+  const std::string message = status.error_message();
+  if (message.starts_with("Received RST_STREAM") || message == "No message returned for unary request" ||
+      (status.error_code() == grpc::StatusCode::UNKNOWN &&
+       (message.empty() || message == "Stream removed" || message == "No status received"))) {
+    return absl::UnavailableError("the call was interrupted: " + message);
   }
   return FromGrpc(status);
+}
+
+// The largest message that the broker takes, if the status says that one was larger:
+// "Received message larger than max (5242932 vs. 4194304)".
+inline std::optional<size_t> MessageMaxIn(const absl::Status& status) {
+  const std::string message(status.message());
+  const size_t at = message.find("larger than max (");
+  unsigned long long size = 0;
+  unsigned long long max = 0;
+  if (at == std::string::npos ||
+      std::sscanf(message.c_str() + at, "larger than max (%llu vs. %llu)", &size, &max) != 2) {
+    return std::nullopt;
+  }
+  return max;
 }
 
 }  // namespace penstock

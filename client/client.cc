@@ -133,7 +133,6 @@ absl::Status ClientOptions::Validate() const {
     return InvalidField("reconnect_max", "must be at least reconnect_min, which must be at least 1 ms");
   }
   if (cert_file.empty() != key_file.empty()) return InvalidField("cert_file", "set cert_file and key_file, or neither");
-  if (ca_file.empty() && !cert_file.empty()) return InvalidField("ca_file", "is needed with cert_file");
   return absl::OkStatus();
 }
 

@@ -62,7 +62,7 @@ using WatchCallback = std::function<void(absl::StatusOr<TaskInfo>)>;
 class Client {
  public:
   // Connects in the background: no broker need be there yet. InvalidArgument: an option is wrong.
-  static absl::StatusOr<std::unique_ptr<Client>> Connect(const ClientOptions& options);
+  static absl::StatusOr<std::unique_ptr<Client>> Connect(const ClientOptions& options = {});
   static absl::StatusOr<std::unique_ptr<Client>> Connect(const std::string& broker) {
     ClientOptions options;
     options.broker = broker;
@@ -82,7 +82,7 @@ class Client {
   // most until the call's deadline; inside a callback never.
   virtual void EnqueueAsync(NewTask task, EnqueueCallback done) = 0;
   std::future<absl::StatusOr<EnqueueResult>> EnqueueFuture(NewTask task);
-  // All or none, 1 to 10,000 tasks. The first task's timeout counts.
+  // All or none, at most 10,000 tasks; an empty list is a no-op. The first task's timeout counts.
   absl::StatusOr<std::vector<EnqueueResult>> EnqueueMany(std::vector<NewTask> tasks);
   // As EnqueueAsync.
   virtual void EnqueueManyAsync(std::vector<NewTask> tasks, EnqueueManyCallback done) = 0;

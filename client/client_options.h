@@ -2,10 +2,12 @@
 #define PENSTOCK_CLIENT_CLIENT_OPTIONS_H_
 
 #include <cstddef>
+#include <optional>
 #include <string>
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "client/default_endpoint.h"
 
 namespace penstock {
 
@@ -17,7 +19,7 @@ enum class WhenUnavailable {
 
 struct ClientOptions {
   // host:port of the broker, or of all brokers of a cluster with commas between them.
-  std::string broker = "127.0.0.1:7420";
+  std::string broker = DefaultEndpoint();
   // How long a call may take, unless it says otherwise. From 1 ms to 24 h. An enqueue that ran out of time may still
   // have been stored. An enqueue that reached the broker, or may have, and got no answer is repeated for 9 minutes
   // only, however long its timeout: then the broker is about to forget its request id and would store it twice. It ends
@@ -33,8 +35,8 @@ struct ClientOptions {
   // While a DNS name is unreachable, the pause is at most 1 s, so that a new address is found quickly.
   absl::Duration reconnect_min = absl::Milliseconds(50);
   absl::Duration reconnect_max = absl::Seconds(5);
-  // PEM files. ca_file empty: plain text. With ca_file the broker's certificate is checked; cert_file and key_file,
-  // both or neither, show one of ours.
+  // PEM files, reread at each reconnect. ca_file verifies the broker's certificate; empty: the system's roots do.
+  // cert_file and key_file, both or neither, are the client certificate.
   std::string ca_file;
   std::string cert_file;
   std::string key_file;
@@ -42,6 +44,10 @@ struct ClientOptions {
   // PENSTOCK_TOKEN_FILE counts, then PENSTOCK_TOKEN.
   std::string token = {};
   std::string token_file = {};
+  // The name that the broker's certificate must have. Default: the host in `broker`.
+  std::string server_name = {};
+  // Whether to use TLS. Default: yes if a PEM file or server_name is set; otherwise the PENSTOCK_TLS* variables apply.
+  std::optional<bool> tls = {};
 
   // InvalidArgument names the first field that is wrong.
   absl::Status Validate() const;

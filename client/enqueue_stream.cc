@@ -1,7 +1,6 @@
 #include "client/enqueue_stream.h"
 
 #include <algorithm>
-#include <cstdio>
 #include <iterator>
 #include <optional>
 #include <utility>
@@ -41,20 +40,6 @@ absl::Status Gone() { return absl::CancelledError("the client was destroyed; the
 size_t BytesIn(const v1::TaskSpec& task) {
   const size_t size = task.ByteSizeLong();
   return 1 + google::protobuf::io::CodedOutputStream::VarintSize64(size) + size;
-}
-
-// The largest message that the broker takes, if the status says that one was larger:
-// "Received message larger than max (5242932 vs. 4194304)".
-std::optional<size_t> MessageMaxIn(const absl::Status& status) {
-  const std::string message(status.message());
-  const size_t at = message.find("larger than max (");
-  unsigned long long size = 0;
-  unsigned long long max = 0;
-  if (at == std::string::npos ||
-      std::sscanf(message.c_str() + at, "larger than max (%llu vs. %llu)", &size, &max) != 2) {
-    return std::nullopt;
-  }
-  return max;
 }
 
 absl::Status TooLarge(int tasks, size_t bytes, size_t bytes_max) {
@@ -374,7 +359,7 @@ void EnqueueStream::Connect() {
   token_ = route_->Token();
   attempt_ = route_->Current();
   KeepGrpcCallbacks();
-  context_ = std::make_unique<grpc::ClientContext>();
+  context_ = std::make_unique<MonitoredContext>(attempt_->monitor());
   route_->PrepareStream(context_.get());
   attempt_->stub<v1::TaskService::Stub>().async()->EnqueueStream(context_.get(), this);
   StartRead(&response_);
@@ -407,16 +392,17 @@ void EnqueueStream::OnDone(const grpc::Status& result) {
       // Brokers that differ about the partitions are not asked in a loop.
       if (!is_news) reconnect_at_ = ElapsedNow() + Backoff(options_, ++failures_);
     } else if (closing_ != Closing::kDone) {
-      OnCut(status, &answers);
+      OnCut(status.ok() ? absl::UnavailableError("the stream was closed") : status, &answers);
     }
     connected_ = false;
     FailOverdue(ElapsedNow(), &answers);
   }
   Deliver(answers);
-  std::unique_ptr<grpc::ClientContext> over;  // destroyed without the lock
+  std::unique_ptr<MonitoredContext> over;  // destroyed without the lock
   MutexLock lock(mu_);
   // No further stream before the callbacks have returned: Stop waits for this one.
   over.swap(context_);
+  over->Detach();
   MaybeConnect();
   WriteNext();
   changed_.SignalAll();

@@ -167,9 +167,9 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
   size_t bytes_ ABSL_GUARDED_BY(mu_) = 0;
   // The largest message that the broker takes, once it has refused one; forgotten with the connection.
   size_t message_max_ ABSL_GUARDED_BY(mu_) = std::numeric_limits<size_t>::max();
-  Route::Attempt attempt_ ABSL_GUARDED_BY(mu_);                        // of the last stream
-  std::unique_ptr<grpc::ClientContext> context_ ABSL_GUARDED_BY(mu_);  // of the stream; null: there is none
-  bool open_ ABSL_GUARDED_BY(mu_) = false;                             // it takes writes, and is held
+  Route::Attempt attempt_ ABSL_GUARDED_BY(mu_);                     // of the last stream
+  std::unique_ptr<MonitoredContext> context_ ABSL_GUARDED_BY(mu_);  // of the stream; null: there is none
+  bool open_ ABSL_GUARDED_BY(mu_) = false;                          // it takes writes, and is held
   std::shared_ptr<Frame> writing_ ABSL_GUARDED_BY(mu_);
   bool connected_ ABSL_GUARDED_BY(mu_) = false;                                             // the stream has answered
   std::string token_ ABSL_GUARDED_BY(mu_);                                                  // that it shows

@@ -13,7 +13,9 @@
 namespace penstock {
 namespace {
 
-absl::Time RunTimeOf(const EnqueueOptions& options) { return options.run_time.value_or(WallNow() + options.delay); }
+absl::Time RunTimeOf(const EnqueueOptions& options) {
+  return options.run_time.value_or(WallNow() + std::max(options.delay, absl::ZeroDuration()));
+}
 
 // A filter that names nothing means all.
 bool IsOrAny(const std::string& wanted, const std::string& value) { return wanted.empty() || wanted == value; }

@@ -34,7 +34,7 @@ absl::Status GrpcCalls::Call(absl::FunctionRef<grpc::Status(Way&, grpc::ClientCo
     ASSIGN_OR_RETURN(const Route::Attempt attempt, fail_fast ? route_->Current() : AwaitConnection(deadline));
     const bool in_cluster = route_->in_cluster();
     const bool is_sent = !in_cluster || attempt->AwaitAttempt(deadline - ElapsedNow());
-    grpc::ClientContext context;
+    MonitoredContext context(attempt->monitor());
     context.set_deadline(GrpcDeadline(deadline - ElapsedNow()));
     context.set_wait_for_ready(!fail_fast && !in_cluster);
     const bool was_refused = IsRefusedForNow(status);
@@ -66,11 +66,17 @@ absl::StatusOr<Route::Attempt> GrpcCalls::AwaitConnection(absl::Duration deadlin
   std::string why = "it does not answer";
   while (true) {
     const Route::Attempt attempt = route_->Current();
+    const absl::Duration began = ElapsedNow();
+    if (attempt->AwaitAttempt(deadline - began)) return attempt;
+    if (attempt->moved()) continue;
     const grpc_connectivity_state state = attempt->channel().GetState(true);
     if (state == GRPC_CHANNEL_READY) return attempt;
     absl::Duration pause = absl::Seconds(1);  // the cause may change, too
-    if (state == GRPC_CHANNEL_TRANSIENT_FAILURE) {
-      grpc::ClientContext context;
+    if (ElapsedNow() - began >= ConnectTimeout::kInitial * 0.9 && route_->in_cluster()) {
+      // A call to learn the cause would wait through another timeout.
+      pause = std::min(pause, route_->OnFailure(attempt, absl::UnavailableError(why)).pause_max);
+    } else {
+      MonitoredContext context(attempt->monitor());
       context.set_deadline(GrpcDeadline(deadline - ElapsedNow()));
       v1::GetTaskResponse response;
       const absl::Status status =

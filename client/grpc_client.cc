@@ -68,7 +68,8 @@ class GrpcClient : public Client {
   }
 
   void EnqueueManyAsync(std::vector<NewTask> tasks, EnqueueManyCallback done) override {
-    if (tasks.empty() || tasks.size() > 10'000) return CallBack(done, InvalidField("tasks", "must be 1 to 10,000"));
+    if (tasks.empty()) return CallBack(done, std::vector<EnqueueResult>());
+    if (tasks.size() > 10'000) return CallBack(done, InvalidField("tasks", "must be at most 10,000"));
     const absl::Duration deadline = DeadlineOf(tasks[0].options.timeout);
     std::vector<v1::TaskSpec> specs(tasks.size());
     const TraceContext trace = CurrentTrace();
@@ -201,7 +202,9 @@ absl::StatusOr<std::unique_ptr<Client>> Client::Connect(const ClientOptions& opt
   connection.reconnect_max = options.reconnect_max;
   connection.tls = {{"ca_file or --tls-ca", options.ca_file},
                     {"cert_file or --tls-cert", options.cert_file},
-                    {"key_file or --tls-key", options.key_file}};
+                    {"key_file or --tls-key", options.key_file},
+                    options.server_name,
+                    options.tls};
   connection.token = options.token;
   connection.token_file = options.token_file;
   ASSIGN_OR_RETURN(const std::shared_ptr<Route> route, Route::Open(std::move(connection)));

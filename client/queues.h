@@ -125,6 +125,8 @@ class QueueClient {
   virtual absl::StatusOr<QueueInfo> Create(const std::string& name, const QueueSettings& settings = {}) = 0;
   // For what is enqueued, fails or ends from now on.
   virtual absl::StatusOr<QueueInfo> Update(const std::string& name, const QueueSettings& settings) = 0;
+  // Creates the queue, or changes the settings that are given. Idempotent, also when many processes call it at once.
+  absl::StatusOr<QueueInfo> Upsert(const std::string& name, const QueueSettings& settings = {});
   virtual absl::StatusOr<QueueInfo> Get(const std::string& name) = 0;
   // All of them, in the order of their names.
   virtual absl::StatusOr<std::vector<QueueInfo>> List() = 0;

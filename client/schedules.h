@@ -93,6 +93,9 @@ class ScheduleClient {
   virtual absl::StatusOr<ScheduleInfo> Create(NewSchedule schedule) = 0;
   // NotFound.
   virtual absl::StatusOr<ScheduleInfo> Update(const std::string& name, ScheduleChange change) = 0;
+  // Creates the schedule, or replaces its whole definition. Idempotent, also when many processes call it at once.
+  // Unchanged times keep their ticks. `paused` applies only when the schedule is created.
+  absl::StatusOr<ScheduleInfo> Upsert(const NewSchedule& schedule);
   // NotFound.
   virtual absl::StatusOr<ScheduleInfo> Get(const std::string& name) = 0;
   // All of them, in the order of their names.

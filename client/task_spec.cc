@@ -1,5 +1,6 @@
 #include "client/task_spec.h"
 
+#include <algorithm>
 #include <type_traits>
 #include <utility>
 
@@ -301,6 +302,7 @@ absl::Status FillTaskSpec(NewTask task, v1::TaskSpec* spec) {
   if (options.expire_time && options.start_within != absl::ZeroDuration()) {
     return InvalidField("start_within", "set start_within or expire_time, not both");
   }
+  options.delay = std::max(options.delay, absl::ZeroDuration());
   const EnqueueOptions defaults;
   absl::Status status;
   VisitOptions([&](const SpecField& field, auto option, auto, auto check) {

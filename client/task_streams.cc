@@ -59,14 +59,14 @@ class RepeatedStream {
 
 void RepeatedStream::Run() {
   for (int failures = 0;;) {
-    grpc::ClientContext context;
+    const Route::Attempt attempt = route_->Current();
+    MonitoredContext context(attempt->monitor());
     {
       MutexLock lock(mu_);
       if (stopped_) return;
       context_ = &context;
     }
     heard_ = false;
-    const Route::Attempt attempt = route_->Current();
     const absl::Status status = Read(attempt->stub<v1::TaskService::Stub>(), &context);
     {
       MutexLock lock(mu_);

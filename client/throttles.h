@@ -86,6 +86,9 @@ class ThrottleClient {
   virtual absl::StatusOr<ThrottleInfo> Create(NewThrottle throttle) = 0;
   // At once, for what waits already. NotFound.
   virtual absl::StatusOr<ThrottleInfo> Update(const std::string& name, ThrottleChange change) = 0;
+  // Creates the throttle, or replaces its whole definition. Idempotent, also when many processes call it at once.
+  // An unchanged rate keeps the level of its bucket.
+  absl::StatusOr<ThrottleInfo> Upsert(const NewThrottle& throttle);
   // NotFound.
   virtual absl::StatusOr<ThrottleInfo> Get(const std::string& name) = 0;
   // All of them, in the order of their names.

@@ -47,10 +47,11 @@ bool IsPrintable(std::string_view text) {
 
 }  // namespace
 
-TraceContext ToTraceContext(std::string traceparent, std::string tracestate) {
+TraceContext ToTraceContext(std::string traceparent, std::string tracestate, std::string baggage) {
   if (!IsTraceparent(traceparent) || !IsPrintable(traceparent)) return {};
   if (tracestate.size() > kStateMax || !IsPrintable(tracestate)) tracestate.clear();
-  return {std::move(traceparent), std::move(tracestate)};
+  if (!IsPrintable(baggage)) baggage.clear();
+  return {std::move(traceparent), std::move(tracestate), std::move(baggage)};
 }
 
 void SetTraceSource(std::function<TraceContext()> current) {
@@ -74,7 +75,7 @@ TraceContext CurrentTrace() {
     }
     if (*current != nullptr) {  // it may have been taken back meanwhile
       TraceContext trace = (*current)();
-      trace = ToTraceContext(std::move(trace.traceparent), std::move(trace.tracestate));
+      trace = ToTraceContext(std::move(trace.traceparent), std::move(trace.tracestate), std::move(trace.baggage));
       if (!trace.traceparent.empty()) return trace;
     }
   }

@@ -13,6 +13,7 @@ namespace penstock {
 struct TraceContext {
   std::string traceparent = {};  // "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"; empty: no trace
   std::string tracestate = {};
+  std::string baggage = {};  // W3C Baggage
 };
 
 // For programs that use a tracing library: `current` tells the context of the thread that calls it. Every enqueue asks
@@ -42,22 +43,37 @@ class TraceScope {
 // What an enqueue of this thread would take along.
 TraceContext CurrentTrace();
 
-// Adds a trace to the headers of a task that has none: a std::map, or a message's field.
+// Adds a trace to the headers of a task that has none: a std::map, or a message's field. Leaves out what would exceed
+// the default of limits.headers, so that tracing fails no enqueue.
 template <class Headers>
 void AddTrace(const TraceContext& trace, Headers* headers) {
   if (trace.traceparent.empty() || headers->contains("traceparent")) return;
-  (*headers)["traceparent"] = trace.traceparent;
-  if (!trace.tracestate.empty()) (*headers)["tracestate"] = trace.tracestate;
+  constexpr size_t kDefaultLimit = 8 << 10;
+  size_t bytes = 0;
+  for (const auto& header : *headers) bytes += header.first.size() + header.second.size();
+  const bool limit_was_raised = bytes > kDefaultLimit;
+  const auto add = [&](const std::string& name, const std::string& value, bool force) {
+    if (value.empty() || (!force && bytes + name.size() + value.size() > kDefaultLimit)) return false;
+    bytes += name.size() + value.size();
+    (*headers)[name] = value;
+    return true;
+  };
+  if (!add("traceparent", trace.traceparent, limit_was_raised)) return;
+  add("tracestate", trace.tracestate, limit_was_raised);
+  if (!headers->contains("baggage")) add("baggage", trace.baggage, false);
 }
 
 // The trace that a task's headers name. Empty also when what they say is no traceparent: tracing fails no enqueue.
-TraceContext ToTraceContext(std::string traceparent, std::string tracestate);
+TraceContext ToTraceContext(std::string traceparent, std::string tracestate, std::string baggage = {});
 template <class Headers>
 TraceContext TraceOf(const Headers& headers) {
   const auto traceparent = headers.find("traceparent");
   if (traceparent == headers.end()) return {};
-  const auto tracestate = headers.find("tracestate");
-  return ToTraceContext(traceparent->second, tracestate == headers.end() ? std::string() : tracestate->second);
+  const auto value_of = [&](const char* name) {
+    const auto header = headers.find(name);
+    return header == headers.end() ? std::string() : header->second;
+  };
+  return ToTraceContext(traceparent->second, value_of("tracestate"), value_of("baggage"));
 }
 
 }  // namespace penstock

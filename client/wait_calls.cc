@@ -82,13 +82,17 @@ void WaitCalls::Call(Waits::iterator wait) {
   const absl::Duration time = std::clamp(wait->deadline - now, absl::ZeroDuration(), kPiece);
   SetProto(time, wait->request.mutable_timeout());
   wait->again_at = absl::InfiniteDuration();
-  wait->context = std::make_unique<grpc::ClientContext>();
+  wait->attempt = wait->connection->route->Current();
+  wait->context = std::make_unique<MonitoredContext>(wait->attempt->monitor());
+  wait->response.Clear();
   wait->context->set_deadline(GrpcDeadline(time + kAnswer));
   KeepGrpcCallbacks();
-  wait->attempt = wait->connection->route->Current();
   wait->attempt->stub<v1::TaskService::Stub>().async()->WaitTask(
-      wait->context.get(), &wait->request, &wait->response,
-      [this, wait](const grpc::Status& status) { OnAnswer(wait, CallStatus(status)); });
+      wait->context.get(), &wait->request, &wait->response, [this, wait](const grpc::Status& status) {
+        // gRPC's callback API reports OK if a proxy ends the call with OK trailers but no response.
+        const bool truncated = status.ok() && !wait->response.has_task();
+        OnAnswer(wait, truncated ? absl::UnavailableError("the call ended without a response") : CallStatus(status));
+      });
 }
 
 void WaitCalls::OnAnswer(Waits::iterator wait, const absl::Status& status) {

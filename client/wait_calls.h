@@ -52,7 +52,7 @@ class WaitCalls {
     Route::Attempt attempt;
     int failures = 0;
     bool refused = false;                                // by a broker that was busy, the last time
-    std::unique_ptr<grpc::ClientContext> context;        // null: no call is under way
+    std::unique_ptr<MonitoredContext> context;           // null: no call is under way
     absl::Duration again_at = absl::InfiniteDuration();  // finite: it pauses
     v1::WaitTaskRequest request;
     v1::WaitTaskResponse response;

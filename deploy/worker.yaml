@@ -1,8 +1,8 @@
 # penstock-worker: every option with its default. Environment variables (PENSTOCK_CONCURRENCY) win over this file, flags
 # (--concurrency) over both. `penstock-worker --config worker.yaml --check-config` tells what is wrong with it.
 
-# Address of the broker, as host:port.
-broker: 127.0.0.1:7420
+# Address of the broker, as host:port. Default: PENSTOCK_ENDPOINT, or else this address.
+#broker: 127.0.0.1:7420
 # Shown to operators. Empty: penstock-worker@<this machine>.
 name: ""
 # The queues that tasks are taken from. Required.
@@ -14,15 +14,21 @@ queues: [reports]
 # Tasks that run at once.
 concurrency: 8
 # Tasks taken beyond the free slots; -1: as many as slots (at most 64), and while tasks are short as many as are finished
-# in 10 ms. 0 when tasks take long and another worker might start them sooner.
+# in 25 ms. With -1, a task that has not started after 1 s goes back to the broker.
 prefetch: -1
+# Slots that are replaced when handlers ignore their run timeout; -1: the concurrency. With one more stuck handler, the
+# worker drains and exits with code 70.
+max_stuck: -1
 # How long the broker waits for a silent worker before others get its tasks.
 lease: 30s
 # How long running tasks may take to end after SIGTERM; the rest is handed back without using up an attempt.
 drain_grace: 25s
 
+# Any option here turns TLS on. Without one, the PENSTOCK_TLS* variables apply.
 #tls:
-#  ca: /etc/penstock/ca.pem       # the authority of the broker's certificate; empty: no TLS
+#  enabled: true
+#  server_name: broker.example    # the name in the broker's certificate; empty: the host in `broker`
+#  ca: /etc/penstock/ca.pem       # the authority of the broker's certificate; empty: the system's roots
 #  cert: /etc/penstock/worker.pem # this worker's certificate and key, if the broker asks for them
 #  key: /etc/penstock/worker.key
 

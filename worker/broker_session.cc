@@ -5,14 +5,15 @@
 #include <optional>
 #include <utility>
 
+#include "client/call_status.h"
 #include "client/proto_time.h"
 #include "common/clock.h"
 #include "common/grpc/grpc_threads.h"
-#include "common/grpc/status_grpc.h"
 #include "common/logging.h"
 #include "common/random.h"
 #include "common/status.h"
 #include "common/text.h"
+#include "fmt/format.h"
 #include "worker/frame_convert.h"
 
 namespace penstock {
@@ -73,7 +74,9 @@ class BrokerSession::Reactor : public grpc::ClientBidiReactor<v1::WorkRequest, v
   void OnWriteDone(bool ok) override { session_->OnWriteDone(this, ok); }
   void OnDone(const grpc::Status& status) override {
     const std::shared_ptr<BrokerSession> session = session_;
-    session->OnDone(this, unanswered_ ? absl::DeadlineExceededError("it does not answer") : FromGrpc(status));
+    absl::Status result = unanswered_ ? absl::DeadlineExceededError("it does not answer") : CallStatus(status);
+    if (attempt_->moved()) result = absl::UnavailableError("it stopped responding and now has another IP address");
+    session->OnDone(this, result);
     delete this;
     session->OnGone();
   }
@@ -82,7 +85,7 @@ class BrokerSession::Reactor : public grpc::ClientBidiReactor<v1::WorkRequest, v
   const std::shared_ptr<BrokerSession> session_;
   Route& route_;
   const Route::Attempt attempt_;
-  grpc::ClientContext context_;
+  MonitoredContext context_{attempt_->monitor()};
   v1::WorkResponse response_;
   bool released_ = false;  // guarded by the session's mutex
   std::atomic<bool> unanswered_ = false;
@@ -101,7 +104,9 @@ absl::Status BrokerSession::Start(Executor* executor) {
   connection.reconnect_max = options_.reconnect_max;
   connection.tls = {{"ca_file or tls.ca", options_.ca_file},
                     {"cert_file or tls.cert", options_.cert_file},
-                    {"key_file or tls.key", options_.key_file}};
+                    {"key_file or tls.key", options_.key_file},
+                    options_.server_name,
+                    options_.tls};
   connection.token = options_.token;
   connection.token_file = options_.token_file;
   ASSIGN_OR_RETURN(route_, Route::Open(std::move(connection)));
@@ -137,6 +142,11 @@ void BrokerSession::WriteNext() {
   if (core_.WantsFrame(now)) {
     request_.Clear();
     FillRequest(core_.BuildFrame(now, kFrameBytes), core_.limits().result, &request_);
+    flushed_ = false;
+  } else if (core_.has_announced_starts() && !flushed_) {
+    // The broker holds back acknowledgements unless the latest request is empty.
+    request_.Clear();
+    flushed_ = true;
   } else if (goodbye_) {
     goodbye_ = false;
     request_.Clear();
@@ -173,16 +183,16 @@ void BrokerSession::OnRead(Reactor* reactor, v1::WorkResponse* response) {
     const absl::Duration now = ElapsedNow();
     std::erase_if(tasks, [&](const TaskDelivery& task)
                              ABSL_NO_THREAD_SAFETY_ANALYSIS { return !core_.OnDelivery(task, now, &cancels); });
-    if (response->acknowledged_frame() != 0) core_.OnAcknowledged(response->acknowledged_frame());
     for (const v1::Refusal& refusal : response->refusals()) TakeRefusal(refusal, &cancels);
+    if (response->acknowledged_frame() != 0) core_.OnAcknowledged(response->acknowledged_frame());
     for (TaskId task : ToIds(response->cancelled_task_ids())) {
       if (auto cancel = core_.OnCancelled(task)) cancels.push_back(*cancel);
     }
     if (response->drain() && !std::exchange(asked_to_drain_, true)) {
       LogFor("worker").info("asked to drain running={}", core_.running());
-      core_.Drain();
-      executor_->Clear();
+      DrainLocked();
     }
+    acknowledged_.SignalAll();
     if (core_.NextDeadline() < keeper_wakes_at_) keeper_due_.Signal();
     WriteNext();
     if (core_.draining()) changed_.SignalAll();
@@ -211,8 +221,9 @@ void BrokerSession::TakeRefusal(const v1::Refusal& refusal, std::vector<WorkerCo
   if (refusal.reason() == v1::Refusal::REASON_INVALID) {
     LogFor("worker").error("report refused task={} problem=\"{}\"", refusal.task_id(), refusal.message());
   }
-  if (refusal.reason() != v1::Refusal::REASON_STALE_LEASE) return;
   const TaskId task = TaskId::Parse(refusal.task_id()).value_or(TaskId());
+  const bool start_refused = core_.AwaitsAcknowledgement(task, refusal.fencing_token());
+  if (refusal.reason() != v1::Refusal::REASON_STALE_LEASE && !start_refused) return;
   if (auto cancel = core_.OnStale(task, refusal.fencing_token())) cancels->push_back(*cancel);
 }
 
@@ -229,15 +240,22 @@ void BrokerSession::OnDone(Reactor* reactor, const absl::Status& status) {
     }
     writing_ = false;
     core_.OnDisconnected();
+    if (const std::optional<size_t> limit = MessageMaxIn(status); limit && was_connected) {
+      // An old broker reveals its limit only by ending the stream.
+      ReportLimits limits = core_.limits();
+      limits.message = std::min(limits.message, *limit);
+      core_.SetLimits(limits);
+    }
     if (absl::IsNotFound(status) && !session_id_.empty()) {
       // The session has ended: what we hold was given to others. A new one begins with the next Hello.
       session_id_.clear();
       cancels = core_.OnSessionLost();
+      acknowledged_.SignalAll();
       LogFor("worker").warn("session lost broker={} running={}; beginning a new one", options_.broker, cancels.size());
     }
-    // INTERNAL: an HTTP/2 proxy has reset the stream.
-    const bool is_away = absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status) || absl::IsCancelled(status) ||
-                         absl::IsInternal(status);
+    // OK, UNKNOWN, INTERNAL: a proxy has ended the stream.
+    const bool is_away = absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status) || status.ok() ||
+                         absl::IsUnknown(status) || absl::IsInternal(status);
     const Route::Next next = is_away ? route_->OnFailure(attempt_, status) : Route::Next();
     reconnect_at_ = ElapsedNow() + std::min(core_.NextBackoff(RandomFraction()), next.pause_max);
     const std::string reason(ToStd(status.message()));
@@ -285,9 +303,10 @@ void BrokerSession::Keep() {
       now = ElapsedNow();
       cancels = core_.OnTime(now);
       for (const WorkerCore::Cancel& cancel : cancels) {
-        LogFor("worker").warn("attempt timed out task={}; its handler keeps its slot until it returns",
-                              cancel.task.ToString());
+        LogFor("worker").warn("attempt timed out task={}; cancelling its handler", cancel.task.ToString());
       }
+      HandleStuck(now);
+      if (core_.draining()) changed_.SignalAll();
       if (reactor_ == nullptr && now >= reconnect_at_ && refused_.ok()) Connect();
       if (reactor_ != nullptr && core_.GiveUpHello(now)) reactor_->GiveUp();
       WriteNext();
@@ -296,14 +315,40 @@ void BrokerSession::Keep() {
   }
 }
 
+void BrokerSession::HandleStuck(absl::Duration now) {
+  for (const auto& [task, token] : core_.ReplaceStuck(now)) {
+    LogFor("worker").warn("handler is stuck task={}; replacing its slot", task.ToString());
+    executor_->ReplaceSlot(task, token);
+  }
+  if (!core_.too_many_stuck() || !stuck_error_.ok()) return;
+  stuck_error_ =
+      absl::AbortedError(fmt::format("more handlers are stuck past their run timeout ({}) than max_stuck allows; "
+                                     "restart the process, and make the handlers return when they are cancelled",
+                                     core_.stuck()));
+  LogFor("worker").error("too many stuck handlers stuck={}; draining", core_.stuck());
+  DrainLocked();
+}
+
 // --- the handlers' side ---
+
+void BrokerSession::AwaitRecordedStarts(std::span<const TaskDelivery> tasks) {
+  for (const TaskDelivery& task : tasks) core_.AnnounceStart(task.id, task.fencing_token);
+  WriteNext();
+  for (const TaskDelivery& task : tasks) {
+    while (core_.AwaitsAcknowledgement(task.id, task.fencing_token)) acknowledged_.Wait(mu_);
+  }
+}
 
 std::vector<bool> BrokerSession::OnTurn(std::span<Executor::Ended> ended, std::span<const TaskDelivery> next) {
   std::vector<bool> start;
   start.reserve(next.size());
   MutexLock lock(mu_);
-  const absl::Duration now = ElapsedNow();
+  absl::Duration now = ElapsedNow();
   for (Executor::Ended& run : ended) core_.OnFinish(run.task, run.token, std::move(run.outcome), now, run.ran);
+  if (std::any_of(next.begin(), next.end(), [](const auto& task) { return task.attempt >= task.max_attempts; })) {
+    AwaitRecordedStarts(next);
+    now = ElapsedNow();
+  }
   for (const TaskDelivery& task : next) start.push_back(core_.OnStart(task.id, task.fencing_token, now));
   if (!next.empty() && core_.NextDeadline() < keeper_wakes_at_) keeper_due_.Signal();
   WriteNext();
@@ -334,9 +379,15 @@ void BrokerSession::OnLog(TaskId task, uint64_t token, std::string line) {
 
 void BrokerSession::Drain() {
   MutexLock lock(mu_);
+  DrainLocked();
+}
+
+void BrokerSession::DrainLocked() {
   core_.Drain();
   executor_->Clear();
   WriteNext();
+  acknowledged_.SignalAll();
+  changed_.SignalAll();
 }
 
 bool BrokerSession::WaitUntil(absl::Duration timeout, const std::function<bool()>& done) {
@@ -357,11 +408,12 @@ void BrokerSession::Stop(absl::Duration grace) {
       while (!stopped_) changed_.Wait(mu_);
       return;
     }
-    core_.Drain();
-    executor_->Clear();
-    WriteNext();
-    changed_.SignalAll();
-    if (!WaitUntil(grace, [this]() ABSL_NO_THREAD_SAFETY_ANALYSIS { return core_.running() == 0; })) {
+    DrainLocked();
+    // A worker that stops because of stuck handlers does not wait for them.
+    const auto drained = [this]() ABSL_NO_THREAD_SAFETY_ANALYSIS {
+      return core_.running() == (stuck_error_.ok() ? 0 : core_.stuck());
+    };
+    if (!WaitUntil(grace, drained)) {
       cancels = core_.RunningTasks();
       LogFor("worker").warn("drain grace is over running={}; cancelling them", core_.running());
     }
@@ -407,13 +459,13 @@ void BrokerSession::Stop(absl::Duration grace) {
 
 absl::Status BrokerSession::Wait() {
   MutexLock lock(mu_);
-  while (!stopping_ && refused_.ok() && !(asked_to_drain_ && core_.idle())) changed_.Wait(mu_);
-  return refused_;
+  while (!stopping_ && refused_.ok() && stuck_error_.ok() && !(asked_to_drain_ && core_.idle())) changed_.Wait(mu_);
+  return refused_.ok() ? stuck_error_ : refused_;
 }
 
-int BrokerSession::running() const {
+WorkerHealth BrokerSession::health() const {
   MutexLock lock(mu_);
-  return core_.running();
+  return {.connected = welcomed_, .draining = core_.draining(), .running = core_.running(), .stuck = core_.stuck()};
 }
 
 }  // namespace penstock

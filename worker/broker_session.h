@@ -14,6 +14,7 @@
 #include "common/mutex.h"
 #include "penstock/v1/worker_service.grpc.pb.h"
 #include "worker/executor.h"
+#include "worker/health.h"
 #include "worker/options.h"
 #include "worker/worker_core.h"
 
@@ -23,7 +24,7 @@ namespace penstock {
 //
 // Drives the core from the stream's reactions, the handlers' threads and a keeper thread for what is due by time
 // (renewals, timeouts, connecting again). One mutex guards the core; nothing is called out to under it but the
-// executor's Clear. At most one write is under way, and what gathers meanwhile goes in the next frame.
+// executor's Clear and ReplaceSlot. At most one write is under way, and what gathers meanwhile goes in the next frame.
 class BrokerSession : public Executor::Observer, public std::enable_shared_from_this<BrokerSession> {
  public:
   BrokerSession(const WorkerOptions& options, WorkerCore::Options core_options, std::map<std::string, int> types);
@@ -37,7 +38,7 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   void Stop(absl::Duration grace);
   // See Worker::Wait.
   absl::Status Wait();
-  int running() const;
+  WorkerHealth health() const;
 
   std::vector<bool> OnTurn(std::span<Executor::Ended> ended, std::span<const TaskDelivery> next) override;
   void OnProgress(TaskId task, uint64_t token, double percent, std::string text) override;
@@ -60,6 +61,10 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   // The stream's reactor has been deleted.
   void OnGone();
   void Keep();
+  void DrainLocked() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void HandleStuck(absl::Duration now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  // Blocks until the broker has acknowledged the starts of `tasks`, or they are no longer held.
+  void AwaitRecordedStarts(std::span<const TaskDelivery> tasks) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void CancelAll(const std::vector<WorkerCore::Cancel>& cancels);
   // Waits until `done` or the time is up. Returns done().
   bool WaitUntil(absl::Duration timeout, const std::function<bool()>& done) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
@@ -70,8 +75,9 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   std::shared_ptr<Route> route_;
 
   mutable Mutex mu_;
-  CondVar changed_;     // for Stop and Wait
-  CondVar keeper_due_;  // for the keeper
+  CondVar changed_;       // for Stop and Wait
+  CondVar keeper_due_;    // for the keeper
+  CondVar acknowledged_;  // for AwaitRecordedStarts
   WorkerCore core_ ABSL_GUARDED_BY(mu_);
   std::string session_id_ ABSL_GUARDED_BY(mu_);
   Route::Attempt attempt_ ABSL_GUARDED_BY(mu_);  // of the last stream
@@ -80,7 +86,9 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   bool ended_ ABSL_GUARDED_BY(mu_) = true;  // the reactor takes no more writes
   bool welcomed_ ABSL_GUARDED_BY(mu_) = false;
   bool writing_ ABSL_GUARDED_BY(mu_) = false;
-  absl::Status refused_ ABSL_GUARDED_BY(mu_);  // the broker will not have us, ever
+  bool flushed_ ABSL_GUARDED_BY(mu_) = false;      // the last request was empty
+  absl::Status stuck_error_ ABSL_GUARDED_BY(mu_);  // too many handlers are stuck
+  absl::Status refused_ ABSL_GUARDED_BY(mu_);      // the broker will not have us, ever
   // Why each broker is not connected, as gRPC says it; logged once.
   std::map<std::string, std::string> away_reasons_ ABSL_GUARDED_BY(mu_);
   bool asked_to_drain_ ABSL_GUARDED_BY(mu_) = false;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <system_error>
 #include <thread>
 #include <utility>
@@ -108,6 +109,7 @@ absl::Status TaskContext::Enqueue(std::string queue, std::string type, const goo
 }
 
 absl::Status TaskContext::EnqueueSpec(v1::TaskSpec spec) {
+  if (spec.delay().seconds() < 0 || spec.delay().nanos() < 0) spec.clear_delay();
   AddTrace(CurrentTrace(), spec.mutable_headers());
   AddTrace(TraceOf(task_.headers), spec.mutable_headers());  // when another thread of the handler's calls
   MutexLock lock(shared_->mu);
@@ -147,6 +149,7 @@ struct Executor::Shared : std::enable_shared_from_this<Shared> {
   Crew crew ABSL_GUARDED_BY(mu);
   // Of runs under way.
   absl::flat_hash_map<Key, std::shared_ptr<TaskContext::Shared>> running ABSL_GUARDED_BY(mu);
+  std::set<Key> replaced ABSL_GUARDED_BY(mu);  // runs that hold a thread but no slot
   int free_slots ABSL_GUARDED_BY(mu);
   int sleeping ABSL_GUARDED_BY(mu) = 0;
   bool waking ABSL_GUARDED_BY(mu) = false;  // a thread was called and has not come yet
@@ -207,6 +210,13 @@ void Executor::Cancel(TaskId task, uint64_t token, CancelReason reason) {
   if (stop) stop->request_stop();  // calls the handler's callbacks
 }
 
+void Executor::ReplaceSlot(TaskId task, uint64_t token) {
+  MutexLock lock(shared_->mu);
+  if (!shared_->running.contains({task, token}) || !shared_->replaced.emplace(task, token).second) return;
+  ++shared_->free_slots;
+  if (shared_->CallOne(ElapsedNow())) shared_->changed.Signal();
+}
+
 void Executor::Clear() {
   MutexLock lock(shared_->mu);
   shared_->queue.Clear();
@@ -246,7 +256,7 @@ bool Executor::Shared::CallOne(absl::Duration now) {
   const absl::Duration next = NextTurn(now);
   if (next > now && next >= watched) return false;
   if (sleeping > 0) return waking = true;
-  if (threads < threads_max) StartThread();
+  if (threads < threads_max + static_cast<int>(replaced.size())) StartThread();
   return false;
 }
 
@@ -283,8 +293,10 @@ void Executor::Shared::Work() {
       if (!done.empty()) {
         --busy;
         crew.OnEnd(&member, done.front().ran);
-        free_slots += static_cast<int>(done.size());
-        for (const Ended& run : done) running.erase({run.task, run.token});
+        for (const Ended& run : done) {
+          running.erase({run.task, run.token});
+          if (replaced.erase({run.task, run.token}) == 0) ++free_slots;
+        }
       }
       while (true) {
         if (!stopping && !crew.Suffices(now)) queue.Take(free_slots, now, &next);

@@ -18,7 +18,7 @@ namespace penstock {
 
 // The threads that run handlers. What a handler throws becomes a failed attempt. Of a run that was cancelled only Done
 // counts: everything else becomes Release at the worker's end, Cancelled otherwise. A handler that does not return
-// keeps its thread and the slots of its tasks. Any thread may call it.
+// keeps its thread and the slots of its tasks, until ReplaceSlot. Any thread may call it.
 //
 // A thread takes one task at a time, or the tasks of one batch, whatever waits (worker/run_queue.h): a second one would
 // be stuck behind a long first one while other slots are free. What is cheap is the change from one task to the next:
@@ -39,7 +39,7 @@ class Executor {
   class Observer : public TaskContext::Sink {
    public:
     // A thread ran `ended` (empty: nothing yet) and takes up `next` (empty: nothing waits): one task each, or a
-    // batch's. Takes the outcomes, and returns for each of `next` whether it shall start.
+    // batch's. Takes the outcomes, and returns for each of `next` whether it shall start. May block.
     virtual std::vector<bool> OnTurn(std::span<Ended> ended, std::span<const TaskDelivery> next) = 0;
   };
 
@@ -58,6 +58,8 @@ class Executor {
   void Submit(std::vector<TaskDelivery> tasks);
   // Nothing if that run is not under way.
   void Cancel(TaskId task, uint64_t token, CancelReason reason);
+  // Gives the slot of a stuck run to other tasks. Nothing if that run has ended.
+  void ReplaceSlot(TaskId task, uint64_t token);
   // Drops what has not started; the core has handed it back.
   void Clear();
   // Ends the threads that are not in a handler. Safe twice.

@@ -68,7 +68,7 @@ void SetOutcome(const WorkerCore::OutcomeReport& report, size_t result_max, v1::
       out->mutable_failed()->mutable_error()->set_message(outcome.error().message);
       out->mutable_failed()->mutable_error()->set_detail(outcome.error().detail);
       out->mutable_failed()->set_reject(outcome.kind() == Outcome::Kind::kReject);
-      if (outcome.delay() >= absl::ZeroDuration()) {
+      if (outcome.delay() != -absl::InfiniteDuration()) {
         SetProto(DelayOf(outcome), out->mutable_failed()->mutable_retry_after());
         out->mutable_failed()->set_cool(CoolOf(outcome));
       }
@@ -147,6 +147,7 @@ ReportLimits ToLimits(const v1::Welcome& welcome, ReportLimits before) {
   take(welcome.max_log_line_bytes(), &before.log_line);
   if (welcome.has_max_log_bytes()) before.log = welcome.max_log_bytes();
   take(welcome.max_checkpoint_bytes(), &before.checkpoint);
+  take(welcome.max_message_bytes(), &before.message);
   return before;
 }
 

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "fmt/format.h"
+#include "worker/exception_message.h"
 
 namespace penstock {
 namespace {
@@ -23,10 +24,10 @@ Outcome OutcomeOfThrown() {
   const std::string name = readable != nullptr ? readable.get() : type != nullptr ? type->name() : "unknown exception";
   try {
     throw;
-  } catch (const std::exception& error) {
-    return Outcome::Retry({name, error.what(), ""});
+  } catch (const absl::Status& status) {
+    return Outcome::Retry({name, status.ToString(), ""});
   } catch (...) {
-    return Outcome::Retry({name, "the handler threw something that is no std::exception", ""});
+    return Outcome::Retry({name, internal::ExceptionMessage(std::current_exception()), ""});
   }
 }
 

@@ -6,27 +6,26 @@
 #include <utility>
 
 #include "nlohmann/json.hpp"
+#include "worker/json_codec.h"
 #include "worker/worker.h"
 
 namespace penstock {
 
 // JSON in and out: `handler` is called with (TaskContext&, const nlohmann::json&) and returns
 // absl::StatusOr<nlohmann::json> or OutcomeOr<nlohmann::json>. A payload that is no JSON is rejected with the parser's
-// message. In a header of its own, so that only who uses it needs the library.
+// message. Empty and null payloads arrive as an empty object. In a header of its own, so that only who uses it needs
+// the library.
 template <class Handler>
 void RegisterJson(Worker& worker, std::string type, Handler handler, HandlerOptions options = {}) {
   worker.RegisterRaw(
       std::move(type),
       [handler = std::move(handler)](TaskContext& context, std::string_view payload) -> Outcome {
         nlohmann::json request;
-        try {
-          request = nlohmann::json::parse(payload);
-        } catch (const nlohmann::json::parse_error& error) {
-          return Outcome::Reject({"payload", error.what(), ""});
+        if (std::string problem = internal::DecodeJsonPayload(payload, &request); !problem.empty()) {
+          return Outcome::Reject({"payload", std::move(problem), ""});
         }
         OutcomeOr<nlohmann::json> response = handler(context, std::as_const(request));
-        return std::move(response).ToOutcome(
-            [](const nlohmann::json& answer) { return Outcome::Done(answer.dump(), "application/json"); });
+        return std::move(response).ToOutcome(&internal::EncodeJsonResult);
       },
       options);
 }
@@ -36,20 +35,10 @@ void RegisterJson(Worker& worker, std::string type, Handler handler, HandlerOpti
 // payload that is no JSON is rejected by itself; the handler sees the others.
 template <class Handler>
 void RegisterBatchJson(Worker& worker, std::string type, Handler handler, BatchOptions options = {}) {
-  worker.RegisterRawBatch(
-      std::move(type),
-      Worker::BatchOf<nlohmann::json, nlohmann::json>(
-          std::move(handler),
-          [](std::string_view payload, nlohmann::json* request) -> std::string {
-            try {
-              *request = nlohmann::json::parse(payload);
-            } catch (const nlohmann::json::parse_error& error) {
-              return error.what();
-            }
-            return "";
-          },
-          [](const nlohmann::json& response) { return Outcome::Done(response.dump(), "application/json"); }),
-      options);
+  worker.RegisterRawBatch(std::move(type),
+                          Worker::BatchOf<nlohmann::json, nlohmann::json>(
+                              std::move(handler), &internal::DecodeJsonPayload, &internal::EncodeJsonResult),
+                          options);
 }
 
 }  // namespace penstock

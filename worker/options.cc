@@ -39,13 +39,13 @@ absl::Status WorkerOptions::Validate() const {
   }
   if (concurrency < 1 || concurrency > kConcurrencyMax) return InvalidField("concurrency", "must be 1 to 10,000");
   if (prefetch < -1 || prefetch > 64) return InvalidField("prefetch", "must be 0 to 64, or -1");
+  if (max_stuck < -1 || max_stuck > kConcurrencyMax) return InvalidField("max_stuck", "must be 0 to 10,000, or -1");
   if (lease < absl::Seconds(2) || lease > absl::Hours(12)) return InvalidField("lease", "must be 2 s to 12 h");
   if (drain_grace < absl::ZeroDuration()) return InvalidField("drain_grace", "must not be negative");
   if (reconnect_min < absl::Milliseconds(1) || reconnect_max < reconnect_min) {
     return InvalidField("reconnect_max", "must be at least reconnect_min, which must be at least 1 ms");
   }
   if (cert_file.empty() != key_file.empty()) return InvalidField("cert_file", "set cert_file and key_file, or neither");
-  if (ca_file.empty() && !cert_file.empty()) return InvalidField("ca_file", "is needed with cert_file");
   if (version.size() > 256 || !IsUtf8(version)) return InvalidField("version", "must be at most 256 bytes of UTF-8");
   return absl::OkStatus();
 }

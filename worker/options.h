@@ -2,17 +2,19 @@
 #define PENSTOCK_WORKER_OPTIONS_H_
 
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "client/default_endpoint.h"
 
 namespace penstock {
 
 struct WorkerOptions {
   // host:port of the broker, or of all brokers of a cluster with commas between them.
-  std::string broker = "127.0.0.1:7420";
+  std::string broker = DefaultEndpoint();
   // Shown to operators, 1 to 256 bytes. Default: the program's name @ the machine's.
   std::string name = {};
   // The queues that tasks are taken from: 1 to 1,000. They need not exist. Required.
@@ -26,8 +28,8 @@ struct WorkerOptions {
   int concurrency = 8;
   // Tasks taken beyond the free slots, so that a slot need not wait for the broker. 0 to 64; -1: as many as slots (at
   // most 64) or as the largest batch, and while tasks are short as many as this worker finishes in 25 ms, or in two
-  // round trips to a slow broker (at most 1,000 with those that run); what then waits for longer than 1 s goes back. 0
-  // for long tasks that another worker might start sooner.
+  // round trips to a slow broker (at most 1,000 with those that run); a task that has not started after 1 s goes back.
+  // With an explicit value, prefetched tasks stay until they start.
   int prefetch = -1;
   // How long the broker waits for a silent worker before others get its tasks. 2 s to 12 h. The runtime renews by
   // itself, however long handlers run.
@@ -47,6 +49,11 @@ struct WorkerOptions {
   // As in ClientOptions.
   std::string token = {};
   std::string token_file = {};
+  std::string server_name = {};
+  std::optional<bool> tls = {};
+  // How many slots are replaced whose handlers still run 1 s after their attempt has timed out. With one more stuck
+  // handler the worker drains, and Run and Wait return Aborted. 0 to 10,000; -1: the concurrency.
+  int max_stuck = -1;
 
   // InvalidArgument names the first field that is wrong.
   absl::Status Validate() const;

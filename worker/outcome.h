@@ -89,7 +89,7 @@ class Outcome {
   const std::string& result() const { return result_; }
   const std::string& content_type() const { return content_type_; }
   const HandlerError& error() const { return error_; }
-  // Negative: none.
+  // Minus infinity: none. Any other negative delay means now.
   absl::Duration delay() const { return delay_; }
   CoolScope cool() const { return cool_; }
   // What the handler enqueued with its completion (TaskContext::Enqueue); null: nothing.

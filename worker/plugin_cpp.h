@@ -34,6 +34,7 @@
 #include <utility>
 #include <vector>
 
+#include "worker/exception_message.h"
 #include "worker/plugin.h"
 
 namespace penstock::plugin {
@@ -237,9 +238,9 @@ class Registry {
       Task view(*task, *run);
       (*static_cast<Handler*>(user_data))(view).Tell(*run);
     } catch (const std::exception& error) {
-      Outcome::Retry(TypeName(error), error.what()).Tell(*run);
+      Outcome::Retry(TypeName(error), internal::ExceptionMessage(std::current_exception())).Tell(*run);
     } catch (...) {
-      Outcome::Retry("exception", "the handler threw something that is not a std::exception").Tell(*run);
+      Outcome::Retry("exception", internal::ExceptionMessage(std::current_exception())).Tell(*run);
     }
   }
 
@@ -262,9 +263,9 @@ class Registry {
       }
       for (size_t i = 0; i < count; ++i) outcomes[i].Tell(*runs[i]);
     } catch (const std::exception& error) {
-      fail(Outcome::Retry(TypeName(error), error.what()));
+      fail(Outcome::Retry(TypeName(error), internal::ExceptionMessage(std::current_exception())));
     } catch (...) {
-      fail(Outcome::Retry("exception", "the handler threw something that is not a std::exception"));
+      fail(Outcome::Retry("exception", internal::ExceptionMessage(std::current_exception())));
     }
   }
 

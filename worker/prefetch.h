@@ -40,7 +40,6 @@ class Prefetch {
   // The guess was wrong: tasks wait here for long.
   void Reset() { value_ = least_; }
 
-  int least() const { return least_; }
   int value() const { return value_; }
 
  private:

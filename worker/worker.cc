@@ -54,8 +54,15 @@ constexpr int kTasksMax = 1'000;
 // signal mask, and programs that handlers start must not inherit a changed one.
 std::atomic<int> signal_pipe = -1;
 std::atomic<int> signal_count = 0;
+std::atomic<pid_t> signal_owner = 0;
 
 void OnSignal(int number) {
+  if (getpid() != signal_owner) {
+    // A handler has forked. The child's signal must end the child, not drain the worker through the shared pipe.
+    signal(number, SIG_DFL);
+    raise(number);
+    return;
+  }
   const int saved = errno;
   if (signal_count.fetch_add(1) > 0) _exit(128 + number);  // the second does not wait for handlers
   const char byte = static_cast<char>(number);
@@ -141,6 +148,8 @@ absl::Status Worker::Start() {
     }
   }
   core.prefetch_most = options.prefetch >= 0 ? core.prefetch : std::max(core.prefetch, kTasksMax - options.concurrency);
+  core.release_prefetched = options.prefetch < 0;
+  core.max_stuck = options.max_stuck >= 0 ? options.max_stuck : options.concurrency;
   core.lease = options.lease;
   core.reconnect_min = options.reconnect_min;
   core.reconnect_max = options.reconnect_max;
@@ -165,7 +174,9 @@ void Worker::Stop() {
 
 absl::Status Worker::Wait() { return parts_->started ? parts_->session->Wait() : absl::OkStatus(); }
 
-int Worker::running() const { return parts_->started ? parts_->session->running() : 0; }
+int Worker::running() const { return health().running; }
+
+WorkerHealth Worker::health() const { return parts_->started ? parts_->session->health() : WorkerHealth(); }
 
 absl::Status Worker::Run() {
   int ends[2];
@@ -177,6 +188,7 @@ absl::Status Worker::Run() {
     return absl::FailedPreconditionError("another worker of this process is in Run; use Start, Wait and Stop");
   }
   signal_count = 0;
+  signal_owner = getpid();
   struct sigaction action = {}, before_term = {}, before_int = {};
   action.sa_handler = OnSignal;
   sigemptyset(&action.sa_mask);

@@ -11,6 +11,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "worker/handler.h"
+#include "worker/health.h"
 #include "worker/options.h"
 #include "worker/outcome.h"
 #include "worker/task_context.h"
@@ -46,7 +47,7 @@ class Worker {
         std::move(type),
         [handler = std::move(handler)](TaskContext& context, std::string_view payload) -> Outcome {
           Request request;
-          if (!request.ParseFromArray(payload.data(), static_cast<int>(payload.size()))) {
+          if (!ParseMessage(payload, &request)) {
             return Outcome::Reject({"payload", "the payload is not a " + request.GetTypeName(), ""});
           }
           OutcomeOr<Response> response = handler(context, std::as_const(request));
@@ -67,7 +68,7 @@ class Worker {
                      BatchOf<Request, Response>(
                          std::move(handler),
                          [](std::string_view payload, Request* request) -> std::string {
-                           if (request->ParseFromArray(payload.data(), static_cast<int>(payload.size()))) return "";
+                           if (ParseMessage(payload, request)) return "";
                            return "the payload is not a " + request->GetTypeName();
                          },
                          &Worker::DoneWith<Response>),
@@ -94,14 +95,27 @@ class Worker {
   void Stop();
   // Waits until an operator drained the worker and it is empty, or Stop was called: OK. Or until the broker refused it
   // for good (a name is wrong, no permission, no such service): why; the worker does not connect again then.
+  // Aborted: more than max_stuck handlers are stuck, and the worker is draining; call Stop and restart the process.
   absl::Status Wait();
 
   // Tasks whose handlers run right now.
   int running() const;
+  // Any thread.
+  WorkerHealth health() const;
 
  private:
+  template <class Request>
+  static bool ParseMessage(std::string_view payload, Request* request) {
+    // Other languages send these for "no arguments". Neither is valid Protobuf.
+    if (payload == "null" || payload == "{}") payload = "";
+    return request->ParseFromArray(payload.data(), static_cast<int>(payload.size()));
+  }
   template <class Response>
   static Outcome DoneWith(const Response& response) {
+    if (!response.IsInitialized()) {
+      return Outcome::Reject(
+          {"result", "the result lacks required fields: " + response.InitializationErrorString(), ""});
+    }
     return Outcome::Done(response.SerializeAsString(), "application/x-protobuf");
   }
 

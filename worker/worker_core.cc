@@ -29,9 +29,19 @@ constexpr absl::Duration kPauseWithTasks = absl::Milliseconds(500);
 // What one more part of a frame takes besides its texts.
 constexpr size_t kPartBytes = 64;
 
+constexpr size_t kListEntryBytes = 32;  // a start or a stuck task
+// A handler that honors its cancellation has returned within this time.
+constexpr absl::Duration kStuckGrace = absl::Seconds(1);
+constexpr size_t kContentTypeMax = 128;
+
+// An upper bound of the encoded size.
 size_t SizeOf(const Outcome& outcome) {
-  return kPartBytes + outcome.result().size() + outcome.error().message.size() + outcome.error().detail.size() +
-         (outcome.follow_ups() == nullptr ? 0 : outcome.follow_ups()->bytes);
+  constexpr size_t kTagAndLength = 5;
+  const HandlerError& error = outcome.error();
+  const FollowUps* const follow_ups = outcome.follow_ups();
+  return 2 * kPartBytes + outcome.result().size() + outcome.content_type().size() + error.type.size() +
+         error.message.size() + error.detail.size() +
+         (follow_ups == nullptr ? 0 : follow_ups->bytes + kTagAndLength * follow_ups->tasks.size());
 }
 
 }  // namespace
@@ -55,7 +65,7 @@ std::vector<WorkerCore::HeldTask> WorkerCore::Held() const {
   };
   for (const auto& [frame, reports] : unacknowledged_) std::for_each(reports.begin(), reports.end(), add);
   std::for_each(pending_.begin(), pending_.end(), add);
-  for (const auto& [id, task] : tasks_) held[id] = {id, task.token, task.started};
+  for (const auto& [id, task] : tasks_) held[id] = {id, task.token, task.started || task.announced};
   std::vector<HeldTask> list;
   for (const auto& [id, task] : held) list.push_back(task);
   return list;
@@ -99,7 +109,11 @@ std::vector<WorkerCore::Cancel> WorkerCore::OnWelcome(bool resumed, absl::Durati
     ProgressReport& report = ReportOf(id, task);
     if (!task.checkpoint.empty()) report.checkpoint = task.checkpoint;
   }
-  stuck_changed_ = std::any_of(given_up_.begin(), given_up_.end(), [](const auto& run) { return run.second.stuck; });
+  stuck_changed_ = stuck() > 0;
+  for (auto& [lease_key, frame] : announced_) {
+    if (std::exchange(frame, 0) != 0) starts_.push_back(lease_key);
+    starts_due_ = now;
+  }
   for (TaskId id : cancelled) {
     if (auto cancel = OnCancelled(id)) cancels.push_back(*cancel);
   }
@@ -145,7 +159,8 @@ bool WorkerCore::OnDelivery(const TaskDelivery& task, absl::Duration now, std::v
   state.token = task.fencing_token;
   state.type = task.type;
   state.run_timeout = task.run_timeout;
-  if (draining_) {  // it was on its way
+  // Credit cannot be taken back, so tasks still arrive that the worker no longer wants.
+  if (draining_ || (prefetch_suspended_ && Load() >= options_.concurrency)) {
     Report(task.id, state, Outcome::Release(), absl::ZeroDuration());
     return false;
   }
@@ -158,6 +173,7 @@ bool WorkerCore::OnDelivery(const TaskDelivery& task, absl::Duration now, std::v
 
 void WorkerCore::OnAcknowledged(uint64_t frame) {
   while (!unacknowledged_.empty() && unacknowledged_.front().first <= frame) unacknowledged_.pop_front();
+  std::erase_if(announced_, [frame](const auto& start) { return start.second != 0 && start.second <= frame; });
 }
 
 std::optional<WorkerCore::Cancel> WorkerCore::OnStale(TaskId id, uint64_t token) {
@@ -187,6 +203,14 @@ std::optional<WorkerCore::Cancel> WorkerCore::OnCancelled(TaskId id) {
 
 // --- from the handlers ---
 
+void WorkerCore::AnnounceStart(TaskId id, uint64_t token) {
+  Task* task = Find(id, token);
+  if (task == nullptr || std::exchange(task->announced, true)) return;
+  announced_[{id, token}] = 0;
+  starts_.emplace_back(id, token);
+  starts_due_ = absl::ZeroDuration();
+}
+
 bool WorkerCore::OnStart(TaskId id, uint64_t token, absl::Duration now) {
   Task* task = Find(id, token);
   if (task == nullptr || task->started) return false;
@@ -197,8 +221,10 @@ bool WorkerCore::OnStart(TaskId id, uint64_t token, absl::Duration now) {
     task->deadline = now + task->run_timeout;
     deadlines_.emplace(task->deadline, id);
   }
-  if (starts_.empty()) starts_due_ = short_runs_ >= kShortRuns ? now + kStartWait : now;
-  starts_.emplace_back(id, token);
+  if (!task->announced) {
+    if (starts_.empty()) starts_due_ = short_runs_ >= kShortRuns ? now + kStartWait : now;
+    starts_.emplace_back(id, token);
+  }
   TrimWaiting();
   return true;
 }
@@ -209,6 +235,7 @@ void WorkerCore::OnFinish(TaskId id, uint64_t token, Outcome outcome, absl::Dura
     --running_;
     task->start = std::max(task->start, now - ran);
     short_runs_ = now - task->start < kShortRun ? std::min(short_runs_ + 1, kShortRuns) : 0;
+    if (now - task->start < kWaitMax) prefetch_suspended_ = false;
     if (task->timed_out && outcome.kind() != Outcome::Kind::kDone) outcome = TimedOut(*task);
     Report(id, *task, std::move(outcome), now);
     task->started = false;  // its handler holds no slot any more
@@ -218,7 +245,11 @@ void WorkerCore::OnFinish(TaskId id, uint64_t token, Outcome outcome, absl::Dura
   auto run = given_up_.find({id, token});
   if (run == given_up_.end()) return;
   --running_;
-  FreeSlot(run->second.type);
+  if (run->second.replaced) {
+    --replaced_;
+  } else {
+    FreeSlot(run->second.type);
+  }
   stuck_changed_ |= run->second.stuck;
   credit_due_ = true;
   given_up_.erase(run);
@@ -241,8 +272,9 @@ void WorkerCore::Drop(TaskId id, bool stuck) {
   auto found = tasks_.find(id);
   Task& task = found->second;
   if (task.deadline != absl::InfiniteDuration()) deadlines_.erase({task.deadline, id});
+  if (task.announced) announced_.erase({id, task.token});
   if (task.started) {
-    given_up_[{id, task.token}] = {std::move(task.type), stuck};
+    given_up_[{id, task.token}] = {std::move(task.type), stuck, task.deadline};
     stuck_changed_ |= stuck;
   } else {
     FreeSlot(task.type);
@@ -272,11 +304,12 @@ void WorkerCore::OnProgress(TaskId id, uint64_t token, double percent, std::stri
 }
 
 absl::Status WorkerCore::OnCheckpoint(TaskId id, uint64_t token, std::string checkpoint) {
-  if (checkpoint.size() > limits_.checkpoint) {
+  if (checkpoint.size() > CheckpointMax()) {
     return InvalidField("checkpoint",
-                        fmt::format("must be at most {} bytes (the broker's limits.checkpoint), has {}; store it "
+                        fmt::format("must be at most {} bytes (the broker's limits.{}), has {}; store it "
                                     "elsewhere and save where",
-                                    limits_.checkpoint, checkpoint.size()));
+                                    CheckpointMax(), CheckpointMax() < limits_.checkpoint ? "message" : "checkpoint",
+                                    checkpoint.size()));
   }
   if (Task* task = Find(id, token); task != nullptr) {
     task->checkpoint = std::move(checkpoint);
@@ -304,7 +337,7 @@ std::vector<WorkerCore::Cancel> WorkerCore::OnTime(absl::Duration now) {
     const TaskId id = deadlines_.begin()->second;
     deadlines_.erase(deadlines_.begin());
     Task& task = tasks_.find(id)->second;
-    task.deadline = absl::InfiniteDuration();
+    task.deadline = now;
     if (!std::exchange(task.timed_out, true)) {
       cancels.push_back({id, task.token, CancelReason::kTimeout});
       if (const auto grace = options_.end_graces.find(task.type); grace != options_.end_graces.end()) {
@@ -320,6 +353,30 @@ std::vector<WorkerCore::Cancel> WorkerCore::OnTime(absl::Duration now) {
   return cancels;
 }
 
+std::vector<WorkerCore::LeaseKey> WorkerCore::ReplaceStuck(absl::Duration now) {
+  std::vector<LeaseKey> replaced;
+  for (auto& [key, run] : given_up_) {
+    if (run.replaced || now < run.deadline + kStuckGrace) continue;
+    // A handler that lost its lease has not been reported yet.
+    stuck_changed_ |= !std::exchange(run.stuck, true);
+    if (replaced_ >= options_.max_stuck) {
+      too_many_stuck_ = true;
+      continue;
+    }
+    run.replaced = true;
+    ++replaced_;
+    FreeSlot(run.type);
+    credit_due_ = true;
+    replaced.push_back(key);
+  }
+  return replaced;
+}
+
+int WorkerCore::stuck() const {
+  return static_cast<int>(
+      std::count_if(given_up_.begin(), given_up_.end(), [](const auto& run) { return run.second.stuck; }));
+}
+
 Outcome WorkerCore::TimedOut(const Task& task) {
   return Outcome::Retry(
       {"timeout",
@@ -327,29 +384,29 @@ Outcome WorkerCore::TimedOut(const Task& task) {
        ""});
 }
 
+bool WorkerCore::IsWaiting(const Waiting& waiting) {
+  const Task* task = Find(waiting.task, waiting.token);
+  return task != nullptr && !task->started && !task->announced;
+}
+
 void WorkerCore::TrimWaiting() {
-  while (!waiting_.empty()) {
-    const Task* task = Find(waiting_.front().task, waiting_.front().token);
-    if (task != nullptr && !task->started) break;
-    waiting_.pop_front();
-  }
+  while (!waiting_.empty() && !IsWaiting(waiting_.front())) waiting_.pop_front();
   // One that waits for company may stand at the front for long, while others behind it come and go.
   if (waiting_.size() > 2 * tasks_.size() + 64) ForgetStarted();
 }
 
 void WorkerCore::ForgetStarted() {
-  std::erase_if(waiting_, [&](const Waiting& waiting) {
-    const Task* task = Find(waiting.task, waiting.token);
-    return task == nullptr || task->started;
-  });
+  std::erase_if(waiting_, [&](const Waiting& waiting) { return !IsWaiting(waiting); });
 }
 
 void WorkerCore::HandBackSurplus(absl::Duration now) {
   TrimWaiting();
-  if (waiting_.empty() || now - waiting_.front().since < kWaitMax) return;
+  const auto overdue = [&](const Waiting& waiting) { return now - waiting.since >= kWaitMax && IsWaiting(waiting); };
+  if (!HasSurplus() || std::none_of(waiting_.begin(), waiting_.end(), overdue)) return;
   prefetch_.Reset();
+  prefetch_suspended_ = true;
   ForgetStarted();
-  while (static_cast<int>(waiting_.size()) > prefetch_.least()) {
+  while (HasSurplus()) {
     const TaskId id = waiting_.back().task;
     waiting_.pop_back();
     Report(id, tasks_[id], Outcome::Release(), now);
@@ -361,8 +418,7 @@ absl::Duration WorkerCore::NextDeadline() const {
   absl::Duration next = connected_ ? last_sent_ + lease_ / 3 : absl::InfiniteDuration();
   if (!deadlines_.empty()) next = std::min(next, deadlines_.begin()->first);
   if (!starts_.empty() && connected_) next = std::min(next, starts_due_);
-  // What it may hold for long needs no look.
-  if (static_cast<int>(waiting_.size()) > prefetch_.least()) next = std::min(next, waiting_.front().since + kWaitMax);
+  if (HasSurplus()) next = std::min(next, waiting_.front().since + kWaitMax);
   return next;
 }
 
@@ -414,8 +470,7 @@ size_t WorkerCore::unconfirmed() const {
 
 int WorkerCore::FreeCredit() const {
   if (draining_) return 0;
-  return std::clamp(Capacity() - static_cast<int>(tasks_.size() + given_up_.size()) - outstanding_credit_, 0,
-                    kCreditMax);
+  return std::clamp(Capacity() - Load() - outstanding_credit_, 0, kCreditMax);
 }
 
 bool WorkerCore::WantsFrame(absl::Duration now) const {
@@ -434,66 +489,125 @@ WorkerCore::Frame WorkerCore::BuildFrame(absl::Duration now, size_t bytes) {
   prefetch_.OnCredit(outstanding_credit_, frame.credit, now);
   outstanding_credit_ += frame.credit;
   credit_due_ = false;
-  if (!draining_) {
-    for (const auto& [type, limit] : options_.type_limits) {
-      const int room = limit - held_types_[type] - outstanding_types_[type];
-      if (room <= 0) continue;
-      frame.type_credits.emplace_back(type, room);
-      outstanding_types_[type] += room;
-    }
-  }
+  size_t size = 0;
+  TakeStuck(&size, &frame);
+  TakeTypeCredits(&size, &frame);
+  TakeStarts(&size, &frame);
   // An outcome that is larger than a frame shall be one message that the broker takes, with what goes before it.
   const size_t room = !pending_.empty() && SizeOf(pending_.front().outcome) > bytes ? bytes / 4 : bytes;
-  size_t size = 0;
   TakeReports(room, &size, &frame);
-  if (!pending_.empty() && size < room) {
-    frame.number = next_frame_++;
-    auto& sent = unacknowledged_.emplace_back(frame.number, std::deque<OutcomeReport>()).second;
-    while (!pending_.empty()) {
-      size += SizeOf(pending_.front().outcome);
-      if (size > bytes && !sent.empty()) break;  // one at least, however large
-      sent.push_back(std::move(pending_.front()));
-      pending_.pop_front();
-      frame.outcomes.push_back(&sent.back());
-    }
-  }
-  for (const auto& [id, token] : starts_) {
-    // What has ended meanwhile tells its start with its outcome.
-    if (Find(id, token) != nullptr) frame.starts.emplace_back(id, token);
-  }
-  starts_.clear();
-  frame.stuck_changed = std::exchange(stuck_changed_, false);
-  if (frame.stuck_changed) {
-    for (const auto& [key, run] : given_up_) {
-      if (run.stuck) frame.stuck.push_back(key.first);
-    }
-    std::sort(frame.stuck.begin(), frame.stuck.end());
-    frame.stuck.erase(std::unique(frame.stuck.begin(), frame.stuck.end()), frame.stuck.end());
-  }
+  if (size < room && progress_.empty() && logs_.empty()) TakeOutcomes(bytes, &size, &frame);
+  if (frame.number != 0) ++next_frame_;
   frame.draining = draining_;
   draining_told_ = draining_;
   return frame;
+}
+
+size_t WorkerCore::MessageRoom() const { return limits_.message - kPartBytes; }
+
+size_t WorkerCore::CheckpointMax() const {
+  return std::min(limits_.checkpoint, MessageRoom() - kPartBytes - kProgressTextMax);
+}
+
+bool WorkerCore::Reserve(size_t part, size_t* size) const {
+  if (*size > 0 && *size + part > MessageRoom()) return false;
+  *size += part;
+  return true;
+}
+
+void WorkerCore::TakeStuck(size_t* size, Frame* frame) {
+  frame->stuck_changed = std::exchange(stuck_changed_, false);
+  if (!frame->stuck_changed) return;
+  for (const auto& [key, run] : given_up_) {
+    if (run.stuck && Reserve(kListEntryBytes, size)) frame->stuck.push_back(key.first);
+  }
+  std::sort(frame->stuck.begin(), frame->stuck.end());
+}
+
+void WorkerCore::TakeTypeCredits(size_t* size, Frame* frame) {
+  if (draining_) return;
+  for (const auto& [type, limit] : options_.type_limits) {
+    const int room = limit - held_types_[type] - outstanding_types_[type];
+    if (room <= 0) continue;
+    if (!Reserve(kListEntryBytes + type.size(), size)) {
+      credit_due_ = true;
+      return;
+    }
+    frame->type_credits.emplace_back(type, room);
+    outstanding_types_[type] += room;
+  }
+}
+
+void WorkerCore::TakeStarts(size_t* size, Frame* frame) {
+  auto start = starts_.begin();
+  for (; start != starts_.end(); ++start) {
+    // What has ended meanwhile tells its start with its outcome.
+    if (Find(start->first, start->second) == nullptr) continue;
+    if (!Reserve(kListEntryBytes, size)) break;
+    frame->starts.push_back(*start);
+    if (const auto announced = announced_.find(*start); announced != announced_.end()) {
+      announced->second = frame->number = next_frame_;
+    }
+  }
+  starts_.erase(starts_.begin(), start);
+}
+
+void WorkerCore::MakeSendable(Outcome* outcome) const {
+  if (outcome->content_type().size() > kContentTypeMax) {
+    *outcome = Outcome::Reject(
+        {"result", fmt::format("the result's content_type must be at most {} bytes", kContentTypeMax), ""});
+  }
+  const size_t size = SizeOf(*outcome);
+  // FillRequest replaces a result that exceeds limits.result.
+  if (size <= MessageRoom() || outcome->result().size() > limits_.result) return;
+  if (outcome->kind() != Outcome::Kind::kDone) return outcome->CleanTexts(kErrorTypeMax, MessageRoom() / 2);
+  *outcome = Outcome::Reject({"outcome too large",
+                              fmt::format("the result and follow-up tasks need {} bytes, but the broker's "
+                                          "limits.message is {}; make them smaller or raise the limit",
+                                          size + kPartBytes, limits_.message),
+                              ""});
+}
+
+void WorkerCore::TakeOutcomes(size_t bytes, size_t* size, Frame* frame) {
+  while (!pending_.empty()) {
+    MakeSendable(&pending_.front().outcome);
+    const bool first = frame->outcomes.empty();
+    if (!Reserve(SizeOf(pending_.front().outcome), size) || (*size > bytes && !first)) return;
+    if (first) {
+      frame->number = next_frame_;
+      unacknowledged_.emplace_back(frame->number, std::deque<OutcomeReport>());
+    }
+    frame->outcomes.push_back(&unacknowledged_.back().second.emplace_back(std::move(pending_.front())));
+    pending_.pop_front();
+  }
 }
 
 // A task's words go before its outcome: after it they would not count. So outcomes wait while words do not fit.
 void WorkerCore::TakeReports(size_t bytes, size_t* size, Frame* frame) {
   while (!progress_.empty() && *size < bytes) {
     auto first = progress_.begin();
-    const ProgressReport& report = first->second;
-    *size += kPartBytes + report.text.size() + (report.checkpoint ? report.checkpoint->size() : 0);
+    ProgressReport& report = first->second;
+    if (report.checkpoint && report.checkpoint->size() > CheckpointMax()) {
+      // The limit has shrunk since the checkpoint was saved.
+      report.checkpoint.reset();
+      report.text = "checkpoint not saved: it exceeds the broker's limits.checkpoint or limits.message";
+    }
+    if (!Reserve(kPartBytes + report.text.size() + (report.checkpoint ? report.checkpoint->size() : 0), size)) return;
     frame->progress.push_back(std::move(first->second));
     progress_.erase(first);
   }
   while (!logs_.empty() && *size < bytes) {
     auto first = logs_.begin();
     LogReport& report = first->second;
-    LogReport& part = frame->logs.emplace_back();
-    part = {report.task, report.token, {}};
+    LogReport part = {report.task, report.token, {}};
     auto line = report.lines.begin();
     for (; line != report.lines.end() && *size < bytes; ++line) {
-      *size += kPartBytes + line->second.size();
+      if (kPartBytes + line->second.size() > MessageRoom()) CleanText(MessageRoom() - kPartBytes, &line->second);
+      if (!Reserve(kPartBytes + line->second.size(), size)) break;
       part.lines.push_back(std::move(*line));
     }
+    if (part.lines.empty()) return;
+    frame->logs.push_back(std::move(part));
     report.lines.erase(report.lines.begin(), line);
     if (report.lines.empty()) logs_.erase(first);
   }

@@ -27,10 +27,12 @@ namespace penstock {
 //
 // A task is one of ours from its delivery until its outcome is decided. Decided means told: the outcome is pending,
 // then sent, then acknowledged. A handler that is still in it by then (its time was up, its lease is lost, the worker
-// ended) is given up: it keeps its slot until it returns, and what it returns is nobody's business. Meanwhile the same
-// task may come again under a newer lease.
+// ended) is given up: it keeps its slot until it returns or is found stuck, and what it returns is nobody's business.
+// Meanwhile the same task may come again under a newer lease.
 class WorkerCore {
  public:
+  using LeaseKey = std::pair<TaskId, uint64_t>;
+
   struct Options {
     int concurrency = 8;
     int prefetch = 8;       // at least
@@ -43,6 +45,8 @@ class WorkerCore {
     std::map<std::string, absl::Duration> batch_waits;
     // Types whose attempts fail when their handler has ended, or so long after the run timeout (HandlerOptions).
     std::map<std::string, absl::Duration> end_graces;
+    bool release_prefetched = true;  // tasks that wait long for a slot go back
+    int max_stuck = 8;
   };
 
   // One outcome on its way.
@@ -128,6 +132,12 @@ class WorkerCore {
   std::optional<Cancel> OnCancelled(TaskId task);
 
   // --- from the handlers ---
+  // Before OnStart of a last attempt: sends its start in a numbered frame. If the handler ran before the broker has
+  // recorded the start, and crashed the process, the task would run once too often.
+  void AnnounceStart(TaskId task, uint64_t token);
+  // False once that frame is acknowledged, or the task is no longer held.
+  bool AwaitsAcknowledgement(TaskId task, uint64_t token) const { return announced_.contains({task, token}); }
+  bool has_announced_starts() const { return !announced_.empty(); }
   // False: it shall not start (handed back, lost).
   bool OnStart(TaskId task, uint64_t token, absl::Duration now);
   // The handler returned: its slot is free.
@@ -143,6 +153,10 @@ class WorkerCore {
   // Attempts whose time is up fail, at once or after their type's end_grace; their handlers keep their slots. Tasks
   // that were taken ahead because others were short, and wait for long now, go back. Returns whom to cancel.
   std::vector<Cancel> OnTime(absl::Duration now);
+  // Returns the runs that have just proved stuck, and whose slots are replaced.
+  std::vector<LeaseKey> ReplaceStuck(absl::Duration now);
+  // A handler was stuck beyond the max_stuck replaced ones.
+  bool too_many_stuck() const { return too_many_stuck_; }
   // When OnTime or BuildFrame next has something to do of itself.
   absl::Duration NextDeadline() const;
 
@@ -156,12 +170,15 @@ class WorkerCore {
 
   // Something is to be told, or the lease wants renewing.
   bool WantsFrame(absl::Duration now) const;
-  // What there is to tell: about `bytes`, or one outcome, however large, with a quarter of them.
+  // What there is to tell: about `bytes`, or one outcome, however large, with a quarter of them. Never more than
+  // limits().message.
   Frame BuildFrame(absl::Duration now, size_t bytes);
 
   bool draining() const { return draining_; }
   // Handlers that run, given up or not.
   int running() const { return running_; }
+  // Those of them that are past their run timeout.
+  int stuck() const;
   // Outcomes that were not told, or not acknowledged yet.
   size_t unconfirmed() const;
   bool settled() const { return pending_.empty() && unacknowledged_.empty(); }
@@ -169,7 +186,6 @@ class WorkerCore {
   bool idle() const { return tasks_.empty() && settled(); }
 
  private:
-  using LeaseKey = std::pair<TaskId, uint64_t>;
   struct Task {
     uint64_t token = 0;
     std::string type;
@@ -178,6 +194,7 @@ class WorkerCore {
     absl::Duration deadline = absl::InfiniteDuration();  // of the run, then of its end
     absl::Duration run_timeout;
     bool timed_out = false;
+    bool announced = false;  // by AnnounceStart
     size_t log_bytes = 0;
     // As told last, for a report tells all at once. Told again on a new stream: nobody acknowledges reports, and a
     // broker that was started anew knows nothing of percent and text.
@@ -192,7 +209,9 @@ class WorkerCore {
   };
   struct GivenUp {
     std::string type;
-    bool stuck = false;  // by timeout: told to the broker
+    bool stuck = false;       // by timeout: told to the broker
+    absl::Duration deadline;  // when the attempt timed out, or would have
+    bool replaced = false;
   };
 
   Task* Find(TaskId task, uint64_t token);
@@ -206,14 +225,29 @@ class WorkerCore {
   // The broker gave it to others. Returns whom to cancel.
   std::optional<Cancel> Lose(TaskId task);
   void FreeSlot(const std::string& type);
-  int Capacity() const { return options_.concurrency + prefetch_.value(); }
+  int Capacity() const { return options_.concurrency + (prefetch_suspended_ ? 0 : prefetch_.value()); }
+  // Tasks that have a slot or wait for one.
+  int Load() const { return static_cast<int>(tasks_.size() + given_up_.size()) - replaced_; }
+  bool IsWaiting(const Waiting& waiting);
+  bool HasSurplus() const { return options_.release_prefetched && !waiting_.empty() && Load() > options_.concurrency; }
   // Forgets those that wait no more: at the front, and all when they are many.
   void TrimWaiting();
   void ForgetStarted();
   void HandBackSurplus(absl::Duration now);
   bool StartsAreDue(absl::Duration now) const { return !starts_.empty() && now >= starts_due_; }
   int FreeCredit() const;
+  // The bytes of a message that are left for the parts of a frame.
+  size_t MessageRoom() const;
+  size_t CheckpointMax() const;
+  // Adds `part` to `size` if the message has room for it, or is still empty.
+  bool Reserve(size_t part, size_t* size) const;
+  // Shortens or replaces an outcome that the broker would never accept.
+  void MakeSendable(Outcome* outcome) const;
+  void TakeStuck(size_t* size, Frame* frame);
+  void TakeTypeCredits(size_t* size, Frame* frame);
+  void TakeStarts(size_t* size, Frame* frame);
   void TakeReports(size_t bytes, size_t* size, Frame* frame);
+  void TakeOutcomes(size_t bytes, size_t* size, Frame* frame);
 
   const Options options_;
   ReportLimits limits_;
@@ -233,13 +267,17 @@ class WorkerCore {
   // Deliveries in the order in which they start; those that wait no more stay until they come to the front.
   std::deque<Waiting> waiting_;
   Prefetch prefetch_;
+  bool prefetch_suspended_ = false;  // from a release until a handler finishes quickly
   int running_ = 0;
+  int replaced_ = 0;  // of given_up_
+  bool too_many_stuck_ = false;
   bool stuck_changed_ = false;
   std::set<std::pair<absl::Duration, TaskId>> deadlines_;  // of started tasks
 
-  std::vector<LeaseKey> starts_;  // not told yet
-  absl::Duration starts_due_;     // when they are worth a message of their own
-  int short_runs_ = 0;            // in a row, the last ones
+  std::vector<LeaseKey> starts_;            // not told yet
+  absl::Duration starts_due_;               // when they are worth a message of their own
+  int short_runs_ = 0;                      // in a row, the last ones
+  std::map<LeaseKey, uint64_t> announced_;  // unacknowledged starts and their frames; 0: not sent yet
   std::deque<OutcomeReport> pending_;
   std::deque<std::pair<uint64_t, std::deque<OutcomeReport>>> unacknowledged_;  // by frame
   uint64_t next_frame_ = 1;

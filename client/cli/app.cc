@@ -1,17 +1,35 @@
 #include "client/cli/app.h"
 
+#include <optional>
 #include <variant>
 
 #include "absl/strings/str_split.h"
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
 #include "client/cli/help.h"
+#include "common/config/empty_values.h"
+#include "common/grpc/client_tls.h"
 #include "common/version.h"
 #include "fmt/format.h"
 #include "fmt/ostream.h"
 
 namespace penstock::cli {
 namespace {
+
+void AddTlsOptions(CLI::App& root, Globals* out) {
+  // WrongGlobals reports an invalid value.
+  const std::optional<bool> enabled = TlsEnabledByEnvironment().value_or(std::nullopt);
+  const auto variable = [&](const char* name) { return enabled.value_or(true) ? name : ""; };
+  out->tls = enabled.value_or(false);
+  root.add_flag("--tls", out->tls, "Use TLS with the system roots (PENSTOCK_TLS)");
+  AddText(root, "--tls-ca", &out->tls_ca, "FILE", "Talk TLS; trust this authority (PEM)")
+      ->envname(variable("PENSTOCK_TLS_CA"));
+  AddText(root, "--tls-cert", &out->tls_cert, "FILE", "Show this certificate (PEM)")
+      ->envname(variable("PENSTOCK_TLS_CERT"));
+  AddText(root, "--tls-key", &out->tls_key, "FILE", "Its key (PEM)")->envname(variable("PENSTOCK_TLS_KEY"));
+  AddText(root, "--tls-server-name", &out->tls_server_name, "NAME", "Expect NAME in the certificate")
+      ->envname(variable("PENSTOCK_TLS_SERVER_NAME"));
+}
 
 void AddGlobals(CLI::App& root, Globals* out) {
   root.add_option("-e,--endpoint,--broker", out->endpoint, "The broker's address, or a cluster's: a,b,c")
@@ -33,11 +51,7 @@ void AddGlobals(CLI::App& root, Globals* out) {
       ->envname("PENSTOCK_COLOR")
       ->default_str("auto");
   root.add_flag("--no-headers", out->no_headers, "Tables without titles")->envname("PENSTOCK_NO_HEADERS");
-  AddText(root, "--tls-ca", &out->tls_ca, "FILE", "Talk TLS; trust this authority (PEM)")->envname("PENSTOCK_TLS_CA");
-  CLI::Option* cert = AddText(root, "--tls-cert", &out->tls_cert, "FILE", "Show this certificate (PEM)");
-  CLI::Option* key = AddText(root, "--tls-key", &out->tls_key, "FILE", "Its key (PEM)");
-  cert->envname("PENSTOCK_TLS_CERT");
-  key->envname("PENSTOCK_TLS_KEY");
+  AddTlsOptions(root, out);
   AddText(root, "--token-file", &out->token_file, "FILE", "Show the token in this file; or that in PENSTOCK_TOKEN")
       ->envname("PENSTOCK_TOKEN_FILE");
 }
@@ -74,8 +88,7 @@ void AddCommands(const CommandGroup& root) {
 // Between the global options that must come together, which CLI11 would say less clearly.
 std::string WrongGlobals(const Globals& globals) {
   if (globals.tls_cert.empty() != globals.tls_key.empty()) return "--tls-cert and --tls-key go together";
-  if (globals.tls_ca.empty() && !globals.tls_cert.empty()) return "--tls-cert needs --tls-ca";
-  return "";
+  return std::string(TlsEnabledByEnvironment().status().message());
 }
 
 // The command that was reached.
@@ -164,7 +177,8 @@ int RunCli(const std::vector<std::string>& arguments, Console& console) {
       "penstock dead list                                what failed for good\n"
       "penstock queue list -o json                       for programs");
   try {
-    root.parse(std::vector<std::string>(arguments.rbegin(), arguments.rend()));
+    const std::vector<std::string> words = SplitEmptyValues(root, arguments);
+    root.parse(std::vector<std::string>(words.rbegin(), words.rend()));
   } catch (const CLI::ParseError& error) {
     return Answer(root, error, console);
   }

@@ -52,6 +52,10 @@ absl::Status ExplainFailure(const Way& way, const absl::Status& plain, size_t re
   const auto with = [&](const std::string& text) { return absl::Status(plain.code(), text); };
   switch (plain.code()) {
     case absl::StatusCode::kUnavailable:
+      if (way.moved()) {
+        return with(fmt::format(
+            "{} stopped responding and now has another IP address; the outcome is unknown; try again", way.broker()));
+      }
       if (way.channel().GetState(false) != GRPC_CHANNEL_READY) {
         return with(
             fmt::format("cannot reach the broker at {}: {}", way.broker(),
@@ -120,7 +124,11 @@ absl::StatusOr<std::unique_ptr<Connection>> Connection::Open(const ClientOptions
   ChannelOptions connection;
   connection.broker = options.broker;
   connection.reconnect_max = absl::Seconds(1);
-  connection.tls = {{"--tls-ca", options.ca_file}, {"--tls-cert", options.cert_file}, {"--tls-key", options.key_file}};
+  connection.tls = {{"--tls-ca", options.ca_file},
+                    {"--tls-cert", options.cert_file},
+                    {"--tls-key", options.key_file},
+                    options.server_name,
+                    options.tls};
   connection.token_file = options.token_file;
   // Without a port gRPC takes 443, where a proxy may stand.
   if (connection.broker.find_first_of(":,; ") == std::string::npos) connection.broker += ":443";
@@ -131,24 +139,32 @@ absl::StatusOr<std::unique_ptr<Connection>> Connection::Open(const ClientOptions
 absl::Status Connection::Ask(size_t request_bytes, absl::Duration timeout,
                              absl::FunctionRef<grpc::Status(Way&, grpc::ClientContext*)> rpc) {
   const absl::Duration deadline = ElapsedNow() + timeout;
-  const absl::Duration search_ends = ElapsedNow() + std::min(timeout / 2, kTakeover);
+  absl::Duration search_ends = ElapsedNow() + std::min(timeout / 2, kTakeover);
   absl::Status refusal;  // of the last broker that did not lead
   std::string unreached;
   while (true) {
     const Route::Attempt attempt = route_->Current();
-    const bool is_sent = !route_->in_cluster() || attempt->AwaitAttempt(deadline - ElapsedNow());
-    grpc::ClientContext context;
+    const absl::Duration began = ElapsedNow();
+    const bool is_sent = attempt->AwaitAttempt(deadline - began);
+    if (attempt->moved()) continue;
+    // A call to learn the cause would wait through another timeout.
+    const bool timed_out = !is_sent && route_->in_cluster() && ElapsedNow() < deadline &&
+                           ElapsedNow() - began >= ConnectTimeout::kInitial * 0.9;
+    MonitoredContext context(attempt->monitor());
     context.set_deadline(GrpcDeadline(deadline - ElapsedNow()));
-    const absl::Status status = CallStatus(rpc(*attempt.way, &context));
+    const absl::Status status =
+        timed_out ? absl::UnavailableError("connecting timed out") : CallStatus(rpc(*attempt.way, &context));
     if (status.ok()) {
       route_->OnResponse(attempt, context);
       has_succeeded_ = true;
       return status;
     }
     const Route::Next next = absl::IsUnavailable(status) ? route_->OnFailure(attempt, status) : Route::Next();
+    const bool slow = route_->connects_slowly();
+    if (slow) search_ends = deadline;
     if (LeaderOf(status)) {
       refusal = status;
-    } else if (is_sent || !absl::IsUnavailable(status) || (refusal.ok() && !next.untried)) {
+    } else if (is_sent || !absl::IsUnavailable(status) || (refusal.ok() && !next.untried && !slow)) {
       return ExplainFailure(*attempt.way, status, request_bytes, timeout);
     } else if (LeaderOf(refusal) == attempt->broker()) {
       unreached = "; " + std::string(ExplainFailure(*attempt.way, status, request_bytes, timeout).message());

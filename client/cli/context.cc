@@ -33,6 +33,9 @@ ClientOptions CommandContext::MakeClientOptions() const {
   options.ca_file = globals.tls_ca;
   options.cert_file = globals.tls_cert;
   options.key_file = globals.tls_key;
+  options.server_name = globals.tls_server_name;
+  // The flags already include the environment.
+  options.tls = globals.tls || !(globals.tls_ca + globals.tls_cert + globals.tls_server_name).empty();
   options.token_file = globals.token_file;
   return options;
 }

@@ -30,9 +30,11 @@ struct Globals {
   Format format = Format::kTable;
   ColorMode color = ColorMode::kAuto;
   bool no_headers = false;
+  bool tls = false;
   std::string tls_ca;
   std::string tls_cert;
   std::string tls_key;
+  std::string tls_server_name;
   std::string token_file;
 };
 

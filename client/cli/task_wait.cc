@@ -15,7 +15,7 @@
 namespace penstock::cli {
 namespace {
 
-constexpr absl::Duration kRetryDelay = absl::Seconds(1);
+constexpr absl::Duration kRetryDelay = absl::Milliseconds(250);
 // The first call is answered at once: the broker is there, and knows the task. What goes wrong later is waited out.
 constexpr absl::Duration kFirst = absl::Milliseconds(1);
 

@@ -7,6 +7,7 @@
 
 #include "CLI/CLI.hpp"
 #include "absl/strings/str_split.h"
+#include "common/config/empty_values.h"
 #include "common/config/render.h"
 #include "common/config/value_text.h"
 #include "fmt/format.h"
@@ -141,7 +142,8 @@ std::optional<int> LoadOptions(const ProgramText& program, int argc, const char*
   const auto flags = AddFlags(*options, app);
   ConfigErrors errors;
   // CLI11 takes the words from the back.
-  std::vector<std::string> words(argv + std::min(argc, 1), argv + argc);
+  std::vector<std::string> words =
+      SplitEmptyValues(app, std::vector<std::string>(argv + std::min(argc, 1), argv + argc));
   std::reverse(words.begin(), words.end());
   try {
     app.parse(words);

@@ -12,7 +12,7 @@
 #include "common/clock.h"
 #include "common/grpc/dns_refresh.h"
 #include "common/grpc/grpc_threads.h"
-#include "common/input.h"
+#include "common/logging.h"
 #include "common/status.h"
 #include "common/text.h"
 #include "fmt/format.h"
@@ -25,23 +25,10 @@ namespace penstock {
 namespace {
 
 constexpr int kReceivedMax = 64 << 20;
-constexpr size_t kFileMax = 1 << 20;  // all authorities of Debian are a fifth of it
 // How long the cause of a failure counts.
 constexpr absl::Duration kKnown = absl::Seconds(30);
 
 int Millis(absl::Duration time) { return static_cast<int>(absl::ToInt64Milliseconds(time)); }
-
-absl::Status Read(TlsFile* file) {
-  if (file->path.empty()) return absl::OkStatus();
-  absl::StatusOr<std::string> text = ReadFile(file->path, kFileMax);
-  if (!text.ok()) {
-    return absl::InvalidArgumentError(
-        fmt::format("{}: cannot read {}: {}", file->option, file->path, ToStd(text.status().message())));
-  }
-  if (text->empty()) return absl::InvalidArgumentError(fmt::format("{}: {} is empty", file->option, file->path));
-  file->text = *std::move(text);
-  return absl::OkStatus();
-}
 
 bool Contains(absl::string_view text, const char* part) { return text.find(part) != absl::string_view::npos; }
 
@@ -83,9 +70,8 @@ std::string ProxyTo(std::string_view host) {
 }
 
 absl::StatusOr<std::shared_ptr<ChannelMaker>> ChannelMaker::Open(ChannelOptions options) {
-  for (TlsFile* file : {&options.tls.authorities, &options.tls.certificate, &options.tls.key}) {
-    RETURN_IF_ERROR(Read(file));
-  }
+  ASSIGN_OR_RETURN(options.tls, ResolveClientTls(options.tls));
+  RETURN_IF_ERROR(ReadTlsFiles(&options.tls));
   ASSIGN_OR_RETURN(std::shared_ptr<TokenSource> token, TokenSource::Open(options.token, options.token_file));
   return std::shared_ptr<ChannelMaker>(new ChannelMaker(std::move(options), std::move(token)));
 }
@@ -109,13 +95,34 @@ ChannelMaker::ChannelMaker(ChannelOptions options, std::shared_ptr<TokenSource> 
       grpc::SslCredentials({options_.tls.authorities.text, options_.tls.key.text, options_.tls.certificate.text});
 }
 
-std::shared_ptr<ChannelMaker> ChannelMaker::For(std::string broker, bool in_cluster) const {
+std::shared_ptr<ChannelMaker> ChannelMaker::WithRenewedTls() {
+  if (!options_.tls.on()) return nullptr;
+  ChannelOptions options = options_;
+  if (const absl::Status read = ReadTlsFiles(&options.tls); !read.ok()) {
+    if (!warned_of_files_.exchange(true)) {
+      LogFor("grpc").warn("keeping the previous TLS files problem=\"{}\"", ToStd(read.message()));
+    }
+    return nullptr;
+  }
+  if (options.tls == options_.tls) return nullptr;
+  return std::shared_ptr<ChannelMaker>(new ChannelMaker(std::move(options), token_));
+}
+
+bool ChannelMaker::UsesSystemResolver() const {
+  const bool own_server = broker().starts_with("dns://") && !broker().starts_with("dns:///");
+  return proxy_.empty() && !own_server && DnsRefresh(broker()).uses_dns();
+}
+
+std::shared_ptr<ChannelMaker> ChannelMaker::For(std::string broker, bool in_cluster,
+                                                absl::Duration connect_timeout) const {
   ChannelOptions options = options_;
   options.broker = std::move(broker);
   if (in_cluster) {
     options.ping_after = kPingAfterInCluster;
     options.ping_timeout = absl::Milliseconds(1'500);
-    options.connect_timeout = absl::Seconds(1);
+    options.connect_timeout = connect_timeout;
+    // gRPC also pings a connection that is still being set up, which would cut a longer timeout short.
+    options.ping_when_idle = connect_timeout < options.ping_after + options.ping_timeout;
     options.reconnect_max = std::min(options.reconnect_max, absl::Milliseconds(500));
     options.reconnect_min = std::min(options.reconnect_min, options.reconnect_max);
   }
@@ -127,13 +134,16 @@ std::shared_ptr<grpc::Channel> ChannelMaker::Make() const {
   arguments.SetMaxReceiveMessageSize(kReceivedMax);
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, Millis(options_.ping_after));
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, Millis(options_.ping_timeout));
-  arguments.SetInt(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
+  arguments.SetInt(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, options_.ping_when_idle ? 1 : 0);
   arguments.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
   arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, Millis(options_.reconnect_min));
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, Millis(options_.reconnect_max));
   arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, Millis(options_.connect_timeout));  // gRPC calls it a pause
   arguments.SetInt(GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, kDnsMinIntervalMillis);
+  // We retry calls ourselves. gRPC 1.51's retry filter aborts the process if a proxy sends trailers without a status.
+  arguments.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
+  if (!options_.tls.server_name.empty()) arguments.SetSslTargetNameOverride(options_.tls.server_name);
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, proxy_.empty() ? 0 : 1);
   // Otherwise it would take https_proxy and http_proxy, too.
   if (!proxy_.empty()) arguments.SetString(GRPC_ARG_HTTP_PROXY, proxy_);

@@ -43,6 +43,7 @@ struct ChannelOptions {
   // A broker takes more than one ping a second for a flood.
   absl::Duration ping_after = kPingAfter;
   absl::Duration ping_timeout = absl::Seconds(5);
+  bool ping_when_idle = true;
   // How long a look at what is wrong may take; only tests take more time.
   absl::Duration look = absl::Seconds(2);
 };
@@ -62,8 +63,14 @@ class ChannelMaker {
   static absl::StatusOr<std::shared_ptr<ChannelMaker>> Open(ChannelOptions options);
   ~ChannelMaker();
 
-  // The same for another broker, without reading the files again. `in_cluster`: it is given up on sooner.
-  std::shared_ptr<ChannelMaker> For(std::string broker, bool in_cluster) const;
+  // The same for another broker, without reading the files again. `in_cluster`: it is given up on sooner, and
+  // `connect_timeout` applies.
+  std::shared_ptr<ChannelMaker> For(std::string broker, bool in_cluster, absl::Duration connect_timeout) const;
+  // Rereads the TLS files. Null: they are unchanged, or unusable, as in the middle of a renewal.
+  std::shared_ptr<ChannelMaker> WithRenewedTls();
+  // Whether host() is a DNS name that this machine's resolver looks up.
+  bool UsesSystemResolver() const;
+  const std::string& host() const { return host_; }
   const std::string& broker() const { return options_.broker; }
 
   // Each channel has a connection of its own, made at the first call.
@@ -95,6 +102,7 @@ class ChannelMaker {
   std::shared_ptr<grpc::ChannelCredentials> credentials_;
 
   std::atomic<bool> stop_ = false;
+  std::atomic<bool> warned_of_files_ = false;
   Mutex mu_;
   CondVar looked_;
   std::map<std::string, Cause> causes_ ABSL_GUARDED_BY(mu_);  // by gRPC's message

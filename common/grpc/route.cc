@@ -11,12 +11,21 @@
 
 namespace penstock {
 
+Way::Way(std::shared_ptr<ChannelMaker> maker)
+    : maker_(std::move(maker)),
+      channel_(maker_->Make()),
+      monitor_(maker_->UsesSystemResolver() ? std::make_unique<AddressMonitor>(channel_, maker_->host()) : nullptr) {}
+
 bool Way::AwaitAttempt(absl::Duration time) const {
-  const gpr_timespec deadline = GrpcDeadline(time);
+  constexpr absl::Duration kPoll = absl::Milliseconds(200);
+  const absl::Duration deadline = ElapsedNow() + time;
   grpc_connectivity_state state = channel_->GetState(/*try_to_connect=*/true);
-  while ((state == GRPC_CHANNEL_IDLE || state == GRPC_CHANNEL_CONNECTING) &&
-         channel_->WaitForStateChange(state, deadline)) {
+  while ((state == GRPC_CHANNEL_IDLE || state == GRPC_CHANNEL_CONNECTING) && !moved() && ElapsedNow() < deadline) {
+    const bool changed = channel_->WaitForStateChange(state, GrpcDeadline(std::min(deadline - ElapsedNow(), kPoll)));
+    // After a timeout gRPC starts the next attempt at once, so the failure state is easily missed.
+    const bool ended = changed && state == GRPC_CHANNEL_CONNECTING;
     state = channel_->GetState(/*try_to_connect=*/true);
+    if (ended) break;
   }
   return state == GRPC_CHANNEL_READY;
 }
@@ -33,20 +42,38 @@ std::shared_ptr<Route> Route::Another() const {
 }
 
 void Route::OpenWay::RefreshIfDue() {
-  if (refresh.IsDue(way->channel())) *this = {way->Reconnect(), DnsRefresh(way->broker())};
+  if (refresh.IsDue(way->channel())) *this = {way->Reconnect(), DnsRefresh(way->broker()), connect_timeout};
+}
+
+void Route::DropOutdatedWays(const std::string& broker) {
+  const auto open = ways_.find(broker);
+  if (open != ways_.end()) {
+    const grpc_connectivity_state state = open->second.way->channel().GetState(/*try_to_connect=*/false);
+    const bool moved = open->second.way->moved();
+    if (!moved && state == GRPC_CHANNEL_READY) return;
+    if (moved || open->second.connect_timeout != connect_timeout_.value()) ways_.erase(open);
+  }
+  connect_timeout_.OnAttempt(ElapsedNow());
+  if (std::shared_ptr<ChannelMaker> renewed = maker_->WithRenewedTls()) {
+    maker_ = std::move(renewed);
+    ways_.clear();
+  }
 }
 
 Route::Attempt Route::Current() {
   MutexLock lock(mu_);
   const std::string& broker = search_.current();
+  DropOutdatedWays(broker);
   if (!ways_.contains(broker)) {
     const std::vector<std::string>& listed = search_.listed();
     std::erase_if(ways_, [&](const auto& way) { return std::count(listed.begin(), listed.end(), way.first) == 0; });
-    ways_.emplace(broker,
-                  OpenWay{std::make_shared<Way>(maker_->For(broker, search_.in_cluster())), DnsRefresh(broker)});
+    const absl::Duration timeout = connect_timeout_.value();
+    auto way = std::make_shared<Way>(maker_->For(broker, search_.in_cluster(), timeout));
+    ways_.emplace(broker, OpenWay{std::move(way), DnsRefresh(broker), timeout});
   }
   OpenWay& open = ways_.at(broker);
   open.RefreshIfDue();
+  if (open.way->monitor() != nullptr) open.way->monitor()->MarkUsed();
   return {open.way, search_.turn()};
 }
 
@@ -58,8 +85,16 @@ Route::Next Route::OnFailure(const Attempt& attempt, const absl::Status& status)
   Next next = search_.OnFailure(attempt.turn, leader, ElapsedNow(), connect_failed);
   if (connect_failed && DnsRefresh(attempt->broker()).uses_dns())
     next.pause_max = std::min(next.pause_max, DnsRefresh::kInterval);
+  if (attempt->moved()) next.pause_max = std::min(next.pause_max, absl::Milliseconds(50));
   const auto open = ways_.find(attempt->broker());
   if (open == ways_.end() || open->second.way != attempt.way) return next;
+  const std::vector<std::string>& listed = search_.listed();
+  if (!connect_failed) {
+    connect_timeout_.StartRound();
+  } else if (search_.in_cluster() && open->second.connect_timeout == connect_timeout_.value() &&
+             std::count(listed.begin(), listed.end(), attempt->broker()) > 0) {
+    connect_timeout_.OnFailure(attempt->broker(), listed.size(), ElapsedNow());
+  }
   if (leader) {
     // A load balancer may send a new connection to another broker.
     ways_.erase(open);
@@ -84,8 +119,19 @@ void Route::OnResponse(const Attempt& attempt, const grpc::ClientContext& contex
   const auto& metadata = context.GetServerInitialMetadata();
   const std::optional<std::string> leader = FindMetadata(metadata, kLeaderKey);
   MutexLock lock(mu_);
+  if (attempt->channel().GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_READY) connect_timeout_.OnSuccess();
   if (metadata.contains(kForwardedKey)) search_.OnStreamForwarded(ElapsedNow());
   if (leader) search_.OnLeaderHint(attempt.turn, *leader, ElapsedNow());
+}
+
+bool Route::connects_slowly() const {
+  MutexLock lock(mu_);
+  return connect_timeout_.value() > ConnectTimeout::kInitial;
+}
+
+std::string Route::Token() const {
+  MutexLock lock(mu_);
+  return maker_->Token();
 }
 
 bool Route::in_cluster() const {

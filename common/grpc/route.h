@@ -11,7 +11,9 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/grpc/address_monitor.h"
 #include "common/grpc/channel.h"
+#include "common/grpc/connect_timeout.h"
 #include "common/grpc/dns_refresh.h"
 #include "common/leader_search.h"
 #include "common/mutex.h"
@@ -22,12 +24,15 @@ namespace penstock {
 // A connection to one broker. Any thread.
 class Way {
  public:
-  explicit Way(std::shared_ptr<ChannelMaker> maker) : maker_(std::move(maker)), channel_(maker_->Make()) {}
+  explicit Way(std::shared_ptr<ChannelMaker> maker);
 
   const std::string& broker() const { return maker_->broker(); }
   ChannelMaker& maker() const { return *maker_; }
   grpc::Channel& channel() const { return *channel_; }
 
+  // For the MonitoredContext of each call. Null unless the broker has a DNS name.
+  AddressMonitor* monitor() const { return monitor_.get(); }
+  bool moved() const { return monitor_ != nullptr && monitor_->moved(); }
   // A new connection to the same broker.
   std::shared_ptr<Way> Reconnect() const { return std::make_shared<Way>(maker_); }
 
@@ -46,6 +51,7 @@ class Way {
  private:
   const std::shared_ptr<ChannelMaker> maker_;
   const std::shared_ptr<grpc::Channel> channel_;
+  const std::unique_ptr<AddressMonitor> monitor_;
   Mutex mu_;
   std::map<std::type_index, std::shared_ptr<void>> stubs_ ABSL_GUARDED_BY(mu_);
 };
@@ -74,13 +80,16 @@ class Route {
   // Learns from the metadata of a forwarded call. REQUIRES: the call has received its initial metadata.
   void OnResponse(const Attempt& attempt, const grpc::ClientContext& context);
   bool in_cluster() const;
+  // Whether connecting has timed out, so that the next attempts get more time.
+  bool connects_slowly() const;
   // See ChannelMaker.
-  std::string Token() const { return maker_->Token(); }
+  std::string Token() const;
 
  private:
   struct OpenWay {
     std::shared_ptr<Way> way;
     DnsRefresh refresh;
+    absl::Duration connect_timeout;
 
     void RefreshIfDue();
   };
@@ -88,8 +97,12 @@ class Route {
   Route(std::shared_ptr<ChannelMaker> maker, std::vector<std::string> brokers)
       : maker_(std::move(maker)), search_(std::move(brokers)) {}
 
-  const std::shared_ptr<ChannelMaker> maker_;
+  // Before a reconnect: drops channels whose TLS files or connect timeout are out of date.
+  void DropOutdatedWays(const std::string& broker) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+
   mutable Mutex mu_;
+  std::shared_ptr<ChannelMaker> maker_ ABSL_GUARDED_BY(mu_);
+  ConnectTimeout connect_timeout_ ABSL_GUARDED_BY(mu_);
   LeaderSearch search_ ABSL_GUARDED_BY(mu_);
   std::map<std::string, OpenWay> ways_ ABSL_GUARDED_BY(mu_);  // of the listed brokers and the last detour
 };

@@ -1,22 +1,17 @@
 #include "common/grpc/tls_problem.h"
 
 #include <arpa/inet.h>
-#include <netdb.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
-#include <chrono>
-#include <cstring>
-#include <future>
 #include <memory>
-#include <system_error>
-#include <thread>
 #include <vector>
 
 #include "absl/strings/str_join.h"
 #include "common/clock.h"
 #include "common/grpc/certificates.h"
+#include "common/grpc/resolve.h"
 #include "common/grpc/timed_wire.h"
 #include "fmt/format.h"
 
@@ -30,39 +25,11 @@ bool IsAddress(const std::string& host) {
   return inet_pton(AF_INET, host.c_str(), &bytes) == 1 || inet_pton(AF_INET6, host.c_str(), &bytes) == 1;
 }
 
-// getaddrinfo takes as long as it likes where the servers of names are silent. So it has a thread of its own, which may
-// outlive whoever asks.
-std::vector<sockaddr_storage> LookUp(const std::string& host, const std::string& port, absl::Duration time,
-                                     const std::atomic<bool>& stop) {
-  const auto answer = std::make_shared<std::promise<std::vector<sockaddr_storage>>>();
-  std::future<std::vector<sockaddr_storage>> addresses = answer->get_future();
-  const absl::Duration until = ElapsedNow() + time;
-  try {
-    std::thread([answer, host, port] {
-      addrinfo hints{};
-      hints.ai_socktype = SOCK_STREAM;
-      addrinfo* found = nullptr;
-      if (getaddrinfo(host.c_str(), port.c_str(), &hints, &found) != 0) found = nullptr;
-      const std::unique_ptr<addrinfo, decltype(&freeaddrinfo)> owner(found, freeaddrinfo);
-      std::vector<sockaddr_storage> all;
-      for (; found != nullptr; found = found->ai_next) {
-        std::memcpy(&all.emplace_back(), found->ai_addr, found->ai_addrlen);
-      }
-      answer->set_value(std::move(all));
-    }).detach();
-  } catch (const std::system_error&) {
-    return {};  // the machine has no more threads to give
-  }
-  while (!stop && ElapsedNow() < until) {
-    if (addresses.wait_for(std::chrono::milliseconds(50)) == std::future_status::ready) return addresses.get();
-  }
-  return {};
-}
-
 Context MakeContext(const ClientTls& tls) {
   Context context(SSL_CTX_new(TLS_client_method()), SSL_CTX_free);
   // As gRPC does: an authority need not be the last one of its chain.
   X509_STORE_set_flags(SSL_CTX_get_cert_store(context.get()), X509_V_FLAG_PARTIAL_CHAIN | X509_V_FLAG_TRUSTED_FIRST);
+  if (tls.authorities.path.empty()) SSL_CTX_set_default_verify_paths(context.get());
   for (const Certificate& authority : ReadCertificates(tls.authorities.text)) {
     X509_STORE_add_cert(SSL_CTX_get_cert_store(context.get()), authority.get());
   }
@@ -145,7 +112,9 @@ std::string ProblemOfCertificate(SSL* connection, const std::string& host, const
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
     case X509_V_ERR_CERT_SIGNATURE_FAILURE:
       return fmt::format("unknown authority: the broker's certificate is signed by {}, which is not in {} ({})",
-                         IssuerOf(certificate.get()), tls.authorities.path, tls.authorities.option);
+                         IssuerOf(certificate.get()),
+                         tls.authorities.path.empty() ? "the system's root certificates" : tls.authorities.path,
+                         tls.authorities.option);
     default:
       return fmt::format("the broker's certificate is refused: {}", X509_verify_cert_error_string(problem));
   }
@@ -177,12 +146,13 @@ std::string FindProblem(const std::string& host, const std::string& port, const 
                         const std::atomic<bool>& stop) {
   TimedWire wire(time, &stop);
   absl::Status connected = absl::UnavailableError("no address");
-  for (const sockaddr_storage& address : LookUp(host, port, time, stop)) {
+  for (const sockaddr_storage& address : ResolveHost(host, port, time, stop)) {
     if (!connected.ok()) connected = wire.Connect(address);
   }
   if (!connected.ok()) return "";  // nothing is known of its TLS
   const Context context = MakeContext(tls);
-  const absl::Status greeted = wire.StartTls(context.get(), IsAddress(host) ? "" : host);
+  const std::string& name = tls.server_name.empty() ? host : tls.server_name;
+  const absl::Status greeted = wire.StartTls(context.get(), IsAddress(name) ? "" : name);
   if (!tls.on()) {
     if (!greeted.ok()) return "";
     return fmt::format("the broker speaks TLS, and this client does not; name the authority of its certificate ({})",
@@ -198,7 +168,7 @@ std::string FindProblem(const std::string& host, const std::string& port, const 
     }
     return fmt::format("no TLS with the broker: {}", reason);
   }
-  const std::string problem = ProblemOfCertificate(wire.tls(), host, tls);
+  const std::string problem = ProblemOfCertificate(wire.tls(), name, tls);
   return problem.empty() ? ProblemOfClient(wire.Receive().status(), wire.tls(), tls) : problem;
 }
 

@@ -6,23 +6,9 @@
 #include <string_view>
 
 #include "absl/time/time.h"
+#include "common/grpc/client_tls.h"
 
 namespace penstock {
-
-// A PEM file of a client's, and the option that names it, as its users write it.
-struct TlsFile {
-  std::string option = {};
-  std::string path = {};
-  std::string text = {};
-};
-
-// What a client brings to a handshake. Without authorities it speaks no TLS.
-struct ClientTls {
-  TlsFile authorities;
-  TlsFile certificate;
-  TlsFile key;
-  bool on() const { return !authorities.path.empty(); }
-};
 
 // How every such text begins.
 constexpr std::string_view kTlsProblem = "TLS: ";

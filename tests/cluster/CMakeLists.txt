@@ -39,3 +39,5 @@ penstock_check(cluster_upgrade COMMAND ${here}/upgrade.py FULL_ONLY TIMEOUT 5400
 penstock_check(cluster_status COMMAND ${here}/status_test.py DEFAULT Basics FILTER unittest REQUIRES etcdctl ${options})
 penstock_check(cluster_status_hosts COMMAND ${here}/status_hosts_test.py FULL_ONLY FILTER unittest REQUIRES ip ${options})
 penstock_check(cluster_etcd_auth COMMAND ${here}/etcd_auth_test.py DEFAULT Basics FILTER unittest REQUIRES etcdctl ${options})
+penstock_check(program_settings COMMAND ${here}/program_settings_test.py AREA worker BUILDS programs crashing_plugin FILTER unittest
+  REQUIRES openssl)

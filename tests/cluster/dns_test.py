@@ -2,6 +2,7 @@
 """Channels follow a host name to a new address. Runs in its own network and mount namespaces."""
 
 import os
+import signal
 import socketserver
 import subprocess
 import sys
@@ -10,10 +11,11 @@ import time
 import types
 import unittest
 
-import cluster_paths  # noqa: F401 (sets the import path)
+from cluster_paths import BIN
 
 from cluster_case import ClusterCase
-from local_cluster import ETCD_CLIENTS, GRPC
+from local_cluster import ETCD_CLIENTS, GRPC, until
+from program_case import ECHO, TIMEOUT, ProgramCase
 from steady_load import SteadyLoad
 
 # Recovery takes about 2 s. With gRPC's defaults it takes about 30 s.
@@ -28,14 +30,50 @@ class NoSuchName(socketserver.BaseRequestHandler):
         server.sendto(query[:2] + b"\x81\x83" + query[4:], self.client_address)
 
 
-class NewAddress(ClusterCase):
-    def mount(self, name, text):
-        path = self.cluster.folder / name
-        path.write_text(text)
-        subprocess.run(["mount", "--bind", path, f"/etc/{name}"], check=True)
-        self.addCleanup(subprocess.run, ["umount", f"/etc/{name}"], check=True)
-        return path
+def resolve_by_hosts_file(test, folder, hosts):
+    """Returns the file that is /etc/hosts during the test."""
+    dns = test.enterContext(socketserver.UDPServer(("127.0.0.1", 53), NoSuchName))
+    threading.Thread(target=dns.serve_forever, daemon=True).start()
+    test.addCleanup(dns.shutdown)
+    for name, text in (("resolv.conf", "nameserver 127.0.0.1\n"), ("hosts", hosts)):
+        (folder / name).write_text(text)
+        subprocess.run(["mount", "--bind", folder / name, f"/etc/{name}"], check=True)
+        test.addCleanup(subprocess.run, ["umount", f"/etc/{name}"], check=True)
+    return folder / "hosts"
 
+
+class SilentConnection(ProgramCase):
+    """The old broker is frozen, so its connections stay open and nothing responds."""
+
+    def setUp(self):
+        super().setUp()
+        self.hosts = resolve_by_hosts_file(self, self.folder, "127.0.0.1 broker.test\n")
+        self.environment["PENSTOCK_ENDPOINT"] = "broker.test:7420"
+        self.old, _ = self.start_broker(name="old", address="127.0.0.1:7420")
+        self.start_broker(name="new", address="127.0.0.2:7420")
+        self.start_worker(ECHO, "--broker=broker.test:7420")
+        self.run_task("echo")
+
+    def test_the_worker_and_the_cli_follow_the_name(self):
+        waiting = self.start("waiting", BIN / "penstock", "enqueue", "q", "unhandled", "x", "--wait")
+        until("the CLI waits", lambda: "unhandled" in self.run_program("penstock", "task", "list", "--queue=q"))
+        self.old.send_signal(signal.SIGSTOP)
+        self.hosts.write_text("127.0.0.2 broker.test\n")
+        moved_at = time.monotonic()
+        self.run_task("echo")
+        self.assertEqual(waiting.wait(TIMEOUT), 3, "the new broker does not have the task")
+        print(f"the worker and the CLI moved within {time.monotonic() - moved_at:.1f} s")
+        self.assertIn("another IP address", self.log("worker"))
+
+    def test_a_slow_broker_keeps_its_connections_if_the_name_is_unchanged(self):
+        self.old.send_signal(signal.SIGSTOP)
+        self.run_program("penstock", "queue", "list", "--timeout=3s", code=5)
+        self.old.send_signal(signal.SIGCONT)
+        self.run_task("echo")
+        self.assertNotIn("another IP address", self.log("worker"))
+
+
+class NewAddress(ClusterCase):
     def move(self, name, host, *options):
         """Restarts the process at 127.0.0.2. Like a pod's, its name does not resolve while it is down."""
         hosts = self.hosts.read_text()
@@ -52,11 +90,7 @@ class NewAddress(ClusterCase):
 
     def test_brokers_follow_etcd_and_clients_follow_the_broker(self):
         cluster = self.make(brokers=1)
-        dns = self.enterContext(socketserver.UDPServer(("127.0.0.1", 53), NoSuchName))
-        threading.Thread(target=dns.serve_forever, daemon=True).start()
-        self.addCleanup(dns.shutdown)
-        self.mount("resolv.conf", "nameserver 127.0.0.1\n")
-        self.hosts = self.mount("hosts", "127.0.0.1 etcd.test\n127.0.0.1 broker.test\n")
+        self.hosts = resolve_by_hosts_file(self, cluster.folder, "127.0.0.1 etcd.test\n127.0.0.1 broker.test\n")
         etcd_port, broker_port = cluster.port("a", ETCD_CLIENTS), cluster.port("a", GRPC)
         command = cluster.command
         by_name = {cluster.address("a", ETCD_CLIENTS): f"etcd.test:{etcd_port}"}

@@ -22,6 +22,7 @@ DRIVERS = {
     "typescript": ["node", f"{ROOT}/client/typescript/build/test/conformance/driver.js"],
     "go": [f"{ROOT}/client/go/build/driver"],
 }
+ALL_DRIVERS = {**DRIVERS, "cpp": [f"{BIN}/language_driver"]}
 TIMEOUT = 120
 
 
@@ -54,7 +55,7 @@ class LibraryClient:
         self.name = name
         self.connection = connection
         self.log = collections.deque(maxlen=15)
-        self.driver = Driver([*prefix, *DRIVERS[name]], lambda who, line: self.log.append(f"{who} {line[:300]}"))
+        self.driver = Driver([*prefix, *ALL_DRIVERS[name]], lambda who, line: self.log.append(f"{who} {line[:300]}"))
         self.ask("open", timeout=TIMEOUT, **connection)
 
     def send(self, action, **fields):

@@ -14,7 +14,7 @@ from pathlib import Path
 from cluster_paths import BIN
 
 from cluster_case import SMALL
-from library_clients import DRIVERS, LibraryClient, build_and_isolate
+from library_clients import ALL_DRIVERS, LibraryClient, build_and_isolate
 from local_cluster import until
 from machines import NOBODY, run
 
@@ -60,7 +60,7 @@ class DnsTest(unittest.TestCase):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
         run("ip", "address", "replace", f"{OLD}/24", "dev", "wire")
         self.start_broker(OLD)
-        self.clients = [LibraryClient(name, endpoint="broker.test:7420") for name in DRIVERS]
+        self.clients = [LibraryClient(name, endpoint="broker.test:7420") for name in ALL_DRIVERS]
         for client in self.clients:
             self.addCleanup(client.close)
             client.start_worker()
@@ -96,7 +96,7 @@ class DnsTest(unittest.TestCase):
                 self.clients[0].ask("enqueue", client="other", task=task, timeout=outage)
             self.start_broker(NEW)
             moved = time.monotonic()
-            delays = {name: round(end - moved, 1) for name, end in zip(DRIVERS, ends, strict=True)}
+            delays = {name: round(end - moved, 1) for name, end in zip(ALL_DRIVERS, ends, strict=True)}
         print("seconds from the change to a result:", delays)
         self.assertLess(max(delays.values()), LIMIT)
 

@@ -225,7 +225,8 @@ class Runs {
 
 WorkerOptions ToWorkerOptions(const Json& request) {
   WorkerOptions options;
-  options.broker = request.at("endpoint");
+  options.broker = request.value("endpoint", options.broker);
+  options.ca_file = request.value("tls_ca", "");
   options.token = request.value("token", "");
   options.token_file = request.value("token_file", "");
   options.name = request.value("name", "");
@@ -233,6 +234,7 @@ WorkerOptions ToWorkerOptions(const Json& request) {
   options.labels = request.value("labels", std::map<std::string, std::string>());
   options.concurrency = request.value("concurrency", options.concurrency);
   options.prefetch = request.value("prefetch", options.prefetch);
+  options.max_stuck = request.value("max_stuck", options.max_stuck);
   options.lease = ToDuration(request, "lease", options.lease);
   options.drain_grace = ToDuration(request, "drain_grace", options.drain_grace);
   return options;
@@ -356,6 +358,10 @@ const std::map<std::string, Call>& AdminCalls() {
        [](Client& c, const Json& r) {
          return Answer(c.Queues().Create(r.at("queue"), ToQueueSettings(r.value("settings", Json::object()))));
        }},
+      {"queue.upsert",
+       [](Client& c, const Json& r) {
+         return Answer(c.Queues().Upsert(r.at("queue"), ToQueueSettings(r.value("settings", Json::object()))));
+       }},
       {"queue.update",
        [](Client& c, const Json& r) {
          return Answer(c.Queues().Update(r.at("queue"), ToQueueSettings(r.at("settings"))));
@@ -381,6 +387,8 @@ const std::map<std::string, Call>& AdminCalls() {
        [](Client& c, const Json& r) { return Answer(c.Queues().Delete(r.at("queue"), r.value("force", false))); }},
       {"schedule.create",
        [](Client& c, const Json& r) { return Answer(c.Schedules().Create(ToNewSchedule(r.at("schedule")))); }},
+      {"schedule.upsert",
+       [](Client& c, const Json& r) { return Answer(c.Schedules().Upsert(ToNewSchedule(r.at("schedule")))); }},
       {"schedule.update",
        [](Client& c, const Json& r) {
          return Answer(c.Schedules().Update(r.at("name"), ToScheduleChange(r.at("schedule"))));
@@ -397,6 +405,8 @@ const std::map<std::string, Call>& AdminCalls() {
        }},
       {"throttle.create",
        [](Client& c, const Json& r) { return Answer(c.Throttles().Create(ToNewThrottle(r.at("throttle")))); }},
+      {"throttle.upsert",
+       [](Client& c, const Json& r) { return Answer(c.Throttles().Upsert(ToNewThrottle(r.at("throttle")))); }},
       {"throttle.update",
        [](Client& c, const Json& r) {
          return Answer(c.Throttles().Update(r.at("name"), ToThrottleChange(r.at("throttle"))));
@@ -531,7 +541,8 @@ class Driver {
 
   Json Open(const Json& request) {
     ClientOptions options;
-    options.broker = request.at("endpoint");
+    options.broker = request.value("endpoint", options.broker);
+    options.ca_file = request.value("tls_ca", "");
     options.token = request.value("token", "");
     options.token_file = request.value("token_file", "");
     options.timeout = ToDuration(request, "timeout", options.timeout);

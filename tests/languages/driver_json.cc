@@ -79,10 +79,12 @@ struct Words<BulkJobState> {
 template <>
 struct Words<WaitReason::Code> {
   static constexpr int kFirst = 0;
-  static constexpr const char* kWords[] = {
-      "unspecified",     "not_due",   "queue_paused",          "key_held",         "key_turn",     "throttled",
-      "cooling",         "no_worker", "no_worker_with_labels", "workers_draining", "workers_busy", "turn",
-      "broker_stopping", "reclaim"};
+  static constexpr const char* kWords[] = {"unspecified",      "not_due",      "queue_paused",
+                                           "key_held",         "key_turn",     "throttled",
+                                           "cooling",          "no_worker",    "no_worker_with_labels",
+                                           "workers_draining", "workers_busy", "turn",
+                                           "broker_stopping",  "reclaim",      "prefetched",
+                                           "suspect"};
 };
 
 // --- from JSON ---
@@ -244,6 +246,7 @@ Json Show(const QueueSettings& settings) {
   Put("dead_key_policy", settings.dead_key_policy, &json);
   Put("group_weights", settings.group_weights, &json);
   Put("keep_input", settings.keep_input, &json);
+  Put("max_crashes", settings.max_crashes, &json);
   return json;
 }
 
@@ -387,6 +390,7 @@ QueueSettings ToQueueSettings(const Json& settings) {
   Take(settings, "dead_key_policy", &out.dead_key_policy);
   Take(settings, "group_weights", &out.group_weights);
   Take(settings, "keep_input", &out.keep_input);
+  Take(settings, "max_crashes", &out.max_crashes);
   return out;
 }
 
@@ -500,6 +504,8 @@ Json ToJson(const TaskInfo& task) {
   Put("attempt", task.attempt, &json);
   Put("max_attempts", task.max_attempts, &json);
   Put("revision", task.revision, &json);
+  Put("lost_runs", task.lost_runs, &json);
+  Put("crashes", task.crashes, &json);
   json["withheld"] = task.withheld;
   Put("run_time", task.run_time, &json);
   PutBytes("checkpoint", task.checkpoint, &json);
@@ -560,6 +566,7 @@ Json ToJson(const QueueInfo& queue) {
   Put("cancelled_total", queue.cancelled_total, &stats);
   Put("dead_total", queue.dead_total, &stats);
   Put("failed_total", queue.failed_total, &stats);
+  Put("suspects", queue.suspects, &stats);
   return {{"name", queue.name},         {"settings", Show(queue.settings)}, {"paused", queue.paused},
           {"draining", queue.draining}, {"pauses", Show(queue.pauses)},     {"stats", std::move(stats)}};
 }

@@ -24,5 +24,5 @@ set(options AREA failover BUILDS programs FILTER unittest REQUIRES python-venv n
 set(cluster ${PROJECT_SOURCE_DIR}/tests/cluster)
 penstock_check(load_balancers COMMAND ${cluster}/load_balancer_test.py DEFAULT ShippedTest.test_haproxy ShippedTest.test_nginx_layer_4 ${options}
   REQUIRES root etcd openssl curl haproxy nginx /usr/lib/nginx/modules/ngx_stream_module.so)
-penstock_check(library_dns COMMAND ${cluster}/library_dns_test.py FULL_ONLY ${options})
+penstock_check(library_dns COMMAND ${cluster}/library_dns_test.py FULL_ONLY ${options} BUILDS language_driver)
 set_tests_properties(load_balancers load_balancers.full library_dns PROPERTIES RESOURCE_LOCK "python;typescript;go")

@@ -141,6 +141,7 @@ HandlerEntry ReadEntry(const YamlNode& node, const std::string& name, ConfigErro
 
 ConfigErrors DaemonOptions::Validate() {
   ConfigErrors errors;
+  if (tls_enabled) worker.tls = true;
   worker.labels.clear();
   if (labels_node.kind != YamlNode::Kind::kNull && labels_node.kind != YamlNode::Kind::kMap) {
     errors.Add({labels_node.Where(), "labels", "write name: value lines, for instance gpu: yes"});
@@ -187,7 +188,8 @@ ConfigErrors DaemonOptions::Validate() {
 void DeclareOptions(DaemonOptions* options, OptionSet* set) {
   WorkerOptions& worker = options->worker;
   set->Text({.path = "broker",
-             .what = "Address of the broker, as host:port; of a cluster all, with commas between them.",
+             .what = "Address of the broker, as host:port; of a cluster all, with commas between them. "
+                     "PENSTOCK_ENDPOINT sets the default.",
              .why = "Set it when the broker is on another machine.",
              .letter = 'b'},
             &worker.broker);
@@ -211,6 +213,10 @@ void DeclareOptions(DaemonOptions* options, OptionSet* set) {
                 .what = "Tasks taken beyond the free slots; -1: as many as slots, and more while tasks are short.",
                 .why = "0 when tasks take long and another worker might start them sooner."},
                &worker.prefetch, -1, 64);
+  set->Integer({.path = "max_stuck",
+                .what = "Slots that are replaced when handlers ignore their run timeout; -1: the concurrency.",
+                .why = "With one more stuck handler, the worker drains and exits with code 70."},
+               &worker.max_stuck, -1, 10'000);
   set->Duration({.path = "lease",
                  .what = "How long the broker waits for a silent worker before others get its tasks.",
                  .why = "Shorter finds dead machines sooner; longer survives longer network cuts."},
@@ -224,10 +230,20 @@ void DeclareOptions(DaemonOptions* options, OptionSet* set) {
                      "PENSTOCK_TOKEN, if there is one.",
              .why = "Needed when the broker has an access file. Programs that handle tasks get neither."},
             &worker.token_file);
-  set->Section("tls", "Encryption of the connection to the broker. Files are PEM.");
+  set->Section("tls",
+               "Encryption of the connection to the broker. Files are PEM. Any option here turns TLS on; without one, "
+               "the PENSTOCK_TLS* variables apply.");
+  set->Bool({.path = "tls.enabled",
+             .what = "Use TLS even if no other TLS option is set.",
+             .why = "Set it when the system's roots verify the broker's certificate."},
+            &options->tls_enabled);
+  set->Text({.path = "tls.server_name",
+             .what = "The name that the broker's certificate must have; empty: the host in the broker's address.",
+             .why = "Set it when connecting by IP address or through a tunnel."},
+            &worker.server_name);
   set->Text({.path = "tls.ca",
-             .what = "The authorities that the broker's certificate must come from; empty: no TLS.",
-             .why = "Needed when the broker uses TLS."},
+             .what = "The authorities that the broker's certificate must come from; empty: the system's roots.",
+             .why = "Needed for a private CA."},
             &worker.ca_file);
   set->Text({.path = "tls.cert", .what = "This worker's certificate.", .why = "Needed when the broker asks for one."},
             &worker.cert_file);

@@ -26,6 +26,7 @@ struct HandlerEntry {
 // penstock-worker's options; deploy/worker.yaml shows them all.
 struct DaemonOptions {
   WorkerOptions worker;
+  bool tls_enabled = false;  // Validate sets worker.tls from it
   LogOptions log;
   YamlNode labels_node;  // worker.labels is filled by Validate from it
   YamlNode handlers_node;

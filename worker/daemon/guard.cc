@@ -60,7 +60,8 @@ void LimitCpu(uint64_t seconds) {
   // Should somebody kill the guard, the program at least ends with it.
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   if (getppid() != guard) _exit(127);
-  signal(SIGPIPE, SIG_DFL);
+  // Ignored signals survive exec, for example those that nohup or a shell has set for the worker.
+  for (int number = 1; number < NSIG; ++number) signal(number, SIG_DFL);
   sigset_t none;
   sigemptyset(&none);
   sigprocmask(SIG_SETMASK, &none, nullptr);

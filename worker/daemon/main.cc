@@ -2,6 +2,7 @@
 
 #include <signal.h>
 #include <sys/wait.h>
+#include <sysexits.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -50,12 +51,24 @@ void LeaveFirstProcess() {
   }
 }
 
+// Undoes what the parent process may have passed on.
+void ResetSignals() {
+  signal(SIGCHLD, SIG_DFL);  // if it is ignored, exit codes are lost
+  sigset_t none;
+  sigemptyset(&none);
+  sigprocmask(SIG_SETMASK, &none, nullptr);
+  // A command may exit without reading its payload. Unlike SIG_IGN, a handler does not pass to what plug-ins execute.
+  signal(SIGPIPE, [](int) {});
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
+  ResetSignals();
   LeaveFirstProcess();  // before the check of plug-ins loads them: they may start threads
   penstock::TurnOffLockChecks();
-  signal(SIGPIPE, SIG_IGN);  // a command may end without having read its payload
+  penstock::Environment environment = penstock::ReadEnvironment();
+  if (environment["PENSTOCK_TOKEN_FILE"].empty()) environment.erase("PENSTOCK_TOKEN_FILE");  // empty means unset
   penstock::DaemonOptions options;
   penstock::OptionSet set;
   penstock::DeclareOptions(&options, &set);
@@ -64,7 +77,7 @@ int main(int argc, char** argv) {
                                          "  penstock-worker --config worker.yaml\n"
                                          "  penstock-worker --config worker.yaml --check-config"};
   if (auto code = penstock::LoadOptions(
-          program, argc, argv, penstock::ReadEnvironment(),
+          program, argc, argv, environment,
           [&] {
             penstock::ConfigErrors errors = options.Validate();
             return errors.empty() ? penstock::CheckHandlers(options.handlers) : errors;
@@ -107,5 +120,11 @@ int main(int argc, char** argv) {
     }
   }
   const absl::Status status = worker.Run();
+  if (absl::IsAborted(status)) {
+    std::cerr << "penstock-worker: " << status.message() << "\n";
+    // Stuck handlers still run, so static destructors could crash or hang.
+    penstock::LogFor("worker").flush();
+    _exit(EX_SOFTWARE);
+  }
   return status.ok() ? 0 : fail(status);
 }

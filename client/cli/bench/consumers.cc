@@ -24,6 +24,8 @@ absl::Status Consumers::Start(const ClientOptions& connect, bool measure) {
     options.ca_file = connect.ca_file;
     options.cert_file = connect.cert_file;
     options.key_file = connect.key_file;
+    options.server_name = connect.server_name;
+    options.tls = connect.tls;
     options.token_file = connect.token_file;
     options.name = fmt::format("penstock-bench-{}", i + 1);
     for (uint64_t n = 0; n < static_cast<uint64_t>(options_.queues); ++n) {

@@ -279,9 +279,10 @@ v1::LogLine Line(int64_t seconds, const std::string& text) {
 
 CliFixture::CliFixture() {
   // Nothing of the machine that runs the tests shows.
-  for (const char* variable : {"PENSTOCK_ENDPOINT", "PENSTOCK_TIMEOUT", "PENSTOCK_OUTPUT", "PENSTOCK_COLOR",
-                               "PENSTOCK_NO_HEADERS", "PENSTOCK_TLS_CA", "PENSTOCK_TLS_CERT", "PENSTOCK_TLS_KEY",
-                               "NO_COLOR", "TERM", "COLUMNS", "TRACEPARENT", "TRACESTATE"}) {
+  for (const char* variable :
+       {"PENSTOCK_ENDPOINT", "PENSTOCK_TIMEOUT", "PENSTOCK_OUTPUT", "PENSTOCK_COLOR", "PENSTOCK_NO_HEADERS",
+        "PENSTOCK_TLS", "PENSTOCK_TLS_SERVER_NAME", "PENSTOCK_TLS_CA", "PENSTOCK_TLS_CERT", "PENSTOCK_TLS_KEY",
+        "NO_COLOR", "TERM", "COLUMNS", "TRACEPARENT", "TRACESTATE"}) {
     unsetenv(variable);
   }
   setenv("TZ", "UTC", 1);

@@ -211,7 +211,7 @@ TEST(TaskSpecTest, WrongFieldsAreNamed) {
          t.options.run_time = absl::Now();
          t.options.delay = absl::Seconds(1);
        }},
-      {"delay", [](NewTask& t) { t.options.delay = -absl::Seconds(1); }},
+      {"delay", [](NewTask& t) { t.options.delay = absl::InfiniteDuration(); }},
       {"run_timeout", [](NewTask& t) { t.options.run_timeout = absl::Hours(24 * 31); }},
       {"max_attempts", [](NewTask& t) { t.options.max_attempts = 1'001; }},
       {"backoff_multiplier", [](NewTask& t) { t.options.backoff_multiplier = 0.5; }},

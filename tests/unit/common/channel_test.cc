@@ -10,6 +10,7 @@
 
 #include "common/clock.h"
 #include "common/grpc/certificates.h"
+#include "common/grpc/connect_timeout.h"
 #include "common/grpc/grpc_time.h"
 #include "common/grpc/status_grpc.h"
 #include "gmock/gmock.h"
@@ -250,6 +251,34 @@ TEST_F(ChannelTest, AFileThatCannotBeReadIsNamed) {
             absl::InvalidArgumentError("CA: cannot read /no/such/file: No such file or directory"));
   options.tls.authorities.path = "/dev/null";
   EXPECT_EQ(ChannelMaker::Open(options).status(), absl::InvalidArgumentError("CA: /dev/null is empty"));
+}
+
+TEST_F(ChannelTest, AHalfRenewedCertificateIsNotUsed) {
+  ChannelOptions options = Trusting(good_.certificate);
+  options.tls.certificate.path = Write("cert.pem", good_.certificate);
+  options.tls.key.path = Write("key.pem", good_.key);
+  const auto maker = ChannelMaker::Open(options).value();
+  EXPECT_EQ(maker->WithRenewedTls(), nullptr);
+  const KeyAndCertificate renewed = MakeCertificate("DNS:client", now_, now_ + absl::Hours(1));
+  Write("cert.pem", renewed.certificate);
+  EXPECT_EQ(maker->WithRenewedTls(), nullptr);
+  Write("key.pem", renewed.key);
+  EXPECT_NE(maker->WithRenewedTls(), nullptr);
+}
+
+TEST(ConnectTimeoutTest, DoublesAfterEachRoundThatTimedOutAndResetsOnSuccess) {
+  ConnectTimeout timeout;
+  absl::Duration now;
+  for (const int seconds : {1, 2, 4, 8, 10, 10}) {
+    timeout.OnAttempt(now);
+    timeout.OnFailure("a", 2, now += timeout.value());
+    EXPECT_EQ(timeout.value(), absl::Seconds(seconds));
+    timeout.OnFailure("b", 2, now);
+  }
+  timeout.OnSuccess();
+  timeout.OnAttempt(now);
+  timeout.OnFailure("a", 1, now);  // refused at once
+  EXPECT_EQ(timeout.value(), absl::Seconds(1));
 }
 
 TEST(GrpcTimeTest, ASpanComesBackFromGrpcsClock) {

@@ -150,7 +150,7 @@ TEST_F(WorkerCoreTest, TakesMoreAheadWhileTasksAreShort) {
   EXPECT_EQ(Frame(now).credit, 2 + 25) << "its slots and 25 beyond";
 }
 
-TEST_F(WorkerCoreTest, HandsBackWhatWaitsLongBeyondItsPrefetch) {
+TEST_F(WorkerCoreTest, ReleasesPrefetchedTasksAndStopsPrefetchingWhileBusy) {
   absl::Duration now = kStart;
   Frame(now);
   for (uint32_t n = 1; n <= 20; ++n) {
@@ -169,14 +169,13 @@ TEST_F(WorkerCoreTest, HandsBackWhatWaitsLongBeyondItsPrefetch) {
   now += absl::Seconds(1);
   core_.OnTime(now);
   const WorkerCore::Frame frame = Frame(now);
-  // The first keeps waiting, as one may; the last ones go.
-  ASSERT_THAT(frame.outcomes, SizeIs(3));
+  ASSERT_THAT(frame.outcomes, SizeIs(4));
   EXPECT_EQ(frame.outcomes[0]->task, Task(26));
   EXPECT_EQ(frame.outcomes[2]->task, Task(24));
   EXPECT_EQ(frame.outcomes[0]->outcome.kind(), Outcome::Kind::kRelease);
-  EXPECT_EQ(frame.credit, 0) << "no more than its prefetch until tasks are short again";
+  EXPECT_EQ(frame.credit, 0) << "no prefetch until tasks are short again";
   EXPECT_FALSE(core_.OnStart(Task(24), 124, now));
-  EXPECT_TRUE(core_.OnStart(Task(23), 123, now));
+  EXPECT_FALSE(Deliver(Delivery(27), now)) << "leftover credit";
   Frame(now);
   EXPECT_GT(core_.NextDeadline(), now + absl::Seconds(2));
 }
@@ -588,7 +587,7 @@ TEST_F(WorkerCoreTest, WaitingForCompanyIsNoReasonToHandBack) {
   EXPECT_TRUE(core_.Holds(Task(3)));
   core_.OnTime(kStart + absl::Seconds(6));
   EXPECT_FALSE(core_.Holds(Task(3)));
-  EXPECT_TRUE(core_.Holds(Task(1))) << "the prefetch of one";
+  EXPECT_TRUE(core_.Holds(Task(1))) << "it has a slot";
 }
 
 TEST_F(WorkerCoreTest, HandedBackRunIsTakenForFinished) {
@@ -623,6 +622,39 @@ TEST_F(WorkerCoreTest, BackoffStaysShortWhileThereAreTasks) {
   EXPECT_LE(core_.NextBackoff(0.999), absl::Milliseconds(500)) << "its outcome is to be told";
   core_.OnAcknowledged(Frame().number);
   EXPECT_EQ(core_.NextBackoff(0.999), absl::Milliseconds(9'990));
+}
+
+TEST_F(WorkerCoreTest, AnnouncedStartIsResentAndOnlyItsOwnFrameConfirmsIt) {
+  ASSERT_TRUE(Deliver(Delivery(1)));
+  core_.AnnounceStart(Task(1), 101);
+  EXPECT_EQ(Frame().number, 1u);
+  core_.OnDisconnected();
+  core_.OnWelcome(true, absl::Seconds(30), {}, {}, kStart);
+  EXPECT_THAT(Frame().starts, SizeIs(1));
+  core_.OnAcknowledged(1);
+  EXPECT_TRUE(core_.AwaitsAcknowledgement(Task(1), 101));
+  core_.OnAcknowledged(2);
+  EXPECT_FALSE(core_.AwaitsAcknowledgement(Task(1), 101));
+  EXPECT_TRUE(core_.OnStart(Task(1), 101, kStart));
+}
+
+TEST_F(WorkerCoreTest, DrainReleasesATaskWhoseStartIsUnacknowledged) {
+  ASSERT_TRUE(Deliver(Delivery(1)));
+  core_.AnnounceStart(Task(1), 101);
+  core_.Drain();
+  EXPECT_FALSE(core_.AwaitsAcknowledgement(Task(1), 101));
+  EXPECT_FALSE(core_.OnStart(Task(1), 101, kStart));
+}
+
+TEST_F(WorkerCoreTest, HandlerThatLostItsLeaseIsStuckAfterItsRunTimeout) {
+  Run(1);
+  core_.OnStale(Task(1), 101);
+  Frame();
+  EXPECT_THAT(core_.ReplaceStuck(kStart + absl::Seconds(60)), IsEmpty());
+  EXPECT_THAT(core_.ReplaceStuck(kStart + absl::Seconds(61)), SizeIs(1));
+  EXPECT_EQ(Frame().credit, 1);
+  core_.OnFinish(Task(1), 101, Outcome::Done(), kStart + absl::Seconds(62));
+  EXPECT_EQ(Frame().credit, 0) << "the slot was already replaced";
 }
 
 }  // namespace

@@ -2,9 +2,16 @@
 
 #include "worker/worker.h"
 
+#include <sys/wait.h>
+#include <unistd.h>
+
 #include <atomic>
+#include <bit>
+#include <cmath>
+#include <csignal>
 #include <future>
 #include <map>
+#include <random>
 #include <stdexcept>
 #include <thread>
 
@@ -720,6 +727,155 @@ TEST(WorkerOptionsTest, MistakesOfBatchesAreErrorsOfStart) {
   EXPECT_EQ(start({.max_wait = absl::Seconds(11)}), "max_wait");
   EXPECT_EQ(start({.max_concurrency = -1}), "max_concurrency");
   EXPECT_EQ(start({.max_size = 8}), "");
+}
+
+nlohmann::json RandomJson(std::mt19937_64& random, int depth) {
+  const char* const kTexts[] = {
+      "", "null", "\"\\\n", "gr\xC3\xBC\xC3\x9F", "\xF0\x9F\x99\x82", "123456789012345678901234"};
+  switch (random() % (depth == 0 ? 6 : 8)) {
+    case 0:
+      return nullptr;
+    case 1:
+      return random() % 2 == 0;
+    case 2:
+      return random();
+    case 3:
+      return static_cast<int64_t>(random());
+    case 4: {
+      const auto number = std::bit_cast<double>(random());
+      return std::isfinite(number) ? number : -0.0;
+    }
+    case 5:
+      return kTexts[random() % std::size(kTexts)];
+    case 6:
+      return nlohmann::json::array({RandomJson(random, depth - 1), RandomJson(random, depth - 1)});
+    default:
+      return nlohmann::json::object({{kTexts[random() % std::size(kTexts)], RandomJson(random, depth - 1)}});
+  }
+}
+
+absl::StatusOr<nlohmann::json> EchoJson(TaskContext&, const nlohmann::json& in) { return in; }
+
+class WorkerValuesTest : public WorkerTest {
+ protected:
+  std::string ResultOf(const std::string& type, const std::string& payload) {
+    const auto result = client_->Wait<std::string>(Enqueue(type, payload, {.max_attempts = 1}), kLong);
+    return result.ok() ? *result : result.status().ToString();
+  }
+
+  Worker worker_{Options()};
+};
+
+TEST_F(WorkerValuesTest, RandomJsonRoundTripsOrIsRejectedByField) {
+  RegisterJson(worker_, "echo", EchoJson);
+  ASSERT_TRUE(worker_.Start().ok());
+  for (int seed = 1; seed <= 100; ++seed) {
+    std::mt19937_64 random(seed);
+    const std::string front = R"({"a":[)" + RandomJson(random, 4).dump();
+    ASSERT_EQ(ResultOf("echo", front + "]}"), front + "]}") << "seed " << seed;
+    const std::string huge = "," + std::to_string(random() | uint64_t{1} << 63) + "1]}";
+    ASSERT_THAT(ResultOf("echo", front + huge), HasSubstr("rejected; last error: payload/a/1:")) << "seed " << seed;
+  }
+}
+
+TEST_F(WorkerValuesTest, NumbersBeyond64Bits) {
+  RegisterJson(worker_, "echo", EchoJson);
+  ASSERT_TRUE(worker_.Start().ok());
+  EXPECT_EQ(ResultOf("echo", "100000000000000000000"), "1e+20");
+  EXPECT_THAT(ResultOf("echo", R"({"n":1e999})"), HasSubstr("payload/n:"));
+  for (const char* payload : {"18446744073709551617", "-9223372036854775809", "22e2222"}) {
+    EXPECT_THAT(ResultOf("echo", payload), HasSubstr("rejected")) << payload;
+  }
+}
+
+TEST_F(WorkerValuesTest, EmptyNullAndEmptyObjectMeanNoArguments) {
+  RegisterJson(worker_, "json", EchoJson);
+  worker_.Register<StringValue, StringValue>("proto", [](TaskContext&, const StringValue& in) { return in; });
+  ASSERT_TRUE(worker_.Start().ok());
+  for (const char* payload : {"", "null", "{}"}) {
+    EXPECT_EQ(ResultOf("json", payload), "{}");
+    EXPECT_EQ(ResultOf("proto", payload), "");
+  }
+}
+
+TEST_F(WorkerValuesTest, UnencodableResultRejectsTheTask) {
+  RegisterJson(worker_, "json", [](TaskContext&, const nlohmann::json& in) -> absl::StatusOr<nlohmann::json> {
+    return in == 1 ? nlohmann::json{{"v", {1.0, std::nan("")}}} : nlohmann::json{{"name", "\xFF"}};
+  });
+  worker_.RegisterRaw("raw", [](TaskContext&, std::string_view) { return Outcome::Done("", std::string(200, 'x')); });
+  ASSERT_TRUE(worker_.Start().ok());
+  EXPECT_THAT(ResultOf("json", "1"), HasSubstr("rejected; last error: result/v/1:"));
+  EXPECT_THAT(ResultOf("json", "2"), HasSubstr("rejected; last error: result/name:"));
+  EXPECT_THAT(ResultOf("raw", ""), HasSubstr("rejected"));
+}
+
+TEST_F(WorkerValuesTest, AnythingThrownIsReadable) {
+  worker_.RegisterRaw("t", [](TaskContext&, std::string_view what) -> Outcome {
+    if (what == "literal") throw "disk full";
+    if (what == "string") throw std::string("disk full");
+    if (what == "status") throw absl::InternalError("disk full");
+    try {
+      throw std::runtime_error("disk full");
+    } catch (const std::exception&) {
+      std::throw_with_nested(std::runtime_error(std::string(5 << 20, 'x')));
+    }
+  });
+  ASSERT_TRUE(worker_.Start().ok());
+  for (const char* what : {"literal", "string", "status", "nested"}) {
+    EXPECT_TRUE(ResultOf("t", what).ends_with("disk full")) << what;
+  }
+}
+
+TEST_F(WorkerValuesTest, FollowUpTaskKeepsTheTraceAndTheBaggageThatFits) {
+  worker_.RegisterRaw("t", [](TaskContext& context, std::string_view queue) {
+    return Outcome::FromStatus(
+        context.Enqueue(std::string(queue), "t", "", {.headers = {{"own", std::string(500, 'x')}}}));
+  });
+  ASSERT_TRUE(worker_.Start().ok());
+  const std::string trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+  for (const size_t size : {10, 8'000}) {
+    const std::string queue = std::to_string(size), baggage = "k=" + std::string(size, 'v');
+    const TaskId parent = Enqueue("t", queue, {.headers = {{"traceparent", trace}, {"baggage", baggage}}});
+    ASSERT_TRUE(client_->Wait<std::string>(parent, kLong).ok());
+    auto headers = client_->GetTask(client_->ListTasks({.queue = queue})->tasks.at(0).id, true)->headers;
+    EXPECT_EQ(headers["traceparent"], trace);
+    EXPECT_EQ(headers["baggage"], size == 10 ? baggage : "");
+  }
+}
+
+TEST_F(WorkerValuesTest, ForkedChildDiesOfItsSignalWithoutDrainingTheWorker) {
+  worker_.RegisterRaw("fork", [](TaskContext&, std::string_view) {
+    const pid_t child = fork();
+    if (child == 0) _exit(raise(SIGTERM));
+    int status = 0;
+    waitpid(child, &status, 0);
+    return Outcome::Done(WIFSIGNALED(status) ? "killed" : "survived");
+  });
+  std::thread run([&] { EXPECT_TRUE(worker_.Run().ok()); });
+  EXPECT_EQ(ResultOf("fork", ""), "killed");
+  raise(SIGTERM);
+  run.join();
+}
+
+TEST_F(WorkerTest, HealthCountsStuckHandlersAndWaitReportsTooMany) {
+  const auto release = std::make_shared<Gate>();
+  WorkerOptions options = Options();
+  options.concurrency = 1;
+  Worker worker(options);
+  worker.RegisterRaw("hang", [release](TaskContext&, std::string_view) {
+    release->Wait();
+    return Outcome::Done();
+  });
+  EXPECT_FALSE(worker.health().connected);
+  ASSERT_TRUE(worker.Start().ok());
+  Enqueue("hang", "", {.run_timeout = absl::Milliseconds(50), .initial_backoff = absl::Milliseconds(1)});
+  EXPECT_TRUE(absl::IsAborted(worker.Wait()));
+  const WorkerHealth health = worker.health();
+  EXPECT_TRUE(health.connected && health.draining);
+  EXPECT_EQ(health.running, 2);
+  EXPECT_EQ(health.stuck, 2);
+  worker.Stop();
+  release->Open();
 }
 
 }  // namespace

@@ -1,0 +1,78 @@
+// Upserts use only the interfaces' virtual methods, so they also work with fakes and users' subclasses.
+
+#include <tuple>
+#include <utility>
+
+#include "client/messages.h"
+#include "client/queues.h"
+#include "client/schedules.h"
+#include "client/throttles.h"
+#include "common/status.h"
+
+namespace penstock {
+namespace {
+
+template <class Update, class Create>
+auto UpdateOrCreate(const Update& update, const Create& create) {
+  // More than two rounds are needed only if another process keeps deleting the resource.
+  constexpr int kRounds = 5;
+  for (int round = 1;; ++round) {
+    auto result = update();
+    if (!absl::IsNotFound(result.status())) return result;
+    result = create();
+    if (!absl::IsAlreadyExists(result.status()) || round == kRounds) return result;
+  }
+}
+
+// The broker rounds up to microseconds, and reports the default time zone by name.
+auto ComparableTimes(const ScheduleTimes& times) {
+  const auto round = [](absl::Duration span) { return absl::Ceil(span, absl::Microseconds(1)); };
+  return std::tuple(times.cron, times.time_zone.empty() ? "UTC" : times.time_zone, round(times.interval),
+                    round(times.start_time.value_or(absl::UnixEpoch()) - absl::UnixEpoch()),
+                    round(times.end_time.value_or(absl::InfiniteFuture()) - absl::UnixEpoch()));
+}
+
+}  // namespace
+
+absl::StatusOr<ScheduleInfo> ScheduleClient::Upsert(const NewSchedule& schedule) {
+  const ScheduleChange without_times = {.task = schedule.task,
+                                        .start_within = schedule.start_within,
+                                        .catch_up = schedule.catch_up,
+                                        .overlap = schedule.overlap,
+                                        .note = schedule.note};
+  const auto update = [&] {
+    ScheduleChange change = without_times;
+    change.times = schedule.times;
+    absl::StatusOr<ScheduleInfo> updated = Update(schedule.name, std::move(change));
+    if (!absl::IsInvalidArgument(updated.status()) || !schedule.times.end_time) return updated;
+    // The broker rejects times without a future tick, even if they are unchanged.
+    absl::StatusOr<ScheduleInfo> stored = Get(schedule.name);
+    if (!stored.ok()) return stored;
+    if (ComparableTimes(stored->times) != ComparableTimes(schedule.times)) return updated;
+    return Update(schedule.name, without_times);
+  };
+  return UpdateOrCreate(update, [&] { return Create(schedule); });
+}
+
+absl::StatusOr<QueueInfo> QueueClient::Upsert(const std::string& name, const QueueSettings& settings) {
+  ASSIGN_OR_RETURN(const v1::UpdateQueueRequest request, ToRequest(name, settings));
+  const bool has_settings = !request.update_mask().paths().empty();
+  return UpdateOrCreate([&] { return has_settings ? Update(name, settings) : Get(name); },
+                        [&] { return Create(name, settings); });
+}
+
+absl::StatusOr<ThrottleInfo> ThrottleClient::Upsert(const NewThrottle& throttle) {
+  const ThrottleChange change = {.queues = throttle.queues,
+                                 .types = throttle.types,
+                                 .per = throttle.per,
+                                 .max_running = throttle.max_running,
+                                 .no_max_running = !throttle.max_running.has_value(),
+                                 .rate = throttle.rate,
+                                 .no_rate = !throttle.rate.has_value(),
+                                 .note = throttle.note,
+                                 .groups = throttle.groups,
+                                 .keys = throttle.keys};
+  return UpdateOrCreate([&] { return Update(throttle.name, change); }, [&] { return Create(throttle); });
+}
+
+}  // namespace penstock

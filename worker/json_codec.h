@@ -1,0 +1,128 @@
+#ifndef PENSTOCK_WORKER_JSON_CODEC_H_
+#define PENSTOCK_WORKER_JSON_CODEC_H_
+
+// Decodes the payloads and encodes the results of JSON handlers. A value that would change on the way is an error that
+// names its field.
+
+#include <algorithm>
+#include <charconv>
+#include <cmath>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "common/utf8.h"
+#include "nlohmann/json.hpp"
+#include "worker/outcome.h"
+
+namespace penstock::internal {
+
+// Finds the field with a syntax error, or with an integer beyond 64 bits, which nlohmann::json would silently round.
+class JsonProblemFinder final : public nlohmann::json::json_sax_t {
+ public:
+  // Returns the problem, or an empty string.
+  static std::string Find(std::string_view text) {
+    JsonProblemFinder finder;
+    if (nlohmann::json::sax_parse(text, &finder)) return "";
+    std::string path = "payload";
+    for (const Level& level : finder.path_) path += "/" + (level.is_array ? std::to_string(level.index) : level.key);
+    return path + ": " + finder.problem_;
+  }
+
+  bool number_float(double value, const std::string& text) override {
+    if (text.find_first_of(".eE") != std::string::npos) return Next();
+    // JavaScript and Go write the double 1e20 like an integer: its shortest digits, padded with zeros.
+    char buffer[32];
+    char* const end = std::to_chars(buffer, buffer + sizeof(buffer), value, std::chars_format::scientific).ptr;
+    std::string digits(buffer, std::find(buffer, end, 'e'));
+    std::erase(digits, '.');
+    return digits == text.substr(0, text.find_last_not_of('0') + 1) && Next();
+  }
+  bool null() override { return Next(); }
+  bool boolean(bool) override { return Next(); }
+  bool number_integer(number_integer_t) override { return Next(); }
+  bool number_unsigned(number_unsigned_t) override { return Next(); }
+  bool string(std::string&) override { return Next(); }
+  bool binary(binary_t&) override { return Next(); }
+  bool start_object(size_t) override { return Enter(false); }
+  bool start_array(size_t) override { return Enter(true); }
+  bool end_object() override { return Leave(); }
+  bool end_array() override { return Leave(); }
+  bool key(std::string& name) override {
+    path_.back().key = name;
+    return true;
+  }
+  bool parse_error(size_t, const std::string&, const nlohmann::json::exception& error) override {
+    problem_ = error.what();
+    return false;
+  }
+
+ private:
+  struct Level {
+    bool is_array = false;
+    size_t index = 0;
+    std::string key = {};
+  };
+
+  bool Next() {
+    if (path_.empty()) return true;
+    ++path_.back().index;
+    path_.back().key.clear();
+    return true;
+  }
+  bool Enter(bool is_array) {
+    path_.push_back({is_array});
+    return true;
+  }
+  bool Leave() {
+    path_.pop_back();
+    return Next();
+  }
+
+  std::vector<Level> path_;
+  std::string problem_ = "the integer does not fit 64 bits; send it as a string";
+};
+
+// Returns the problem, or an empty string. Empty and null payloads become an empty object.
+inline std::string DecodeJsonPayload(std::string_view payload, nlohmann::json* value) {
+  *value = payload.empty() ? nlohmann::json() : nlohmann::json::parse(payload, nullptr, /*allow_exceptions=*/false);
+  if (value->is_null()) *value = nlohmann::json::object();
+  constexpr int kLongDigits = 19;
+  const auto is_digit = [](char c, char) { return c >= '0' && c <= '9'; };
+  const bool has_long_number =
+      std::search_n(payload.begin(), payload.end(), kLongDigits, '0', is_digit) != payload.end();
+  return value->is_discarded() || has_long_number ? JsonProblemFinder::Find(payload) : "";
+}
+
+// Returns "/path: problem" for the first value that JSON cannot represent, or an empty string.
+inline std::string FindUnencodable(const nlohmann::json& value, bool check_strings) {
+  if (value.is_number_float() && !std::isfinite(value.get<double>())) return ": JSON has no NaN or infinity";
+  if (value.is_binary() || value.is_discarded()) return std::string(": JSON has no ") + value.type_name() + " values";
+  if (check_strings && value.is_string() && !IsUtf8(value.get_ref<const std::string&>())) {
+    return ": the string is not UTF-8; encode binary data as Base64";
+  }
+  if (!value.is_structured()) return "";
+  for (auto item = value.begin(); item != value.end(); ++item) {
+    if (check_strings && value.is_object() && !IsUtf8(item.key())) return ": a key is not UTF-8";
+    if (std::string problem = FindUnencodable(*item, check_strings); !problem.empty()) {
+      return problem.insert(0, "/" + (value.is_object() ? item.key() : std::to_string(item - value.begin())));
+    }
+  }
+  return "";
+}
+
+// Rejects the task if its result cannot be encoded, because a retry would repeat finished work.
+inline Outcome EncodeJsonResult(const nlohmann::json& result) {
+  try {
+    if (FindUnencodable(result, /*check_strings=*/false).empty())
+      return Outcome::Done(result.dump(), "application/json");
+  } catch (const nlohmann::json::type_error&) {
+    // dump() checks the strings, but does not name the field.
+  }
+  return Outcome::Reject({"result", "result" + FindUnencodable(result, /*check_strings=*/true), ""});
+}
+
+}  // namespace penstock::internal
+
+#endif  // PENSTOCK_WORKER_JSON_CODEC_H_
