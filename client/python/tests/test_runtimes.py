@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import datetime
+import itertools
 import subprocess
 import sys
+import threading
 from typing import Any
 
 import freezegun
@@ -85,3 +87,21 @@ with worker:
 for _ in range(20): penstock.default_client().submit("late", "t")
 """)
     assert penstock_broker.client().queues.get("late").stats.available == 20
+
+
+def test_submits_complete_when_no_more_threads_can_start(
+    penstock_broker: TestBroker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    start, senders = threading.Thread.start, itertools.count()
+
+    def start_one_sender(thread: threading.Thread) -> None:
+        if thread.name == "penstock-sender" and next(senders):
+            raise RuntimeError("can't create new thread at interpreter shutdown")
+        start(thread)
+
+    client = penstock_broker.client(timeout=120)
+    monkeypatch.setattr(threading.Thread, "start", start_one_sender)
+    penstock_broker.stop()
+    futures = [client.submit("q", "t") for _ in range(10)]
+    penstock_broker.start()
+    assert len({future.result() for future in futures}) == 10

@@ -144,6 +144,8 @@ class Enqueuer:
             except InvalidArgument as error:
                 refusal = error
             else:
+                if not self._senders[frames].running:  # it may be too late for that when the frame's turn comes
+                    self._start_sender(self._senders[frames])
                 frame = frames.add(part)
                 if frame is not None:
                     self._give_to_sender(frame)
@@ -191,8 +193,15 @@ class Enqueuer:
         if senders.sleeping > 0:
             senders.work.notify()
         elif senders.running < _SENDERS:
-            senders.running += 1
+            self._start_sender(senders)
+
+    def _start_sender(self, senders: _Senders) -> None:
+        try:
             start_daemon("penstock-sender", lambda: self._run_sender(senders))
+            senders.running += 1
+        except RuntimeError:  # Python 3.12 starts no thread during shutdown, and one sender is enough
+            if not senders.running:
+                raise
 
     def _run_sender(self, senders: _Senders) -> None:
         while True:
