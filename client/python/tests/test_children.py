@@ -155,3 +155,23 @@ def test_children_are_recycled_by_tasks_and_by_memory(tmp_path: Path) -> None:
         pids = [default_client().enqueue("q", "t", size, max_attempts=1).wait(PATIENCE) for size in (0, 0, 150, 0)]
         assert [pids.index(pid) for pid in pids] == [0, 0, 2, 3]
         until(lambda: not any(map(is_running, pids[:3])))
+
+
+def test_a_child_is_kept_if_its_task_times_out_during_its_setup(tmp_path: Path) -> None:
+    source = """
+        import multiprocessing, os, time, penstock
+        worker = penstock.Worker(queues=["q"], concurrency=1)
+        worker.handler("t", processes=True, kill_grace=300)(lambda: os.getpid())
+        @worker.on_start
+        def slow():
+            if multiprocessing.parent_process():
+                from penstock import _child
+                import gc
+                child, = [each for each in gc.get_objects() if type(each) is _child._Child]
+                while not child._reason and not os.path.exists("first"): time.sleep(0.01)
+                with open("first", "a") as file: print(os.getpid(), file=file)
+    """
+    with worker_command(tmp_path, source):
+        assert "run timeout" in death_of(default_client().enqueue("q", "t", run_timeout=0.01, max_attempts=1))[1]
+        pid = default_client().enqueue("q", "t").wait(PATIENCE)
+    assert (tmp_path / "first").read_text() == f"{pid}\n"

@@ -13,7 +13,7 @@ from worker_support import PATIENCE, is_running, until, worker_command
 pytestmark = pytest.mark.usefixtures("penstock_broker")
 
 APP = """
-import asyncio, threading, penstock
+import threading, penstock
 worker = penstock.Handlers("q")
 @worker.task("version")
 def version(): return "one"
@@ -37,8 +37,15 @@ def test_flags_override_the_code_and_the_log_shows_the_work(tmp_path: Path) -> N
 
 def test_too_many_stuck_handlers_end_the_command_although_threads_hang(tmp_path: Path) -> None:
     default_client().enqueue("q", "hang", run_timeout=0.01, max_attempts=1)
-    with worker_command(tmp_path, APP, "--max-stuck=0") as worker:
-        worker.read_until("penstock: more handlers are stuck")
+    source = (
+        APP
+        + """
+penstock._command._EXIT_WAIT = penstock._worker._HOOKS_WAIT = 0.1
+worker.on_stop(threading.Event().wait)
+"""
+    )
+    with worker_command(tmp_path, source, "--max-stuck=0") as worker:
+        worker.read_until("more handlers are stuck")
         assert worker.wait() == 70
 
 

@@ -10,7 +10,7 @@ import sys
 import threading
 from multiprocessing.connection import Connection
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from penstock import _signals
 from penstock._attempt import run_on_thread
@@ -29,6 +29,9 @@ from penstock._worker_core import CancelReason
 
 # The child sends it to its own main thread, to interrupt a handler that blocks.
 _INTERRUPT = getattr(signal, "SIGUSR1", signal.SIGINT)
+
+# "skipped": the attempt was cancelled before its handler began. "broken": the child's setup failed.
+State = Literal["ran", "skipped", "broken"]
 
 
 class HandlerReference(NamedTuple):
@@ -50,15 +53,16 @@ def serve(requests: Connection, reports: Connection, cancels: Connection, setup:
         threading.Thread(target=child.await_cancel, args=(cancels,), name="penstock-cancel", daemon=True).start()
         with contextlib.suppress(EOFError):  # the worker has died
             for request in iter(requests.recv, None):
-                outcome, reusable = child.run(*request)
+                outcome, state = child.run(*request)
                 for stream in (sys.stdout, sys.stderr):
-                    if stream is not None and not getattr(stream, "closed", False):
+                    # A missing or broken stream must not cost the outcome.
+                    with contextlib.suppress(AttributeError, OSError, ValueError):
                         stream.flush()
-                child.send("ended", outcome.pack(), reusable, _resident_bytes() if measure else 0)
+                child.send("ended", outcome.pack(), state, _resident_bytes() if measure else 0)
 
 
 class _Child:
-    """Also the `Reporter` of its contexts. A child runs no further attempt after a cancellation."""
+    """Also the `Reporter` of its contexts. A child runs no further attempt after its handler was interrupted."""
 
     def __init__(self, reports: Connection, setup: ChildSetup) -> None:
         self._reports = reports
@@ -73,8 +77,8 @@ class _Child:
         self._interrupt_due = False
         self._main_is_sending = False
 
-    def run(self, data: bytes, reference: HandlerReference | None, limits: Limits | None) -> tuple[Outcome, bool]:
-        """Returns the outcome, and whether the child can run another attempt. None stands for the previous value."""
+    def run(self, data: bytes, reference: HandlerReference | None, limits: Limits | None) -> tuple[Outcome, State]:
+        """Runs one attempt. An argument of None stands for the previous value."""
         context = Context(pb.Delivery.FromString(data), self)
         self._limits = limits or self._limits
         try:
@@ -83,8 +87,12 @@ class _Child:
         except BaseException as error:
             outcome = of_error(error)
             outcome.message = f"cannot set up the handler's process: {outcome.message}"
-            return outcome, False
+            return outcome, "broken"
         outcome = Outcome("cancelled")
+        if self._reason is not None:
+            # Keeping this child lets the retry succeed even if the setup takes longer than the run timeout.
+            self._reason = None
+            return outcome, "skipped"
         try:
             self._running = context
             if self._reason is None:
@@ -92,7 +100,7 @@ class _Child:
             self._running = None
         except Cancelled:  # just before or after the handler
             self._running = None
-        return outcome, True
+        return outcome, "ran"
 
     def _load(self, type_: str, reference: HandlerReference) -> None:
         if self._hooks is None:
@@ -109,11 +117,13 @@ class _Child:
         self._loop.close()
 
     def await_cancel(self, cancels: Connection) -> None:
-        try:
-            self._reason = reason = cancels.recv()
-        except EOFError:
-            return
-        if (context := self._running) is not None:
+        with contextlib.suppress(EOFError):
+            while True:
+                self._cancel(cancels.recv())
+
+    def _cancel(self, reason: CancelReason) -> None:
+        self._reason = reason
+        if (context := self._running) is not None and self._reason is not None:
             self._interrupt_due = True
             if sys.platform == "win32":
                 signal.raise_signal(_INTERRUPT)

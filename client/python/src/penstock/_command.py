@@ -87,12 +87,12 @@ def run(load: Callable[[], Worker], options: Mapping[str, Any]) -> None:
         fail(str(error), code)
     finally:
         health = worker.health()
-        if health.running or health.stuck:
+        if health.running or health.stuck or code == _EXIT_STUCK:
             # Python would wait forever for a thread pool in which a handler hangs.
-            sys.stdout.flush()
             watchdog = threading.Timer(_EXIT_WAIT, os._exit, [code])
             watchdog.daemon = True
             watchdog.start()
+            sys.stdout.flush()
 
 
 def _apply(worker: Worker, options: Mapping[str, Any]) -> None:

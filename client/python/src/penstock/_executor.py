@@ -39,6 +39,10 @@ _VERBS = {"done": "completed", "retry": "failed", "reject": "rejected", "snooze"
 Ended = list[tuple[Run, Outcome]]
 
 
+def _contexts(runs: list[Run]) -> list[Context]:
+    return [runs[0].context] if len(runs) == 1 else [each.context for each in runs]
+
+
 def _log_end(run: Run, outcome: Outcome, level: int) -> None:
     context = run.context
     problem = outcome.detail.rstrip() if outcome.surprise and outcome.detail else outcome.message
@@ -117,9 +121,10 @@ class Executor:
             runs = self.queue.take(core.slots - self._busy, now)
             if not runs:
                 break
-            runs = [run for run in runs if run.ours]  # others were handed back or lost
-            if not runs:
-                continue
+            if len(runs) > 1 or not runs[0].ours:
+                runs = [run for run in runs if run.ours]  # others were handed back or lost
+                if not runs:
+                    continue
             if runs[0].is_last or (len(runs) > 1 and any(run.is_last for run in runs)):
                 for run in runs:
                     core.announce(run)
@@ -246,7 +251,7 @@ class Executor:
 
     def _run(self, runs: list[Run]) -> list[Outcome]:
         handler = self._handlers[runs[0].type]
-        contexts = [run.context for run in runs]
+        contexts = _contexts(runs)
         try:
             if handler.where == "process" and self._processes is not None:
                 return [settle(contexts[0], self._processes.run(handler, contexts[0]))]
@@ -274,7 +279,7 @@ class Executor:
             started = list(self._for_loop)
             self._for_loop.clear()
         for runs in started:
-            task = start_on_loop(self._handlers[runs[0].type], [run.context for run in runs])
+            task = start_on_loop(self._handlers[runs[0].type], _contexts(runs))
             task.add_done_callback(functools.partial(self._on_async_done, runs))
             for run in runs:
                 self._async_tasks[run] = (task, runs)

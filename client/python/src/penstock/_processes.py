@@ -94,12 +94,13 @@ class Processes:
         """Blocks until the attempt or its process has ended."""
         child = self._take()
         try:
-            outcome, reusable, memory = child.run(self._references[handler.type], handler, context, self._limits)
+            outcome, state, memory = child.run(self._references[handler.type], handler, context, self._limits)
         except BaseException:
             self._retire(child, 0)
             raise
+        child.tasks += state == "ran"
         context._tasks = outcome.tasks
-        if context.cancelled or not reusable:
+        if state == "broken" or (state == "ran" and context.cancelled):
             # Its programs must be gone before another attempt can start.
             self._retire(child, 0)
         elif self._recycling.is_due(child.tasks, memory):
@@ -173,9 +174,8 @@ class _Process:
 
     def run(
         self, reference: _child.HandlerReference, handler: BoundHandler, context: Context, limits: Limits
-    ) -> tuple[Outcome, bool, int]:
-        """Returns the outcome, whether the child can run another attempt, and its resident memory."""
-        self.tasks += 1
+    ) -> tuple[Outcome, _child.State, int]:
+        """Returns the outcome, the child's state and its resident memory."""
         self._running = context
         context.on_cancel(lambda: self._cancel(context, handler.kill_grace))
         try:
@@ -187,7 +187,7 @@ class _Process:
                 getattr(context._reporter, kind)(context._run, *values)
         except (EOFError, OSError):
             self.end(_POLL)
-            return Outcome("retry", error_type="process", message=self._describe_end(), surprise=True), False, 0
+            return Outcome("retry", error_type="process", message=self._describe_end(), surprise=True), "broken", 0
         finally:
             with self._lock:
                 self._running = None
@@ -210,7 +210,7 @@ class _Process:
     def _cancel(self, context: Context, grace: float) -> None:
         with self._lock:
             if self._running is context:
-                _timer.call_at(monotonic() + grace, self._kill)
+                _timer.call_at(monotonic() + grace, lambda: self._kill() if self._running is context else None)
                 with contextlib.suppress(BrokenPipeError):  # it has died, which `run` reports
                     self._cancels.send(context.cancel_reason)
 

@@ -42,6 +42,7 @@ class RunQueue:
     def __init__(self, batches: Mapping[str, tuple[int, float]]) -> None:
         self._single: deque[tuple[int, Run]] = deque()
         self._lines = {type_: _Line(size, wait) for type_, (size, wait) in batches.items()}
+        self.has_batches = bool(batches)
         self._order = 0
 
     def add(self, run: Run, now: float) -> None:

@@ -110,9 +110,11 @@ class Session:
         self.executor: Executor
         self._thread = threading.Thread(target=self._serve, name="penstock-session", daemon=True)
 
-    def start(self, executor: Executor, hooks: FailureHooks | None) -> None:
+    def attach(self, executor: Executor, hooks: FailureHooks | None) -> None:
         self._hooks = hooks
         self.executor = executor
+
+    def start(self) -> None:
         self._thread.start()
 
     # The stream.
@@ -323,7 +325,9 @@ class Session:
             self._changed.notify_all()
 
     def _plan(self, now: float) -> None:
-        moment = min(self.core.next_time(now), self.executor.queue.next_due(now))
+        moment = self.core.next_time(now)
+        if self.executor.queue.has_batches:
+            moment = min(moment, self.executor.queue.next_due(now))
         if moment < self._wakes_at:
             self._wakes_at = moment
             _timer.call_at(moment, lambda: self._on_time(moment))

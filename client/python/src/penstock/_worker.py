@@ -34,8 +34,9 @@ from penstock._worker_settings import Settings
 from penstock.errors import Error, InvalidArgument
 
 _log = logging.getLogger("penstock.worker")
-# How long a stopping worker waits for the hooks of the last failures.
+# How long a stopping worker waits for hooks that may be blocked, and for its periodic tasks to be stored.
 _HOOKS_WAIT = 5.0
+_UPSERT_WAIT = 1.0
 
 
 @suggest_names
@@ -92,7 +93,9 @@ class Worker(Handlers):
             self.include(each)
         self._endpoint = endpoint
         self._tls = tls
-        self._new_client = lambda: Client(endpoint or default_endpoint(), tls=tls, token=token, token_file=token_file)
+        self._new_client: Callable[[], Client] = lambda: Client(
+            endpoint or default_endpoint(), tls=tls, token=token, token_file=token_file
+        )
         self._settings = Settings(
             concurrency=concurrency,
             prefetch=prefetch,
@@ -170,7 +173,7 @@ class Worker(Handlers):
             _log_banner(options, endpoint, handlers.values())
             self._warn_of_unused()
             hooks.run_start(event_loop)
-            stack.callback(hooks.run_stop, event_loop)
+            stack.callback(self._run_stop_hooks, hooks, event_loop)
             failure_hooks = None
             if core_options.collect_failures:
                 failure_hooks = FailureHooks({type_: each.hooks for type_, each in handlers.items()}, event_loop)
@@ -181,10 +184,11 @@ class Worker(Handlers):
             executor = Executor(
                 core, session.lock, handlers, session, session.told, event_loop, processes, settings.task_log_level
             )
-            session.start(executor, failure_hooks)
-            stack.callback(session.stop)
+            session.attach(executor, failure_hooks)
             if periodic:
                 self._upsert(stack, periodic, session)
+            session.start()
+            stack.callback(session.stop)
             self._shutdown = stack.pop_all()
 
     def _open_processes(
@@ -211,7 +215,21 @@ class Worker(Handlers):
 
         client = self._new_client()
         stack.callback(client.close, wait=False)
-        threading.Thread(target=upsert, name="penstock-periodic", daemon=True).start()
+        thread = threading.Thread(target=upsert, name="penstock-periodic", daemon=True)
+        thread.start()
+        stack.callback(thread.join, _UPSERT_WAIT)
+
+    def _run_stop_hooks(self, hooks: Hooks, loop: EventLoop) -> None:
+        health = self.health()
+        if not health.running and not health.stuck:
+            hooks.run_stop(loop)
+            return
+        # A handler that still runs may hold the loop, or a lock that a hook needs.
+        thread = threading.Thread(target=hooks.run_stop, args=(loop,), name="penstock-hooks", daemon=True)
+        thread.start()
+        thread.join(_HOOKS_WAIT)
+        if thread.is_alive():
+            _log.warning("stopping before the on_stop hooks have finished; a handler may be blocking them")
 
     def health(self) -> Health:
         """Returns the state of the connection and the numbers of running and stuck handlers."""

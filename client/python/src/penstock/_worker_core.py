@@ -308,13 +308,15 @@ class WorkerCore:
         if run.ours:
             if self.congested and now - run.start < _WAIT_MAX:
                 self.congested = False
-            self._short_runs = min(self._short_runs + 1, _SHORT_RUNS) if now - run.start < _SHORT_RUN else 0
+            self._short_runs = self._short_runs + 1 if now - run.start < _SHORT_RUN else 0
             if run.timed_out and not outcome.finished_work:
                 outcome = _timed_out(run)
             self._report(run, outcome, now)
             run.ours = False
             del self.tasks[run.id]
             self._free_slot(run)
+            if not self._options.collect_failures:
+                run.context = None  # frees the payload without waiting for the cycle collector
         elif run in self._given_up:
             self._given_up.remove(run)
             if run in self._hung:
