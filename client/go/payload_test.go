@@ -217,3 +217,28 @@ func TestAScheduleWithCronAndIntervalIsRejected(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestPayloadsFromOtherLanguagesDecodeExactlyOrNameTheirField(t *testing.T) {
+	type input struct {
+		sample
+		Raw json.RawMessage
+	}
+	broker := penstocktest.Start(t)
+	client, worker := broker.Client(), newWorker(broker)
+	penstock.Handle(worker, "x", identity[input])
+	broker.Work(worker)
+	for payload, want := range map[string]string{
+		`{"Text": "a", "Time": "1970-01-01T09:00:00"}`: "field Time: parsing time",
+		`{"List": [{}, {"Bytes": "?"}]}`:               "field List[1].Bytes: illegal base64",
+		`{"Raw": "\ud800", "Text": "\ud800\u0041"}`:    "field Text: has invalid UTF-8 or an unpaired surrogate",
+		`{"Map": {"\uDC00": {}}}`:                      "field Map.",
+		"{\"Any\": [\"\xff\"]}":                        "field Any[0]: has invalid UTF-8",
+		`{"Text": "\\ud800 \ud83d\ude00 \ufffd"}`:      "<nil>",
+		`{"Raw": "\ud800", "unknown": "\ud800"}`:       "<nil>",
+	} {
+		id := must(client.Enqueue(t.Context(), "mail", "x", []byte(payload)))(t)
+		if _, err := penstock.Result[none](t.Context(), client, id); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %q", payload, err, want)
+		}
+	}
+}

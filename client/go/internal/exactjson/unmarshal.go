@@ -3,13 +3,38 @@ package exactjson
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"reflect"
 	"strings"
 )
 
 // Unmarshal is json.Unmarshal, except that an integer beyond ±2^53 in an `any` becomes a json.Number instead of a rounded
-// float64.
+// float64, malformed text is an error, and errors name their field.
 func Unmarshal(data []byte, into any) error {
+	err := decodeChecked(data, into)
+	if err == nil || errors.As(err, new(*json.InvalidUnmarshalError)) || !json.Valid(data) {
+		return err
+	}
+	path := locate("", data, "", func(document string) bool {
+		other := decodeChecked([]byte(document), newLike(into))
+		return other != nil && other.Error() == err.Error()
+	})
+	if path == "" {
+		return err
+	}
+	return fmt.Errorf("field %s: %w", strings.TrimPrefix(path, "."), err)
+}
+
+func decodeChecked(data []byte, into any) error {
+	err := decode(data, into)
+	if err == nil && replacesText(data, into) {
+		return errUnicode
+	}
+	return err
+}
+
+func decode(data []byte, into any) error {
 	if into == nil || !infoOf(reflect.TypeOf(into)).hasAny() || !hasLongNumber(data) || !json.Valid(data) {
 		return json.Unmarshal(data, into)
 	}

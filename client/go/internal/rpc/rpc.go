@@ -218,6 +218,7 @@ func Explain(options Options, err, last error) error {
 
 // Cause takes the words of use out of gRPC's, and says what TLS may have to do with them.
 func (o Options) Cause(message string) string {
+	message, _, _ = strings.Cut(message, "; transport: received unexpected content-type") // a proxy's HTTP status says more
 	for _, before := range []string{"latest balancer error: ", "connection error: desc = ", "transport: ", "Error while dialing: "} {
 		if _, after, found := strings.Cut(message, before); found {
 			message = after

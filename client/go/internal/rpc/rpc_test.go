@@ -50,6 +50,7 @@ func TestErrorsSayWhereTheBrokerWasLookedForAndWhatCameOfIt(t *testing.T) {
 	}{
 		{plain, refused, nil, "the broker at b:1 does not answer: dial tcp 127.0.0.1:1: connect: connection refused"},
 		{plain, late, refused, "the broker at b:1 does not answer: dial tcp 127.0.0.1:1: connect: connection refused"},
+		{plain, status.Error(codes.Unavailable, `502 (Bad Gateway); transport: received unexpected content-type "text/html"`), nil, "the broker at b:1 does not answer: 502 (Bad Gateway)"},
 		{plain, late, nil, "the broker at b:1 does not answer"},
 		{plain, preface, nil, "the broker at b:1 does not answer: error reading server preface: EOF (a broker with TLS ends connections without it)"},
 		{secure, preface, nil, "the broker at b:1 does not answer: error reading server preface: EOF (the broker may want a certificate of its clients)"},

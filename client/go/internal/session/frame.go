@@ -55,6 +55,10 @@ func (c *Core) Frame(now time.Duration) *pb.WorkRequest {
 	if c.outcomeAlone {
 		c.takeOutcomes(request, space)
 	} else {
+		// Log lines in a rejected frame are lost, so an unknown limit is assumed to be the smallest.
+		if c.limits.Message == DefaultLimits.Message {
+			space.limit = max(128<<10, max(c.limits.Checkpoint, c.limits.LogLine)+2*progressTextMax)
+		}
 		c.takeCredit(request, space, now)
 		c.takeStarts(request, space)
 		// Reports that arrive after their task's outcome are ignored, so outcomes wait for them.
@@ -137,7 +141,7 @@ func (c *Core) takeProgress(request *pb.WorkRequest, space *frameSpace) bool {
 		report := c.progress[id]
 		if !c.limits.fitsCheckpoint(report.Checkpoint) { // it was saved before this limit was known
 			report.Checkpoint = nil
-			c.addLog(id, report.FencingToken, &pb.LogLine{Text: "penstock: a checkpoint was dropped because it exceeds the broker's limits.message"})
+			c.addLog(id, report.FencingToken, &pb.LogLine{Text: "penstock: a checkpoint was dropped because it exceeds the broker's limits.checkpoint or limits.message"})
 		}
 		if !space.take(partBytes+proto.Size(report), len(request.ProgressReports) == 0) {
 			return false

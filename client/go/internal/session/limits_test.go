@@ -91,3 +91,16 @@ func TestOnlyHandlersThatIgnoreTheirTimeoutAreStuck(t *testing.T) {
 	s.finish("hangs", done())
 	s.expect("no extra slot", s.frame(), "stuck=[lost]")
 }
+
+func TestLogsFitTheSmallestLimitIfTheBrokerReportsNone(t *testing.T) {
+	s := play(t, Options{Concurrency: 4})
+	s.deliver("x", "a b c d")
+	for _, run := range s.runs {
+		for range 15 {
+			s.core.OnLog(run, time.Now(), strings.Repeat("x", 4000))
+		}
+	}
+	if size := proto.Size(s.core.Frame(s.now)); size > 128<<10 {
+		t.Errorf("the frame has %d bytes", size)
+	}
+}

@@ -51,7 +51,7 @@ func (l *Limits) take(welcome *pb.Welcome, observedLimit int) {
 }
 
 func (l *Limits) fitsCheckpoint(checkpoint []byte) bool {
-	return len(checkpoint)+progressTextMax+4*partBytes <= l.Message
+	return len(checkpoint) <= l.Checkpoint && len(checkpoint)+progressTextMax+4*partBytes <= l.Message
 }
 
 // clean makes an outcome acceptable to the broker and returns its size. A completion that exceeds a limit becomes a
