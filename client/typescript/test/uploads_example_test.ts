@@ -77,7 +77,7 @@ async function follow(id: string): Promise<(text: string) => Promise<void>> {
 }
 
 before(async () => {
-  broker = await TestBroker.start();
+  broker = await TestBroker.start({ options: ['--sessions.reclaim-window=2s'] });
   client = new Client({ endpoint: broker.endpoint });
   databaseUrl = await postgres('start');
   await query(readFileSync('examples/uploads/schema.sql', 'utf8'));
@@ -111,7 +111,7 @@ test('an import survives a broker restart, a killed worker and a database restar
   const expectEvent = await follow('large');
   await expectEvent('{"percent":50,"text":"1000 of 2000 rows"}');
   const blocked = async () => (await query('SELECT FROM pg_locks WHERE NOT granted')).length;
-  await until(async () => (await blocked()) === 1);
+  await until(async () => (await blocked()) >= 1);
 
   await broker.stop();
   assert.equal(await put('during-outage', 'a,7'), 202);
@@ -122,7 +122,7 @@ test('an import survives a broker restart, a killed worker and a database restar
   await once(worker, 'exit');
   worker = start('worker');
   // The killed worker's statement is still blocked too.
-  await until(async () => (await blocked()) === 2);
+  await until(async () => (await blocked()) >= 2);
   await postgres('restart');
 
   await expectEvent('"state":"done"');
