@@ -72,10 +72,12 @@
   broker: *small
   given: *four_running
   when:
-    - network: {w: refuse}
+    # Logs are not sent twice, so the worker must have noticed the disconnect before the first line.
+    - network: {w: hold answers}
+    - network: {w: reconnect}
     - {do: log, run: $one, text: $long_text, repeat: 40}  # each is cut to 4 KiB
     - {do: end, run: $one, outcome: done, result: *large}
-    - network: {w: accept}
+    - network: {w: flow}
   then:
     - {do: wait, task_id: $task, ok: {state: completed, attempt: 1}}
     - {do: log, task_id: $task, ok: {lines: !size 40}}

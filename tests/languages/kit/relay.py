@@ -83,6 +83,8 @@ class Relay:
         words = what.split()
         if what == "cut":
             self._cut()
+        elif what == "reconnect":
+            self._reconnect()
         elif what == "refuse":
             self._refuse()
             self._cut()
@@ -134,6 +136,12 @@ class Relay:
         self._refuse()
         self._cut()
         self._keeper.close()
+
+    def _reconnect(self) -> None:
+        self._cut()
+        with self._changed:
+            if not self._changed.wait_for(lambda: any(not link.is_cut for link in self._links), LIMIT):
+                raise Problem("the library did not reconnect")
 
     def _silence(self) -> None:
         with self._changed:
@@ -187,6 +195,7 @@ class Relay:
             link = _Link(near, far)
             with self._changed:
                 self._links.add(link)
+                self._changed.notify_all()
             for direction, source, sink in (("requests", near, far), ("answers", far, near)):
                 pump = threading.Thread(target=self._pump, args=(link, direction, source, sink), daemon=True)
                 pump.start()
