@@ -157,6 +157,7 @@ def test_children_are_recycled_by_tasks_and_by_memory(tmp_path: Path) -> None:
         until(lambda: not any(map(is_running, pids[:3])))
 
 
+@pytest.mark.full
 def test_a_child_is_kept_if_its_task_times_out_during_its_setup(tmp_path: Path) -> None:
     source = """
         import multiprocessing, os, time, penstock

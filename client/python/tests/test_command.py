@@ -49,7 +49,7 @@ worker.on_stop(threading.Event().wait)
         assert worker.wait() == 70
 
 
-@pytest.mark.parametrize("killed", [False, True])
+@pytest.mark.parametrize("killed", [False, pytest.param(True, marks=pytest.mark.full)])
 def test_reload_survives_a_syntax_error_and_leaves_no_worker(tmp_path: Path, killed: bool) -> None:
     with worker_command(tmp_path, APP if killed else "def", "--reload") as supervisor:
         supervisor.read_until("connected" if killed else "waiting for a file to change")

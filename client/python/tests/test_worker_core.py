@@ -309,13 +309,13 @@ def test_every_outcome_arrives_within_the_message_limit(seed: int, limit_is_know
         fails = rng.random() < 0.5
         core.on_finish(run, Outcome("retry", message="x" * size) if fails else Outcome("done", result=bytes(size)), 1.0)
         expected[task] = "failed" if fails or size >= limit else "completed"
-    if limit_is_known:
-        core.limits.message = limit
+    core.on_message_limit(limit if limit_is_known else 0)
     arrived: dict[str, str | None] = {}
     for _ in range(300):
         told = frame(core)
         if told.ByteSize() > limit:
             assert not limit_is_known
+            assert not told.log_reports
             core.on_frame_too_large(None)
             core.on_welcome(True, 30.0, [], [], 0.0)
             continue

@@ -270,7 +270,7 @@ class Session:
         limits.error_text = welcome.max_error_bytes or limits.error_text
         limits.log_line = welcome.max_log_line_bytes or limits.log_line
         limits.checkpoint = welcome.max_checkpoint_bytes or limits.checkpoint
-        limits.message = welcome.max_message_bytes or limits.message
+        self.core.on_message_limit(welcome.max_message_bytes)
         if welcome.HasField("max_log_bytes"):
             limits.log = welcome.max_log_bytes
         lost = list(welcome.lost_task_ids)

@@ -43,6 +43,7 @@ _STUCK_GRACE = 1.0
 _STABLE = 1.0
 # The lowest limits.message that a broker can have.
 _MESSAGE_MIN = 128 << 10
+_FRAME_BYTES = 1 << 20
 _NEVER = float("inf")
 
 
@@ -133,7 +134,7 @@ class WorkerCore:
         self._short_runs = 0
         self._unrecorded: dict[Run, float] = {}  # announced starts, with the number of their frame once they are sent
         self._flushed = True  # the last frame was empty, which makes the broker acknowledge without delay
-        self._frame_bytes = 1 << 20
+        self._frame_bytes = _MESSAGE_MIN
         self._largest_frame = 0  # of this stream
 
     # The connection.
@@ -175,11 +176,15 @@ class WorkerCore:
     def on_disconnected(self) -> None:
         self.connected = False
 
+    def on_message_limit(self, limit: int) -> None:
+        """0: the broker is too old to report it. Frames then stay small, because a rejected one loses its log lines."""
+        self.limits.message = limit or self.limits.message
+        self._frame_bytes = _FRAME_BYTES if limit else _MESSAGE_MIN
+
     def on_frame_too_large(self, limit: int | None) -> None:
         """The stream ended over a frame's size, as with a broker that is too old to report its limit."""
         if self._largest_frame > _MESSAGE_MIN:
             self.limits.message = max(limit or self._largest_frame - 1, _MESSAGE_MIN)
-            self._frame_bytes = _MESSAGE_MIN
 
     def on_session_lost(self) -> list[Cancel]:
         """The session has ended without us: everything was given to others. Returns whom to cancel."""
