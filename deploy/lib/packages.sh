@@ -25,7 +25,7 @@ command -v npm >/dev/null || build_packages+=(nodejs npm)
 test_packages=(
   openssl                                                         # certificates for the tests of TLS
   python3-grpcio python3-grpc-tools                               # the Python example
-  python3-protobuf python3-yaml                                   # the cases of all languages
+  python3-protobuf python3-yaml python3-h2                        # the cases of all languages
   python3-venv                                                    # the Python library and its example
   curl jq                                                         # examples of the manual
   git                                                             # a project that fetches Penstock
@@ -36,8 +36,8 @@ test_packages=(
   clang-format clang-tidy shellcheck                              # linters
 )
 
-# Caches and load balancers for the tests; install them with ensure_proxies.
-proxy_packages=(haproxy nginx libnginx-mod-stream varnish)
+# Caches, load balancers and the example applications' database; install them with ensure_proxies.
+proxy_packages=(haproxy nginx libnginx-mod-stream varnish postgresql)
 
 # For deploy/package: what CPack asks for, to find what programs depend on.
 # shellcheck disable=SC2034

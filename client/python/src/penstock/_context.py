@@ -5,13 +5,15 @@ from __future__ import annotations
 import datetime
 import logging
 import threading
-import time
 from collections.abc import Callable, Mapping
 from typing import Any, Protocol, Unpack
 
 from penstock import _payload
-from penstock._options import EnqueueOptions, write_task
+from penstock._clock import monotonic
+from penstock._new_task import NewTask, new_task
+from penstock._options import EnqueueOptions
 from penstock._outcome import Cancelled
+from penstock._outgoing import write_follow_up
 from penstock._times import Seconds, to_datetime, to_seconds
 from penstock._worker_core import CancelReason
 from penstock.errors import ResourceExhausted
@@ -50,7 +52,7 @@ class Context:
         self._delivery = delivery
         self._reporter = reporter
         self._run = run
-        self._began = time.monotonic()
+        self._began = monotonic()
         self._reason: CancelReason | None = None
         self._stop: threading.Event | None = None
         self._callbacks: list[Callable[[], None]] = []
@@ -117,7 +119,7 @@ class Context:
         """Seconds until the attempt fails by its run timeout."""
         timeout = self._delivery.run_timeout
         limit: float = timeout.seconds + timeout.nanos / 1e9
-        return self._began + limit - time.monotonic() if limit > 0 else float("inf")
+        return self._began + limit - monotonic() if limit > 0 else float("inf")
 
     # Ending early.
 
@@ -155,7 +157,7 @@ class Context:
         for callback in callbacks:
             try:
                 callback()
-            except Exception:
+            except BaseException:  # even sys.exit must not end the thread of the session
                 _log.exception("a callback of on_cancel failed task=%s", self.id)
         return True
 
@@ -193,12 +195,14 @@ class Context:
         """
         self._reporter.checkpoint(self._run, _payload.encode(value, "checkpoint")[0])
 
-    def enqueue(self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]) -> None:
+    def enqueue(
+        self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
+    ) -> None:
         """Enqueues a task in the commit that completes this one: both happen, or neither.
 
         It counts only if the handler returns. At most 1,000 tasks and 2 MiB.
         """
-        self._add(write_task(queue, type, payload, options))
+        self._add(write_follow_up(new_task(queue, type, payload, options)))
 
     def _add(self, spec: bytes) -> None:
         if self._tasks is None:

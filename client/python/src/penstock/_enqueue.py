@@ -10,17 +10,20 @@ sign of partitions the client asks for them, and from then on each has messages 
 from __future__ import annotations
 
 import contextlib
+import copy
 import logging
 import math
 import threading
-import time
 import uuid
 from collections import deque
 from typing import Any
 
+from penstock import _intercept
 from penstock._calls import Calls, Method
+from penstock._clock import monotonic
 from penstock._connection import Way
 from penstock._frames import Answers, Frame, Frames, Part, nobody
+from penstock._gevent import start_daemon
 from penstock._options import varint
 from penstock._placement import Placement, ask_placement
 from penstock._proto import task_service_pb2 as pb
@@ -95,15 +98,28 @@ class Enqueuer:
 
     def ask(self, part: Part, waiter: Waiter) -> Any:
         """Enqueues on this thread, and gives the results."""
-        with self._lock:
-            frame = self._frames_for(part).add(part)
-        if frame is not None:
-            self._send(frame)
+        if _intercept.current is not None:
+            part.done(_intercept.enqueue(_intercept.current, part.data))
+        else:
+            with self._lock:
+                frame = self._frames_for(part).add(part)
+            if frame is not None:
+                self._send(frame)
         while isinstance(answer := self._wait(part, waiter), Frame):
             self._send(answer)
         if isinstance(answer, Exception):
             raise answer
         return answer
+
+    def send_now(self, part: Part) -> None:
+        """Like `add`, but sends on this thread and returns after `part.done` was called."""
+        waiter = Waiter()
+        done, part.done = part.done, waiter
+        try:
+            answer = self.ask(part, waiter)
+        except Error as error:
+            answer = copy.copy(error)  # without the traceback, whose cycle would keep the future from logging it
+        done(answer)
 
     def _wait(self, part: Part, waiter: Waiter) -> Any:
         try:
@@ -117,6 +133,9 @@ class Enqueuer:
 
     def add(self, part: Part, *, wait_for_room: bool = False) -> None:
         """`part.done` is called once, on a thread that must not be blocked."""
+        if _intercept.current is not None:
+            part.done(_intercept.enqueue(_intercept.current, part.data))
+            return
         with self._lock:
             try:
                 frames = self._frames_for(part)
@@ -125,6 +144,8 @@ class Enqueuer:
             except InvalidArgument as error:
                 refusal = error
             else:
+                if not self._senders[frames].running:  # it may be too late for that when the frame's turn comes
+                    self._start_sender(self._senders[frames])
                 frame = frames.add(part)
                 if frame is not None:
                     self._give_to_sender(frame)
@@ -135,7 +156,7 @@ class Enqueuer:
         self._waiting += 1
         try:
             while (frames := self._frames_for(part)).bytes > self.in_flight_bytes:
-                left = part.deadline - time.monotonic()
+                left = part.deadline - monotonic()
                 if left <= 0:
                     raise DeadlineExceeded("too much is on its way to the broker already; nothing was sent")
                 self._changed.wait(left)
@@ -145,12 +166,12 @@ class Enqueuer:
 
     def flush(self, timeout: float) -> int:
         """Waits until all is answered. Returns how many bytes are not."""
-        limit = time.monotonic() + timeout
+        limit = monotonic() + timeout
         with self._lock:
             self._waiting += 1
             try:
-                while self._bytes() > 0 and time.monotonic() < limit:
-                    self._changed.wait(limit - time.monotonic())
+                while self._bytes() > 0 and monotonic() < limit:
+                    self._changed.wait(limit - monotonic())
             finally:
                 self._waiting -= 1
             return self._bytes()
@@ -172,8 +193,15 @@ class Enqueuer:
         if senders.sleeping > 0:
             senders.work.notify()
         elif senders.running < _SENDERS:
+            self._start_sender(senders)
+
+    def _start_sender(self, senders: _Senders) -> None:
+        try:
+            start_daemon("penstock-sender", lambda: self._run_sender(senders))
             senders.running += 1
-            threading.Thread(target=self._run_sender, args=(senders,), name="penstock-sender", daemon=True).start()
+        except RuntimeError:  # Python 3.12 starts no thread during shutdown, and one sender is enough
+            if not senders.running:
+                raise
 
     def _run_sender(self, senders: _Senders) -> None:
         while True:
@@ -200,7 +228,7 @@ class Enqueuer:
         if frame.request is None:
             request_id = uuid.uuid4().hex.encode()
             frame.request = b"".join([b"\n", varint(len(request_id)), request_id, *[part.data for part in frame.parts]])
-            frame.last = time.monotonic() + _SEND_AGAIN
+            frame.last = monotonic() + _SEND_AGAIN
         deadline = min(frame.deadline, frame.last)
         # A queue that is full must not keep back the tasks of others.
         alone = len(frame.parts) == 1
@@ -278,7 +306,7 @@ class Enqueuer:
         return bool(placement.text) and len({placement.of(name) for part in frame.parts for name in part.queues}) > 1
 
     def _wonder(self, way: Way) -> None:
-        now = time.monotonic()
+        now = monotonic()
         if now >= self._asked.get(way.turn.address, -math.inf) + _ASK_EVERY:
             self._asked[way.turn.address] = now
             self._learn(way)

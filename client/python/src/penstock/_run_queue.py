@@ -42,6 +42,7 @@ class RunQueue:
     def __init__(self, batches: Mapping[str, tuple[int, float]]) -> None:
         self._single: deque[tuple[int, Run]] = deque()
         self._lines = {type_: _Line(size, wait) for type_, (size, wait) in batches.items()}
+        self.has_batches = bool(batches)
         self._order = 0
 
     def add(self, run: Run, now: float) -> None:
@@ -80,6 +81,12 @@ class RunQueue:
             if now < due < moment:
                 moment = due
         return moment
+
+    def prune(self) -> None:
+        """Removes tasks that were handed back or lost."""
+        self._single = deque(each for each in self._single if each[1].ours)
+        for line in self._lines.values():
+            line.waiting = deque(each for each in line.waiting if each[2].ours)
 
     def clear(self) -> None:
         self._single.clear()

@@ -7,8 +7,10 @@ import itertools
 import logging
 import os
 import threading
-import time
 from collections.abc import Callable
+
+from penstock._clock import monotonic
+from penstock._gevent import start_daemon
 
 _log = logging.getLogger("penstock")
 
@@ -18,23 +20,27 @@ class Timer:
         self._due = threading.Condition(threading.Lock())
         self._calls: list[tuple[float, int, Callable[[], None]]] = []
         self._order = itertools.count()
-        self._thread: threading.Thread | None = None
+        self._started = False
 
     def call_at(self, moment: float, function: Callable[[], None]) -> None:
         """`moment` is of time.monotonic. The function must not block."""
         with self._due:
             heapq.heappush(self._calls, (moment, next(self._order), function))
-            if self._thread is None:
-                self._thread = threading.Thread(target=self._run, name="penstock-timer", daemon=True)
-                self._thread.start()
+            if not self._started:
+                try:
+                    start_daemon("penstock-timer", self._run)
+                    self._started = True
+                except RuntimeError:
+                    if threading.main_thread().is_alive():  # at exit, calls rely on their deadlines alone
+                        raise
             elif self._calls[0][2] is function:
                 self._due.notify()
 
     def _run(self) -> None:
         while True:
             with self._due:
-                while not self._calls or self._calls[0][0] > time.monotonic():
-                    self._due.wait(self._calls[0][0] - time.monotonic() if self._calls else None)
+                while not self._calls or self._calls[0][0] > monotonic():
+                    self._due.wait(self._calls[0][0] - monotonic() if self._calls else None)
                 function = heapq.heappop(self._calls)[2]
             try:
                 function()

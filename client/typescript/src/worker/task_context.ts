@@ -1,11 +1,14 @@
-import { invalidField, PenstockError } from '../errors';
+import { invalidField, PenstockError, shown } from '../errors';
 import { encodeTaskSpec, type Delivery, type TaskSpecInit } from '../gen/messages';
-import { checkSpec, toSpec } from '../task_spec';
+import { checkSpec, specOf, toSpec } from '../task_spec';
+import type { PreparedTask } from '../task_definition';
+import { performance } from '../timers';
 import type { AnyTasks, PayloadOf, TaskMap, TaskOptions } from '../task_types';
-import { traceHeaders } from '../tracing';
+import { injectTrace } from '../tracing';
 import { Writer } from '../wire';
 import type { CancelReason } from './outcomes';
 import type { ContextLinks } from './protocol';
+import { cut } from './text';
 
 /** What a completion may enqueue. */
 const followUpsMax = 1000;
@@ -33,7 +36,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   readonly #delivery: Delivery;
   readonly #links: ContextLinks;
   readonly #index: number;
-  readonly #begin = performance.now();
+  #begin: number;
   #abort: AbortController | undefined;
   #cancelled: TaskCancelled | undefined;
   #followUps: Writer | undefined;
@@ -41,7 +44,8 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   #ended = false;
 
   /** @internal */
-  constructor(delivery: Delivery, index: number, links: ContextLinks) {
+  constructor(delivery: Delivery, index: number, links: ContextLinks, begin = performance.now()) {
+    this.#begin = begin;
     this.#delivery = delivery;
     this.#index = index;
     this.#links = links;
@@ -98,7 +102,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   /** Milliseconds until the attempt fails for taking too long. */
   get timeLeft(): number {
     const { runTimeout } = this.#delivery;
-    return runTimeout === undefined ? Infinity : this.#begin + runTimeout - performance.now();
+    return runTimeout === undefined ? Infinity : runTimeout - this.elapsed;
   }
 
   /** Is aborted when the handler should end; its reason is a TaskCancelled. Pass it on to `fetch` and the like. */
@@ -112,6 +116,9 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
 
   /** How far the task is, 0 to 100, for those who watch it. */
   progress(percent: number, text = ''): void {
+    if (typeof percent === 'bigint' || (typeof percent === 'object' && percent !== null)) {
+      throw invalidField('percent', `must be a number from 0 to 100, is ${shown(percent)}; put details into the text`);
+    }
     if (!this.#ended) {
       this.#links.tell({ kind: 'progress', index: this.#index, percent, text: cut(text, 1024) });
     }
@@ -126,6 +133,9 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
 
   /** Keeps something for the next attempt, should there be one: a text, or bytes. */
   saveCheckpoint(checkpoint: string | Uint8Array): void {
+    if (typeof checkpoint !== 'string' && !(Array.isArray(checkpoint) || 'byteLength' in Object(checkpoint))) {
+      throw invalidField('checkpoint', `must be a string or a Uint8Array, is ${shown(checkpoint)}; use JSON.stringify`);
+    }
     const bytes = typeof checkpoint === 'string' ? Buffer.from(checkpoint) : new Uint8Array(checkpoint);
     const max = this.#links.limits.checkpoint;
     if (bytes.length > max) {
@@ -136,16 +146,27 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   /** Enqueues a task if, and only if, this one is completed. */
+  enqueue(task: PreparedTask): void;
   enqueue<Type extends keyof Types & string>(
     queue: string,
     type: Type,
     payload?: PayloadOf<Types, Type>,
     options?: TaskOptions,
-  ): void {
-    const spec = toSpec(queue, type, payload, options, this.#links.codecs);
+  ): void;
+  enqueue(first: string | PreparedTask, type?: string, payload?: unknown, options?: TaskOptions): void {
+    if (this.#ended) {
+      throw new PenstockError(
+        'FAILED_PRECONDITION',
+        `the attempt of task ${this.id} has ended; enqueue before the handler returns, or use a client`,
+      );
+    }
+    if (typeof first !== 'string' && type !== undefined) {
+      throw invalidField('options', 'pass the payload and options to definition.with(payload, options)');
+    }
+    const { codecs } = this.#links;
+    const spec = typeof first === 'string' ? toSpec(first, type!, payload, options, codecs) : specOf(first, codecs);
     checkSpec(spec, followUpPayloadMax);
-    const trace = traceHeaders();
-    if (trace !== undefined) spec.headers = { ...trace, ...spec.headers };
+    injectTrace(spec);
     const w = (this.#followUps ??= new Writer());
     const start = w.pos;
     try {
@@ -159,6 +180,31 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
       throw error;
     }
     this.#followUpCount++;
+  }
+
+  /** @internal */
+  get delivery(): Delivery {
+    return this.#delivery;
+  }
+
+  /** @internal */
+  get index(): number {
+    return this.#index;
+  }
+
+  /** @internal */
+  get isLastAttempt(): boolean {
+    return this.attempt >= this.maxAttempts;
+  }
+
+  /** @internal */
+  get elapsed(): number {
+    return performance.now() - this.#begin;
+  }
+
+  /** @internal */
+  restartClock(): void {
+    this.#begin = performance.now();
   }
 
   /** @internal */
@@ -177,7 +223,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   /** @internal */
-  cancel(reason: CancelReason): void {
+  cancel(reason: CancelReason = 'cancelled'): void {
     this.#cancelled ??= new TaskCancelled(reason);
     this.#abort?.abort(this.#cancelled);
   }
@@ -188,25 +234,4 @@ function writeFollowUp(w: Writer, spec: TaskSpecInit): void {
   const at = w.begin();
   encodeTaskSpec(w, spec);
   w.end(at);
-}
-
-/** The beginning of a text, at most so many bytes of it. */
-export function cut(text: string, bytesMax: number): string {
-  if (typeof text !== 'string') text = String(text);
-  if (text.length * 3 <= bytesMax || Buffer.byteLength(text) <= bytesMax) return text;
-  const bytes = Buffer.from(text);
-  let end = bytesMax;
-  while ((bytes[end]! & 0xc0) === 0x80) end--;
-  return bytes.toString('utf8', 0, end);
-}
-
-/** Its beginning and its end, for the cause of an error mostly stands in one of them. */
-export function cutMiddle(text: string, bytesMax: number): string {
-  if (text.length * 3 <= bytesMax || Buffer.byteLength(text) <= bytesMax) return text;
-  const gap = '\n[...]\n';
-  const keep = Math.floor((bytesMax - gap.length) / 2);
-  const bytes = Buffer.from(text);
-  let from = bytes.length - keep;
-  while ((bytes[from]! & 0xc0) === 0x80) from++;
-  return cut(text, keep) + gap + bytes.toString('utf8', from);
 }
