@@ -275,7 +275,9 @@ Lane* Dispatcher::FirstOpen(const Subscription& subscription, int urgency, Ready
 bool Dispatcher::TakesSuspect(const Session& session, const LaneClass& lane_class) const {
   const LeaseList& leases = context_.state.LeasesOf(session.number);
   if (leases.suspects > 0) return false;
-  if (IsolationOf(lane_class.type) != Isolation::kAlone || leases.count == 0) return true;
+  if (IsolationOf(lane_class.type) != Isolation::kAlone) return true;
+  if (sessions_->MayBeDown(session)) return false;
+  if (leases.count == 0) return true;
   const SessionNumber holder = reservations_.HolderOf(lane_class.queue, lane_class.type);
   return holder.empty() || holder == session.number;
 }
@@ -353,7 +355,8 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
     if (lane == nullptr) lane = ChooseLane(subscription, *session, &lower_turn);
     if (lane == nullptr) {
       // The next have no more free slots than this one: only limits of types and of suspects set them apart.
-      if (session->type_credits.empty() && context_.state.LeasesOf(number).suspects == 0) return false;
+      const bool takes_suspects = context_.state.LeasesOf(number).suspects == 0 && !sessions_->MayBeDown(*session);
+      if (session->type_credits.empty() && takes_suspects) return false;
       continue;
     }
     const LaneClass& lane_class = *lane->ready->owner;

@@ -333,6 +333,8 @@ void Sessions::Input(const SessionInput& input) {
   SessionMessage& message = answers ? context_.MessageFor(session->stream) : discarded;
   for (const TaskStart& start : input.starts) {
     if (Lease* lease = CurrentLease(*session, start.task, start.token, message)) {
+      // Workers wait for this acknowledgement before they run a last attempt.
+      if (input.frame_number != 0) context_.Promise(*context_.state.FindQueue(lease->queue));
       if (lease->started) continue;
       Start(lease, context_.now.wall);
       if (watchers_.Watched(start.task)) {
@@ -412,6 +414,10 @@ void Sessions::End(Session* session, bool goodbye) {
     if (goodbye) {
       lifecycle_.Release(lease, session->worker_name, false);
     } else {
+      if (!lease->started && lease->exceptional) {
+        const Span delivered = context_.now.elapsed - (context_.now.wall - lease->start_time);
+        unanswered_redelivery_ = std::max(unanswered_redelivery_, delivered);
+      }
       lifecycle_.Lose(lease, session->worker_name, /*suspicious=*/!session->awaited);
     }
     ++returned;

@@ -95,6 +95,10 @@ class Sessions {
   Session* Find(SessionNumber number);
   const absl::btree_map<SessionNumber, std::unique_ptr<Session>>& all() const { return sessions_; }
 
+  // It has been silent since a redelivery to another worker that was lost unanswered. Both may be on a host that is
+  // down, so its loss would prove nothing about a suspect.
+  bool MayBeDown(const Session& session) const { return session.last_heard < unanswered_redelivery_; }
+
   // Asks the session that runs a task to cancel it.
   void SendCancel(const Lease& lease);
 
@@ -144,6 +148,7 @@ class Sessions {
   absl::flat_hash_map<Ticket, Session*> by_stream_;
   absl::btree_set<std::pair<Span, SessionNumber>> deadlines_;
   absl::flat_hash_map<TaskId, Progress> progress_;
+  Span unanswered_redelivery_ = 0;  // elapsed time; see MayBeDown
 };
 
 }  // namespace penstock::broker

@@ -188,14 +188,14 @@ void Lifecycle::Redrive(StoredTask task) {
   context_.commit.Delete(Family::kIndex, context_.keys.Done(queue->id, State::kDead, record.end_time(), task.id));
   context_.commit.Delete(Family::kIndex, context_.keys.Retention(record.forget_time(), task.id));
   context_.state.Count(queue, Counter::kDead, -1);
-  Lane* lane = LaneFor(task.lane, task.group);
+  quarantine::ClearSuspicion(&record);
+  Lane* lane = LaneFor(LaneOf(record), task.group);
   const Time due = FreeDue(task, *lane, context_.now.wall);
   record.set_state(static_cast<uint32_t>(State::kAvailable));
   record.set_lane_id(lane->id.value());
   record.set_run_time(due);
   record.set_attempt_base(record.attempt());
   record.set_redriven(true);
-  quarantine::ClearSuspicion(&record);
   record.clear_end_time();
   record.clear_forget_time();
   record.clear_dead_reason();

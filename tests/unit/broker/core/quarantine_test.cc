@@ -308,6 +308,25 @@ TEST_F(QuarantineTest, OnlyARunWithoutNeighborsConvictsEvenIfTheLimitIsLowered) 
   EXPECT_EQ(crashes_, 3);
 }
 
+TEST_F(QuarantineTest, IdleWorkersOfAHostThatIsDownConvictNoTask) {
+  reports_starts_ = false;
+  for (int i = 0; i < 8; ++i) AddWorker(1);
+  driver_.Advance(kSecond);
+  const TaskId task = Enqueue();
+  for (size_t i = 0; i < 6; ++i) Kill(workers_[i]);
+  EXPECT_THAT(Held(AddWorker(1)), ElementsAre(task));
+}
+
+TEST_F(QuarantineTest, AStartIsOnDiskBeforeItIsAcknowledged) {
+  Enqueue(1);
+  const Worker& worker = AddWorker(1);
+  SessionInput input;
+  input.stream = worker.hello.stream;
+  input.frame_number = 1;
+  input.starts.push_back({worker.held.at(0).task, worker.held.at(0).token});
+  EXPECT_TRUE(Do(input).needs_sync);
+}
+
 TEST_F(QuarantineTest, TenPoisonTasksAmongTenThousandKeepTheOrderOfFifoKeys) {
   driver_.set_check_every(4'000);
   std::mt19937 random(39);
