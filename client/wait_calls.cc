@@ -90,7 +90,7 @@ void WaitCalls::Call(Waits::iterator wait) {
   wait->attempt->stub<v1::TaskService::Stub>().async()->WaitTask(
       wait->context.get(), &wait->request, &wait->response, [this, wait](const grpc::Status& status) {
         // gRPC's callback API reports OK if a proxy ends the call with OK trailers but no response.
-        const bool truncated = status.ok() && !wait->response.has_task();
+        const bool truncated = status.ok() && !wait->response.has_task() && !wait->response.finished();
         OnAnswer(wait, truncated ? absl::UnavailableError("the call ended without a response") : CallStatus(status));
       });
 }

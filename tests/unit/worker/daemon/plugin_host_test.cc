@@ -38,6 +38,7 @@ class PluginHostTest : public ::testing::Test {
     v1::WorkResponse response;
     for (uint32_t n = first; n < first + count; ++n) {
       v1::Delivery* delivery = response.add_deliveries();
+      delivery->set_max_attempts(20);
       delivery->set_task_id(Task(n).ToString());
       delivery->set_fencing_token(100 + n);
       delivery->set_attempt(1);

@@ -267,6 +267,7 @@ TEST_F(SessionTest, CheckpointComesWithTheTaskAndGoesWithProgress) {
   broker_.Welcome(MakeWelcome());
   v1::WorkResponse response;
   v1::Delivery* delivery = response.add_deliveries();
+  delivery->set_max_attempts(20);
   delivery->set_task_id(Task(1).ToString());
   delivery->set_fencing_token(101);
   delivery->mutable_spec()->set_queue("q");
@@ -341,6 +342,7 @@ TEST_F(SessionTest, TimeoutOfOneTaskOfABatchFailsItAloneAndKeepsItsSlot) {
   v1::WorkResponse response;
   for (uint32_t n = 1; n <= 3; ++n) {
     v1::Delivery* delivery = response.add_deliveries();
+    delivery->set_max_attempts(20);
     delivery->set_task_id(Task(n).ToString());
     delivery->set_fencing_token(100 + n);
     delivery->mutable_spec()->set_queue("q");
