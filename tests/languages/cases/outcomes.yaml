@@ -307,11 +307,13 @@
   given:
     - {do: work}
     - do: enqueue
-      task: {run_timeout: 0.2, retry_policy: {max_attempts: 2, initial_backoff: 0.001, max_backoff: 0.001}}
+      task: {run_timeout: 0.2, retry_policy: {max_attempts: 2, initial_backoff: 600, max_backoff: 600, jitter: 0}}
       ok: {task_id: !as task}
     - {event: run, run: !as old, attempt: 1}
   when:
     - {event: cancelled, run: $old, reason: timeout}
+    - {task: $task, until: {state: retryable}}
+    - {do: update, task_id: $task, change: {run_timeout: 600, run_time: '2020-01-01T00:00:00Z'}}  # the second attempt must not time out
     - {event: run, task_id: $task, run: !as new, attempt: 2}
     - {do: end, run: $new, outcome: done, result: new}
   then:

@@ -344,6 +344,16 @@
     - {do: enqueue, task: {payload: two}, repeat: 500}
     - network: {w: lost}
   then:
+    # Each step has its own timeout, so a stalled worker fails the case and a busy machine does not.
+    - {call: AdminService.GetQueue, with: {name: $queue}, until: {queue: {stats: {completed_total: !over 100}}}}
+    - {call: AdminService.GetQueue, with: {name: $queue}, until: {queue: {stats: {completed_total: !over 200}}}}
+    - {call: AdminService.GetQueue, with: {name: $queue}, until: {queue: {stats: {completed_total: !over 300}}}}
+    - {call: AdminService.GetQueue, with: {name: $queue}, until: {queue: {stats: {completed_total: !over 400}}}}
+    - {call: AdminService.GetQueue, with: {name: $queue}, until: {queue: {stats: {completed_total: !over 500}}}}
+    - {call: AdminService.GetQueue, with: {name: $queue}, until: {queue: {stats: {completed_total: !over 600}}}}
+    - {call: AdminService.GetQueue, with: {name: $queue}, until: {queue: {stats: {completed_total: !over 700}}}}
+    - {call: AdminService.GetQueue, with: {name: $queue}, until: {queue: {stats: {completed_total: !over 800}}}}
+    - {call: AdminService.GetQueue, with: {name: $queue}, until: {queue: {stats: {completed_total: !over 900}}}}
     - {call: AdminService.GetQueue, with: {name: $queue}, until: {queue: {stats: {completed_total: 1000}}}}
     - call: AdminService.GetQueue
       with: {name: $queue}
