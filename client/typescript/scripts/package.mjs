@@ -11,21 +11,9 @@ const folder = join(root, 'build/package');
 await buildLibrary();
 rmSync(folder, { recursive: true, force: true });
 mkdirSync(folder, { recursive: true });
-const {
-  name,
-  description,
-  license,
-  type,
-  engines,
-  main,
-  types,
-  exports,
-  files,
-  peerDependencies,
-  peerDependenciesMeta,
-} = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-const made = { name, version: readVersion(), description, license, type, engines, main, types, exports, files };
-const text = JSON.stringify({ ...made, peerDependencies, peerDependenciesMeta }, null, 2);
+const manifest = { ...JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')), version: readVersion() };
+for (const field of ['private', 'scripts', 'devDependencies']) delete manifest[field];
+const text = JSON.stringify(manifest, null, 2);
 writeFileSync(join(folder, 'package.json'), `${text}\n`);
 cpSync(join(root, 'dist'), join(folder, 'dist'), { recursive: true });
 cpSync(join(root, 'README.md'), join(folder, 'README.md'));

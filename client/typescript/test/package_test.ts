@@ -40,6 +40,11 @@ test('it brings no other package', () => {
   assert.deepEqual(installed, ['penstock-queue']);
 });
 
+test('it installs the worker command', async () => {
+  const { stdout } = await run(join(folder, 'node_modules/.bin/penstock-node'), ['--help']);
+  assert.match(stdout, /^Usage: penstock-node/);
+});
+
 test('the first example of the README runs', async () => {
   const example = /^```js\n([^]*?)^```/m.exec(readFileSync(join(root, 'README.md'), 'utf8'))![1]!;
   assert.equal(await print('first.mjs', example), "{ sent: 'ada@example.org' }");
