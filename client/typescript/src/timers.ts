@@ -14,6 +14,18 @@ export function setTimeout(callback: () => void, delay: number): NodeJS.Timeout 
   return startTimer(callback, Math.min(Math.max(delay, 0), delayMax));
 }
 
+/** Waits until `promise` settles, for at most `timeout` milliseconds. Returns whether it did. */
+export function settlesWithin(promise: Promise<unknown>, timeout: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(() => resolve(false), timeout);
+    const settled = (): void => {
+      clearTimeout(timer);
+      resolve(true);
+    };
+    promise.then(settled, settled);
+  });
+}
+
 // Jest can install its fake before this module loads, and no module exports the original.
 // eslint-disable-next-line @typescript-eslint/unbound-method -- it is inspected, not called
 const nextTickIsFake = 'clock' in process.nextTick || 'mock' in process.nextTick;

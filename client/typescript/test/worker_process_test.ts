@@ -1,14 +1,15 @@
 // The worker command, and sandboxed handlers under it.
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, test, type TestContext } from 'node:test';
+import { promisify } from 'node:util';
 import type { SandboxOptions } from '../src/index';
 import { inheritedOptions } from '../src/sandbox/bootstrap';
-import { broker, client, makeWorker, until, useBroker } from './worker_setup';
+import { broker, client, forever, latch, makeWorker, until, useBroker } from './worker_setup';
 
 const app = join(__dirname, 'programs/worker_app.js');
 const exportApp = `module.exports = require(${JSON.stringify(app)}).worker`;
@@ -54,6 +55,31 @@ function hasEnded(pid: string): boolean {
 describe('worker processes', { concurrency: 3 }, () => {
   useBroker();
 
+  test('start and stop hooks that hang do not block the shutdown', { timeout: 120_000 }, async (t) => {
+    const [starting, stopping] = [makeWorker(t), makeWorker(t)];
+    const [opened, closed] = [latch(), latch()];
+    starting.worker.on('start', () => opened).on('stop', closed.open);
+    stopping.worker.on('stop', forever);
+    for (const { worker } of [starting, stopping]) worker.handle('idle', forever).start();
+    await Promise.all([starting.worker.stop(), stopping.worker.stop()]);
+    assert.match(starting.lines.join(), /a start hook has not returned/);
+    assert.match(stopping.lines.join(), /a stop hook has not returned/);
+    opened.open();
+    await closed;
+  });
+
+  test('an embedded worker never exits its process', async () => {
+    const { stdout, stderr } = await promisify(execFile)(
+      process.execPath,
+      [join(__dirname, 'programs/embedded_worker.js')],
+      {
+        env: { ...process.env, PENSTOCK_ENDPOINT: broker.endpoint },
+      },
+    );
+    assert.equal(stdout, 'maxStuck\nmaxStuck\n');
+    assert.match(stderr, /the logger failed: unreachable/);
+  });
+
   test('flags override the options, and stuck handlers exit with code 70', async (t) => {
     const { printed, exitCode } = command(t, [app, '--queues', 'a,b', '--concurrency', '1']);
     await printed(/worker=worker_app.js@.* queues=a,b concurrency=1 types=hang,block/);
@@ -66,6 +92,12 @@ describe('worker processes', { concurrency: 3 }, () => {
     await client.enqueue('blocked', 'block', 1, { runTimeout: 20, maxAttempts: 1 });
     assert.equal(await exitCode, 70);
     await printed(/blocks the event loop/);
+  });
+
+  test('one Ctrl-C that arrives twice, from the terminal and from npm, shuts down gracefully', async (t) => {
+    const interrupt = "() => { for (const _ of [1, 2]) process.emit('SIGINT', 'SIGINT') }";
+    const cwd = directory(t, { 'app.cjs': `${exportApp}.on('start', ${interrupt})` });
+    assert.equal(await command(t, ['app.cjs'], {}, cwd).exitCode, 0);
   });
 
   test('invalid usage names the remedy', async (t) => {
@@ -132,6 +164,21 @@ describe('worker processes', { concurrency: 3 }, () => {
     rmSync(broken);
     await assert.rejects(run('uncaught'), /SyntaxError/);
     assert.ok(await run('pid'));
+  });
+
+  test('hooks recognize a RejectError and a RetryError from a sandbox', async (t) => {
+    const { run, printed } = sandboxed(t, 'classes');
+    await assert.rejects(run('reject'), /Declined: no funds/);
+    assert.equal((await printed(/reject=.*/))[0], 'reject=true retry=false');
+    await assert.rejects(run('describe'), /again/);
+    await printed(/reject=false retry=true/);
+  });
+
+  test('a sandbox loads a module that checks whether it is the main program', async (t) => {
+    const guard = "if (require('node:fs').realpathSync(process.argv[1]) === __filename) module.exports.run()";
+    const cwd = directory(t, { 'app.cjs': `${exportApp}; ${guard}` });
+    const { printed } = command(t, ['app.cjs', '-Q', 'guard'], { SANDBOXED: '1' }, cwd);
+    assert.equal((await printed(/connected|cannot start.*/))[0], 'connected');
   });
 
   test('a sandbox is replaced at maxTasks and at maxMemory', async (t) => {

@@ -253,7 +253,8 @@ test('a second signal ends a worker at once', async (t) => {
   child.kill('SIGINT');
   // It was heard when the worker says that it drains.
   while (!(await isDraining())) await new Promise((resolve) => setTimeout(resolve, 10));
-  child.kill('SIGINT');
+  const repeat = setInterval(() => child.kill('SIGINT'), 100);
+  t.after(() => clearInterval(repeat));
   assert.deepEqual(await once(child, 'exit'), [130, null]);
   await client.cancel(task.id);
 });

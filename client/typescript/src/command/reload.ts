@@ -3,6 +3,7 @@ import { fork, type ChildProcess } from 'node:child_process';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Logger } from '../worker/logger';
+import { onShutdownSignals } from '../worker/signals';
 
 const pollInterval = 300;
 
@@ -54,14 +55,14 @@ export function superviseWithReload(args: string[], module: string, logger: Logg
       afterExit = 'restart';
       child.kill('SIGTERM');
     }, pollInterval);
-    for (const signal of ['SIGTERM', 'SIGINT'] as const) {
-      process.on(signal, () => {
+    onShutdownSignals(
+      (signal) => {
         if (child === undefined) return resolve(0);
         if (afterExit === 'wait') child.kill(signal);
-        else if (afterExit === 'exit') child.kill('SIGKILL');
         afterExit = 'exit';
-      });
-    }
+      },
+      () => child?.kill('SIGKILL'),
+    );
     start();
   });
 }

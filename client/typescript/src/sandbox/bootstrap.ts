@@ -31,5 +31,6 @@ export function sandboxArguments(module: string): string[] {
       if (!launcher) throw new Error(url + ' exports no Worker; add "export default worker"');
       await launcher.serveSandbox();
     })(${JSON.stringify(module)})`;
-  return [...inheritedOptions(process.execArgv), '--eval', program.replace(/\n\s*/g, ' ')];
+  // Modules compare process.argv[1] with their own path, so it must name an existing file other than the module.
+  return [...inheritedOptions(process.execArgv), '--eval', program.replace(/\n\s*/g, ' '), process.execPath];
 }

@@ -1,6 +1,7 @@
 // Turns any thrown value into plain data of bounded size. Nothing here throws, whatever the value's getters do.
 import { inspect, types } from 'node:util';
 import { PenstockError } from '../errors';
+import { RejectError, RetryError } from './outcomes';
 import { cut, cutMiddle } from './text';
 
 const typeBytesMax = 256;
@@ -8,9 +9,12 @@ const fieldBytesMax = 256;
 const fieldsMax = 16;
 /** Bounds long and circular chains of causes. */
 const errorsMax = 8;
+const baseClasses = { Error, RejectError, RetryError };
 
 export interface ErrorReport {
   type: string;
+  /** The class that a copy extends, so that `instanceof` also works for an error from a sandbox. */
+  base?: keyof typeof baseClasses;
   message: string;
   /** Empty for a value that is not an Error. */
   stack: string;
@@ -82,6 +86,8 @@ export function reportError(thrown: unknown, bytesMax = 4096): ErrorReport {
     if (!isError(value)) return report;
     const type = textOf(() => typeOf(value));
     report.type = cut(type, typeBytesMax);
+    if (isInstance(value, RetryError)) report.base = 'RetryError';
+    else if (isInstance(value, RejectError)) report.base = 'RejectError';
     report.stack = stackOf(value, message, bytesMax);
     report.fields = orElse(() => fieldsOf(value), {});
     const cause = orElse(() => value.cause, undefined);
@@ -109,9 +115,10 @@ export function formatReport({ type, message, stack, cause, errors = [] }: Error
 }
 
 /** An Error with the report's content, for loggers and for errors from a child process. */
-export function toError({ type, message, stack, fields, cause, errors }: ErrorReport): Error {
+export function toError({ type, base = 'Error', message, stack, fields, cause, errors }: ErrorReport): Error {
   // Loggers take the type from the name of the class.
   const Named = Object.defineProperty(class extends Error {}, 'name', { value: type });
+  Object.setPrototypeOf(Named.prototype, baseClasses[base].prototype);
   Object.defineProperty(Named.prototype, 'name', { value: type, writable: true });
   const error = Object.assign(new Named(message, cause && { cause: toError(cause) }), fields, { stack });
   return errors === undefined ? error : Object.defineProperty(error, 'errors', { value: errors.map(toError) });

@@ -1,10 +1,12 @@
 // One run of a worker: starts its parts, passes messages between them, and stops them in order.
+import { once } from 'node:events';
 import { hostname } from 'node:os';
 import { Worker as Thread } from 'node:worker_threads';
 import { Client } from '../client';
 import { PenstockError } from '../errors';
 import { sessionCode } from '../gen/session_code';
 import { SandboxPool } from '../sandbox/pool';
+import { settlesWithin } from '../timers';
 import { version } from '../version';
 import { Claims, clockOrigin } from './claims';
 import { reportError, toError } from './error_report';
@@ -27,6 +29,7 @@ export class Lifecycle {
   private failure: PenstockError | undefined;
   private thread: Thread | undefined;
   private scheduling: Promise<void> | undefined;
+  private readonly stopping = new AbortController();
   private readonly ended = new AbortController();
   private readonly session: SessionOptions;
   private readonly pool: SandboxPool;
@@ -81,13 +84,13 @@ export class Lifecycle {
   /** Settles when the worker has stopped. An error is also logged, because nobody may be waiting for it. */
   async run(): Promise<void> {
     const { logger, healthAddress } = this.settings;
-    const { hooks, hasSandboxed } = this.registry;
+    const { hasSandboxed } = this.registry;
     this.logBanner();
     let closeProbes: (() => void) | undefined;
     await this.step('cannot listen on healthAddress', async () => {
       closeProbes = healthAddress && (await serveProbes(healthAddress, () => this.health, logger));
     });
-    if (await this.step('a start hook failed', () => hooks.start())) {
+    if (await this.runStartHooks()) {
       if (hasSandboxed) await this.step('cannot start a sandbox process', () => this.pool.start(this.registry));
       if (this.state === 'starting') await this.step("the worker's thread failed", () => this.runSession());
       this.state = 'draining';
@@ -97,7 +100,7 @@ export class Lifecycle {
       this.runner.close();
       await this.pool.close();
       await this.reporter.drain(hooksTimeout);
-      await hooks.stop((error) => logger.error({ err: toError(reportError(error)) }, 'a stop hook threw'));
+      await this.runStopHooks();
     }
     closeProbes?.();
     this.state = 'stopped';
@@ -108,7 +111,27 @@ export class Lifecycle {
   stop(): void {
     if (this.state === 'running') this.settings.logger.info({}, `draining; running tasks: ${this.runner.running}`);
     if (this.state !== 'stopped') this.state = 'draining';
+    this.stopping.abort();
     this.post({ kind: 'stop' });
+  }
+
+  /** False: they failed, or the worker stops without them. */
+  private async runStartHooks(): Promise<boolean> {
+    const { signal } = this.stopping;
+    const started = this.step('a start hook failed', () => this.registry.hooks.start());
+    if (!signal.aborted) await Promise.race([started, once(signal, 'abort')]);
+    if (await settlesWithin(started, hooksTimeout)) return started;
+    this.settings.logger.warn({}, 'a start hook has not returned; stopping without it');
+    void started.then((succeeded) => (succeeded ? this.runStopHooks() : undefined));
+    return false;
+  }
+
+  /** The wait is bounded because closing a pool, for example, hangs while a stuck handler holds a connection. */
+  private async runStopHooks(): Promise<void> {
+    const { logger } = this.settings;
+    const onError = (error: unknown): void => logger.error({ err: toError(reportError(error)) }, 'a stop hook threw');
+    if (await settlesWithin(this.registry.hooks.stop(onError), hooksTimeout)) return;
+    logger.warn({}, 'a stop hook has not returned; stopping without it');
   }
 
   /** False: this step or an earlier one has failed. */

@@ -1,3 +1,4 @@
+import { types } from 'node:util';
 import { formatReport, reportError } from './error_report';
 
 export const logLevels = ['info', 'warn', 'error'] as const;
@@ -16,15 +17,18 @@ export function textLogger(lowest: LogLevel, write: (line: string, level: LogLev
   return { info: method('info'), warn: method('warn'), error: method('error') };
 }
 
-/** A logger that throws must not cost the worker an outcome or a slot, so its messages go to standard error. */
+/** A logger that throws or rejects must not cost an outcome or end the process, so its messages go to standard error. */
 export function guarded(logger: Logger): Logger {
   const method =
     (level: LogLevel): Logger[LogLevel] =>
     (fields, message) => {
-      try {
-        logger[level](fields, message);
-      } catch (error) {
+      const onError = (error: unknown): void =>
         console.error(`penstock: ${message} (the logger failed: ${reportError(error).message})`);
+      try {
+        const result: unknown = logger[level](fields, message);
+        if (types.isPromise(result)) result.catch(onError);
+      } catch (error) {
+        onError(error);
       }
     };
   return { info: method('info'), warn: method('warn'), error: method('error') };

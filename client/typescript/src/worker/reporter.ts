@@ -1,5 +1,5 @@
 // Logs how attempts end, and calls the failed and dead hooks.
-import { clearTimeout, setTimeout } from '../timers';
+import { settlesWithin } from '../timers';
 import { isInstance, reportError, toError } from './error_report';
 import type { Executor } from './executor';
 import type { Hooks } from './hooks';
@@ -58,13 +58,8 @@ export class Reporter {
 
   /** Waits for the hooks that still run, for at most `timeout` milliseconds. */
   async drain(timeout: number): Promise<void> {
-    let timer: NodeJS.Timeout | undefined;
-    await Promise.race([
-      Promise.all(this.runningHooks),
-      new Promise<void>((resolve) => (timer = setTimeout(resolve, timeout))),
-    ]);
-    clearTimeout(timer);
-    if (this.runningHooks.size > 0) this.logger.warn({}, 'a failed or dead hook has not returned; stopping without it');
+    if (await settlesWithin(Promise.all(this.runningHooks), timeout)) return;
+    this.logger.warn({}, 'a failed or dead hook has not returned; stopping without it');
   }
 
   private notify(event: 'failed' | 'dead', task: TaskContext, error: Error): Promise<void> {

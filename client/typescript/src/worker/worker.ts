@@ -11,6 +11,7 @@ import { Lifecycle } from './lifecycle';
 import type { WorkerOptions } from './options';
 import { Registry, type Target } from './registry';
 import { defaultName, toSettings, type Settings } from './settings';
+import { onShutdownSignals } from './signals';
 
 /** `NoInfer`, also for TypeScript before 5.4: the definition decides the types, not the handler. */
 type Given<Type> = [Type][Type extends unknown ? 0 : never];
@@ -91,19 +92,15 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
    * and finishes those that run. A second signal ends the process. Rejects if the worker cannot continue.
    */
   async run(): Promise<void> {
-    const signals = ['SIGTERM', 'SIGINT'] as const;
-    let told = false;
-    const onSignal = (signal: NodeJS.Signals): void => {
-      if (told) process.exit(signal === 'SIGINT' ? 130 : 143);
-      told = true;
-      void this.stop();
-    };
-    for (const signal of signals) process.on(signal, onSignal);
+    const removeListeners = onShutdownSignals(
+      () => void this.stop(),
+      (signal) => process.exit(signal === 'SIGINT' ? 130 : 143),
+    );
     try {
       this.start();
       await this.over;
     } finally {
-      for (const signal of signals) process.off(signal, onSignal);
+      removeListeners();
     }
   }
 

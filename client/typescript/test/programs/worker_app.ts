@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, writeSync } from 'node:fs';
-import { currentTask, RetryError, Worker, type TaskContext } from '../../src/index';
+import { currentTask, RejectError, RetryError, Worker, type TaskContext } from '../../src/index';
 
 const { WORKER_OPTIONS = '{}', BROKEN_FILE = '' } = process.env;
 if (existsSync(BROKEN_FILE)) throw new Error('the module is broken');
@@ -16,6 +16,7 @@ let started = false;
 export const worker = new Worker({ queues: ['default'], drainGrace: 0, ...JSON.parse(WORKER_OPTIONS) });
 worker.on('start', () => (started = true)).on('stop', () => say(`stopped ${process.pid}`));
 worker.on('dead', (_, error) => say(`dead: ${error.name}`));
+worker.on('failed', (_, error) => say(`reject=${error instanceof RejectError} retry=${error instanceof RetryError}`));
 worker.use((task, next) => tenant.run(task.headers['tenant'], next));
 worker.handle('hang', () => new Promise(() => setInterval(() => undefined, 1000)), { concurrency: 5 });
 worker.handle('block', block);
@@ -34,6 +35,7 @@ const sandboxed: Record<string, (payload: string, task: TaskContext) => unknown>
   exit: () => process.exit(3),
   uncaught: () => new Promise(() => setImmediate(() => JSON.parse('{'))),
   throw: () => Promise.reject(new RangeError('too far')),
+  reject: () => Promise.reject(new (class Declined extends RejectError {})('no funds')),
   spawn: async (mode, { signal }) => {
     say(`${mode} ${process.pid} ${spawn('sleep', ['600']).pid}`);
     await (mode === 'blocks' ? block() : once(signal, 'abort'));
