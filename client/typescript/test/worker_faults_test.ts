@@ -212,3 +212,19 @@ test('a draining worker reconnects to report its last task', async (t) => {
   await stopped;
   assert.equal((await client.get(task.id)).state, 'completed');
 });
+
+test('middleware in the style of Express does not complete a task whose handler fails', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  worker.use(((_: unknown, next: () => unknown) => void next()) as never);
+  worker.handle('fail', () => Promise.reject(new RejectError('declined'))).start();
+  await assert.rejects((await client.enqueue(queue, 'fail')).result(), /declined/);
+});
+
+test('promises among the results of a batch decide their own tasks', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  const results = () => [Promise.resolve('sent'), Promise.reject(new RejectError('declined'))];
+  worker.handleBatch('send', results, { maxSize: 2, maxWait: '10s' }).start();
+  const [first, second] = await client.enqueueMany([1, 2].map((payload) => ({ queue, type: 'send', payload })));
+  assert.equal(await first!.result(), 'sent');
+  await assert.rejects(second!.result(), /declined/);
+});

@@ -40,7 +40,7 @@ export class Child {
       env,
     });
     this.process.on('message', (envelope) => this.onMessage((envelope as Envelope<FromChild>)?.penstock));
-    this.process.on('error', (error) => this.killAfter(0, error.message));
+    this.process.on('error', (error) => this.killAfter(0, (this.problem ??= error.message)));
     this.process.once('exit', () => {
       this.kill();
       this.exited = true;

@@ -100,7 +100,15 @@ function inNewScope<Result>(task: TaskContext | undefined, run: () => Result): R
 
 /** Turns a thenable, such as a lazy database query, into a promise. Unlike a thenable, that settles only once. */
 function adopted(value: unknown): unknown {
-  return typeof (value as PromiseLike<unknown> | undefined)?.then === 'function' ? Promise.resolve(value) : value;
+  return isThenable(value) ? Promise.resolve(value) : value;
+}
+
+function isThenable(value: unknown): boolean {
+  return typeof (value as PromiseLike<unknown> | undefined)?.then === 'function';
+}
+
+function batchResult(value: unknown): PromiseSettledResult<unknown> {
+  return isError(value) ? rejected(value) : { status: 'fulfilled', value };
 }
 
 function rejected(reason: unknown): PromiseSettledResult<unknown> {
@@ -111,7 +119,11 @@ function rejected(reason: unknown): PromiseSettledResult<unknown> {
 function callThrough(middleware: readonly Middleware[], task: TaskContext, handler: () => unknown): unknown {
   const enter = (layer: number): unknown => {
     const wrap = middleware[layer];
-    return wrap === undefined ? handler() : wrap(task, () => Promise.resolve().then(() => enter(layer + 1)));
+    if (wrap === undefined) return handler();
+    let inner: Promise<unknown> | undefined;
+    const result: unknown = wrap(task, () => (inner = Promise.resolve().then(() => enter(layer + 1))));
+    // Middleware in the style of Express calls next() and returns nothing. The handler still decides the outcome.
+    return result === undefined ? inner : result;
   };
   return enter(0);
 }
@@ -120,9 +132,8 @@ async function callBatch(handler: BatchHandler, items: readonly BatchItem[]): Pr
   try {
     const results: unknown = await handler([...items]);
     if (Array.isArray(results) && results.length === items.length) {
-      return Array.from(results, (value: unknown) =>
-        isError(value) ? rejected(value) : { status: 'fulfilled', value },
-      );
+      if (!results.some(isThenable)) return Array.from(results, batchResult);
+      return await Promise.all(Array.from(results, (value) => Promise.resolve(value).then(batchResult, rejected)));
     }
     const count = Array.isArray(results) ? `${results.length} results` : shown(results);
     throw new Error(
