@@ -72,10 +72,11 @@ def fail(message: str, code: int = _EXIT_USAGE) -> NoReturn:
 def run(load: Callable[[], Worker], options: Mapping[str, Any]) -> None:
     """Runs the worker that `load` returns with the parsed flags. Exits the process if the worker fails."""
     level = options.get("log_level")
-    log_to_stderr((level or "info").upper())
     if options.get("reload") and not _reload.attach_to_supervisor():
+        log_to_stderr((level or "info").upper())
         sys.exit(_reload.supervise())
     worker = load()
+    log_to_stderr((level or "info").upper())  # any earlier, it would disable the application's logging.basicConfig
     if level or not logging.getLogger("penstock").level:
         logging.getLogger("penstock").setLevel((level or "info").upper())
     code = 0

@@ -27,6 +27,7 @@ class EventLoop:
     def __init__(self, borrowed: asyncio.AbstractEventLoop | None = None) -> None:
         self._loop = self._borrowed = borrowed
         self._lock = threading.Lock()
+        self._closing = threading.Event()
         self._thread: threading.Thread | None = None
         self._tasks: set[asyncio.Task[Any]] = set()  # the loop holds only weak references
         if borrowed is not None:
@@ -40,7 +41,9 @@ class EventLoop:
                 if isinstance(self._loop, asyncio.BaseEventLoop):
                     vars(self._loop)["time"] = monotonic  # timers also fire while a test freezes the clock
                 self._loop.set_default_executor(_django_connections.ThreadPool(thread_name_prefix="asyncio"))
-                self._thread = threading.Thread(target=_run, args=(self._loop,), name="penstock-loop", daemon=True)
+                self._thread = threading.Thread(
+                    target=_run, args=(self._loop, self._closing), name="penstock-loop", daemon=True
+                )
                 self._thread.start()
         self._loop.call_soon_threadsafe(function, *arguments)
 
@@ -52,6 +55,7 @@ class EventLoop:
         if self._borrowed is not None and self._borrowed.get_task_factory() == self._create_task:
             self._borrowed.set_task_factory(self._factory)
         if self._thread is not None and self._loop is not None:
+            self._closing.set()
             self._loop.call_soon_threadsafe(self._loop.stop)
             self._thread.join(_STOP_WAIT)
             if not self._thread.is_alive():
@@ -136,10 +140,21 @@ async def _without_exit(awaitable: Awaitable[Any]) -> Any:
         raise RuntimeError(f"a coroutine raised {error!r}") from error
 
 
-def _run(loop: asyncio.AbstractEventLoop) -> None:
-    while True:
+def _run(loop: asyncio.AbstractEventLoop, closing: threading.Event) -> None:
+    _run_until(loop, closing.is_set)
+    if tasks := asyncio.all_tasks(loop):  # such as background tasks of hooks, whose `finally` blocks should run
+        for task in tasks:
+            task.cancel()
+        cleanup = loop.create_task(asyncio.wait(tasks, timeout=_STOP_WAIT / 2))
+        cleanup.add_done_callback(lambda _: loop.stop())
+        _run_until(loop, cleanup.done)
+
+
+def _run_until(loop: asyncio.AbstractEventLoop, done: Callable[[], bool]) -> None:
+    """All handlers share the loop, so it resumes if one of them stops it."""
+    while not done():
         try:
-            return loop.run_forever()
+            loop.run_forever()
         except (SystemExit, KeyboardInterrupt) as error:
             # asyncio also delivers it to the handler that awaits the subtask.
             _log.warning("a subtask or callback raised %r; the event loop continues", error)

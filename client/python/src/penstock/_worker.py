@@ -7,13 +7,14 @@ import logging
 import os
 import threading
 from collections.abc import Callable, Collection, Iterable, Mapping
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 
-from penstock import _intercept, _signals
+from penstock import _django_connections, _intercept, _signals
 from penstock._binding import BoundHandler
 from penstock._child_setup import ChildSetup
 from penstock._client import Client
 from penstock._connection import Connection, Endpoint, default_endpoint
+from penstock._current import running
 from penstock._event_loop import EventLoop
 from penstock._executor import Executor
 from penstock._health import Health
@@ -89,6 +90,8 @@ class Worker(Handlers):
         super().__init__(self.queues[0] if len(self.queues) == 1 else None, client=client)
         self._session: Session | None = None  # the latest one, also after it has stopped
         self._shutdown: ExitStack | None = None  # set while the worker runs
+        self._stopped = threading.Event()  # of the latest start
+        self._stopped.set()
         for each in include:
             self.include(each)
         self._endpoint = endpoint
@@ -129,13 +132,17 @@ class Worker(Handlers):
                 os._exit(128 + number)
             signals.append(number)
             # Not by print, which may be what the signal has interrupted.
-            os.write(2, b"penstock: finishing what runs; a second signal ends it at once\n")
+            with suppress(OSError):  # Ctrl-C may have ended the reader of a pipe
+                os.write(2, b"penstock: finishing what runs; a second signal ends it at once\n")
+
+        def wait(session: Session) -> None:
+            while not signals and not session.has_ended():
+                pass
 
         with _signals.handled(_signals.STOP, on_signal), self:
             session = self._session
             assert session is not None
-            while not signals and not session.has_ended():
-                pass
+            _django_connections.around(wait, session)  # the start and stop hooks use this thread's connections
         if session.error is not None:
             raise session.error
 
@@ -166,6 +173,8 @@ class Worker(Handlers):
         endpoint = default_endpoint() if self._endpoint is None else self._endpoint
         # What is set up here is shut down in reverse order, also if a later step fails.
         with ExitStack() as stack:
+            self._stopped = threading.Event()
+            stack.callback(self._stopped.set)
             connection = stack.enter_context(closing(Connection(endpoint, self._tls, self._token or Token())))
             processes = self._open_processes(stack, handlers.values(), hooks, core)
             self._open_probe(stack)
@@ -241,9 +250,17 @@ class Worker(Handlers):
             self._session.drain()
 
     def stop(self) -> None:
-        """Finishes what runs, for at most `drain_grace`; then handlers are cancelled and their tasks go to others."""
+        """Finishes what runs, for at most `drain_grace`; then handlers are cancelled and their tasks go to others.
+
+        In one of the worker's handlers or failure hooks, it returns at once, because the shutdown waits for them.
+        """
         shutdown, self._shutdown = self._shutdown, None
-        if shutdown is not None:
+        if shutdown is None:
+            return
+        caller = running.get()
+        if caller and (caller[0] if isinstance(caller, list) else caller)._reporter is self._session:
+            threading.Thread(target=shutdown.close, name="penstock-stop", daemon=False).start()
+        else:
             shutdown.close()
 
     def __enter__(self) -> Worker:
@@ -252,6 +269,7 @@ class Worker(Handlers):
 
     def __exit__(self, *error: object) -> None:
         self.stop()
+        self._stopped.wait()  # another thread may have begun the shutdown
 
     async def serve(self) -> None:
         """Runs on the running event loop until it is cancelled, or drained by an operator."""
@@ -267,7 +285,7 @@ class Worker(Handlers):
             await _on_thread(self.wait)
         finally:
             await starting
-            await asyncio.shield(_on_thread(self.stop, daemon=False))
+            await asyncio.shield(_on_thread(self.__exit__, daemon=False))
 
 
 def _on_thread(function: Callable[[], object], *, daemon: bool = True) -> asyncio.Future[object]:
