@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any, Literal, get_args
 
+from penstock._names import suggest_names
 from penstock._times import Seconds, to_seconds
 from penstock.errors import InvalidArgument
 
@@ -124,6 +125,7 @@ def _check_cool(cool: CoolScope | None) -> CoolScope | None:
     return cool
 
 
+@suggest_names
 class Retry(Decision):
     """The attempt failed; another follows after the task's backoff, or after `delay`, if it has one left.
 
@@ -136,6 +138,7 @@ class Retry(Decision):
         self.cool = _check_cool(cool)
 
 
+@suggest_names
 class Snooze(Decision):
     """It was too early: the task runs again after `delay`. The attempt does not count. `cool`: as in `Retry`."""
 

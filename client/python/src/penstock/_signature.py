@@ -15,6 +15,7 @@ from typing import Any
 from penstock import _payload
 from penstock._codecs.base import Codec, reject
 from penstock._codecs.resolve import codec_for, codec_or_any
+from penstock._codecs.unions import Nullable
 from penstock._codecs.untyped import dumps, to_plain
 from penstock._context import Context
 from penstock._names import nearest
@@ -47,6 +48,8 @@ class Signature:
         self.fields = fields
         self.periodic: list[Declaration] = []
         self.is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__)
+        if inspect.isasyncgenfunction(function) or (inspect.isgeneratorfunction(function) and not batch):
+            raise TypeError(f"{self._name}: a generator cannot be a handler; return a list instead of yielding")
         declared = _inspect(function)
         self._returns = declared.return_annotation
         parameters = list(declared.parameters.values())
@@ -65,13 +68,13 @@ class Signature:
         elif self.parameters:
             self._resolve_payload()
 
-    def _evaluate(self, annotation: Any) -> Any:
+    def _evaluate(self, annotation: Any, *, extras: bool = False) -> Any:
         if annotation is _EMPTY:
             return Any
         names = _OWN_NAMES | getattr(self._definition, "__globals__", {})
         variables = {each.__name__: each for each in getattr(self._definition, "__type_params__", ())}
         holder = types.SimpleNamespace(__annotations__={"value": annotation})
-        return typing.get_type_hints(holder, names, variables)["value"]
+        return typing.get_type_hints(holder, names, variables, include_extras=extras)["value"]
 
     def _hint(self, parameter: inspect.Parameter) -> Any:
         try:
@@ -96,8 +99,11 @@ class Signature:
                 )
             if each.kind is each.VAR_KEYWORD:
                 self._other_fields = codec_or_any(self._hint(each))
+            elif self._hint(each) is Context:
+                raise TypeError(f"{self._name}: {each.name}: a penstock.Context must be the first parameter")
             else:
-                self._codecs[each.name] = self._codec(each.name, self._hint(each))
+                codec = self._codec(each.name, self._evaluate(each.annotation, extras=True))
+                self._codecs[each.name] = Nullable(codec) if each.default is None and not codec.matches(None) else codec
 
     def _resolve_payload(self) -> None:
         first, *others = self.parameters

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
-from typing import Any, Generic, ParamSpec, TypeVar, Unpack
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, SupportsIndex, TypeVar, Unpack
 
 from penstock import _payload
 from penstock._admin import ScheduleSettings
@@ -25,6 +25,7 @@ R = TypeVar("R")
 
 _OPTIONS = OPTION_NAMES | {"queue"}
 _DECORATOR_OPTIONS = _OPTIONS | {"type", "max_concurrency", "processes", "kill_grace"}
+_CELERY_METHODS = {"delay": "enqueue(...)", "apply_async": "options(...).enqueue(...)", "s": "with_args(...)"}
 
 
 class Task(Generic[P, R]):
@@ -52,6 +53,17 @@ class Task(Generic[P, R]):
 
     def __repr__(self) -> str:
         return f"<penstock.Task {self.type}>"
+
+    def __reduce_ex__(self, protocol: SupportsIndex) -> str | tuple[Any, ...]:
+        """Pickles a definition by its name, like a function, so that a process pool can call it."""
+        name: str | None = vars(self).get("__qualname__")
+        return name if name and self._definition is self else super().__reduce_ex__(protocol)
+
+    if not TYPE_CHECKING:  # type checkers would accept every attribute
+
+        def __getattr__(self, name: str) -> Any:
+            advice = f"; use {_CELERY_METHODS[name]}" if name in _CELERY_METHODS else ""
+            raise AttributeError(f"a task has no attribute {name!r}{advice}")
 
     @property
     def function(self) -> Callable[..., Any]:

@@ -13,7 +13,7 @@ import typing
 from collections import abc
 from typing import Any, TypeVar, get_args, get_origin
 
-from penstock._codecs import containers, records, scalars, unions
+from penstock._codecs import constraints, containers, records, scalars, unions
 from penstock._codecs.base import ANY, Codec, mismatch, reject
 
 T = TypeVar("T")
@@ -79,7 +79,14 @@ class _Alias(Codec):
 
     @functools.cached_property
     def _target(self) -> Codec:
-        return codec_for(records.substitute(self._alias.__value__, self._variables))
+        holder = types.SimpleNamespace(__annotations__={"value": self._alias.__value__})
+        names = getattr(sys.modules.get(self._alias.__module__), "__dict__", {})
+        own = {each.__name__: each for each in (self._alias, *self._alias.__type_params__)}
+        try:
+            value = typing.get_type_hints(holder, names, own, include_extras=True)["value"]
+        except NameError as error:
+            raise TypeError(f"cannot read the alias {self._alias.__name__}: {error}") from None
+        return codec_for(records.substitute(value, self._variables))
 
     def matches(self, value: Any) -> bool:
         return self._target.matches(value)
@@ -127,7 +134,7 @@ def _make(annotation: Any) -> Codec:
     if type(kind).__name__ == "TypeAliasType":
         return _Alias(kind, arguments)
     if kind is typing.Annotated or (arguments and getattr(kind, "_name", None) in _QUALIFIERS):
-        return codec_for(arguments[0])
+        return constraints.constrain(codec_for(arguments[0]), arguments[1:])
     if kind is typing.Union or kind is types.UnionType:
         members = [member for member in arguments if member is not type(None)]
         inner = codec_for(members[0]) if len(members) == 1 else unions.OneOf(members, codec_for)

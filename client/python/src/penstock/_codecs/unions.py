@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import datetime
-from typing import Any, get_origin
+from typing import Annotated, Any, get_origin
 
 from penstock._codecs.base import Codec, Resolver, describe, reject, require_same
 from penstock._codecs.untyped import to_plain
@@ -33,11 +33,15 @@ class Nullable(Codec):
 
 class OneOf(Codec):
     def __init__(self, members: list[Any], resolve: Resolver) -> None:
-        if datetime.date in members and datetime.datetime in members:  # a datetime would also accept a date
-            members.insert(members.index(datetime.datetime), datetime.date)
-        self._fields = {resolve(member): _field_names(get_origin(member) or member) for member in members}
+        kinds = [member.__origin__ if get_origin(member) is Annotated else member for member in members]
+        codecs = list(zip(kinds, map(resolve, members), strict=True))
+        if datetime.date in kinds and datetime.datetime in kinds:  # a datetime would also accept a date
+            codecs.insert(kinds.index(datetime.datetime), codecs[kinds.index(datetime.date)])
+        self._fields = {codec: _field_names(get_origin(kind) or kind) for kind, codec in codecs}
         self._several_records = sum(map(bool, self._fields.values())) > 1
-        self._numbers = {kind: resolve(kind) for kind in (int, float)} if int in members and float in members else {}
+        self._numbers = {
+            kind: codec for kind, codec in codecs if kind in (int, float) and int in kinds and float in kinds
+        }
 
     def matches(self, value: Any) -> bool:
         return any(codec.matches(value) for codec in self._fields)
@@ -61,10 +65,10 @@ class OneOf(Codec):
         return self._choose(value, place)[1]
 
     def _choose(self, value: Any, place: str) -> tuple[Codec, Any]:
-        if type(value) in self._numbers:
-            return self._numbers[type(value)], value
         codecs = list(self._fields)
-        if value is None:  # a list would also accept null
+        if type(value) in self._numbers:
+            codecs.insert(0, self._numbers[type(value)])
+        elif value is None:  # a list would also accept null
             codecs.sort(key=lambda codec: not codec.matches(None))
         elif self._several_records and isinstance(value, dict):
             # Unknown fields are ignored, so a class with fewer fields also fits, and would lose the others.

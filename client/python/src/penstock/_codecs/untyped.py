@@ -6,6 +6,7 @@ import dataclasses
 import enum
 import json
 import math
+import sys
 from collections import deque
 from collections.abc import Mapping
 from typing import Any
@@ -85,6 +86,10 @@ def _by_class(value: Any, place: str = "") -> Any:
         return list(value)
     if isinstance(value, Mapping):
         return dict(value)
+    if isinstance(value, getattr(sys.modules.get("django.utils.functional"), "Promise", ())) and hasattr(
+        kind, "encode"
+    ):
+        return str(value)  # a lazy string, such as a translation
     if isinstance(value, bytes | bytearray | memoryview):
         reject(place, "bytes need a parameter or field that is annotated as bytes; otherwise send a Base64 str")
     if isinstance(value, Message):
