@@ -98,9 +98,10 @@ class Story : private Facts {
 
   std::string Attempts() const {
     const int max = task_.max_attempts() > 0 ? task_.max_attempts() : task_.spec().retry_policy().max_attempts();
-    std::string text = max == 0 ? std::to_string(task_.attempt()) : fmt::format("{} of {}", task_.attempt(), max);
-    if (task_.lost_runs() > 0) text += fmt::format("; lost runs: {}, crashes: {}", task_.lost_runs(), task_.crashes());
-    return text;
+    std::string attempts = max == 0 ? std::to_string(task_.attempt()) : fmt::format("{} of {}", task_.attempt(), max);
+    if (task_.lost_runs() > 0)
+      attempts += fmt::format("; lost runs: {}, crashes: {}", task_.lost_runs(), task_.crashes());
+    return attempts;
   }
 
   std::string Bytes(std::string_view bytes, std::string_view content_type, std::string_view command) const {

@@ -370,7 +370,7 @@ class World {
         if (reason.text.find("is paused in queue") != std::string::npos) ++partly_paused_;
         EXPECT_FALSE(reason.text.empty());
       }
-      EXPECT_TRUE(explain.waits || explain.reasons.empty());
+      EXPECT_TRUE(explain.waits || explain.reasons.empty() || explain.reasons[0].code == Code::kPrefetched);
       EXPECT_LE(explain.before_low, explain.before);
       EXPECT_LE(explain.before, explain.before_high);
     }
@@ -529,11 +529,13 @@ class World {
       case Code::kNoWorkerWithLabels:
       case Code::kWorkersDraining:
       case Code::kWorkersBusy:
+      case Code::kSuspect:
         return Serve(task);
       case Code::kKeyTurn:
       case Code::kKeyHeld:
         return ResolveKey(task, reason);
       case Code::kTurn:
+      case Code::kPrefetched:
       case Code::kBrokerStopping:
         FAIL() << reason.text;
     }

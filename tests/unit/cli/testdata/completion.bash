@@ -92,8 +92,8 @@ _penstock() {
     ' queue list') options='--limit --page-token' arguments=() ;;
     ' queue get') options='' arguments=('queue') ;;
     ' queue watch') options='--type --state' arguments=('queue') ;;
-    ' queue create') options='--durability --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --result-retention --dead-retention --cancelled-retention --run-timeout --dead-key-policy --max-waiting --max-waiting-bytes --overflow-policy --keep-input --group-weight' arguments=('queue') ;;
-    ' queue update') options='--durability --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --result-retention --dead-retention --cancelled-retention --run-timeout --dead-key-policy --max-waiting --max-waiting-bytes --overflow-policy --keep-input --group-weight' arguments=('queue') ;;
+    ' queue create') options='--durability --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --max-crashes --result-retention --dead-retention --cancelled-retention --run-timeout --dead-key-policy --max-waiting --max-waiting-bytes --overflow-policy --keep-input --group-weight' arguments=('queue') ;;
+    ' queue update') options='--durability --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --max-crashes --result-retention --dead-retention --cancelled-retention --run-timeout --dead-key-policy --max-waiting --max-waiting-bytes --overflow-policy --keep-input --group-weight' arguments=('queue') ;;
     ' queue pause') options='--type --group --key --for' arguments=('queue') rest='queue' ;;
     ' queue resume') options='--type --group --key' arguments=('queue') rest='queue' ;;
     ' queue drain') options='' arguments=('queue') rest='queue' ;;

@@ -14,6 +14,7 @@ items:
       max_waiting: "0"
       max_waiting_bytes: "0"
       overflow_policy: OVERFLOW_POLICY_UNSPECIFIED
+      max_crashes: 0
       result_retention: "86400s"
       dead_retention: "2592000s"
       run_timeout: "1800s"
@@ -34,6 +35,7 @@ items:
       finish_rate: 0
       unhandled_types: []
       waiting_bytes: "0"
+      suspects: "0"
       oldest_age: "125s"
     pauses: []
     create_time: "2027-01-03T18:13:20Z"
@@ -52,6 +54,7 @@ items:
       max_waiting: "0"
       max_waiting_bytes: "0"
       overflow_policy: OVERFLOW_POLICY_UNSPECIFIED
+      max_crashes: 0
       result_retention: "604800s"
       dead_retention: "2592000s"
       run_timeout: "300s"
@@ -72,6 +75,7 @@ items:
       finish_rate: 118.4
       unhandled_types: []
       waiting_bytes: "0"
+      suspects: "0"
     pauses: []
     create_time: "2027-01-14T04:13:20Z"
 next_page_token: ""
