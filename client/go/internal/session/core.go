@@ -94,6 +94,7 @@ type Core struct {
 
 	observedLimit int  // the message limit that ended the previous stream; 0: none did
 	outcomeAlone  bool // the next outcome needs a frame of its own
+	round         round
 
 	starts       []*Run // not told yet
 	startsDue    time.Duration
@@ -165,6 +166,7 @@ func (c *Core) OnWelcome(welcome *pb.Welcome, now time.Duration) []Cancel {
 	c.connected, c.lastSent, c.credit, c.drainingTold = true, now, 0, false
 	c.limits.take(welcome, c.observedLimit)
 	c.observedLimit, c.outcomeAlone, c.lastStartFrame, c.flushDue = 0, false, 0, false
+	c.round = round{}
 	if lease := welcome.Lease.AsDuration(); lease > 0 {
 		c.lease = lease
 	}

@@ -44,6 +44,20 @@ func (s *frameSpace) take(bytes int, first bool) bool {
 	return true
 }
 
+// A round is a snapshot of what is waiting to be sent, and may span several frames. Newer reports wait for the next round,
+// so handlers that report constantly cannot starve other tasks.
+type round struct {
+	progress, logs []string // task ids
+	outcomes       int      // at the front of Core.pending
+}
+
+func sortedIDs[T any](reports map[string]T) []string {
+	if len(reports) == 0 {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(reports))
+}
+
 // Frame returns the next request, which is within the broker's message limit.
 func (c *Core) Frame(now time.Duration) *pb.WorkRequest {
 	request := &pb.WorkRequest{}
@@ -61,6 +75,9 @@ func (c *Core) Frame(now time.Duration) *pb.WorkRequest {
 		}
 		c.takeCredit(request, space, now)
 		c.takeStarts(request, space)
+		if len(c.round.progress)+len(c.round.logs) == 0 {
+			c.round = round{sortedIDs(c.progress), sortedIDs(c.logs), len(c.pending)}
+		}
 		// Reports that arrive after their task's outcome are ignored, so outcomes wait for them.
 		if c.takeProgress(request, space) && c.takeLogs(request, space) {
 			c.takeOutcomes(request, space)
@@ -119,28 +136,30 @@ func (c *Core) takeStuck(request *pb.WorkRequest, space *frameSpace) {
 
 func (c *Core) takeOutcomes(request *pb.WorkRequest, space *frameSpace) {
 	count := 0
-	for ; count < len(c.pending) && space.take(c.pending[count].size, count == 0); count++ {
+	for ; count < c.round.outcomes && space.take(c.pending[count].size, count == 0); count++ {
 		request.Outcomes = append(request.Outcomes, c.pending[count].message)
-		if c.outcomeAlone { // later outcomes may have unsent reports
+		if c.outcomeAlone { // an old broker's limit may be unknown
 			space.used = space.limit
 		}
 	}
-	c.outcomeAlone = count == 0 && len(c.pending) > 0
+	c.outcomeAlone = count == 0 && c.round.outcomes > 0
 	if count > 0 {
 		c.unconfirmed = append(c.unconfirmed, sentFrame{c.number(request), c.pending[:count:count]})
 		c.pending = c.pending[count:]
 	}
 }
 
-// takeProgress reports whether all progress reports fit.
+// takeProgress reports whether all progress reports of the round fit.
 func (c *Core) takeProgress(request *pb.WorkRequest, space *frameSpace) bool {
-	if len(c.progress) == 0 {
-		return true
-	}
-	for _, id := range slices.Sorted(maps.Keys(c.progress)) {
+	for ; len(c.round.progress) > 0; c.round.progress = c.round.progress[1:] {
+		id := c.round.progress[0]
 		report := c.progress[id]
+		if report == nil {
+			continue
+		}
 		if !c.limits.fitsCheckpoint(report.Checkpoint) { // it was saved before this limit was known
 			report.Checkpoint = nil
+			c.round.logs = append(c.round.logs, id)
 			c.addLog(id, report.FencingToken, &pb.LogLine{Text: "penstock: a checkpoint was dropped because it exceeds the broker's limits.checkpoint or limits.message"})
 		}
 		if !space.take(partBytes+proto.Size(report), len(request.ProgressReports) == 0) {
@@ -152,13 +171,14 @@ func (c *Core) takeProgress(request *pb.WorkRequest, space *frameSpace) bool {
 	return true
 }
 
-// takeLogs reports whether all log lines fit.
+// takeLogs reports whether all log lines of the round fit.
 func (c *Core) takeLogs(request *pb.WorkRequest, space *frameSpace) bool {
-	if len(c.logs) == 0 {
-		return true
-	}
-	for _, id := range slices.Sorted(maps.Keys(c.logs)) {
+	for ; len(c.round.logs) > 0; c.round.logs = c.round.logs[1:] {
+		id := c.round.logs[0]
 		report := c.logs[id]
+		if report == nil {
+			continue
+		}
 		part := &pb.LogReport{TaskId: id, FencingToken: report.FencingToken}
 		for _, line := range report.Lines {
 			line.Text = cleanText(line.Text, c.limits.LogLine)

@@ -104,3 +104,40 @@ func TestLogsFitTheSmallestLimitIfTheBrokerReportsNone(t *testing.T) {
 		t.Errorf("the frame has %d bytes", size)
 	}
 }
+
+func TestConstantCheckpointsStarveNoOtherTask(t *testing.T) {
+	s := play(t, Options{Concurrency: 4})
+	s.deliver("x", "a b c d")
+	s.core.OnLog(s.runs["d"], time.Now(), "line")
+	s.finish("d", done())
+	sent := ""
+	for range 5 {
+		for id := range strings.FieldsSeq("a b c") {
+			if err := s.core.OnCheckpoint(s.runs[id], make([]byte, 64<<10)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		sent += s.frame()
+	}
+	for _, want := range []string{"progress:c", "log:d=1 completed:d"} {
+		if !strings.Contains(sent, want) {
+			t.Errorf("%s was never sent", want)
+		}
+	}
+}
+
+func TestAnOutcomeFollowsLogsThatArriveDuringARound(t *testing.T) {
+	s := play(t, Options{Concurrency: 3})
+	s.deliver("x", "a b c")
+	for id := range strings.FieldsSeq("a b") {
+		if err := s.core.OnCheckpoint(s.runs[id], make([]byte, 64<<10)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.frame()
+	s.core.OnLog(s.runs["c"], time.Now(), "line")
+	s.finish("c", done())
+	if !strings.Contains(s.frame()+s.frame(), "log:c=1 completed:c") {
+		t.Error("the outcome does not follow its log")
+	}
+}
