@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"os/exec"
 	"os/signal"
 	"runtime"
 	"strings"
@@ -117,12 +116,7 @@ func TestAnInvalidResultDoesNotRepeatTheWorkAndListsShowTheError(t *testing.T) {
 
 // With signal.NotifyContext, Run may see the end of its context before the signal that caused it.
 func TestTheFirstSignalDoesNotExitAWorkerThatAlreadyDrains(t *testing.T) {
-	if os.Getenv("PENSTOCK_TEST_CHILD") == "" {
-		child := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
-		child.Env = append(os.Environ(), "PENSTOCK_TEST_CHILD=1")
-		if output, err := child.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, output)
-		}
+	if !inChildProcess(t) {
 		return
 	}
 	broker := penstocktest.Start(t)

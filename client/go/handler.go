@@ -3,6 +3,7 @@ package penstock
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"penstock.internal/penstock/internal/session"
@@ -80,6 +81,10 @@ func encodeResult(out any) (Payload, error) {
 	})
 	if err != nil {
 		return Payload{}, Reject(fmt.Errorf("the result: %w", err)) // the next attempt's would be no better
+	}
+	switch out.(type) {
+	case []byte, Payload: // the result is sent later, and the next task may reuse the buffer
+		result.Bytes = slices.Clone(result.Bytes)
 	}
 	return result, nil
 }

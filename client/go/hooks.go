@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 
+	"penstock.internal/penstock/internal/hook"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/session"
 )
 
 // Hooks are optional callbacks of a worker. A panic in OnStart fails the start; a panic in another hook is logged.
 type Hooks struct {
-	// OnStart runs before the worker connects. An error fails the start.
+	// OnStart runs before the worker connects. An error fails the start. Stop, and a signal during Run, cancel its context.
 	OnStart func(ctx context.Context) error
 	// OnStop runs once after the worker has drained, before Stop, Wait and Run return.
 	OnStop func(ctx context.Context)
@@ -60,6 +61,9 @@ func (w *Worker) onFailure(run *session.Run, failure *pb.TaskOutcome_Failed) {
 		task := newTask(w, run)
 		task.ended = true
 		ctx := context.WithValue(w.base, taskKey{}, task)
+		if hook.Extract != nil {
+			ctx = hook.Extract(ctx, task.Headers)
+		}
 		if hooks.OnFailed != nil {
 			w.callHook(ctx, "OnFailed", func() { hooks.OnFailed(ctx, task, err) })
 		}

@@ -104,10 +104,20 @@ func TestAFailingStartHookFailsTheStart(t *testing.T) {
 	}
 }
 
+type masked string
+
+func (masked) MarshalJSON() ([]byte, error) { return []byte(`"***"`), nil }
+
+type color int
+
+func (color) MarshalText() ([]byte, error) { return []byte("red"), nil }
+
 func TestDefineRejectsMistakesAtOnce(t *testing.T) {
 	for want, define := range map[string]func(){
 		"queue":                        func() { penstock.Define[int, int]("two words", "x") },
 		"priority":                     func() { penstock.Define[int, int]("q", "x", penstock.Priority(10)) },
+		"masked has a marshal method":  func() { penstock.Define[struct{ Key *masked }, int]("q", "x") },
+		"color has a marshal method":   func() { penstock.Define[map[color]int, int]("q", "x") },
 		".Err: JSON cannot be decoded": func() { penstock.Define[[]struct{ Err error }, int]("q", "x") },
 	} {
 		func() {

@@ -8,6 +8,7 @@ import (
 	"math"
 	"math/big"
 	"math/rand/v2"
+	"net/netip"
 	"reflect"
 	"strings"
 	"sync"
@@ -134,6 +135,14 @@ func TestValuesThatJSONWouldChangeAreRejected(t *testing.T) {
 		time.Time
 		Name string
 	}
+	type Host struct {
+		netip.Addr
+		Port int
+	}
+	type money struct {
+		*big.Int
+		Currency string
+	}
 	cycle := map[string]any{}
 	cycle["self"] = cycle
 	for want, payload := range map[string]any{
@@ -147,6 +156,8 @@ func TestValuesThatJSONWouldChangeAreRejected(t *testing.T) {
 		"field Time: RFC 3339":                  sample{Time: time.Now().In(time.FixedZone("LMT", 3208))},
 		"field List[1].Float: JSON cannot":      sample{List: []sample{{}, {Float: math.NaN()}}},
 		"field Any: unsupported type: chan int": sample{Any: make(chan int)},
+		"field Port: would be dropped":          struct{ Host }{Host{netip.IPv6Loopback(), 80}},
+		"field Currency: would be dropped":      money{big.NewInt(5), "EUR"},
 		"is cyclic":                             cycle,
 	} {
 		if _, err := client.Enqueue(t.Context(), "mail", "x", payload); !errors.Is(err, penstock.ErrInvalid) || !strings.Contains(err.Error(), want) {
@@ -161,6 +172,7 @@ func TestValuesThatJSONWouldChangeAreRejected(t *testing.T) {
 		cache  string
 	}
 	for want, payload := range map[string]any{
+		`"::1"`:      Host{Addr: netip.IPv6Loopback()},
 		`{"N":5}`:    struct{ N big.Int }{*big.NewInt(5)},
 		`{"ID":"a"}`: &idiomatic{User: User{1}, ID: "a", Secret: "\xff", cache: "\xff"},
 	} {
@@ -240,5 +252,22 @@ func TestPayloadsFromOtherLanguagesDecodeExactlyOrNameTheirField(t *testing.T) {
 		if _, err := penstock.Result[none](t.Context(), client, id); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %q", payload, err, want)
 		}
+	}
+}
+
+func TestAResultKeepsItsBytesWhenTheBufferIsReused(t *testing.T) {
+	broker := penstocktest.Start(t)
+	client, worker := broker.Client(), newWorker(broker)
+	worker.Use(func(next penstock.Handler) penstock.Handler {
+		return func(ctx context.Context, task *penstock.Task) (penstock.Payload, error) {
+			defer clear(task.Payload.Bytes)
+			return next(ctx, task)
+		}
+	})
+	penstock.Handle(worker, "x", identity[[]byte])
+	broker.Work(worker)
+	id := must(client.Enqueue(t.Context(), "mail", "x", []byte("line")))(t)
+	if got := must(penstock.Result[[]byte](t.Context(), client, id))(t); string(got) != "line" {
+		t.Errorf("got %q", got)
 	}
 }

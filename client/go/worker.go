@@ -93,6 +93,7 @@ type Worker struct {
 	hooks     int   // failure hooks that are running
 	stuck     int   // handlers, as last logged
 	stopping  bool
+	startup   *startup           // nil unless OnStart is running
 	closing   context.CancelFunc // ends the connection
 	calling   bool               // a goroutine was called to work and has not come yet
 	idle      []chan struct{}    // goroutines that wait to be called, the last one first
@@ -128,7 +129,7 @@ func (w *Worker) register(taskType string, made *handler) {
 func (w *Worker) mustNotHaveStarted(call string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.core != nil {
+	if w.core != nil || w.startup != nil {
 		panic("penstock: " + call + " was called after the worker had started")
 	}
 }
@@ -224,36 +225,43 @@ func (w *Worker) prepare() (session.Options, error) {
 // run (DrainGrace), and returns. A second signal ends the process at once. An error says that the worker cannot work: an
 // option is wrong, the broker refuses it, or too many handlers are stuck.
 func (w *Worker) Run(ctx context.Context) error {
-	signals, received := make(chan os.Signal, 2), 0
+	signals, returned := make(chan os.Signal, 2), make(chan struct{})
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
+	defer close(returned)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	log := orDefault(w.options.Logger, slog.Default())
+	go func() {
+		for first := true; ; first = false {
+			select {
+			case got := <-signals:
+				if !first {
+					number, _ := got.(syscall.Signal)
+					os.Exit(128 + int(number)) // as a shell tells it
+				}
+				log.Info("penstock: draining; a second signal ends the process", "signal", got.String(), "running", w.Running())
+				cancel()
+			case <-returned:
+				return
+			}
+		}
+	}()
 	if err := w.Start(ctx); err != nil {
 		return err
 	}
 	select {
 	case <-ctx.Done():
+		w.Stop()
 	case <-w.ended:
-		return w.Wait()
-	case got := <-signals:
-		received++
-		w.options.Logger.Info("penstock: draining; a second signal ends the process", "signal", got.String(), "running", w.Running())
 	}
-	go func() {
-		for {
-			select {
-			case got := <-signals:
-				// The context may have ended first, even because of this signal.
-				if received++; received == 2 {
-					number, _ := got.(syscall.Signal)
-					os.Exit(128 + int(number)) // as a shell tells it
-				}
-			case <-w.ended:
-				return
-			}
-		}
-	}()
-	w.Stop()
 	return w.Wait()
+}
+
+// A startup lets Drain and Stop reach a worker whose OnStart hook is running.
+type startup struct {
+	cancel context.CancelFunc
+	drain  bool
 }
 
 // Start begins to work, in the background. The context gives handlers its values; its end does not stop the worker. An
@@ -276,14 +284,26 @@ func (w *Worker) startWith(ctx context.Context, getenv environment) error {
 		return err
 	}
 	connection.PauseMin, connection.PauseMax = 100*time.Millisecond, 10*time.Second
-	if err := w.onStart(ctx); err != nil {
-		return err
-	}
+	hookContext, cancelHook := context.WithCancel(ctx)
+	pending := &startup{cancel: cancelHook}
+	w.mu.Lock()
+	w.startup = pending
+	w.mu.Unlock()
+	err = w.onStart(hookContext)
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.startup = nil
+	if err != nil {
+		cancelHook()
+		return err
+	}
+	go func() { <-w.ended; cancelHook() }()
 	w.connection, w.route = connection, rpc.NewRoute(connection.Addresses)
 	w.base = context.WithoutCancel(ctx)
 	w.core = session.New(options)
+	if pending.drain {
+		w.core.Drain()
+	}
 	closing, cancel := context.WithCancel(context.Background())
 	w.closing = cancel
 	w.parts.Add(2)
@@ -330,6 +350,11 @@ func (w *Worker) Running() int {
 
 // Drain takes no more tasks, and returns at once. Those that run are finished.
 func (w *Worker) Drain() {
+	w.mu.Lock()
+	if w.startup != nil {
+		w.startup.drain = true
+	}
+	w.mu.Unlock()
 	w.tell(func(core *session.Core) { core.Drain() })
 }
 
@@ -345,6 +370,14 @@ const (
 // outcomes. Calling it again waits for the same.
 func (w *Worker) Stop() {
 	w.mu.Lock()
+	if w.startup != nil {
+		w.startup.drain = true
+		w.startup.cancel()
+	}
+	w.mu.Unlock()
+	w.starting.Lock() // waits for a concurrent Start
+	w.mu.Lock()
+	w.starting.Unlock()
 	if w.core == nil {
 		w.mu.Unlock()
 		return

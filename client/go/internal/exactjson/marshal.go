@@ -164,7 +164,7 @@ func (c checker) checkMarshaler(value reflect.Value, info *typeInfo) *problem {
 			return problemf("RFC 3339 cannot represent a zone offset with seconds; convert the time with UTC()")
 		}
 	}
-	if found := checkEmbeddedTime(value, info); found != nil || !c.thorough {
+	if found := checkEmbedded(value, info); found != nil || !c.thorough {
 		return found
 	}
 	if value.CanAddr() {
@@ -176,30 +176,44 @@ func (c checker) checkMarshaler(value reflect.Value, info *typeInfo) *problem {
 	return checkText(value.Interface().(encoding.TextMarshaler).MarshalText())
 }
 
-// checkEmbeddedTime detects a struct that inherits MarshalJSON from time.Time, which drops its other fields.
-func checkEmbeddedTime(value reflect.Value, info *typeInfo) *problem {
-	if len(info.fields) == 0 {
-		return nil
-	}
-	embedded, ok := value.Interface().(interface {
-		json.Marshaler
-		Round(time.Duration) time.Time
-	})
-	if !ok {
-		return nil
-	}
-	if f, found := value.Type().FieldByName("Time"); !found || f.Type != reflect.TypeFor[time.Time]() || len(f.Index) > 1 {
-		return nil
-	}
-	if data, err := embedded.MarshalJSON(); err != nil || string(data) != `"`+embedded.Round(0).Format(time.RFC3339Nano)+`"` {
-		return nil
-	}
-	for _, f := range info.fields {
-		if part, err := value.FieldByIndexErr(f.index); err == nil && !part.IsZero() && part.Kind() != reflect.Bool { // a bool may mark null
-			return problemf("would be dropped because %v embeds time.Time; give that field a name", value.Type()).in("." + f.name)
+// checkEmbedded detects a struct that inherits the marshal method of an embedded field, which drops its other fields.
+func checkEmbedded(value reflect.Value, info *typeInfo) *problem {
+	for _, index := range info.embeddedMarshalers {
+		embedded := value.Field(index)
+		lost := slices.IndexFunc(info.fields, func(f field) bool {
+			part, err := value.FieldByIndexErr(f.index)
+			return f.index[0] != index && err == nil && hasData(part)
+		})
+		var found *problem
+		if lost >= 0 {
+			found = problemf("would be dropped because %v embeds %v; give that field a name", value.Type(), embedded.Type()).in("." + info.fields[lost].name)
+		} else if embedded.Kind() == reflect.Struct {
+			found = checkEmbedded(embedded, infoOf(embedded.Type()))
+		}
+		if found != nil && encodeAlike(value, embedded) {
+			return found
 		}
 	}
 	return nil
+}
+
+func hasData(value reflect.Value) bool {
+	switch value.Kind() {
+	case reflect.Bool: // may only mark null
+		return false
+	case reflect.Slice, reflect.Map:
+		return value.Len() > 0
+	}
+	return !value.IsZero()
+}
+
+func encodeAlike(outer, embedded reflect.Value) bool {
+	if outer.CanAddr() {
+		outer, embedded = outer.Addr(), embedded.Addr()
+	}
+	whole, wholeErr := json.Marshal(outer.Interface())
+	part, partErr := json.Marshal(embedded.Interface())
+	return wholeErr == nil && partErr == nil && bytes.Equal(whole, part)
 }
 
 func checkText(text []byte, err error) *problem {

@@ -30,6 +30,8 @@ type typeInfo struct {
 	unmarshals      bool
 	opaque          bool // a struct whose fields are all unexported
 
+	embeddedMarshalers []int // field indexes
+
 	needsCheck func() bool // a value could lose data without a trace in the output
 	hasAny     func() bool
 }
@@ -54,6 +56,12 @@ func infoOf(of reflect.Type) *typeInfo {
 	if of.Kind() == reflect.Struct {
 		info.fields = visibleFields(of)
 		info.opaque = of.NumField() > 0 && !slices.ContainsFunc(reflect.VisibleFields(of), reflect.StructField.IsExported)
+		for i := range of.NumField() {
+			f, marshals := of.Field(i), implements[json.Marshaler, encoding.TextMarshaler]
+			if f.Anonymous && f.IsExported() && (marshals(f.Type) || marshals(reflect.PointerTo(f.Type))) {
+				info.embeddedMarshalers = append(info.embeddedMarshalers, i)
+			}
+		}
 	}
 	infos.Store(of, info)
 	return info
@@ -81,6 +89,9 @@ func findType(of reflect.Type, matches func(reflect.Type) bool, seen map[reflect
 		return "", nil
 	}
 	seen[of] = true
+	if of.Kind() == reflect.Map && matches(of.Key()) {
+		return "", of.Key()
+	}
 	switch of.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		return findType(of.Elem(), matches, seen)
@@ -105,7 +116,24 @@ func CheckDecodable(of reflect.Type) error {
 	if found != nil {
 		return fmt.Errorf("%v%s: JSON cannot be decoded into %v; use a concrete data type, or tag the field `json:\"-\"`", of, path, found)
 	}
+	if path, found := findType(of, encodesOneWay, map[reflect.Type]bool{}); found != nil {
+		return fmt.Errorf("%v%s: %v has a marshal method but no unmarshal method, so it would not arrive as it was sent; add UnmarshalJSON or UnmarshalText, or use a plain type", of, path, found)
+	}
 	return nil
+}
+
+// encodesOneWay recognizes types such as masked secrets and enums that are written by name. The MarshalJSON method of a
+// container often keeps its shape, for example to add a computed field.
+func encodesOneWay(of reflect.Type) bool {
+	info := infoOf(of)
+	if !info.pointerMarshals || info.unmarshals {
+		return false
+	}
+	switch of.Kind() {
+	case reflect.Struct, reflect.Map, reflect.Slice, reflect.Array:
+		return info.opaque || !reflect.PointerTo(of).Implements(reflect.TypeFor[json.Marshaler]())
+	}
+	return true
 }
 
 // visibleFields applies the precedence of encoding/json: the least nested field wins, then the tagged one.
