@@ -122,7 +122,7 @@ penstock_install_doc(cli DIRECTORY deploy/load-balancers DESTINATION ${PENSTOCK_
 foreach(folder broker/api broker/cluster broker/core broker/storage client/python client/typescript client/go tests tests/checker tests/languages tests/mutations)
   penstock_install_doc(cli FILES ${folder}/README.md DESTINATION ${PENSTOCK_DOC_DIR}/${folder})
 endforeach()
-file(GLOB library_pages CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} client/*/docs/*.md client/*/examples/*/README.md)
+file(GLOB library_pages RELATIVE ${PROJECT_SOURCE_DIR} client/*/docs/*.md client/*/examples/*/README.md)
 foreach(page IN LISTS library_pages)
   cmake_path(GET page PARENT_PATH folder)
   penstock_install_doc(cli FILES ${page} DESTINATION ${PENSTOCK_DOC_DIR}/${folder})

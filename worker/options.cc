@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "common/leader_search.h"
 #include "common/names.h"
 #include "common/status_details.h"
@@ -34,7 +35,7 @@ absl::Status WorkerOptions::Validate() const {
       return InvalidField("labels", "a key " + problem);
     }
     if (const std::string problem = ProblemOfName(value, kLabelMax); !problem.empty()) {
-      return InvalidField("labels", "the value of " + key + " " + problem);
+      return InvalidField("labels", absl::StrCat("the value of ", key, " ", problem));
     }
   }
   if (concurrency < 1 || concurrency > kConcurrencyMax) return InvalidField("concurrency", "must be 1 to 10,000");

@@ -28,7 +28,7 @@ class PoisonedQueue:
         commands = {"healthy": healthy, "poison": poison}
         handlers = [{"type": name, "command": ["sh", "-c", command]} for name, command in commands.items()]
         config = cluster.folder / "poisoned.yaml"
-        config.write_text(json.dumps({"broker": cluster.endpoints(), "queues": [QUEUE], "handlers": handlers}))
+        config.write_text(json.dumps({"broker": cluster.endpoints, "queues": [QUEUE], "handlers": handlers}))
         command = ["sh", "-c", 'export WORKER=$$; exec "$0" --config "$1"', BIN / "penstock-worker", config]
         with (cluster.folder / "poisoned.log").open("a") as log:
             worker = subprocess.Popen(command, stderr=log)

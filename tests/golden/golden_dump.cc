@@ -186,6 +186,8 @@ absl::StatusOr<std::string> DumpDataDir(const std::string& path) {
                                             {.payload = true, .attempts = true, .result = true}, &read);
     std::string text;
     if (status.ok()) {
+      // Derived from the lease, and newer than the dumps.
+      if (read.state() == v1::TASK_STATE_RUNNING) read.clear_waiting_reason();
       printer.PrintToString(read, &text);
     } else {
       text = std::string(status.message());

@@ -79,6 +79,7 @@ TEST_F(QueuesTest, EverySettingOfTheApiCanBeGivenChangedAndRead) {
   settings.dead_key_policy = DeadKeyPolicy::kBlock;
   settings.group_weights = {{"gold", 3}};
   settings.keep_input = true;
+  settings.max_crashes = 5;
   const auto created = queues().Create("created", settings);
   ASSERT_TRUE(created.ok()) << created.status();
   const v1::QueueSettings wanted = Read("created");

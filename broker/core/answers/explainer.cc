@@ -38,6 +38,21 @@ bool EndsByItself(const WaitReason& reason) {
   }
 }
 
+// Whether one of the workers would take a suspect of this type now.
+bool CanIsolate(CoreState& state, const Dispatcher& dispatcher, const Dispatcher::WorkersFor& workers, TypeId type,
+                const TaskPlace& place) {
+  const auto& sessions = dispatcher.sessions().all();
+  return std::any_of(sessions.begin(), sessions.end(), [&](const auto& entry) {
+    const Session& session = *entry.second;
+    const auto& fitting = workers.subscriptions;
+    if (std::find(fitting.begin(), fitting.end(), session.subscription) == fitting.end()) return false;
+    if (dispatcher.WhyNot(session, place) != Unwilling::kNo) return false;
+    const LeaseList& leases = state.LeasesOf(session.number);
+    if (IsolationOf(type) != Isolation::kAlone) return leases.suspects == 0;
+    return leases.count == 0 && !dispatcher.sessions().MayBeDown(session);
+  });
+}
+
 }  // namespace
 
 std::string Explainer::After(Time until) const {
@@ -140,7 +155,6 @@ std::string Explainer::WaitingReason(const Lease& lease) const {
 }
 
 void Explainer::AddSuspect(const Lifecycle::StoredTask& task, std::vector<WaitReason>* reasons) const {
-  if (!IsSuspect(task.type)) return;
   std::string text = fmt::format("it is suspected of crashing workers ({} lost runs in a row), and waits for ",
                                  task.record->lost_runs());
   const auto& sessions = dispatcher_.sessions().all();
@@ -174,7 +188,10 @@ std::vector<WaitReason> Explainer::Reasons(const Lifecycle::StoredTask& task, La
         Reason(Code::kNotDue,
                fmt::format("it is not due yet: {} in {}", retry ? "its next attempt is" : "it runs", After(due)), due));
   }
-  AddSuspect(task, &reasons);
+  if (IsSuspect(task.type) &&
+      !CanIsolate(context_.state, dispatcher_, workers, task.type, dispatcher_.deliverer().PlaceOf(*lane, task.type))) {
+    AddSuspect(task, &reasons);
+  }
   AddBusy(task, *lane, workers, &reasons);
   return reasons;
 }

@@ -586,7 +586,7 @@ class World {
       // Its worker last: getting it takes the worker of the task that is followed away again.
       const auto first = std::find_if(reasons.begin(), reasons.end(), [](const WaitReason& each) {
         return each.code != Code::kNoWorker && each.code != Code::kNoWorkerWithLabels &&
-               each.code != Code::kWorkersDraining && each.code != Code::kWorkersBusy;
+               each.code != Code::kWorkersDraining && each.code != Code::kWorkersBusy && each.code != Code::kSuspect;
       });
       return Resolve(other, first == reasons.end() ? reasons.front() : *first);
     }
