@@ -26,10 +26,14 @@ class PoisonedQueue:
         """The shell commands find the worker's process id in $WORKER."""
         cluster = self.case.cluster
         commands = {"healthy": healthy, "poison": poison}
-        handlers = [{"type": name, "command": ["sh", "-c", command]} for name, command in commands.items()]
+        pid_file = str(cluster.folder / "poisoned.pid")
+        handlers = [
+            {"type": name, "command": ["sh", "-c", f'read WORKER < "$0"; {command}', pid_file]}
+            for name, command in commands.items()
+        ]
         config = cluster.folder / "poisoned.yaml"
         config.write_text(json.dumps({"broker": cluster.endpoints, "queues": [QUEUE], "handlers": handlers}))
-        command = ["sh", "-c", 'export WORKER=$$; exec "$0" --config "$1"', BIN / "penstock-worker", config]
+        command = ["sh", "-c", 'echo $$ > "$2"; exec "$0" --config "$1"', BIN / "penstock-worker", config, pid_file]
         with (cluster.folder / "poisoned.log").open("a") as log:
             worker = subprocess.Popen(command, stderr=log)
         self.case.addCleanup(worker.wait)
