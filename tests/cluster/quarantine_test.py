@@ -18,7 +18,7 @@ class Quarantine(ClusterCase):
         leader = cluster.await_well(*self.others(first))
 
         self.assertIn("8 tasks suspected of crashing workers", cluster.penstock("status").stdout)
-        self.assertIn("suspected of crashing workers", self.ok("task", "explain", queue.poison))
+        self.assertIn("suspected of crashing workers", self.ok("explain", queue.poison))
         listed = self.ok("task", "list", "--queue", QUEUE, "--type", "healthy", "-o", "name")
         self.assertCountEqual(listed.split(), queue.healthy)
         self.assertIn(f'penstock_queue_suspects{{queue="{QUEUE}"}} 8', self.http(leader, "/metrics")[1])
