@@ -99,7 +99,12 @@ class Etcd:
         others = [other for other, member in members.items() if other != name and not member.error]
         if not others:
             raise ClusterError(f"no etcd member other than {name} is healthy")
-        self._call(others[0], "member", *arguments)
+        # With authentication, a promotion that a follower forwards to the leader times out.
+        self._call(next(filter(self._is_leader, others), others[0]), "member", *arguments)
+
+    def _is_leader(self, name: str) -> bool:
+        status = json.loads(self._call(name, "endpoint", "status", "-w", "json"))[0]["Status"]
+        return bool(status.get("leader") == status["header"]["member_id"])
 
     def _error(self, name: str) -> str:
         if not is_open(self._addresses[name], ETCD_CLIENTS):
