@@ -57,6 +57,10 @@ func Dial(options Options, address string, inCluster bool) (*grpc.ClientConn, er
 		Backoff:           backoff.Config{BaseDelay: options.PauseMin, Multiplier: 2, Jitter: 0.5, MaxDelay: options.PauseMax},
 		MinConnectTimeout: connectTimeoutMax,
 	}
+	if _, _, named := dnsName(address); named {
+		// Older versions of gRPC finish the backoff of the old address before they try a new one.
+		connect.Backoff.MaxDelay = min(options.PauseMax, time.Second/2)
+	}
 	settings := []grpc.DialOption{grpc.WithTransportCredentials(secrets)}
 	guard := &silenceGuard{TransportCredentials: secrets}
 	if inCluster {
