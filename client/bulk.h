@@ -1,8 +1,8 @@
 #ifndef PENSTOCK_CLIENT_BULK_H_
 #define PENSTOCK_CLIENT_BULK_H_
 
-// Bulk jobs: the broker cancels, retries, deletes or runs anew all tasks that a filter names. docs/bulk.md says what
-// they do; fields, defaults and limits: proto/penstock/v1/bulk_service.proto.
+// Bulk jobs: the broker cancels, retries, deletes or runs anew all tasks that a filter names. docs/operations/bulk.md
+// says what they do; fields, defaults and limits: proto/penstock/v1/bulk_service.proto.
 
 #include <cstdint>
 #include <optional>

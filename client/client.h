@@ -115,7 +115,8 @@ class Client {
   virtual std::shared_ptr<void> Subscribe(const std::string& queue, const SubscribeOptions& options,
                                           SubscribeCallback told) = 0;
 
-  // Why a task is not running, what is before it, and when it may start; docs/explain.md. NotFound: no such task.
+  // Why a task is not running, what is before it, and when it may start; docs/operations/explain.md. NotFound: no such
+  // task.
   virtual absl::StatusOr<TaskExplanation> ExplainTask(TaskId id) = 0;
 
   // Cancels a waiting task at once (true); asks a running one to stop (false). FailedPrecondition: finished already.
@@ -164,7 +165,7 @@ class Client {
   // How many tasks run at once, and start in a time, see client/throttles.h. Lives as long as the client.
   virtual ThrottleClient& Throttles() = 0;
 
-  // Calls any unary RPC of proto/penstock/v1, with request and response in proto3 JSON; see docs/api.md.
+  // Calls any unary RPC of proto/penstock/v1, with request and response in proto3 JSON; see docs/reference/api.md.
   //
   //   std::string page = client->Call("AdminService.ListQueues", R"({"pageSize": 10})").value();
   //

@@ -44,8 +44,8 @@ namespace penstock {
 // A stream shows the token with which it began. If a frame is denied and there is another token by now, the stream is
 // closed once all its frames are answered, and that frame goes on the next.
 //
-// A stream is for one partition, at first for partition 0. When a broker tells of others (docs/partitions.md), that
-// first one makes a stream for each, and hands calls on to them in their order.
+// A stream is for one partition, at first for partition 0. When a broker tells of others
+// (docs/operations/partitions.md), that first one makes a stream for each, and hands calls on to them in their order.
 //
 // One mutex for everything, that of the first stream. Callbacks run on gRPC's threads or the keeper's, or on that of
 // Add or Stop, without the mutex and in a CallbackScope.

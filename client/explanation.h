@@ -1,7 +1,7 @@
 #ifndef PENSTOCK_CLIENT_EXPLANATION_H_
 #define PENSTOCK_CLIENT_EXPLANATION_H_
 
-// Why a task is not running, as Client::ExplainTask tells it. docs/explain.md says what it means.
+// Why a task is not running, as Client::ExplainTask tells it. docs/operations/explain.md says what it means.
 
 #include <cstdint>
 #include <optional>

@@ -2,7 +2,7 @@
 #define PENSTOCK_CLIENT_QUEUES_H_
 
 // Queues: their settings and limits, what waits in them, pause, drain and purge; and the FIFO keys that tasks hold.
-// docs/queues.md says what they do; fields, defaults and limits: proto/penstock/v1/admin_service.proto.
+// docs/guides/queues.md says what they do; fields, defaults and limits: proto/penstock/v1/admin_service.proto.
 
 #include <cstdint>
 #include <map>

@@ -1,8 +1,8 @@
 #ifndef PENSTOCK_CLIENT_SCHEDULES_H_
 #define PENSTOCK_CLIENT_SCHEDULES_H_
 
-// Schedules: the broker makes a task at each of their ticks. docs/schedules.md says what they do; fields, defaults and
-// limits: proto/penstock/v1/schedule_service.proto.
+// Schedules: the broker makes a task at each of their ticks. docs/guides/schedules.md says what they do; fields,
+// defaults and limits: proto/penstock/v1/schedule_service.proto.
 
 #include <cstdint>
 #include <optional>

@@ -1,7 +1,8 @@
 #ifndef PENSTOCK_CLIENT_TASK_FILTER_H_
 #define PENSTOCK_CLIENT_TASK_FILTER_H_
 
-// Which tasks a list shows or a bulk job changes. docs/bulk.md says what fits; limits: proto/penstock/v1/task.proto.
+// Which tasks a list shows or a bulk job changes. docs/operations/bulk.md says what fits; limits:
+// proto/penstock/v1/task.proto.
 
 #include <optional>
 #include <string>

@@ -1,8 +1,8 @@
 #ifndef PENSTOCK_CLIENT_THROTTLES_H_
 #define PENSTOCK_CLIENT_THROTTLES_H_
 
-// Throttles: how many tasks run at once, and how many start in a time. docs/throttles.md says what they do; fields,
-// defaults and limits: proto/penstock/v1/throttle_service.proto.
+// Throttles: how many tasks run at once, and how many start in a time. docs/guides/throttles.md says what they do;
+// fields, defaults and limits: proto/penstock/v1/throttle_service.proto.
 
 #include <cstdint>
 #include <optional>

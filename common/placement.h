@@ -11,8 +11,8 @@
 
 namespace penstock {
 
-// Which partition of a cluster has which queue (docs/partitions.md). A queue is in the first partition that has a
-// pattern for it, and otherwise in partition 0.
+// Which partition of a cluster has which queue (docs/operations/partitions.md). A queue is in the first partition that
+// has a pattern for it, and otherwise in partition 0.
 class Placement {
  public:
   static constexpr size_t kPartitionsMax = 16;

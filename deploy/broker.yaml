@@ -389,7 +389,7 @@ backup:
   # Valid: 0s to 30d.
   keep_logs: 0s
 
-# Several brokers, of which one leads and the others keep copies: docs/cluster.md.
+# Several brokers, of which one leads and the others keep copies: docs/operations/cluster.md.
 cluster:
   # The members of etcd, as host:port; none: the broker is standalone. Name all of them. Give etcd a
   # disk of its own, since every commit waits for it.
@@ -440,7 +440,7 @@ cluster:
 
   # Queues that get leaders of their own: each entry is a partition, as in "mail.* sms"; none: one
   # leader has all. Set it, alike on all brokers, if one machine's rate is too little.
-  # docs/partitions.md says what ends at a partition.
+  # docs/operations/partitions.md says what ends at a partition.
   partitions: []
 
   tls:

@@ -49,7 +49,7 @@ handlers:
   # error that are for the daemon: "penstock-progress: 40 text"; "penstock-retry-after: 30s type" (and queue, group, key: what
   # waits as well), "penstock-snooze: 5m". The file PENSTOCK_CHECKPOINT_FILE is handed to the task's next attempt; JSON in
   # PENSTOCK_ENQUEUE_FILE is tasks that are enqueued with the completion; PENSTOCK_HEADER_TENANT is the header tenant.
-  # docs/handlers.md has it all.
+  # docs/guides/handlers.md has it all.
   #- type: image.thumbnail
   #  command: [/usr/bin/convert, "-", -resize, 256x256, "png:-"]
   #  payload: stdin            # or file: its name is in PENSTOCK_PAYLOAD_FILE

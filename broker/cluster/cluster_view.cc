@@ -54,7 +54,7 @@ class Describer {
     if (!view_.problem.empty()) out_.add_problems(view_.problem);
     if (found_.data_loss) {
       Add("tasks may be lost: corrupt records were skipped because no replica was intact. The brokers' logs name "
-          "them (\"record unreadable\"); see \"Corruption\" in docs/cluster-recovery.md");
+          "them (\"record unreadable\"); see \"Corruption\" in docs/operations/cluster-recovery.md");
     }
     if (!parts_.notice.empty()) out_.add_notices(fmt::format("broker {}: {}", parts_.card.name, parts_.notice));
     FillRecord();
@@ -187,11 +187,11 @@ class Describer {
     if (!leads()) return "It repairs itself as soon as an intact broker leads";
     if (!repair::PlanTerm(replica_, parts_.integrity, now_).successor.empty()) return "It is handing over";
     if (serves())
-      return "No replica is intact, so it leads and skips what cannot be read; see docs/cluster-recovery.md";
+      return "No replica is intact, so it leads and skips what cannot be read; see docs/operations/cluster-recovery.md";
     return fmt::format(
         "Nothing is served until an intact broker has caught up. Start all brokers; if no intact one can return, {}",
         parts_.integrity.health() == StoreHealth::kUnusable
-            ? "see docs/cluster-recovery.md"
+            ? "see docs/operations/cluster-recovery.md"
             : fmt::format("run: penstock cluster salvage {} --accept-loss", parts_.card.name));
   }
 

@@ -149,7 +149,7 @@ void Steering::Salvage(const v1::BeginClusterRequest& request, Span now, Done do
   if (health == StoreHealth::kIntact && !parts_.replica.record().data_loss) return refuse("is not corrupt");
   if (parts_.replica.led_epoch() == 0) return refuse("is a follower; penstock cluster status says what to do");
   if (health == StoreHealth::kUnusable && parts_.applier.log().base().sequence != 0) {
-    return refuse("cannot open its store; see docs/cluster-recovery.md");
+    return refuse("cannot open its store; see docs/operations/cluster-recovery.md");
   }
   if (request.validate_only()) return done(absl::OkStatus());
   LogFor("cluster").warn("an operator accepted the loss of corrupt records partition={}", parts_.partition);

@@ -1,8 +1,8 @@
 #ifndef PENSTOCK_BROKER_MODEL_SCHEDULE_H_
 #define PENSTOCK_BROKER_MODEL_SCHEDULE_H_
 
-// What a schedule is, for commands, replies and the part that keeps them (schedules.h). docs/schedules.md says what it
-// means.
+// What a schedule is, for commands, replies and the part that keeps them (schedules.h). docs/guides/schedules.md says
+// what it means.
 
 #include <cstdint>
 #include <memory>

@@ -2,7 +2,7 @@
 #define PENSTOCK_BROKER_MODEL_THROTTLE_H_
 
 // What a throttle is, for commands, replies and the parts that keep and enforce them (throttles.h, meters.h).
-// docs/throttles.md says what it means.
+// docs/guides/throttles.md says what it means.
 
 #include <algorithm>
 #include <cstdint>

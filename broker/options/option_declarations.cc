@@ -302,7 +302,8 @@ void DeclareStorage(BrokerOptions* o, OptionSet* set) {
 }
 
 void DeclareCluster(ClusterOptions* o, OptionSet* set) {
-  set->Section("cluster", "Several brokers, of which one leads and the others keep copies: docs/cluster.md.");
+  set->Section("cluster",
+               "Several brokers, of which one leads and the others keep copies: docs/operations/cluster.md.");
   set->List({"cluster.etcd", "The members of etcd, as host:port; none: the broker is standalone.",
              "Name all of them. Give etcd a disk of its own, since every commit waits for it."},
             &o->etcd);
@@ -345,7 +346,8 @@ void DeclareCluster(ClusterOptions* o, OptionSet* set) {
   set->List({"cluster.partitions",
              "Queues that get leaders of their own: each entry is a partition, as in \"mail.* sms\"; none: one leader "
              "has all.",
-             "Set it, alike on all brokers, if one machine's rate is too little. docs/partitions.md says what ends at "
+             "Set it, alike on all brokers, if one machine's rate is too little. docs/operations/partitions.md says "
+             "what ends at "
              "a partition."},
             &o->partitions);
   set->Text({"cluster.tls.ca", "The authority of the certificates of all brokers and of etcd.",

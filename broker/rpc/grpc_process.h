@@ -10,8 +10,8 @@ namespace penstock::broker {
 // What of gRPC 1.51 belongs to the process and not to a server:
 //
 // - Its threads for callbacks are half of the machine's processors, but at least two, and hand the connections to each
-//   other at every event. With two processors one thread does more alone (docs/performance.md). So those beyond half of
-//   the processors that we may use are kept in a callback that does not return.
+//   other at every event. With two processors one thread does more alone (docs/reference/performance.md). So those
+//   beyond half of the processors that we may use are kept in a callback that does not return.
 // - They are kept awake: common/grpc/grpc_threads.h.
 // - What only its environment tells it: see the source.
 //

@@ -1,8 +1,8 @@
 #ifndef PENSTOCK_BROKER_STORAGE_ENVELOPE_H_
 #define PENSTOCK_BROKER_STORAGE_ENVELOPE_H_
 
-// What every stored value is wrapped in (docs/storage_format.md). The checksum covers the key, too: so a value that is
-// found under another key, which the checksums of a storage engine cannot notice, is recognised.
+// What every stored value is wrapped in (docs/internals/storage-format.md). The checksum covers the key, too: so a
+// value that is found under another key, which the checksums of a storage engine cannot notice, is recognised.
 
 #include <cstddef>
 #include <string>

@@ -1,8 +1,8 @@
 #ifndef PENSTOCK_BROKER_STORAGE_KEYS_H_
 #define PENSTOCK_BROKER_STORAGE_KEYS_H_
 
-// The keys of everything stored; docs/storage_format.md says what they hold. Numbers are big-endian, so that keys sort
-// like them; the first byte is the partition.
+// The keys of everything stored; docs/internals/storage-format.md says what they hold. Numbers are big-endian, so that
+// keys sort like them; the first byte is the partition.
 
 #include <cstdint>
 #include <string>

@@ -64,10 +64,10 @@ absl::StatusOr<const ClusterAnswer*> MostComplete(const Answers& answers) {
                                     data.last_epoch()));
   }
   if (!complete.empty()) return Newest(complete);
-  return absl::FailedPreconditionError(
-      fmt::format("the brokers have diverged, and none has all acknowledged commits: {}. See \"Diverged brokers\" in "
-                  "docs/cluster-recovery.md, then choose one: penstock cluster rebuild --from BROKER --accept-loss",
-                  fmt::join(histories, ", ")));
+  return absl::FailedPreconditionError(fmt::format(
+      "the brokers have diverged, and none has all acknowledged commits: {}. See \"Diverged brokers\" in "
+      "docs/operations/cluster-recovery.md, then choose one: penstock cluster rebuild --from BROKER --accept-loss",
+      fmt::join(histories, ", ")));
 }
 
 // A commit is on `copies` disks, so one of them is among those that answer if fewer than that are silent.

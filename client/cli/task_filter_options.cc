@@ -35,7 +35,7 @@ void AddTaskFilterOptions(CLI::App& command, TaskFilterOptions* out) {
   AddMoment(command, "--created-before", &out->created_before, "Only tasks enqueued before then");
   add("--error TEXT", "error", "Only tasks with this text in the type or message of the last attempt's error");
   add("--where CONDITION", "where",
-      "Only tasks whose payload is JSON and fits, for instance 'payload.customer == 42' (docs/bulk.md)");
+      "Only tasks whose payload is JSON and fits, for instance 'payload.customer == 42' (docs/operations/bulk.md)");
 }
 
 v1::TaskFilter MakeFilter(const TaskFilterOptions& options, absl::Time now) {

@@ -1,7 +1,7 @@
 #ifndef PENSTOCK_COMMON_ACCESS_ACCESS_FILE_H_
 #define PENSTOCK_COMMON_ACCESS_ACCESS_FILE_H_
 
-// The access file, as docs/access.md describes it.
+// The access file, as docs/operations/access.md describes it.
 
 #include <string>
 #include <string_view>

@@ -1,7 +1,7 @@
 #ifndef PENSTOCK_COMMON_ACCESS_POLICY_H_
 #define PENSTOCK_COMMON_ACCESS_POLICY_H_
 
-// Who may do what: what an access file says (docs/access.md), and the questions that are asked of it.
+// Who may do what: what an access file says (docs/operations/access.md), and the questions that are asked of it.
 
 #include <cstdint>
 #include <memory>

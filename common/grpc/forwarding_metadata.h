@@ -1,7 +1,7 @@
 #ifndef PENSTOCK_COMMON_GRPC_FORWARDING_METADATA_H_
 #define PENSTOCK_COMMON_GRPC_FORWARDING_METADATA_H_
 
-// The metadata by which clients and followers negotiate forwarding (docs/api.md).
+// The metadata by which clients and followers negotiate forwarding (docs/reference/api.md).
 
 #include <algorithm>
 #include <map>

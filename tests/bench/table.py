@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The table of docs/performance.md: every scenario several times, each on a fresh broker, as medians.
+"""The table of docs/reference/performance.md: every scenario several times, each on a fresh broker, as medians.
 
   table.py                           all rows, 5 runs each (about 5 minutes)
   table.py --runs 3 enqueue both     only these rows

@@ -1,4 +1,4 @@
-# Real processes with faults: docs/reliability.md.
+# Real processes with faults: docs/reference/reliability.md.
 set(support ${PROJECT_SOURCE_DIR}/tests/support)
 
 penstock_library(penstock_chaos_round

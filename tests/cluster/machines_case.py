@@ -1,4 +1,4 @@
-"""Runs the commands of docs/cluster-machines.md against test hosts. With PENSTOCK_KEEP set, the logs are kept."""
+"""Runs the commands of docs/operations/cluster-machines.md against test hosts. With PENSTOCK_KEEP set, the logs are kept."""
 
 import itertools
 import json
@@ -16,7 +16,7 @@ from hosts import Hosts
 from local_cluster import until
 from steady_load import SteadyLoad, broken_promises
 
-PAGE = (ROOT / "docs/cluster-machines.md").read_text()
+PAGE = (ROOT / "docs/operations/cluster-machines.md").read_text()
 PORTS = {7420: "api", 7423: "api", 7422: "cluster", 2379: "cluster", 2380: "cluster"}
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Follows docs/cluster-machines.md with real brokers and etcd, with TLS and under load."""
+"""Follows docs/operations/cluster-machines.md with real brokers and etcd, with TLS and under load."""
 
 import itertools
 import os

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What docs/partitions.md says, with real brokers and a real etcd."""
+"""What docs/operations/partitions.md says, with real brokers and a real etcd."""
 
 import json
 import signal

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""docs/cluster-recovery.md with real brokers and a real etcd: corruption, rollbacks of etcd, and leaving."""
+"""docs/operations/cluster-recovery.md with real brokers and a real etcd: corruption, rollbacks of etcd, and leaving."""
 
 import base64
 import random

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What docs/cluster.md tells an operator to do, with real brokers and a real etcd."""
+"""What docs/operations/cluster.md tells an operator to do, with real brokers and a real etcd."""
 
 import json
 import os

@@ -137,7 +137,7 @@ def run_shell(script: str, work: pathlib.Path) -> str:
 
 def run(page: pathlib.Path, source: pathlib.Path, bin_folder: pathlib.Path) -> list[str]:
     """What went wrong."""
-    start = steps_of(source / "docs/tutorial.md")[0]
+    start = steps_of(source / "docs/guides/tutorial.md")[0]
     steps = without_left_out(page, [step for block in steps_of(page) if block != start for step in block])
     if not steps:
         return []
@@ -160,7 +160,7 @@ def run(page: pathlib.Path, source: pathlib.Path, bin_folder: pathlib.Path) -> l
 
 def main() -> int:
     source, bin_folder = (pathlib.Path(argument).resolve() for argument in sys.argv[1:3])
-    pages = [pathlib.Path(name) for name in sys.argv[3:]] or sorted((source / "docs").glob("*.md"))
+    pages = [pathlib.Path(name) for name in sys.argv[3:]] or sorted((source / "docs").rglob("*.md"))
     with concurrent.futures.ThreadPoolExecutor(PAGES_AT_ONCE) as pool:
         problems = [problem for found in pool.map(lambda page: run(page, source, bin_folder), pages) for problem in found]
     print("\n".join(problems) or "what the pages tell to type works")

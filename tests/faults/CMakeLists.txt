@@ -1,4 +1,4 @@
-# What faults of the storage do: docs/reliability.md.
+# What faults of the storage do: docs/reference/reliability.md.
 set(support ${PROJECT_SOURCE_DIR}/tests/support)
 
 add_library(penstock_faults STATIC)

@@ -95,7 +95,8 @@ std::string JudgeDamaged(const std::string& data_dir, const std::string& changed
   const std::string name = std::filesystem::path(changed_file).filename().string();
   const ProgramRun verify = RunBroker({"--data-dir", data_dir, "--verify"});
   const std::string verified = fmt::format("\n--verify ended with {}:\n{}", verify.code, verify.output);
-  // Known (docs/reliability.md): it reads on in a block with a wrong checksum, where Debian's RocksDB may assert.
+  // Known (docs/reference/reliability.md): it reads on in a block with a wrong checksum, where Debian's RocksDB may
+  // assert.
   const bool asserted = verify.code == 128 + SIGABRT && Contains(verify.output, "rocksdb::ParseInternalKey");
   if (verify.code != 0 && verify.code != kDamaged && verify.code != kRefused && !asserted) {
     return "--verify fails" + verified;

@@ -86,7 +86,7 @@ class WireClient {
   // Makes a backup.
   bool Backup();
   // Waits until the broker, which has nothing to do, has proved on disk that its last commit was there
-  // (docs/storage_format.md).
+  // (docs/internals/storage-format.md).
   bool AwaitSeal();
 
   // What was wrong, a line each; empty if nothing.

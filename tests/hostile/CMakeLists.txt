@@ -1,4 +1,4 @@
-# Hostile and careless clients: docs/security.md.
+# Hostile and careless clients: docs/operations/security.md.
 penstock_program(penstock-hostile
   SOURCES attacks.cc call_attacks.cc connection_attacks.cc honest.cc main.cc raw_http2.cc worker_attacks.cc
           ${PROJECT_SOURCE_DIR}/tests/support/tcp_client.cc

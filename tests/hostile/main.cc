@@ -1,6 +1,6 @@
 // penstock-hostile: what careless and malicious clients do to a broker, with an honest client, worker and prober beside
-// them: each of their calls must be answered, the broker must stay up and below its memory limit. docs/security.md says
-// what protects it.
+// them: each of their calls must be answered, the broker must stay up and below its memory limit.
+// docs/operations/security.md says what protects it.
 //
 //   penstock-hostile                             all attacks, 4 s each
 //   penstock-hostile --seconds 60 false_reports  one of them, for longer

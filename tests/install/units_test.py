@@ -22,7 +22,7 @@ expected = {
 allows = {
     "penstock-broker.service": [
         # The folder of the manual's example for backups.
-        ("ReadWritePaths", re.search(r"^backup:\n  dir: (\S+)", (root / "docs/operations.md").read_text(), re.MULTILINE)[1], True),
+        ("ReadWritePaths", re.search(r"^backup:\n  dir: (\S+)", (root / "docs/operations/broker.md").read_text(), re.MULTILINE)[1], True),
         # jemalloc reads /proc/sys/vm/overcommit_memory, and works in another way when it cannot.
         ("ProcSubset", "pid", False),
         # Backups give their thread a low priority.

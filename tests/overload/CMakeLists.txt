@@ -1,4 +1,4 @@
-# More work than a broker can do: docs/reliability.md.
+# More work than a broker can do: docs/reference/reliability.md.
 set(support ${PROJECT_SOURCE_DIR}/tests/support)
 
 # What a broker is loaded with, never instrumented.

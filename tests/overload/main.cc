@@ -1,6 +1,6 @@
 // penstock-overload: what a broker does with three times the work that it can do. A real broker runs on a simulated
-// slow disk; producers offer three times the disk's bandwidth, with a worker beside them. docs/reliability.md says what
-// must hold.
+// slow disk; producers offer three times the disk's bandwidth, with a worker beside them. docs/reference/reliability.md
+// says what must hold.
 //
 // Goodput is judged by counts: timely acknowledgements per second of simulated disk work, reduced by the share of calls
 // that an idle broker rejected. Rates by the wall clock are printed, and judged only with --wall-clock.

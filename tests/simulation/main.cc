@@ -1,4 +1,4 @@
-// penstock-sim: runs worlds in virtual time and judges them. docs/reliability.md says how it is used.
+// penstock-sim: runs worlds in virtual time and judges them. docs/reference/reliability.md says how it is used.
 
 #include <algorithm>
 #include <atomic>

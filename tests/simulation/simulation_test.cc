@@ -1,5 +1,5 @@
 // The simulation itself: that it repeats, that it can fail, that its parts do what they stand for. What it says about
-// the broker is the business of penstock-sim (docs/reliability.md).
+// the broker is the business of penstock-sim (docs/reference/reliability.md).
 
 #include <cstdlib>
 #include <map>

@@ -15,7 +15,7 @@ namespace penstock {
 // configuration sets, in place of them or beside.
 std::map<std::string, std::string> ConfiguredVariables(const CommandOptions& options);
 
-// These and what the task is, as NAME=value, each name once. docs/handlers.md lists them.
+// These and what the task is, as NAME=value, each name once. docs/guides/handlers.md lists them.
 std::vector<std::string> VariablesOfRun(const CommandOptions& options, const TaskContext& context,
                                         const RunFiles& files);
 

@@ -10,7 +10,7 @@
 
 namespace penstock::broker {
 
-// A condition on fields of a payload that is JSON (docs/bulk.md). Immutable; any thread.
+// A condition on fields of a payload that is JSON (docs/operations/bulk.md). Immutable; any thread.
 //
 //   or      = and ("||" and)*
 //   and     = not ("&&" not)*

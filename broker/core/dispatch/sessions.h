@@ -69,7 +69,7 @@ class SessionObserver {
   virtual void HandlerCools(const Lease& lease, CoolScope scope, Time until) = 0;
 };
 
-// Who is connected, and what becomes of the tasks of those who are not. docs/task_lifecycle.md
+// Who is connected, and what becomes of the tasks of those who are not. docs/reference/task-lifecycle.md
 // says it in words.
 class Sessions {
  public:

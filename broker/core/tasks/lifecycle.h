@@ -16,8 +16,8 @@
 
 namespace penstock::broker {
 
-// Every way a task's state changes after its enqueue and delivery: docs/task_lifecycle.md shows the picture. The plain
-// path (completed at the first attempt) writes nothing of its own: a bit, and a line in the commit's history.
+// Every way a task's state changes after its enqueue and delivery: docs/reference/task-lifecycle.md shows the picture.
+// The plain path (completed at the first attempt) writes nothing of its own: a bit, and a line in the commit's history.
 // Everything else writes a TaskRecord, which goes into that line when the task completes.
 class Lifecycle {
  public:

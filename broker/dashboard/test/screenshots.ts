@@ -1,4 +1,4 @@
-// Makes the pictures of docs/dashboard/: node scripts/run.mjs test/screenshots.ts
+// Makes the pictures of docs/images/: node scripts/run.mjs test/screenshots.ts
 // MINUTES (13): how long the broker works first, so that its charts have a past.
 // ALL=FOLDER: in their place every page wide and narrow, light and dark, empty, busy and in trouble, to look at.
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { launch, settled } from './support/chromium';
 import { lists, makeBusy, makeTrouble } from './support/scenes';
 
 const all = process.env.ALL;
-const folder = all ?? '../../docs/dashboard';
+const folder = all ?? '../../docs/images';
 const seconds = 60 * Number(process.env.MINUTES ?? 13);
 mkdirSync(folder, { recursive: true });
 

@@ -1,7 +1,7 @@
 #ifndef PENSTOCK_BROKER_STORAGE_DISK_DATA_DIR_H_
 #define PENSTOCK_BROKER_STORAGE_DISK_DATA_DIR_H_
 
-// A broker's data folder; docs/storage_format.md says what is in it.
+// A broker's data folder; docs/internals/storage-format.md says what is in it.
 
 #include <cstdint>
 #include <memory>

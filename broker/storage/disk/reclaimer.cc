@@ -15,7 +15,7 @@
 namespace penstock::broker {
 namespace {
 
-// Those of which ranges are deleted, from the beginning on (docs/storage_format.md).
+// Those of which ranges are deleted, from the beginning on (docs/internals/storage-format.md).
 bool IsDeletedInRanges(size_t family) {
   return family == static_cast<size_t>(Family::kDeltas) || family == static_cast<size_t>(Family::kHistory);
 }

@@ -1,4 +1,4 @@
-"""Users may have generated stubs of the same files, as docs/api.md shows: penstock/v1/*_pb2.py in a folder of theirs."""
+"""Users may have generated stubs of the same files, as docs/reference/api.md shows: penstock/v1/*_pb2.py in a folder of theirs."""
 
 from __future__ import annotations
 

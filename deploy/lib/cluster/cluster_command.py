@@ -19,7 +19,7 @@ EXAMPLES = """examples:
   deploy/cluster configure a=10.0.0.1 b=10.0.0.2 c=10.0.0.3
   deploy/cluster replace c           then: deploy/cluster install
 
-See docs/cluster.md and docs/cluster-machines.md. Exit codes: 0 done, 1 something failed, 2 wrong call."""
+See docs/operations/cluster.md and docs/operations/cluster-machines.md. Exit codes: 0 done, 1 something failed, 2 wrong call."""
 
 
 def find_programs(given: Path | None) -> Path:

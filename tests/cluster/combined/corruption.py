@@ -1,4 +1,4 @@
-"""Corrupts a data directory in place, so the broker may be running. docs/storage_format.md describes the keys."""
+"""Corrupts a data directory in place, so the broker may be running. docs/internals/storage-format.md describes the keys."""
 
 import os
 import re

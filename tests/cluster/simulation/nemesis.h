@@ -22,7 +22,7 @@ class Nemesis {
 
   // One random fault or command. Earlier faults may be healed first.
   void Inject();
-  // Heals everything, and does what docs/cluster-recovery.md says. Call it until the cluster has recovered.
+  // Heals everything, and does what docs/operations/cluster-recovery.md says. Call it until the cluster has recovered.
   void Heal();
   // Why the last rebuild was refused.
   const absl::Status& refusal() const { return refusal_; }

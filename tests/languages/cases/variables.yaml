@@ -1,4 +1,4 @@
-# The PENSTOCK_* connection variables and TLS (docs/connections.md). `old` and `new` are certificate authorities.
+# The PENSTOCK_* connection variables and TLS (docs/guides/connections.md). `old` and `new` are certificate authorities.
 
 - rule: the endpoint and the token come from the environment, unless the code gives them; empty means unset
   access: &access

@@ -19,7 +19,7 @@ BulkJobState = Literal["running", "done", "stopped", "failed"]
 
 
 class RetryPolicy(TypedDict, total=False):
-    """How failed attempts are repeated: docs/retries.md."""
+    """How failed attempts are repeated: docs/guides/retries.md."""
 
     max_attempts: int
     initial_backoff: Seconds
@@ -30,7 +30,7 @@ class RetryPolicy(TypedDict, total=False):
 
 
 class QueueSettings(TypedDict, total=False):
-    """What a queue does where its tasks say nothing else, and when it is full: docs/queues.md."""
+    """What a queue does where its tasks say nothing else, and when it is full: docs/guides/queues.md."""
 
     durability: Literal["sync", "relaxed"]
     retry_policy: RetryPolicy
@@ -119,7 +119,7 @@ class ScheduleTimes:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Schedule:
-    """When which task is made, and what came of it: docs/schedules.md."""
+    """When which task is made, and what came of it: docs/guides/schedules.md."""
 
     name: str
     times: ScheduleTimes
@@ -150,7 +150,7 @@ class ThrottleRate(TypedDict, total=False):
 
 
 class ThrottleSettings(TypedDict, total=False):
-    """What a throttle counts, and how much of it may run: docs/throttles.md."""
+    """What a throttle counts, and how much of it may run: docs/guides/throttles.md."""
 
     queues: Iterable[str] | None
     types: Iterable[str] | None
@@ -197,7 +197,7 @@ class Throttle:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class BulkJob:
-    """A job that changes many tasks, and how far it is: docs/bulk.md."""
+    """A job that changes many tasks, and how far it is: docs/operations/bulk.md."""
 
     job_id: str
     state: BulkJobState

@@ -57,7 +57,7 @@ class TaskFilter(TypedDict, total=False):
     error: str
     """Tasks whose last attempt failed with an error that has this text."""
     where: str
-    """A condition on payloads that are JSON: `payload.customer == 42`. docs/bulk.md has the language."""
+    """A condition on payloads that are JSON: `payload.customer == 42`. docs/operations/bulk.md has the language."""
 
 
 def fill_filter(message: Any, queue: str, filter: Mapping[str, Any], options: Iterable[str]) -> None:

@@ -1,6 +1,6 @@
 """What calls of Penstock raise. Every error is a `penstock.Error` and says by its class what to do about it.
 
-The classes are the status codes of docs/api.md, which has the rules for repeating a call.
+The classes are the status codes of docs/reference/api.md, which has the rules for repeating a call.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""Administration of a cluster on real machines: docs/cluster-machines.md."""
+"""Administration of a cluster on real machines: docs/operations/cluster-machines.md."""

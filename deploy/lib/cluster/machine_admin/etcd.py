@@ -51,7 +51,7 @@ class Etcd:
             causes = "; ".join(f"{name}: {error}" for name, error in errors.items())
             raise ClusterError(
                 f"etcd has no quorum, or is unreachable ({causes}). Start its members. "
-                "For lost members or expired certificates, see docs/cluster-machines.md"
+                "For lost members or expired certificates, see docs/operations/cluster-machines.md"
             )
         healthy = next(name for name, error in errors.items() if not error)
         names = {peer_url(address): name for name, address in self._addresses.items()}

@@ -294,9 +294,9 @@ void Report(const char* name, Scores scores, double share_least, double error_mo
   EXPECT_LE(scores.position_error, position_error_most) << name;
 }
 
-// docs/explain.md promises nine in ten: of 40 drains and about 480 starts, so that 85 in a hundred are no less than
-// that. What came of it (position: error in parts of what waits; median errors of starts and drains, and how many were
-// within):
+// docs/operations/explain.md promises nine in ten: of 40 drains and about 480 starts, so that 85 in a hundred are no
+// less than that. What came of it (position: error in parts of what waits; median errors of starts and drains, and how
+// many were within):
 //   one type                    exact   9 %, 93 %   6 %, 90 %
 //   every run equally long      exact   1 %, 100 %  1 %, 80 %
 //   three types                 6 %     16 %, 90 %  9 %, 95 %

@@ -1,5 +1,6 @@
 // A newer Penstock has run on this folder and stored fields that this version does not know: they are still there after
-// this version has written the records again. docs/storage_format.md promises it for every record that is rewritten.
+// this version has written the records again. docs/internals/storage-format.md promises it for every record that is
+// rewritten.
 
 #include <memory>
 #include <string>
