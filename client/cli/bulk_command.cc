@@ -20,15 +20,15 @@ struct BulkArguments {
 std::string ActionWord(v1::BulkAction action) { return Word(v1::BulkAction_Name(action), "BULK_ACTION_"); }
 
 absl::StatusOr<int> RunBulk(CommandContext& context, const BulkArguments& arguments) {
-  if (arguments.wait && arguments.detach) return absl::InvalidArgumentError("say --wait or --detach, not both");
+  if (arguments.wait && arguments.detach) return absl::InvalidArgumentError("use either --wait or --detach, not both");
   v1::BulkJobSpec spec = arguments.spec;
   *spec.mutable_filter() = MakeFilter(arguments.filter, context.Now());
   // A retry can be undone by a cancel; these cannot.
   if (!spec.dry_run() && spec.action() != v1::BULK_ACTION_RETRY) {
     const std::string most = spec.limit() > 0 ? fmt::format("at most {} ", spec.limit()) : "";
     RETURN_IF_ERROR(context.Confirm(arguments.yes,
-                                    fmt::format("This {}s {}tasks of queue {}: {}.", ActionWord(spec.action()), most,
-                                                spec.filter().queue(), Describe(spec.filter())),
+                                    fmt::format("This will {} {}tasks in queue {}: {}.", ActionWord(spec.action()),
+                                                most, spec.filter().queue(), Describe(spec.filter())),
                                     spec.filter().queue()));
   }
   return RunBulkJob(context, spec, arguments.detach);
@@ -44,15 +44,16 @@ void AddBulkAction(const CommandGroup& group, v1::BulkAction action, const std::
   command.get_option("--queue")->required();
   AddRate(
       command, "--rate", [spec](const Rate& rate) { spec->set_rate(rate.PerSecond()); },
-      "So many in a time, for instance 100/s [as fast as other work allows]");
+      "Limit the processing rate, for example 100/s [as fast as other work allows]");
   AddNumber(
       command, "--limit", [spec](int limit) { spec->set_limit(static_cast<uint64_t>(limit)); }, 1, 1'000'000'000,
-      "At most this many [all]");
-  if (action == v1::BULK_ACTION_CANCEL) AddField(command, spec, "--reason TEXT", "reason", "Kept with the tasks");
-  AddField(command, spec, "--dry-run", "dry_run", "Only count what fits");
-  command.add_flag("--wait", arguments.wait, "Show how far it is until it has ended; the default");
-  command.add_flag("--detach", arguments.detach, "Print the job's id and leave it to the broker");
-  if (action != v1::BULK_ACTION_RETRY) command.add_flag("--yes", arguments.yes, "Do not ask for the queue's name");
+      "Process at most this many tasks [all]");
+  if (action == v1::BULK_ACTION_CANCEL)
+    AddField(command, spec, "--reason TEXT", "reason", "Record this reason on each task");
+  AddField(command, spec, "--dry-run", "dry_run", "Count the matching tasks without changing them");
+  command.add_flag("--wait", arguments.wait, "Show progress until the job finishes (the default)");
+  command.add_flag("--detach", arguments.detach, "Print the job ID and exit while the job runs on the broker");
+  if (action != v1::BULK_ACTION_RETRY) command.add_flag("--yes", arguments.yes, "Skip the confirmation prompt");
 }
 
 Style StyleOf(v1::BulkJobState state) {
@@ -79,7 +80,7 @@ std::string RenderJob(const CommandContext& context, const v1::BulkJob& job) {
   facts.Add("bulk job", Paint(job.job_id(), Style::kBold, context.Color()));
   facts.Add("state", Paint(BulkStateWord(job.state()), StyleOf(job.state()), context.Color()));
   facts.Add("error", Printable(job.error()));
-  facts.Add("action", ActionWord(spec.action()) + (spec.dry_run() ? ", as a dry run: it only counts" : ""));
+  facts.Add("action", ActionWord(spec.action()) + (spec.dry_run() ? " (dry run: no tasks are changed)" : ""));
   facts.Add("queue", Printable(spec.filter().queue()));
   facts.Add("tasks", Describe(spec.filter()));
   if (spec.rate() > 0) facts.Add("rate", RateText(spec.rate()));
@@ -93,7 +94,7 @@ std::string RenderJob(const CommandContext& context, const v1::BulkJob& job) {
 
 Row JobRow(const v1::BulkJob& job, absl::Time now) {
   return {{{.title = "ID"}, {job.job_id(), Style::kBold}},
-          {{.title = "ACTION"}, ActionWord(job.spec().action()) + (job.spec().dry_run() ? " (dry)" : "")},
+          {{.title = "ACTION"}, ActionWord(job.spec().action()) + (job.spec().dry_run() ? " (dry run)" : "")},
           {{.title = "QUEUE", .shrink_to = 10}, job.spec().filter().queue()},
           {{.title = "STATE"}, {BulkStateWord(job.state()), StyleOf(job.state())}},
           {{.title = "SEEN", .right = true, .optional = 1}, FormatCount(job.seen())},
@@ -143,39 +144,39 @@ absl::StatusOr<int> StopJobs(CommandContext& context, const Ids& ids) {
 
 void AddBulkCommands(const CommandGroup& root) {
   const CommandGroup group =
-      root.AddGroup("bulk", "Cancel, retry, delete or rerun all tasks that fit, as a job of the broker",
+      root.AddGroup("bulk", "Cancel, retry, delete or rerun all tasks that match a filter",
                     "penstock bulk cancel --queue mail --where 'payload.customer == 42' --dry-run\n"
                     "penstock bulk retry --queue mail --state dead --error timeout --rate 100/s\n"
                     "penstock bulk list");
 
-  AddBulkAction(group, v1::BULK_ACTION_CANCEL, "Cancels tasks that wait, asks running ones to stop",
+  AddBulkAction(group, v1::BULK_ACTION_CANCEL, "Cancel waiting tasks and ask running tasks to stop",
                 {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RUNNING, v1::TASK_STATE_RETRYABLE},
                 "penstock bulk cancel --queue mail --where 'payload.customer == 42' --dry-run\n"
-                "penstock bulk cancel --queue mail --where 'payload.customer == 42' --reason \"has left\" --yes");
-  AddBulkAction(group, v1::BULK_ACTION_RETRY, "Runs scheduled and retryable tasks now, redrives dead ones",
+                "penstock bulk cancel --queue mail --where 'payload.customer == 42' --reason \"opted out\" --yes");
+  AddBulkAction(group, v1::BULK_ACTION_RETRY, "Run scheduled and retryable tasks now, and redrive dead tasks",
                 {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_DEAD},
                 "penstock bulk retry --queue mail --state dead --error timeout --rate 100/s\n"
                 "penstock bulk retry --queue mail --state retryable --limit 10");
-  AddBulkAction(group, v1::BULK_ACTION_DELETE, "Deletes tasks that wait, are dead or are cancelled",
+  AddBulkAction(group, v1::BULK_ACTION_DELETE, "Delete waiting, dead or cancelled tasks",
                 {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_DEAD,
                  v1::TASK_STATE_CANCELLED},
                 "penstock bulk delete --queue mail --state dead --created-before 7d --detach --yes");
 
-  AddBulkAction(group, v1::BULK_ACTION_RERUN, "Enqueues the input of finished tasks once more",
+  AddBulkAction(group, v1::BULK_ACTION_RERUN, "Enqueue new tasks with the input of finished tasks",
                 {v1::TASK_STATE_COMPLETED, v1::TASK_STATE_CANCELLED, v1::TASK_STATE_DEAD},
                 "penstock bulk rerun --queue mail --where 'payload.customer == 42' --created-after 1h --dry-run");
 
-  group.Add("list", "Jobs that run, and those that ended in the last 24 h, the newest first", "penstock bulk list",
+  group.Add("list", "List running jobs and jobs that finished in the last 24 hours, newest first", "penstock bulk list",
             ListJobs);
 
   const auto add_named = [&](const std::string& verb, const std::string& help,
                              absl::StatusOr<int> (*run)(CommandContext&, const Ids&)) {
     auto [command, ids] = group.Add(verb, help, fmt::format("penstock bulk {} b00063f4e1a2b3c", verb), run);
-    AddNames(command, "JOB", &ids, "One or more ids");
+    AddNames(command, "JOB", &ids, "One or more job IDs");
   };
-  add_named("get", "What a job is for, and how far it is", GetJobs);
-  add_named("wait", "Waits until jobs have ended; exit code 0: all are done", WaitForJobs);
-  add_named("stop", "Ends jobs where they are; what they did stays done", StopJobs);
+  add_named("get", "Show a job's action, filter and progress", GetJobs);
+  add_named("wait", "Wait for jobs to finish; exit with 0 if all of them succeed", WaitForJobs);
+  add_named("stop", "Stop jobs without undoing the changes they have made", StopJobs);
 }
 
 }  // namespace penstock::cli

@@ -29,7 +29,7 @@ std::string_view DoneWord(v1::BulkAction action) {
     case v1::BULK_ACTION_RETRY:
       return "retried";
     case v1::BULK_ACTION_RERUN:
-      return "enqueued again";
+      return "re-enqueued";
     default:
       return "deleted";
   }
@@ -44,7 +44,7 @@ absl::StatusOr<v1::BulkJob> WaitUntilEnded(CommandContext& context, v1::BulkJob 
     line.Draw(fmt::format("{}: {}", id, BulkCounts(job)));
     if (ElapsedNow() >= deadline) {
       return absl::DeadlineExceededError(
-          fmt::format("bulk job {} goes on: {}; see penstock bulk get {}", id, BulkCounts(job), id));
+          fmt::format("bulk job {} is still running: {}; see penstock bulk get {}", id, BulkCounts(job), id));
     }
     absl::SleepFor(std::clamp(deadline - ElapsedNow(), absl::ZeroDuration(), pause));
     pause = std::min(pause * 2, kPauseMax);
@@ -53,7 +53,7 @@ absl::StatusOr<v1::BulkJob> WaitUntilEnded(CommandContext& context, v1::BulkJob 
       job.Swap(next->mutable_job());
     } else if (ExitCodeOf(next.status()) == kExitUnavailable) {
       // It goes on when the broker is back.
-      line.Draw(fmt::format("{}: the broker is away", id));
+      line.Draw(fmt::format("{}: the broker is unavailable; retrying", id));
       pause = kAway;
     } else {
       return next.status();
@@ -82,7 +82,7 @@ absl::StatusOr<int> RunBulkJob(CommandContext& context, const v1::BulkJobSpec& s
   const v1::BulkJob& job = response.job();
   if (!detach) return WaitAndReport(context, job);
   RETURN_IF_ERROR(PrintMessage(context, job, job.job_id(), [&] {
-    return fmt::format("{} started; penstock bulk get {} shows how far it is\n", job.job_id(), job.job_id());
+    return fmt::format("{} started; check its progress with penstock bulk get {}\n", job.job_id(), job.job_id());
   }));
   return kExitOk;
 }
@@ -93,7 +93,8 @@ absl::StatusOr<int> WaitForBulkJob(CommandContext& context, const std::string& i
 }
 
 std::string BulkCounts(const v1::BulkJob& job) {
-  const std::string fitted = fmt::format("{} fitted, {} seen", CountOf(job.matched(), "task"), FormatCount(job.seen()));
+  const std::string fitted =
+      fmt::format("{} matched, {} scanned", CountOf(job.matched(), "task"), FormatCount(job.seen()));
   if (job.spec().dry_run()) return fitted;
   return fmt::format("{} {}, {} skipped; {}", FormatCount(job.changed()), DoneWord(job.spec().action()),
                      FormatCount(job.skipped()), fitted);

@@ -20,7 +20,7 @@ absl::StatusOr<int> ShowDead(CommandContext& context, const std::vector<std::str
     const v1::Task& task = response.task();
     if (task.state() != v1::TASK_STATE_DEAD) {
       return absl::FailedPreconditionError(
-          fmt::format("task {} is not dead, it is {}; see penstock task get {}", id, StateWord(task.state()), id));
+          fmt::format("task {} is {}, not dead; see penstock task get {}", id, StateWord(task.state()), id));
     }
     return PrintStory(context, task, id, [&] { return RenderTask(context, task); });
   });
@@ -40,8 +40,8 @@ struct Choice {
 
 void AddChoiceOptions(CLI::App& command, Choice* out) {
   AddTaskFilterOptions(command, &out->filter);
-  command.add_flag("--all", out->all, "All of them");
-  AddNumber(command, "--limit", &out->limit, 1, 1'000'000'000, "At most this many");
+  command.add_flag("--all", out->all, "Select all matching dead tasks");
+  AddNumber(command, "--limit", &out->limit, 1, 1'000'000'000, "Select at most this many dead tasks");
 }
 
 // More than a queue and a type, or a rate, is a job for the broker.
@@ -69,8 +69,9 @@ absl::StatusOr<uint64_t> CountDead(CommandContext& context, const Choice& choice
 }
 
 absl::Status CheckQueueChoice(const Choice& choice) {
-  if (choice.queue().empty()) return absl::InvalidArgumentError("say which tasks: --queue QUEUE");
-  if (choice.all == (choice.limit > 0)) return absl::InvalidArgumentError("say how many: --all or --limit N");
+  if (choice.queue().empty()) return absl::InvalidArgumentError("no tasks selected; specify --queue QUEUE");
+  if (choice.all == (choice.limit > 0))
+    return absl::InvalidArgumentError("specify how many tasks with --all or --limit N");
   return absl::OkStatus();
 }
 
@@ -115,13 +116,12 @@ absl::StatusOr<int> RedriveQueue(CommandContext& context, const Choice& choice) 
 absl::StatusOr<int> Redrive(CommandContext& context, const Choice& choice) {
   if (choice.ids.empty()) return RedriveQueue(context, choice);
   if (choice.filter.filter.ByteSizeLong() > 0 || NeedsJob(choice) || choice.all || choice.limit > 0) {
-    return absl::InvalidArgumentError("say task ids, or --queue with what goes with it, not both");
+    return absl::InvalidArgumentError("use either task IDs or --queue and its filters, not both");
   }
   return context.ForEach(choice.ids, [&](const std::string& id) -> absl::Status {
     ASSIGN_OR_RETURN(const v1::GetTaskResponse got, Call(context, &TaskStub::GetTask, id));
     if (got.task().state() != v1::TASK_STATE_DEAD) {
-      return absl::FailedPreconditionError(
-          fmt::format("task {} is not dead, it is {}", id, StateWord(got.task().state())));
+      return absl::FailedPreconditionError(fmt::format("task {} is {}, not dead", id, StateWord(got.task().state())));
     }
     ASSIGN_OR_RETURN(const v1::RetryTaskResponse response, Call(context, &TaskStub::RetryTask, id));
     return PrintMessage(context, response, id, [&] { return fmt::format("task {} is available again\n", id); });
@@ -133,12 +133,12 @@ absl::StatusOr<int> PurgeDead(CommandContext& context, const Choice& choice) {
   ASSIGN_OR_RETURN(const uint64_t dead, CountDead(context, choice));
   const std::string& type = choice.filter.filter.type();
   const std::string most = choice.limit > 0 ? fmt::format("at most {} of ", FormatCount(choice.limit)) : "";
-  std::string which = type.empty() ? "" : fmt::format(", those of type {}", type);
+  std::string which = type.empty() ? "" : fmt::format(", limited to type {}", type);
   const v1::BulkJobSpec job = MakeJob(context, choice, v1::BULK_ACTION_DELETE);
-  if (NeedsJob(choice)) which = fmt::format(", those that are {}", Describe(job.filter()));
+  if (NeedsJob(choice)) which = fmt::format(", limited to tasks that are {}", Describe(job.filter()));
   RETURN_IF_ERROR(context.Confirm(
       choice.yes,
-      fmt::format("This deletes {}{} of queue {}{}.", most, CountOf(dead, "dead task"), choice.queue(), which),
+      fmt::format("This will delete {}{} in queue {}{}.", most, CountOf(dead, "dead task"), choice.queue(), which),
       choice.queue()));
   if (NeedsJob(choice)) return RunBulkJob(context, job, /*detach=*/false);
   RETURN_IF_ERROR(Repeat(context, choice, dead, &AdminStub::PurgeDeadTasks, &v1::PurgeDeadTasksResponse::purged,
@@ -149,32 +149,32 @@ absl::StatusOr<int> PurgeDead(CommandContext& context, const Choice& choice) {
 }  // namespace
 
 void AddDeadCommands(const CommandGroup& root) {
-  const CommandGroup group = root.AddGroup("dead", "Dead tasks: see why, redrive, purge",
+  const CommandGroup group = root.AddGroup("dead", "Inspect, redrive and purge dead tasks (the dead-letter queue)",
                                            "penstock dead list\n"
                                            "penstock dead show 0000000004000\n"
                                            "penstock dead redrive --queue mail --all");
   AddDeadListCommand(group);
 
-  auto [show, ids] = group.Add("show", "Why tasks are dead: every attempt with its error, and the payload",
+  auto [show, ids] = group.Add("show", "Show the attempts, errors and payload of dead tasks",
                                "penstock dead show 0000000004000", ShowDead);
-  AddNames(show, "TASK", &ids, "One or more ids");
+  AddNames(show, "TASK", &ids, "One or more task IDs");
 
-  auto [redrive, redriven] = group.Add("redrive", "Makes dead tasks available again, their attempts counted from 0",
+  auto [redrive, redriven] = group.Add("redrive", "Make dead tasks available again and reset their attempt counts",
                                        "penstock dead redrive 0000000004000\n"
-                                       "penstock dead redrive --queue mail --limit 1        try one first\n"
+                                       "penstock dead redrive --queue mail --limit 1        # try one task first\n"
                                        "penstock dead redrive --queue mail --type mail.send --all\n"
                                        "penstock dead redrive --queue mail --error timeout --all --rate 100/s",
                                        Redrive);
-  AddNames(redrive, "TASK", &redriven.ids, "Ids, instead of --queue")->required(false);
+  AddNames(redrive, "TASK", &redriven.ids, "Task IDs, as an alternative to --queue")->required(false);
   AddChoiceOptions(redrive, &redriven);
   AddRate(
       redrive, "--rate", [rate = &redriven.rate](const Rate& given) { *rate = given.PerSecond(); },
-      "So many in a time, for instance 100/s, by a job of the broker");
+      "Redrive at this rate in a bulk job, for example 100/s");
 
   auto [purge, purged] =
-      group.Add("purge", "Deletes dead tasks for ever", "penstock dead purge --queue mail --all --yes", PurgeDead);
+      group.Add("purge", "Permanently delete dead tasks", "penstock dead purge --queue mail --all --yes", PurgeDead);
   AddChoiceOptions(purge, &purged);
-  purge.add_flag("--yes", purged.yes, "Do not ask for the queue's name");
+  purge.add_flag("--yes", purged.yes, "Skip the confirmation prompt");
 }
 
 }  // namespace penstock::cli

@@ -31,43 +31,45 @@ void AddSettingFields(CLI::App& command, v1::UpdateQueueRequest* out) {
   const auto add = [&](const char* name, const char* field, const char* help) {
     AddField(command, settings, name, field, help, 0, kAnyNumber, given);
   };
-  AddField(command, out, "QUEUE", "queue.name", "Its name")->required();
+  AddField(command, out, "QUEUE", "queue.name", "Queue name")->required();
   add("--durability sync|relaxed", "durability",
-      "When an enqueue is acknowledged. sync: when it survives a power cut; relaxed: when it survives a crash of the "
-      "broker, and a power cut may lose the last 100 ms");
+      "Choose when an enqueue is acknowledged. sync: once it would survive a power failure; relaxed: once it would "
+      "survive a broker crash (a power failure may lose the last 100 ms)");
   AddRetryFields(command, FieldsOf::kQueue, settings, given);
   AddField(command, settings, "--max-crashes NUMBER", "max_crashes",
-           "How often a task that is suspected of crashing workers may do so before it is quarantined", 1, 100, given);
-  add("--result-retention DURATION", "result_retention", "How long completed tasks are kept");
-  add("--dead-retention DURATION", "dead_retention", "How long dead tasks are kept");
+           "Quarantine a suspect task after it has crashed this many workers", 1, 100, given);
+  add("--result-retention DURATION", "result_retention", "Keep completed tasks for this long");
+  add("--dead-retention DURATION", "dead_retention", "Keep dead tasks for this long");
   add("--cancelled-retention DURATION", "cancelled_retention",
-      "How long cancelled tasks are kept, if not as long as completed ones");
-  add("--run-timeout DURATION", "run_timeout", "Longest run of an attempt");
+      "Keep cancelled tasks for this long [same as --result-retention]");
+  add("--run-timeout DURATION", "run_timeout", "Time out each attempt after this long");
   add("--dead-key-policy release|block", "dead_key_policy",
-      "What becomes of a FIFO key when the task that holds it is dead: the next task runs, or the key waits until the "
-      "dead task is redriven or deleted, or the key released");
+      "Choose what happens when the task that holds a FIFO key becomes dead. release: run the next task; block: wait "
+      "until the dead task is redriven or deleted, or the key is released");
   add("--max-waiting NUMBER", "max_waiting",
-      "How many tasks may wait, scheduled and retryable ones included; 0: no limit");
+      "Limit the number of waiting tasks, including scheduled and retryable tasks; 0 means no limit");
   add("--max-waiting-bytes SIZE", "max_waiting_bytes",
-      "How many bytes of tasks may wait, for instance 1GiB; 0: no limit. Where more than 10,000 tasks wait when it is "
-      "set, those do not count");
+      "Limit the total size of waiting tasks, for example 1GiB; 0 means no limit. If more than 10,000 tasks are "
+      "waiting when the limit is set, they are not counted");
   add("--overflow-policy reject|drop-oldest", "overflow_policy",
-      "What becomes of an enqueue to a full queue: it is refused, or the tasks that have waited longest are dead");
+      "Choose what happens when the queue is full. reject: fail the enqueue; drop-oldest: mark the oldest waiting "
+      "tasks as dead");
   add("--keep-input yes|no", "keep_input",
-      "Whether completed and cancelled tasks keep payload, headers, tags, key and group, so that filters find them and "
-      "`penstock task rerun` runs them again");
+      "Keep the payload, headers, tags, key and group of completed and cancelled tasks, for filters and `penstock task "
+      "rerun`");
   const auto set_weight = [settings, given](const std::string& text) {
     const auto [group, weight] = *ToWeight(text);  // checked when it was read
     (*settings->mutable_group_weights())[group] = weight;
     given->add_paths("group_weights");
   };
   AddTexts(command, "--group-weight", set_weight, "GROUP=WEIGHT",
-           "What a group gets of the queue's worker time, against 1 of the others; may be repeated")
+           "Set a group's share of worker time; other groups have weight 1 (repeatable)")
       ->check([](const std::string& text) {
         const auto weight = ToWeight(text);
-        if (!weight) return "'" + text + "' is not GROUP=WEIGHT";
-        return weight->second >= 0.001 && weight->second <= 1'000 ? std::string()
-                                                                  : "a weight is 0.001 to 1000, not " + text;
+        if (!weight) return "'" + text + "' is invalid; expected GROUP=WEIGHT";
+        return weight->second >= 0.001 && weight->second <= 1'000
+                   ? std::string()
+                   : "the weight must be between 0.001 and 1000, not " + text;
       });
 }
 
@@ -75,19 +77,20 @@ std::string LimitText(const v1::QueueSettings& settings, const v1::QueueStats& s
   std::vector<std::string> parts;
   if (settings.max_waiting() != 0) parts.push_back(CountOf(settings.max_waiting(), "waiting task"));
   if (settings.max_waiting_bytes() != 0) {
-    parts.push_back(fmt::format("{} of waiting tasks, has {}", FormatSize(settings.max_waiting_bytes()),
+    parts.push_back(fmt::format("{} of waiting tasks ({} used)", FormatSize(settings.max_waiting_bytes()),
                                 FormatSize(stats.waiting_bytes())));
   }
   return fmt::format("{}; {}", absl::StrJoin(parts, " and "),
-                     settings.overflow_policy() == v1::OVERFLOW_POLICY_DROP_OLDEST ? "when full, the oldest are dropped"
-                                                                                   : "when full, enqueues are refused");
+                     settings.overflow_policy() == v1::OVERFLOW_POLICY_DROP_OLDEST
+                         ? "when full, the oldest tasks are dropped"
+                         : "when full, enqueues are rejected");
 }
 
 std::string WaitsOf(const v1::RetryPolicy& policy) {
   const std::string initial = penstock::FormatDuration(FromProto(policy.initial_backoff()));
   switch (policy.backoff()) {
     case v1::BACKOFF_LINEAR:
-      return initial + " x the attempts so far";
+      return initial + " x the attempt number";
     case v1::BACKOFF_FIXED:
       return initial;
     default:
@@ -113,8 +116,8 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
   facts.Add("state", flags.empty() ? "open" : Paint(flags, Style::kYellow, context.Color()));
   for (const v1::QueuePause& pause : queue.pauses()) {
     const std::string part = PartText(pause);
-    facts.Add(pause.cooled() ? "cooled" : "paused",
-              fmt::format("{} {}", part.empty() ? "the whole queue" : part, EndText(pause, context.Now())));
+    facts.Add(pause.cooled() ? "cooldown" : "paused",
+              fmt::format("{} {}", part.empty() ? "the entire queue" : part, EndText(pause, context.Now())));
   }
   facts.Add("created", RelativeAndExact(FromProto(queue.create_time()), context.Now()));
   facts.Add("tasks",
@@ -125,19 +128,19 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
   if (stats.has_drained_in()) facts.Add("drained", "in " + EstimateText(stats.drained_in()));
   facts.Add("rates",
             fmt::format("{}/s in, {}/s out", FormatRate(stats.enqueue_rate()), FormatRate(stats.finish_rate())));
-  facts.Add("ever", fmt::format("{} enqueued, {} completed, {} cancelled, {} dead, {} failed",
-                                FormatCount(stats.enqueued_total()), FormatCount(stats.completed_total()),
-                                FormatCount(stats.cancelled_total()), FormatCount(stats.dead_total()),
-                                CountOf(stats.failed_total(), "attempt")));
+  facts.Add("totals", fmt::format("{} enqueued, {} completed, {} cancelled, {} dead, {} failed",
+                                  FormatCount(stats.enqueued_total()), FormatCount(stats.completed_total()),
+                                  FormatCount(stats.cancelled_total()), FormatCount(stats.dead_total()),
+                                  CountOf(stats.failed_total(), "attempt")));
   for (const std::string& type : stats.unhandled_types()) {
     facts.Add("unhandled",
               Paint(Printable(type) + ": no connected worker handles it", Style::kYellow, context.Color()));
   }
   facts.Add("durability", settings.durability() == v1::DURABILITY_RELAXED
-                              ? "relaxed: a power cut may lose the last 100 ms"
-                              : "sync: what is acknowledged survives a power cut");
+                              ? "relaxed: a power failure may lose the last 100 ms"
+                              : "sync: acknowledged tasks survive a power failure");
   facts.Add("attempts",
-            fmt::format("{} in all; waits of {} up to {}, jitter {}", policy.max_attempts(), WaitsOf(policy),
+            fmt::format("at most {}; backoff {} up to {}, jitter {}", policy.max_attempts(), WaitsOf(policy),
                         penstock::FormatDuration(FromProto(policy.max_backoff())), policy.jitter()));
   if (settings.max_crashes() != 0) {
     facts.Add("max crashes", fmt::format("{}; {} now", settings.max_crashes(), CountOf(stats.suspects(), "suspect")));
@@ -152,10 +155,10 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
     facts.Add("weights", fmt::format("{}; others 1", absl::StrJoin(parts, ", ")));
   }
   if (settings.max_waiting() + settings.max_waiting_bytes() != 0) facts.Add("limit", LimitText(settings, stats));
-  facts.Add("kept",
+  facts.Add("retention",
             fmt::format(
                 "completed {}{}, {}dead {}", penstock::FormatDuration(FromProto(settings.result_retention())),
-                settings.keep_input() ? " with their input" : "",
+                settings.keep_input() ? " (with input)" : "",
                 settings.has_cancelled_retention()
                     ? fmt::format("cancelled {}, ", penstock::FormatDuration(FromProto(settings.cancelled_retention())))
                     : "",
@@ -212,7 +215,7 @@ absl::Status UpdateQueue(CommandContext& context, const v1::UpdateQueueRequest& 
   }
   *request.mutable_update_mask() = WholeFields(given.update_mask(), "settings.");
   if (request.update_mask().paths().empty()) {
-    return absl::InvalidArgumentError("nothing to change: say which setting, for instance --run-timeout 5m");
+    return absl::InvalidArgumentError("nothing to update; specify a setting, for example --run-timeout 5m");
   }
   ASSIGN_OR_RETURN(const v1::UpdateQueueResponse response, Call(context, &AdminStub::UpdateQueue, request));
   return PrintQueue(context, response.queue());
@@ -231,9 +234,9 @@ void AddPartFields(const Command<Request>& command) {
   const auto add = [&](const char* name, const char* field, const char* help) {
     return AddField(command.app, &command.arguments, name, field, help);
   };
-  CLI::Option* type = add("--type TYPE", "type", "Only its tasks of this type");
-  CLI::Option* group = add("--group GROUP", "group", "Only its tasks of this group");
-  CLI::Option* key = add("--key KEY", "key", "Only its tasks with this FIFO key");
+  CLI::Option* type = add("--type TYPE", "type", "Apply only to tasks of this type");
+  CLI::Option* group = add("--group GROUP", "group", "Apply only to tasks in this group");
+  CLI::Option* key = add("--key KEY", "key", "Apply only to tasks with this FIFO key");
   type->excludes(group, key);
   group->excludes(key);
 }
@@ -254,7 +257,7 @@ absl::Status PurgeQueue(CommandContext& context, const RemoveArguments& argument
   const std::string& name = arguments.queue;
   ASSIGN_OR_RETURN(const v1::Queue queue, GetQueue(context, name));
   RETURN_IF_ERROR(context.Confirm(
-      arguments.yes, fmt::format("This deletes {} of queue {}.", WaitingTasks(queue.stats()), name), name));
+      arguments.yes, fmt::format("This will delete {} in queue {}.", WaitingTasks(queue.stats()), name), name));
   ASSIGN_OR_RETURN(const v1::PurgeQueueResponse response, Call(context, &AdminStub::PurgeQueue, name));
   return PrintMessage(context, response, name,
                       [&] { return fmt::format("queue {}: {} deleted\n", name, CountOf(response.purged(), "task")); });
@@ -267,9 +270,10 @@ absl::Status DeleteQueue(CommandContext& context, const RemoveArguments& argumen
   const std::string tasks = fmt::format("{} and {}", WaitingTasks(stats), CountOf(stats.dead(), "dead task"));
   const bool empty = stats.available() + stats.scheduled() + stats.retryable() + stats.dead() == 0;
   if (!empty && !arguments.force) {
-    return absl::FailedPreconditionError(fmt::format("queue {} has {}: --force deletes them too", name, tasks));
+    return absl::FailedPreconditionError(
+        fmt::format("queue {} still has {}; use --force to delete the queue and its tasks", name, tasks));
   }
-  RETURN_IF_ERROR(context.Confirm(arguments.yes, fmt::format("This deletes queue {} with {}.", name, tasks), name));
+  RETURN_IF_ERROR(context.Confirm(arguments.yes, fmt::format("This will delete queue {} with {}.", name, tasks), name));
   v1::DeleteQueueRequest request;
   request.set_name(name);
   request.set_force(arguments.force);
@@ -278,68 +282,70 @@ absl::Status DeleteQueue(CommandContext& context, const RemoveArguments& argumen
 }
 
 void AddRemoveArguments(CLI::App& command, RemoveArguments* out) {
-  AddText(command, "QUEUE", &out->queue, "QUEUE", "Its name")->required();
-  command.add_flag("--yes", out->yes, "Do not ask for the queue's name");
+  AddText(command, "QUEUE", &out->queue, "QUEUE", "Queue name")->required();
+  command.add_flag("--yes", out->yes, "Skip the confirmation prompt");
 }
 
 }  // namespace
 
 void AddQueueCommands(const CommandGroup& root) {
-  const CommandGroup group =
-      root.AddGroup("queue", "Queues: see, watch, create, change, pause, resume, drain, purge, delete",
-                    "penstock queue list\npenstock queue get mail\npenstock queue pause mail");
-  group.AddList("Queues in the order of their names", "penstock queue list\npenstock queue list -o name", "queues",
+  const CommandGroup group = root.AddGroup("queue", "Inspect and manage queues",
+                                           "penstock queue list\npenstock queue get mail\npenstock queue pause mail");
+  group.AddList("List queues by name", "penstock queue list\npenstock queue list -o name", "queues",
                 &AdminStub::ListQueues, &v1::ListQueuesResponse::queues, QueueRow);
 
-  auto [get, name] = group.Add("get", "One queue: its tasks, rates and settings", "penstock queue get mail", ShowQueue);
-  AddText(get, "QUEUE", &name, "QUEUE", "Its name")->required();
+  auto [get, name] =
+      group.Add("get", "Show a queue's task counts, rates and settings", "penstock queue get mail", ShowQueue);
+  AddText(get, "QUEUE", &name, "QUEUE", "Queue name")->required();
 
   AddQueueWatchCommand(group);
 
-  auto [create, created] = group.Add("create", "Creates a queue with settings; without them, enqueueing is enough",
-                                     "penstock queue create mail --max-attempts 5 --run-timeout 2m\n"
-                                     "penstock queue create clicks --durability relaxed",
-                                     CreateQueue);
+  auto [create, created] =
+      group.Add("create", "Create a queue with custom settings (the first enqueue creates one with the defaults)",
+                "penstock queue create mail --max-attempts 5 --run-timeout 2m\n"
+                "penstock queue create clicks --durability relaxed",
+                CreateQueue);
   AddSettingFields(create, &created);
 
-  auto [update, updated] = group.Add("update", "Changes settings, for tasks from now on",
+  auto [update, updated] = group.Add("update", "Update a queue's settings for future tasks",
                                      "penstock queue update mail --result-retention 7d", UpdateQueue);
   AddSettingFields(update, &updated);
 
-  const auto pause = group.AddForEach(
-      "pause", "Hands out no more tasks; enqueues are accepted, running tasks go on",
-      "penstock queue pause mail\n"
-      "penstock queue pause mail --for 30m\n"
-      "penstock queue pause mail --type mail.send\n"
-      "penstock queue pause orders --key customer-42 --for 1h",
-      "QUEUE", "One or more queues", &AdminStub::PauseQueue, [](const v1::PauseQueueRequest& request, const auto&) {
-        const std::string duration = penstock::FormatDuration(FromProto(request.duration()));
-        return PartAndQueue(request) + " paused" + (request.has_duration() ? " for " + duration : "");
-      });
+  const auto pause =
+      group.AddForEach("pause", "Stop dispatching tasks; enqueues are still accepted and running tasks continue",
+                       "penstock queue pause mail\n"
+                       "penstock queue pause mail --for 30m\n"
+                       "penstock queue pause mail --type mail.send\n"
+                       "penstock queue pause orders --key customer-42 --for 1h",
+                       "QUEUE", "One or more queue names", &AdminStub::PauseQueue,
+                       [](const v1::PauseQueueRequest& request, const auto&) {
+                         const std::string duration = penstock::FormatDuration(FromProto(request.duration()));
+                         return PartAndQueue(request) + " paused" + (request.has_duration() ? " for " + duration : "");
+                       });
   AddPartFields(pause);
-  AddField(pause.app, &pause.arguments, "--for DURATION", "duration", "For so long; default: until it is resumed",
-           0.001);
+  AddField(pause.app, &pause.arguments, "--for DURATION", "duration",
+           "Resume automatically after this long [stay paused until resumed]", 0.001);
 
-  AddPartFields(group.AddForEach(
-      "resume", "Ends a pause and a drain, and what a handler asked to leave alone; other pauses stay",
-      "penstock queue resume mail\npenstock queue resume mail --type mail.send", "QUEUE", "One or more queues",
-      &AdminStub::ResumeQueue, [](const auto& request, const auto&) { return PartAndQueue(request) + " resumed"; }));
+  AddPartFields(group.AddForEach("resume", "End a pause, drain or cooldown; pauses with a different scope remain",
+                                 "penstock queue resume mail\npenstock queue resume mail --type mail.send", "QUEUE",
+                                 "One or more queue names", &AdminStub::ResumeQueue,
+                                 [](const auto& request, const auto&) { return PartAndQueue(request) + " resumed"; }));
 
-  group.AddForEach("drain", "Takes no more tasks; those it has are run", "penstock queue drain mail", "QUEUE",
-                   "One or more queues", &AdminStub::DrainQueue, [](const auto& request, const auto&) {
-                     return fmt::format("queue {} drains: it takes no more tasks, those it has are run",
+  group.AddForEach("drain", "Reject new tasks and keep processing existing ones", "penstock queue drain mail", "QUEUE",
+                   "One or more queue names", &AdminStub::DrainQueue, [](const auto& request, const auto&) {
+                     return fmt::format("queue {} is draining: new tasks are rejected and existing tasks still run",
                                         request.name());
                    });
 
-  auto [purge, purged] = group.Add("purge", "Deletes the tasks that wait; running, finished and dead ones stay",
+  auto [purge, purged] = group.Add("purge", "Delete all waiting tasks, keeping running, finished and dead tasks",
                                    "penstock queue purge mail\npenstock queue purge mail --yes", PurgeQueue);
   AddRemoveArguments(purge, &purged);
 
   auto [remove, removed] =
-      group.Add("delete", "Deletes a queue and its settings",
+      group.Add("delete", "Delete a queue and its settings",
                 "penstock queue delete mail\npenstock queue delete mail --force --yes", DeleteQueue);
   AddRemoveArguments(remove, &removed);
-  remove.add_flag("--force", removed.force, "Also if it has waiting or dead tasks: they are deleted first");
+  remove.add_flag("--force", removed.force, "Also delete the queue's waiting and dead tasks");
 }
 
 }  // namespace penstock::cli

@@ -19,11 +19,11 @@ struct TaskUpdate : TaskArguments {
 // What the request says of every task.
 absl::StatusOr<v1::UpdateTaskRequest> MakeUpdate(CommandContext& context, const TaskUpdate& arguments) {
   if (arguments.Has("payload") && !arguments.file.empty()) {
-    return absl::InvalidArgumentError("say --payload or --file, not both");
+    return absl::InvalidArgumentError("use either --payload or --file, not both");
   }
   RETURN_IF_ERROR(CheckStart(arguments));
   if (arguments.spec.has_start_within() && arguments.spec.has_expire_time()) {
-    return absl::InvalidArgumentError("say --start-within or --expire-at, not both");
+    return absl::InvalidArgumentError("use either --start-within or --expire-at, not both");
   }
   v1::UpdateTaskRequest request = arguments.request;
   v1::TaskSpec& spec = *request.mutable_spec();
@@ -59,7 +59,7 @@ absl::StatusOr<int> UpdateTasks(CommandContext& context, const TaskUpdate& argum
     ASSIGN_OR_RETURN(const v1::UpdateTaskResponse response, Call(context, &TaskStub::UpdateTask, request));
     return PrintMessage(context, response, id, [&] {
       const absl::Time due = FromProto(response.run_time());
-      return fmt::format("task {} changed (revision {}), {}\n", id, response.revision(),
+      return fmt::format("task {} updated (revision {}), {}\n", id, response.revision(),
                          due <= context.Now() ? "available" : "runs " + RelativeAndExact(due, context.Now()));
     });
   });
@@ -68,15 +68,15 @@ absl::StatusOr<int> UpdateTasks(CommandContext& context, const TaskUpdate& argum
 }  // namespace
 
 void AddTaskChangeCommands(const CommandGroup& group) {
-  auto [update, updated] = group.Add("update", "Changes tasks that wait; what is not given stays",
+  auto [update, updated] = group.Add("update", "Update waiting tasks; fields that you omit are unchanged",
                                      "penstock task update 0000000004000 --priority 9\n"
                                      "penstock task update 0000000004000 --queue slow --delay 10m\n"
                                      "penstock task update 0000000004000 --file corrected.json --revision 0\n"
                                      "penstock task update 0000000004000 --max-attempts 50 --clear worker-labels",
                                      UpdateTasks);
   google::protobuf::FieldMask* const given = &updated.given;
-  AddNames(update, "TASK", &updated.ids, "One or more ids");
-  AddField(update, &updated.spec, "--queue QUEUE", "queue", "Move it there", 0, 0, given);
+  AddNames(update, "TASK", &updated.ids, "One or more task IDs");
+  AddField(update, &updated.spec, "--queue QUEUE", "queue", "Move the task to this queue", 0, 0, given);
   AddPayloadFields(update, FieldsOf::kTask, &updated);
   AddTimeFields(update, FieldsOf::kTask, &updated, nullptr);
   AddTaskFields(update, FieldsOf::kTask, &updated);
@@ -86,12 +86,12 @@ void AddTaskChangeCommands(const CommandGroup& group) {
     given->add_paths(kFields[word]);
   };
   AddWords(update, "--clear", "headers|tags|worker-labels|retry-policy|expire-at", clear,
-           "Take these away, or make them the queue's; may be repeated");
+           "Remove this field or reset it to the queue's default (repeatable)");
   AddField(update, &updated.request, "--revision NUMBER", "revision",
-           "Only if it is this revision: nobody has changed it meanwhile");
+           "Update only if the task is still at this revision");
 
-  group.AddForEach("delete", "Deletes tasks that wait, are dead or cancelled, with all that is kept of them",
-                   "penstock task delete 0000000004000", "TASK", "One or more ids", &TaskStub::DeleteTask,
+  group.AddForEach("delete", "Permanently delete waiting, dead or cancelled tasks and their data",
+                   "penstock task delete 0000000004000", "TASK", "One or more task IDs", &TaskStub::DeleteTask,
                    [](const auto& request, const auto&) { return fmt::format("task {} deleted", request.task_id()); });
 }
 

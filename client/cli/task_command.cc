@@ -66,11 +66,11 @@ absl::StatusOr<int> WaitForTasks(CommandContext& context, const Ids& ids) {
     // Nor should somebody who sits and waits have to guess how long.
     if (context.console.err_is_terminal && task.has_progress() &&
         std::exchange(percent, task.progress().percent()) != task.progress().percent()) {
-      context.Note(fmt::format("task {} runs: {}", task.task_id(), ProgressText(task.progress())));
+      context.Note(fmt::format("task {} is running: {}", task.task_id(), ProgressText(task.progress())));
     }
     if (task.state() == v1::TASK_STATE_AVAILABLE && !task.waiting_reason().empty() && task.waiting_reason() != reason) {
       reason = task.waiting_reason();
-      context.Note(fmt::format("task {} waits: {}", task.task_id(), Printable(reason)));
+      context.Note(fmt::format("task {} is waiting: {}", task.task_id(), Printable(reason)));
     }
     return absl::OkStatus();
   };
@@ -116,14 +116,15 @@ absl::StatusOr<int> PrintResult(CommandContext& context, const PartArguments& ar
                                             : GetTask(context, arguments.id, false));
   switch (task.state()) {
     case v1::TASK_STATE_COMPLETED:
-      if (task.withheld()) return absl::PermissionDeniedError("a result needs the right read-payloads");
+      if (task.withheld())
+        return absl::PermissionDeniedError("reading the result requires the read-payloads permission");
       RETURN_IF_ERROR(PrintPart(context, arguments, task, task.result(), "result", task.result_content_type()));
       return kExitOk;
     case v1::TASK_STATE_DEAD:
     case v1::TASK_STATE_CANCELLED:
       return ReportOutcome(context, task);
     default:
-      return absl::FailedPreconditionError(fmt::format("task {} is {}: it has no result yet; --wait waits for it",
+      return absl::FailedPreconditionError(fmt::format("task {} is {} and has no result yet; use --wait to wait for it",
                                                        arguments.id, StateWord(task.state())));
   }
 }
@@ -135,7 +136,7 @@ absl::StatusOr<v1::Task> GetWithPayload(CommandContext& context, const std::stri
   if (task.state() != v1::TASK_STATE_COMPLETED && task.state() != v1::TASK_STATE_CANCELLED) return task;
   if (is_input && task.input_kept()) return task;
   return absl::FailedPreconditionError(
-      fmt::format("task {} is {}: {} is no longer kept", id, StateWord(task.state()), what));
+      fmt::format("task {} is {}: {} is no longer retained", id, StateWord(task.state()), what));
 }
 
 absl::StatusOr<int> RerunTasks(CommandContext& context, const Ids& ids) {
@@ -154,10 +155,9 @@ absl::Status PrintPayload(CommandContext& context, const PartArguments& argument
 }
 
 absl::Status PrintCheckpoint(CommandContext& context, const PartArguments& arguments) {
-  ASSIGN_OR_RETURN(const v1::Task task,
-                   GetWithPayload(context, arguments.id, "what its handler saved", /*is_input=*/false));
+  ASSIGN_OR_RETURN(const v1::Task task, GetWithPayload(context, arguments.id, "its checkpoint", /*is_input=*/false));
   if (task.checkpoint().empty()) {
-    return absl::NotFoundError(fmt::format("the handler of task {} has saved nothing", arguments.id));
+    return absl::NotFoundError(fmt::format("task {} has no checkpoint", arguments.id));
   }
   return PrintPart(context, arguments, task, task.checkpoint(), "checkpoint", "");
 }
@@ -199,7 +199,7 @@ class Tail {
     context_.console.out.flush();
     request_.set_after_position(std::max(request_.after_position(), response.last_position()));
     if (response.truncated() && !std::exchange(truncated_, true)) {
-      context_.Note("-- lines are missing: the task logged more than the broker keeps (limits.log_bytes_per_task)");
+      context_.Note("-- some lines were dropped: the task's log exceeded limits.log_bytes_per_task");
     }
     return absl::OkStatus();
   }
@@ -213,82 +213,83 @@ class Tail {
 absl::StatusOr<int> TailTask(CommandContext& context, const std::string& id) { return Tail(context, id).Follow(); }
 
 void AddPartArguments(CLI::App& command, PartArguments* out) {
-  AddText(command, "TASK", &out->id, "TASK", "Its id")->required();
-  AddText(command, "--out", &out->file, "FILE", "Write it there instead of to standard output");
+  AddText(command, "TASK", &out->id, "TASK", "Task ID")->required();
+  AddText(command, "--out", &out->file, "FILE", "Write to this file instead of standard output");
 }
 
 }  // namespace
 
 void AddTaskCommands(const CommandGroup& root) {
-  const CommandGroup group =
-      root.AddGroup("task", "Tasks: see, find, cancel, retry, wait for, result, log lines, payload",
-                    "penstock task get 0000000004000\n"
-                    "penstock task list --queue mail --state running\n"
-                    "penstock task tail 0000000004000");
+  const CommandGroup group = root.AddGroup("task", "Inspect and manage tasks, and read their results and logs",
+                                           "penstock task get 0000000004000\n"
+                                           "penstock task list --queue mail --state running\n"
+                                           "penstock task tail 0000000004000");
 
   auto [get, got] =
-      group.Add("get", "A task's whole story: state, times, every attempt with its error",
+      group.Add("get", "Show a task's state, timestamps, attempts and errors",
                 "penstock task get 0000000004000\npenstock task get 0000000004000 -o json | jq .attempts", ShowTasks);
-  AddNames(get, "TASK", &got.ids, "One or more ids");
-  get.add_flag("--payload", got.payload, "With the payload and what its handler saved, as long as they are kept");
+  AddNames(get, "TASK", &got.ids, "One or more task IDs");
+  get.add_flag("--payload", got.payload, "Include the payload and checkpoint if they are still retained");
 
   AddTaskListCommand(group);
 
   auto [cancel, cancelled] = group.AddForEach(
-      "cancel", "Cancels tasks that wait, asks running ones to stop",
-      "penstock task cancel 0000000004000 --reason \"wrong address\"", "TASK", "One or more ids", &TaskStub::CancelTask,
-      [](const v1::CancelTaskRequest& request, const v1::CancelTaskResponse& response) {
+      "cancel", "Cancel waiting tasks and ask running tasks to stop",
+      "penstock task cancel 0000000004000 --reason \"wrong address\"", "TASK", "One or more task IDs",
+      &TaskStub::CancelTask, [](const v1::CancelTaskRequest& request, const v1::CancelTaskResponse& response) {
         return response.state() == v1::TASK_STATE_CANCELLED
                    ? fmt::format("task {} cancelled", request.task_id())
-                   : fmt::format("task {} is {} and was asked to stop", request.task_id(), StateWord(response.state()));
+                   : fmt::format("task {} is {}; cancellation requested", request.task_id(),
+                                 StateWord(response.state()));
       });
-  AddField(cancel, &cancelled, "--reason TEXT", "reason", "Kept with the task");
+  AddField(cancel, &cancelled, "--reason TEXT", "reason", "Record this reason on the task");
 
   group.AddForEach(
-      "retry", "Runs scheduled or retryable tasks now, redrives dead ones", "penstock task retry 0000000004000", "TASK",
-      "One or more ids", &TaskStub::RetryTask,
+      "retry", "Run scheduled or retryable tasks now, or redrive dead tasks", "penstock task retry 0000000004000",
+      "TASK", "One or more task IDs", &TaskStub::RetryTask,
       [](const auto& request, const auto&) { return fmt::format("task {} is available", request.task_id()); });
 
   auto [rerun, finished] = group.Add(
-      "rerun", "Enqueues the input of finished tasks once more and prints the new ids; see queue update --keep-input",
+      "rerun", "Enqueue new tasks with the input of finished tasks and print their IDs (see queue update --keep-input)",
       "penstock task rerun 0000000004000", RerunTasks);
-  AddNames(rerun, "TASK", &finished, "One or more ids");
+  AddNames(rerun, "TASK", &finished, "One or more task IDs");
 
   AddTaskChangeCommands(group);
 
-  auto [wait, awaited] = group.Add(
-      "wait", "Waits until tasks are finished; exit code 0: completed, 1: dead or cancelled, 5: --timeout passed",
-      "penstock task wait 0000000004000 --timeout 5m", WaitForTasks);
-  AddNames(wait, "TASK", &awaited, "One or more ids");
+  auto [wait, awaited] =
+      group.Add("wait", "Wait for tasks to finish; exit with 0 if completed, 1 if dead or cancelled, or 5 on timeout",
+                "penstock task wait 0000000004000 --timeout 5m", WaitForTasks);
+  AddNames(wait, "TASK", &awaited, "One or more task IDs");
 
   auto [result, resulted] = group.Add(
-      "result", "What a completed task's handler returned",
+      "result", "Print the result of a completed task",
       "penstock task result 0000000004000 --out report.html\npenstock task result 0000000004000 --wait", PrintResult);
   AddPartArguments(result, &resulted);
-  result.add_flag("--wait", resulted.wait, "Wait until it is finished, at most --timeout");
+  result.add_flag("--wait", resulted.wait, "Wait for the task to finish, up to --timeout");
 
   auto [link, linked] = group.AddForEach(
-      "link", "Makes links at which anybody may read tasks' results, without a token",
-      "penstock task link 0000000004000 --for 7d", "TASK", "One or more ids", &TaskStub::CreateResultLink,
+      "link", "Create expiring signed URLs for reading task results without a token",
+      "penstock task link 0000000004000 --for 7d", "TASK", "One or more task IDs", &TaskStub::CreateResultLink,
       [](const auto&, const v1::CreateResultLinkResponse& response) { return response.url(); });
-  AddField(link, &linked, "--for DURATION", "lifetime", "How long they hold, at most 30d; default 24h", 1);
+  AddField(link, &linked, "--for DURATION", "lifetime", "Expire the URLs after this long, at most 30d [24h]", 1);
 
-  auto [tail, tailed] = group.Add("tail", "Follows a task's log lines and state until it is finished",
+  auto [tail, tailed] = group.Add("tail", "Follow a task's log and state until it finishes",
                                   "penstock task tail 0000000004000", TailTask);
-  AddText(tail, "TASK", &tailed, "TASK", "Its id")->required();
+  AddText(tail, "TASK", &tailed, "TASK", "Task ID")->required();
 
-  auto [payload, payloads] = group.Add("payload", "What a task's handler gets",
+  auto [payload, payloads] = group.Add("payload", "Print a task's payload",
                                        "penstock task payload 0000000004000 --out payload.json", PrintPayload);
   AddPartArguments(payload, &payloads);
 
-  auto [checkpoint, checkpoints] = group.Add("checkpoint", "What a task's handler saved for its next attempt",
-                                             "penstock task checkpoint 0000000004000", PrintCheckpoint);
+  auto [checkpoint, checkpoints] =
+      group.Add("checkpoint", "Print the checkpoint that a task's handler saved for its next attempt",
+                "penstock task checkpoint 0000000004000", PrintCheckpoint);
   AddPartArguments(checkpoint, &checkpoints);
 
   auto [explain, explained] = root.Add(
-      "explain", "Why a task is not running: every reason, what is before it, and when it may start",
+      "explain", "Explain why a task is not running and estimate when it will start",
       "penstock explain 0000000004000\npenstock explain 0000000004000 -o json | jq .reasons[].text", ExplainTasks);
-  AddNames(explain, "TASK", &explained, "One or more ids");
+  AddNames(explain, "TASK", &explained, "One or more task IDs");
 }
 
 }  // namespace penstock::cli

@@ -30,46 +30,54 @@ struct TaskField {
   }
 };
 constexpr const char* kNewOnly = nullptr;
-constexpr const char* kRepeated = "; may be repeated";
-constexpr const char* kInPlace = ", in place of all that it has; may be repeated";
+constexpr const char* kRepeated = " (repeatable)";
+constexpr const char* kInPlace = ", replacing all existing values (repeatable)";
 
 constexpr TaskField kTaskFields[] = {
-    {"--priority NUMBER", "priority", "9 is most urgent", " [5]", "", 0, 9},
-    {"--run-timeout DURATION", "run_timeout", "Longest run of an attempt", " [the queue's, 30m]", "; 0s: the queue's"},
+    {"--priority NUMBER", "priority", "Set the priority; 9 is the most urgent", " [5]", "", 0, 9},
+    {"--run-timeout DURATION", "run_timeout", "Time out each attempt after this long", " [queue setting, 30m]",
+     "; 0s restores the queue setting"},
     {"--life-timeout DURATION", "life_timeout",
-     "Dead if not completed this long after it was first due, whatever the attempts", "", "; 0s: no limit"},
-    {"--max-attempts NUMBER", "retry_policy.max_attempts", "Runs in all", " [the queue's, 20]", "", 1, 1'000,
-     " of tasks that do not say their own"},
+     "Mark the task as dead if it has not completed this long after it first became due", "", "; 0s means no limit"},
+    {"--max-attempts NUMBER", "retry_policy.max_attempts", "Limit the total number of attempts", " [queue setting, 20]",
+     "", 1, 1'000, " for tasks that do not set their own limit"},
     {"--backoff exponential|linear|fixed", "retry_policy.backoff",
-     "How the wait grows: times the multiplier, by the initial backoff, or not", " [the queue's, exponential]"},
-    {"--initial-backoff DURATION", "retry_policy.initial_backoff", "Wait after the first failure",
-     " [the queue's, 1s]"},
-    {"--multiplier NUMBER", "retry_policy.multiplier", "Growth of the wait from attempt to attempt",
-     " [the queue's, 2]", "", 1, 100},
-    {"--max-backoff DURATION", "retry_policy.max_backoff", "Longest wait", " [the queue's, 1h]"},
-    {"--jitter NUMBER", "retry_policy.jitter", "The part of the wait that is random", " [the queue's, 1]", "", 0, 1},
-    {"--unique-key KEY", "unique_key.key", "Enqueue nothing if a task of the queue with this key exists", "", kNewOnly},
-    {"--unique-window DURATION", "unique_key.window", "For this long, instead of until that task is finished", "",
+     "Choose how the retry delay grows: by the multiplier, by the initial backoff, or not at all",
+     " [queue setting, exponential]"},
+    {"--initial-backoff DURATION", "retry_policy.initial_backoff", "Wait this long before the first retry",
+     " [queue setting, 1s]"},
+    {"--multiplier NUMBER", "retry_policy.multiplier", "Multiply the retry delay by this factor after each attempt",
+     " [queue setting, 2]", "", 1, 100},
+    {"--max-backoff DURATION", "retry_policy.max_backoff", "Cap the retry delay at this duration",
+     " [queue setting, 1h]"},
+    {"--jitter NUMBER", "retry_policy.jitter", "Randomize this fraction of the retry delay", " [queue setting, 1]", "",
+     0, 1},
+    {"--unique-key KEY", "unique_key.key", "Deduplicate: skip the enqueue if the queue has a task with this key", "",
      kNewOnly},
-    {"--unique-while-waiting", "unique_key.scope", "Until a worker gets that task", "", kNewOnly, 0,
-     v1::UNIQUE_SCOPE_WAITING},
+    {"--unique-window DURATION", "unique_key.window",
+     "Hold the unique key for this long instead of until the task finishes", "", kNewOnly},
+    {"--unique-while-waiting", "unique_key.scope", "Hold the unique key only until the task is dispatched", "",
+     kNewOnly, 0, v1::UNIQUE_SCOPE_WAITING},
     {"--on-conflict keep|replace|debounce", "unique_key.conflict",
-     "If one has the key. keep: enqueue nothing; replace: that one, if no worker has had it, becomes this one; "
-     "debounce: and runs when this one was to run",
+     "Choose what happens if the unique key is taken. keep: skip the enqueue; replace: overwrite the existing task "
+     "unless it was dispatched; debounce: overwrite it and also use the new start time",
      "", kNewOnly},
-    TaskField{"--key KEY", "key", "Tasks of the queue with this key run one at a time and in order", "", kNewOnly}
+    TaskField{"--key KEY", "key", "Run the queue's tasks with this FIFO key one at a time, in order", "", kNewOnly}
         .ShownAs("key"),
-    TaskField{"--group GROUP", "group", "Groups share the queue's worker time by their weights"}.ShownAs("group"),
-    TaskField{"--cost NUMBER", "cost", "What the task counts for in throttles", " [1]", "", 1, 1'000}.ShownAs("cost"),
-    {"--retention DURATION", "result_retention", "How long the completed task and its result are kept",
-     " [the queue's, 24h]"},
+    TaskField{"--group GROUP", "group", "Assign the task to a group (tenant); groups share worker time by weight"}
+        .ShownAs("group"),
+    TaskField{"--cost NUMBER", "cost", "Count the task as this many units in throttles", " [1]", "", 1, 1'000}.ShownAs(
+        "cost"),
+    {"--retention DURATION", "result_retention", "Keep the completed task and its result for this long",
+     " [queue setting, 24h]"},
     TaskField{"--keep-input yes|no", "keep_input",
-              "Whether the finished task can be found by its payload and tags, and run again", " [the queue's, no]"}
+              "Keep the payload and tags after the task finishes, for filters and reruns", " [queue setting, no]"}
         .ShownAs("keep"),
-    {"--header KEY=VALUE", "headers", "For the handler", kRepeated, kInPlace},
-    {"--worker-label KEY=VALUE", "worker_labels", "Only a worker with this label runs the task", kRepeated, kInPlace},
-    {"--tag TAG", "tags", "To find it by", kRepeated, kInPlace},
-    {"--content-type MIME", "content_type", "What the payload is", " [application/octet-stream]"},
+    {"--header KEY=VALUE", "headers", "Pass a header to the handler", kRepeated, kInPlace},
+    {"--worker-label KEY=VALUE", "worker_labels", "Run only on workers with this label", kRepeated, kInPlace},
+    {"--tag TAG", "tags", "Tag the task for filtering", kRepeated, kInPlace},
+    {"--content-type MIME", "content_type", "Set the payload's media type; JSON payloads are validated",
+     " [application/octet-stream]"},
 };
 
 void Add(CLI::App& command, FieldsOf of, const TaskField& field, google::protobuf::Message* message,
@@ -111,22 +119,24 @@ void ShowTaskFields(const v1::TaskSpec& spec, Facts* out) {
 void AddPayloadFields(CLI::App& command, FieldsOf of, TaskArguments* out) {
   const bool is_new = of == FieldsOf::kNewTask;
   AddField(command, &out->spec, is_new ? "PAYLOAD" : "--payload PAYLOAD", "payload",
-           is_new ? "What the handler gets; default: nothing" : "What the handler gets", 0, 0, &out->given);
-  AddText(command, "--file", &out->file, "FILE", "Take the payload from there; - is standard input");
+           is_new ? "Input for the handler [empty]" : "Replace the payload", 0, 0, &out->given);
+  AddText(command, "--file", &out->file, "FILE", "Read the payload from this file; use - for standard input");
 }
 
 void AddTimeFields(CLI::App& command, FieldsOf of, TaskArguments* out, std::optional<absl::Duration>* expire_in) {
   const auto add = [&](const TaskField& field) { Add(command, of, field, &out->spec, &out->given); };
-  add({"--delay DURATION", "delay", "Not before this long from now", "", "; 0s: now"});
-  add({"--run-at TIME", "run_time", "Not before this time, for instance 2026-11-22T15:04:05Z"});
-  add({"--expire-at TIME", "expire_time", "Dead if not begun by then"});
-  if (expire_in != nullptr) AddDuration(command, "--expire-in", expire_in, "The same, from now");
-  add({"--start-within DURATION", "start_within", "The same, from when it is first due", "", "; 0s: no limit"});
+  add({"--delay DURATION", "delay", "Delay the task by this long", "", "; 0s makes it due now"});
+  add({"--run-at TIME", "run_time", "Delay the task until this time, for example 2026-11-22T15:04:05Z"});
+  add({"--expire-at TIME", "expire_time", "Mark the task as dead if it has not started by this time"});
+  if (expire_in != nullptr)
+    AddDuration(command, "--expire-in", expire_in, "Mark the task as dead if it has not started this long from now");
+  add({"--start-within DURATION", "start_within",
+       "Mark the task as dead if it has not started this long after it first became due", "", "; 0s means no limit"});
 }
 
 absl::Status CheckStart(const TaskArguments& arguments) {
   return arguments.Has("run_time") && arguments.Has("delay")
-             ? absl::InvalidArgumentError("say --run-at or --delay, not both")
+             ? absl::InvalidArgumentError("use either --run-at or --delay, not both")
              : absl::OkStatus();
 }
 

@@ -17,7 +17,7 @@ void AddStateOption(CLI::App& command, TaskFilterOptions* out, const std::vector
   AddWords(
       command, "--state", absl::StrJoin(states, "|", AppendWord),
       [out, states](int word) { out->filter.add_states(states[static_cast<size_t>(word)]); },
-      "Only tasks in this state; several with commas, or the option several times")
+      "Filter by state (repeatable or comma-separated)")
       ->delimiter(',');
 }
 
@@ -25,17 +25,18 @@ void AddTaskFilterOptions(CLI::App& command, TaskFilterOptions* out) {
   const auto add = [&](const char* name, const char* field, const char* help) {
     AddField(command, &out->filter, name, field, help);
   };
-  add("-q,--queue QUEUE", "queue", "Only tasks of this queue");
-  add("--type TYPE", "type", "Only tasks of this type");
-  add("--tag TAG", "tag", "Only tasks with this tag (finished ones only with their input kept)");
-  add("--key KEY", "key", "Only tasks with this FIFO key");
-  add("--group GROUP", "group", "Only tasks of this group");
+  add("-q,--queue QUEUE", "queue", "Filter by queue");
+  add("--type TYPE", "type", "Filter by task type");
+  add("--tag TAG", "tag", "Filter by tag; finished tasks match only if their input was kept");
+  add("--key KEY", "key", "Filter by FIFO key");
+  add("--group GROUP", "group", "Filter by group");
   AddMoment(command, "--created-after", &out->created_after,
-            "Only tasks enqueued then or later; a time, or how long ago: 2h");
-  AddMoment(command, "--created-before", &out->created_before, "Only tasks enqueued before then");
-  add("--error TEXT", "error", "Only tasks with this text in the type or message of the last attempt's error");
+            "Match tasks enqueued at or after this time; a duration such as 2h means that long ago");
+  AddMoment(command, "--created-before", &out->created_before, "Match tasks enqueued before this time");
+  add("--error TEXT", "error", "Match tasks whose last error type or message contains this text");
   add("--where CONDITION", "where",
-      "Only tasks whose payload is JSON and fits, for instance 'payload.customer == 42' (docs/operations/bulk.md)");
+      "Match tasks whose JSON payload satisfies this condition, for example 'payload.customer == 42' "
+      "(docs/operations/bulk.md)");
 }
 
 v1::TaskFilter MakeFilter(const TaskFilterOptions& options, absl::Time now) {
@@ -57,8 +58,8 @@ std::string Describe(const v1::TaskFilter& filter) {
   add("of type", filter.type());
   add("with tag", filter.tag());
   add("with key", filter.key());
-  add("of group", filter.group());
-  add_time("created from", filter.has_start_create_time(), filter.start_create_time());
+  add("in group", filter.group());
+  add_time("created since", filter.has_start_create_time(), filter.start_create_time());
   add_time("created before", filter.has_end_create_time(), filter.end_create_time());
   add("with error", filter.error());
   add("where", filter.where());

@@ -54,7 +54,7 @@ absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) 
   const bool one_queue = !request.filter().queue().empty();
   PageOptions page = arguments.page;
   if (!one_queue && !page.page_token.empty()) {
-    return absl::InvalidArgumentError("--page-token: a token is a queue's, so --queue is needed with it");
+    return absl::InvalidArgumentError("--page-token requires --queue, because each token belongs to one queue");
   }
   ASSIGN_OR_RETURN(const std::vector<std::string> queues, QueuesOf(context, request.filter()));
   ListPrinter list(context, arguments.things);
@@ -81,9 +81,10 @@ absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) 
   }
   // A token goes on within one queue only.
   list.Finish(one_queue ? token : "");
-  if (without_input > 0) context.Note("left out: " + CountOf(without_input, "queue") + " without --keep-input");
+  if (without_input > 0) context.Note("skipped " + CountOf(without_input, "queue") + " without --keep-input");
   if (more && !one_queue)
-    context.Note("there are more " + arguments.things + ": --limit 0 shows all, --queue those of one queue");
+    context.Note("there are more " + arguments.things +
+                 "; use --limit 0 to show all, or --queue to page through one queue");
   return absl::OkStatus();
 }
 
@@ -91,7 +92,7 @@ absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) 
 
 void AddTaskListCommand(const CommandGroup& group) {
   auto [list, arguments] =
-      group.Add("list", "Tasks of a queue, or of all",
+      group.Add("list", "List tasks in one queue or in all queues",
                 "penstock task list --queue mail --state running\n"
                 "penstock task list --queue mail --state dead,retryable --error timeout --created-after 2h\n"
                 "penstock task list --queue mail --where 'payload.customer == 42 && payload.plan != \"free\"'\n"
@@ -105,7 +106,7 @@ void AddTaskListCommand(const CommandGroup& group) {
 }
 
 void AddDeadListCommand(const CommandGroup& group) {
-  auto [list, arguments] = group.Add("list", "Dead tasks of a queue, or of all",
+  auto [list, arguments] = group.Add("list", "List dead tasks in one queue or in all queues",
                                      "penstock dead list\npenstock dead list --queue mail --type mail.send", ListTasks);
   arguments.things = "dead tasks";
   arguments.filter.filter.add_states(v1::TASK_STATE_DEAD);

@@ -14,7 +14,7 @@
 namespace penstock::cli {
 namespace {
 
-constexpr int kLabelWidth = 9;
+constexpr int kLabelWidth = 10;
 
 class Story : private Facts {
  public:
@@ -27,7 +27,7 @@ class Story : private Facts {
     Add("task", Paint(task_.task_id(), Style::kBold, color_));
     Add("state", State());
     text += explained;
-    if (explained.empty()) Add("waits", Paint(Printable(task_.waiting_reason()), Style::kYellow, color_));
+    if (explained.empty()) Add("waiting", Paint(Printable(task_.waiting_reason()), Style::kYellow, color_));
     Add("queue", Printable(spec.queue()));
     Add("type", Printable(spec.type()));
     if (task_.has_priority() || spec.has_priority()) {
@@ -44,11 +44,11 @@ class Story : private Facts {
     Add("attempts", Attempts());
     Add("worker", Printable(task_.worker()));
     if (task_.has_progress()) {
-      Add("progress", fmt::format("{}, told {}", ProgressText(task_.progress()),
+      Add("progress", fmt::format("{}, reported {}", ProgressText(task_.progress()),
                                   Relative(FromProto(task_.progress().update_time()), now_)));
     }
     if (!spec.payload().empty()) Add("payload", Bytes(spec.payload(), spec.content_type(), "payload"));
-    if (!task_.checkpoint().empty()) Add("saved", Bytes(task_.checkpoint(), "", "checkpoint"));
+    if (!task_.checkpoint().empty()) Add("checkpoint", Bytes(task_.checkpoint(), "", "checkpoint"));
     if (!task_.result().empty()) Add("result", Bytes(task_.result(), task_.result_content_type(), "result"));
     Add("log", fmt::format("penstock task tail {}", task_.task_id()));
     for (const v1::Attempt& attempt : task_.attempts()) AddAttempt(attempt);
@@ -60,16 +60,16 @@ class Story : private Facts {
   std::string State() const {
     std::string state = Paint(StateWord(task_.state()), StyleOf(task_.state()), color_);
     if (task_.state() == v1::TASK_STATE_DEAD) state += fmt::format(", {}", ReasonWord(task_.dead_reason()));
-    if (task_.cancel_requested()) state += ", asked to stop";
-    if (task_.stuck()) state += ", stuck: given up, but its handler still holds a slot";
+    if (task_.cancel_requested()) state += ", cancellation requested";
+    if (task_.stuck()) state += ", stuck: the attempt was abandoned but its handler still occupies a slot";
     return state;
   }
 
   std::string UniqueKey() const {
     const v1::UniqueKey& unique = task_.spec().unique_key();
-    const std::string until = unique.scope() == v1::UNIQUE_SCOPE_WAITING ? "until a worker gets it"
+    const std::string until = unique.scope() == v1::UNIQUE_SCOPE_WAITING ? "until the task is dispatched"
                               : FromProto(unique.window()) == absl::ZeroDuration()
-                                  ? "until it is finished"
+                                  ? "until the task finishes"
                                   : "for " + penstock::FormatDuration(FromProto(unique.window()));
     return fmt::format("{}, {}", Printable(unique.key()), until);
   }
@@ -83,16 +83,17 @@ class Story : private Facts {
     add("due", waits && task_.has_run_time(), task_.run_time());
     add("expires", task_.spec().has_expire_time(), task_.spec().expire_time());
     if (task_.spec().has_start_within()) {
-      Add("expires", penstock::FormatDuration(FromProto(task_.spec().start_within())) + " after it is first due");
+      Add("expires", penstock::FormatDuration(FromProto(task_.spec().start_within())) + " after it first becomes due");
     }
     if (task_.spec().has_life_timeout()) {
-      Add("life", penstock::FormatDuration(FromProto(task_.spec().life_timeout())) + " from when it is first due");
+      Add("deadline",
+          penstock::FormatDuration(FromProto(task_.spec().life_timeout())) + " from when it first becomes due");
     }
     add("ended", task_.has_end_time(), task_.end_time());
-    add("forgotten", task_.has_forget_time(), task_.forget_time());
+    if (task_.has_forget_time()) Add("retention", "ends " + RelativeAndExact(FromProto(task_.forget_time()), now_));
     if (task_.has_run_timeout() || task_.spec().has_run_timeout()) {
       const auto& timeout = task_.has_run_timeout() ? task_.run_timeout() : task_.spec().run_timeout();
-      Add("timeout", penstock::FormatDuration(FromProto(timeout)) + " an attempt");
+      Add("timeout", penstock::FormatDuration(FromProto(timeout)) + " per attempt");
     }
   }
 
@@ -115,7 +116,7 @@ class Story : private Facts {
 
   void AddAttempt(const v1::Attempt& attempt) {
     const absl::Time start = FromProto(attempt.start_time());
-    std::string outcome = "runs";
+    std::string outcome = "running";
     Style style = Style::kPlain;
     if (attempt.has_end_time()) {
       outcome = Word(v1::AttemptOutcome_Name(attempt.outcome()), "ATTEMPT_OUTCOME_");
@@ -124,7 +125,7 @@ class Story : private Facts {
         style = Style::kRed;
     }
     const absl::Duration took = (attempt.has_end_time() ? FromProto(attempt.end_time()) : now_) - start;
-    text += fmt::format("\nattempt {}: {} {} {}, begun {}", attempt.number(), Paint(outcome, style, color_),
+    text += fmt::format("\nattempt {}: {} {} {}, started {}", attempt.number(), Paint(outcome, style, color_),
                         attempt.has_end_time() ? "after" : "for", penstock::FormatDuration(took),
                         RelativeAndExact(start, now_));
     if (!attempt.worker().empty()) text += fmt::format(" on {}", Printable(attempt.worker()));
@@ -151,7 +152,7 @@ class Story : private Facts {
 Cell NoteOf(const v1::Task& task) {
   if (task.state() == v1::TASK_STATE_DEAD) return ReasonWord(task.dead_reason());
   if (task.stuck()) return Cell("stuck", Style::kYellow);
-  if (task.cancel_requested()) return "asked to stop";
+  if (task.cancel_requested()) return "cancellation requested";
   if (!task.waiting_reason().empty()) return Cell(task.waiting_reason(), Style::kYellow);
   if (task.has_progress()) return Cell(ProgressText(task.progress()));
   return "";
@@ -203,7 +204,7 @@ std::string RenderExplanation(const CommandContext& context, const std::string& 
   facts.Add("task", Paint(id, Style::kBold, context.Color()));
   facts.Add("state", Paint(StateWord(explain.state()), StyleOf(explain.state()), context.Color()));
   if (explain.has_position() && explain.reasons_size() == 0) {
-    facts.Add("waits", "nothing keeps it: it is handed out next");
+    facts.Add("waiting", "not blocked; it will be dispatched next");
   }
   return facts.text + ExplainLines(context, explain, kLabelWidth);
 }

@@ -48,7 +48,7 @@ absl::StatusOr<v1::Task> WaitUntilFinished(CommandContext& context, const std::s
     }
     if (ElapsedNow() >= deadline) {
       return absl::DeadlineExceededError(
-          fmt::format("task {} is not finished after {}: it is {}; see penstock task get {}", id,
+          fmt::format("task {} did not finish within {} and is still {}; see penstock task get {}", id,
                       penstock::FormatDuration(context.globals.timeout.value_or(absl::ZeroDuration())), state, id));
     }
   }
