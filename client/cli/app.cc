@@ -21,38 +21,43 @@ void AddTlsOptions(CLI::App& root, Globals* out) {
   const std::optional<bool> enabled = TlsEnabledByEnvironment().value_or(std::nullopt);
   const auto variable = [&](const char* name) { return enabled.value_or(true) ? name : ""; };
   out->tls = enabled.value_or(false);
-  root.add_flag("--tls", out->tls, "Use TLS with the system roots (PENSTOCK_TLS)");
-  AddText(root, "--tls-ca", &out->tls_ca, "FILE", "Talk TLS; trust this authority (PEM)")
+  root.add_flag("--tls", out->tls, "Use TLS and trust the system's root CAs (PENSTOCK_TLS)");
+  AddText(root, "--tls-ca", &out->tls_ca, "FILE", "Use TLS and trust the CA in this PEM file")
       ->envname(variable("PENSTOCK_TLS_CA"));
-  AddText(root, "--tls-cert", &out->tls_cert, "FILE", "Show this certificate (PEM)")
+  AddText(root, "--tls-cert", &out->tls_cert, "FILE", "Present the client certificate in this PEM file")
       ->envname(variable("PENSTOCK_TLS_CERT"));
-  AddText(root, "--tls-key", &out->tls_key, "FILE", "Its key (PEM)")->envname(variable("PENSTOCK_TLS_KEY"));
-  AddText(root, "--tls-server-name", &out->tls_server_name, "NAME", "Expect NAME in the certificate")
+  AddText(root, "--tls-key", &out->tls_key, "FILE", "Read the client's private key from this PEM file")
+      ->envname(variable("PENSTOCK_TLS_KEY"));
+  AddText(root, "--tls-server-name", &out->tls_server_name, "NAME", "Verify the broker's certificate against this name")
       ->envname(variable("PENSTOCK_TLS_SERVER_NAME"));
 }
 
 void AddGlobals(CLI::App& root, Globals* out) {
-  root.add_option("-e,--endpoint,--broker", out->endpoint, "The broker's address, or a cluster's: a,b,c")
+  root.add_option("-e,--endpoint,--broker", out->endpoint,
+                  "Connect to this broker, or to a comma-separated list of a cluster's brokers")
       ->check([](const std::string& text) {
-        return text.find(':') == std::string::npos ? "write host:port, for instance 127.0.0.1:7420" : std::string();
+        return text.find(':') == std::string::npos ? "expected host:port, for example 127.0.0.1:7420" : std::string();
       })
       ->type_name("HOST:PORT")
       ->envname("PENSTOCK_ENDPOINT")
       ->default_str(out->endpoint);
   AddDuration(root, "--timeout", &out->timeout,
-              "How long a call may take. Commands that wait for tasks give up after it; without it they never do",
+              "Time out each request after this long. Commands that wait for tasks have no time limit unless you set "
+              "this option",
               absl::Milliseconds(1))
       ->envname("PENSTOCK_TIMEOUT")
       ->default_str("10s");
-  AddWord(root, "-o,--output", "table|json|jsonl|yaml|name", &out->format, "How to print")
+  AddWord(root, "-o,--output", "table|json|jsonl|yaml|name", &out->format, "Set the output format")
       ->envname("PENSTOCK_OUTPUT")
       ->default_str("table");
-  AddWord(root, "--color", "auto|always|never", &out->color, "Colours; auto: on a terminal, unless NO_COLOR is set")
+  AddWord(root, "--color", "auto|always|never", &out->color,
+          "Colorize the output; auto does so on a terminal unless NO_COLOR is set")
       ->envname("PENSTOCK_COLOR")
       ->default_str("auto");
-  root.add_flag("--no-headers", out->no_headers, "Tables without titles")->envname("PENSTOCK_NO_HEADERS");
+  root.add_flag("--no-headers", out->no_headers, "Omit table headers")->envname("PENSTOCK_NO_HEADERS");
   AddTlsOptions(root, out);
-  AddText(root, "--token-file", &out->token_file, "FILE", "Show the token in this file; or that in PENSTOCK_TOKEN")
+  AddText(root, "--token-file", &out->token_file, "FILE",
+          "Read the access token from this file instead of PENSTOCK_TOKEN")
       ->envname("PENSTOCK_TOKEN_FILE");
 }
 
@@ -81,13 +86,13 @@ void AddCommands(const CommandGroup& root) {
   AddLimitsCommand(root);
   AddBenchCommands(root);
   AddCompletionCommand(root);
-  root.Add("version", "The version of this program", "penstock version\npenstock version -o json | jq .version",
+  root.Add("version", "Print the CLI version", "penstock version\npenstock version -o json | jq .version",
            PrintVersion);
 }
 
 // Between the global options that must come together, which CLI11 would say less clearly.
 std::string WrongGlobals(const Globals& globals) {
-  if (globals.tls_cert.empty() != globals.tls_key.empty()) return "--tls-cert and --tls-key go together";
+  if (globals.tls_cert.empty() != globals.tls_key.empty()) return "--tls-cert and --tls-key must be used together";
   return std::string(TlsEnabledByEnvironment().status().message());
 }
 
@@ -140,7 +145,7 @@ int Answer(const CLI::App& root, const CLI::ParseError& error, Console& console)
     console.err << root.help();
     return kExitUsage;
   }
-  fmt::print(console.err, "penstock: {}\nHow to call it: penstock{} --help\n", WhatIsWrong(root, reached, error),
+  fmt::print(console.err, "penstock: {}\nFor usage, run: penstock{} --help\n", WhatIsWrong(root, reached, error),
              PathOf(reached));
   return kExitUsage;
 }
@@ -161,21 +166,21 @@ std::vector<std::vector<std::string>> AllCommands() {
 int RunCli(const std::vector<std::string>& arguments, Console& console) {
   CommandContext context(console);
   Action action;
-  CLI::App root("See and steer a Penstock broker: tasks, queues, workers.", "penstock");
+  CLI::App root("Inspect and manage the tasks, queues and workers of a Penstock broker.", "penstock");
   root.formatter(MakeHelpFormatter());
-  root.set_help_flag("-h,--help", "This text; of a command: penstock COMMAND --help");
-  root.set_version_flag("--version", fmt::format("penstock {}", kVersion), "The version of this program");
+  root.set_help_flag("-h,--help", "Show this help; for a command, run penstock COMMAND --help");
+  root.set_version_flag("--version", fmt::format("penstock {}", kVersion), "Print the CLI version");
   root.fallthrough();
   AddGlobals(root, &context.globals);
   root.require_subcommand(1);
   AddCommands({root, &action});
   // Last: commands would inherit it.
   root.footer(
-      "penstock status                                   is all well?\n"
-      "penstock enqueue mail mail.send '{\"to\": \"ann\"}'   hand over a task\n"
-      "penstock task get 0000000004000                   a task's whole story\n"
-      "penstock dead list                                what failed for good\n"
-      "penstock queue list -o json                       for programs");
+      "penstock status                                   # check the broker's health\n"
+      "penstock enqueue mail mail.send '{\"to\": \"ann\"}'   # enqueue a task\n"
+      "penstock task get 0000000004000                   # inspect a task\n"
+      "penstock dead list                                # list permanently failed tasks\n"
+      "penstock queue list -o json                       # print JSON for scripts");
   try {
     const std::vector<std::string> words = SplitEmptyValues(root, arguments);
     root.parse(std::vector<std::string>(words.rbegin(), words.rend()));

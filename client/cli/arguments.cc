@@ -43,10 +43,10 @@ CLI::Option* AddPairs(CLI::App& app, const std::string& name, const Sink<std::pa
       ->check([](const std::string& text) {
         if (!ToPair(text, text.find('=')).first.empty()) return std::string();
         const size_t colon = text.find(':');
-        std::string problem = "'" + text + "' is not KEY=VALUE";
+        std::string problem = "'" + text + "' is invalid; expected KEY=VALUE";
         if (colon != 0 && colon != std::string::npos && text.find('=') == std::string::npos) {
           // As HTTP has it.
-          problem += "; write " + text.substr(0, colon) + "=" +
+          problem += "; expected " + text.substr(0, colon) + "=" +
                      std::string(absl::StripAsciiWhitespace(text.substr(colon + 1)));
         }
         return problem;
@@ -63,7 +63,7 @@ int NumberOf(const std::string& word, const std::string& words) {
 
 CLI::Option* TakeWords(CLI::Option* option, const std::string& words) {
   return option->type_name(words)->check([words](const std::string& word) {
-    return NumberOf(word, words) < 0 ? "'" + word + "' is none of " + words : std::string();
+    return NumberOf(word, words) < 0 ? "'" + word + "' is invalid; expected one of " + words : std::string();
   });
 }
 
@@ -76,7 +76,7 @@ CLI::Option* AddDuration(CLI::App& app, const std::string& name, const Sink<absl
         ASSIGN_OR_RETURN(const absl::Duration value, ParseDuration(text));
         if (value >= min) return value;
         return absl::InvalidArgumentError(
-            fmt::format("must be at least {}, is {}", penstock::FormatDuration(min), text));
+            fmt::format("must be at least {}, got {}", penstock::FormatDuration(min), text));
       });
 }
 
@@ -89,15 +89,16 @@ CLI::Option* AddMoment(CLI::App& app, const std::string& name, const Sink<Moment
     if (ago.ok()) return Moment{std::nullopt, *ago};
     if (text.find('-') != std::string::npos) return time.status();
     return absl::InvalidArgumentError(
-        fmt::format("'{}' is neither a time nor how long ago; write for instance 2026-11-22T15:04:05Z or 2h", text));
+        fmt::format("invalid time '{}'; expected a timestamp such as 2026-11-22T15:04:05Z or an age such as 2h", text));
   });
 }
 
 CLI::Option* AddRate(CLI::App& app, const std::string& name, const Sink<Rate>& out, const std::string& help) {
   static constexpr uint32_t kTasksMax = 1'000'000;
   return AddParsed<Rate>(app, name, out, "TASKS/PERIOD", help, [](const std::string& text) -> absl::StatusOr<Rate> {
-    const absl::Status wrong = absl::InvalidArgumentError(
-        fmt::format("'{}' is not TASKS/PERIOD, for instance 100/s; at most {} in 1ms to 24h", text, kTasksMax));
+    const absl::Status wrong = absl::InvalidArgumentError(fmt::format(
+        "invalid rate '{}'; expected TASKS/PERIOD such as 100/s, with at most {} tasks and a period from 1ms to 24h",
+        text, kTasksMax));
     const size_t slash = text.find('/');
     if (slash == std::string::npos || slash + 1 == text.size()) return wrong;
     const auto tasks = ParseCount(std::string_view(text).substr(0, slash));
@@ -117,30 +118,31 @@ CLI::Option* AddNumber(CLI::App& app, const std::string& name, const Sink<int>& 
     if (value.ok() && *value <= static_cast<uint64_t>(max) && *value >= static_cast<uint64_t>(min)) {
       return static_cast<int>(*value);
     }
-    return absl::InvalidArgumentError(
-        fmt::format("'{}' is no number from {} {}", text, min, max == kAnyNumber ? "on" : fmt::format("to {}", max)));
+    return absl::InvalidArgumentError(fmt::format("invalid value '{}'; expected a number from {} {}", text, min,
+                                                  max == kAnyNumber ? "up" : fmt::format("to {}", max)));
   });
 }
 
 CLI::Option* AddSize(CLI::App& app, const std::string& name, const Sink<uint64_t>& out, const std::string& help,
                      uint64_t min, uint64_t max) {
-  return AddParsed<uint64_t>(app, name, out, "SIZE", help,
-                             [min, max](const std::string& text) -> absl::StatusOr<uint64_t> {
-                               ASSIGN_OR_RETURN(const uint64_t value, ParseSize(text));
-                               if (value >= min && value <= max) return value;
-                               return absl::InvalidArgumentError(
-                                   fmt::format("'{}' is not from {} to {}", text, FormatSize(min), FormatSize(max)));
-                             });
+  return AddParsed<uint64_t>(
+      app, name, out, "SIZE", help, [min, max](const std::string& text) -> absl::StatusOr<uint64_t> {
+        ASSIGN_OR_RETURN(const uint64_t value, ParseSize(text));
+        if (value >= min && value <= max) return value;
+        return absl::InvalidArgumentError(
+            fmt::format("'{}' is out of range; expected {} to {}", text, FormatSize(min), FormatSize(max)));
+      });
 }
 
 CLI::Option* AddReal(CLI::App& app, const std::string& name, const Sink<double>& out, double min, double max,
                      const std::string& help) {
-  return AddParsed<double>(
-      app, name, out, "NUMBER", help, [min, max](const std::string& text) -> absl::StatusOr<double> {
-        double value = 0;
-        if (absl::SimpleAtod(text, &value) && value >= min && value <= max) return value;
-        return absl::InvalidArgumentError(fmt::format("'{}' is no number from {} to {}", text, min, max));
-      });
+  return AddParsed<double>(app, name, out, "NUMBER", help,
+                           [min, max](const std::string& text) -> absl::StatusOr<double> {
+                             double value = 0;
+                             if (absl::SimpleAtod(text, &value) && value >= min && value <= max) return value;
+                             return absl::InvalidArgumentError(
+                                 fmt::format("invalid value '{}'; expected a number from {} to {}", text, min, max));
+                           });
 }
 
 CLI::Option* AddText(CLI::App& app, const std::string& name, const Sink<std::string>& out, const std::string& type,
@@ -263,8 +265,9 @@ CLI::Option* AddField(CLI::App& app, Message* message, const std::string& name, 
 }
 
 void AddPageOptions(CLI::App& app, PageOptions* out) {
-  AddNumber(app, "--limit", &out->limit, 0, kAnyNumber, "Print at most this many; 0: all")->default_str("100");
-  AddText(app, "--page-token", &out->page_token, "TOKEN", "Go on where an earlier list ended: its next_page_token");
+  AddNumber(app, "--limit", &out->limit, 0, kAnyNumber, "Print at most this many items; 0 prints all")
+      ->default_str("100");
+  AddText(app, "--page-token", &out->page_token, "TOKEN", "Continue from the next_page_token of an earlier listing");
 }
 
 }  // namespace penstock::cli

@@ -58,8 +58,8 @@ absl::StatusOr<v1::Backup> CreateOne(CommandContext& context, const v1::CreateBa
     const auto take = [&](const v1::CreateBackupResponse& response) {
       const v1::BackupProgress& progress = response.progress();
       if (response.has_progress()) {
-        line.Draw(fmt::format("{} copied{}", FormatSize(progress.copied_bytes()),
-                              progress.verifying() ? ", reading it again" : ""));
+        line.Draw(
+            fmt::format("{} copied{}", FormatSize(progress.copied_bytes()), progress.verifying() ? ", verifying" : ""));
       } else {
         last = response;
       }
@@ -95,7 +95,7 @@ absl::Status ListBackups(CommandContext& context, const v1::ListBackupsRequest& 
       context.Note("the list may be incomplete: " + Printable(problem));
     for (const v1::Backup& backup : response.backups()) {
       Row row = {{{.title = "ID", .right = true}, {std::to_string(backup.backup_id()), Style::kBold}},
-                 {{.title = "MADE", .right = true}, Relative(FromProto(backup.create_time()), context.Now())},
+                 {{.title = "CREATED", .right = true}, Relative(FromProto(backup.create_time()), context.Now())},
                  {{.title = "SIZE", .right = true}, FormatSize(backup.bytes())},
                  {{.title = "COMMIT", .right = true}, FormatCount(backup.commit_sequence())},
                  {{.title = "VERSION", .optional = 1}, backup.version()},
@@ -122,7 +122,7 @@ absl::Status VerifyBackup(CommandContext& context, const v1::VerifyBackupRequest
   const auto verify = [&](const v1::VerifyBackupRequest& one) {
     ASSIGN_OR_RETURN(const v1::VerifyBackupResponse response, broker->Call(&AdminStub::VerifyBackup, one, timeout));
     last = response.backup();
-    text += fmt::format("{} is whole: {} in {}\n", NameOfBackup(last), FormatSize(last.bytes()),
+    text += fmt::format("{} is intact: {} in {}\n", NameOfBackup(last), FormatSize(last.bytes()),
                         CountOf(static_cast<uint64_t>(last.files()), "file"));
     return absl::OkStatus();
   };
@@ -148,59 +148,59 @@ struct DeleteArguments {
 absl::Status DeleteBackup(CommandContext& context, const DeleteArguments& arguments) {
   const std::string id = std::to_string(arguments.request.backup_id());
   if (!arguments.request.broker().empty()) RETURN_IF_ERROR(FetchCandidates(context, arguments.request).status());
-  RETURN_IF_ERROR(context.Confirm(arguments.yes, fmt::format("This deletes backup {}.", id), id));
+  RETURN_IF_ERROR(context.Confirm(arguments.yes, fmt::format("This will delete backup {}.", id), id));
   ASSIGN_OR_RETURN(const auto response, Call(context, &AdminStub::DeleteBackup, arguments.request));
   return PrintMessage(context, response, id, [&] { return fmt::format("backup {} deleted\n", id); });
 }
 
 void AddFolder(CLI::App& command, google::protobuf::Message* request) {
-  AddField(command, request, "--folder NAME", "folder", "Which folder of the broker's option backup.dir")
+  AddField(command, request, "--folder NAME", "folder", "Use this subdirectory of the broker's backup.dir")
       ->default_str("default");
-  AddField(command, request, "--partition NUMBER", "partition", "In a cluster with partitions: whose backups", 0, 15);
+  AddField(command, request, "--partition NUMBER", "partition", "Use the backups of this partition of a cluster", 0,
+           15);
 }
 
 void AddHolder(CLI::App& command, google::protobuf::Message* request) {
-  AddField(command, request, "--on BROKER", "broker", "In a cluster: use only the backups of this broker");
+  AddField(command, request, "--on BROKER", "broker", "Use only the backups on this broker of a cluster");
 }
 
 void AddId(CLI::App& command, google::protobuf::Message* request) {
-  AddField(command, request, "ID", "backup_id", "The backup's number", 1)->required();
+  AddField(command, request, "ID", "backup_id", "Backup ID", 1)->required();
 }
 
 }  // namespace
 
 void AddBackupCommands(const CommandGroup& root) {
-  const CommandGroup group =
-      root.AddGroup("backup", "Backups of the running broker, on its machine: create, list, verify, delete",
-                    "penstock backup create --keep 7\npenstock backup list");
+  const CommandGroup group = root.AddGroup("backup", "Manage online backups on the broker's host",
+                                           "penstock backup create --keep 7\npenstock backup list");
 
-  auto [create, created] = group.Add("create", "Makes a backup while the broker works, and reads it again",
+  auto [create, created] = group.Add("create", "Create and verify a backup while the broker is running",
                                      "penstock backup create\n"
-                                     "penstock backup create --keep 7                 and delete all but the newest 7\n"
+                                     "penstock backup create --keep 7                 # keep only the newest 7\n"
                                      "penstock backup create --folder before-upgrade --label 0.2",
                                      CreateBackup);
   AddFolder(create, &created);
-  AddField(create, &created, "--label TEXT", "label", "Words that are kept with it");
-  AddField(create, &created, "--keep NUMBER", "keep", "Afterwards, delete all but the newest so many of the folder", 1,
+  AddField(create, &created, "--label TEXT", "label", "Store this label with the backup");
+  AddField(create, &created, "--keep NUMBER", "keep", "Keep only this many of the newest backups in the directory", 1,
            10'000);
 
-  auto [list, listed] = group.Add("list", "Backups, oldest first",
+  auto [list, listed] = group.Add("list", "List backups, oldest first",
                                   "penstock backup list\npenstock backup list --folder before-upgrade", ListBackups);
   AddFolder(list, &listed);
   AddHolder(list, &listed);
 
-  auto [verify, verified] = group.Add("verify", "Reads all of a backup and compares its checksums",
-                                      "penstock backup verify 12", VerifyBackup);
+  auto [verify, verified] =
+      group.Add("verify", "Read an entire backup and verify its checksums", "penstock backup verify 12", VerifyBackup);
   AddFolder(verify, &verified);
   AddHolder(verify, &verified);
   AddId(verify, &verified);
 
-  auto [remove, removed] = group.Add("delete", "Deletes a backup, and the files that no other needs",
+  auto [remove, removed] = group.Add("delete", "Delete a backup, keeping files that other backups share",
                                      "penstock backup delete 12 --yes", DeleteBackup);
   AddFolder(remove, &removed.request);
   AddHolder(remove, &removed.request);
   AddId(remove, &removed.request);
-  remove.add_flag("--yes", removed.yes, "Do not ask for the backup's number");
+  remove.add_flag("--yes", removed.yes, "Skip the confirmation prompt");
 }
 
 }  // namespace penstock::cli

@@ -84,8 +84,8 @@ absl::Status CheckEnoughAnswer(const Answers& with_data) {
   }
   if (silent.size() < copies) return absl::OkStatus();
   return absl::FailedPreconditionError(
-      fmt::format("the last commits may be only on brokers that do not answer with their data: {}. Start them; if they "
-                  "are lost for good, add --accept-loss",
+      fmt::format("the latest commits may exist only on brokers whose data is unavailable: {}. Start them, or add "
+                  "--accept-loss if they are permanently lost",
                   fmt::join(silent, ", ")));
 }
 
@@ -112,7 +112,8 @@ absl::StatusOr<const ClusterAnswer*> Named(const std::vector<ClusterAnswer>& ans
   for (const ClusterAnswer& answer : answers) {
     if (answer.cluster.seen_by() == name) return &answer;
   }
-  return absl::NotFoundError(fmt::format("--from: no broker called {} answers", name));
+  return absl::NotFoundError(
+      fmt::format("--from: no broker named {} responded; start it and add its address to --endpoint", name));
 }
 
 absl::StatusOr<Beginning> PlanOne(const std::vector<ClusterAnswer>& answers, v1::BeginClusterRequest request,
@@ -137,14 +138,14 @@ absl::StatusOr<std::vector<Beginning>> PlanBeginning(const std::vector<ClusterAn
   for (const ClusterAnswer& answer : answers) {
     if (PlacementOf(answer.cluster) == PlacementOf(first)) continue;
     return absl::FailedPreconditionError(
-        fmt::format("brokers {} and {} differ in cluster.partitions; set it alike on all", first.seen_by(),
-                    answer.cluster.seen_by()));
+        fmt::format("brokers {} and {} differ in cluster.partitions; use the same value on all brokers",
+                    first.seen_by(), answer.cluster.seen_by()));
   }
   if (only && *only >= std::max(first.partitions_size(), 1)) {
     return absl::InvalidArgumentError(fmt::format("--partition: the cluster has no partition {}", *only));
   }
   if (request.accept_loss() && !only && !first.partitions().empty()) {
-    return absl::InvalidArgumentError("--accept-loss is given for each partition by itself: add --partition");
+    return absl::InvalidArgumentError("--accept-loss applies to one partition at a time; add --partition");
   }
   std::vector<Beginning> plan;
   for (int partition = 0; partition < first.partitions_size(); ++partition) {
@@ -179,9 +180,9 @@ absl::StatusOr<const ClusterAnswer*> ChooseBeginner(const std::vector<ClusterAns
   }
   if (!lost.empty()) return lost.front();
   if (used.size() <= 1 || any->cluster.data().state() != Data::STATE_NOT_BEGUN) return any;
-  return absl::FailedPreconditionError(
-      fmt::format("brokers {} and {} both have queues. Give --endpoint the one whose data are to be the cluster's",
-                  used[0]->cluster.seen_by(), used[1]->cluster.seen_by()));
+  return absl::FailedPreconditionError(fmt::format(
+      "brokers {} and {} both have queues. Set --endpoint to the broker whose data the cluster should start with",
+      used[0]->cluster.seen_by(), used[1]->cluster.seen_by()));
 }
 
 }  // namespace penstock::cli

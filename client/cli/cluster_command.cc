@@ -44,9 +44,8 @@ absl::StatusOr<std::vector<ClusterAnswer>> AskBrokers(CommandContext& context, b
     const auto response =
         broker->Call(&ClusterStub::GetCluster, request, context.globals.timeout.value_or(kOwnViewTime));
     if (!response.ok() && !rebuilds) {
-      return absl::Status(
-          response.status().code(),
-          std::string(response.status().message()) + (endpoints.size() > 1 ? "; or leave it out of --endpoint" : ""));
+      return absl::Status(response.status().code(), std::string(response.status().message()) +
+                                                        (endpoints.size() > 1 ? "; or remove it from --endpoint" : ""));
     }
     if (!response.ok()) {
       failures.push_back(response.status());
@@ -54,7 +53,8 @@ absl::StatusOr<std::vector<ClusterAnswer>> AskBrokers(CommandContext& context, b
     }
     if (const std::string& name = response->cluster().seen_by(); !names.insert(name).second) {
       if (rebuilds) continue;  // one broker may be known by two addresses
-      return absl::FailedPreconditionError(fmt::format("two brokers are called {}; set cluster.broker_name", name));
+      return absl::FailedPreconditionError(
+          fmt::format("two brokers are named {}; give each a unique cluster.broker_name", name));
     }
     answers.push_back({endpoints[i], response->cluster()});
     for (const v1::ClusterBroker& known : response->cluster().brokers()) {
@@ -129,13 +129,13 @@ absl::Status BeginOn(CommandContext& context, const v1::BeginClusterRequest& req
     }
     if (!response.ok()) return divided ? Annotate(response.status(), what) : response.status();
     const v1::ClusterData& data = one.beginner.cluster.data();
-    text +=
-        Printable(fmt::format("{} {}: {} leads{}", what, rebuilds ? "rebuilt" : "begun", response->cluster().leader(),
-                              data.used() && data.last_sequence() > 0
-                                  ? ", with its data up to commit " + FormatCount(data.last_sequence())
-                              : divided || request.accept_loss() ? ", without data"
-                                                                 : "")) +
-        "\n";
+    text += Printable(fmt::format("{} {}: {} is the leader{}", what, rebuilds ? "rebuilt" : "bootstrapped",
+                                  response->cluster().leader(),
+                                  data.used() && data.last_sequence() > 0
+                                      ? ", with its data up to commit " + FormatCount(data.last_sequence())
+                                  : divided || request.accept_loss() ? ", without data"
+                                                                     : "")) +
+            "\n";
     auto partitions = std::move(*all.mutable_partitions());
     if (partition == 0) all = response->cluster();
     if (divided) partitions[static_cast<int>(partition)] = response->cluster();
@@ -154,11 +154,11 @@ struct BeginArguments {
 void AddPartition(CLI::App& command, BeginArguments* arguments) {
   AddNumber(
       command, "--partition", [arguments](int number) { arguments->partition = number; }, 0, 15,
-      "Only this partition; without it, all that need it");
+      "Apply only to this partition [all partitions that need it]");
 }
 
 absl::Status BeginCluster(CommandContext& context, const BeginArguments& arguments) {
-  if (arguments.accept_loss && !arguments.anew) return absl::InvalidArgumentError("--accept-loss goes with --anew");
+  if (arguments.accept_loss && !arguments.anew) return absl::InvalidArgumentError("--accept-loss requires --anew");
   v1::BeginClusterRequest request;
   if (arguments.anew) request.set_kind(v1::BeginClusterRequest::KIND_ANEW);
   request.set_accept_loss(arguments.accept_loss);
@@ -170,7 +170,7 @@ absl::Status RebuildCluster(CommandContext& context, const BeginArguments& argum
   request.set_kind(v1::BeginClusterRequest::KIND_REBUILD);
   request.set_accept_loss(arguments.accept_loss);
   if (!arguments.from.empty() && !arguments.accept_loss)
-    return absl::InvalidArgumentError("--from goes with --accept-loss");
+    return absl::InvalidArgumentError("--from requires --accept-loss");
   return BeginOn(context, request, arguments.partition, arguments.from);
 }
 
@@ -182,7 +182,7 @@ struct SalvageArguments {
 
 absl::Status SalvageCluster(CommandContext& context, const SalvageArguments& arguments) {
   if (!arguments.accept_loss) {
-    return absl::InvalidArgumentError("a salvage loses the tasks that the broker cannot read; add --accept-loss");
+    return absl::InvalidArgumentError("salvaging loses the tasks that the broker cannot read; add --accept-loss");
   }
   // As in a rebuild, some brokers are expected to be down.
   ASSIGN_OR_RETURN(const std::vector<ClusterAnswer> answers, AskBrokers(context, /*rebuilds=*/true));
@@ -194,7 +194,7 @@ absl::Status SalvageCluster(CommandContext& context, const SalvageArguments& arg
         fmt::format("no broker named {} responds; start it, and add its address to --endpoint", arguments.broker));
   }
   if (!arguments.partition && !named->cluster.partitions().empty()) {
-    return absl::InvalidArgumentError("--accept-loss is given for each partition by itself: add --partition");
+    return absl::InvalidArgumentError("--accept-loss applies to one partition at a time; add --partition");
   }
   const int partition = arguments.partition.value_or(0);
   if (partition >= std::max(named->cluster.partitions_size(), 1)) {
@@ -226,14 +226,15 @@ absl::Status CheckPartitions(CommandContext& context, const std::vector<std::str
 
 absl::Status HandOverCluster(CommandContext& context, const v1::HandOverClusterRequest& request) {
   ASSIGN_OR_RETURN(const auto response, Call(context, &ClusterStub::HandOverCluster, request));
-  return PrintMessage(context, response, response.leader(), [&] { return Printable(response.leader()) + " leads\n"; });
+  return PrintMessage(context, response, response.leader(),
+                      [&] { return Printable(response.leader()) + " is the leader\n"; });
 }
 
 absl::Status LowerCopies(CommandContext& context, const v1::LowerCopiesRequest& request) {
   ASSIGN_OR_RETURN(const auto response, Call(context, &ClusterStub::LowerCopies, request));
   return PrintMessage(context, response, std::to_string(request.copies()), [&] {
-    return fmt::format("commits count with {} {} until more brokers are level\n", request.copies(),
-                       request.copies() == 1 ? "copy" : "copies");
+    return fmt::format("commits require {} {} until more brokers are in sync\n", request.copies(),
+                       request.copies() == 1 ? "replica" : "replicas");
   });
 }
 
@@ -241,56 +242,65 @@ absl::Status LowerCopies(CommandContext& context, const v1::LowerCopiesRequest& 
 
 void AddClusterCommands(const CommandGroup& root) {
   const CommandGroup group =
-      root.AddGroup("cluster", "Several brokers: status, begin, lead, forget, copies, rebuild, and more",
+      root.AddGroup("cluster", "Manage a high-availability cluster: replication, failover and recovery",
                     "penstock cluster begin\npenstock cluster status\npenstock cluster lead b");
 
-  auto [status, shown] = group.Add("status", "Who leads, who is behind, what is missing; also while nobody leads",
-                                   "penstock cluster status", ShowCluster);
+  auto [status, shown] =
+      group.Add("status", "Show the leader, replication lag and problems, even if there is no leader",
+                "penstock cluster status", ShowCluster);
   status.add_flag_callback(
       "--own-view", [request = &shown] { request->set_own_view(true); },
-      "As the first broker that answers sees it, not the leader");
+      "Show the view of the first broker that responds instead of the leader's");
 
-  auto [begin, begun] = group.Add("begin", "Begins the cluster, once, with the data of the broker that has any",
+  auto [begin, begun] = group.Add("begin", "Bootstrap the cluster, keeping the data of the broker that has any",
                                   "penstock cluster begin\n"
-                                  "penstock cluster begin --anew --accept-loss     with a restored backup",
+                                  "penstock cluster begin --anew --accept-loss     # after restoring a backup",
                                   BeginCluster);
-  begin.add_flag("--anew", begun.anew, "Replace a cluster that nobody leads by the newest data among --endpoint");
-  begin.add_flag("--accept-loss", begun.accept_loss, "With --anew: even if acknowledged commits are missing");
+  begin.add_flag("--anew", begun.anew,
+                 "Bootstrap a leaderless cluster again from the newest data of the brokers in --endpoint");
+  begin.add_flag("--accept-loss", begun.accept_loss,
+                 "Continue even if acknowledged commits are missing (requires --anew)");
   AddPartition(begin, &begun);
 
-  auto [lead, handed] =
-      group.Add("lead", "Lets another broker lead; workers keep their tasks",
-                "penstock cluster lead b\npenstock cluster lead            any that is level", HandOverCluster);
-  AddField(lead, &handed, "BROKER", "broker", "The next leader's name");
-  AddField(lead, &handed, "--partition NUMBER", "partition", "The partition, if the cluster has several", 0, 15);
+  auto [lead, handed] = group.Add("lead", "Transfer leadership to another broker without interrupting running tasks",
+                                  "penstock cluster lead b\n"
+                                  "penstock cluster lead            # any broker that is in sync",
+                                  HandOverCluster);
+  AddField(lead, &handed, "BROKER", "broker", "Name of the new leader");
+  AddField(lead, &handed, "--partition NUMBER", "partition", "Transfer this partition, if the cluster has several", 0,
+           15);
 
-  group.AddForEach("forget", "Takes brokers that have gone for good off the list", "penstock cluster forget c",
-                   "BROKER", "Their names", &ClusterStub::ForgetBroker, [](const auto& request, const auto&) {
-                     return "broker " + Printable(request.broker()) + " forgotten";
+  group.AddForEach("forget", "Remove decommissioned brokers from the cluster", "penstock cluster forget c", "BROKER",
+                   "One or more broker names", &ClusterStub::ForgetBroker, [](const auto& request, const auto&) {
+                     return "broker " + Printable(request.broker()) + " removed";
                    });
 
-  auto [copies, lowered] =
-      group.Add("copies", "Goes on with fewer copies while brokers are away", "penstock cluster copies 1", LowerCopies);
-  AddField(copies, &lowered, "NUMBER", "copies", "Disks that a commit has to be on", 1, 9)->required();
+  auto [copies, lowered] = group.Add("copies", "Accept writes with fewer replicas while brokers are down",
+                                     "penstock cluster copies 1", LowerCopies);
+  AddField(copies, &lowered, "NUMBER", "copies", "Number of replicas that must store each commit", 1, 9)->required();
 
   auto [rebuild, rebuilt] =
-      group.Add("rebuild", "Makes the record anew that etcd has lost, from the newest log of all brokers",
+      group.Add("rebuild", "Rebuild cluster metadata from the newest broker log after etcd data loss",
                 "penstock cluster rebuild", RebuildCluster);
-  rebuild.add_flag("--accept-loss", rebuilt.accept_loss, "Even if too few brokers answer");
-  rebuild.add_option("--from", rebuilt.from, "With --accept-loss: keep this broker's commits")->type_name("BROKER");
+  rebuild.add_flag("--accept-loss", rebuilt.accept_loss, "Continue even if too few brokers respond");
+  rebuild.add_option("--from", rebuilt.from, "Keep this broker's commits (requires --accept-loss)")
+      ->type_name("BROKER");
   AddPartition(rebuild, &rebuilt);
 
-  auto [salvage, salvaged] = group.Add("salvage", "Lets a corrupt broker lead when no intact replica can come back",
-                                       "penstock cluster salvage a --accept-loss", SalvageCluster);
+  auto [salvage, salvaged] =
+      group.Add("salvage", "Let a corrupt broker become the leader when no intact replica can be recovered",
+                "penstock cluster salvage a --accept-loss", SalvageCluster);
   salvage.add_option("BROKER", salvaged.broker, "The corrupt broker's name")->type_name("BROKER")->required();
   salvage.add_flag("--accept-loss", salvaged.accept_loss, "Confirm that unreadable tasks are lost");
   AddNumber(
       salvage, "--partition", [arguments = &salvaged](int number) { arguments->partition = number; }, 0, 15,
-      "The partition, if the cluster has several");
+      "Transfer this partition, if the cluster has several");
 
-  auto [check, checked] = group.Add("check-partitions", "Checks a new value of cluster.partitions, and changes nothing",
-                                    "penstock cluster check-partitions 'mail.* sms' 'reports.*'", CheckPartitions);
-  AddNames(check, "PATTERNS", &checked, "One argument for each partition from 1 on; none for a single partition")
+  auto [check, checked] =
+      group.Add("check-partitions", "Validate a new value of cluster.partitions without applying it",
+                "penstock cluster check-partitions 'mail.* sms' 'reports.*'", CheckPartitions);
+  AddNames(check, "PATTERNS", &checked,
+           "Queue patterns, one argument per partition starting at 1; omit for a single partition")
       ->required(false);
 }
 

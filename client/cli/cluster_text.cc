@@ -17,7 +17,7 @@ namespace {
 using Broker = v1::ClusterBroker;
 
 Cell RoleCell(Broker::Role role) {
-  if (role == Broker::ROLE_UNSPECIFIED) return {"not known here", Style::kDim};
+  if (role == Broker::ROLE_UNSPECIFIED) return {"unknown", Style::kDim};
   const bool is_well = role == Broker::ROLE_LEADS || role == Broker::ROLE_FOLLOWS;
   return {Word(Broker::Role_Name(role), "ROLE_"), is_well ? Style::kPlain : Style::kYellow};
 }
@@ -35,7 +35,7 @@ std::string PartitionsLine(const v1::Cluster& cluster) {
   std::vector<std::string> leaders;
   absl::Duration etcd;
   for (const v1::Cluster& one : cluster.partitions()) {
-    leaders.push_back(IsLed(one) ? one.leader() : "nobody");
+    leaders.push_back(IsLed(one) ? one.leader() : "(none)");
     etcd = std::max(etcd, FromProto(one.etcd_latency_p99()));
   }
   return Printable(fmt::format("{}: {} partitions, led by {}; etcd p99 {}", cluster.name(), leaders.size(),
@@ -101,12 +101,12 @@ bool IsLed(const v1::Cluster& partition) {
 std::string ClusterLine(const v1::Cluster& cluster, absl::Time now) {
   if (!cluster.partitions().empty()) return PartitionsLine(cluster);
   if (!IsLed(cluster))
-    return Printable(fmt::format("{}: nobody leads, as {} sees it", cluster.name(), cluster.seen_by()));
+    return Printable(fmt::format("{}: no leader, according to {}", cluster.name(), cluster.seen_by()));
   const absl::Duration age = std::max(now - FromProto(cluster.lead_time()), absl::ZeroDuration());
-  return Printable(fmt::format(
-      "{}: {} leads{} (epoch {}), {} of {} copies, etcd p99 {}", cluster.name(), cluster.leader(),
-      cluster.has_lead_time() ? " since " + penstock::FormatDuration(age) : "", FormatCount(cluster.epoch()),
-      cluster.copies(), cluster.wanted_copies(), penstock::FormatDuration(FromProto(cluster.etcd_latency_p99()))));
+  return Printable(fmt::format("{}: leader {}{} (epoch {}), {} of {} replicas, etcd p99 {}", cluster.name(),
+                               cluster.leader(), cluster.has_lead_time() ? " for " + penstock::FormatDuration(age) : "",
+                               FormatCount(cluster.epoch()), cluster.copies(), cluster.wanted_copies(),
+                               penstock::FormatDuration(FromProto(cluster.etcd_latency_p99()))));
 }
 
 std::string ClusterTable(const v1::Cluster& cluster, const TableOptions& options) {
@@ -151,10 +151,10 @@ v1::Cluster WithLeaderProblems(v1::Cluster cluster) {
   const auto is_unreported = [](const v1::Cluster& one) {
     return !one.brokers().empty() && !IsLed(one) && one.problems().empty();
   };
-  if (cluster.partitions().empty() && is_unreported(cluster)) cluster.add_problems("nobody leads at the moment");
+  if (cluster.partitions().empty() && is_unreported(cluster)) cluster.add_problems("there is currently no leader");
   for (int number = 0; number < cluster.partitions_size(); ++number) {
     if (is_unreported(cluster.partitions(number)))
-      cluster.add_problems(fmt::format("partition {}: nobody leads at the moment", number));
+      cluster.add_problems(fmt::format("partition {}: there is currently no leader", number));
   }
   return cluster;
 }

@@ -37,12 +37,13 @@ std::string WhyNotConnected(const std::string& message) {
   if (const size_t at = message.find(kTlsProblem); at != std::string::npos) return message.substr(at);
   if (Contains(message, "DNS resolution failed")) return "no such host; check --endpoint";
   if (Contains(message, "andshake")) {
-    return "the TLS handshake failed; check --tls-ca, --tls-cert and --tls-key, and that the broker speaks TLS";
+    return "the TLS handshake failed; check --tls-ca, --tls-cert and --tls-key, and that the broker uses TLS";
   }
-  if (Contains(message, "http1.x")) return "it speaks HTTP, not gRPC; is that its HTTP port? gRPC has 7420";
+  if (Contains(message, "http1.x"))
+    return "this port serves HTTP, not gRPC; use the broker's gRPC port (7420 by default)";
   std::string cause = message.substr(message.rfind(": ") == std::string::npos ? 0 : message.rfind(": ") + 2);
   if (!cause.empty()) cause[0] = absl::ascii_tolower(static_cast<unsigned char>(cause[0]));
-  return cause + "; is penstock-broker running there? Another address: --endpoint or PENSTOCK_ENDPOINT";
+  return cause + "; check that penstock-broker is running, or set another address with --endpoint or PENSTOCK_ENDPOINT";
 }
 
 namespace {
@@ -68,13 +69,13 @@ absl::Status ExplainFailure(const Way& way, const absl::Status& plain, size_t re
                                 way.broker(), penstock::FormatDuration(timeout)));
       }
       return with(
-          fmt::format("the broker at {} did not answer within {}; what it was asked may still happen; raise --timeout",
+          fmt::format("the broker at {} did not respond within {}; the request may still take effect; raise --timeout",
                       way.broker(), penstock::FormatDuration(timeout)));
     case absl::StatusCode::kUnauthenticated:
-      return with(message + "; give yours by --token-file, PENSTOCK_TOKEN_FILE or PENSTOCK_TOKEN");
+      return with(message + "; provide a token with --token-file, PENSTOCK_TOKEN_FILE or PENSTOCK_TOKEN");
     case absl::StatusCode::kUnimplemented:
-      return with(
-          fmt::format("{} does not offer this; is it a Penstock broker of this version? ({})", way.broker(), message));
+      return with(fmt::format("{} does not support this request; check that it is an up-to-date Penstock broker ({})",
+                              way.broker(), message));
     case absl::StatusCode::kResourceExhausted:
       if (const std::string limit = LimitOf(plain); !limit.empty()) {
         // Others are a queue's own.
@@ -84,8 +85,8 @@ absl::Status ExplainFailure(const Way& way, const absl::Status& plain, size_t re
       // gRPC refuses it before the broker sees it. What is too large was in the arguments.
       if (const uint64_t limit = MessageLimit(message, request_bytes); limit > 0) {
         return absl::InvalidArgumentError(
-            fmt::format("the request has {}, more than the broker takes in one message: {} (limit limits.message; see "
-                        "penstock limits)",
+            fmt::format("the request is {}, which exceeds the broker's maximum message size of {} (limit "
+                        "limits.message; see penstock limits)",
                         FormatSize(request_bytes), FormatSize(limit)));
       }
       return plain;
@@ -153,7 +154,7 @@ absl::Status Connection::Ask(size_t request_bytes, absl::Duration timeout,
     MonitoredContext context(attempt->monitor());
     context.set_deadline(GrpcDeadline(deadline - ElapsedNow()));
     const absl::Status status =
-        timed_out ? absl::UnavailableError("connecting timed out") : CallStatus(rpc(*attempt.way, &context));
+        timed_out ? absl::UnavailableError("the connection timed out") : CallStatus(rpc(*attempt.way, &context));
     if (status.ok()) {
       route_->OnResponse(attempt, context);
       has_succeeded_ = true;

@@ -75,14 +75,15 @@ absl::Status CommandContext::Confirm(bool yes, std::string_view what, std::strin
   Note(what);
   if (yes) return absl::OkStatus();
   if (!console.in_is_terminal || !console.err_is_terminal) {
-    return absl::InvalidArgumentError("nothing was done: say --yes to do it");
+    return absl::InvalidArgumentError("nothing was changed; add --yes to confirm");
   }
-  fmt::print(console.err, "Type {} to do it: ", name);
+  fmt::print(console.err, "Type {} to confirm: ", name);
   console.err.flush();
   constexpr size_t kTypedMax = 4 << 10;
   LineReader lines(console.in, kTypedMax);
   ASSIGN_OR_RETURN(const std::optional<std::string_view> typed, lines.Next());
-  if (typed != name) return absl::CancelledError(fmt::format("nothing was done: that is not {}", name));
+  if (typed != name)
+    return absl::CancelledError(fmt::format("nothing was changed: the confirmation did not match {}", name));
   return absl::OkStatus();
 }
 

@@ -68,7 +68,7 @@ absl::StatusOr<int> EnqueueOne(CommandContext& context, const EnqueueArguments& 
   ASSIGN_OR_RETURN(const v1::EnqueueResponse response, Call(context, &TaskStub::Enqueue, request));
   const std::string& id = response.result().task_id();
   if (response.result().replaced()) {
-    context.Note(fmt::format("task {} has the same unique key, and is now what this one was to be", id));
+    context.Note(fmt::format("task {} has the same unique key and was replaced", id));
   } else if (response.result().duplicate()) {
     context.Note(fmt::format("nothing was enqueued: task {} has the same unique key", id));
   }
@@ -83,23 +83,26 @@ absl::StatusOr<int> EnqueueOne(CommandContext& context, const EnqueueArguments& 
 absl::Status Check(const EnqueueArguments& arguments) {
   const bool expires = arguments.spec.has_expire_time();
   if (arguments.Has("payload") + !arguments.file.empty() + arguments.stdin_lines > 1) {
-    return absl::InvalidArgumentError("say one of PAYLOAD, --file and --stdin-lines");
+    return absl::InvalidArgumentError("use only one of PAYLOAD, --file and --stdin-lines");
   }
   if (arguments.all_or_none && !arguments.stdin_lines) {
-    return absl::InvalidArgumentError("--all-or-none goes with --stdin-lines");
+    return absl::InvalidArgumentError("--all-or-none requires --stdin-lines");
   }
   if (arguments.stdin_lines && (arguments.wait || arguments.Has("unique_key.key"))) {
-    return absl::InvalidArgumentError("--wait and --unique-key are for one task, --stdin-lines for many");
+    return absl::InvalidArgumentError(
+        "--wait and --unique-key apply to a single task and cannot be used with --stdin-lines");
   }
   if (arguments.stdin_lines && !arguments.all_or_none && !arguments.request_id.empty()) {
-    return absl::InvalidArgumentError("--request-id is for one call: with --stdin-lines it needs --all-or-none");
+    return absl::InvalidArgumentError("--request-id with --stdin-lines requires --all-or-none");
   }
-  if (expires && arguments.expire_in) return absl::InvalidArgumentError("say --expire-at or --expire-in, not both");
+  if (expires && arguments.expire_in)
+    return absl::InvalidArgumentError("use either --expire-at or --expire-in, not both");
   if (arguments.expire_in && arguments.Has("delay") && *arguments.expire_in <= FromProto(arguments.spec.delay())) {
-    return absl::InvalidArgumentError("--expire-in must be more than --delay: the task could only die");
+    return absl::InvalidArgumentError(
+        "--expire-in must be longer than --delay, or the task would expire before it is due");
   }
   if (arguments.spec.has_start_within() && (expires || arguments.expire_in)) {
-    return absl::InvalidArgumentError("say --start-within or when it expires, not both");
+    return absl::InvalidArgumentError("--start-within cannot be used with --expire-at or --expire-in");
   }
   return CheckStart(arguments);
 }
@@ -115,24 +118,24 @@ absl::StatusOr<int> Enqueue(CommandContext& context, const EnqueueArguments& arg
 }  // namespace
 
 void AddEnqueueCommand(const CommandGroup& root) {
-  auto [command, arguments] = root.Add(
-      "enqueue", "Hands over a task and prints its id, or one for each line of standard input and prints how many",
-      "penstock enqueue mail mail.send '{\"to\": \"ann\"}' --content-type application/json\n"
-      "penstock enqueue reports report.generate --file request.bin --wait > report.html\n"
-      "penstock enqueue mail mail.send hello --delay 10m --max-attempts 5 --unique-key ann-hello\n"
-      "penstock enqueue thumbs thumb.make --stdin-lines < paths.txt\n"
-      "penstock enqueue orders order.ship --stdin-lines --all-or-none < orders.jsonl",
-      Enqueue);
-  AddField(command, &arguments.spec, "QUEUE", "queue", "The queue; it appears on first use")->required();
-  AddField(command, &arguments.spec, "TYPE", "type", "Names the handler")->required();
+  auto [command, arguments] =
+      root.Add("enqueue", "Enqueue a task and print its ID, or enqueue one task per line of standard input",
+               "penstock enqueue mail mail.send '{\"to\": \"ann\"}' --content-type application/json\n"
+               "penstock enqueue reports report.generate --file request.bin --wait > report.html\n"
+               "penstock enqueue mail mail.send hello --delay 10m --max-attempts 5 --unique-key ann-hello\n"
+               "penstock enqueue thumbs thumb.make --stdin-lines < paths.txt\n"
+               "penstock enqueue orders order.ship --stdin-lines --all-or-none < orders.jsonl",
+               Enqueue);
+  AddField(command, &arguments.spec, "QUEUE", "queue", "Queue name; the queue is created on first use")->required();
+  AddField(command, &arguments.spec, "TYPE", "type", "Task type, which selects the handler")->required();
   AddPayloadFields(command, FieldsOf::kNewTask, &arguments);
   command.add_flag("--stdin-lines", arguments.stdin_lines,
-                   "A task for each line of standard input that is not empty, the line its payload");
+                   "Enqueue each non-empty line of standard input as the payload of a task");
   command.add_flag("--all-or-none", arguments.all_or_none,
-                   "With --stdin-lines: all tasks in one call, which is refused as a whole; at most 10,000");
-  command.add_flag("--wait", arguments.wait, "Wait until it is finished, at most --timeout, and print its result");
+                   "Enqueue up to 10,000 lines as one atomic batch (requires --stdin-lines)");
+  command.add_flag("--wait", arguments.wait, "Wait for the task to finish, up to --timeout, and print its result");
   AddText(command, "--request-id", &arguments.request_id, "ID",
-          "Makes repeating this command safe: the same id gives the same task for 10 min");
+          "Set an idempotency key: retrying with the same ID within 10 minutes returns the same task");
   AddTimeFields(command, FieldsOf::kNewTask, &arguments, &arguments.expire_in);
   AddTaskFields(command, FieldsOf::kNewTask, &arguments);
 }

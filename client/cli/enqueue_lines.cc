@@ -187,15 +187,15 @@ class LineEnqueuer {
 
   void Summarize() {
     if (refused_ > kRefusedShown) {
-      context_.Note(fmt::format("penstock: {} more lines are refused", FormatCount(refused_ - kRefusedShown)));
+      context_.Note(fmt::format("penstock: {} more lines were rejected", FormatCount(refused_ - kRefusedShown)));
     }
     if (lost_ > 0) {
-      context_.Error(Annotate(Explain(failure_), fmt::format("line {} and what follows it", first_lost_)));
+      context_.Error(Annotate(Explain(failure_), fmt::format("line {} and later lines", first_lost_)));
     }
     if (!input_.ok()) context_.Error(input_);
     std::string text = fmt::format("enqueued {} in {}, {}/s", CountOf(enqueued_ - duplicates_, "task"),
                                    penstock::FormatDuration(Elapsed()), FormatRate(RateOf(enqueued_)));
-    if (duplicates_ > 0) text += fmt::format("; {} were there already", FormatCount(duplicates_));
+    if (duplicates_ > 0) text += fmt::format("; {} already existed", FormatCount(duplicates_));
     if (failed() > 0) text += fmt::format("; {} failed", FormatCount(failed()));
     if (stopped_early_) text += fmt::format("; stopped after line {}", FormatCount(payloads_.line()));
     context_.Note(text);
@@ -250,7 +250,7 @@ absl::StatusOr<int> EnqueueLinesAtOnce(CommandContext& context, const NewTask& m
     bytes += (*payload)->size();
     if (lines.size() == kTasksAtOnce || bytes > kBytesAtOnce) {
       return absl::InvalidArgumentError(
-          fmt::format("--all-or-none takes at most {} lines of {} together, and there are more; nothing was enqueued",
+          fmt::format("the input exceeds the --all-or-none limit of {} lines or {} in total; nothing was enqueued",
                       FormatCount(kTasksAtOnce), FormatSize(kBytesAtOnce)));
     }
     lines.push_back(payloads.line());
@@ -270,7 +270,7 @@ absl::StatusOr<int> EnqueueLinesAtOnce(CommandContext& context, const NewTask& m
     for (const v1::EnqueueResult& result : response.results()) list.Add(result, {});
     list.Finish();
   }
-  context.Note(fmt::format("enqueued {} at once", CountOf(lines.size(), "task")));
+  context.Note(fmt::format("enqueued {} atomically", CountOf(lines.size(), "task")));
   return kExitOk;
 }
 

@@ -24,11 +24,11 @@ std::string Rounded(absl::Duration duration) {
   return penstock::FormatDuration(absl::Milliseconds(std::round(millis / unit) * unit));
 }
 
-// "12 of its queue", "about 12 of its queue (3 to 40)", "none".
+// "12 in its queue", "about 12 in its queue (3 to 40)", "none".
 std::string PositionText(const v1::QueuePosition& position) {
   if (position.high() == 0) return "none";
-  if (position.low() == position.high()) return fmt::format("{} of its queue", FormatCount(position.expected()));
-  return fmt::format("about {} of its queue ({} to {})", FormatCount(position.expected()), FormatCount(position.low()),
+  if (position.low() == position.high()) return fmt::format("{} in its queue", FormatCount(position.expected()));
+  return fmt::format("about {} in its queue ({} to {})", FormatCount(position.expected()), FormatCount(position.low()),
                      FormatCount(position.high()));
 }
 
@@ -37,20 +37,20 @@ std::string PositionText(const v1::QueuePosition& position) {
 std::string EstimateText(const v1::TimeEstimate& estimate) {
   const absl::Duration low = FromProto(estimate.low());
   const absl::Duration high = FromProto(estimate.high());
-  if (high < absl::Milliseconds(1)) return "at once";
+  if (high < absl::Milliseconds(1)) return "immediately";
   if (Rounded(low) == Rounded(high)) return Rounded(high);
   return fmt::format("about {} ({} to {})", Rounded(FromProto(estimate.expected())), Rounded(low), Rounded(high));
 }
 
 std::string EndText(const v1::QueuePause& pause, absl::Time now) {
-  if (!pause.has_end_time()) return "until it is resumed";
+  if (!pause.has_end_time()) return "until resumed";
   const absl::Duration left = std::max(FromProto(pause.end_time()) - now, absl::ZeroDuration());
   return "for another " + penstock::FormatDuration(left);
 }
 
 std::string ExplainLines(const CommandContext& context, const v1::ExplainTaskResponse& explain, int width) {
   Facts facts(width);
-  std::string label = "waits";
+  std::string label = "waiting";
   for (const v1::WaitReason& reason : explain.reasons()) {
     // The position says it with more care.
     if (reason.code() == v1::WaitReason::CODE_TURN) continue;
@@ -62,8 +62,8 @@ std::string ExplainLines(const CommandContext& context, const v1::ExplainTaskRes
     }
   }
   if (!explain.has_position()) return facts.text;
-  facts.Add("before", PositionText(explain.position()));
-  facts.Add("starts", explain.has_starts_in() ? EstimateText(explain.starts_in()) : "nobody can tell");
+  facts.Add("ahead", PositionText(explain.position()));
+  facts.Add("starts", explain.has_starts_in() ? EstimateText(explain.starts_in()) : "unknown");
   return facts.text;
 }
 

@@ -22,15 +22,15 @@ ExitCode ExitCodeOf(const absl::Status& status);
 
 // The table that `penstock --help` shows.
 inline constexpr char kExitCodeHelp[] =
-    "  0  ok\n"
-    "  1  failed, or a limit is reached; status: the broker has problems, or tasks wait that no\n"
-    "     connected worker handles; wait: the task is dead or cancelled\n"
-    "  2  wrong usage, or a value that the broker refuses\n"
+    "  0  success\n"
+    "  1  failure, or a limit was reached. For status: the broker has problems, or waiting tasks\n"
+    "     have no worker. For wait: the task is dead or cancelled\n"
+    "  2  invalid usage or argument\n"
     "  3  not found\n"
-    "  4  not allowed\n"
-    "  5  no broker, or no answer in time\n"
-    "  6  the state of the task or queue does not allow it, or it exists already\n"
-    "  7  some succeeded, some failed\n";
+    "  4  not authenticated, or permission denied\n"
+    "  5  broker unavailable, or timeout\n"
+    "  6  conflict: the task or queue is in the wrong state, or already exists\n"
+    "  7  partial success\n";
 
 }  // namespace penstock::cli
 

@@ -71,16 +71,16 @@ class HelpFormatter : public CLI::FormatterBase {
     std::string options;
     for (const CLI::Option* option : OptionsOf(*app, false)) options += Entry(NamesAndType(*option), TextOf(*option));
     if (!options.empty())
-      help += (is_root ? "\nOptions of every command (and what sets them for all):\n" : "\nOptions:\n") + options;
+      help += (is_root ? "\nGlobal options (environment variables in parentheses):\n" : "\nOptions:\n") + options;
     if (is_root) {
       help +=
-          "\nJSON and YAML have the fields of the API (penstock/v1/*.proto) under their names there, all of them:\n"
-          "64-bit numbers and durations as text, times as RFC 3339, bytes in base64. Lists are\n"
-          "{\"items\": [...], \"next_page_token\": \"...\"}.\n"
-          "\nExit codes:\n";
+          "\nJSON and YAML output contains every field of the API (penstock/v1/*.proto) under its proto name.\n"
+          "64-bit integers and durations are strings, timestamps use RFC 3339, and bytes use Base64.\n"
+          "Lists have the form {\"items\": [...], \"next_page_token\": \"...\"}.\n\n"
+          "Exit codes:\n";
       help += kExitCodeHelp;
     } else {
-      help += "\nOptions of every command: penstock --help\n";
+      help += "\nFor global options, run: penstock --help\n";
     }
     return help;
   }

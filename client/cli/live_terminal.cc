@@ -43,7 +43,7 @@ absl::StatusOr<std::unique_ptr<LiveTerminal>> LiveTerminal::Take() {
   termios before;
   if (isatty(STDIN_FILENO) != 1 || isatty(STDOUT_FILENO) != 1 || tcgetattr(STDIN_FILENO, &before) != 0) {
     return absl::InvalidArgumentError(
-        "this needs a terminal; without one: penstock status, or again and again: penstock status --watch");
+        "this command requires a terminal; use penstock status or penstock status --watch instead");
   }
   const sigset_t signals = HandledSignals();
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);

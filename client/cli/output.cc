@@ -199,8 +199,8 @@ void ListPrinter::Finish(std::string_view next_page_token) {
   out.flush();
   const bool token_printed = context_.globals.format == Format::kJson || context_.globals.format == Format::kYaml;
   if (!next_page_token.empty() && !token_printed) {
-    context_.Note(
-        fmt::format("there are more {}: --page-token {} goes on, --limit 0 shows all", things_, next_page_token));
+    context_.Note(fmt::format("there are more {}; use --page-token {} for the next page, or --limit 0 to show all",
+                              things_, next_page_token));
   }
 }
 
@@ -215,13 +215,13 @@ absl::Status PrintBytes(CommandContext& context, std::string_view bytes, std::st
     out.write(bytes.data(), static_cast<std::streamsize>(bytes.size()));
     out.close();
     if (!out) return absl::UnknownError(fmt::format("cannot write {}: {}", file, std::strerror(errno)));
-    context.Note(fmt::format("{} of {} in {}", FormatSize(bytes.size()), what, file));
+    context.Note(fmt::format("wrote the {1} ({0}) to {2}", FormatSize(bytes.size()), what, file));
     return absl::OkStatus();
   }
   if (context.console.out_is_terminal && !IsText(bytes)) {
-    return absl::InvalidArgumentError(
-        fmt::format("the {} ({} of {}) is no text for a terminal: use --out FILE", what, FormatSize(bytes.size()),
-                    content_type.empty() ? "application/octet-stream" : Printable(content_type)));
+    return absl::InvalidArgumentError(fmt::format(
+        "the {} ({} of {}) is binary and cannot be shown on a terminal; use --out FILE", what, FormatSize(bytes.size()),
+        content_type.empty() ? "application/octet-stream" : Printable(content_type)));
   }
   context.console.out << bytes;
   if (context.console.out_is_terminal && !bytes.empty() && !bytes.ends_with('\n')) context.console.out << "\n";

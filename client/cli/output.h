@@ -21,7 +21,7 @@ class Message;
 namespace penstock::cli {
 
 // What -o name says of an object without a name.
-inline constexpr char kHasNoName[] = "this has no name: use another --output than name";
+inline constexpr char kHasNoName[] = "this command does not support --output name; choose another format";
 
 // Prints one message. `table` makes the text for people; `name` is what -o name prints, InvalidArgument if it is empty.
 absl::Status PrintMessage(CommandContext& context, const google::protobuf::Message& message, std::string_view name,

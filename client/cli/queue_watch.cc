@@ -33,7 +33,8 @@ class QueueWatch {
       if (ElapsedNow() >= deadline) return kExitOk;
       // A broker that never answered may be somewhere else; one that has gone away comes back.
       if (!heard_ || ExitCodeOf(status) != kExitUnavailable) return status.ok() ? absl::StatusOr<int>(kExitOk) : status;
-      if (!std::exchange(away_, true)) context_.Note("-- the broker is away; what finishes meanwhile is not told");
+      if (!std::exchange(away_, true))
+        context_.Note("-- disconnected from the broker; tasks that finish in the meantime will not be shown");
       absl::SleepFor(kPause);
     }
   }
@@ -41,13 +42,14 @@ class QueueWatch {
  private:
   void Take(const v1::SubscribeTasksResponse& response) {
     heard_ = true;
-    if (std::exchange(away_, false)) context_.Note("-- the broker is back");
+    if (std::exchange(away_, false)) context_.Note("-- reconnected to the broker");
     for (const v1::TaskEvent& event : response.events()) {
       PrintEvent(context_, event, event.task_id(), [&] { return Line(event); });
     }
     context_.console.out.flush();
     if (response.missed() > 0) {
-      context_.Note(fmt::format("-- {} more finished while this was too slow", FormatCount(response.missed())));
+      context_.Note(fmt::format("-- {} more finished but were not shown because the output could not keep up",
+                                FormatCount(response.missed())));
     }
   }
 
@@ -73,15 +75,15 @@ absl::StatusOr<int> WatchQueue(CommandContext& context, const v1::SubscribeTasks
 
 void AddQueueWatchCommand(const CommandGroup& group) {
   auto [watch, watched] =
-      group.Add("watch", "Tells of tasks as they finish, from now on; until --timeout or Ctrl-C",
+      group.Add("watch", "Print tasks as they finish, until --timeout or Ctrl-C",
                 "penstock queue watch mail\npenstock queue watch mail --state dead -o jsonl", WatchQueue);
-  AddField(watch, &watched, "QUEUE", "queue", "Its name")->required();
-  AddField(watch, &watched, "--type TYPE", "type", "Only tasks of this type");
+  AddField(watch, &watched, "QUEUE", "queue", "Queue name")->required();
+  AddField(watch, &watched, "--type TYPE", "type", "Filter by task type");
   const auto add_state = [request = &watched](int word) {
     constexpr v1::TaskState kEnds[] = {v1::TASK_STATE_COMPLETED, v1::TASK_STATE_CANCELLED, v1::TASK_STATE_DEAD};
     request->add_states(kEnds[word]);
   };
-  AddWord(watch, "--state", "completed|cancelled|dead", add_state, "Only tasks that finish so");
+  AddWord(watch, "--state", "completed|cancelled|dead", add_state, "Filter by final state");
 }
 
 }  // namespace penstock::cli

@@ -29,22 +29,22 @@ std::string LocalTime(const v1::ScheduleTimes& times, const google::protobuf::Ti
 std::string CatchUpText(v1::CatchUp catch_up) {
   switch (catch_up) {
     case v1::CATCH_UP_NONE:
-      return "none: ticks that the broker is away for are missed";
+      return "none: runs missed during downtime are skipped";
     case v1::CATCH_UP_ALL:
-      return "all: ticks that the broker is away for are made up for, each with a task";
+      return "all: every run missed during downtime is enqueued";
     default:
-      return "one: of the ticks that the broker is away for the last is made up for";
+      return "one: only the latest run missed during downtime is enqueued";
   }
 }
 
 std::string OverlapText(v1::Overlap overlap) {
   switch (overlap) {
     case v1::OVERLAP_SKIP:
-      return "skip: no task while the last one is not finished";
+      return "skip: a run is skipped if the previous task has not finished";
     case v1::OVERLAP_CANCEL_PREVIOUS:
-      return "cancel: the last task is cancelled if it is not finished";
+      return "cancel: the previous task is cancelled if it has not finished";
     default:
-      return "allow: tasks do not wait for each other";
+      return "allow: runs may overlap";
   }
 }
 
@@ -67,7 +67,7 @@ std::string RenderSchedule(const CommandContext& context, const v1::Schedule& sc
                            fmt::format(" ({})", Relative(FromProto(schedule.error_time()), now)));
   }
   facts.Add("note", Printable(schedule.note()));
-  facts.Add("times", Printable(TimesText(times)));
+  facts.Add("timing", Printable(TimesText(times)));
   if (times.has_start_time()) facts.Add("start", LocalTime(times, times.start_time()));
   if (times.has_end_time()) facts.Add("end", LocalTime(times, times.end_time()));
   for (int i = 0; i < schedule.next_times_size(); ++i) {
@@ -81,26 +81,27 @@ std::string RenderSchedule(const CommandContext& context, const v1::Schedule& sc
   facts.Add("task", fmt::format("queue {}, type {}, payload {}", schedule.task().queue(), schedule.task().type(),
                                 FormatSize(schedule.task().payload().size())));
   if (schedule.has_start_within()) {
-    facts.Add("within", penstock::FormatDuration(FromProto(schedule.start_within())) + ", or it dies");
+    facts.Add("must start",
+              "within " + penstock::FormatDuration(FromProto(schedule.start_within())) + ", or the task expires");
   }
   facts.Add("catch-up", CatchUpText(schedule.catch_up()));
   facts.Add("overlap", OverlapText(schedule.overlap()));
-  facts.Add("ticks", fmt::format("{} made, {} skipped, {} missed, {} failed", FormatCount(schedule.fired_total()),
-                                 FormatCount(schedule.skipped_total()), FormatCount(schedule.missed_total()),
-                                 FormatCount(schedule.failed_total())));
+  facts.Add("runs", fmt::format("{} enqueued, {} skipped, {} missed, {} failed", FormatCount(schedule.fired_total()),
+                                FormatCount(schedule.skipped_total()), FormatCount(schedule.missed_total()),
+                                FormatCount(schedule.failed_total())));
   facts.Add("created", RelativeAndExact(FromProto(schedule.create_time()), now));
-  facts.Add("changed", RelativeAndExact(FromProto(schedule.update_time()), now));
+  facts.Add("updated", RelativeAndExact(FromProto(schedule.update_time()), now));
   return facts.text;
 }
 
 Row ScheduleRow(const v1::Schedule& schedule, absl::Time now) {
   return {{{.title = "NAME", .shrink_to = 12}, {schedule.name(), Style::kBold}},
-          {{.title = "TIMES", .shrink_to = 16}, TimesText(schedule.times())},
+          {{.title = "TIMING", .shrink_to = 16}, TimesText(schedule.times())},
           {{.title = "NEXT"}, schedule.next_times().empty() ? "-" : Relative(FromProto(schedule.next_times(0)), now)},
           {{.title = "LAST", .optional = 1}, Relative(FromProto(schedule.last_tick_time()), now)},
           {{.title = "LAST TASK", .optional = 2}, schedule.last_task_id().empty() ? "-" : schedule.last_task_id()},
           {{.title = "TYPE", .shrink_to = 10, .optional = 3}, schedule.task().type()},
-          {{.title = "MADE", .right = true}, FormatCount(schedule.fired_total())},
+          {{.title = "ENQUEUED", .right = true}, FormatCount(schedule.fired_total())},
           {{.title = "SKIPPED", .right = true, .optional = 1}, FormatCount(schedule.skipped_total())},
           {{.title = "MISSED", .right = true, .optional = 1}, FormatCount(schedule.missed_total())},
           {{.title = "FAILED", .right = true},
@@ -125,18 +126,20 @@ struct TimesArguments {
 
 void AddTimesFields(CLI::App& command, TimesArguments* out) {
   AddText(command, "--cron", &out->cron, "CRON",
-          "Five fields, \"minute hour day-of-month month day-of-week\", or six, with the second first; or @daily and "
-          "the like");
+          "Run on this cron expression: \"minute hour day-of-month month day-of-week\" with an optional leading "
+          "seconds field, or a macro such as @daily");
   AddField(command, &out->others, "--zone ZONE", "time_zone",
-           "The time zone of --cron, for instance Europe/Berlin [UTC]");
-  AddField(command, &out->others, "--every DURATION", "interval", "A tick every so often, instead of --cron", 1);
-  AddField(command, &out->others, "--start TIME", "start_time", "No tick before it, for instance 2026-11-22T15:04:05Z");
-  AddField(command, &out->others, "--end TIME", "end_time", "No tick after it");
+           "Evaluate --cron in this time zone, for example Europe/Berlin [UTC]");
+  AddField(command, &out->others, "--every DURATION", "interval", "Run at this fixed interval instead of using --cron",
+           1);
+  AddField(command, &out->others, "--start TIME", "start_time",
+           "Do not run before this time, for example 2026-11-22T15:04:05Z");
+  AddField(command, &out->others, "--end TIME", "end_time", "Do not run after this time");
 }
 
 absl::Status Fill(const TimesArguments& arguments, v1::ScheduleTimes* out) {
   if (arguments.cron.empty() == !arguments.others.has_interval()) {
-    return absl::InvalidArgumentError("say when: --cron or --every, and not both");
+    return absl::InvalidArgumentError("specify exactly one of --cron and --every");
   }
   *out = arguments.others;
   if (!arguments.cron.empty()) out->set_cron(arguments.cron);
@@ -146,7 +149,7 @@ absl::Status Fill(const TimesArguments& arguments, v1::ScheduleTimes* out) {
 // What people who know another cron may not expect.
 void SaySteps(CommandContext& context, const std::string& cron) {
   const std::string steps = StepsOf(cron);
-  if (!steps.empty()) context.Note(fmt::format("{}, as in Quartz; Vixie's cron passes over such a step", steps));
+  if (!steps.empty()) context.Note(fmt::format("{}, as in Quartz; Vixie cron ignores such a step", steps));
 }
 
 struct ScheduleArguments : TaskArguments {
@@ -157,14 +160,13 @@ struct ScheduleArguments : TaskArguments {
 // `message`: a Schedule, or a request to change one.
 void AddPolicyFields(CLI::App& command, google::protobuf::Message* message) {
   AddField(command, message, "--start-within DURATION", "start_within",
-           "A task that was not begun this long after it was made dies; 0: it waits");
+           "Mark a task as dead if it has not started this long after it was enqueued; 0 means no limit");
   AddField(command, message, "--catch-up none|one|all", "catch_up",
-           "Which of the ticks that came while the broker was away are made up for; one is the last of them, and the "
-           "default");
+           "Choose which runs missed during downtime are enqueued: none, the latest one, or all [one]");
   AddField(command, message, "--overlap allow|skip|cancel", "overlap",
-           "A tick while the last task is not finished: a task of its own (the default), none, or the last task is "
-           "cancelled");
-  AddField(command, message, "--note TEXT", "note", "For people");
+           "Choose what happens if the previous task has not finished: allow both, skip this run, or cancel the "
+           "previous task [allow]");
+  AddField(command, message, "--note TEXT", "note", "Attach a description");
 }
 
 absl::Status CreateSchedule(CommandContext& context, const ScheduleArguments& arguments) {
@@ -173,7 +175,7 @@ absl::Status CreateSchedule(CommandContext& context, const ScheduleArguments& ar
   schedule = arguments.schedule;
   RETURN_IF_ERROR(Fill(arguments.times, schedule.mutable_times()));
   if (!arguments.spec.payload().empty() && !arguments.file.empty()) {
-    return absl::InvalidArgumentError("say PAYLOAD or --file, not both");
+    return absl::InvalidArgumentError("use either PAYLOAD or --file, not both");
   }
   NewTask task = ToNewTask(arguments.spec);
   RETURN_IF_ERROR(ReadPayload(context, arguments.file, &task.payload));
@@ -193,8 +195,10 @@ struct ScheduleUpdate : TaskArguments {
 absl::Status Change(const ScheduleUpdate& arguments, v1::ScheduleTimes* times) {
   const std::string& cron = arguments.times.cron;
   const v1::ScheduleTimes& given = arguments.times.others;
-  if (!cron.empty() && given.has_interval()) return absl::InvalidArgumentError("say --cron or --every, not both");
-  if (given.has_end_time() && arguments.no_end) return absl::InvalidArgumentError("say --end or --no-end, not both");
+  if (!cron.empty() && given.has_interval())
+    return absl::InvalidArgumentError("use either --cron or --every, not both");
+  if (given.has_end_time() && arguments.no_end)
+    return absl::InvalidArgumentError("use either --end or --no-end, not both");
   if (given.has_interval()) {
     *times->mutable_interval() = given.interval();
     times->clear_time_zone();
@@ -209,7 +213,7 @@ absl::Status Change(const ScheduleUpdate& arguments, v1::ScheduleTimes* times) {
 
 absl::Status Change(CommandContext& context, const ScheduleUpdate& arguments, v1::TaskSpec* task) {
   if (arguments.Has("payload") && !arguments.file.empty()) {
-    return absl::InvalidArgumentError("say --payload or --file, not both");
+    return absl::InvalidArgumentError("use either --payload or --file, not both");
   }
   const v1::TaskSpec& spec = arguments.spec;
   if (spec.ByteSizeLong() == 0 && arguments.given.paths().empty() && arguments.file.empty()) return absl::OkStatus();
@@ -242,7 +246,7 @@ absl::Status UpdateSchedule(CommandContext& context, const ScheduleUpdate& argum
   v1::UpdateScheduleRequest nothing;
   nothing.set_name(name);
   if (MessageDifferencer::Equals(request, nothing)) {
-    return absl::InvalidArgumentError("nothing to change: say what, for instance --cron '0 3 * * *'");
+    return absl::InvalidArgumentError("nothing to update; specify a setting, for example --cron '0 3 * * *'");
   }
   ASSIGN_OR_RETURN(const auto response, Call(context, &ScheduleStub::UpdateSchedule, request));
   SaySteps(context, arguments.times.cron);
@@ -272,66 +276,70 @@ absl::Status PreviewSchedule(CommandContext& context, const PreviewArguments& ar
 
 void AddScheduleCommands(const CommandGroup& root) {
   const CommandGroup group =
-      root.AddGroup("schedule", "Schedules: create, see, change, pause, resume, run now, delete, preview",
+      root.AddGroup("schedule", "Manage cron and interval schedules for periodic tasks",
                     "penstock schedule list\npenstock schedule get nightly\n"
                     "penstock schedule preview --cron '0 9 * * MON-FRI' --zone America/New_York");
-  group.AddList("Schedules in the order of their names", "penstock schedule list\npenstock schedule list -o json",
-                "schedules", &ScheduleStub::ListSchedules, &v1::ListSchedulesResponse::schedules, ScheduleRow);
+  group.AddList("List schedules by name", "penstock schedule list\npenstock schedule list -o json", "schedules",
+                &ScheduleStub::ListSchedules, &v1::ListSchedulesResponse::schedules, ScheduleRow);
 
-  auto [get, name] = group.Add("get", "One schedule: its times, next ticks, counts and policies",
+  auto [get, name] = group.Add("get", "Show a schedule's timing, next runs, counts and policies",
                                "penstock schedule get nightly", GetSchedule);
   get.alias("show");
-  AddText(get, "SCHEDULE", &name, "SCHEDULE", "Its name")->required();
+  AddText(get, "SCHEDULE", &name, "SCHEDULE", "Schedule name")->required();
 
   auto [create, created] =
-      group.Add("create", "Makes a schedule, whose ticks the broker enqueues as tasks",
+      group.Add("create", "Create a schedule that enqueues a task periodically",
                 "penstock schedule create nightly reports report.generate '{\"title\": \"night\"}' "
                 "--cron '30 2 * * *' --zone Europe/Berlin\n"
                 "penstock schedule create poll mail imap.poll --every 10s --overlap skip",
                 CreateSchedule);
-  AddField(create, &created.schedule, "SCHEDULE", "name", "Its name")->required();
-  AddField(create, &created.spec, "QUEUE", "queue", "The queue of its tasks")->required();
-  AddField(create, &created.spec, "TYPE", "type", "Names the handler")->required();
+  AddField(create, &created.schedule, "SCHEDULE", "name", "Schedule name")->required();
+  AddField(create, &created.spec, "QUEUE", "queue", "Queue for the schedule's tasks")->required();
+  AddField(create, &created.spec, "TYPE", "type", "Task type, which selects the handler")->required();
   AddPayloadFields(create, FieldsOf::kNewTask, &created);
   AddTimesFields(create, &created.times);
   AddPolicyFields(create, &created.schedule);
-  AddField(create, &created.schedule, "--paused", "paused", "It begins paused");
+  AddField(create, &created.schedule, "--paused", "paused", "Create the schedule in the paused state");
   AddTaskFields(create, FieldsOf::kNewTask, &created);
 
   auto [update, updated] =
-      group.Add("update", "Changes what is given, and nothing else. With other times it begins anew",
+      group.Add("update", "Update the specified settings; changing the timing restarts the schedule",
                 "penstock schedule update nightly --cron '0 4 * * *'\n"
                 "penstock schedule update nightly --overlap skip --priority 7",
                 UpdateSchedule);
-  AddField(update, &updated.request, "SCHEDULE", "name", "Its name")->required();
+  AddField(update, &updated.request, "SCHEDULE", "name", "Schedule name")->required();
   AddTimesFields(update, &updated.times);
-  update.add_flag("--no-end", updated.no_end, "It has ticks for ever");
+  update.add_flag("--no-end", updated.no_end, "Remove the end time");
   AddPolicyFields(update, &updated.request);
-  AddField(update, &updated.spec, "--queue QUEUE", "queue", "The queue of its tasks");
-  AddField(update, &updated.spec, "--type TYPE", "type", "Names the handler");
+  AddField(update, &updated.spec, "--queue QUEUE", "queue", "Queue for the schedule's tasks");
+  AddField(update, &updated.spec, "--type TYPE", "type", "Task type, which selects the handler");
   AddPayloadFields(update, FieldsOf::kTask, &updated);
   AddTaskFields(update, FieldsOf::kNewTask, &updated);
 
   const auto add_steering = [&](const std::string& verb, const std::string& help, auto method, auto say) {
-    group.AddForEach(verb, help, fmt::format("penstock schedule {} nightly", verb), "SCHEDULE", "One or more schedules",
-                     method, say);
+    group.AddForEach(verb, help, fmt::format("penstock schedule {} nightly", verb), "SCHEDULE",
+                     "One or more schedule names", method, say);
   };
   const auto said = [](const char* done) {
     return [done](const auto& request, const auto&) { return fmt::format("schedule {} {}", request.name(), done); };
   };
-  add_steering("pause", "No tick makes a task until it is resumed", &ScheduleStub::PauseSchedule, said("paused"));
-  add_steering("resume", "Goes on with the first tick from now on", &ScheduleStub::ResumeSchedule, said("resumed"));
-  add_steering("run", "Makes a task at once and prints its id; the next tick stays", &ScheduleStub::RunScheduleNow,
+  add_steering("pause", "Stop enqueueing tasks until the schedule is resumed", &ScheduleStub::PauseSchedule,
+               said("paused"));
+  add_steering("resume", "Resume a schedule from its next run time", &ScheduleStub::ResumeSchedule, said("resumed"));
+  add_steering("run", "Enqueue a task now and print its ID, without affecting the next run",
+               &ScheduleStub::RunScheduleNow,
                [](const auto&, const v1::RunScheduleNowResponse& response) { return response.task_id(); });
-  add_steering("delete", "Forgets a schedule; tasks that it made stay", &ScheduleStub::DeleteSchedule, said("deleted"));
+  add_steering("delete", "Delete a schedule, keeping the tasks it has enqueued", &ScheduleStub::DeleteSchedule,
+               said("deleted"));
 
-  auto [preview, previewed] = group.Add("preview", "The next ticks that a schedule with these times would have",
+  auto [preview, previewed] = group.Add("preview", "Preview the next run times of a cron expression or interval",
                                         "penstock schedule preview --cron '30 2 * * *' --zone Europe/Berlin\n"
                                         "penstock schedule preview --every 90m --count 3",
                                         PreviewSchedule);
   AddTimesFields(preview, &previewed.times);
-  AddField(preview, &previewed.request, "--count NUMBER", "count", "How many", 1, 100)->default_str("10");
-  AddField(preview, &previewed.request, "--after TIME", "after_time", "After this time, instead of now");
+  AddField(preview, &previewed.request, "--count NUMBER", "count", "Show this many run times", 1, 100)
+      ->default_str("10");
+  AddField(preview, &previewed.request, "--after TIME", "after_time", "Start after this time instead of now");
 }
 
 }  // namespace penstock::cli

@@ -52,7 +52,7 @@ absl::Status ShowLimits(CommandContext& context, const v1::GetLimitsRequest& req
     list.Add(limit, {{{.title = "OPTION"}, limit.option()},
                      {{.title = "VALUE"}, {limit.value(), changed ? Style::kBold : Style::kPlain}},
                      {{.title = "DEFAULT"}, {limit.default_value(), Style::kDim}},
-                     {{.title = "WHAT FOR", .shrink_to = 20}, limit.description()}});
+                     {{.title = "DESCRIPTION", .shrink_to = 20}, limit.description()}});
   }
   list.Finish();
   return absl::OkStatus();
@@ -61,19 +61,19 @@ absl::Status ShowLimits(CommandContext& context, const v1::GetLimitsRequest& req
 }  // namespace
 
 void AddStatusCommand(const CommandGroup& root) {
-  auto [status, arguments] = root.Add("status", "Is all well? The broker, its queues and workers on one screen",
+  auto [status, arguments] = root.Add("status", "Show the health of the broker, its queues and its workers",
                                       "penstock status\n"
-                                      "penstock status --watch          again every 2 s\n"
+                                      "penstock status --watch          # refresh every 2 seconds\n"
                                       "penstock status -o json | jq .totals",
                                       RunStatus);
-  AddDuration(status, "--watch", &arguments.watch, "Show it again and again, every 2 s or as said",
+  AddDuration(status, "--watch", &arguments.watch, "Refresh every 2 seconds, or at the given interval",
               absl::Milliseconds(10))
       ->expected(0, 1)
       ->default_str("2s");
   arguments.request.set_max_queues(20);
   arguments.request.set_max_workers(20);
   AddField(status, &arguments.request, "--max-queues NUMBER", "max_queues",
-           "Show at most this many queues, those with the oldest waiting tasks", 1, 1'000)
+           "Show at most this many queues, starting with the longest-waiting", 1, 1'000)
       ->default_str("20");
   AddField(status, &arguments.request, "--max-workers NUMBER", "max_workers", "Show at most this many workers", 1,
            1'000)
@@ -81,7 +81,7 @@ void AddStatusCommand(const CommandGroup& root) {
 }
 
 void AddLimitsCommand(const CommandGroup& root) {
-  root.Add("limits", "The limits in force at the broker, and what each is for", "penstock limits", ShowLimits);
+  root.Add("limits", "Show the broker's limits and their descriptions", "penstock limits", ShowLimits);
 }
 
 }  // namespace penstock::cli

@@ -28,7 +28,7 @@ Row StatusRow(const v1::Queue& queue) {
   const v1::QueueStats& stats = queue.stats();
   const std::string flags = FlagsOf(queue);
   Cell note(flags, Style::kYellow);
-  if (flags.empty() && stats.has_drained_in()) note = {"drained in " + EstimateText(stats.drained_in()), Style::kDim};
+  if (flags.empty() && stats.has_drained_in()) note = {"empty in " + EstimateText(stats.drained_in()), Style::kDim};
   const std::string oldest = penstock::FormatDuration(FromProto(stats.oldest_age()));
   return {{{.title = "NAME", .shrink_to = 12},
            {queue.name(), stats.unhandled_types_size() > 0 ? Style::kYellow : Style::kBold}},
@@ -57,7 +57,7 @@ Row StatusRow(const v1::Worker& worker) {
   return {{{.title = "NAME", .shrink_to = 12}, {worker.name(), Style::kBold}},
           {{.title = "ID"}, worker.worker_id()},
           {{.title = "SLOTS", .right = true}, fmt::format("{}/{}", worker.started() + stuck, worker.concurrency())},
-          {{.title = "HEARD", .right = true},
+          {{.title = "LAST SEEN", .right = true},
            {penstock::FormatDuration(silence) + " ago", silence > kQuiet ? Style::kYellow : Style::kPlain}},
           {{.title = "HOST:PID", .shrink_to = 10, .optional = 1}, fmt::format("{}:{}", worker.host(), worker.pid())},
           {{.title = "QUEUES", .shrink_to = 10}, absl::StrJoin(worker.queues(), ",")},
@@ -152,7 +152,7 @@ class Screen {
   void AddWarnings() {
     for (const std::string& problem : status_.broker().problems()) Warn(Printable(problem), Style::kRed);
     if (status_.broker().enqueues_refused() && status_.broker().problems_size() == 0) {
-      Warn("enqueues are refused: the disk is below its watermark", Style::kRed);
+      Warn("enqueues are rejected: free disk space is below the watermark", Style::kRed);
     }
     for (const std::string& notice : status_.broker().notices()) Warn(Printable(notice), Style::kYellow);
     for (const v1::Queue* queue : queues_) {
@@ -169,8 +169,8 @@ class Screen {
     }
     for (const v1::Worker& worker : status_.workers()) {
       if (worker.stuck_task_ids_size() == 0) continue;
-      Warn(fmt::format("worker {}: handlers ignore their timeout and hold slots: {}", Printable(worker.name()),
-                       absl::StrJoin(worker.stuck_task_ids(), ", ")),
+      Warn(fmt::format("worker {}: handlers have exceeded their timeout and still occupy slots: {}",
+                       Printable(worker.name()), absl::StrJoin(worker.stuck_task_ids(), ", ")),
            Style::kYellow);
     }
   }
@@ -189,25 +189,25 @@ class Screen {
     }
     Line(fmt::format("  data     {} in {}", FormatSize(broker.data_bytes()),
                      broker.data_dir().empty() ? "memory" : Printable(broker.data_dir())));
-    Line(fmt::format("  memory   {}, of it {} of commands waiting", FormatSize(broker.memory_bytes()),
+    Line(fmt::format("  memory   {}, including {} of pending commands", FormatSize(broker.memory_bytes()),
                      FormatSize(broker.mailbox_bytes())));
-    Line(fmt::format("  commits  {} with {} fsyncs, the last ones {} (median) and {} (p99)",
+    Line(fmt::format("  commits  {} with {} fsyncs, recent latency {} (median) and {} (p99)",
                      FormatCount(broker.commit_count()), FormatCount(broker.sync_count()),
                      penstock::FormatDuration(FromProto(broker.commit_latency_p50())),
                      penstock::FormatDuration(FromProto(broker.commit_latency_p99()))));
     if (!broker.web_url().empty()) Line("  web      " + Printable(broker.web_url()));
     if (broker.throttles_waiting() > 0) {
-      Line(fmt::format("  held     tasks wait for {}: penstock throttle list",
+      Line(fmt::format("  throttle tasks are waiting for {}: penstock throttle list",
                        CountOf(broker.throttles_waiting(), "throttle")));
     }
     if (broker.cooled_waiting() > 0) {
-      Line(fmt::format("  cooled   {} with tasks that wait, left alone for a while since a handler asked for it",
+      Line(fmt::format("  cooldown {} with waiting tasks, paused at a handler's request",
                        broker.cooled_waiting() == 1
                            ? "1 queue, type, group or key"
                            : FormatCount(broker.cooled_waiting()) + " queues, types, groups or keys"));
     }
     if (broker.bulk_jobs_running() > 0) {
-      Line(fmt::format("  bulk     {} under way: penstock bulk list", CountOf(broker.bulk_jobs_running(), "job")));
+      Line(fmt::format("  bulk     {} running: penstock bulk list", CountOf(broker.bulk_jobs_running(), "job")));
     }
   }
 
@@ -235,9 +235,7 @@ class Screen {
     Line("");
     Line(Painted("QUEUES", Style::kBold) + Totals());
     if (status_.queue_count() == 0) {
-      Line(
-          "  none yet: a queue appears when the first task is enqueued, for instance: penstock enqueue mail mail.send "
-          "hello");
+      Line("  none yet; enqueue a task to create one: penstock enqueue mail mail.send hello");
       return;
     }
     Table table;
@@ -262,7 +260,7 @@ class Screen {
                      FormatCount(static_cast<uint64_t>(status_.worker_count())),
                      all && slots > 0 ? fmt::format(": {} of {} slots in use", used, slots) : ""));
     if (status_.worker_count() == 0) {
-      Line("  none: nothing runs until one connects, for instance: penstock-worker --config worker.yaml");
+      Line("  none connected; start one to process tasks: penstock-worker --config worker.yaml");
       return;
     }
     Table table;
@@ -300,7 +298,7 @@ std::string FlagsOf(const v1::Queue& queue) {
   if (queue.paused()) flags.push_back("paused");
   for (const v1::QueuePause& pause : queue.pauses()) {
     const bool whole = pause.part_case() == v1::QueuePause::PART_NOT_SET;
-    std::string flag = fmt::format("{}{}", whole ? "" : "partly ", pause.cooled() ? "cooled" : "paused");
+    std::string flag = fmt::format("{}{}", whole ? "" : "partly ", pause.cooled() ? "in cooldown" : "paused");
     if (std::find(flags.begin(), flags.end(), flag) == flags.end()) flags.push_back(std::move(flag));
   }
   if (queue.draining()) flags.push_back("draining");

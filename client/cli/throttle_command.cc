@@ -43,7 +43,7 @@ Row MeterRow(const v1::Throttle& throttle, const v1::ThrottleMeter& meter, absl:
           {{.title = "AVAILABLE", .right = true}, throttle.has_rate() ? std::to_string(meter.available()) : "-"},
           {{.title = "WAITING", .right = true}, FormatCount(meter.waiting())},
           {{.title = "STATE"}, {state, state == "open" ? Style::kPlain : Style::kYellow}},
-          {{.title = "OPENS"}, Relative(FromProto(meter.open_time()), now)}};
+          {{.title = "NEXT START"}, Relative(FromProto(meter.open_time()), now)}};
 }
 
 std::string RenderThrottle(const CommandContext& context, const v1::Throttle& throttle) {
@@ -58,13 +58,13 @@ std::string RenderThrottle(const CommandContext& context, const v1::Throttle& th
   facts.Add("per", PerText(throttle.per()));
   if (throttle.has_max_running()) {
     facts.Add("max running",
-              fmt::format("{}, {} run", FormatCount(throttle.max_running()), FormatCount(throttle.running())));
+              fmt::format("{}, {} running", FormatCount(throttle.max_running()), FormatCount(throttle.running())));
   }
   if (throttle.has_rate()) {
-    facts.Add("rate", fmt::format("{}, {} at once", RateText(throttle.rate()), FormatCount(throttle.rate().burst())));
+    facts.Add("rate", fmt::format("{}, burst {}", RateText(throttle.rate()), FormatCount(throttle.rate().burst())));
   }
   facts.Add("created", RelativeAndExact(FromProto(throttle.create_time()), now));
-  facts.Add("changed", RelativeAndExact(FromProto(throttle.update_time()), now));
+  facts.Add("updated", RelativeAndExact(FromProto(throttle.update_time()), now));
   if (throttle.meters().empty()) return facts.text;
   Table table;
   for (const v1::ThrottleMeter& meter : throttle.meters()) table.Add(MeterRow(throttle, meter, now));
@@ -77,7 +77,7 @@ Row ThrottleRow(const v1::Throttle& throttle, absl::Time) {
   return {{{.title = "NAME", .shrink_to = 12}, {throttle.name(), Style::kBold}},
           {{.title = "QUEUES", .shrink_to = 10, .optional = 2}, NamesText(throttle.queues())},
           {{.title = "TYPES", .shrink_to = 10, .optional = 1}, NamesText(throttle.types())},
-          {{.title = "OF", .shrink_to = 12}, OfText(throttle)},
+          {{.title = "GROUPS/KEYS", .shrink_to = 12}, OfText(throttle)},
           {{.title = "PER"}, PerText(throttle.per())},
           {{.title = "MAX", .right = true}, caps ? FormatCount(throttle.max_running()) : "-"},
           {{.title = "RUNNING", .right = true}, caps ? FormatCount(throttle.running()) : "-"},
@@ -98,7 +98,7 @@ absl::Status GetThrottle(CommandContext& context, const v1::GetThrottleRequest& 
 }
 
 absl::Status CheckRate(const v1::ThrottleRate& rate) {
-  return rate.burst() > 0 && rate.tasks() == 0 ? absl::InvalidArgumentError("--burst goes with --rate")
+  return rate.burst() > 0 && rate.tasks() == 0 ? absl::InvalidArgumentError("--burst requires --rate")
                                                : absl::OkStatus();
 }
 
@@ -110,14 +110,15 @@ absl::Status CreateThrottle(CommandContext& context, const v1::CreateThrottleReq
 
 absl::Status UpdateThrottle(CommandContext& context, const v1::UpdateThrottleRequest& request) {
   if (request.no_max_running() && request.has_max_running()) {
-    return absl::InvalidArgumentError("say --max-running or --no-max-running, not both");
+    return absl::InvalidArgumentError("use either --max-running or --no-max-running, not both");
   }
-  if (request.no_rate() && request.has_rate()) return absl::InvalidArgumentError("say --rate or --no-rate, not both");
+  if (request.no_rate() && request.has_rate())
+    return absl::InvalidArgumentError("use either --rate or --no-rate, not both");
   RETURN_IF_ERROR(CheckRate(request.rate()));
   v1::UpdateThrottleRequest nothing;
   nothing.set_name(request.name());
   if (request.SerializeAsString() == nothing.SerializeAsString()) {
-    return absl::InvalidArgumentError("nothing to change: say what, for instance --max-running 5");
+    return absl::InvalidArgumentError("nothing to update; specify a setting, for example --max-running 5");
   }
   ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::UpdateThrottle, request));
   return PrintThrottle(context, response.throttle());
@@ -126,66 +127,69 @@ absl::Status UpdateThrottle(CommandContext& context, const v1::UpdateThrottleReq
 // What create and update have in common: fields of a Throttle, or of a request to change one.
 template <class Message>
 void AddThrottleFields(CLI::App& command, Message* out) {
-  AddField(command, out, "THROTTLE", "name", "Its name")->required();
-  AddField(command, out, "--queue QUEUE", "queues", "Count tasks of this queue; may be repeated [all queues]");
-  AddField(command, out, "--type TYPE", "types", "Count tasks of this type; may be repeated [all types]");
+  AddField(command, out, "THROTTLE", "name", "Throttle name")->required();
+  AddField(command, out, "--queue QUEUE", "queues", "Apply to tasks in this queue (repeatable) [all queues]");
+  AddField(command, out, "--type TYPE", "types", "Apply to tasks of this type (repeatable) [all types]");
   AddField(command, out, "--group GROUP", "groups",
-           "Count tasks of this group, one customer, say; may be repeated [all groups]");
-  AddField(command, out, "--key KEY", "keys", "Count tasks of this FIFO key; may be repeated [all keys]");
+           "Apply to tasks in this group, such as one tenant (repeatable) [all groups]");
+  AddField(command, out, "--key KEY", "keys", "Apply to tasks with this FIFO key (repeatable) [all keys]");
   AddField(command, out, "--per all|queue|type|group|key", "per",
-           "What is counted apart, each with a meter of its own; default: all together");
+           "Enforce the limit on all tasks together, or separately per queue, type, group or key [all]");
   const auto set_rate = [out](const Rate& rate) {
     out->mutable_rate()->set_tasks(rate.tasks);
     SetProto(rate.period, out->mutable_rate()->mutable_period());
   };
-  AddRate(command, "--rate", set_rate, "So many start in a time, for instance 100/s or 5/10m");
-  AddField(command, out, "--burst NUMBER", "rate.burst", "So many start at once after a rest [as many as --rate]", 1,
-           kUnitsMax);
-  AddField(command, out, "--note TEXT", "note", "For people");
+  AddRate(command, "--rate", set_rate, "Limit the rate at which tasks start, for example 100/s or 5/10m");
+  AddField(command, out, "--burst NUMBER", "rate.burst",
+           "Let this many tasks start at once after an idle period [the count in --rate]", 1, kUnitsMax);
+  AddField(command, out, "--note TEXT", "note", "Attach a description");
 }
 
 }  // namespace
 
 void AddThrottleCommands(const CommandGroup& root) {
-  const CommandGroup group = root.AddGroup(
-      "throttle", "Throttles: how many tasks run at once and start in a time. Create, see, change, delete",
-      "penstock throttle create mail-api --type mail.send --max-running 10 --rate 100/s\n"
-      "penstock throttle create tenants --queue reports --per group --max-running 2\n"
-      "penstock throttle create acme --queue reports --group acme --rate 5/s\n"
-      "penstock throttle list\npenstock throttle get mail-api");
-  group.AddList("Throttles in the order of their names", "penstock throttle list\npenstock throttle list -o json",
-                "throttles", &ThrottleStub::ListThrottles, &v1::ListThrottlesResponse::throttles, ThrottleRow);
+  const CommandGroup group =
+      root.AddGroup("throttle", "Manage rate limits and concurrency limits (throttles)",
+                    "penstock throttle create mail-api --type mail.send --max-running 10 --rate 100/s\n"
+                    "penstock throttle create tenants --queue reports --per group --max-running 2\n"
+                    "penstock throttle create acme --queue reports --group acme --rate 5/s\n"
+                    "penstock throttle list\npenstock throttle get mail-api");
+  group.AddList("List throttles by name", "penstock throttle list\npenstock throttle list -o json", "throttles",
+                &ThrottleStub::ListThrottles, &v1::ListThrottlesResponse::throttles, ThrottleRow);
 
-  auto [get, got] = group.Add("get", "One throttle and its meters: what runs, what is left, when it opens",
+  auto [get, got] = group.Add("get", "Show a throttle's limits, current usage and remaining capacity",
                               "penstock throttle get mail-api", GetThrottle);
   get.alias("show");
-  AddField(get, &got, "THROTTLE", "name", "Its name")->required();
+  AddField(get, &got, "THROTTLE", "name", "Throttle name")->required();
 
   auto [create, created] =
-      group.Add("create", "Makes a throttle, which holds at once",
+      group.Add("create", "Create a throttle, effective immediately",
                 "penstock throttle create mail-api --type mail.send --max-running 10 --rate 100/s\n"
                 "penstock throttle create polite --per key --rate 1/10s\n"
                 "penstock throttle create acme --queue mail --group acme --rate 5/s",
                 CreateThrottle);
   AddThrottleFields(create, created.mutable_throttle());
-  AddField(create, &created, "--max-running NUMBER", "throttle.max_running", "So many run at once [no cap]", 1,
-           kUnitsMax);
+  AddField(create, &created, "--max-running NUMBER", "throttle.max_running",
+           "Limit the number of concurrently running tasks [no limit]", 1, kUnitsMax);
 
-  auto [update, updated] = group.Add("update", "Changes what is given, at once, also for what waits already",
-                                     "penstock throttle update mail-api --max-running 20\n"
-                                     "penstock throttle update mail-api --no-rate",
-                                     UpdateThrottle);
+  auto [update, updated] =
+      group.Add("update", "Update a throttle immediately, including for tasks that are already waiting",
+                "penstock throttle update mail-api --max-running 20\n"
+                "penstock throttle update mail-api --no-rate",
+                UpdateThrottle);
   AddThrottleFields(update, &updated);
-  AddField(update, &updated, "--max-running NUMBER", "max_running", "So many run at once", 1, kUnitsMax);
-  AddField(update, &updated, "--no-max-running", "no_max_running", "As many as there are");
-  AddField(update, &updated, "--no-rate", "no_rate", "No rate any more");
-  AddField(update, &updated, "--all-queues", "all_queues", "Count tasks of all queues again");
-  AddField(update, &updated, "--all-types", "all_types", "Count tasks of all types again");
-  AddField(update, &updated, "--all-groups", "all_groups", "Count tasks of all groups again, and of none");
-  AddField(update, &updated, "--all-keys", "all_keys", "Count tasks of all FIFO keys again, and without one");
+  AddField(update, &updated, "--max-running NUMBER", "max_running", "Limit the number of concurrently running tasks", 1,
+           kUnitsMax);
+  AddField(update, &updated, "--no-max-running", "no_max_running", "Remove the concurrency limit");
+  AddField(update, &updated, "--no-rate", "no_rate", "Remove the rate limit");
+  AddField(update, &updated, "--all-queues", "all_queues", "Remove the queue filter");
+  AddField(update, &updated, "--all-types", "all_types", "Remove the task type filter");
+  AddField(update, &updated, "--all-groups", "all_groups", "Remove the group filter");
+  AddField(update, &updated, "--all-keys", "all_keys", "Remove the FIFO key filter");
 
-  group.AddForEach("delete", "Forgets a throttle; what it held back may run", "penstock throttle delete mail-api",
-                   "THROTTLE", "One or more throttles", &ThrottleStub::DeleteThrottle,
+  group.AddForEach("delete", "Delete a throttle and release the tasks it was holding back",
+                   "penstock throttle delete mail-api", "THROTTLE", "One or more throttle names",
+                   &ThrottleStub::DeleteThrottle,
                    [](const auto& request, const auto&) { return fmt::format("throttle {} deleted", request.name()); });
 }
 

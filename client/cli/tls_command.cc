@@ -64,7 +64,7 @@ absl::StatusOr<Identity> Issue(const std::string& name, Extensions extensions, c
   if (ok && X509_sign(certificate, signer.key.get(), EVP_sha256()) > 0) return made;
   const char* const reason = ERR_reason_error_string(ERR_get_error());
   return absl::InvalidArgumentError(
-      fmt::format("no certificate can be made for {}: {}", name, reason == nullptr ? "OpenSSL failed" : reason));
+      fmt::format("cannot create a certificate for {}: {}", name, reason == nullptr ? "OpenSSL failed" : reason));
 }
 
 absl::Status WritePem(const std::string& path, mode_t mode, const std::function<int(FILE*)>& write) {
@@ -97,7 +97,7 @@ absl::StatusOr<std::string> AlternativeNames(const std::vector<std::string>& nam
         inet_pton(AF_INET, name.c_str(), &address) == 1 || inet_pton(AF_INET6, name.c_str(), &address) == 1;
     if (!is_address && !IsPlainName(name, ".-_*")) {
       return absl::InvalidArgumentError(
-          fmt::format("--name: '{}' is no name of a host and no address; leave the port out", name));
+          fmt::format("--name: invalid name '{}'; expected a host name or IP address without a port", name));
     }
     entries.push_back((is_address ? "IP:" : "DNS:") + name);
   }
@@ -113,7 +113,7 @@ absl::StatusOr<std::map<std::string, Identity>> IssueAll(const TlsArguments& arg
   };
   std::map<std::string, Identity> all;
   ASSIGN_OR_RETURN(
-      all["ca"], Issue("Penstock trial authority " + RandomHexId().substr(0, 8),
+      all["ca"], Issue("Penstock test CA " + RandomHexId().substr(0, 8),
                        {{NID_basic_constraints, "critical,CA:TRUE,pathlen:0"}, {NID_key_usage, "critical,keyCertSign"}},
                        nullptr, validity));
   Extensions of_broker = of_leaf("serverAuth");
@@ -121,8 +121,9 @@ absl::StatusOr<std::map<std::string, Identity>> IssueAll(const TlsArguments& arg
   ASSIGN_OR_RETURN(all["broker"], Issue("broker", of_broker, &all["ca"], validity));
   for (const std::string& client : arguments.clients.empty() ? std::vector<std::string>{"client"} : arguments.clients) {
     if (!IsPlainName(client, ".-_@") || all.contains(client)) {
-      return absl::InvalidArgumentError(
-          fmt::format("--client: '{}' must be a new name of A-Z a-z 0-9 . - _ @, and neither ca nor broker", client));
+      return absl::InvalidArgumentError(fmt::format(
+          "--client: invalid name '{}'; expected a unique name other than ca or broker, using only A-Z a-z 0-9 . - _ @",
+          client));
     }
     ASSIGN_OR_RETURN(all[client], Issue(client, of_leaf("clientAuth"), &all["ca"], validity));
   }
@@ -131,16 +132,16 @@ absl::StatusOr<std::map<std::string, Identity>> IssueAll(const TlsArguments& arg
 
 absl::Status InitTls(CommandContext& context, const TlsArguments& arguments) {
   const std::string& folder = arguments.folder;
-  if (arguments.life > absl::Hours(3'650 * 24)) return absl::InvalidArgumentError("--for: at most 3650d");
+  if (arguments.life > absl::Hours(3'650 * 24)) return absl::InvalidArgumentError("--for: must be at most 3650d");
   // A machine whose clock is a little behind takes them, too.
   const Validity validity = {context.Now() - absl::Hours(1), context.Now() + arguments.life};
   ASSIGN_OR_RETURN(const auto all, IssueAll(arguments, validity));
   std::error_code error;
   std::filesystem::create_directories(folder, error);
-  if (error) return absl::UnknownError(fmt::format("cannot make {}: {}", folder, error.message()));
+  if (error) return absl::UnknownError(fmt::format("cannot create {}: {}", folder, error.message()));
   if (!std::filesystem::is_empty(folder, error)) {
     return absl::FailedPreconditionError(
-        fmt::format("{} is not empty, and no key is overwritten: name another folder", folder));
+        fmt::format("{} is not empty; choose another directory so that no keys are overwritten", folder));
   }
   nlohmann::json files;
   std::string client;
@@ -152,7 +153,7 @@ absl::Status InitTls(CommandContext& context, const TlsArguments& arguments) {
   }
   return PrintObject(context, files.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace), folder, [&] {
     return fmt::format(
-        "an authority and certificates are in {0}, until {1}; keep ca.key secret\n"
+        "created a CA and certificates in {0}, valid until {1}; keep ca.key secret\n"
         "  penstock-broker --tls.cert {0}/broker.pem --tls.key {0}/broker.key --tls.client-ca {0}/ca.pem\n"
         "  penstock --tls-ca {0}/ca.pem --tls-cert {0}/{2}.pem --tls-key {0}/{2}.key status\n",
         folder, DateText(validity.until), client);
@@ -162,18 +163,19 @@ absl::Status InitTls(CommandContext& context, const TlsArguments& arguments) {
 }  // namespace
 
 void AddTlsCommands(const CommandGroup& root) {
-  const CommandGroup group = root.AddGroup("tls", "Certificates for trying TLS", "penstock tls init");
+  const CommandGroup group = root.AddGroup("tls", "Generate certificates for testing TLS", "penstock tls init");
   auto [init, asked] = group.Add(
-      "init", "Makes an authority, a certificate for the broker, and some for clients",
+      "init", "Create a CA, a broker certificate and client certificates",
       "penstock tls init\npenstock tls init certs --name broker.example.com --client billing --client mailer", InitTls);
-  AddText(init, "FOLDER", &asked.folder, "FOLDER", "A new or empty folder")->default_str(asked.folder);
+  AddText(init, "FOLDER", &asked.folder, "FOLDER", "A new or empty directory")->default_str(asked.folder);
   AddTexts(
       init, "--name", [names = &asked.names](const std::string& name) { names->push_back(name); }, "HOST",
-      "A name or address of the broker, beside localhost");
+      "Add a host name or IP address to the broker's certificate, in addition to localhost");
   AddTexts(
       init, "--client", [clients = &asked.clients](const std::string& name) { clients->push_back(name); }, "NAME",
-      "Make a client's certificate with this name; default: one named client");
-  AddDuration(init, "--for", &asked.life, "How long they hold", absl::Seconds(1))->default_str("365d");
+      "Create a client certificate with this name [client]");
+  AddDuration(init, "--for", &asked.life, "Make the certificates valid for this long", absl::Seconds(1))
+      ->default_str("365d");
 }
 
 }  // namespace penstock::cli

@@ -73,10 +73,10 @@ class Top {
     const bool color = context_.Color();
     std::string screen;
     if (!error_.ok()) {
-      screen += Paint("NO ANSWER", Style::kRed, color) + "  " + Printable(ToStd(error_.message())) + "\n";
+      screen += Paint("NO RESPONSE", Style::kRed, color) + "  " + Printable(ToStd(error_.message())) + "\n";
       if (fetched_ != -absl::InfiniteDuration())
         screen +=
-            fmt::format("           what follows is {} old\n\n", penstock::FormatDuration(ElapsedNow() - fetched_));
+            fmt::format("             the data below is {} old\n\n", penstock::FormatDuration(ElapsedNow() - fetched_));
       screen = CutLines(screen, columns);
     }
     const int above = static_cast<int>(std::count(screen.begin(), screen.end(), '\n'));
@@ -102,8 +102,8 @@ class Top {
     }
     screen.resize(end);
     screen.append(static_cast<size_t>(std::max(0, rows - 1 - lines)), '\n');
-    std::string keys =
-        fmt::format("{} quit  {} now  sort by", Paint("q", Style::kBold, color), Paint("space", Style::kBold, color));
+    std::string keys = fmt::format("{} quit  {} refresh  sort by", Paint("q", Style::kBold, color),
+                                   Paint("space", Style::kBold, color));
     const std::vector<std::string> words = absl::StrSplit(kSortWords, '|');
     for (size_t i = 0; i < words.size(); ++i) {
       const Style style = static_cast<QueueOrder>(i) == order_ ? Style::kGreen : Style::kPlain;
@@ -129,11 +129,10 @@ absl::StatusOr<int> RunTop(CommandContext& context, const TopArguments& argument
 }  // namespace
 
 void AddTopCommand(const CommandGroup& root) {
-  auto [top, arguments] = root.Add("top", "Queues and workers, live on the whole screen",
+  auto [top, arguments] = root.Add("top", "Monitor queues and workers in a live full-screen view",
                                    "penstock top\npenstock top --every 500ms --sort available", RunTop);
-  AddDuration(top, "--every", &arguments.every, "How often to ask the broker", absl::Milliseconds(100))
-      ->default_str("1s");
-  AddWord(top, "--sort", kSortWords, &arguments.order, "Which queues come first; keys change it")
+  AddDuration(top, "--every", &arguments.every, "Refresh at this interval", absl::Milliseconds(100))->default_str("1s");
+  AddWord(top, "--sort", kSortWords, &arguments.order, "Set the initial sort order of the queues")
       ->default_str("oldest");
 }
 

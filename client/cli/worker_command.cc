@@ -24,7 +24,7 @@ Row WorkerRow(const v1::Worker& worker, absl::Time now) {
           {{.title = "STATE"}, {StateOf(worker), StateOf(worker) == "connected" ? Style::kPlain : Style::kYellow}},
           {{.title = "SLOTS", .right = true}, fmt::format("{}/{}", worker.started() + stuck, worker.concurrency())},
           {{.title = "STUCK", .right = true}, {std::to_string(stuck), stuck > 0 ? Style::kYellow : Style::kDim}},
-          {{.title = "HEARD", .right = true}, penstock::FormatDuration(FromProto(worker.silence())) + " ago"},
+          {{.title = "LAST SEEN", .right = true}, penstock::FormatDuration(FromProto(worker.silence())) + " ago"},
           {{.title = "CONNECTED", .right = true, .optional = 1}, Relative(FromProto(worker.connect_time()), now)},
           {{.title = "HOST:PID", .shrink_to = 10, .optional = 1}, fmt::format("{}:{}", worker.host(), worker.pid())},
           {{.title = "QUEUES", .shrink_to = 10}, absl::StrJoin(worker.queues(), ",")},
@@ -37,15 +37,15 @@ Row WorkerRow(const v1::Worker& worker, absl::Time now) {
 
 void AddWorkerCommands(const CommandGroup& root) {
   const CommandGroup group =
-      root.AddGroup("worker", "Connected workers", "penstock worker list\npenstock worker drain mailer@host7");
-  group.AddList("Connected workers, and those within their grace", "penstock worker list", "workers",
-                &AdminStub::ListWorkers, &v1::ListWorkersResponse::workers, WorkerRow);
-  group.AddForEach(
-      "drain", "Lets workers finish what they run and leave",
-      "penstock worker drain mailer@host7\npenstock worker drain w12 w13", "WORKER",
-      "An id, or a name that only one worker has", &AdminStub::DrainWorker, [](const auto& request, const auto&) {
-        return fmt::format("worker {} drains: it finishes what it runs, takes no more, and leaves", request.worker());
-      });
+      root.AddGroup("worker", "List and drain workers", "penstock worker list\npenstock worker drain mailer@host7");
+  group.AddList("List connected workers, and disconnected workers within their grace period", "penstock worker list",
+                "workers", &AdminStub::ListWorkers, &v1::ListWorkersResponse::workers, WorkerRow);
+  group.AddForEach("drain", "Shut down workers gracefully after their running tasks finish",
+                   "penstock worker drain mailer@host7\npenstock worker drain w12 w13", "WORKER",
+                   "Worker ID or unique worker name", &AdminStub::DrainWorker, [](const auto& request, const auto&) {
+                     return fmt::format("worker {} is draining and will exit when its running tasks finish",
+                                        request.worker());
+                   });
 }
 
 }  // namespace penstock::cli

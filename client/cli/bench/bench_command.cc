@@ -17,14 +17,15 @@ struct BenchArguments {
 
 absl::Status Check(const BenchArguments& arguments) {
   if (arguments.Has("--callers") && arguments.Has("--in-flight")) {
-    return absl::InvalidArgumentError("--callers: each has one call in flight; leave --in-flight out");
+    return absl::InvalidArgumentError(
+        "use either --callers or --in-flight, not both; each caller has one request in flight");
   }
   // What is of no use without another one.
   constexpr const char* kPairs[][2] = {
       {"--keyed", "--keys"}, {"--skewed", "--groups"}, {"--backoff", "--failing"}, {"--run-time", "--slow"}};
   for (const auto& [option, other] : kPairs) {
     if (arguments.Has(option) && !arguments.Has(other)) {
-      return absl::InvalidArgumentError(fmt::format("{}: give {}, too", option, other));
+      return absl::InvalidArgumentError(fmt::format("{} requires {}", option, other));
     }
   }
   return absl::OkStatus();
@@ -47,30 +48,34 @@ absl::Status Bench(CommandContext& context, const BenchArguments& arguments) {
 void AddProducing(CLI::App& command, BenchOptions* out) {
   if (out->scenario == Scenario::kLatency) {
     AddReal(command, "--rate", &out->rate, 0.1, 1e6,
-            "Tasks a second, whether the broker keeps up or not; latencies count from when a task was due")
+            "Enqueue this many tasks per second even if the broker falls behind; latency is measured from each task's "
+            "planned time")
         ->default_str("200");
-    AddDuration(command, "--duration", &out->duration, "How long", absl::Milliseconds(100))->default_str("10s");
+    AddDuration(command, "--duration", &out->duration, "Run for this long", absl::Milliseconds(100))
+        ->default_str("10s");
   } else {
-    AddNumber(command, "--tasks", &out->tasks, 1, 1'000'000'000, "How many")->default_str("200000");
-    AddNumber(command, "--batch", &out->batch, 1, 10'000, "Tasks of a call, stored all or none")->default_str("1");
+    AddNumber(command, "--tasks", &out->tasks, 1, 1'000'000'000, "Enqueue this many tasks")->default_str("200000");
+    AddNumber(command, "--batch", &out->batch, 1, 10'000, "Enqueue this many tasks in each atomic batch")
+        ->default_str("1");
     AddNumber(command, "--in-flight", &out->in_flight, 1, 1'000'000,
-              "Tasks that may wait for their acknowledgement, over all producers; 1: one at a time")
+              "Allow this many unacknowledged tasks across all producers")
         ->default_str("4096");
     AddNumber(command, "--callers", &out->callers, 1, 10'000,
-              "Instead: threads that call and wait, over all producers");
+              "Use this many blocking threads across all producers, instead of --in-flight");
   }
   if (out->scenario == Scenario::kFill) {
-    AddDuration(command, "--delay", &out->delay, "All are due this long after the beginning", absl::Seconds(1));
+    AddDuration(command, "--delay", &out->delay, "Make all tasks due this long after the benchmark starts",
+                absl::Seconds(1));
   }
-  AddNumber(command, "--keys", &out->keys, 1, 100'000'000,
-            "The tasks take turns with so many FIFO keys, each of which runs one task at a time");
-  AddNumber(command, "--keyed", &out->keyed, 1, 100, "With --keys: so many of 100 tasks have one")->default_str("100");
-  AddNumber(command, "--groups", &out->groups, 1, 100'000'000, "And with so many groups, which share the queue");
-  command.add_flag("--skewed", out->skewed,
-                   "With --groups: the second has half as many tasks as the first, the third a third, and so on");
-  AddNumber(command, "--priorities", &out->priorities, 1, 10, "And with so many priorities")->default_str("1");
-  AddSize(command, "--payload", &out->payload_bytes, "Of a task", 8, 16 << 20)->default_str("256B");
-  AddNumber(command, "--producers", &out->producers, 1, 1'000, "Connections that enqueue")->default_str("1");
+  AddNumber(command, "--keys", &out->keys, 1, 100'000'000, "Spread the tasks over this many FIFO keys");
+  AddNumber(command, "--keyed", &out->keyed, 1, 100, "Give this percentage of tasks a FIFO key (requires --keys)")
+      ->default_str("100");
+  AddNumber(command, "--groups", &out->groups, 1, 100'000'000, "Spread the tasks over this many groups");
+  command.add_flag("--skewed", out->skewed, "Give the Nth group 1/N as many tasks as the first (requires --groups)");
+  AddNumber(command, "--priorities", &out->priorities, 1, 10, "Spread the tasks over this many priorities")
+      ->default_str("1");
+  AddSize(command, "--payload", &out->payload_bytes, "Set the payload size", 8, 16 << 20)->default_str("256B");
+  AddNumber(command, "--producers", &out->producers, 1, 1'000, "Open this many producer connections")->default_str("1");
 }
 
 void AddScenario(const CommandGroup& bench, Scenario scenario, const std::string& help, const std::string& examples) {
@@ -79,58 +84,61 @@ void AddScenario(const CommandGroup& bench, Scenario scenario, const std::string
   BenchOptions* const out = &arguments.options;
   out->scenario = scenario;
   if (scenario == Scenario::kIdle) {
-    AddDuration(command, "--duration", &out->duration, "How long", absl::Milliseconds(100))->default_str("10s");
+    AddDuration(command, "--duration", &out->duration, "Run for this long", absl::Milliseconds(100))
+        ->default_str("10s");
   } else {
     AddProducing(command, out);
   }
   if (out->HasWorkers() && scenario != Scenario::kIdle) {
-    AddNumber(command, "--failing", &out->failing, 1, 100, "So many of 100 tasks fail once; none with a FIFO key");
-    AddDuration(command, "--backoff", &out->backoff, "Until they run again", absl::Milliseconds(1))->default_str("1s");
-    AddNumber(command, "--slow", &out->slow, 1, 100, "So many of 100 tasks take their time");
-    AddDuration(command, "--run-time", &out->run_time, "How much", absl::Microseconds(1))->default_str("50ms");
+    AddNumber(command, "--failing", &out->failing, 1, 100,
+              "Fail this percentage of tasks once, except tasks with a FIFO key");
+    AddDuration(command, "--backoff", &out->backoff, "Retry failed tasks after this long", absl::Milliseconds(1))
+        ->default_str("1s");
+    AddNumber(command, "--slow", &out->slow, 1, 100, "Make this percentage of tasks slow");
+    AddDuration(command, "--run-time", &out->run_time, "Run each slow task for this long", absl::Microseconds(1))
+        ->default_str("50ms");
   }
   if (out->HasWorkers()) {
-    AddNumber(command, "--workers", &out->workers, 1, 1'000, "Connections that take tasks")->default_str("1");
-    AddNumber(command, "--slots", &out->slots, 1, 1'000, "Tasks that a worker runs at once")->default_str("64");
+    AddNumber(command, "--workers", &out->workers, 1, 1'000, "Open this many worker connections")->default_str("1");
+    AddNumber(command, "--slots", &out->slots, 1, 1'000, "Run this many tasks concurrently on each worker")
+        ->default_str("64");
   }
   // A worker takes from 1,000 queues at most.
   AddNumber(command, "--queues", &out->queues, 1, out->HasWorkers() ? 1'000 : 100'000,
-            "Spread the tasks over so many queues, whose names are numbered")
+            "Spread the tasks over this many numbered queues")
       ->default_str("1");
   command.add_flag("--relaxed", out->relaxed, "Acknowledge before fsync, which follows within 100 ms");
   AddDuration(command, "--retention", &out->retention,
-              "How long results are kept, also after the benchmark; the broker's default otherwise");
-  AddText(command, "--queue", &out->queue, "QUEUE", "The queue, which is made and deleted")->default_str(out->queue);
-  command.add_flag("--force", out->force, "If the queue exists, delete it with everything in it");
+              "Keep results for this long, even after the benchmark ends [the broker's default]");
+  AddText(command, "--queue", &out->queue, "QUEUE", "Use this name for the temporary queue")->default_str(out->queue);
+  command.add_flag("--force", out->force, "Delete the queue and all its tasks if it already exists");
   AddText(command, "--fsync-dir", &out->fsync_dir, "DIR",
-          "Measure fdatasync there; name a folder on the data folder's disk")
+          "Measure fdatasync in this directory; choose one on the same disk as the broker's data")
       ->default_str("$TMPDIR or /tmp");
 }
 
 }  // namespace
 
 void AddBenchCommands(const CommandGroup& root) {
-  const CommandGroup bench =
-      root.AddGroup("bench",
-                    "Measures a broker, which it loads to the full (not one that others rely on): tasks a second, "
-                    "latencies, its CPU time a task",
-                    "penstock bench enqueue\n"
-                    "penstock bench latency --rate 1000 --duration 30s");
-  AddScenario(bench, Scenario::kEnqueue, "How fast tasks are stored",
+  const CommandGroup bench = root.AddGroup(
+      "bench", "Measure throughput, latency and CPU cost; this saturates the broker, so do not run it in production",
+      "penstock bench enqueue\n"
+      "penstock bench latency --rate 1000 --duration 30s");
+  AddScenario(bench, Scenario::kEnqueue, "Measure enqueue throughput",
               "penstock bench enqueue\n"
               "penstock bench enqueue --batch 100 --payload 4KiB\n"
-              "penstock bench enqueue --callers 64   64 threads of one process, a task at a time each");
-  AddScenario(bench, Scenario::kDrain, "How fast a backlog is worked off by handlers that do nothing",
+              "penstock bench enqueue --callers 64   # 64 threads, each enqueueing one task at a time");
+  AddScenario(bench, Scenario::kDrain, "Measure how fast no-op handlers drain a backlog",
               "penstock bench drain --tasks 1000000");
-  AddScenario(bench, Scenario::kBoth, "Enqueuing and working at the same time",
+  AddScenario(bench, Scenario::kBoth, "Measure end-to-end throughput with concurrent producers and workers",
               "penstock bench both\n"
               "penstock bench both --producers 32 --in-flight 32 --workers 32 --slots 1");
-  AddScenario(bench, Scenario::kFill, "As enqueue, and leaves the queue as it is: a backlog to look at",
+  AddScenario(bench, Scenario::kFill, "Measure enqueue throughput and leave the backlog in place",
               "penstock bench fill --tasks 10000000 --batch 100\n"
               "penstock bench fill --tasks 1000000 --delay 1h --queues 100");
-  AddScenario(bench, Scenario::kIdle, "What connected workers cost while there is nothing to do",
+  AddScenario(bench, Scenario::kIdle, "Measure the CPU and memory cost of idle workers",
               "penstock bench idle --workers 1000 --slots 1");
-  AddScenario(bench, Scenario::kLatency, "From enqueue to the handler's start, at a rate",
+  AddScenario(bench, Scenario::kLatency, "Measure the latency from enqueue to handler start at a fixed rate",
               "penstock bench latency\n"
               "penstock bench latency --rate 5000 --duration 1m -o json");
 }

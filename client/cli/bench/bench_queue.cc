@@ -48,10 +48,10 @@ absl::Status BenchQueue::MakeOne(const std::string& name) {
     const uint64_t tasks = stats.available() + stats.scheduled() + stats.running() + stats.retryable() + stats.dead();
     const bool ours = options_.queue == BenchOptions().queue;
     if (!options_.force && (tasks > 0 || !ours)) {
-      return absl::FailedPreconditionError(fmt::format(
-          "queue {} exists{}: a benchmark deletes its queue; name another with --queue, or delete this one with "
-          "everything in it by --force",
-          name, tasks > 0 ? fmt::format(" with {} tasks", tasks) : ""));
+      return absl::FailedPreconditionError(
+          fmt::format("queue {} already exists{}, and the benchmark would delete it; choose another with --queue, or "
+                      "use --force to delete it and its tasks",
+                      name, tasks > 0 ? fmt::format(" with {} tasks", tasks) : ""));
     }
     RETURN_IF_ERROR(RemoveOne(name));
   } else if (!absl::IsNotFound(found.status())) {

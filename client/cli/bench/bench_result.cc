@@ -38,7 +38,7 @@ std::string Producers(const BenchOptions& options) {
   if (options.scenario == Scenario::kLatency) return fmt::format("{} tasks/s", FormatRate(options.rate));
   const std::string calls = options.callers > 0 ? CountOf(static_cast<uint64_t>(options.callers), "blocking caller")
                                                 : FormatCount(static_cast<uint64_t>(options.in_flight)) + " in flight";
-  return fmt::format("{}, {} a call, {}", CountOf(static_cast<uint64_t>(options.producers), "producer"),
+  return fmt::format("{}, {} per request, {}", CountOf(static_cast<uint64_t>(options.producers), "producer"),
                      CountOf(static_cast<uint64_t>(options.batch), "task"), calls);
 }
 
@@ -87,7 +87,7 @@ std::string RenderMachine(const BenchResult& result) {
 }
 
 std::string RenderIdle(const BenchResult& result) {
-  return fmt::format("idle: {} for {}\n\n  {:<14}{:.2f} % of a core, {} of memory, {} for each worker\n",
+  return fmt::format("idle: {} for {}\n\n  {:<14}{:.2f} % of a core, {} of memory, {} per worker\n",
                      CountOf(static_cast<uint64_t>(result.options.workers), "worker"),
                      penstock::FormatDuration(result.elapsed), "broker", 100 * result.BrokerCores(),
                      FormatSize(result.broker.memory_bytes),
@@ -107,12 +107,12 @@ std::string RenderText(const BenchResult& result) {
                       penstock::FormatDuration(result.elapsed));
   if (result.enqueue.count() > 0) text += fmt::format("  {:<14}{}\n", "enqueue", Percentiles(result.enqueue));
   if (result.start.count() > 0) text += fmt::format("  {:<14}{}\n", "handler start", Percentiles(result.start));
-  text += fmt::format("  {:<14}{:.2f} CPU seconds a million tasks, {} of memory\n", "broker",
+  text += fmt::format("  {:<14}{:.2f} CPU seconds per million tasks, {} of memory\n", "broker",
                       result.BrokerCpuPerMillion(), FormatSize(result.broker.memory_bytes));
-  text += fmt::format("  {:<14}{}, {}, {} written, {:.2f} times the payloads\n", "disk",
+  text += fmt::format("  {:<14}{}, {}, {} written, {:.2f} times the payload size\n", "disk",
                       CountOf(result.broker.commits, "commit"), CountOf(result.broker.syncs, "fsync"),
                       FormatSize(result.broker.written_bytes), result.WrittenPerPayload());
-  text += fmt::format("  {:<14}{:.2f} CPU seconds a million tasks\n", "this process", result.OwnCpuPerMillion());
+  text += fmt::format("  {:<14}{:.2f} CPU seconds per million tasks\n", "this process", result.OwnCpuPerMillion());
   text += RenderMachine(result);
   return text;
 }

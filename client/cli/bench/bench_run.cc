@@ -37,7 +37,7 @@ absl::StatusOr<Histogram> MeasureFdatasync(const std::string& folder) {
   constexpr int kSyncs = 100;
   std::string path = folder + "/penstock-bench-XXXXXX";
   const int file = mkstemp(path.data());
-  if (file < 0) return absl::ErrnoToStatus(errno, "--fsync-dir: cannot make a file in " + folder);
+  if (file < 0) return absl::ErrnoToStatus(errno, "--fsync-dir: cannot create a file in " + folder);
   unlink(path.c_str());
   const std::string bytes(4096, 'x');
   Histogram times;
@@ -45,7 +45,7 @@ absl::StatusOr<Histogram> MeasureFdatasync(const std::string& folder) {
   for (int i = 0; i < kSyncs && status.ok(); ++i) {
     const absl::Duration begin = ElapsedNow();
     if (write(file, bytes.data(), bytes.size()) != static_cast<ssize_t>(bytes.size()) || fdatasync(file) != 0) {
-      status = absl::ErrnoToStatus(errno, "--fsync-dir: cannot write in " + folder);
+      status = absl::ErrnoToStatus(errno, "--fsync-dir: cannot write to " + folder);
     }
     times.Add(ElapsedNow() - begin);
   }
@@ -120,7 +120,7 @@ class BenchRun {
 
   absl::Status MeasureDrain() {
     RETURN_IF_ERROR(queue_.Pause());
-    RETURN_IF_ERROR(Produce("filled in"));
+    RETURN_IF_ERROR(Produce("preloaded"));
     RETURN_IF_ERROR(StartConsumers(false));
     RETURN_IF_ERROR(Begin());
     RETURN_IF_ERROR(queue_.Resume());

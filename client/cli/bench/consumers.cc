@@ -35,7 +35,7 @@ absl::Status Consumers::Start(const ClientOptions& connect, bool measure) {
     workers_.push_back(std::make_unique<Worker>(std::move(options)));
     workers_.back()->RegisterRaw(kBenchType, [this, measure](TaskContext& context, std::string_view payload) {
       const TaskPart part = PartIn(payload);
-      if (part.fails_once && context.attempt() == 1) return Outcome::Retry({"bench", "it fails once", ""});
+      if (part.fails_once && context.attempt() == 1) return Outcome::Retry({"bench", "simulated failure", ""});
       if (measure) Measure(TimeIn(payload));
       if (part.slow) absl::SleepFor(options_.run_time);
       ++handled_;
