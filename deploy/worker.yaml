@@ -1,67 +1,66 @@
-# penstock-worker: every option with its default. Environment variables (PENSTOCK_CONCURRENCY) win over this file, flags
-# (--concurrency) over both. `penstock-worker --config worker.yaml --check-config` tells what is wrong with it.
+# penstock-worker configuration, with the default of each option. Environment variables (PENSTOCK_CONCURRENCY) override this
+# file, and flags (--concurrency) override both. Validate it with `penstock-worker --config worker.yaml --check-config`.
 
-# Address of the broker, as host:port. Default: PENSTOCK_ENDPOINT, or else this address.
+# Broker address as host:port, or a comma-separated list for a cluster. Defaults to PENSTOCK_ENDPOINT if that is set.
 #broker: 127.0.0.1:7420
-# Shown to operators. Empty: penstock-worker@<this machine>.
+# File that contains the access token, if the broker has an access file. If unset, PENSTOCK_TOKEN is used.
+#token_file: /etc/penstock/worker.token
+# The worker name shown to operators. If empty, penstock-worker@HOST.
 name: ""
-# The queues that tasks are taken from. Required.
+# The queues to process. Required.
 queues: [reports]
-# What this worker is or has. Tasks that ask for labels come only to workers that have all of them.
+# Labels that describe this worker. A task that requires labels runs only on workers that have all of them.
 #labels:
 #  gpu: yes
 #  zone: eu-1
-# Tasks that run at once.
+# Maximum number of tasks that run concurrently.
 concurrency: 8
-# Tasks taken beyond the free slots; -1: as many as slots (at most 64), and while tasks are short as many as are finished
-# in 25 ms. With -1, a task that has not started after 1 s goes back to the broker.
+# Number of tasks to fetch ahead of free slots. With -1, the worker fetches one per slot (at most 64), or 25 ms of work while
+# tasks are short, and returns a task to the broker if it has not started within 1 s.
 prefetch: -1
-# Slots that are replaced when handlers ignore their run timeout; -1: the concurrency. With one more stuck handler, the
-# worker drains and exits with code 70.
+# Maximum number of slots to replace when handlers ignore their run timeout; -1 uses the concurrency. If more handlers are
+# stuck, the worker drains and exits with code 70.
 max_stuck: -1
-# How long the broker waits for a silent worker before others get its tasks.
+# How long the broker waits without a heartbeat before it redelivers this worker's tasks.
 lease: 30s
-# How long running tasks may take to end after SIGTERM; the rest is handed back without using up an attempt.
+# Graceful shutdown period after SIGTERM. Unfinished tasks are then returned to the broker without using up an attempt.
 drain_grace: 25s
 
-# Any option here turns TLS on. Without one, the PENSTOCK_TLS* variables apply.
+# Setting any of these options enables TLS. Otherwise the PENSTOCK_TLS* variables apply.
 #tls:
 #  enabled: true
-#  server_name: broker.example    # the name in the broker's certificate; empty: the host in `broker`
-#  ca: /etc/penstock/ca.pem       # the authority of the broker's certificate; empty: the system's roots
-#  cert: /etc/penstock/worker.pem # this worker's certificate and key, if the broker asks for them
+#  server_name: broker.example    # name to verify in the broker's certificate; if empty, the host in `broker`
+#  ca: /etc/penstock/ca.pem       # CA that signed the broker's certificate; if empty, the system's root CAs
+#  cert: /etc/penstock/worker.pem # client certificate and key for mutual TLS
 #  key: /etc/penstock/worker.key
 
 log:
   level: info    # trace, debug, info, warn, error, off; per component: info,worker=debug
   format: text   # or json
-  file: ""       # empty: standard error
+  file: ""       # if empty, log to standard error
 
 handlers:
-  # A plug-in: a shared library that registers handlers for its types (worker/plugin.h).
+  # A plug-in is a shared library that registers handlers for its task types (worker/plugin.h).
   - plugin: /usr/lib/penstock/plugins/penstock-report.so
-    max_concurrency: 2        # of each of its types; 0: as many as slots
-    #options:                 # handed to the plug-in as JSON
+    max_concurrency: 2        # per task type; 0 uses the worker's concurrency
+    #options:                 # passed to the plug-in as JSON
     #  folders: [/srv/ci]
 
-  # A command: any program. The payload is on its standard input, its standard output is the result, its standard error is kept
-  # with the task. Exit code 0: completed; 65: rejected (dead at once); anything else: failed, and retried. Lines on standard
-  # error that are for the daemon: "penstock-progress: 40 text"; "penstock-retry-after: 30s type" (and queue, group, key: what
-  # waits as well), "penstock-snooze: 5m". The file PENSTOCK_CHECKPOINT_FILE is handed to the task's next attempt; JSON in
-  # PENSTOCK_ENQUEUE_FILE is tasks that are enqueued with the completion; PENSTOCK_HEADER_TENANT is the header tenant.
-  # docs/guides/handlers.md has it all.
+  # A command can be any program. It reads the payload from standard input and writes the result to standard output. Standard
+  # error becomes the task's log. Exit code 0 completes the task, 65 marks it as dead, and any other code causes a retry.
+  # See docs/guides/programs.md for progress, retry delays, checkpoints, headers and follow-up tasks.
   #- type: image.thumbnail
   #  command: [/usr/bin/convert, "-", -resize, 256x256, "png:-"]
-  #  payload: stdin            # or file: its name is in PENSTOCK_PAYLOAD_FILE
-  #  directory: /var/tmp       # to run in
-  #  environment:              # in place of the worker's PATH, HOME, LANG, TZ and TMPDIR, or beside them
+  #  payload: stdin            # or file, whose path is in PENSTOCK_PAYLOAD_FILE
+  #  directory: /var/tmp       # working directory
+  #  environment:              # extends or overrides the inherited PATH, HOME, LANG, TZ and TMPDIR
   #    MAGICK_THREAD_LIMIT: 1
-  #    TZ:                     # nothing behind it: taken away
+  #    TZ:                     # no value unsets the variable
   #  result_content_type: image/png
-  #  result_max: 1MiB          # a larger result rejects the task; 0: as much as the broker takes
+  #  result_max: 1MiB          # a larger result rejects the task; 0 uses the broker's limit
   #  reject_exit_codes: [65]
-  #  kill_grace: 5s            # between SIGTERM and SIGKILL, on cancel and timeout; at the worker's end at most 0.5 s
-  #  memory_max: 512MiB        # address space, 2MiB at least; 0: no limit
-  #  cpu_seconds_max: 60       # then SIGXCPU, and SIGKILL a second later; 0: no limit
+  #  kill_grace: 5s            # between SIGTERM and SIGKILL on cancellation or timeout; at most 0.5 s during shutdown
+  #  memory_max: 512MiB        # address space, at least 2MiB; 0 means no limit
+  #  cpu_seconds_max: 60       # enforced with SIGXCPU, then SIGKILL one second later; 0 means no limit
   #  open_files_max: 1024
   #  max_concurrency: 4

@@ -44,7 +44,7 @@ std::string Describe(const ProgramEnd& end, const CommandOptions& options) {
     case ProgramEnd::Failure::kPipes:
       return fmt::format("cannot connect {} to its pipes: {}", options.command[0], reason);
     case ProgramEnd::Failure::kDirectory:
-      return fmt::format("cannot enter the directory {}: {}", options.directory, reason);
+      return fmt::format("cannot change to the directory {}: {}", options.directory, reason);
     case ProgramEnd::Failure::kProgram:
       return fmt::format("cannot run {}: {}", options.command[0], reason);
   }
@@ -54,7 +54,7 @@ std::string Describe(const ProgramEnd& end, const CommandOptions& options) {
 void SaveCheckpoint(std::optional<std::string> checkpoint, TaskContext& context) {
   if (!checkpoint) return;
   if (const absl::Status saved = context.SaveCheckpoint(*std::move(checkpoint)); !saved.ok()) {
-    context.Log(fmt::format("not saved: {}", ToStd(saved.message())));
+    context.Log(fmt::format("checkpoint not saved: {}", ToStd(saved.message())));
   }
 }
 
@@ -117,11 +117,11 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
     return context.cancel_reason() == CancelReason::kShutdown ? Outcome::Release() : Outcome::Cancelled();
   }
   if (too_large) {
-    return Outcome::Reject({"result too large",
-                            fmt::format("the result has more than {} bytes; store it elsewhere and print where, "
-                                        "or raise result_max",
-                                        options.result_max),
-                            lines.tail()});
+    return Outcome::Reject(
+        {"result too large",
+         fmt::format("the result exceeds {} bytes; store it elsewhere and print its location, or raise result_max",
+                     options.result_max),
+         lines.tail()});
   }
   if (ended_well) {
     const absl::StatusOr<std::string> tasks = files.Tasks();
@@ -138,11 +138,11 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
         fmt::format("signal {}", sigabbrev_np(WTERMSIG(status)) != nullptr ? sigabbrev_np(WTERMSIG(status)) : "?");
   }
   if (WIFSIGNALED(status) && WTERMSIG(status) == SIGXCPU && options.cpu_seconds_max > 0) {
-    error.message = fmt::format("{} used more than its cpu_seconds_max of {} s of CPU time", options.command[0],
+    error.message = fmt::format("{} exceeded its CPU time limit of {} s (cpu_seconds_max)", options.command[0],
                                 options.cpu_seconds_max);
     error.detail = lines.tail();
   } else if (lines.last().empty()) {
-    error.message = fmt::format("{} ended with {}", options.command[0], error.type);
+    error.message = fmt::format("{} failed with {}", options.command[0], error.type);
   } else {
     error.message = lines.last();
     error.detail = lines.tail_before_last();

@@ -88,9 +88,9 @@ void ErrorLines::TakeWait(std::string_view text, bool snooze) {
   const std::string_view* const scope = std::find(std::begin(kScopes), std::end(kScopes), word);
   if (!delay.ok() || scope == std::end(kScopes)) {
     context_.Log(line_);
-    context_.Log(fmt::format(
-        "the line above is ignored: {}",
-        delay.ok() ? fmt::format("'{}' is none of queue, type, group, key", word) : ToStd(delay.status().message())));
+    context_.Log(fmt::format("the line above was ignored: {}",
+                             delay.ok() ? fmt::format("invalid scope '{}'; expected queue, type, group or key", word)
+                                        : ToStd(delay.status().message())));
     return;
   }
   wait_ = {*delay, static_cast<CoolScope>(scope - kScopes), snooze};

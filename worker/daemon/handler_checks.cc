@@ -40,17 +40,17 @@ std::string ProblemOfInterpreter(const std::string& path) {
   const size_t begin = std::min(line.find_first_not_of(" \t", 2), line.size());
   const std::string interpreter = line.substr(begin, line.find_first_of(" \t", begin) - begin);
   if (interpreter.ends_with('\r') || (interpreter.ends_with("/env") && line.ends_with('\r'))) {
-    return fmt::format("cannot run {}: its lines end as on Windows (CR LF); save it with LF", path);
+    return fmt::format("cannot run {}: it has Windows line endings (CRLF); convert them to LF", path);
   }
   if (!interpreter.starts_with('/') || access(interpreter.c_str(), X_OK) == 0) return "";
-  return fmt::format("cannot run {}: its first line names {}: {}", path, interpreter, strerror(errno));
+  return fmt::format("cannot run {}: bad interpreter {}: {}", path, interpreter, strerror(errno));
 }
 
 // What is wrong with a program at a path; empty: nothing.
 std::string ProblemOfFile(const std::string& path) {
   struct stat info;
   if (stat(path.c_str(), &info) != 0) return fmt::format("cannot run {}: {}", path, strerror(errno));
-  if (!S_ISREG(info.st_mode)) return fmt::format("cannot run {}: it is no file", path);
+  if (!S_ISREG(info.st_mode)) return fmt::format("cannot run {}: not a regular file", path);
   if (access(path.c_str(), X_OK) != 0) {
     return fmt::format("cannot run {}: {}; make it executable (chmod +x)", path, strerror(errno));
   }
@@ -62,7 +62,7 @@ std::string ProblemOfCommand(const CommandOptions& options) {
     struct stat info;
     if (stat(options.directory.c_str(), &info) != 0 || !S_ISDIR(info.st_mode) ||
         access(options.directory.c_str(), X_OK) != 0) {
-      return fmt::format("directory: {} is no folder that this user can enter", options.directory);
+      return fmt::format("directory: {} is not a directory that this user can access", options.directory);
     }
   }
   const std::string& program = options.command.front();
@@ -81,7 +81,7 @@ std::string ProblemOfCommand(const CommandOptions& options) {
     if (found_problem.empty() && access(file.c_str(), F_OK) == 0) found_problem = problem;
   }
   if (!found_problem.empty()) return found_problem;
-  return fmt::format("cannot run {}: it is in none of the folders of PATH ({}); write its whole path", program, path);
+  return fmt::format("cannot run {}: not found in PATH ({}); use an absolute path", program, path);
 }
 
 std::string ProblemOfPlugin(const std::string& path) {
@@ -89,7 +89,8 @@ std::string ProblemOfPlugin(const std::string& path) {
   if (library == nullptr) return fmt::format("cannot load the plug-in {}: {}", path, dlerror());
   // Not closed: plug-ins are never unloaded (worker/plugin.h).
   if (dlsym(library, PENSTOCK_PLUGIN_INIT_SYMBOL) == nullptr) {
-    return fmt::format("{} is no plug-in: it defines no {}; see worker/plugin.h", path, PENSTOCK_PLUGIN_INIT_SYMBOL);
+    return fmt::format("{} is not a plug-in: it does not define {}; see worker/plugin.h", path,
+                       PENSTOCK_PLUGIN_INIT_SYMBOL);
   }
   return "";
 }
@@ -114,7 +115,7 @@ std::string ProblemOfHandler(const HandlerEntry& entry) {
       access(From(entry.command.directory, program).c_str(), F_OK) == 0) {
     return problem;
   }
-  return fmt::format("command: a list of the program and its arguments is wanted: {}",
+  return fmt::format("command: expected a list of the program and its arguments: {}",
                      ListOf(entry.command_line.empty() ? program : entry.command_line));
 }
 

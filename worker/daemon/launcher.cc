@@ -147,7 +147,7 @@ Launcher& TheLauncher() {
 absl::Status Launcher::Start() {
   int ends[2];
   if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
-    return absl::ErrnoToStatus(errno, "cannot make a socket");
+    return absl::ErrnoToStatus(errno, "cannot create a socket");
   }
   const pid_t worker = getpid();
   const pid_t process = fork();
@@ -203,7 +203,7 @@ absl::Status LaunchGuard(int control, int in, int out, int err) {
   // None yet, or somebody killed it.
   if (absl::Status started = launcher.Start(); !started.ok()) return started;
   if (launcher.Send(files)) return absl::OkStatus();
-  return absl::UnavailableError("the process that starts programs has ended");
+  return absl::UnavailableError("the launcher process has exited");
 }
 
 }  // namespace penstock

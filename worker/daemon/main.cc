@@ -73,7 +73,7 @@ int main(int argc, char** argv) {
   penstock::OptionSet set;
   penstock::DeclareOptions(&options, &set);
   const penstock::ProgramText program = {"penstock-worker", penstock::kVersion,
-                                         "Runs plug-ins and commands for the tasks of a Penstock broker.",
+                                         "Process tasks from a Penstock broker with plug-ins and commands.",
                                          "  penstock-worker --config worker.yaml\n"
                                          "  penstock-worker --config worker.yaml --check-config"};
   if (auto code = penstock::LoadOptions(
@@ -96,12 +96,12 @@ int main(int argc, char** argv) {
   // After the launcher, whose programs keep the limit that this process was started with.
   if (has_commands && !penstock::AllowPrograms(options.worker.concurrency)) {
     penstock::LogFor("worker").warn(
-        "too few open files are allowed for so many programs at once: lower concurrency, or raise ulimit -n or "
-        "LimitNOFILE= concurrency={}",
+        "the open file limit is too low for this concurrency; lower concurrency, or raise ulimit -n or LimitNOFILE "
+        "concurrency={}",
         options.worker.concurrency);
   }
   if (const int removed = has_commands ? penstock::RemoveLeftRunFolders() : 0; removed > 0) {
-    penstock::LogFor("worker").info("removed what killed workers left in the temporary folder folders={}", removed);
+    penstock::LogFor("worker").info("removed temporary directories left by killed workers folders={}", removed);
   }
   // The worker says itself why it is not connected.
   penstock::LogForGrpc(spdlog::level::debug);

@@ -116,7 +116,7 @@ Call::Call(TaskContext& context, std::string_view payload) : context_(context), 
   };
   functions_.save_checkpoint = [](penstock_run_context* run, penstock_text checkpoint) {
     const absl::Status saved = Of(run).context_.SaveCheckpoint(String(checkpoint));
-    if (!saved.ok()) Of(run).context_.Log(fmt::format("not saved: {}", ToStd(saved.message())));
+    if (!saved.ok()) Of(run).context_.Log(fmt::format("checkpoint not saved: {}", ToStd(saved.message())));
     return saved.ok() ? 0 : 1;
   };
   functions_.enqueue = [](penstock_run_context* run, penstock_text queue, penstock_text type, penstock_text bytes,
@@ -187,7 +187,7 @@ absl::Status LoadPlugin(const std::string& path, const std::string& options_json
   void* const library = dlopen(path.c_str(), RTLD_NOW | RTLD_LOCAL);
   if (library == nullptr) return wrong(dlerror());
   const auto init = reinterpret_cast<penstock_plugin_init_function>(dlsym(library, PENSTOCK_PLUGIN_INIT_SYMBOL));
-  if (init == nullptr) return wrong("it defines no penstock_plugin_init; see worker/plugin.h");
+  if (init == nullptr) return wrong("it does not define penstock_plugin_init; see worker/plugin.h");
   Loading loading;
   penstock_host host = {};
   host.struct_size = sizeof(host);
@@ -224,10 +224,11 @@ absl::Status LoadPlugin(const std::string& path, const std::string& options_json
   plugin.struct_size = sizeof(plugin);
   const int result = init(&host, &plugin);
   if (plugin.abi_version != PENSTOCK_PLUGIN_ABI_VERSION) {
-    return wrong(fmt::format("it speaks version {} of the ABI, this worker {}", plugin.abi_version,
+    return wrong(fmt::format("it uses ABI version {}, but this worker uses version {}", plugin.abi_version,
                              PENSTOCK_PLUGIN_ABI_VERSION));
   }
-  if (result != 0) return wrong(loading.error.empty() ? "it could not start and did not say why" : loading.error);
+  if (result != 0)
+    return wrong(loading.error.empty() ? "initialization failed without an error message" : loading.error);
   if (loading.handlers.empty()) return wrong("it registered no handler");
   for (const auto& [type, register_handler] : loading.handlers) {
     register_handler(type, handler_options, worker);

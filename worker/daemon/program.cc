@@ -45,7 +45,7 @@ void Program::Fd::Close() {
 
 absl::Status Program::MakePipe(Fd* to_read, Fd* to_write) {
   int ends[2];
-  if (pipe2(ends, O_CLOEXEC) != 0) return absl::ErrnoToStatus(errno, "cannot make a pipe");
+  if (pipe2(ends, O_CLOEXEC) != 0) return absl::ErrnoToStatus(errno, "cannot create a pipe");
   *to_read = Fd(ends[0]);
   *to_write = Fd(ends[1]);
   return absl::OkStatus();
@@ -58,7 +58,7 @@ absl::Status Program::Start(const ProgramStart& start) {
   RETURN_IF_ERROR(MakePipe(&err_, &program_err));
   int control[2];
   if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, control) != 0) {
-    return absl::ErrnoToStatus(errno, "cannot make a socket");
+    return absl::ErrnoToStatus(errno, "cannot create a socket");
   }
   const Fd guard(control[1]);
   control_ = Fd(control[0]);

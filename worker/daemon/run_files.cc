@@ -55,7 +55,7 @@ void CloseFolder(int fd) {
 
 absl::Status WriteFile(const std::string& path, std::string_view content) {
   const int fd = open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-  if (fd < 0) return absl::ErrnoToStatus(errno, "cannot make " + path);
+  if (fd < 0) return absl::ErrnoToStatus(errno, "cannot create " + path);
   absl::Status status;
   while (!content.empty() && status.ok()) {
     const ssize_t written = write(fd, content.data(), content.size());
@@ -101,7 +101,7 @@ RunFiles::~RunFiles() {
 absl::Status RunFiles::Make(std::string_view checkpoint, std::string_view task) {
   while (folder_.empty()) {
     std::string folder = TemporaryFolder() + "/" + kFolderPrefix + "XXXXXX";
-    if (mkdtemp(folder.data()) == nullptr) return absl::ErrnoToStatus(errno, "cannot make a folder " + folder);
+    if (mkdtemp(folder.data()) == nullptr) return absl::ErrnoToStatus(errno, "cannot create the directory " + folder);
     // A worker that starts in this moment may have taken it for one that was left: then it removes it.
     if (LockFolder(folder, &lock_) != Lock::kTaken) {
       folder_ = std::move(folder);
@@ -141,7 +141,7 @@ absl::StatusOr<std::string> RunFiles::Tasks() const {
   absl::StatusOr<std::string> content = ReadFile(tasks_path(), kTasksBytesMax);
   if (absl::IsNotFound(content.status())) return std::string();
   if (content.ok() && content->size() > kTasksBytesMax) {
-    return absl::ResourceExhaustedError(fmt::format("more than {} bytes of tasks", kTasksBytesMax));
+    return absl::ResourceExhaustedError(fmt::format("the file exceeds {} bytes", kTasksBytesMax));
   }
   return content;
 }
