@@ -33,7 +33,8 @@ class DevControl : public v1::DevService::Service {
     const absl::Status status = ReadSpan(FieldPath("by"), request->has_by(), request->by(), 0, kAdvanceMax, &by);
     if (!status.ok()) return ToGrpc(status);
     MutexLock lock(mu_);
-    if (!broker_->runs()) return ToGrpc(absl::FailedPreconditionError("the broker was stopped; StartBroker first"));
+    if (!broker_->runs())
+      return ToGrpc(absl::FailedPreconditionError("the broker was stopped; call StartBroker first"));
     broker_->Advance(absl::Microseconds(by));
     SetTimestamp(ToMicros(broker_->now()), response->mutable_time());
     return grpc::Status::OK;
@@ -58,20 +59,21 @@ class DevControl : public v1::DevService::Service {
 }  // namespace
 
 std::vector<ProgramFlag> DeclareDevFlags(DevFlags* out) {
-  return {
-      {"--dev", "",
-       "For tests and for trying things out: keep all in memory, listen on a free port, and print where. "
-       "DevService moves its clock and stops it for a while.",
-       &out->dev},
-      {"--still-clock", "", "With --dev: time stands still but for DevService.AdvanceClock.", &out->still_clock},
-      {"--until-input-ends", "", "With --dev: stop when standard input ends, and so with the program that started it.",
-       &out->until_input_ends}};
+  return {{"--dev", "",
+           "Run in development mode: keep all data in memory, listen on a free port, and print the address. Tests can "
+           "use DevService to advance the clock and simulate downtime.",
+           &out->dev},
+          {"--still-clock", "", "With --dev: freeze the clock, so that only DevService.AdvanceClock moves it.",
+           &out->still_clock},
+          {"--until-input-ends", "",
+           "With --dev: exit when standard input closes, for example when the parent process exits.",
+           &out->until_input_ends}};
 }
 
 absl::Status PrepareDev(const DevFlags& flags, const OptionSet& set, BrokerOptions* options) {
   if (!flags.dev) {
-    if (flags.still_clock) return absl::InvalidArgumentError("--still-clock goes with --dev");
-    if (flags.until_input_ends) return absl::InvalidArgumentError("--until-input-ends goes with --dev");
+    if (flags.still_clock) return absl::InvalidArgumentError("--still-clock requires --dev");
+    if (flags.until_input_ends) return absl::InvalidArgumentError("--until-input-ends requires --dev");
     return absl::OkStatus();
   }
   const auto is_default = [&](const char* path) { return set.Find(path)->origin() == Option::kDefault; };
@@ -95,7 +97,7 @@ int RunDev(const DevFlags& flags, const BrokerOptions& options, const sigset_t& 
   builder.RegisterService(&control);
   const std::unique_ptr<grpc::Server> server = builder.BuildAndStart();
   if (server == nullptr || control_port == 0) {
-    LogFor("server").critical("cannot start: no port of 127.0.0.1 is free for DevService");
+    LogFor("server").critical("cannot start: no free port on 127.0.0.1 for DevService");
     return kExitUnavailable;
   }
   // As variables, so that a shell and a library read them alike.

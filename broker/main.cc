@@ -35,14 +35,15 @@ int main(int argc, char** argv) {
   std::vector<penstock::ProgramFlag> flags = penstock::broker::DeclareDevFlags(&dev);
   for (penstock::ProgramFlag& flag : penstock::broker::DeclareOfflineFlags(&offline)) flags.push_back(std::move(flag));
   const penstock::ProgramText program = {
-      "penstock-broker", penstock::kVersion, "Keeps tasks safe and hands them to workers.",
+      "penstock-broker", penstock::kVersion,
+      "Run the Penstock broker, which stores tasks durably and dispatches them to workers.",
       "  penstock-broker                                   listen on 127.0.0.1:7420, data in ./penstock-data\n"
-      "  penstock-broker --data-dir /var/lib/penstock      data elsewhere\n"
+      "  penstock-broker --data-dir /var/lib/penstock      use another data directory\n"
       "  penstock-broker --config broker.yaml --check-config\n"
       "  penstock-broker --data-dir /var/lib/penstock --verify\n"
       "  penstock-broker --restore /backup/penstock/default --data-dir /var/lib/penstock-new\n"
       "  penstock-broker --data-dir /var/lib/penstock --repair --to /var/lib/penstock-saved\n"
-      "  penstock-broker --data-dir /backup/copy --paused-fork     look at it with penstock\n"
+      "  penstock-broker --data-dir /backup/copy --paused-fork     inspect the data read-only\n"
       "  penstock-broker --dev                             for tests: in memory, on a free port",
       std::move(flags)};
   if (auto code = penstock::LoadOptions(
@@ -96,7 +97,7 @@ int main(int argc, char** argv) {
     // A second signal does not wait for anything.
     while (sigwait(&signals, &signal_number) != 0 || signal_number == SIGUSR1) {
     }
-    penstock::LogFor("server").warn("signal {} again: ending at once", signal_number);
+    penstock::LogFor("server").warn("signal {} received again: exiting immediately", signal_number);
     _exit(128 + signal_number);
   }).detach();
   penstock::NotifyServiceManager("READY=1");

@@ -22,18 +22,18 @@ namespace {
 // What contradicts itself; empty if nothing does.
 std::string WrongFlags(const OfflineFlags& flags) {
   const int actions = flags.verify + flags.repair + flags.paused_fork + flags.leave_cluster + !flags.restore.empty();
-  if (actions > 1) return "of --verify, --repair, --restore, --paused-fork and --leave-cluster one at a time";
-  if (flags.repair == flags.to.empty()) return "--repair and --to go together: --repair --to NEW_FOLDER";
+  if (actions > 1) return "--verify, --repair, --restore, --paused-fork and --leave-cluster are mutually exclusive";
+  if (flags.repair == flags.to.empty()) return "--repair and --to must be used together: --repair --to NEW_DIR";
   if ((flags.ignore_etcd || flags.accept_loss) && !flags.leave_cluster) {
-    return "--ignore-etcd and --accept-loss go with --leave-cluster";
+    return "--ignore-etcd and --accept-loss require --leave-cluster";
   }
   const bool of_restore = !flags.backup.empty() || !flags.until.empty() || !flags.logs.empty();
-  if (of_restore && flags.restore.empty()) return "--backup, --until and --logs go with --restore";
+  if (of_restore && flags.restore.empty()) return "--backup, --until and --logs require --restore";
   if (!flags.output.empty() && flags.output != "text" && flags.output != "json") {
-    return fmt::format("--output: '{}' is neither text nor json", flags.output);
+    return fmt::format("--output: '{}' is not one of text, json", flags.output);
   }
   if (!flags.output.empty() && (actions == 0 || flags.paused_fork || flags.leave_cluster)) {
-    return "--output goes with --verify, --repair and --restore";
+    return "--output requires --verify, --repair or --restore";
   }
   return "";
 }
@@ -71,7 +71,8 @@ absl::StatusOr<int> Restore(const OfflineFlags& flags, const BrokerOptions& opti
   if (!flags.backup.empty()) {
     uint32_t id = 0;
     if (!absl::SimpleAtoi(flags.backup, &id)) {
-      return absl::InvalidArgumentError(fmt::format("--backup: '{}' is not the number of a backup", flags.backup));
+      return absl::InvalidArgumentError(
+          fmt::format("--backup: invalid backup id '{}'; expected a number", flags.backup));
     }
     request.backup = id;
   }
@@ -107,39 +108,39 @@ absl::StatusOr<int> Leave(const OfflineFlags& flags, const BrokerOptions& option
 std::vector<ProgramFlag> DeclareOfflineFlags(OfflineFlags* out) {
   return {
       {"--verify", "",
-       "Check the data folder of a stopped broker, all of it, without changing a byte, and exit: 0 whole, 65 damaged, "
-       "78 not to be opened.",
+       "Check a stopped broker's data directory for corruption without modifying it, and exit. Exit codes: 0 intact, "
+       "65 corrupt, 78 cannot be opened.",
        &out->verify, nullptr},
       {"--repair", "",
-       "Save what can be read of a damaged data folder to a new one (--to), which is whole then, and list what is "
-       "saved and lost. The damaged folder is not changed. Exit: 0 nothing lost, 65 something is.",
+       "Recover the readable data of a corrupt data directory into a new one (--to), and list the saved and lost "
+       "tasks. The original is not modified. Exit codes: 0 no data lost, 65 some data lost.",
        &out->repair, nullptr},
-      {"--to", "FOLDER", "With --repair: the new data folder.", nullptr, &out->to},
-      {"--restore", "FOLDER", "Make data_dir, which must be new, from a backup in this folder of backups, and exit.",
+      {"--to", "DIR", "With --repair: write the recovered data to this new directory.", nullptr, &out->to},
+      {"--restore", "DIR", "Restore a backup from this backup directory into data_dir, which must be new, and exit.",
        nullptr, &out->restore},
-      {"--backup", "ID", "With --restore: this backup. Default: the newest, or the newest before --until.", nullptr,
+      {"--backup", "ID", "With --restore: use this backup. Default: the newest, or the newest before --until.", nullptr,
        &out->backup},
       {"--until", "TIME|COMMIT|latest",
-       "With --restore: replay logs over the backup up to this moment, or commit, or as far as they go.", nullptr,
+       "With --restore: replay logs up to this time or commit, or to their end (point-in-time recovery).", nullptr,
        &out->until},
-      {"--logs", "FOLDER",
-       "With --restore: replay from the logs in this folder, too: db/ of the data folder that was lost.", nullptr,
+      {"--logs", "DIR",
+       "With --restore: also replay the logs in this directory, usually db/ in the lost data directory.", nullptr,
        &out->logs},
       {"--paused-fork", "",
-       "Run to look at the data folder of a stopped broker: serves what only asks, hands out nothing, fires no timer, "
-       "and writes nothing to the folder.",
+       "Serve a stopped broker's data directory in read-only inspection mode: no tasks are dispatched, no timers fire, "
+       "and nothing is written.",
        &out->paused_fork, nullptr},
       {"--leave-cluster", "",
-       "End the cluster in etcd, make the data directory of this broker standalone, and exit. Stop all brokers first, "
+       "Dissolve the cluster in etcd, make this broker's data directory standalone, and exit. Stop all brokers first, "
        "and run it on the last leader.",
        &out->leave_cluster, nullptr},
       {"--ignore-etcd", "",
-       "With --leave-cluster, if etcd is gone for good: check nothing against it. The other brokers must never start "
-       "again.",
+       "With --leave-cluster: skip the etcd checks if etcd is permanently lost. The other brokers must never be "
+       "started again.",
        &out->ignore_etcd, nullptr},
       {"--accept-loss", "", "With --leave-cluster: leave even if the store is corrupt or lacks acknowledged commits.",
        &out->accept_loss, nullptr},
-      {"-o,--output", "text|json", "How --verify, --repair and --restore print.", nullptr, &out->output},
+      {"-o,--output", "text|json", "Set the output format of --verify, --repair and --restore.", nullptr, &out->output},
   };
 }
 
@@ -156,7 +157,7 @@ std::optional<int> RunOffline(const OfflineFlags& flags, const BrokerOptions& op
   if (!IsOffline(flags)) return std::nullopt;
   if (flags.repair || flags.leave_cluster) {
     for (const size_t partition : PartitionsIn(options.data_dir)) {
-      fmt::print(err, "penstock-broker: partition {} is left out; it is a data folder of its own: --data-dir {}\n",
+      fmt::print(err, "penstock-broker: partition {} was skipped; it is a separate data directory: --data-dir {}\n",
                  partition, FolderOfPartition(options.data_dir, partition));
     }
   }
@@ -164,7 +165,7 @@ std::optional<int> RunOffline(const OfflineFlags& flags, const BrokerOptions& op
     const std::string backups =
         fmt::format("{}@{}", flags.restore.substr(0, flags.restore.find_last_not_of('/') + 1), partition);
     if (!FileExists(backups).value_or(false)) continue;
-    fmt::print(err, "penstock-broker: partition {} is left out; restore it next: --restore {} --data-dir {}\n",
+    fmt::print(err, "penstock-broker: partition {} was skipped; restore it next: --restore {} --data-dir {}\n",
                partition, backups, FolderOfPartition(options.data_dir, partition));
   }
   const absl::StatusOr<int> code = flags.verify          ? Verify(flags, options, out)

@@ -59,10 +59,12 @@ std::optional<uint32_t> ValueOf(const Field& field, std::string_view text) {
 absl::Status Wrong(const Field& field, std::string_view text, std::string_view why) {
   if (text == "?") {
     return absl::InvalidArgumentError(fmt::format(
-        "{} \"?\" is Quartz's: write *, and days of the week by their names: Quartz counts them from 1", field.name));
+        "{} \"?\" is Quartz syntax; use * instead, and use names for weekdays, because Quartz numbers them from 1",
+        field.name));
   }
-  return absl::InvalidArgumentError(fmt::format("{} \"{}\" {}; valid are {}, a-b, *, each with /step, and lists a,b",
-                                                field.name, text, why, field.valid));
+  return absl::InvalidArgumentError(
+      fmt::format("{} \"{}\" {}; expected {}, a-b or *, each with an optional /step, or a list a,b", field.name, text,
+                  why, field.valid));
 }
 
 // Adds the values of one item of a list.
@@ -74,7 +76,7 @@ absl::Status AddItem(const Field& field, std::string_view item, uint64_t* bits) 
     range = item.substr(0, slash);
     const Field steps = {field.name, 1, field.high, "", {}};
     const std::optional<uint32_t> given = ValueOf(steps, item.substr(slash + 1));
-    if (!given) return Wrong(field, item, fmt::format("has a step that is not 1 to {}", field.high));
+    if (!given) return Wrong(field, item, fmt::format("has a step outside the range 1 to {}", field.high));
     step = *given;
   }
   uint32_t low = field.low, high = field.high;
@@ -86,7 +88,8 @@ absl::Status AddItem(const Field& field, std::string_view item, uint64_t* bits) 
     if (field.high == 7 && last == 0 && first != 0) last = 7;
     if (!first || !last) return Wrong(field, item, "is not valid");
     if (*first > *last) {
-      return Wrong(field, item, fmt::format("runs backwards; write {}-{},{}-{}", *first, field.high, field.low, *last));
+      return Wrong(field, item,
+                   fmt::format("is a descending range; use {}-{},{}-{}", *first, field.high, field.low, *last));
     }
     low = *first;
     if (dash != std::string_view::npos || slash == std::string_view::npos) high = *last;
@@ -131,18 +134,17 @@ absl::StatusOr<Cron> Cron::Parse(std::string_view text) {
     });
     if (found == std::end(kShortNames)) {
       return absl::InvalidArgumentError(
-          fmt::format("\"{}\" is not known; valid are @hourly, @daily, @midnight, @weekly, @monthly, @yearly and "
-                      "@annually; an interval is no cron expression",
+          fmt::format("unknown macro \"{}\"; expected @hourly, @daily, @midnight, @weekly, @monthly, @yearly or "
+                      "@annually; for a fixed period, use an interval instead of cron",
                       text));
     }
     fields = absl::StrSplit(ToAbsl(found->second), ' ');
   }
   if (fields.size() == 5) fields.insert(fields.begin(), "0");
   if (fields.size() != 6) {
-    return absl::InvalidArgumentError(
-        fmt::format("has {} fields; valid are five, \"minute hour day-of-month month day-of-week\", or six, with the "
-                    "second before them",
-                    fields.size()));
+    return absl::InvalidArgumentError(fmt::format(
+        "has {} fields; expected five (\"minute hour day-of-month month day-of-week\"), or six with seconds first",
+        fields.size()));
   }
   Cron cron;
   uint64_t* const bits[] = {&cron.seconds_, &cron.minutes_, &cron.hours_, &cron.days_, &cron.months_, &cron.weekdays_};
@@ -153,8 +155,8 @@ absl::StatusOr<Cron> Cron::Parse(std::string_view text) {
   cron.any_day_ = fields[3].starts_with('*');
   cron.any_weekday_ = fields[5].starts_with('*');
   if (!cron.NextCivil(absl::CivilSecond(2000, 1, 1))) {
-    return absl::InvalidArgumentError(
-        fmt::format("\"{}\" never fires: no such month has such a day; for the last day of a month write L", text));
+    return absl::InvalidArgumentError(fmt::format(
+        "\"{}\" never fires: that day does not exist in the selected months; use L for the last day of a month", text));
   }
   return cron;
 }

@@ -61,7 +61,8 @@ absl::StatusOr<std::string> ReadAll(int fd, size_t bytes_max) {
     content.resize(std::min(std::max(2 * size, kPieceBytes), bytes_max + 1));
     ASSIGN_OR_RETURN(const size_t count, ReadSome(fd, content.data() + size, content.size() - size));
     size += count;
-    if (size > bytes_max) return absl::OutOfRangeError(fmt::format("it has more than {}", FormatSize(bytes_max)));
+    if (size > bytes_max)
+      return absl::OutOfRangeError(fmt::format("the input is larger than {}", FormatSize(bytes_max)));
     if (count == 0) break;
   }
   content.resize(size);
@@ -126,16 +127,16 @@ absl::Status LineReader::Fill() {
 
 absl::StatusOr<std::optional<std::string_view>> LineReader::Clean(std::string_view bytes) const {
   if (line_ == 1 && (bytes.starts_with("\xff\xfe") || bytes.starts_with("\xfe\xff"))) {
-    return absl::InvalidArgumentError("it is UTF-16; make it UTF-8 first: iconv -f UTF-16 -t UTF-8");
+    return absl::InvalidArgumentError("the input is UTF-16; convert it to UTF-8 first: iconv -f UTF-16 -t UTF-8");
   }
   if (line_end_ == '\n' && bytes.ends_with('\r')) bytes.remove_suffix(1);
   if (bytes.starts_with("\xef\xbb\xbf")) bytes.remove_prefix(3);
   if (bytes.size() > line_bytes_max_) {
-    return absl::OutOfRangeError(fmt::format("line {} has more than {}", line_, FormatSize(line_bytes_max_)));
+    return absl::OutOfRangeError(fmt::format("line {} is longer than {}", line_, FormatSize(line_bytes_max_)));
   }
   if (std::memchr(bytes.data(), 0, bytes.size()) != nullptr) {
     return absl::InvalidArgumentError(fmt::format(
-        "line {} has a NUL byte, which no text has; UTF-16 has them, and so has what find -print0 prints", line_));
+        "line {} contains a NUL byte; expected UTF-8 text, not UTF-16 or the output of find -print0", line_));
   }
   return bytes;
 }

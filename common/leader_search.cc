@@ -28,7 +28,7 @@ absl::StatusOr<std::vector<std::string>> SplitBrokers(std::string_view text) {
   for (const absl::string_view one : absl::StrSplit(ToAbsl(text), absl::ByAnyChar(",; \t\r\n"), absl::SkipEmpty())) {
     if (std::find(brokers.begin(), brokers.end(), one) == brokers.end()) brokers.emplace_back(one);
   }
-  constexpr std::string_view kValid = "write host:port, for instance localhost:7420";
+  constexpr std::string_view kValid = "expected host:port, such as localhost:7420";
   if (brokers.empty()) return absl::InvalidArgumentError(ToAbsl(kValid));
   for (const std::string& broker : brokers) {
     if (broker.find(':') != std::string::npos) continue;

@@ -79,7 +79,7 @@ absl::StatusOr<Level> ParseLevel(const std::string& text) {
   auto found = kLevels.find(absl::AsciiStrToLower(text));
   if (found == kLevels.end()) {
     return absl::InvalidArgumentError(
-        fmt::format("log level: '{}' is none of trace, debug, info, warn, error, off", text));
+        fmt::format("log level: '{}' is not one of trace, debug, info, warn, error, off", text));
   }
   return found->second;
 }
@@ -106,7 +106,7 @@ absl::Status ValidateLogLevel(const std::string& level) { return ParseLevels(lev
 
 absl::Status SetUpLogging(const LogOptions& options) {
   if (options.format != "text" && options.format != "json") {
-    return absl::InvalidArgumentError(fmt::format("log format: '{}' is neither text nor json", options.format));
+    return absl::InvalidArgumentError(fmt::format("log format: '{}' is not one of text, json", options.format));
   }
   ASSIGN_OR_RETURN(Levels levels, ParseLevels(options.level));
   spdlog::sink_ptr sink;

@@ -16,9 +16,9 @@ bool IsNameCharacter(unsigned char c) {
 
 std::string ProblemOfName(std::string_view name, size_t size_max) {
   if (name.empty()) return "is required";
-  if (name.size() > size_max) return fmt::format("must be at most {} characters, is {}", size_max, name.size());
+  if (name.size() > size_max) return fmt::format("must be at most {} characters, got {}", size_max, name.size());
   if (std::all_of(name.begin(), name.end(), IsNameCharacter)) return "";
-  return fmt::format("may hold A-Z a-z 0-9 . _ : - / only, is '{}'", name);
+  return fmt::format("may contain only A-Z a-z 0-9 . _ : - /, got '{}'", name);
 }
 
 bool FitsPattern(std::string_view pattern, std::string_view name) {

@@ -18,13 +18,13 @@ constexpr size_t kTextBytesMax = 1'000;
 absl::Status CheckPattern(const std::string& pattern) {
   if (pattern.find(',') != std::string::npos) {
     return absl::InvalidArgumentError(
-        fmt::format("'{}' has a comma; put blanks between the patterns of one partition", pattern));
+        fmt::format("'{}' contains a comma; separate the patterns of one partition with spaces", pattern));
   }
   std::string name = pattern;
   std::replace(name.begin(), name.end(), '*', 'x');
   const std::string problem = ProblemOfName(name);
   if (problem.empty()) return absl::OkStatus();
-  return absl::InvalidArgumentError(fmt::format("'{}' {}; * stands for any text", pattern, problem));
+  return absl::InvalidArgumentError(fmt::format("'{}' {}; use * as a wildcard", pattern, problem));
 }
 
 }  // namespace
@@ -32,7 +32,7 @@ absl::Status CheckPattern(const std::string& pattern) {
 absl::StatusOr<Placement> Placement::Make(const std::vector<std::string>& entries) {
   if (entries.size() >= kPartitionsMax) {
     return absl::InvalidArgumentError(
-        fmt::format("has {} entries; at most {} are valid", entries.size(), kPartitionsMax - 1));
+        fmt::format("has {} entries; the maximum is {}", entries.size(), kPartitionsMax - 1));
   }
   Placement placement;
   for (const std::string& entry : entries) {
@@ -41,9 +41,9 @@ absl::StatusOr<Placement> Placement::Make(const std::vector<std::string>& entrie
     for (const std::string& pattern : patterns) {
       RETURN_IF_ERROR(CheckPattern(pattern));
       if (const uint8_t earlier = placement.Of(pattern); earlier != 0) {
-        return absl::InvalidArgumentError(
-            fmt::format("'{}' would get no queue, since partition {} takes them; put the narrower pattern first",
-                        pattern, earlier));
+        return absl::InvalidArgumentError(fmt::format(
+            "'{}' would match no queues, because partition {} matches them first; put the narrower pattern first",
+            pattern, earlier));
       }
     }
     // The order within a partition means nothing, and brokers compare their texts.
@@ -52,7 +52,7 @@ absl::StatusOr<Placement> Placement::Make(const std::vector<std::string>& entrie
   }
   if (placement.text().size() > kTextBytesMax) {
     return absl::InvalidArgumentError(
-        fmt::format("has over {} characters; let * stand for many queues", kTextBytesMax));
+        fmt::format("is longer than {} characters; use * to match several queues", kTextBytesMax));
   }
   return placement;
 }
@@ -80,9 +80,8 @@ std::string Placement::text() const {
 
 std::string Placement::WhyApart(std::string_view queue, uint8_t partition) const {
   return fmt::format(
-      "{} is in partition {}, and what it goes with is in partition {}. Use a call, a worker or a throttle for each, "
-      "or "
-      "keep these queues in one partition (cluster.partitions)",
+      "{} is in partition {}, but the rest of the request is for partition {}. Use a separate call, worker or throttle "
+      "for each partition, or keep these queues in one partition (cluster.partitions)",
       queue, Of(queue), partition);
 }
 

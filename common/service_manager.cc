@@ -30,7 +30,7 @@ void NotifyServiceManager(std::string_view state) {
   const auto size = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + length);
   if (fd < 0 ||
       sendto(fd, state.data(), state.size(), MSG_NOSIGNAL, reinterpret_cast<const sockaddr*>(&address), size) < 0) {
-    LogFor("server").warn("the service manager cannot be told state={} error=\"{}\"", state,
+    LogFor("server").warn("cannot notify the service manager state={} error=\"{}\"", state,
                           std::generic_category().message(errno));
   }
   if (fd >= 0) close(fd);

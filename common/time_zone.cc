@@ -151,7 +151,7 @@ std::optional<TimeZone::Rule> TimeZone::ParseRule(std::string_view text) {
 }
 
 absl::StatusOr<TimeZone> TimeZone::Parse(std::string_view file) {
-  const absl::Status broken = absl::DataLossError("is no file of the tz database, or damaged");
+  const absl::Status broken = absl::DataLossError("is not a valid tz database file");
   Decoder decoder(file);
   std::optional<Header> header = ReadHeader(&decoder);
   uint64_t time_bytes = 4;
@@ -283,8 +283,7 @@ absl::StatusOr<std::shared_ptr<const TimeZone>> FindTimeZone(std::string_view na
   std::shared_ptr<const TimeZone> zone = IsPlainName(name) ? ReadZone(name) : nullptr;
   if (zone != nullptr) return zone;
   return absl::InvalidArgumentError(fmt::format(
-      "there is no time zone \"{}\"; valid are UTC and the names of the tz database, for instance Europe/Berlin "
-      "(its package is tzdata)",
+      "unknown time zone \"{}\"; expected UTC or an IANA name such as Europe/Berlin (requires the tzdata package)",
       name.substr(0, kZoneNameMax)));
 }
 

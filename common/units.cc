@@ -64,7 +64,7 @@ constexpr UnitOfSize kUnitsOfSize[] = {
 absl::StatusOr<absl::Duration> ParseDuration(std::string_view text) {
   const auto wrong = [text] {
     return absl::InvalidArgumentError(
-        fmt::format("'{}' is no duration; write for instance 250ms, 30s, 5m, 1h30m or 7d", text));
+        fmt::format("invalid duration '{}'; expected a value such as 250ms, 30s, 5m, 1h30m or 7d", text));
   };
   std::string_view rest = ToStd(absl::StripAsciiWhitespace(ToAbsl(text)));
   if (rest == "0") return absl::ZeroDuration();
@@ -102,12 +102,13 @@ absl::StatusOr<uint64_t> ParseSize(std::string_view text) {
     if (error != std::errc() || end != number.data() + number.size() || !whole || bytes >= 0x1p64L) break;
     return static_cast<uint64_t>(std::round(bytes));
   }
-  return absl::InvalidArgumentError(fmt::format("'{}' is no size; write for instance 4096, 64KiB, 1MiB or 2GiB", text));
+  return absl::InvalidArgumentError(
+      fmt::format("invalid size '{}'; expected a value such as 4096, 64KiB, 1MiB or 2GiB", text));
 }
 
 std::string FormatDuration(absl::Duration duration) {
   if (duration < absl::ZeroDuration()) return "-" + penstock::FormatDuration(-duration);
-  if (duration == absl::InfiniteDuration()) return "for ever";
+  if (duration == absl::InfiniteDuration()) return "forever";
   const int64_t micros = absl::ToInt64Microseconds(duration);
   if (micros == 0) return "0s";
   if (micros < 1'000) return fmt::format("{}us", micros);

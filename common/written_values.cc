@@ -34,7 +34,7 @@ absl::StatusOr<uint64_t> ParseCount(std::string_view text) {
   // With commas only as they are printed: 1,5 is another number in other countries.
   if (error != std::errc() || end != digits.data() + digits.size() ||
       (given != digits && given != FormatCount(count))) {
-    return absl::InvalidArgumentError(fmt::format("'{}' is no whole number from 0", text));
+    return absl::InvalidArgumentError(fmt::format("'{}' is not a non-negative integer", text));
   }
   return count;
 }
@@ -57,13 +57,12 @@ absl::StatusOr<absl::Time> ParseTime(std::string_view text) {
       if (!zone.empty() && absl::ParseTime(format, civil + zone, &time, nullptr)) return time;
       if (zone.empty() && absl::ParseTime(format, civil + "Z", &time, nullptr)) {
         return absl::InvalidArgumentError(
-            fmt::format("'{}' does not say which time zone is meant; write {}Z for UTC, or an offset: {}+01:00", text,
-                        civil, civil));
+            fmt::format("'{}' has no time zone; use {}Z for UTC, or add an offset: {}+01:00", text, civil, civil));
       }
     }
   }
-  return absl::InvalidArgumentError(
-      fmt::format("'{}' is no time; write for instance 2026-11-22T15:04:05Z or 2026-11-22T15:04:05+01:00", text));
+  return absl::InvalidArgumentError(fmt::format(
+      "invalid time '{}'; expected a value such as 2026-11-22T15:04:05Z or 2026-11-22T15:04:05+01:00", text));
 }
 
 }  // namespace penstock

@@ -132,7 +132,8 @@ template <class Value, class Request, class Answer>
 void AskThen(Api& api, Call& call, const Request& request, Answer answer) {
   AskCore(api, call, request, [&call, answer = std::move(answer)](Reply reply) {
     auto* value = std::get_if<Value>(&reply.value);
-    if (reply.status.ok() && value == nullptr) reply.status = absl::InternalError("the core gave another answer");
+    if (reply.status.ok() && value == nullptr)
+      reply.status = absl::InternalError("internal error: unexpected response from the broker core");
     if (!reply.status.ok()) return call.End(reply.status);
     answer(std::move(*value));
   });

@@ -76,17 +76,18 @@ absl::Status CheckLabels(const FieldPath& field, const google::protobuf::Map<std
 absl::Status CheckSize(const FieldPath& field, std::string_view bytes, size_t size_min, size_t size_max) {
   if (bytes.size() >= size_min && bytes.size() <= size_max) return absl::OkStatus();
   if (bytes.empty()) return BadField(field, "is required");
-  if (size_min == size_max) return BadField(field, fmt::format("must be {} bytes, is {}", size_max, bytes.size()));
-  return BadField(field, fmt::format("must be at most {} bytes, is {}", size_max, bytes.size()));
+  if (size_min == size_max) return BadField(field, fmt::format("must be {} bytes, got {}", size_max, bytes.size()));
+  return BadField(field, fmt::format("must be at most {} bytes, got {}", size_max, bytes.size()));
 }
 
 absl::Status CheckCount(const FieldPath& field, size_t count, size_t max) {
-  return count <= max ? absl::OkStatus() : BadField(field, fmt::format("must be at most {}, are {}", max, count));
+  return count <= max ? absl::OkStatus()
+                      : BadField(field, fmt::format("must have at most {} entries, got {}", max, count));
 }
 
 absl::Status CheckNumber(const FieldPath& field, int64_t number, int64_t min, int64_t max) {
   if (number >= min && number <= max) return absl::OkStatus();
-  return BadField(field, fmt::format("must be {} to {}, is {}", min, max, number));
+  return BadField(field, fmt::format("must be {} to {}, got {}", min, max, number));
 }
 
 absl::Status CheckEnum(const FieldPath& field, bool (*is_valid)(int), int value, std::string_view what) {
@@ -95,7 +96,7 @@ absl::Status CheckEnum(const FieldPath& field, bool (*is_valid)(int), int value,
 
 absl::Status CheckReal(const FieldPath& field, double number, double min, double max) {
   if (number >= min && number <= max) return absl::OkStatus();  // false for NaN
-  return BadField(field, fmt::format("must be {} to {}, is {}", min, max, number));
+  return BadField(field, fmt::format("must be {} to {}, got {}", min, max, number));
 }
 
 absl::StatusOr<Span> CheckSpan(const FieldPath& field, const google::protobuf::Duration& duration, Span min, Span max) {
@@ -104,11 +105,11 @@ absl::StatusOr<Span> CheckSpan(const FieldPath& field, const google::protobuf::D
   // Within this, microseconds fit 64 bits.
   if (seconds < TimeUtil::kDurationMinSeconds || seconds > TimeUtil::kDurationMaxSeconds || nanos <= -kNanosPerSecond ||
       nanos >= kNanosPerSecond || (seconds > 0 && nanos < 0) || (seconds < 0 && nanos > 0)) {
-    return BadField(field, fmt::format("is no valid duration: seconds {}, nanos {}", seconds, nanos));
+    return BadField(field, fmt::format("invalid duration: seconds {}, nanos {}", seconds, nanos));
   }
   const Span span = seconds * kSecond + (nanos > 0 ? (nanos + 999) / 1'000 : nanos / 1'000);
   if (span >= min && span <= max && !(min == 0 && nanos < 0)) return span;
-  return BadField(field, fmt::format("must be {} to {}, is {}", SpanText(min), SpanText(max), SpanText(span)));
+  return BadField(field, fmt::format("must be {} to {}, got {}", SpanText(min), SpanText(max), SpanText(span)));
 }
 
 absl::StatusOr<Time> CheckTime(const FieldPath& field, const google::protobuf::Timestamp& timestamp) {
@@ -116,7 +117,7 @@ absl::StatusOr<Time> CheckTime(const FieldPath& field, const google::protobuf::T
   const int32_t nanos = timestamp.nanos();
   if (seconds < TimeUtil::kTimestampMinSeconds || seconds > TimeUtil::kTimestampMaxSeconds || nanos < 0 ||
       nanos >= kNanosPerSecond) {
-    return BadField(field, fmt::format("is no valid timestamp: seconds {}, nanos {}", seconds, nanos));
+    return BadField(field, fmt::format("invalid timestamp: seconds {}, nanos {}", seconds, nanos));
   }
   return seconds * kSecond + (nanos + 999) / 1'000;
 }
@@ -124,7 +125,7 @@ absl::StatusOr<Time> CheckTime(const FieldPath& field, const google::protobuf::T
 absl::StatusOr<TaskId> CheckTaskId(const FieldPath& field, std::string_view text) {
   if (text.empty()) return BadField(field, "is required");
   const std::optional<TaskId> task = TaskId::Parse(text);
-  if (!task) return BadField(field, fmt::format("'{}' is no task id", CutEnd(text, 64)));
+  if (!task) return BadField(field, fmt::format("invalid task id '{}'", CutEnd(text, 64)));
   return *task;
 }
 

@@ -24,7 +24,7 @@ absl::Status MergeEmpty(const google::protobuf::Message&, const PartAnswers& ans
     if (absl::IsNotFound(answer.status)) answer.status = absl::OkStatus();
   }
   const absl::Status failure = AllAnswered(tolerated);
-  RETURN_IF_ERROR(found ? Annotate(failure, "applied in only some partitions; repeat the call to complete it")
+  RETURN_IF_ERROR(found ? Annotate(failure, "applied in only some partitions; retry the call to complete it")
                         : failure);
   return found ? absl::OkStatus() : answers.front().status;
 }

@@ -49,7 +49,7 @@ class OpenCalls {
 
 // What such a call ends with.
 inline absl::Status StoppingError() {
-  return absl::UnavailableError("the broker is stopping or starting anew, or rights have changed; connect again");
+  return absl::UnavailableError("the broker is stopping or restarting, or permissions have changed; reconnect");
 }
 
 }  // namespace penstock::broker

@@ -63,7 +63,7 @@ class OutStream : public OpenCall, public std::enable_shared_from_this<OutStream
   bool finished_ ABSL_GUARDED_BY(mu_) = false;
 };
 
-inline absl::Status CallerIsGone() { return absl::CancelledError("the caller is gone"); }
+inline absl::Status CallerIsGone() { return absl::CancelledError("the caller disconnected"); }
 
 }  // namespace penstock::broker
 

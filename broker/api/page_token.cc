@@ -26,7 +26,8 @@ absl::StatusOr<PageToken> PageToken::Parse(std::string_view text) {
   token.phase = decoder.Byte();
   for (uint64_t& number : token.place) number = decoder.Big64();
   token.filter = decoder.Big64();
-  if (!decoder.ok()) return BadField(FieldPath("page_token"), "is not the next_page_token of a page before");
+  if (!decoder.ok())
+    return BadField(FieldPath("page_token"), "is invalid; use the next_page_token of the previous page");
   return token;
 }
 

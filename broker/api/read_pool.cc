@@ -15,7 +15,7 @@ absl::Status ReadPool::Submit(std::function<void()> read) {
     MutexLock lock(mu_);
     if (stopping_) return absl::UnavailableError("the broker is stopping");
     if (queue_.size() >= queue_max_) {
-      return LimitReached("limits.reads", "too many reads are waiting", absl::Seconds(1));
+      return LimitReached("limits.reads", "too many pending reads; retry later", absl::Seconds(1));
     }
     queue_.push_back(std::move(read));
   }

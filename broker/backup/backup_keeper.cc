@@ -97,7 +97,7 @@ void BackupKeeper::Post(Job job) {
       refused = absl::UnavailableError("the broker is stopping");
     } else if (jobs_.size() >= kJobsMax) {
       refused = absl::ResourceExhaustedError(
-          fmt::format("{} requests about backups wait already: wait for the backup that is being made", kJobsMax));
+          fmt::format("{} backup requests are already pending; wait for the current backup to finish", kJobsMax));
     } else {
       jobs_.push_back(std::move(job));
       changed_.SignalAll();
@@ -195,9 +195,9 @@ void BackupKeeper::Inspect() {
     const std::optional<BackupSummary> backup = NewestIn(folder);
     if (backup && backup->create_time > newest.create_time) newest = *backup;
   }
-  const std::string obstacle = usable.ok() ? "" : fmt::format("no backup can be made: {}", ToStd(usable.message()));
+  const std::string obstacle = usable.ok() ? "" : fmt::format("cannot create backups: {}", ToStd(usable.message()));
   if (!usable.ok() && obstacle != figures().obstacle) {
-    LogFor("backup").error("no backup can be made error=\"{}\"", ToStd(usable.message()));
+    LogFor("backup").error("cannot create backups error=\"{}\"", ToStd(usable.message()));
   }
   MutexLock lock(mu_);
   figures_.obstacle = obstacle;
@@ -226,7 +226,7 @@ absl::StatusOr<std::unique_ptr<BackupRepository>> BackupKeeper::Open(const std::
   if (mkdir(options_.dir.c_str(), 0700) == 0) {
     RETURN_IF_ERROR(SyncFolder(options_.dir + "/.."));
   } else if (const int error = errno; error != EEXIST) {
-    return BackupFolderError(fmt::format("cannot make {} (backup.dir)", options_.dir), error);
+    return BackupFolderError(fmt::format("cannot create {} (backup.dir)", options_.dir), error);
   }
   return BackupRepository::OpenFor(PathOf(folder), data_.instance(), options_.rate, Identity().lineage);
 }
@@ -260,7 +260,7 @@ void BackupKeeper::Create(std::string folder, std::string label, uint32_t keep, 
       }
     }
     if (made.ok()) {
-      LogFor("backup").info("backup made id={} path={} bytes={} commit={} deleted={} took={}",
+      LogFor("backup").info("backup created id={} path={} bytes={} commit={} deleted={} took={}",
                             made->backup().backup_id(), made->backup().path(), made->backup().bytes(),
                             made->backup().commit_sequence(), made->deleted(), penstock::FormatDuration(took));
     } else {
@@ -306,7 +306,7 @@ absl::StatusOr<v1::CreateBackupResponse> BackupKeeper::MakeBackup(const std::str
   {
     MutexLock lock(mu_);
     if (stopping_) return absl::UnavailableError("the broker is stopping");
-    if (store_ == nullptr) return absl::UnavailableError("the broker's store is closed for a while: try later");
+    if (store_ == nullptr) return absl::UnavailableError("the broker's store is temporarily closed; retry later");
     store = store_;
     copying_ = true;
     current_ = repository.get();
@@ -318,7 +318,7 @@ absl::StatusOr<v1::CreateBackupResponse> BackupKeeper::MakeBackup(const std::str
     copying_ = false;
     if (stopping_ && !summary.ok()) summary = absl::UnavailableError("the broker is stopping");
     if (store_ == nullptr && absl::IsCancelled(summary.status())) {
-      summary = absl::UnavailableError("the broker closed its store meanwhile: try later");
+      summary = absl::UnavailableError("the broker closed its store during the backup; retry later");
     }
   }
   changed_.SignalAll();
@@ -329,7 +329,7 @@ absl::StatusOr<v1::CreateBackupResponse> BackupKeeper::MakeBackup(const std::str
   // little.
   if (options_.keep_logs > absl::ZeroDuration()) {
     RETURN_IF_ERROR(Annotate(CopyLogs(data_.db_path(), repository->log_path()).status(),
-                             "the backup was made, its logs were not copied"));
+                             "the backup was created, but its logs were not copied"));
   }
   if (keep > 0 && !is_corrupt_()) {
     ASSIGN_OR_RETURN(const uint64_t deleted, repository->KeepNewest(keep));

@@ -127,7 +127,7 @@ BackupFigures ClusterBackups::figures() const {
   }
   if (figures.last_success > figures.last_failure) figures.failure.clear();
   if (ElapsedNow() - refreshed_ > kStalledAfter) {
-    figures.obstacle = "no backup can be made: backup.dir does not respond. Check its disk or mount";
+    figures.obstacle = "cannot create backups: backup.dir is not responding. Check its disk or mount";
   }
   return figures;
 }
@@ -168,7 +168,7 @@ void ClusterBackups::Serve(const PeerRequest& request, PeerDone done) {
     if (!record.ok()) return done(record.status());
     if (record->cluster == 0 || record->cluster != request.cluster() || request.broker() != name_) {
       return done(
-          absl::FailedPreconditionError("the broker at its address has another name or is not in this cluster"));
+          absl::FailedPreconditionError("the broker at that address has a different name or is not in this cluster"));
     }
     RunLocally(request, done);
   });
@@ -208,8 +208,9 @@ void ClusterBackups::Gather(const ClusterRecord& record, const std::string& fold
   const std::vector<std::string> brokers = only.empty() ? BrokersOf(record) : std::vector{only};
   const auto listings = std::make_shared<std::vector<Listing>>(brokers.size());
   if (only.empty() && record.cluster == 0) {
-    listings->push_back({name_, absl::UnavailableError(fmt::format(
-                                    "broker {} has not joined the cluster, and knows no other broker", name_))});
+    listings->push_back(
+        {name_, absl::UnavailableError(
+                    fmt::format("broker {} has not joined the cluster and does not know any other brokers", name_))});
   }
   const auto missing = std::make_shared<std::atomic<size_t>>(brokers.size());
   const auto finish = std::make_shared<Gathered>(std::move(done));

@@ -58,10 +58,10 @@ absl::StatusOr<std::string> FindHolder(const std::vector<Listing>& listings, uin
                                 fmt::join(holders, " and "), id));
   }
   if (!is_complete && (holders.empty() || needs_all)) {
-    return absl::FailedPreconditionError(fmt::format("cannot tell which brokers have a backup {} ({}); add --on BROKER",
-                                                     id, fmt::join(merged.problems(), "; ")));
+    return absl::FailedPreconditionError(fmt::format(
+        "cannot determine which brokers have backup {} ({}); add --on BROKER", id, fmt::join(merged.problems(), "; ")));
   }
-  if (holders.empty()) return absl::NotFoundError(fmt::format("there is no backup {} on any broker", id));
+  if (holders.empty()) return absl::NotFoundError(fmt::format("backup {} not found on any broker", id));
   return holders.front();
 }
 

@@ -31,7 +31,7 @@ absl::StatusOr<std::unique_ptr<Applier>> Applier::Open(const ClusterFolder& fold
   ASSIGN_OR_RETURN(const Applied applied, ReadApplied(store, partition.value_or(0)));
   ASSIGN_OR_RETURN(auto log, LogFiles::Open(std::move(options), {applied.sequence, applied.epoch, applied.hash}));
   if (log->discarded_bytes() > 0) {
-    LogFor("cluster").warn("left out a torn or damaged part of the log bytes={}", log->discarded_bytes());
+    LogFor("cluster").warn("skipped a torn or corrupt part of the log bytes={}", log->discarded_bytes());
   }
   return std::unique_ptr<Applier>(new Applier(std::move(log), store, integrity, applied.sequence, keep_bytes));
 }
@@ -41,7 +41,8 @@ absl::Status Applier::Write(const CommitBatch& batch, bool sync) {
   absl::Status status = store_.Commit(batch, sync);
   if (!repair::IsCorruption(status)) return status;
   integrity_.Report(opened_intact_ ? StoreHealth::kCorrupt : StoreHealth::kUnusable, ToStd(status.message()));
-  return opened_intact_ ? absl::AbortedError("it is corrupt, and may work without compactions") : absl::OkStatus();
+  return opened_intact_ ? absl::AbortedError("the store is corrupt, but may be usable with compactions disabled")
+                        : absl::OkStatus();
 }
 
 absl::Status Applier::OnCorrupt() {

@@ -30,7 +30,7 @@ absl::Status Belonging::Look(Replica& replica, bool fed) {
   const bool fits = AreRelated(record, noted_) || fed || log.last().sequence == 0 || log.Has(record.last);
   if (!fits && !used()) {
     RETURN_IF_ERROR(folder_.ReplaceByEmptyStore(ClusterFolder::Replacement::kCatchUp));
-    return absl::AbortedError("its store has no queue, and makes room for the cluster's");
+    return absl::AbortedError("its store has no queues and is being replaced by the cluster's");
   }
   if (!fits || watch.state() != RecordWatch::State::kKnown) return absl::OkStatus();
   if (IsOf(record) && record.leader == noted_.leader && record.copies == noted_.copies &&

@@ -153,7 +153,7 @@ std::string ClusterFolder::QuarantineNotice() const {
   return fmt::format("{} at {}. The old files are in {}; {}delete them to clear this notice",
                      was_reset ? "its diverged store was replaced" : "its corrupt store was repaired",
                      absl::FormatTime(absl::RFC3339_sec, absl::FromTimeT(found.st_mtime), absl::UTCTimeZone()),
-                     quarantine_path(), was_reset ? "once you need none of their tasks, " : "check the disk, then ");
+                     quarantine_path(), was_reset ? "once you no longer need their tasks, " : "check the disk, then ");
 }
 
 absl::Status ClusterFolder::FreeQuarantine() const {

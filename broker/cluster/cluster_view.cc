@@ -53,8 +53,8 @@ class Describer {
     view_.role = OwnRole();
     if (!view_.problem.empty()) out_.add_problems(view_.problem);
     if (found_.data_loss) {
-      Add("tasks may be lost: corrupt records were skipped because no replica was intact. The brokers' logs name "
-          "them (\"record unreadable\"); see \"Corruption\" in docs/operations/cluster-recovery.md");
+      Add("tasks may be lost: corrupt records were skipped because no replica was intact. The brokers' logs list them "
+          "(\"record unreadable\"); see \"Corruption\" in docs/operations/cluster-recovery.md");
     }
     if (!parts_.notice.empty()) out_.add_notices(fmt::format("broker {}: {}", parts_.card.name, parts_.notice));
     FillRecord();
@@ -148,31 +148,31 @@ class Describer {
     if (trouble_ == Replica::Trouble::kNoEtcd) return health::ExplainEtcdOutage(view_.etcd, parts_.options);
     switch (out_.data().state()) {
       case Data::STATE_NOT_BEGUN:
-        return fmt::format("the cluster {} has not been begun. Run once: penstock cluster begin", parts_.options.name);
+        return fmt::format("the cluster {} has not been bootstrapped. Run once: penstock cluster begin",
+                           parts_.options.name);
       case Data::STATE_RECORD_LOST:
         return fmt::format(
             "etcd has {} the cluster {}. Start all brokers, then run: penstock cluster rebuild",
-            found_.epoch == 0 || found_.halt == Halt::kRecordLost ? "lost the record of" : "an old record of",
+            found_.epoch == 0 || found_.halt == Halt::kRecordLost ? "lost the metadata of" : "outdated metadata for",
             parts_.options.name);
       case Data::STATE_FOREIGN:
         return fmt::format(
-            "its data are not those of the cluster {}. {}{} may have the only copy of its tasks, so keep it: "
+            "its data does not belong to the cluster {}. {}{} may have the only copy of its tasks, so keep it: "
             "penstock-broker --leave-cluster --ignore-etcd makes it standalone. To join, start this broker with an "
             "empty data directory",
             parts_.options.name,
-            AnotherLeads(parts_, now_) ? "" : "If they are to replace the cluster's: penstock cluster begin --anew. ",
+            AnotherLeads(parts_, now_) ? ""
+                                       : "To replace the cluster's data with it, run: penstock cluster begin --anew. ",
             parts_.data.path());
       case Data::STATE_OTHER_PARTITIONS:
         return fmt::format(
-            "its cluster.partitions is [{}], and the cluster was begun with [{}]. Set it so; or, to change the "
-            "cluster's, "
-            "start all brokers with the new one and run: penstock cluster begin --anew",
+            "its cluster.partitions is [{}], but the cluster was bootstrapped with [{}]. Use the cluster's value; or, "
+            "to change it, start all brokers with the new value and run: penstock cluster begin --anew",
             placement_, found_.placement);
       case Data::STATE_ENDED:
         return fmt::format(
-            "the cluster {} has ended: broker {} left it with the data (--leave-cluster). Stop the other brokers. To "
-            "form "
-            "a cluster again, start {} with cluster.etcd and run: penstock cluster begin",
+            "the cluster {} was dissolved: broker {} left it with the data (--leave-cluster). Stop the other brokers. "
+            "To form a cluster again, start {} with cluster.etcd and run: penstock cluster begin",
             parts_.options.name, found_.halted_by, found_.halted_by);
       default:
         break;
@@ -184,12 +184,14 @@ class Describer {
   }
 
   std::string CorruptionAdvice() const {
-    if (!leads()) return "It repairs itself as soon as an intact broker leads";
-    if (!repair::PlanTerm(replica_, parts_.integrity, now_).successor.empty()) return "It is handing over";
+    if (!leads()) return "It will be repaired automatically once an intact broker is the leader";
+    if (!repair::PlanTerm(replica_, parts_.integrity, now_).successor.empty()) return "It is handing over leadership";
     if (serves())
-      return "No replica is intact, so it leads and skips what cannot be read; see docs/operations/cluster-recovery.md";
+      return "No replica is intact, so it remains the leader and skips unreadable records; see "
+             "docs/operations/cluster-recovery.md";
     return fmt::format(
-        "Nothing is served until an intact broker has caught up. Start all brokers; if no intact one can return, {}",
+        "The cluster is unavailable until an intact broker has caught up. Start all brokers; if no intact broker can "
+        "be recovered, {}",
         parts_.integrity.health() == StoreHealth::kUnusable
             ? "see docs/operations/cluster-recovery.md"
             : fmt::format("run: penstock cluster salvage {} --accept-loss", parts_.card.name));
@@ -198,18 +200,18 @@ class Describer {
   std::string LeadersTrouble() const {
     if (trouble_ != Replica::Trouble::kNoCopy) return "";
     return fmt::format(
-        "commits wait for {} copy, so nothing is stored. Start another broker, or go on with fewer: penstock cluster "
-        "copies {}",
+        "writes are blocked while commits wait for {} replica. Start another broker, or continue with fewer replicas: "
+        "penstock cluster copies {}",
         found_.copies == 2 ? "a second" : "another", std::max(found_.copies, 2u) - 1);
   }
 
   std::string FollowersTrouble() const {
     const Uplink& uplink = parts_.uplink;
     if (uplink.verdict() == wire::FromLeader::VERDICT_NAME_TAKEN) {
-      return fmt::format("another broker is called {}, too. Set cluster.broker_name", parts_.card.name);
+      return fmt::format("another broker is also named {}. Set a unique cluster.broker_name", parts_.card.name);
     }
     if (!uplink.fetch_failure().ok()) {
-      return fmt::format("a copy of the leader's store has failed, and is tried again: {}",
+      return fmt::format("copying the leader's store failed and will be retried: {}",
                          ToStd(uplink.fetch_failure().message()));
     }
     const std::string silence = uplink.Silence(2 * failover_, now_);
@@ -219,7 +221,7 @@ class Describer {
                          leader.name, leader.address, silence);
     }
     if (trouble_ == Replica::Trouble::kNewerFormat) {
-      return "nobody leads, and the data are of a newer format than this broker reads. Upgrade it";
+      return "there is no leader, and the data format is too new for this broker. Upgrade the broker";
     }
     // A leader that is heard waits for this follower.
     const bool leader_is_heard = found_.leader != parts_.card.id && uplink.Silence(failover_, now_).empty();
@@ -230,9 +232,8 @@ class Describer {
         holders.push_back(NameOf(holder));
     }
     return fmt::format(
-        "nobody leads, and this broker lacks {}. Start {}; if all that had the last commit are lost for good: penstock "
-        "cluster begin "
-        "--anew",
+        "there is no leader, and this broker lacks {}. Start {}; if all brokers with the last commit are permanently "
+        "lost, run: penstock cluster begin --anew",
         MissingCommits(found_, parts_.applier.log(), parts_.applier.applied()),
         holders.empty() ? "the other brokers" : fmt::format("{}", fmt::join(holders, " or ")));
   }
@@ -270,8 +271,8 @@ class Describer {
       // A disk that fills between two reports takes its broker away without a word.
       const char* const advice = parts_.peers.WasShortOfSpace(card.id)
                                      ? ", and its disk was nearly full. Free some space"
-                                     : ". Start it; if it runs, look at its disk and its log";
-      Add("broker {0} is away{1}. If it has gone for good: penstock cluster forget {0}", card.name, advice);
+                                     : ". Start it; if it is running, check its disk and its log";
+      Add("broker {0} is down{1}. To remove it permanently, run: penstock cluster forget {0}", card.name, advice);
       return;
     }
     shown->set_version(peer->version);
@@ -288,24 +289,26 @@ class Describer {
     for (const std::string& warning : peer->warnings) Add("broker {}: {}", card.name, warning);
     if (peer->short_of_space) Add("the disk of broker {} is nearly full. Free some space", card.name);
     if (behind >= kFarBehind) {
-      Add("broker {} is {} behind. If that grows, its disk or the network is too slow", card.name, Lasting(behind));
+      Add("broker {} is {} behind. If the replication lag grows, its disk or the network is too slow", card.name,
+          Lasting(behind));
     }
     if (std::abs(peer->clock_ahead) >= kClocksApart) {
-      Add("the clock of broker {} is {} {} the leader's, and timed tasks would shift by that after a takeover. Set it",
+      Add("the clock of broker {} is {} {} the leader's, so scheduled tasks would shift by that much after a failover. "
+          "Synchronize the clocks",
           card.name, Lasting(std::abs(peer->clock_ahead)), peer->clock_ahead > 0 ? "ahead of" : "behind");
     }
   }
 
   void AddLeadersProblems() {
     if (found_.copies < parts_.options.copies) {
-      Add("commits count with {} of {} copies{}. That rises when another broker is level", found_.copies,
-          parts_.options.copies, found_.copies == 1 ? ", so one lost disk loses tasks" : "");
+      Add("writes are acknowledged with {} of {} replicas{}. The number increases when another broker is in sync",
+          found_.copies, parts_.options.copies, found_.copies == 1 ? ", so a single disk failure loses tasks" : "");
     }
     // Among few answers the slowest is that of etcd's first election.
     const auto& counts = view_.etcd.latency_counts;
     const bool has_many = std::accumulate(counts.begin(), counts.end(), uint64_t{0}) >= kEtcdAnswersKept;
     if (has_many && ToMicros(view_.etcd.latency_p99) >= failover_ / 3) {
-      Add("etcd is slow ({} at p99), and every commit waits for it. Give it a disk of its own",
+      Add("etcd is slow ({} at p99), and every commit waits for it. Give it a dedicated disk",
           penstock::FormatDuration(view_.etcd.latency_p99));
     }
   }
@@ -313,13 +316,13 @@ class Describer {
   absl::Status Refusal() const {
     if (AnotherLeads(parts_, now_)) {
       const BrokerCard& leader = *found_.CardOf(found_.leader);
-      return NotLeader(
-          fmt::format("broker {} does not lead; {} does, at {}", parts_.card.name, leader.name, leader.endpoint),
-          leader.endpoint);
+      return NotLeader(fmt::format("broker {} is not the leader; the leader is {} at {}", parts_.card.name, leader.name,
+                                   leader.endpoint),
+                       leader.endpoint);
     }
-    return NotLeader(
-        fmt::format("broker {}: {}", parts_.card.name, view_.problem.empty() ? "nobody leads just now" : view_.problem),
-        "");
+    return NotLeader(fmt::format("broker {}: {}", parts_.card.name,
+                                 view_.problem.empty() ? "there is no leader at the moment" : view_.problem),
+                     "");
   }
 
   template <class... Args>

@@ -65,7 +65,7 @@ void EtcdClient::Send(const RecordRequest& request) {
   MutexLock lock(mu_);
   const auto is_earlier = [&](const Call& call) { return call.request.number == request.number; };
   if (const auto earlier = std::find_if(calls_.rbegin(), calls_.rend(), is_earlier); earlier != calls_.rend()) {
-    figures_.error = fmt::format("{}: no answer", members_[earlier->member]->address());
+    figures_.error = fmt::format("{}: no response", members_[earlier->member]->address());
     members_[earlier->member]->OnNoResponse();
     Leave(earlier->member);
   }
@@ -82,7 +82,7 @@ void EtcdClient::Start(const RecordRequest& request, size_t tries) {
   const auto done = [this, call](const absl::Status& status, const etcd::pb::TxnResponse& response) {
     if (!status.ok()) return OnDone(call, status, false);
     if (auto answer = AnswerOf(call->request, response)) return OnDone(call, *std::move(answer), response.succeeded());
-    OnDone(call, absl::AlreadyExistsError(fmt::format("the key {} holds no record of Penstock", key_)), false);
+    OnDone(call, absl::AlreadyExistsError(fmt::format("the key {} does not contain Penstock metadata", key_)), false);
   };
   members_[current_]->Call<etcd::pb::TxnResponse>("/etcdserverpb.KV/Txn", TransactionOf(key_, request), kEtcdDeadline,
                                                   done);

@@ -42,8 +42,9 @@ class BlockingEtcd {
       if (answer_.number != request.number) answered_.WaitFor(mu_, absl::Seconds(1));
       if (answer_.number == request.number) return answer_;
     }
-    return absl::UnavailableError(fmt::format(
-        "etcd does not answer ({}). Start it; if it is gone for good, add --ignore-etcd", client_.figures().error));
+    return absl::UnavailableError(
+        fmt::format("etcd is not responding ({}). Start it; if it is permanently lost, add --ignore-etcd",
+                    client_.figures().error));
   }
 
  private:
@@ -70,8 +71,8 @@ absl::Status CheckHasAllCommits(const ClusterRecord& record, const EntryLog& log
   // At most one commit is in flight.
   if (record.epoch == 0 || record.halt != Halt::kNone || log.last().sequence > record.last.sequence + 1) {
     return LossRefusal(
-        "the record in etcd is missing or old, so other brokers may have later commits. Check "
-        "cluster.name, or start all brokers and run penstock cluster rebuild");
+        "the metadata in etcd is missing or outdated, so other brokers may have later commits. Check cluster.name, or "
+        "start all brokers and run penstock cluster rebuild");
   }
   if (log.Has(record.last)) return absl::OkStatus();
   return LossRefusal(
@@ -84,9 +85,8 @@ absl::StatusOr<uint64_t> EndCluster(const LeaveRequest& request, const DataDir& 
   if (request.ignore_etcd || (!request.cluster.on() && noted.cluster == 0)) return noted.epoch;
   if (!request.cluster.on()) {
     return absl::FailedPreconditionError(
-        "cluster.etcd is not set, so the other brokers cannot be kept from serving the same tasks. Run the command "
-        "with "
-        "the broker's configuration (--config); if etcd is gone for good, add --ignore-etcd");
+        "cluster.etcd is not set, so the other brokers cannot be prevented from serving the same tasks. Run the "
+        "command with the broker's configuration (--config); if etcd is permanently lost, add --ignore-etcd");
   }
   BlockingEtcd etcd(request.cluster, partition);
   ASSIGN_OR_RETURN(const RecordAnswer found, etcd.Transact());
@@ -96,9 +96,10 @@ absl::StatusOr<uint64_t> EndCluster(const LeaveRequest& request, const DataDir& 
   if (!is_own || (record.halt == Halt::kEnded && record.life == self)) return record.epoch;
 
   absl::SleepFor(kLeaderSilence);
-  const absl::Status still_runs = absl::FailedPreconditionError(
-      fmt::format("the cluster still runs, led by {}. Stop the followers, then the leader, and run the command there",
-                  LeaderName(record)));
+  const absl::Status still_runs =
+      absl::FailedPreconditionError(fmt::format("the cluster is still running, with leader {}. Stop the followers, "
+                                                "then the leader, and run the command on the leader",
+                                                LeaderName(record)));
   ASSIGN_OR_RETURN(const RecordAnswer later, etcd.Transact());
   if (later.revision != found.revision) return still_runs;
   if (!request.accept_loss) RETURN_IF_ERROR(CheckHasAllCommits(found.record, log));
@@ -130,7 +131,7 @@ absl::StatusOr<uint64_t> LeaveCluster(const LeaveRequest& request) {
   ASSIGN_OR_RETURN(const auto data, DataDir::Open(request.data_dir));
   const ClusterFolder folder(*data);
   ASSIGN_OR_RETURN(const bool in_cluster, folder.Exists());
-  if (!in_cluster) return absl::FailedPreconditionError(fmt::format("{} belongs to no cluster", data->path()));
+  if (!in_cluster) return absl::FailedPreconditionError(fmt::format("{} does not belong to a cluster", data->path()));
   RETURN_IF_ERROR(folder.Prepare());
   ASSIGN_OR_RETURN(const ClusterRecord noted, folder.ReadRecord());
   ASSIGN_OR_RETURN(const bool has_record_file, folder.HasRecordFile());

@@ -30,7 +30,7 @@ std::optional<std::string> LinkClient::end() const {
 
 void LinkClient::OnDone(const grpc::Status& status) {
   MutexLock lock(end_mu_);
-  end_ = status.ok() ? "it has ended the stream" : CauseOf(status);
+  end_ = status.ok() ? "the peer closed the stream" : CauseOf(status);
   ended_.SignalAll();
 }
 

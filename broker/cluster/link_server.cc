@@ -190,10 +190,9 @@ absl::StatusOr<std::unique_ptr<LinkServer>> LinkServer::Start(const std::string&
                    ServerCredentials(tls.certificate_file.empty() ? std::nullopt : std::optional(tls)));
   auto server = std::make_unique<GrpcLinkServer>(std::move(passed_on));
   if (server->Listen(address, credentials)) return server;
-  return absl::UnavailableError(
-      fmt::format("cannot listen for other brokers on {}: the port is taken, or the address is not this machine's; set "
-                  "cluster.address",
-                  address));
+  return absl::UnavailableError(fmt::format(
+      "cannot listen for other brokers on {}: the port is in use, or the address is not local; set cluster.address",
+      address));
 }
 
 }  // namespace penstock::broker

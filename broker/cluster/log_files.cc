@@ -154,7 +154,7 @@ absl::StatusOr<Entry> LogFiles::ReadStored(uint64_t sequence) {
   rocksdb::Slice read;
   RETURN_IF_ERROR(ToStatus(file.reader->Read(begin, buffer.size(), &read, buffer.data())));
   const auto entry = ParseEntry(read.ToStringView(), file.At(sequence - 1));
-  if (!entry) return absl::DataLossError(fmt::format("commit {} in {} is damaged", sequence, file.path));
+  if (!entry) return absl::DataLossError(fmt::format("commit {} in {} is corrupt", sequence, file.path));
   return Entry{entry->id, std::make_shared<const std::string>(entry->operations)};
 }
 

@@ -242,7 +242,7 @@ void Member::OnLeader(wire::FromLeader& message) {
   if (!message.has_entries()) return;
   const absl::StatusOr<Entries> entries = FromWire(message.mutable_entries());
   // The leader's next message does not fit then, and it sends these again.
-  if (!entries.ok()) return LogFor("cluster").error("entries refused error=\"{}\"", ToStd(entries.status().message()));
+  if (!entries.ok()) return LogFor("cluster").error("entries rejected error=\"{}\"", ToStd(entries.status().message()));
   fed_ |= entries->epoch == replica_->record().epoch && applier_->log().Has(entries->before);
   replica_->OnEntries(*entries, now);
 }
@@ -285,7 +285,7 @@ absl::Status Member::TendTerm(Span now) {
   const uint64_t epoch = replica_->led_epoch();
   if (term_ != nullptr && term_->epoch() != epoch) {
     const bool is_news = !term_->recalled();
-    term_->End("it leads no more");
+    term_->End("it is no longer the leader");
     if (is_news) setup_.on_change();
     awaits_request_ = false;
     if (term_->use() == Term::Use::kOver) SetTerm(nullptr);
@@ -306,7 +306,8 @@ absl::Status Member::TendTerm(Span now) {
   if (const Peers::Peer* const next = short_of_space_ && !term_->recalled() ? peers_->Successor(now) : nullptr;
       next != nullptr && !next->short_of_space) {
     steering_->HandOver(next->card.name, now, [](const absl::Status& status) {
-      if (!status.ok()) LogFor("cluster").warn("short of space, and leading on error=\"{}\"", ToStd(status.message()));
+      if (!status.ok())
+        LogFor("cluster").warn("low on disk space, but remaining the leader error=\"{}\"", ToStd(status.message()));
     });
   }
   const bool is_unfit = !plan.serves() || plan.skipping != integrity.skipping() || integrity.blocked();
@@ -375,7 +376,7 @@ void Member::Publish(Span now) {
   // The words of a problem change with each member of etcd that is tried.
   const auto gist = [](const std::string& problem) { return problem.substr(0, problem.find('(')); };
   if (gist(next->problem) != gist(before->problem)) {
-    next->problem.empty() ? LogFor("cluster").info("the problem is over partition={}", setup_.partition)
+    next->problem.empty() ? LogFor("cluster").info("problem resolved partition={}", setup_.partition)
                           : LogFor("cluster").warn("problem=\"{}\" partition={}", next->problem, setup_.partition);
   }
   if (next->refusal != before->refusal) setup_.on_change();

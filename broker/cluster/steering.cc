@@ -59,14 +59,14 @@ void Steering::Begin(const v1::BeginClusterRequest& request, uint64_t least_epoc
   if (const absl::Status status = StartBegin(request, least_epoch, now); !status.ok()) return done(status);
   if (request.validate_only()) return done(absl::OkStatus());
   Await([this] { return parts_.replica.led_epoch() != 0; }, now,
-        "etcd did not take the record, or another broker was quicker", std::move(done));
+        "etcd rejected the metadata update, or another broker updated it first", std::move(done));
 }
 
 absl::Status Steering::StartBegin(const v1::BeginClusterRequest& request, uint64_t least_epoch, Span now) {
   const ClusterView view = Describe(parts_, now);
   const v1::ClusterData::State state = view.cluster.data().state();
   if (state == v1::ClusterData::STATE_UNSPECIFIED) {
-    return absl::UnavailableError(view.problem.empty() ? "etcd has not answered yet" : view.problem);
+    return absl::UnavailableError(view.problem.empty() ? "etcd has not responded yet" : view.problem);
   }
   const auto refuse = [&](std::string_view otherwise) {
     return absl::FailedPreconditionError(view.problem.empty() ? std::string(otherwise) : view.problem);
@@ -81,7 +81,7 @@ absl::Status Steering::StartBegin(const v1::BeginClusterRequest& request, uint64
   origin.cluster = Decoder(RandomBytes(8)).Big64() | 1;
   if (rebuilds) {
     if (state != v1::ClusterData::STATE_RECORD_LOST)
-      return refuse("etcd has the cluster's record, so there is nothing to rebuild");
+      return refuse("etcd has the cluster's metadata, so there is nothing to rebuild");
     if (!request.accept_loss()) RETURN_IF_ERROR(CheckRebuild());
     origin = parts_.belonging.noted().cluster != 0 ? parts_.belonging.noted() : found;
   } else if (request.kind() == v1::BeginClusterRequest::KIND_ANEW && !has_left) {
@@ -94,7 +94,7 @@ absl::Status Steering::StartBegin(const v1::BeginClusterRequest& request, uint64
       origin.data_loss = found.data_loss;
     }
   } else if (state != v1::ClusterData::STATE_NOT_BEGUN && !has_left) {
-    return refuse(fmt::format("the cluster {} has been begun already", parts_.options.name));
+    return refuse(fmt::format("the cluster {} has already been bootstrapped", parts_.options.name));
   }
   if (!rebuilds || origin.placement != parts_.options.placement().text()) {
     RETURN_IF_ERROR(CheckPlacement(parts_.applier.store(), parts_.options.placement(), parts_.partition));
@@ -118,7 +118,7 @@ absl::Status Steering::StartBegin(const v1::BeginClusterRequest& request, uint64
     origin.superseded_before = least_epoch;
   }
   if (request.validate_only() || parts_.replica.BeginAnew(least_epoch, now, origin)) return absl::OkStatus();
-  return absl::FailedPreconditionError("this broker is about to lead; see penstock cluster status");
+  return absl::FailedPreconditionError("this broker is about to become the leader; see penstock cluster status");
 }
 
 absl::Status Steering::CheckRebuild() const {
@@ -127,8 +127,7 @@ absl::Status Steering::CheckRebuild() const {
   const auto lacks = [&](const CommitId& commit, const std::string& holder) {
     return absl::FailedPreconditionError(
         fmt::format("broker {} lacks commit {}, which {} has seen: acknowledged tasks would be lost. Start all brokers "
-                    "and repeat the "
-                    "command; to give those tasks up, add --accept-loss",
+                    "and retry the command; to discard those tasks, add --accept-loss",
                     parts_.card.name, commit.sequence, holder));
   };
   if (const CommitId acknowledged = record.acknowledged.value_or(record.last);
@@ -147,7 +146,7 @@ void Steering::Salvage(const v1::BeginClusterRequest& request, Span now, Done do
   const StoreHealth health = parts_.integrity.health();
   if (!request.accept_loss()) return refuse("would skip the tasks that it cannot read; add --accept-loss");
   if (health == StoreHealth::kIntact && !parts_.replica.record().data_loss) return refuse("is not corrupt");
-  if (parts_.replica.led_epoch() == 0) return refuse("is a follower; penstock cluster status says what to do");
+  if (parts_.replica.led_epoch() == 0) return refuse("is a follower; see penstock cluster status for the next step");
   if (health == StoreHealth::kUnusable && parts_.applier.log().base().sequence != 0) {
     return refuse("cannot open its store; see docs/operations/cluster-recovery.md");
   }
@@ -158,37 +157,38 @@ void Steering::Salvage(const v1::BeginClusterRequest& request, Span now, Done do
     return done(absl::OkStatus());
   }
   parts_.replica.SetDataLoss(false);
-  Await([this] { return !parts_.replica.record().data_loss; }, now, "no commit counts just now", std::move(done));
+  Await([this] { return !parts_.replica.record().data_loss; }, now, "the cluster cannot commit writes at the moment",
+        std::move(done));
 }
 
 absl::Status Steering::CheckAnew(const v1::BeginClusterRequest& request, Span now) const {
   const ClusterRecord& record = parts_.replica.watch().found();
   if (parts_.replica.led_epoch() != 0 || AnotherLeads(parts_, now)) {
     return absl::FailedPreconditionError(
-        fmt::format("broker {} leads the cluster; stop all brokers that have the data to be given up",
+        fmt::format("broker {} is the cluster's leader; stop all brokers whose data is to be discarded",
                     record.CardOf(record.leader)->name));
   }
   const EntryLog& log = parts_.applier.log();
   if (request.accept_loss()) return absl::OkStatus();
   if (record.halt == Halt::kEnded) {
     return absl::FailedPreconditionError(fmt::format(
-        "broker {} left the cluster, and these data lack what it has done since. To give that up, add --accept-loss",
+        "broker {} left the cluster, and this data lacks its later changes. To discard them, add --accept-loss",
         record.halted_by));
   }
   if (parts_.integrity.health() != StoreHealth::kIntact) {
     return absl::FailedPreconditionError(fmt::format(
-        "the store of {} is corrupt. Name an intact broker in --endpoint; if there is none, add --accept-loss",
+        "the store of {} is corrupt. Pass an intact broker as --endpoint; if there is none, add --accept-loss",
         parts_.card.name));
   }
   if (parts_.replica.watch().state() != RecordWatch::State::kKnown) {
     return absl::FailedPreconditionError(
-        "etcd's record does not tell what these data lack. If etcd has lost its data, run penstock cluster rebuild; to "
-        "give up what other brokers have, add --accept-loss");
+        "cannot determine from etcd's metadata which commits this broker lacks. If etcd has lost its data, run "
+        "penstock cluster rebuild; to discard the data of other brokers, add --accept-loss");
   }
   if (log.Has(record.last)) return absl::OkStatus();
   return absl::FailedPreconditionError(
-      fmt::format("broker {} lacks {}: tasks that were acknowledged would be lost, and finished ones may run again. If "
-                  "no broker that has them can come back, add --accept-loss",
+      fmt::format("broker {} lacks {}: acknowledged tasks would be lost, and finished tasks may run again. If no "
+                  "broker that has them can be recovered, add --accept-loss",
                   parts_.card.name, MissingCommits(record, log, parts_.applier.applied())));
 }
 
@@ -227,7 +227,7 @@ void Steering::HandOver(const std::string& name, Span now, Done done) {
     return done(absl::FailedPreconditionError(fmt::format("the store of {} is corrupt; wait for its repair", name)));
   }
   if (!parts_.peers.IsLevel(*next, now)) {
-    return done(absl::FailedPreconditionError(fmt::format("{} away or behind, so {} leads on",
+    return done(absl::FailedPreconditionError(fmt::format("{} down or lagging, so {} remains the leader",
                                                           name.empty() ? "all followers are" : "broker " + name + " is",
                                                           parts_.card.name)));
   }
@@ -249,7 +249,7 @@ void Steering::Forget(const std::string& name, Span now, Done done) {
   const absl::StatusOr<BrokerId> id = FindBroker(name);
   if (!id.ok()) return done(id.status());
   if (*id == parts_.card.id || parts_.peers.Find(*id, now) != nullptr) {
-    return done(absl::FailedPreconditionError(fmt::format("broker {} still runs; stop it first", name)));
+    return done(absl::FailedPreconditionError(fmt::format("broker {} is still running; stop it first", name)));
   }
   if (parts_.integrity.health() != StoreHealth::kIntact && !parts_.integrity.loss_accepted()) {
     return done(absl::FailedPreconditionError(fmt::format(
@@ -262,15 +262,15 @@ void Steering::Forget(const std::string& name, Span now, Done done) {
   const auto in_sync =
       static_cast<uint32_t>(1 + std::count_if(record.brokers.begin(), record.brokers.end(), is_in_sync));
   if (in_sync < record.copies) {
-    return done(absl::FailedPreconditionError(
-        fmt::format("nothing can be stored without broker {0}: commits need {1} copies, and the brokers in sync hold "
-                    "only {2}. Start another broker first, or accept fewer copies: penstock cluster copies {2}",
-                    name, record.copies, in_sync)));
+    return done(absl::FailedPreconditionError(fmt::format(
+        "writes would be blocked without broker {0}: commits need {1} replicas, but the brokers in sync provide only "
+        "{2}. Start another broker first, or accept fewer replicas: penstock cluster copies {2}",
+        name, record.copies, in_sync)));
   }
   parts_.replica.Forget(*id);
   parts_.peers.Forget(*id);
-  Await([this, id = *id] { return parts_.replica.record().CardOf(id) == nullptr; }, now, "no commit counts just now",
-        std::move(done));
+  Await([this, id = *id] { return parts_.replica.record().CardOf(id) == nullptr; }, now,
+        "the cluster cannot commit writes at the moment", std::move(done));
 }
 
 void Steering::LowerCopies(uint32_t copies, Span now, Done done) {
@@ -280,15 +280,16 @@ void Steering::LowerCopies(uint32_t copies, Span now, Done done) {
   const auto level = static_cast<uint32_t>(1 + std::count_if(brokers.begin(), brokers.end(), is_level));
   if (copies > parts_.replica.record().copies) {
     return done(absl::FailedPreconditionError(
-        "copies rise by themselves, up to the option cluster.copies, when enough brokers are level"));
+        "the replica count increases automatically, up to cluster.copies, when enough brokers are in sync"));
   }
   if (copies < std::min(level, parts_.options.copies)) {
-    return done(absl::FailedPreconditionError(fmt::format(
-        "{} brokers are level, so copies would rise again at once; to keep fewer, lower the option cluster.copies",
-        level)));
+    return done(
+        absl::FailedPreconditionError(fmt::format("{} brokers are in sync, so the replica count would increase again "
+                                                  "immediately; to keep fewer replicas, lower cluster.copies",
+                                                  level)));
   }
   parts_.replica.LowerCopies(copies);
-  Await([this, copies] { return parts_.replica.record().copies <= copies; }, now, "commits still wait",
+  Await([this, copies] { return parts_.replica.record().copies <= copies; }, now, "commits are still blocked",
         std::move(done));
 }
 

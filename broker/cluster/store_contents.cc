@@ -47,8 +47,8 @@ absl::Status CheckPlacement(const StoreReader& store, const Placement& placement
   const Keys keys(partition);
   const auto refuse = [](const std::string& what) {
     return absl::FailedPreconditionError(
-        fmt::format("{}. Nothing moves between partitions: choose other patterns, or delete it while the brokers run "
-                    "with the old cluster.partitions",
+        fmt::format("{}. Data cannot move between partitions: choose other patterns, or delete it while the brokers "
+                    "run with the old cluster.partitions",
                     what));
   };
   const auto stays = [&](const std::string& what, const std::string& queue) {
@@ -65,7 +65,7 @@ absl::Status CheckPlacement(const StoreReader& store, const Placement& placement
   return CheckAll<records::ThrottleRecord>(store, keys, keys.Throttle(""), [&](auto name, const auto& throttle) {
     absl::Status status;
     if (throttle.queues().empty())
-      status = refuse(fmt::format("throttle {} is for all queues, and would count only some", name));
+      status = refuse(fmt::format("throttle {} applies to all queues, but would cover only some", name));
     for (const std::string& queue : throttle.queues())
       status.Update(stays(fmt::format("throttle {} of queue", name), queue));
     return status;

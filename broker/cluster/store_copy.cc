@@ -41,7 +41,7 @@ absl::Status SendFiles(const std::string& folder, ScrubPace& pace,
       RETURN_IF_ERROR(ToStatus(reader->Read(buffer.size(), &read, buffer.data())));
       piece.set_data(read.data(), read.size());
       piece.set_crc32c(Crc32c(piece.data()));
-      if (!pace.Take(read.size()) || !write(piece)) return absl::CancelledError("the copy was given up");
+      if (!pace.Take(read.size()) || !write(piece)) return absl::CancelledError("the copy was aborted");
     } while (piece.data().size() == buffer.size());
   }
   return absl::OkStatus();
@@ -66,7 +66,7 @@ class PieceWriter {
     const std::string& name = piece.file();
     if (name.empty() || name[0] == '.' || name.find('/') != std::string::npos ||
         Crc32c(piece.data()) != piece.crc32c()) {
-      return absl::DataLossError("a piece has arrived damaged");
+      return absl::DataLossError("received a corrupt chunk");
     }
     if (name != name_) {
       RETURN_IF_ERROR(name_.empty() ? CheckRoom(piece.total_bytes()) : EndFile());
@@ -77,7 +77,7 @@ class PieceWriter {
   }
 
   absl::Status EndFile() {
-    if (file_ == nullptr) return absl::DataLossError("no file has arrived");
+    if (file_ == nullptr) return absl::DataLossError("no file was received");
     RETURN_IF_ERROR(ToStatus(file_->Sync()));
     return ToStatus(file_->Close());
   }
@@ -87,7 +87,8 @@ class PieceWriter {
     ASSIGN_OR_RETURN(const DiskSpace space, GetDiskSpace(folder_));
     if (space.free > bytes) return absl::OkStatus();
     return absl::ResourceExhaustedError(
-        fmt::format("it has {}, and the disk has {} free; free some space", FormatSize(bytes), FormatSize(space.free)));
+        fmt::format("the store needs {}, but the disk has only {} free; free some space", FormatSize(bytes),
+                    FormatSize(space.free)));
   }
 
   const std::string folder_;
@@ -147,7 +148,7 @@ absl::Status StoreFetch::Fetch(const std::shared_ptr<grpc::Channel>& leader, con
   if (!written.ok()) context_.TryCancel();
   const grpc::Status ended = reader->Finish();
   if (written.ok() && !ended.ok()) written = absl::UnavailableError(CauseOf(ended));
-  if (written.ok() && bytes != total_bytes) written = absl::DataLossError("a part of it is missing");
+  if (written.ok() && bytes != total_bytes) written = absl::DataLossError("the copy is incomplete");
   if (written.ok()) written = writer.EndFile();
   if (written.ok()) written = Verify();
   // A part of it would take the room of the next attempt.

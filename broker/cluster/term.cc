@@ -89,7 +89,7 @@ absl::Status Term::Ask(Request request) {
   // The term goes on, and the commit may count later. But callers had better try another broker.
   recalled_ = true;
   return absl::AbortedError(
-      fmt::format("its disk, its followers or etcd did not answer within {}", penstock::FormatDuration(patience_)));
+      fmt::format("its disk, its followers or etcd did not respond within {}", penstock::FormatDuration(patience_)));
 }
 
 void Term::Release() {

@@ -76,7 +76,7 @@ absl::Status Uplink::LookAtFetch(Span now) {
     const bool repairs = integrity_.health() != StoreHealth::kIntact;
     RETURN_IF_ERROR(
         folder_.CompleteCopy(repairs ? ClusterFolder::Replacement::kRepair : ClusterFolder::Replacement::kCatchUp));
-    return absl::AbortedError("a copy of the leader's store has arrived");
+    return absl::AbortedError("received a copy of the leader's store");
   }
   fetch_failure_ = *outcome;
   // The first copy that fails its verification is requested again at once, so that the leader checks its own store.
@@ -120,7 +120,7 @@ bool Uplink::leader_is_gone() const {
 
 std::string Uplink::Silence(Span time, Span now) const {
   if (leader_.address.empty() || now - heard_ < time) return "";
-  return last_end_.empty() ? "it does not answer" : last_end_;
+  return last_end_.empty() ? "no response" : last_end_;
 }
 
 }  // namespace penstock::broker

@@ -149,7 +149,7 @@ absl::StatusOr<Entries> FromWire(wire::FromLeader::Entries* entries) {
     const std::optional<LastOperation> last = FindLast(operations);
     if (!last || id.sequence != before.sequence + 1 ||
         id.hash != ChainHash(before.hash, id.sequence, operations.substr(0, last->begin))) {
-      return absl::DataLossError(fmt::format("commit {} has arrived damaged, or is of a newer format", id.sequence));
+      return absl::DataLossError(fmt::format("received commit {} is corrupt or has a newer format", id.sequence));
     }
     out.entries.push_back({id, std::make_shared<const std::string>(std::move(*entry.mutable_operations()))});
     before = id;

@@ -313,10 +313,10 @@ void BrokerCore::Parts::Delete(const DeleteTaskCommand& command) {
 
 void BrokerCore::Parts::Watch(const WatchTaskCommand& command) {
   if (watchers.full()) {
-    context.ReplyTo(
-        command.ticket,
-        LimitReached("limits.watchers", fmt::format("{} calls wait for tasks already", context.options.max_watchers),
-                     absl::Seconds(1)));
+    context.ReplyTo(command.ticket, LimitReached("limits.watchers",
+                                                 fmt::format("{} calls are already waiting for tasks; retry later",
+                                                             context.options.max_watchers),
+                                                 absl::Seconds(1)));
     return;
   }
   ShowRecord(command.task);
@@ -330,14 +330,14 @@ void BrokerCore::Parts::Watch(const WatchTaskCommand& command) {
 void BrokerCore::Parts::Subscribe(const SubscribeCommand& command) {
   const QueueState* queue = context.state.FindQueue(command.queue);
   if (queue == nullptr) {
-    context.ReplyTo(command.ticket, absl::NotFoundError(fmt::format("there is no queue {}", command.queue)));
+    context.ReplyTo(command.ticket, absl::NotFoundError(fmt::format("queue {} not found", command.queue)));
     return;
   }
   if (watchers.full()) {
-    context.ReplyTo(
-        command.ticket,
-        LimitReached("limits.watchers", fmt::format("{} calls wait for tasks already", context.options.max_watchers),
-                     absl::Seconds(1)));
+    context.ReplyTo(command.ticket, LimitReached("limits.watchers",
+                                                 fmt::format("{} calls are already waiting for tasks; retry later",
+                                                             context.options.max_watchers),
+                                                 absl::Seconds(1)));
     return;
   }
   watchers.Subscribe(command.ticket, queue->id, command.type);

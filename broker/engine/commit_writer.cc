@@ -10,9 +10,9 @@
 namespace penstock::broker {
 
 absl::Status OutcomeUnknown(const absl::Status& cause) {
-  return absl::UnavailableError(
-      ToAbsl(fmt::format("the broker could not store it: {}; the outcome is unknown, repeat with the same request id",
-                         ToStd(cause.message()))));
+  return absl::UnavailableError(ToAbsl(fmt::format(
+      "the broker could not commit the request: {}; the outcome is unknown, so retry with the same request id",
+      ToStd(cause.message()))));
 }
 
 void FailEffects(const absl::Status& status, Effects* effects) {

@@ -60,14 +60,14 @@ absl::Status Mailbox::Refusal(std::string_view limit, double bytes_too_many) con
   const double draw = static_cast<double>(MixBits(++refusals_) >> 11) * 0x1p-53;
   retry_after = absl::Milliseconds(absl::ToInt64Milliseconds(retry_after * (1 + draw)));
   return LimitReached(
-      limit, fmt::format("the broker is busy: {} commands of {} wait; repeat later", count_, FormatSize(bytes_)),
+      limit, fmt::format("the broker is busy: {} commands ({}) are pending; retry later", count_, FormatSize(bytes_)),
       retry_after);
 }
 
 absl::Status Mailbox::Check(Class of, size_t bytes, absl::Duration patience) const {
   if (!closed_.ok()) return closed_;
   if (patience <= absl::ZeroDuration()) {
-    return absl::DeadlineExceededError("the call's deadline has passed; nothing was done for this call");
+    return absl::DeadlineExceededError("the call's deadline has passed; the call had no effect");
   }
   // Work on its way out of the broker comes before new work: completions must not wait behind a flood of enqueues.
   const size_t more = of == kProducers ? 0 : of == kOperators ? 8 : 4;
@@ -235,10 +235,10 @@ size_t Mailbox::bytes() const {
 
 void AnswerExpired(const std::vector<Ticket>& expired, Effects* effects) {
   for (Ticket ticket : expired) {
-    effects->replies.push_back({ticket,
-                                absl::DeadlineExceededError("the call's deadline passed before its turn came; nothing "
-                                                            "was done for this call"),
-                                {}});
+    effects->replies.push_back(
+        {ticket,
+         absl::DeadlineExceededError("the call's deadline passed while it was queued; the call had no effect"),
+         {}});
   }
 }
 

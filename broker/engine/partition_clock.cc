@@ -41,7 +41,7 @@ void PartitionClock::Start(Time stored, const ClockNote& note) {
   const bool same_boot = boot_ != 0 && note.boot == boot_;
   const Time reckoned = same_boot ? note.base + elapsed : ToMicros(now.wall) - note.offset;
   if (reckoned < stored) {
-    LogFor("engine").warn("the machine's clock is behind what is stored by={}; time goes on from there",
+    LogFor("engine").warn("the system clock is behind the stored time by={}; continuing from the stored time",
                           penstock::FormatDuration(ToDuration(stored - reckoned)));
   }
   base_ = std::max(reckoned, stored) - elapsed;
@@ -70,11 +70,12 @@ bool PartitionClock::Look() {
       ++times_set_;
     }
   }
-  if (leapt) LogFor("engine").warn("the machine's clock leapt by=\"{}\"", Ahead(ahead));
-  if (back) LogFor("engine").info("the machine's clock is right again");
+  if (leapt) LogFor("engine").warn("the system clock jumped by=\"{}\"", Ahead(ahead));
+  if (back) LogFor("engine").info("the system clock is correct again");
   if (followed) {
-    LogFor("engine").warn("the machine's clock was set by=\"{}\"; schedules and run times follow, spans do not",
-                          Ahead(ahead));
+    LogFor("engine").warn(
+        "the system clock was set by=\"{}\"; schedules and run times follow it, durations are unaffected",
+        Ahead(ahead));
   }
   return followed;
 }

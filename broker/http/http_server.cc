@@ -66,8 +66,8 @@ absl::StatusOr<int> ListenOn(const ListenAddress& address) {
     if (fd >= 0) close(fd);
   }
   return absl::UnavailableError(
-      fmt::format("cannot listen on {}:{}: {}. Stop what listens there, or choose another address", address.host,
-                  address.port, std::strerror(error)));
+      fmt::format("cannot listen on {}:{}: {}. Stop the process that uses this port, or choose another address",
+                  address.host, address.port, std::strerror(error)));
 }
 
 // `which`: getsockname or getpeername.
@@ -178,7 +178,7 @@ class HttpServerImpl : public HttpServer {
                                MHD_OPTION_NOTIFY_COMPLETED, Answered, this, MHD_OPTION_END);
     if (daemon_ == nullptr) {
       close(*fd);
-      return absl::UnavailableError("http.address: no thread or file descriptor is left to listen with");
+      return absl::UnavailableError("http.address: cannot listen: out of threads or file descriptors");
     }
     maker_ = std::thread([this] { MakeMetrics(); });
     return absl::OkStatus();
@@ -228,7 +228,7 @@ class HttpServerImpl : public HttpServer {
       if (asked == MHD_HTTP_METHOD_GET || asked == MHD_HTTP_METHOD_HEAD || asked == MHD_HTTP_METHOD_OPTIONS) {
         return MHD_YES;
       }
-      Answer refusal = Text(MHD_HTTP_METHOD_NOT_ALLOWED, fmt::format("405: valid are {}\n", kMethods));
+      Answer refusal = Text(MHD_HTTP_METHOD_NOT_ALLOWED, fmt::format("405: allowed methods: {}\n", kMethods));
       refusal.names_methods = true;
       return Send(connection, refusal);
     }
@@ -299,7 +299,7 @@ class HttpServerImpl : public HttpServer {
     if (stopping_) return MHD_NO;
     // Who waits takes the place of a probe.
     if (waiting_.size() >= options_.connections_max / 2) {
-      return Send(connection, Text(MHD_HTTP_SERVICE_UNAVAILABLE, "503: too many wait for the metrics\n"));
+      return Send(connection, Text(MHD_HTTP_SERVICE_UNAVAILABLE, "503: too many pending metrics requests\n"));
     }
     waiting_.emplace_back(connection, client);
     MHD_suspend_connection(connection);

@@ -16,12 +16,13 @@ absl::Status Validate(const ThrottleDefinition& definition, std::string_view at)
     return InvalidField(fmt::format("{}{}", at, field), problem);
   };
   if (definition.max_running == 0 && definition.rate.tasks == 0) {
-    return invalid("max_running", "must be at least 1 without a rate: a throttle has to limit something");
+    return invalid("max_running",
+                   "must be at least 1 unless a rate is set: a throttle needs a concurrency limit or a rate limit");
   }
   if ((definition.per == ThrottlePer::kKey || definition.keys.size() == 1) && definition.max_running != 0) {
-    return invalid(
-        "max_running",
-        "says nothing per key: of a FIFO key one task runs at a time anyway; give a rate, or count per group");
+    return invalid("max_running",
+                   "has no effect per key, because tasks with the same FIFO key already run one at a time; set a rate, "
+                   "or limit per group");
   }
   const Bucket bucket = MakeBucket(definition.rate);
   if (bucket.interval > 0 && bucket.interval / 1'000 > kFillMax / bucket.burst) {

@@ -46,7 +46,7 @@ class Lists final : public RebuildListener {
     blocks_.insert(task.task.block());
     if (report_.first_lost.size() < kListedMax) {
       report_.first_lost.push_back(fmt::format("task {}{}: {}", task.task.ToString(),
-                                               task.whole_block ? " and the others of its block" : "", task.why));
+                                               task.whole_block ? " and the other tasks in its block" : "", task.why));
     }
   }
   // Blocks that were found damaged, and that nothing else told of.
@@ -62,7 +62,7 @@ class Lists final : public RebuildListener {
     for (const auto& [first, last] : report_.salvage.log_gaps) {
       Json line;
       line["commits"] = {{"first", first}, {"last", last}};
-      line["why"] = "the write-ahead log has lost them";
+      line["why"] = "missing from the write-ahead log";
       lost_ << line.dump() << "\n";
     }
   }
@@ -91,7 +91,7 @@ absl::Status Repair(const std::string& from_db, DataDir& folder, CoreOptions opt
   const std::string scratch = folder.path() + "/salvage.tmp";
   std::error_code error;
   std::filesystem::create_directories(scratch, error);
-  if (error) return absl::UnavailableError(fmt::format("cannot make {}: {}", scratch, error.message()));
+  if (error) return absl::UnavailableError(fmt::format("cannot create {}: {}", scratch, error.message()));
   {
     ASSIGN_OR_RETURN(const std::unique_ptr<Store> salvaged, OpenNew(scratch + "/db"));
     ASSIGN_OR_RETURN(report->salvage, SalvageDb(from_db, scratch, salvaged.get()));
@@ -108,7 +108,7 @@ absl::Status Repair(const std::string& from_db, DataDir& folder, CoreOptions opt
   ASSIGN_OR_RETURN(report->verified, VerifyFolder(folder, options));
   if (report->verified.damaged()) {
     return absl::InternalError(
-        fmt::format("what was saved does not fit together; please report this:\n{}", ToText(report->verified)));
+        fmt::format("the recovered data is inconsistent; please report this:\n{}", ToText(report->verified)));
   }
   return absl::OkStatus();
 }
@@ -134,37 +134,35 @@ std::string ToText(const RepairReport& report) {
       fmt::format("saved      {} waiting and dead tasks, {} finished ones; see {}\n", FormatCount(report.rebuild.saved),
                   FormatCount(report.rebuild.finished), report.saved_list);
   out += fmt::format("lost       {} tasks or blocks of tasks{}; see {}\n", FormatCount(report.rebuild.lost),
-                     salvage.log_gaps.empty() ? "" : ", and whole commits", report.lost_list);
-  out += fmt::format("read       {} values, and {} commits of the log, {} of them behind its damage\n",
+                     salvage.log_gaps.empty() ? "" : ", and entire commits", report.lost_list);
+  out += fmt::format("read       {} values and {} commits from the log, {} of them after the corruption\n",
                      FormatCount(salvage.values), FormatCount(salvage.log_commits),
                      FormatCount(salvage.log_commits_behind));
-  if (!salvage.log_damage.empty()) out += fmt::format("log        damaged at {}\n", salvage.log_damage);
+  if (!salvage.log_damage.empty()) out += fmt::format("log        corrupt at {}\n", salvage.log_damage);
   for (const auto& [first, last] : salvage.log_gaps) {
     out += fmt::format(
-        "log        commits {} to {} are lost: what they enqueued is gone, what they finished may run "
-        "again\n",
+        "log        commits {} to {} are lost: tasks they enqueued are gone, and tasks they finished may run again\n",
         first, last);
   }
-  if (salvage.manifest_rebuilt) out += "files      RocksDB's list of files was made anew\n";
+  if (salvage.manifest_rebuilt) out += "files      the RocksDB MANIFEST was rebuilt\n";
   if (!report.rebuild.state_known) {
-    out +=
-        fmt::format("state      {}: tasks that were finished or purged may wait again\n", report.rebuild.state_problem);
+    out += fmt::format("state      {}: finished or purged tasks may be queued again\n", report.rebuild.state_problem);
   }
   for (const std::string& name : report.rebuild.schedules_lost) out += fmt::format("schedule   {} is lost\n", name);
   for (const std::string& name : report.rebuild.schedules_paused) {
-    out += fmt::format("schedule   {} is saved, not how far it was: it is paused until `penstock schedule resume`\n",
-                       name);
+    out += fmt::format(
+        "schedule   {} was recovered without its progress: it is paused until `penstock schedule resume`\n", name);
   }
-  out += fmt::format("epoch      the broker begins above {}, so that no id and no token comes twice\n",
+  out += fmt::format("epoch      the broker starts above {}, so that ids and tokens are never reused\n",
                      report.rebuild.applied.epoch);
   for (const std::string& lost : report.first_lost) out += "  lost: " + lost + "\n";
   for (size_t i = 0; i < std::min(salvage.damage.size(), kListedMax); ++i) {
     const StorageDamage& damage = salvage.damage[i];
-    out += fmt::format("  damaged: {}{}{}\n", damage.family.empty() ? "" : damage.family + " ",
+    out += fmt::format("  corrupt: {}{}{}\n", damage.family.empty() ? "" : damage.family + " ",
                        damage.task.empty() ? damage.key : damage.task.ToString(),
                        (damage.family.empty() && damage.key.empty() ? "" : ": ") + damage.what);
   }
-  if (salvage.damage.size() > kListedMax) out += "  ... -o json lists all damage\n";
+  if (salvage.damage.size() > kListedMax) out += "  ... use -o json for the full list\n";
   return out + "\n" + ToText(report.verified);
 }
 

@@ -40,7 +40,7 @@ absl::StatusOr<std::vector<BackupSummary>> Candidates(const BackupRepository& re
   // RocksDB passes over them in silence: the newest that it knows would be older than the newest that there is.
   for (const uint32_t damaged : repository.Damaged()) {
     if (request.until || (!backups.empty() && damaged < backups.front().id)) continue;
-    return absl::DataLossError(fmt::format("{}; the newest that can be read is {}: restore that with --backup",
+    return absl::DataLossError(fmt::format("{}; the newest readable one is {}: restore it with --backup",
                                            std::string(repository.Get(damaged).status().message()),
                                            backups.empty() ? "none" : fmt::format("backup {}", backups.front().id)));
   }
@@ -51,9 +51,9 @@ absl::StatusOr<std::vector<BackupSummary>> Candidates(const BackupRepository& re
     });
   }
   if (backups.empty()) {
-    return absl::NotFoundError(
-        fmt::format("all backups in {} are newer than that: an older one is needed, from which logs lead up to it",
-                    repository.path()));
+    return absl::NotFoundError(fmt::format(
+        "all backups in {} are newer than the recovery target; an older backup is needed, with logs up to the target",
+        repository.path()));
   }
   return backups;
 }
@@ -73,7 +73,8 @@ class Restore {
       store_.reset();
       std::filesystem::remove_all(folder_.db_path());
       if (i + 1 == candidates.size()) {
-        return absl::NotFoundError("the oldest backup before that moment has more than it: an older one is needed");
+        return absl::NotFoundError(
+            "the oldest backup before the recovery target contains later commits; an older backup is needed");
       }
     }
     if (request_.until) RETURN_IF_ERROR(Replay());
@@ -168,17 +169,17 @@ class Restore {
                                                         "another broker's logs (--logs) may cover it. ",
                                                         result.applied.sequence + 1, result.after_gap - 1);
     if (latest && !request_.logs.empty()) {
-      return absl::FailedPreconditionError(fmt::format(
-          "the logs of the folder that was lost end with commit {} at {}, but lead from backup {} up to commit "
-          "{} at {} only: one between is missing or damaged, or an older backup is needed (--backup). {}To "
-          "restore so far: --until {}",
-          result.logged.sequence, TimeOf(result.logged), report_.backup, result.applied.sequence,
-          TimeOf(result.applied), gap, result.applied.sequence));
+      return absl::FailedPreconditionError(
+          fmt::format("the logs of the lost data directory end with commit {} at {}, but replay from backup {} reaches "
+                      "only commit {} at {}: a log in between is missing or corrupt, or an older backup is needed "
+                      "(--backup). {}To restore up to that point: --until {}",
+                      result.logged.sequence, TimeOf(result.logged), report_.backup, result.applied.sequence,
+                      TimeOf(result.applied), gap, result.applied.sequence));
     }
-    return absl::FailedPreconditionError(fmt::format(
-        "the logs lead up to commit {} at {} only, and do not show that this was the last before that moment. {}To "
-        "restore so far: --until {}",
-        result.applied.sequence, TimeOf(result.applied), gap, result.applied.sequence));
+    return absl::FailedPreconditionError(
+        fmt::format("the logs reach only commit {} at {}, which may not be the last commit before the recovery target. "
+                    "{}To restore up to that point: --until {}",
+                    result.applied.sequence, TimeOf(result.applied), gap, result.applied.sequence));
   }
 
   // Ids and tokens that the original gave out after the backup are not given out again: epochs.h.
@@ -217,8 +218,8 @@ absl::StatusOr<RestoreUntil> RestoreUntil::Parse(const std::string& text) {
   } else if (const absl::StatusOr<absl::Time> time = ParseTime(text); time.ok()) {
     until.time = ToMicros(*time);
   } else {
-    return absl::InvalidArgumentError(
-        fmt::format("'{}' is neither a time (2026-11-22T15:04:05Z), nor the number of a commit, nor \"latest\"", text));
+    return absl::InvalidArgumentError(fmt::format(
+        "invalid recovery target '{}'; expected a time (2026-11-22T15:04:05Z), a commit number, or \"latest\"", text));
   }
   return until;
 }
@@ -241,7 +242,8 @@ std::string ToText(const RestoreReport& report) {
   if (report.replayed > 0) out += fmt::format("replayed   {} commits from logs\n", FormatCount(report.replayed));
   out +=
       fmt::format("state of   commit {} at {}\n", FormatCount(report.applied.sequence), FormatMicros(report.wall_time));
-  out += fmt::format("epoch      the broker begins above {}, so that no id and no token comes twice\n\n", report.epoch);
+  out +=
+      fmt::format("epoch      the broker starts above {}, so that ids and tokens are never reused\n\n", report.epoch);
   return out + ToText(report.verified);
 }
 

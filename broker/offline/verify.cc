@@ -64,17 +64,17 @@ absl::StatusOr<VerifyReport> VerifyFolder(const DataDir& folder, const CoreOptio
 std::string ToText(const VerifyReport& report) {
   std::string out = fmt::format("{}  {}\n", report.damaged() ? "DAMAGED" : "ok", report.data_dir);
   out += fmt::format("format     {}, instance {}\n", report.format, report.instance);
-  if (!report.has_database) return out + "database   none: the broker's first start was cut short\n";
+  if (!report.has_database) return out + "database   none: the broker's first startup was interrupted\n";
   const StorageCheck& storage = report.storage;
   const AuditReport& audit = report.audit;
   out += fmt::format("files      {}, {}\n", Counted(storage.files, "table file"), FormatSize(storage.file_bytes));
   out += fmt::format("log        {}, {}: {}", Counted(storage.open.wal_files, "file"),
                      FormatSize(storage.open.wal_bytes), LogWord(storage.log));
   if (storage.log == StorageCheck::Log::kTorn) {
-    out += fmt::format("; the next start cuts {} off that nobody was promised",
+    out += fmt::format("; the next startup truncates {} of unacknowledged data",
                        Counted(storage.open.dropped_bytes, "byte"));
   }
-  out += fmt::format("\nchain      {} of {} in the log follow each other\n", FormatCount(storage.commits_chained),
+  out += fmt::format("\nchain      {} of {} in the log are consecutive\n", FormatCount(storage.commits_chained),
                      Counted(storage.commits_logged, "commit"));
   if (audit.applied.sequence > 0) {
     out += fmt::format("commit     {}, epoch {}, at {}\n", FormatCount(audit.applied.sequence), audit.applied.epoch,
@@ -99,19 +99,20 @@ std::string ToText(const VerifyReport& report) {
     }
   }
   if (!storage.damage.empty())
-    out += fmt::format("\n{} damaged in storage:\n", Counted(storage.damage.size(), "place"));
+    out += fmt::format("\nStorage is corrupt in {}:\n", Counted(storage.damage.size(), "place"));
   for (size_t i = 0; i < std::min(storage.damage.size(), kListedMax); ++i) out += DamageLine(storage.damage[i]);
-  if (storage.damage.size() > kListedMax) out += "  ... -o json lists all\n";
+  if (storage.damage.size() > kListedMax) out += "  ... use -o json for the full list\n";
   if (!audit.findings.empty()) {
-    out += fmt::format("\n{} not fit together:\n",
-                       audit.findings.size() == 1 ? "1 thing does" : FormatCount(audit.findings.size()) + " things do");
+    out += fmt::format("\n{} found:\n", audit.findings.size() == 1
+                                            ? "1 inconsistency"
+                                            : FormatCount(audit.findings.size()) + " inconsistencies");
   }
   for (size_t i = 0; i < std::min(audit.findings.size(), kListedMax); ++i) out += "  " + audit.findings[i].what + "\n";
-  if (audit.findings.size() > kListedMax) out += "  ... -o json lists all\n";
+  if (audit.findings.size() > kListedMax) out += "  ... use -o json for the full list\n";
   if (report.damaged()) {
     out += fmt::format(
-        "\nKeep the folder as it is. Restore a backup (penstock-broker --restore), or save what can be read: "
-        "penstock-broker --data-dir {} --repair --to NEW_FOLDER\n",
+        "\nDo not modify the directory. Restore a backup (penstock-broker --restore), or recover the readable data: "
+        "penstock-broker --data-dir {} --repair --to NEW_DIR\n",
         report.data_dir);
   }
   return out;

@@ -28,7 +28,7 @@ class Validator {
   explicit Validator(const BrokerOptions& options) : options_(options) {}
 
   ConfigErrors Run() {
-    if (options_.data_dir.empty()) Add("data_dir", "is empty; name the folder that keeps the tasks");
+    if (options_.data_dir.empty()) Add("data_dir", "is empty; specify the directory that stores the tasks");
     Listening();
     Web();
     Tls();
@@ -43,7 +43,7 @@ class Validator {
       Add("backup.keep_logs", "has no effect without backup.dir; set that as well");
     }
     if (!options_.backup.dir.empty() && options_.backup.dir == options_.data_dir) {
-      Add("backup.dir", "is data_dir too; name a folder on another disk");
+      Add("backup.dir", "is the same as data_dir; use a directory on another disk");
     }
     return std::move(errors_);
   }
@@ -61,24 +61,24 @@ class Validator {
     if (!grpc.ok()) Add("grpc.address", "{}", ToStd(grpc.status().message()));
     if (grpc.ok() && !grpc->IsLoopback() && !options_.UsesTls() && !options_.insecure_allow_plaintext) {
       Add("grpc.address",
-          "{} can be reached from other machines, and TLS is not set up: anybody there could read and run tasks. Set "
-          "tls.cert and tls.key, or listen on 127.0.0.1, or, if the network is trusted, pass "
+          "{} can be reached from other machines, but TLS is not configured, so anyone on the network could read and "
+          "run tasks. Set tls.cert and tls.key, listen on 127.0.0.1, or, if the network is trusted, pass "
           "--insecure-allow-plaintext",
           grpc_address);
     }
     if (http_address.empty()) return;
     const absl::StatusOr<ListenAddress> http = ParseListenAddress(http_address);
     if (!http.ok()) {
-      return Add("http.address", "{}; or nothing (\"\") for no HTTP server", ToStd(http.status().message()));
+      return Add("http.address", "{}; or use \"\" to disable the HTTP server", ToStd(http.status().message()));
     }
     if (!http->IsLoopback() && !options_.http.allow_remote && !options_.insecure_allow_plaintext) {
       Add("http.address",
-          "{} can be reached from other machines, and metrics and health are served without TLS or a login. Listen on "
-          "127.0.0.1, or, if the network is trusted, set http.allow_remote",
+          "{} can be reached from other machines, but metrics and health checks are served without TLS or "
+          "authentication. Listen on 127.0.0.1, or, if the network is trusted, set http.allow_remote",
           http_address);
     }
     if (grpc.ok() && grpc->port == http->port && grpc->port != 0 && grpc->host == http->host) {
-      Add("http.address", "{} is grpc.address too; choose another port", http_address);
+      Add("http.address", "{} is already used by grpc.address; choose another port", http_address);
     }
   }
 
@@ -123,8 +123,8 @@ class Validator {
   void Tls() {
     const std::string& cert = options_.tls.certificate_file;
     const std::string& key = options_.tls.key_file;
-    if (cert.empty() && !key.empty()) Add("tls.cert", "is missing, while tls.key is set; TLS needs both");
-    if (key.empty() && !cert.empty()) Add("tls.key", "is missing, while tls.cert is set; TLS needs both");
+    if (cert.empty() && !key.empty()) Add("tls.cert", "is required with tls.key; TLS needs both");
+    if (key.empty() && !cert.empty()) Add("tls.key", "is required with tls.cert; TLS needs both");
     if (!options_.tls.client_ca_file.empty() && cert.empty()) {
       Add("tls.client_ca", "has no effect without tls.cert and tls.key; set those as well");
     }
@@ -139,9 +139,9 @@ class Validator {
     for (const std::string& text : cluster.etcd) {
       const absl::StatusOr<EtcdAddress> member = ParseEtcdAddress(text, cluster.UsesTls());
       if (!member.ok()) {
-        Add("cluster.etcd", "'{}' is no address; valid is 10.0.0.1:2379", text);
+        Add("cluster.etcd", "invalid address '{}'; expected host:port, such as 10.0.0.1:2379", text);
       } else if (member->tls && !cluster.UsesTls()) {
-        Add("cluster.etcd", "{} needs cluster.tls.ca, cluster.tls.cert and cluster.tls.key", text);
+        Add("cluster.etcd", "{} requires cluster.tls.ca, cluster.tls.cert and cluster.tls.key", text);
       }
     }
     for (const auto& [option, name] :
@@ -150,21 +150,21 @@ class Validator {
     }
     const bool has_port = std::count(cluster.host.begin(), cluster.host.end(), ':') == 1;
     if (!cluster.host.empty() && (has_port || !ParseListenAddress(JoinAddress(cluster.host, 0)).ok())) {
-      Add("cluster.host", "'{}' is no host; write a name or an address without a port", cluster.host);
+      Add("cluster.host", "invalid host '{}'; expected a host name or IP address without a port", cluster.host);
     }
     const TlsOptions& tls = cluster.tls;
     const bool any_tls = cluster.UsesTls() || !tls.key_file.empty() || !tls.client_ca_file.empty();
     for (const auto& [option, file] :
          {std::pair("cluster.tls.ca", tls.client_ca_file), std::pair("cluster.tls.cert", tls.certificate_file),
           std::pair("cluster.tls.key", tls.key_file)}) {
-      if (any_tls && file.empty()) Add(option, "is missing; TLS among brokers needs ca, cert and key");
+      if (any_tls && file.empty()) Add(option, "is missing; TLS between brokers requires ca, cert and key");
       Readable(option, file);
     }
     const absl::StatusOr<ListenAddress> link = LinkAddress(cluster, options_.grpc.address);
     if (!link.ok() && !cluster.address.empty()) Add("cluster.address", "{}", ToStd(link.status().message()));
     if (link.ok() && !link->IsLoopback() && !any_tls && !options_.insecure_allow_plaintext) {
       Add("cluster.address",
-          "{} can be reached from other machines, and anybody there could copy all tasks. Set cluster.tls.ca, "
+          "{} can be reached from other machines, so anyone on the network could copy all tasks. Set cluster.tls.ca, "
           "cluster.tls.cert and cluster.tls.key, or, if the network is trusted, pass --insecure-allow-plaintext",
           JoinAddress(link->host, link->port));
     }
@@ -202,7 +202,7 @@ class Validator {
     AtMost("sessions.grace", options_.core.session_grace, "sessions.lease_default", options_.core.lease);
     AtMost("retry.initial_backoff", retry.initial_backoff, "retry.max_backoff", retry.max_backoff);
     if (retry.backoff != Backoff::kExponential && retry.multiplier != RetryPolicy().multiplier) {
-      Add("retry.multiplier", "counts with retry.backoff=exponential only; leave it out, or choose that");
+      Add("retry.multiplier", "applies only with retry.backoff=exponential; omit it, or use exponential backoff");
     }
   }
 
@@ -232,18 +232,18 @@ class Validator {
     // Memtables are charged to the block cache.
     if (memory / 2 < mailbox + storage.block_cache) {
       Add("limits.memory",
-          "half of {} is less than limits.mailbox and storage.block_cache together ({}); raise it, or lower those",
+          "half of {} is less than the sum of limits.mailbox and storage.block_cache ({}); raise it, or lower those",
           ExactSize(memory), ExactSize(mailbox + storage.block_cache));
     } else if (const uint64_t partitions = options_.cluster.partitions.size() + 1;
                memory / 2 < partitions * (mailbox + storage.block_cache)) {
       Add("limits.memory",
-          "{} is too little for {} partitions, each with limits.mailbox and storage.block_cache; set it to {}, or "
-          "lower those",
+          "{} is too small for {} partitions, each with limits.mailbox and storage.block_cache; set it to {}, or lower "
+          "those",
           ExactSize(memory), partitions, ExactSize(2 * partitions * (mailbox + storage.block_cache)));
     }
     if (storage.memtables > storage.block_cache) {
       Add("storage.memtables",
-          "{} is more than storage.block_cache ({}), to which memtables are charged; lower it, or raise the cache",
+          "{} is more than storage.block_cache ({}), which includes the memtables; lower it, or raise the cache size",
           ExactSize(storage.memtables), ExactSize(storage.block_cache));
     }
   }
@@ -313,9 +313,9 @@ std::string CommentedBrokerConfig() {
   DeclareOptions(&defaults, &set);
   return RenderCommented(
       set,
-      "The options of penstock-broker, each at its default: delete what you do not change.\n"
-      "Start with: penstock-broker --config FILE. Check with: penstock-broker --config FILE --check-config.\n"
-      "A flag (--limits.payload) wins over the environment (PENSTOCK_LIMITS__PAYLOAD), that over this file.\n"
+      "All penstock-broker options, with their defaults. Delete the ones that you do not change.\n"
+      "Start with: penstock-broker --config FILE. Validate with: penstock-broker --config FILE --check-config.\n"
+      "Flags (--limits.payload) override environment variables (PENSTOCK_LIMITS__PAYLOAD), which override this file.\n"
       "Durations: 250ms, 30s, 5m, 1h30m, 7d. Sizes: 4096, 64 KiB, 1 MiB, 1 GB.");
 }
 

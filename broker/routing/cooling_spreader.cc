@@ -65,8 +65,8 @@ std::vector<std::string> CoolingSpreader::Problems() const {
   for (size_t number = 0; number < partitions_.size(); ++number) {
     const Partition& partition = partitions_[number];
     if (partition.failure.ok() || partition.outbox.empty()) continue;
-    problems.push_back(fmt::format("what handlers have cooled has not reached partition {} yet: {}", number,
-                                   ToStd(partition.failure.message())));
+    problems.push_back(
+        fmt::format("cooldowns have not reached partition {} yet: {}", number, ToStd(partition.failure.message())));
   }
   return problems;
 }
@@ -76,7 +76,7 @@ void CoolingSpreader::Take(Api& api, const wire::Coolings& passed, const Forward
   for (const wire::Coolings::Cooling& one : passed.coolings()) {
     const bool known =
         one.scope() >= static_cast<uint32_t>(CoolScope::kType) && one.scope() <= static_cast<uint32_t>(CoolScope::kKey);
-    if (!known || one.left_micros() < 0) return done(absl::InvalidArgumentError("a cooling cannot be read"));
+    if (!known || one.left_micros() < 0) return done(absl::InvalidArgumentError("cannot parse a cooldown"));
     coolings.push_back({{static_cast<CoolScope>(one.scope()), one.type(), one.name()},
                         std::min(one.left_micros(), api.context.limits.cool_max)});
   }

@@ -20,7 +20,7 @@ absl::StatusOr<Destination> ByField(Kind kind, const Message& request, size_t pa
   const google::protobuf::Reflection& fields = *request.GetReflection();
   if (field.has_presence() && !fields.HasField(request, &field)) {
     return BadField(FieldPath("partition"),
-                    fmt::format("is required, since the cluster has the partitions 0 to {}", partitions - 1));
+                    fmt::format("is required, because the cluster has partitions 0 to {}", partitions - 1));
   }
   const uint32_t partition = fields.GetUInt32(request, &field);
   RETURN_IF_ERROR(CheckNumber(FieldPath("partition"), partition, 0, static_cast<int64_t>(partitions) - 1));
@@ -30,7 +30,7 @@ absl::StatusOr<Destination> ByField(Kind kind, const Message& request, size_t pa
 absl::StatusOr<Destination> ByTask(const Claim& claim, size_t partitions) {
   if (!claim.subject) return absl::InternalError("route::ByTask needs a scope that names a task");
   const uint8_t partition = TaskId::Parse(claim.subject->id).value_or(TaskId()).partition();
-  if (partition >= partitions) return absl::NotFoundError(fmt::format("there is no task {}", claim.subject->id));
+  if (partition >= partitions) return absl::NotFoundError(fmt::format("task {} not found", claim.subject->id));
   return Destination{Kind::kOne, partition};
 }
 

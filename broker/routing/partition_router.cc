@@ -72,9 +72,10 @@ absl::StatusOr<Api*> PartitionRouter::ApiFor(const Caller::PassedOn& passed_on) 
   Api* const api = passed_on.partition < apis_.size() ? apis_[passed_on.partition] : nullptr;
   if (api != nullptr && passed_on.cluster != 0 && passed_on.cluster == api->cluster->leader().cluster) return api;
   if (api != nullptr && passed_on.cluster != 0 && api->cluster->leader().cluster == 0) {
-    return NotLeader("the broker does not know its cluster yet", "");
+    return NotLeader("the broker has not loaded its cluster metadata yet", "");
   }
-  return absl::UnavailableError("this port is for the brokers of one cluster, and the caller is not known as one");
+  return absl::UnavailableError(
+      "this port accepts only brokers of the same cluster, and the caller is not a known member");
 }
 
 uint8_t PartitionRouter::AnyLed() const {
@@ -251,13 +252,13 @@ void PartitionRouter::Search(const Destination& destination, const Method& metho
     const auto partition = static_cast<uint8_t>(holder - answers.begin());
     if (holder != answers.end() && destination.kind == Kind::kNewName && partition != destination.partition) {
       return call.End(
-          absl::AlreadyExistsError(fmt::format("this name is taken, by one for a queue of partition {}", partition)));
+          absl::AlreadyExistsError(fmt::format("this name is already in use for a queue in partition {}", partition)));
     }
     // Two callers may have made it at the same moment.
     if (holder != answers.end() && std::any_of(holder + 1, answers.end(), has_it)) {
       if (method.route.merge != nullptr) return Gather(method, request, response, call);
       return call.End(
-          absl::FailedPreconditionError("two partitions have one of this name; delete it, and make it again"));
+          absl::FailedPreconditionError("this name exists in two partitions; delete it and create it again"));
     }
     if (holder != answers.end()) return RunIn(partition, method, request, response, call);
     for (const PartAnswer& answer : answers) {
@@ -293,7 +294,7 @@ void PartitionRouter::TakeAuditEntry(const wire::AuditEntry& passed, const Forwa
   absl::Status status = ApiFor({passed.cluster(), 0}).status();
   status.Update(front().cluster->Refusal());
   v1::AuditEntry entry;
-  if (!entry.ParseFromString(passed.entry())) status.Update(absl::InvalidArgumentError("the entry cannot be read"));
+  if (!entry.ParseFromString(passed.entry())) status.Update(absl::InvalidArgumentError("cannot parse the entry"));
   if (!status.ok()) return done(status);
   front().audit.Add(std::move(entry), [done] { done(absl::OkStatus()); });
 }

@@ -144,7 +144,7 @@ class EnqueueStream final : public StreamHandler,
     if (producer_id_.empty()) {
       absl::Status status;
       if (request_.producer_id().empty()) {
-        status = absl::FailedPreconditionError("the first request of a stream carries a producer_id");
+        status = absl::FailedPreconditionError("the first request of a stream must include a producer_id");
       } else {
         status = CheckSize(FieldPath("producer_id"), request_.producer_id(), kProducerIdBytes, kProducerIdBytes);
       }
@@ -194,16 +194,17 @@ class EnqueueStream final : public StreamHandler,
     if (named_partition_ && stranger != tasks.end()) {
       // The client will send frames elsewhere for it, so etcd has to have confirmed the placement.
       const ClusterDoor& cluster = *seat_.router()->api(0).cluster;
-      if (cluster.leader().cluster == 0) return NotLeader("the broker does not know its cluster yet", "");
+      if (cluster.leader().cluster == 0) return NotLeader("the broker has not loaded its cluster metadata yet", "");
       RETURN_IF_ERROR(seat_.router()->Misplaced());
-      return OtherPartition(fmt::format("the stream is for partition {}, and a task for partition {}",
+      return OtherPartition(fmt::format("the stream is for partition {}, but a task belongs to partition {}",
                                         *named_partition_, placement.Of(stranger->queue())),
                             placement.text());
     }
     if (!seat_.taken()) return seat_.Take(first, self_);
     // A frame without tasks, or with those of two partitions, is refused by itself.
     if (tasks.empty() || stranger != tasks.end() || first == context().partition) return absl::OkStatus();
-    return absl::UnavailableError("this request is for another partition than those before; open a stream for each");
+    return absl::UnavailableError(
+        "this request is for a different partition than the previous ones; open one stream per partition");
   }
 
   // No further frames; the stream ends with `status` once all are answered.

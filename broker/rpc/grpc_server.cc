@@ -102,7 +102,7 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(const GrpcServerOp
   builder.SetResourceQuota(quota);
   for (grpc::Service* service : services) builder.RegisterService(service);
   std::unique_ptr<grpc::Server> server = builder.BuildAndStart();
-  if (server == nullptr) return absl::InternalError("gRPC cannot start its server");
+  if (server == nullptr) return absl::InternalError("cannot start the gRPC server");
   std::unique_ptr<GrpcServer> made(new GrpcServer);
   made->tls_ = options.tls;
   made->server_ = std::move(server);

@@ -15,7 +15,7 @@ namespace penstock::broker {
 inline absl::Status ParseRequest(grpc::ByteBuffer* bytes, google::protobuf::Message* request) {
   if (grpc::SerializationTraits<google::protobuf::Message>::Deserialize(bytes, request).ok()) return absl::OkStatus();
   return absl::InvalidArgumentError(
-      "the request is not a message of this method, or one of its texts is not UTF-8: it cannot be read");
+      "cannot parse the request: it has the wrong message type, or a string field is not valid UTF-8");
 }
 
 // In place of what `bytes` held.

@@ -163,7 +163,7 @@ class WorkStream final : public StreamHandler,
     if (first) {
       status = TakeHello();
     } else if (request_->has_hello()) {
-      status = BadField(FieldPath("hello"), "belongs into the first request only");
+      status = BadField(FieldPath("hello"), "is allowed only in the first request");
     }
     // An empty request is a sign of life, which the core wants to see. A hello is one already.
     if (status.ok() && (!first || HasInput(*request_))) status = TakeInput();

@@ -18,7 +18,8 @@ absl::StatusOr<std::shared_ptr<const AccessPolicy>> AccessWatch::Read() {
   if (text == text_in_force_) return std::shared_ptr<const AccessPolicy>();
   ASSIGN_OR_RETURN(AccessPolicy policy, ParseAccessFile(text, file_));
   text_in_force_ = std::move(text);
-  LogFor("access").info("in force file={} rules={} tokens={}", file_, policy.rules().size(), policy.tokens().size());
+  LogFor("access").info("access file loaded file={} rules={} tokens={}", file_, policy.rules().size(),
+                        policy.tokens().size());
   return std::make_shared<const AccessPolicy>(std::move(policy));
 }
 
@@ -30,7 +31,7 @@ std::shared_ptr<const AccessPolicy> AccessWatch::Look() {
     MutexLock lock(mu_);
     is_new = std::exchange(problem_, wrong) != wrong;
   }
-  if (is_new && !policy.ok()) LogFor("access").error("the last good access file stays in force: {}", wrong);
+  if (is_new && !policy.ok()) LogFor("access").error("the last valid access file remains in effect: {}", wrong);
   return policy.value_or(nullptr);
 }
 
@@ -38,8 +39,8 @@ std::string AccessWatch::problem() const {
   MutexLock lock(mu_);
   // Whoever may read any queue sees the status, and the cause may quote the file.
   return problem_.empty() ? ""
-                          : "the access file is wrong, and the last good one stays in force; the broker's log and "
-                            "penstock-broker --check-config say why";
+                          : "the access file is invalid, so the last valid version remains in effect; see the broker's "
+                            "log, or run penstock-broker --check-config";
 }
 
 std::string AccessWatch::NoticeOf(const AccessPolicy& policy, absl::Time now) {
@@ -53,10 +54,11 @@ std::string AccessWatch::NoticeOf(const AccessPolicy& policy, absl::Time now) {
   if (last_ends.empty()) return "";
   const auto first = std::min_element(last_ends.begin(), last_ends.end(),
                                       [](const auto& a, const auto& b) { return a.second < b.second; });
-  return fmt::format(
-      "the last token of {} ends on {}{}; make the next with penstock access token create", first->first,
-      DateText(first->second),
-      last_ends.size() == 1 ? "" : fmt::format(", and those of {} more within a week", last_ends.size() - 1));
+  return fmt::format("the last token of {} expires on {}{}; create a new one with penstock access token create",
+                     first->first, DateText(first->second),
+                     last_ends.size() == 1
+                         ? ""
+                         : fmt::format(", and the tokens of {} more expire within a week", last_ends.size() - 1));
 }
 
 }  // namespace penstock::broker

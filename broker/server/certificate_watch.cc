@@ -31,14 +31,14 @@ void CertificateWatch::Look(const Now& now) {
   const Validity validity = ValidityOf(chain);
   std::string problem;
   std::string notice;
-  const std::string remedy = fmt::format("replace it ({}); the broker reads it by itself", option_);
+  const std::string remedy = fmt::format("replace it ({}); the broker reloads it automatically", option_);
   if (now.wall >= validity.until) {
-    problem = fmt::format("clients refuse the TLS certificate {}: it expired on {}; {}", file_,
+    problem = fmt::format("clients reject the TLS certificate {}: it expired on {}; {}", file_,
                           DateText(validity.until), remedy);
   } else if (now.wall < validity.from) {
     problem = fmt::format(
-        "clients refuse the TLS certificate {}: it counts only from {} on, and here it is {}; {}, or "
-        "set the clock",
+        "clients reject the TLS certificate {}: it is not valid before {}, and the current time is {}; {}, or correct "
+        "the clock",
         file_, DateText(validity.from), DateText(now.wall), remedy);
   } else if (EndsSoon(validity, now.wall)) {
     notice = fmt::format("the TLS certificate {} expires on {}; {}", file_, DateText(validity.until), remedy);
@@ -55,7 +55,7 @@ void CertificateWatch::Look(const Now& now) {
   if (!problem.empty()) LogFor("tls").error("{}", problem);
   if (!notice.empty()) LogFor("tls").warn("{}", notice);
   if (changed && problem.empty() && notice.empty()) {
-    LogFor("tls").info("the certificate counts again file={} until=\"{}\"", file_, DateText(validity.until));
+    LogFor("tls").info("the certificate is valid again file={} until=\"{}\"", file_, DateText(validity.until));
   }
 }
 

@@ -14,7 +14,7 @@
 namespace penstock::broker {
 namespace {
 
-absl::Status NoMember() { return NotLeader("the broker is starting, stopping, or opening its store anew", ""); }
+absl::Status NoMember() { return NotLeader("the broker is starting, stopping, or reopening its store", ""); }
 
 }  // namespace
 
@@ -58,7 +58,7 @@ void ClusterKeeper::EndEngine(const absl::Status& refusal) {
   if (engine == nullptr) return;
   entered_ = false;
   partition_.Leave(std::move(engine), hooks_.left);
-  LogFor("cluster").info("leading no more epoch={} partition={}", std::exchange(term_, nullptr)->epoch(),
+  LogFor("cluster").info("stepped down epoch={} partition={}", std::exchange(term_, nullptr)->epoch(),
                          partition_.number());
 }
 
@@ -77,7 +77,7 @@ absl::Status ClusterKeeper::Look() {
       LogFor("cluster").error("the storage failed error=\"{}\"", ToStd(failure.message()));
       return failure;
     }
-    LogFor("cluster").info("opening the store anew reason=\"{}\"", ToStd(failure.message()));
+    LogFor("cluster").info("reopening the store reason=\"{}\"", ToStd(failure.message()));
     partition_.CloseStore();
     RETURN_IF_ERROR(partition_.OpenStore());
     return StartMember();
@@ -137,7 +137,7 @@ ClusterKeeper::Figures ClusterKeeper::figures() const {
 absl::Status ClusterKeeper::Refusal() const {
   const bool entered = entered_;
   const absl::Status refusal = partition_.door().refusal();
-  return entered || !refusal.ok() ? refusal : NotLeader("the broker is about to lead", "");
+  return entered || !refusal.ok() ? refusal : NotLeader("the broker is about to become the leader", "");
 }
 
 ClusterDoor::Leader ClusterKeeper::leader() const {

@@ -103,14 +103,14 @@ absl::Status DiskGuard::Judge(const Store::Health& health, DiskSpace* space) {
     return LimitReached("disk.watermark",
                         fmt::format("the disk of {} has {} free, less than the watermark of {}; {}", folder_,
                                     FormatSize(space->free), FormatSize(watermark),
-                                    by_itself ? "the space of finished tasks is being freed" : "free some space"),
+                                    by_itself ? "space used by finished tasks is being reclaimed" : "free some space"),
                         by_itself ? kByItself : kByOthers);
   }
   if (full) return LimitReached("disk.watermark", "the disk is full; free some space", kByOthers);
   if (ballast_.spent()) {
     return LimitReached("disk.watermark",
-                        fmt::format("the disk of {} was full and has {} free, which is kept for finishing tasks; free "
-                                    "some space, until it has {}",
+                        fmt::format("the disk of {} was full and has {} free, which is reserved for finishing tasks; "
+                                    "free some space until it has {}",
                                     folder_, FormatSize(space->free), FormatSize(ballast_.NeededFree(watermark))),
                         kByOthers);
   }

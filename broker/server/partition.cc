@@ -42,8 +42,8 @@ absl::Status Partition::OpenFolder() {
   ASSIGN_OR_RETURN(const bool in_cluster, ClusterFolder(*folder_).Exists());
   if (!in_cluster || options_.cluster.on()) return absl::OkStatus();
   return absl::FailedPreconditionError(
-      fmt::format("{} belongs to a cluster, and cluster.etcd is not set. Set it; or, to go on standalone with these "
-                  "data, stop the other brokers and run penstock-broker --leave-cluster",
+      fmt::format("{} belongs to a cluster, but cluster.etcd is not set. Set it; or, to run standalone with this data, "
+                  "stop the other brokers and run penstock-broker --leave-cluster",
                   folder_->path()));
 }
 
@@ -113,7 +113,7 @@ absl::Status Partition::OpenPausedFork() {
   machine_clock_ = still_clock_.get();
   SetStore(own_store_.get());
   paused_ = absl::FailedPreconditionError(
-      fmt::format("this broker is a paused fork: it shows {} as it was at {} and changes nothing", folder_->path(),
+      fmt::format("this broker is in read-only inspection mode (--paused-fork): it shows {} as of {}", folder_->path(),
                   ToStd(absl::FormatTime(absl::RFC3339_sec, then, absl::UTCTimeZone()))));
   slot_.RefuseChanges(paused_);
   return absl::OkStatus();
@@ -129,8 +129,8 @@ absl::Status Partition::TakeNumberOf(const StoreReader& store, bool has_place) {
   if (!found || *found == number_) return absl::OkStatus();
   if (has_place) {
     return absl::FailedPreconditionError(
-        fmt::format("{} is the place of partition {}, and has the data of partition {}; move it", folder_->path(),
-                    number_, *found));
+        fmt::format("{} is the directory for partition {}, but contains the data of partition {}; move it",
+                    folder_->path(), number_, *found));
   }
   number_ = *found;
   return absl::OkStatus();

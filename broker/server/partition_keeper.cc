@@ -64,10 +64,10 @@ std::string DamageProblem(std::vector<std::string> damage, bool in_cluster) {
   std::string files;
   for (size_t i = 0; i < std::min(damage.size(), kNamed); ++i) files += (i == 0 ? "" : "; ") + damage[i];
   if (damage.size() > kNamed) files += fmt::format("; and {} more, see the broker's log", damage.size() - kNamed);
-  return fmt::format("stored files are damaged: {}. {}", files,
-                     in_cluster ? "They are logs kept for point-in-time restores; create a new backup"
-                                : "Keep a copy of the data folder, then restore a backup, or save what can be read: "
-                                  "penstock-broker --repair");
+  return fmt::format("stored files are corrupt: {}. {}", files,
+                     in_cluster ? "They are logs retained for point-in-time recovery; create a new backup"
+                                : "Keep a copy of the data directory, then restore a backup, or recover the readable "
+                                  "data: penstock-broker --repair");
 }
 
 // What was done to the machine's clock, while it matters; empty: nothing.
@@ -78,12 +78,12 @@ std::string ClockNotice(const ClockFigures& clock) {
                        ahead > absl::ZeroDuration() ? "ahead" : "back");
   };
   if (clock.ahead != absl::ZeroDuration()) {
-    return fmt::format("the machine's clock leapt {}; if it stays so, schedules and run times follow it",
+    return fmt::format("the system clock jumped {}; if the change persists, schedules and run times will follow it",
                        by(clock.ahead));
   }
   if (clock.times_set == 0 || clock.since_set > kWorthTelling) return "";
   return fmt::format(
-      "the machine's clock was set {}, {} ago; schedules and run times follow it, delays and retries go on",
+      "the system clock was set {}, {} ago; schedules and run times follow it, delays and retries are unaffected",
       by(clock.set_by), penstock::FormatDuration(clock.since_set));
 }
 
@@ -231,7 +231,7 @@ void PartitionKeeper::LookAtDisk() {
   if (refuse.ok()) {
     LogFor("server").info("enqueues accepted again free={}", FormatSize(space.free));
   } else {
-    LogFor("server").error("enqueues refused reason=\"{}\"", ToStd(refuse.message()));
+    LogFor("server").error("enqueues rejected reason=\"{}\"", ToStd(refuse.message()));
   }
 }
 
@@ -247,7 +247,7 @@ void PartitionKeeper::LookAtIntegrity() {
     if (enqueues_refused_.ok()) return;
   }
   const absl::Status freed = ClusterFolder(*partition_.folder()).FreeQuarantine();
-  if (!freed.ok()) LogFor("cluster").error("the quarantine was not deleted error=\"{}\"", ToStd(freed.message()));
+  if (!freed.ok()) LogFor("cluster").error("cannot delete the quarantined store error=\"{}\"", ToStd(freed.message()));
 }
 
 void PartitionKeeper::LookAtStore() {
@@ -354,13 +354,13 @@ v1::BrokerStatus PartitionKeeper::Read() const {
     SetDuration(ToMicros(stats.latency_p99), figures.mutable_commit_latency_p99());
     figures.set_mailbox_bytes(engine->mailbox_bytes());
     if (const uint64_t unreadable = engine->unreadable_records(); unreadable > 0) {
-      figures.add_problems(fmt::format(
-          "stored data is damaged: {} records cannot be read since the start, and tasks in them do not run; the "
-          "broker's log names them (\"record unreadable\")",
-          unreadable));
+      figures.add_problems(
+          fmt::format("stored data is corrupt: {} records have been unreadable since startup, and their tasks will not "
+                      "run; the broker's log lists them (\"record unreadable\")",
+                      unreadable));
     }
   } else if (cluster_ == nullptr) {
-    figures.add_problems("the storage refuses writes; see the broker's log");
+    figures.add_problems("the storage rejects writes; see the broker's log");
   }
   if (const auto view = cluster_ != nullptr ? cluster_->figures().view : nullptr) {
     *figures.mutable_cluster() = view->cluster;
@@ -385,11 +385,12 @@ v1::BrokerStatus PartitionKeeper::Read() const {
   if (!partition_.paused().ok()) {
     figures.add_problems(std::string(partition_.paused().message()));
   } else if (!enqueues_refused_.ok()) {
-    figures.add_problems("enqueues are refused: " + std::string(enqueues_refused_.message()));
+    figures.add_problems("enqueues are rejected: " + std::string(enqueues_refused_.message()));
   }
   if (storage_.stalled) {
     figures.add_problems(
-        "the disk is too slow: writes wait for compaction; move the data folder to a faster disk or enqueue less");
+        "the disk is too slow: writes are waiting for compaction; move the data directory to a faster disk, or reduce "
+        "the enqueue rate");
   }
   tell(backup_problem, figures.mutable_problems());
   tell(ClockNotice(partition_.clock().figures()), figures.mutable_notices());
@@ -412,7 +413,7 @@ BackupFigures PartitionKeeper::ReadBackups() const {
 Health PartitionKeeper::health() const {
   if (const absl::Status refusal = partition_.door().refusal(); !refusal.ok()) {
     return {.ready = false,
-            .reason = cluster_ != nullptr ? std::string(refusal.message()) : "the storage refuses writes"};
+            .reason = cluster_ != nullptr ? std::string(refusal.message()) : "the storage rejects writes"};
   }
   MutexLock lock(mu_);
   if (!enqueues_refused_.ok()) return {.ready = false, .reason = std::string(enqueues_refused_.message())};

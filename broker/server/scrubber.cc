@@ -97,7 +97,7 @@ void Scrubber::End(const absl::StatusOr<ScrubResult>& result, absl::Duration too
   figures_.last_duration = took;
   figures_.last_bytes = result->bytes;
   figures_.damage = result->damage;
-  for (const std::string& damage : result->damage) LogFor("scrub").error("stored data is damaged: {}", damage);
+  for (const std::string& damage : result->damage) LogFor("scrub").error("stored data is corrupt: {}", damage);
   LogFor("scrub").info("scrub ended files={} bytes={} damaged={} took={}", result->files, result->bytes,
                        result->damage.size(), penstock::FormatDuration(took));
 }

@@ -57,9 +57,9 @@ void SelfProbe::Note(const absl::Status& answered) {
     if (std::exchange(figures_.failure, failure).empty() == failure.empty()) return;
   }
   if (answered.ok()) {
-    LogFor("server").info("the broker answers on its own port again");
+    LogFor("server").info("the broker is responding on its own port again");
   } else {
-    LogFor("server").error("the broker does not answer on its own port error=\"{}\"", failure);
+    LogFor("server").error("the broker is not responding on its own port error=\"{}\"", failure);
   }
 }
 

@@ -82,10 +82,10 @@ absl::Status CheckNoneLeftOut(const BrokerOptions& options) {
   for (const size_t partition : PartitionsIn(options.data_dir)) {
     const std::string path = FolderOfPartition(options.data_dir, partition);
     if (partition < options.cluster.placement().partitions() || IsUnusedPartition(path).value_or(false)) continue;
-    return absl::FailedPreconditionError(
-        fmt::format("{} has the data of partition {}, which cluster.partitions does not have. Set that as it was, and "
-                    "delete the partition's queues, schedules and throttles first; or move the folder away",
-                    path, partition));
+    return absl::FailedPreconditionError(fmt::format(
+        "{} contains the data of partition {}, which is not in cluster.partitions. Restore the previous value and "
+        "delete the partition's queues, schedules and throttles first, or move the directory elsewhere",
+        path, partition));
   }
   return absl::OkStatus();
 }
@@ -175,8 +175,8 @@ absl::Status Server::Parts::Start() {
   if (web != nullptr) web_url = web->url();
   const GrpcServerOptions grpc_options = MakeGrpcOptions(options, web != nullptr ? WebConnections(options) : 0);
   if (grpc_options.connections_max < options.grpc.connections_max) {
-    LogFor("server").info("too few open files for limits.connections={}: connections={}", options.grpc.connections_max,
-                          grpc_options.connections_max);
+    LogFor("server").info("the open file limit is too low for limits.connections={}: connections={}",
+                          options.grpc.connections_max, grpc_options.connections_max);
   }
   StartWatches();
   if (partitions.front()->cluster() != nullptr) RETURN_IF_ERROR(StartLink());
@@ -323,7 +323,7 @@ void Server::Parts::Balance() {
   request.set_broker(handover->to);
   partitions[handover->partition]->cluster()->Do(request, [](const absl::StatusOr<v1::Cluster>& cluster) {
     if (!cluster.ok())
-      LogFor("cluster").warn("the leaders stay uneven error=\"{}\"", ToStd(cluster.status().message()));
+      LogFor("cluster").warn("cannot rebalance the leaders error=\"{}\"", ToStd(cluster.status().message()));
   });
 }
 
@@ -363,7 +363,7 @@ std::vector<std::string> Server::Parts::Problems() const {
 
 std::string Server::Parts::Deafness() const {
   const std::string failure = probe != nullptr ? probe->figures().failure : "";
-  return failure.empty() ? "" : "the broker does not answer on its own port: " + failure;
+  return failure.empty() ? "" : "the broker is not responding on its own port: " + failure;
 }
 
 void Server::Parts::TellHealth() {
@@ -450,7 +450,7 @@ absl::StatusOr<std::unique_ptr<Server>> Server::StartPausedFork(const BrokerOpti
   std::unique_ptr<Server> server(new Server(std::make_unique<Parts>(options)));
   RETURN_IF_ERROR(server->parts_->AddPartition().partition().OpenPausedFork());
   for (const size_t partition : PartitionsIn(options.data_dir)) {
-    LogFor("server").warn("a partition is left out; it is a data folder of its own path={}",
+    LogFor("server").warn("skipped a partition, which is a separate data directory path={}",
                           FolderOfPartition(options.data_dir, partition));
   }
   RETURN_IF_ERROR(server->parts_->Start());

@@ -38,7 +38,7 @@ absl::StatusOr<std::unique_ptr<WebEdge>> WebEdge::Open(const BrokerOptions& opti
   absl::StatusOr<std::unique_ptr<WebServer>> server = WebServer::Open(listening);
   // A configuration that says nothing of this port must start, as it did before there was one.
   if (!server.ok() && options.web.address == kAutoWebAddress) {
-    LogFor("web").warn("there is no dashboard (web.address): {}", ToStd(server.status().message()));
+    LogFor("web").warn("the dashboard is unavailable (web.address): {}", ToStd(server.status().message()));
     return std::unique_ptr<WebEdge>();
   }
   RETURN_IF_ERROR(Annotate(server.status(), "web.address"));

@@ -32,7 +32,7 @@ absl::StatusOr<Applied> DecodeApplied(std::string_view key, std::string_view val
   applied.epoch = decoder.Varint();
   applied.time_micros = decoder.Signed();
   applied.hash = decoder.Big64();
-  if (!decoder.ok()) return absl::DataLossError("the record of the last commit is cut short");
+  if (!decoder.ok()) return absl::DataLossError("the record of the last commit is truncated");
   applied.rest = std::string(decoder.rest());
   return applied;
 }

@@ -37,19 +37,19 @@ absl::StatusOr<std::string_view> OpenValue(std::string_view key, std::string_vie
   auto hex = [](std::string_view bytes) { return absl::BytesToHexString(ToAbsl(bytes)); };
   if (value.size() < kEnvelopeBytes) {
     return absl::DataLossError(
-        fmt::format("the stored value of key {} is cut short: it has {} bytes", hex(key), value.size()));
+        fmt::format("the stored value of key {} is truncated: it has {} bytes", hex(key), value.size()));
   }
   Decoder decoder(value);
   const char version = static_cast<char>(decoder.Byte());
   const uint32_t stored = decoder.Big32();
   const uint32_t computed = Checksum(key, version, decoder.rest());
   if (stored != computed) {
-    return absl::DataLossError(fmt::format("the stored value of key {} is damaged: its checksum is {:08x}, not {:08x}",
+    return absl::DataLossError(fmt::format("the stored value of key {} is corrupt: its checksum is {:08x}, not {:08x}",
                                            hex(key), computed, stored));
   }
   if (version != kVersion) {
     return absl::FailedPreconditionError(fmt::format(
-        "the stored value of key {} has format {}: a newer Penstock wrote it, which must read it", hex(key), version));
+        "the stored value of key {} has format {}, which requires a newer version of Penstock", hex(key), version));
   }
   return decoder.rest();
 }

@@ -119,12 +119,12 @@ absl::Status VisitHistory(std::string_view body, absl::FunctionRef<bool(const Fi
   while (decoder.ok() && !decoder.done()) {
     FinishedTask task = entries.Next();
     if (!decoder.ok() || entries.worker() >= workers.size()) {
-      return absl::DataLossError("a history record is broken");
+      return absl::DataLossError("a history record is corrupt");
     }
     task.worker = workers[entries.worker()];
     if (!visit(task)) return absl::OkStatus();
   }
-  return decoder.ok() ? absl::OkStatus() : absl::DataLossError("a history record is broken");
+  return decoder.ok() ? absl::OkStatus() : absl::DataLossError("a history record is corrupt");
 }
 
 AddressList::AddressList(const std::vector<HistoryAddress>& addresses) {
@@ -153,7 +153,7 @@ absl::StatusOr<std::vector<HistoryAddress>> DecodeAddresses(std::string_view bod
     address.sequence = next(address.sequence);
     addresses.push_back(address);
   }
-  if (!decoder.ok()) return absl::DataLossError("a list of history addresses is broken");
+  if (!decoder.ok()) return absl::DataLossError("a list of history addresses is corrupt");
   return addresses;
 }
 

@@ -149,18 +149,18 @@ absl::StatusOr<std::shared_ptr<const TaskBlock>> TaskBlock::Parse(std::string bo
   block->id_ = BlockId(decoder.Varint());
   block->create_time_ = decoder.Signed();
   const uint64_t entry_count = decoder.Varint();
-  if (entry_count > TaskId::kSlotsMax) return absl::DataLossError("a block's directory is broken");
+  if (entry_count > TaskId::kSlotsMax) return absl::DataLossError("a block's directory is corrupt");
   block->entries_.reserve(entry_count);
   for (uint64_t i = 0; i < entry_count; ++i) block->entries_.push_back(DecodeEntry(decoder));
   const uint64_t slot_count = decoder.Varint();
-  if (!decoder.ok() || slot_count > TaskId::kSlotsMax) return absl::DataLossError("a block's directory is broken");
+  if (!decoder.ok() || slot_count > TaskId::kSlotsMax) return absl::DataLossError("a block's directory is corrupt");
   block->slots_.resize(slot_count);
   block->slot_count_ = static_cast<uint32_t>(slot_count);
   uint64_t offset = 0;
   for (Slot& slot : block->slots_) {
-    if (!block->ReadSlot(decoder, &offset, &slot)) return absl::DataLossError("a block's slot is broken");
+    if (!block->ReadSlot(decoder, &offset, &slot)) return absl::DataLossError("a block's slot is corrupt");
   }
-  if (!decoder.ok() || decoder.rest().size() != offset) return absl::DataLossError("a block is cut short");
+  if (!decoder.ok() || decoder.rest().size() != offset) return absl::DataLossError("a block is truncated");
   const auto specs = static_cast<uint32_t>(block->body_.size() - offset);
   for (Slot& slot : block->slots_) slot.spec_offset += specs;
   block->fresh_ = block->IndexSlots(/*fresh_only=*/true);
@@ -196,16 +196,16 @@ absl::StatusOr<std::shared_ptr<const TaskBlock>> TaskBlock::ParsePart(std::strin
   block->entries_.push_back(DecodeEntry(decoder));
   block->entry_numbers_.push_back(entry);
   const uint64_t slots = decoder.Varint();
-  if (!decoder.ok() || slots == 0 || slots > TaskId::kSlotsMax) return absl::DataLossError("a part is broken");
+  if (!decoder.ok() || slots == 0 || slots > TaskId::kSlotsMax) return absl::DataLossError("a part is corrupt");
   block->numbers_.resize(slots);
   block->slots_.resize(slots);
   uint64_t offset = 0;
   for (size_t i = 0; i < slots; ++i) {
     block->numbers_[i] = static_cast<uint16_t>(decoder.Varint());
-    if (!block->ReadSlot(decoder, &offset, &block->slots_[i])) return absl::DataLossError("a part is broken");
-    if (block->slots_[i].entry != entry) return absl::DataLossError("a part has another's slots");
+    if (!block->ReadSlot(decoder, &offset, &block->slots_[i])) return absl::DataLossError("a part is corrupt");
+    if (block->slots_[i].entry != entry) return absl::DataLossError("a part contains the slots of another part");
   }
-  if (decoder.rest().size() != offset) return absl::DataLossError("a part is cut short");
+  if (decoder.rest().size() != offset) return absl::DataLossError("a part is truncated");
   const auto specs = static_cast<uint32_t>(block->body_.size() - offset);
   for (size_t i = 0; i < slots; ++i) {
     Slot& slot = block->slots_[i];

@@ -54,9 +54,9 @@ std::string Help(const ProgramText& program, CLI::App& app) {
   app.get_formatter()->column_width(40);
   std::string text = app.help();
   text +=
-      "\nA flag wins over the environment, that over the file, that over the default. The option limits.error_text is "
-      "the flag\n"
-      "--limits.error-text, the variable PENSTOCK_LIMITS__ERROR_TEXT, and error_text below limits: in the file.\n";
+      "\nPrecedence: flags, then environment variables, then the file, then defaults. For example, set "
+      "limits.error_text with the flag\n"
+      "--limits.error-text, the variable PENSTOCK_LIMITS__ERROR_TEXT, or error_text under limits: in the file.\n";
   if (!program.examples.empty()) text += "\nExamples:\n" + program.examples + "\n";
   return text;
 }
@@ -77,7 +77,7 @@ void ReportExtras(const CLI::App& app, const OptionSet& options, ConfigErrors* e
   for (const std::string& extra : app.remaining()) {
     if (extra.starts_with("-") && extra != "-" && extra != "--") {
       const std::string name = extra.substr(0, extra.find('='));
-      errors->Add({name, "", "no such flag" + SuggestFlag(app, options, name)});
+      errors->Add({name, "", "unknown flag" + SuggestFlag(app, options, name)});
       after_flag = name.size() == extra.size();
     } else {
       // What follows an unknown flag is most likely its value.
@@ -126,11 +126,11 @@ std::optional<int> LoadOptions(const ProgramText& program, int argc, const char*
   std::string file = variable == environment.end() ? "" : variable->second;
   bool check = false, print = false, version = false, help = false;
   std::vector<ProgramFlag> program_flags = {
-      {"-c,--config", "FILE", "Read options from this YAML file; or PENSTOCK_CONFIG.", nullptr, &file},
-      {"--check-config", "", "Check the configuration, name every error, and exit.", &check},
-      {"--print-config", "", "Print the values in force and where each comes from, and exit.", &print},
-      {"-V,--version", "", "Print the version, and exit.", &version},
-      {"-h,--help", "", "Print this, and exit.", &help}};
+      {"-c,--config", "FILE", "Read options from this YAML file (or set PENSTOCK_CONFIG).", nullptr, &file},
+      {"--check-config", "", "Validate the configuration, report all errors, and exit.", &check},
+      {"--print-config", "", "Print the effective values and their sources, and exit.", &print},
+      {"-V,--version", "", "Print the version and exit.", &version},
+      {"-h,--help", "", "Print this help and exit.", &help}};
   program_flags.insert(program_flags.end(), program.flags.begin(), program.flags.end());
   CLI::App app(program.what, program.name);
   app.allow_extras();

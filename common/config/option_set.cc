@@ -26,7 +26,7 @@ namespace {
 constexpr char kVariables[] = "PENSTOCK_";
 
 [[noreturn]] void DieOfDeclaration(std::string_view path, std::string_view problem) {
-  fmt::print(stderr, "option {} is declared wrongly: {}\n", path, problem);
+  fmt::print(stderr, "invalid declaration of option {}: {}\n", path, problem);
   std::abort();
 }
 
@@ -54,14 +54,14 @@ absl::StatusOr<int64_t> ReadInteger(std::string_view given) {
   char* end = nullptr;
   const int64_t number = std::strtoll(text.c_str(), &end, 10);
   if (!text.empty() && end == text.c_str() + text.size()) return number;
-  return absl::InvalidArgumentError(fmt::format("'{}' is no whole number", given));
+  return absl::InvalidArgumentError(fmt::format("'{}' is not an integer", given));
 }
 
 absl::StatusOr<double> ReadNumber(std::string_view text) {
   double number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   if (end == text.data() + text.size() && error == std::errc() && std::isfinite(number)) return number;
-  return absl::InvalidArgumentError(fmt::format("'{}' is no number", text));
+  return absl::InvalidArgumentError(fmt::format("'{}' is not a number", text));
 }
 
 std::string PrintInteger(int64_t number) { return std::to_string(number); }
@@ -118,9 +118,9 @@ void Option::Take(const std::vector<std::string>& texts, const std::string& wher
 Option& OptionSet::Add(OptionText about, OptionType type, std::string valid, Setter set,
                        std::function<std::string()> print) {
   const std::string& path = about.path;
-  if (about.what.empty()) DieOfDeclaration(path, "it says not what it is for");
+  if (about.what.empty()) DieOfDeclaration(path, "the description is missing");
   if (path.empty() || path.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_.") != std::string::npos) {
-    DieOfDeclaration(path, "a path has lower case letters, digits, '_' and '.'");
+    DieOfDeclaration(path, "a path may contain only lowercase letters, digits, '_' and '.'");
   }
   if (IsSection(path)) DieOfDeclaration(path, "it is the section of another option");
   for (const Option& other : options_) {
@@ -128,7 +128,7 @@ Option& OptionSet::Add(OptionText about, OptionType type, std::string valid, Set
       DieOfDeclaration(path, "it collides with " + other.about_.path);
     }
     if (about.letter != 0 && about.letter == other.about_.letter) {
-      DieOfDeclaration(path, "its letter is that of " + other.about_.path);
+      DieOfDeclaration(path, "its short flag is already used by " + other.about_.path);
     }
   }
   Option& option = options_.emplace_back();
@@ -152,7 +152,7 @@ void OptionSet::Bool(OptionText about, bool* value) {
         const std::string text = absl::AsciiStrToLower(given);
         const bool yes = text == "true" || text == "yes" || text == "on" || text == "1";
         if (!yes && text != "false" && text != "no" && text != "off" && text != "0") {
-          return absl::InvalidArgumentError(fmt::format("'{}' is neither true nor false", given));
+          return absl::InvalidArgumentError(fmt::format("invalid boolean '{}'; expected true or false", given));
         }
         *value = yes;
         return absl::OkStatus();
@@ -256,7 +256,7 @@ void OptionSet::AddChoice(OptionText about, std::vector<std::string> choices, st
           return absl::EqualsIgnoreCase(choice, text);
         });
         if (found == choices.end()) {
-          return absl::InvalidArgumentError(fmt::format("'{}' is none of {}", text, valid));
+          return absl::InvalidArgumentError(fmt::format("'{}' is not one of {}", text, valid));
         }
         set(static_cast<size_t>(found - choices.begin()));
         return absl::OkStatus();
@@ -289,7 +289,7 @@ bool OptionSet::IsSection(const std::string& path) const {
 void OptionSet::ReadYaml(const YamlNode& map, const std::string& prefix, ConfigErrors* errors) {
   if (map.kind == YamlNode::Kind::kNull) return;
   if (map.kind != YamlNode::Kind::kMap) {
-    errors->Add({map.Where(), prefix, "options are expected here, each as 'name: value'"});
+    errors->Add({map.Where(), prefix, "expected options in the form 'name: value'"});
     return;
   }
   ReadMap(map, "", prefix.empty() ? "" : prefix + ".", errors);
@@ -303,11 +303,11 @@ void OptionSet::ReadMap(const YamlNode& map, const std::string& section, const s
       ReadValue(entry.value, prefix + path, *option, errors);
     } else if (!IsSection(path)) {
       const std::string where = map.file == nullptr ? "" : fmt::format("{}:{}", *map.file, entry.line);
-      errors->Add({where, prefix + path, "no such option" + DidYouMean(NearestPath(path))});
+      errors->Add({where, prefix + path, "unknown option" + DidYouMean(NearestPath(path))});
     } else if (entry.value.kind == YamlNode::Kind::kMap) {
       ReadMap(entry.value, path + ".", prefix, errors);
     } else if (entry.value.kind != YamlNode::Kind::kNull) {  // a section may be empty
-      errors->Add({entry.value.Where(), path, "a section; its options stand below it, indented"});
+      errors->Add({entry.value.Where(), path, "is a section; indent its options below it"});
     }
   }
 }
@@ -321,13 +321,13 @@ void OptionSet::ReadValue(const YamlNode& value, const std::string& name, Option
   }
   if (value.kind == YamlNode::Kind::kScalar) return option.Take(option.Split(value.text), value.Where(), name, errors);
   if (value.kind == YamlNode::Kind::kNull) {
-    return refuse("has no value; write one (\"\" for an empty text), or delete the line for the default");
+    return refuse("has no value; set one (\"\" for an empty string), or delete the line to use the default");
   }
-  if (option.list_ == nullptr) return refuse("one value is expected");
-  if (value.kind != YamlNode::Kind::kList) return refuse("a list is expected");
+  if (option.list_ == nullptr) return refuse("expected a single value");
+  if (value.kind != YamlNode::Kind::kList) return refuse("expected a list");
   std::vector<std::string> items;
   for (const YamlNode& item : value.items) {
-    if (item.kind != YamlNode::Kind::kScalar) return refuse("every item of the list must be one value");
+    if (item.kind != YamlNode::Kind::kScalar) return refuse("each list item must be a single value");
     items.push_back(item.text);
   }
   option.Take(items, value.Where(), name, errors);
@@ -388,9 +388,9 @@ void OptionSet::ReadEnvironment(const std::map<std::string, std::string>& enviro
     if (known != nullptr && known->env_ == found->first) continue;
     const Option* const nearest = Find(NearestPath(path));
     if (nearest != nullptr && !nearest->env_.empty()) {
-      warnings->push_back(fmt::format("{} is no option{}", found->first, DidYouMean(nearest->env_)));
+      warnings->push_back(fmt::format("{} is not a known option{}", found->first, DidYouMean(nearest->env_)));
     } else if (sections_.contains(path.substr(0, path.find('.')))) {
-      warnings->push_back(fmt::format("{} is no option", found->first));
+      warnings->push_back(fmt::format("{} is not a known option", found->first));
     }
   }
 }

@@ -28,7 +28,7 @@ class TreeBuilder : public YAML::EventHandler {
   YamlNode TakeRoot() { return std::move(root_); }
 
   void OnDocumentStart(const YAML::Mark& mark) override {
-    if (++documents_ > 1) throw YAML::ParserException(mark, "a second document starts here; write one only");
+    if (++documents_ > 1) throw YAML::ParserException(mark, "a second YAML document starts here; only one is allowed");
   }
   void OnDocumentEnd() override {}
 
@@ -74,7 +74,7 @@ class TreeBuilder : public YAML::EventHandler {
 
   void AddKey(const YAML::Mark& mark, const std::string& key) {
     if (key.size() > kKeyBytesMax) {
-      throw YAML::ParserException(mark, fmt::format("a key has more than {} bytes", kKeyBytesMax));
+      throw YAML::ParserException(mark, fmt::format("a key is longer than {} bytes", kKeyBytesMax));
     }
     std::vector<YamlEntry>& entries = open_.back()->entries;
     if (entries.size() >= kYamlEntriesMax) {
@@ -82,8 +82,7 @@ class TreeBuilder : public YAML::EventHandler {
     }
     for (const YamlEntry& entry : entries) {
       if (entry.key == key) {
-        throw YAML::ParserException(mark,
-                                    fmt::format("'{}' stands here again; it was set in line {}", key, entry.line));
+        throw YAML::ParserException(mark, fmt::format("duplicate key '{}'; first set on line {}", key, entry.line));
       }
     }
     entries.push_back({key, mark.line + 1, YamlNode()});
@@ -101,9 +100,9 @@ class TreeBuilder : public YAML::EventHandler {
   }
 
   void Open(const YAML::Mark& mark, YamlNode::Kind kind) {
-    if (KeyIsDue()) throw YAML::ParserException(mark, "a key must be a word, not a list or a section");
+    if (KeyIsDue()) throw YAML::ParserException(mark, "a key must be a string, not a list or a section");
     if (open_.size() >= kYamlDepthMax) {
-      throw YAML::ParserException(mark, fmt::format("more than {} levels", kYamlDepthMax));
+      throw YAML::ParserException(mark, fmt::format("more than {} levels of nesting", kYamlDepthMax));
     }
     open_.push_back(&Add(mark, kind));
   }
@@ -159,7 +158,8 @@ std::optional<std::pair<int, std::string>> SlipBeforeParsing(std::string_view te
     const bool after_key =
         colon != std::string_view::npos && rest[colon] == ':' && rest.substr(colon + 1).starts_with(kNoBreakSpace);
     if (rest.starts_with(kNoBreakSpace) || after_key) {
-      return std::pair(number, "a no-break space stands here, as in text copied from a page; type a blank instead");
+      return std::pair(number,
+                       "found a non-breaking space, possibly copied from a web page; replace it with a regular space");
     }
   }
   return std::nullopt;
@@ -170,9 +170,9 @@ std::string SlipBehindError(std::string_view text, int line) {
   for (int number = 1; number < line && !text.empty(); ++number) TakeLine(&text);
   const std::string_view wrong = TakeLine(&text);
   if (MarginOf(wrong).find('\t') != std::string_view::npos) {
-    return "a tab stands at the beginning of this line; YAML is indented with blanks";
+    return "this line is indented with a tab; YAML requires spaces";
   }
-  if (wrong.starts_with("```")) return "``` is no YAML, but marks code on the page it was copied from; delete the line";
+  if (wrong.starts_with("```")) return "``` is a Markdown code fence, not YAML; delete the line";
   return "";
 }
 

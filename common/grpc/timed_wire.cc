@@ -46,7 +46,7 @@ absl::Status TimedWire::Open(int family) {
   if (fd_ >= 0) close(fd_);
   fd_ = socket(family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
   // What only this process lacks says nothing about the server.
-  return fd_ >= 0 ? absl::OkStatus() : absl::FailedPreconditionError(Failed("no socket", errno).message());
+  return fd_ >= 0 ? absl::OkStatus() : absl::FailedPreconditionError(Failed("cannot create a socket", errno).message());
 }
 
 absl::StatusOr<Peer> TimedWire::Bind(const sockaddr_storage& server) {
@@ -58,7 +58,7 @@ absl::StatusOr<Peer> TimedWire::Bind(const sockaddr_storage& server) {
                              : reinterpret_cast<sockaddr_in&>(own).sin_port) = 0;
   socklen_t size = sizeof(own);
   if (bind(fd_, Plain(own), SizeOf(own)) != 0 || getsockname(fd_, reinterpret_cast<sockaddr*>(&own), &size) != 0) {
-    return absl::FailedPreconditionError(Failed("no port to connect from", errno).message());
+    return absl::FailedPreconditionError(Failed("cannot bind a local port", errno).message());
   }
   return Peer::From(own);
 }
@@ -132,13 +132,13 @@ absl::Status TimedWire::Await(short events) {
   while (true) {
     const int64_t left = absl::ToInt64Milliseconds(absl::Ceil(deadline_ - ElapsedNow(), absl::Milliseconds(1)));
     if (left <= 0)
-      return absl::DeadlineExceededError(fmt::format("no answer within {}", penstock::FormatDuration(time_)));
+      return absl::DeadlineExceededError(fmt::format("no response within {}", penstock::FormatDuration(time_)));
     if (stop_ != nullptr && *stop_) return absl::CancelledError("stopped");
     pollfd waited{fd_, events, 0};
     // Nobody wakes poll() to stop it, and its clock stands while the machine sleeps, ours does not.
     const int ready = poll(&waited, 1, static_cast<int>(std::min<int64_t>(left, 50)));
     if (ready > 0) return absl::OkStatus();  // an error or the end, too: the next call tells which
-    if (ready < 0 && errno != EINTR) return Failed("cannot wait", errno);
+    if (ready < 0 && errno != EINTR) return Failed("cannot poll the socket", errno);
   }
 }
 
@@ -150,10 +150,11 @@ absl::Status TimedWire::AwaitTls(int result) {
     case SSL_ERROR_WANT_WRITE:
       return Await(POLLOUT);
     case SSL_ERROR_SYSCALL:
-      return error == 0 ? absl::UnavailableError("the connection was closed") : Failed("the connection broke", error);
+      return error == 0 ? absl::UnavailableError("the connection was closed")
+                        : Failed("the connection was lost", error);
     case SSL_ERROR_SSL: {
       const char* reason = ERR_reason_error_string(ERR_peek_last_error());
-      return absl::UnavailableError(reason != nullptr ? reason : "the connection broke");
+      return absl::UnavailableError(reason != nullptr ? reason : "the connection was lost");
     }
     default:
       return absl::UnavailableError("the connection was closed");

@@ -81,7 +81,7 @@ std::string NamesIn(X509* certificate) {
       X509_NAME_get_text_by_NID(X509_get_subject_name(certificate), NID_commonName, common, sizeof(common)) > 0) {
     names.emplace_back(common);
   }
-  return names.empty() ? "nobody" : absl::StrJoin(names, ", ");
+  return names.empty() ? "no host names" : absl::StrJoin(names, ", ");
 }
 
 std::string IssuerOf(X509* certificate) {
@@ -95,33 +95,34 @@ std::string IssuerOf(X509* certificate) {
 // What is wrong with the broker's certificate; empty: nothing.
 std::string ProblemOfCertificate(SSL* connection, const std::string& host, const ClientTls& tls) {
   const std::unique_ptr<X509, decltype(&X509_free)> certificate(SSL_get1_peer_certificate(connection), X509_free);
-  if (certificate == nullptr) return "the broker shows no certificate";
+  if (certificate == nullptr) return "the broker presented no certificate";
   switch (const long problem = SSL_get_verify_result(connection)) {
     case X509_V_OK:
       break;
     case X509_V_ERR_CERT_HAS_EXPIRED:
-      return fmt::format("the broker's certificate expired on {}; the broker needs a new one (its tls.cert)",
+      return fmt::format("the broker's certificate expired on {}; renew it (tls.cert on the broker)",
                          DateText(ValidityOfChain(connection).until));
     case X509_V_ERR_CERT_NOT_YET_VALID:
-      return fmt::format("the broker's certificate counts only from {} on, and here it is {}; is that right?",
-                         DateText(ValidityOfChain(connection).from), DateText(WallNow()));
+      return fmt::format(
+          "the broker's certificate is not valid before {}, and the current time is {}; check the system clock",
+          DateText(ValidityOfChain(connection).from), DateText(WallNow()));
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
     case X509_V_ERR_CERT_SIGNATURE_FAILURE:
-      return fmt::format("unknown authority: the broker's certificate is signed by {}, which is not in {} ({})",
+      return fmt::format("unknown CA: the broker's certificate is signed by {}, which is not in {} ({})",
                          IssuerOf(certificate.get()),
                          tls.authorities.path.empty() ? "the system's root certificates" : tls.authorities.path,
                          tls.authorities.option);
     default:
-      return fmt::format("the broker's certificate is refused: {}", X509_verify_cert_error_string(problem));
+      return fmt::format("cannot verify the broker's certificate: {}", X509_verify_cert_error_string(problem));
   }
   const bool named = IsAddress(host) ? X509_check_ip_asc(certificate.get(), host.c_str(), 0) == 1
                                      : X509_check_host(certificate.get(), host.c_str(), 0, 0, nullptr) == 1;
   if (named) return "";
-  return fmt::format("wrong host name: the broker's certificate is for {}, not for {}", NamesIn(certificate.get()),
+  return fmt::format("host name mismatch: the broker's certificate is for {}, not for {}", NamesIn(certificate.get()),
                      host);
 }
 
@@ -132,14 +133,13 @@ std::string ProblemOfClient(const absl::Status& status, SSL* connection, const C
   const bool asked = sk_X509_NAME_num(SSL_get0_peer_CA_list(connection)) > 0;
   if (!absl::IsUnavailable(status) || (!asked && reason.find("alert") == std::string::npos)) return "";
   if (tls.certificate.path.empty()) {
-    return fmt::format("the broker wants a certificate of this client ({} and {})", tls.certificate.option,
-                       tls.key.option);
+    return fmt::format("the broker requires a client certificate ({} and {})", tls.certificate.option, tls.key.option);
   }
   const absl::Time until = ValidityOf(ReadCertificates(tls.certificate.text)).until;
   if (until < WallNow()) {
     return fmt::format("this client's certificate expired on {} ({})", DateText(until), tls.certificate.option);
   }
-  return fmt::format("the broker refuses this client's certificate ({}): {}", tls.certificate.option, reason);
+  return fmt::format("the broker rejected this client's certificate ({}): {}", tls.certificate.option, reason);
 }
 
 std::string FindProblem(const std::string& host, const std::string& port, const ClientTls& tls, absl::Duration time,
@@ -155,7 +155,7 @@ std::string FindProblem(const std::string& host, const std::string& port, const 
   const absl::Status greeted = wire.StartTls(context.get(), IsAddress(name) ? "" : name);
   if (!tls.on()) {
     if (!greeted.ok()) return "";
-    return fmt::format("the broker speaks TLS, and this client does not; name the authority of its certificate ({})",
+    return fmt::format("the broker requires TLS, but this client is not using it; set the CA certificate ({})",
                        tls.authorities.option);
   }
   if (!greeted.ok()) {
@@ -164,9 +164,9 @@ std::string FindProblem(const std::string& host, const std::string& port, const 
     const std::string reason(greeted.message());
     // What a server that speaks HTTP/2 without TLS says first is no TLS of any version.
     if (reason.find("wrong version number") != std::string::npos || reason.find("packet length") != std::string::npos) {
-      return fmt::format("the broker does not speak TLS, and this client does ({})", tls.authorities.option);
+      return fmt::format("the broker does not use TLS, but this client does ({})", tls.authorities.option);
     }
-    return fmt::format("no TLS with the broker: {}", reason);
+    return fmt::format("TLS handshake with the broker failed: {}", reason);
   }
   const std::string problem = ProblemOfCertificate(wire.tls(), name, tls);
   return problem.empty() ? ProblemOfClient(wire.Receive().status(), wire.tls(), tls) : problem;

@@ -41,10 +41,10 @@ absl::StatusOr<std::string> ParseToken(std::string_view text) {
     token = text.substr(text.starts_with("\xEF\xBB\xBF") ? 3 : 0);
   }
   absl::StripAsciiWhitespace(&token);
-  if (token.empty()) return absl::InvalidArgumentError("it is empty");
+  if (token.empty()) return absl::InvalidArgumentError("the token is empty");
   const auto visible = [](char c) { return absl::ascii_isgraph(static_cast<unsigned char>(c)); };
   if (token.size() <= kTokenMax && std::all_of(token.begin(), token.end(), visible)) return token;
-  return absl::InvalidArgumentError("it must be one word of at most 1,024 ASCII characters");
+  return absl::InvalidArgumentError("the token must be at most 1,024 ASCII characters, without whitespace");
 }
 
 absl::StatusOr<std::shared_ptr<TokenSource>> TokenSource::Open(std::string token, std::string file) {

@@ -22,7 +22,8 @@ absl::Status CheckFolder(const std::string& folder) {
   for (const char c : folder) {
     const bool allowed =
         (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' || c == '_' || c == '-';
-    if (!allowed) return BadField(field, "may have A-Z a-z 0-9 . _ - only: it names a folder within backup.dir");
+    if (!allowed)
+      return BadField(field, "may contain only A-Z a-z 0-9 . _ -, because it is a directory name within backup.dir");
   }
   if (folder[0] == '.') return BadField(field, "must not begin with a dot");
   return absl::OkStatus();

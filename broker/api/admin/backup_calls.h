@@ -16,7 +16,7 @@ absl::Status CheckBackupRequest(const v1::DeleteBackupRequest& request);
 
 inline absl::Status NoBackupDir() {
   return absl::FailedPreconditionError(
-      "this broker makes no backups: set its option backup.dir to a folder on another disk, and start it anew");
+      "backups are disabled on this broker; set backup.dir to a directory on another disk and restart the broker");
 }
 
 // Whether this broker makes backups, and the request is right.

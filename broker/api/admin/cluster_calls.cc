@@ -34,7 +34,7 @@ void AskMember(Api& api, const Request& request, Response* response, Call& call)
 template <class Request, class Response>
 void AskCluster(Api& api, const Request& request, Response* response, Call& call) {
   if (api.cluster == nullptr) {
-    return call.End(absl::FailedPreconditionError("this broker is standalone: its option cluster.etcd is not set"));
+    return call.End(absl::FailedPreconditionError("this broker is standalone: cluster.etcd is not set"));
   }
   if (const absl::Status status = CheckClusterRequest(request); !status.ok()) return call.End(status);
   if constexpr (requires { Preflight(api, request, call, PreflightDone()); }) {

@@ -17,12 +17,12 @@ namespace {
 bool HasPartitions(const Api& api) { return api.router != nullptr && api.router->placement().divided(); }
 
 absl::Status CheckForgettable(const v1::Cluster& partition, const std::string& name) {
-  if (!partition.has_lead_time()) return NotLeader("it has no leader", "");
+  if (!partition.has_lead_time()) return NotLeader("the partition has no leader", "");
   const auto broker = std::find_if(partition.brokers().begin(), partition.brokers().end(),
                                    [&](const v1::ClusterBroker& one) { return one.name() == name; });
   if (broker == partition.brokers().end()) return absl::OkStatus();
   if (broker->role() != v1::ClusterBroker::ROLE_AWAY) {
-    return absl::FailedPreconditionError(fmt::format("broker {} still runs; stop it first", name));
+    return absl::FailedPreconditionError(fmt::format("broker {} is still running; stop it first", name));
   }
   const auto is_replica = [](const v1::ClusterBroker& one) {
     return one.role() == v1::ClusterBroker::ROLE_LEADS || one.role() == v1::ClusterBroker::ROLE_FOLLOWS;
@@ -31,7 +31,7 @@ absl::Status CheckForgettable(const v1::Cluster& partition, const std::string& n
       static_cast<uint32_t>(std::count_if(partition.brokers().begin(), partition.brokers().end(), is_replica));
   if (remaining >= partition.copies()) return absl::OkStatus();
   return absl::FailedPreconditionError(
-      fmt::format("without broker {}, too few brokers remain for {} copies. Start another, or first run: penstock "
+      fmt::format("without broker {}, too few brokers remain for {} replicas. Start another, or first run: penstock "
                   "cluster copies {}",
                   name, partition.copies(), remaining));
 }

@@ -83,7 +83,7 @@ struct CountUpTo {
 
   absl::Status Read(const GivenSetting& given, uint32_t* out) const {
     const uint32_t count = given.all.GetReflection()->GetUInt32(given.all, given.field);
-    if (count > max) return BadField(given.at, fmt::format("must be 1 to {}, is {}", max, count));
+    if (count > max) return BadField(given.at, fmt::format("must be 1 to {}, got {}", max, count));
     if (count != 0) *out = count;
     return absl::OkStatus();
   }
@@ -110,7 +110,8 @@ struct GroupWeights {
     for (const auto& [group, weight] : weights) {
       RETURN_IF_ERROR(CheckSize(given.at, group, 1, given.limits.key));
       if (!(weight >= 0.001 && weight <= 1'000)) {
-        return BadField(given.at, fmt::format("must be 0.001 to 1000, that of group {} is {}", group, weight));
+        return BadField(given.at,
+                        fmt::format("must be 0.001 to 1000, but the weight of group {} is {}", group, weight));
       }
     }
     *out = std::map<std::string, double>(weights.begin(), weights.end());
@@ -129,7 +130,7 @@ void VisitSettings(Visit visit) {
   using C = QueueSettingsChange;
   using M = v1::QueueSettings;
   visit("durability", &S::relaxed, &C::relaxed,
-        TwoWords{v1::DURABILITY_SYNC, v1::DURABILITY_RELAXED, "no durability; valid are sync and relaxed"});
+        TwoWords{v1::DURABILITY_SYNC, v1::DURABILITY_RELAXED, "not a valid durability; expected sync or relaxed"});
   visit("retry_policy", &S::retry_policy, &C::retry_policy, Retries());
   visit("result_retention", &S::result_retention, &C::result_retention, SpanWithin{0, &ApiLimits::postpone_max});
   visit("dead_retention", &S::dead_retention, &C::dead_retention, SpanWithin{0, &ApiLimits::dead_retention_max});
@@ -138,14 +139,14 @@ void VisitSettings(Visit visit) {
   visit("run_timeout", &S::run_timeout, &C::run_timeout, SpanWithin{kMilli, &ApiLimits::run_timeout_max});
   visit("dead_key_policy", &S::dead_blocks_key, &C::dead_blocks_key,
         TwoWords{v1::DEAD_KEY_POLICY_RELEASE, v1::DEAD_KEY_POLICY_BLOCK,
-                 "no policy for dead keys; valid are release and block"});
+                 "not a valid dead key policy; expected release or block"});
   visit("group_weights", &S::group_weights, &C::group_weights, GroupWeights());
   visit("max_waiting", &S::max_waiting, &C::max_waiting, AnyValue<uint64_t>{&M::max_waiting, &M::set_max_waiting});
   visit("max_waiting_bytes", &S::max_waiting_bytes, &C::max_waiting_bytes,
         AnyValue<uint64_t>{&M::max_waiting_bytes, &M::set_max_waiting_bytes});
   visit("overflow_policy", &S::drop_oldest, &C::drop_oldest,
         TwoWords{v1::OVERFLOW_POLICY_REJECT, v1::OVERFLOW_POLICY_DROP_OLDEST,
-                 "no overflow policy; valid are reject and drop oldest"});
+                 "not a valid overflow policy; expected reject or drop oldest"});
   visit("keep_input", &S::keep_input, &C::keep_input, AnyValue<bool>{&M::keep_input, &M::set_keep_input});
   visit("max_crashes", &S::max_crashes, &C::max_crashes, CountUpTo{100});
 }
@@ -159,7 +160,7 @@ absl::Status CheckMask(const google::protobuf::FieldMask& mask) {
     if (std::find(valid.begin(), valid.end(), mask.paths(i)) != valid.end()) continue;
     return BadField(
         FieldPath(FieldPath("update_mask"), "paths", i),
-        fmt::format("'{}' is no setting; valid are {}", CutEnd(mask.paths(i), 128), fmt::join(valid, ", ")));
+        fmt::format("unknown setting '{}'; expected one of {}", CutEnd(mask.paths(i), 128), fmt::join(valid, ", ")));
   }
   return absl::OkStatus();
 }
@@ -239,7 +240,7 @@ absl::StatusOr<size_t> ToStatusSize(const FieldPath& field, int32_t size, const 
 absl::StatusOr<PageToken> ToPageToken(const std::string& text, uint8_t list) {
   ASSIGN_OR_RETURN(const PageToken token, PageToken::Parse(text));
   if (text.empty() || token.phase == list) return token;
-  return BadField(FieldPath("page_token"), "is not the next_page_token of a page before");
+  return BadField(FieldPath("page_token"), "is invalid; use the next_page_token of the previous page");
 }
 
 }  // namespace

@@ -40,29 +40,29 @@ absl::StatusOr<CheckedTimes> ToTimes(const FieldPath& at, const v1::ScheduleTime
       ASSIGN_OR_RETURN(times.interval, CheckSpan(FieldPath(at, "interval"), request.interval(), limits.interval_min,
                                                  limits.postpone_max));
       if (!request.time_zone().empty()) {
-        return BadField(FieldPath(at, "time_zone"), "goes with cron; an interval is the same in every time zone");
+        return BadField(FieldPath(at, "time_zone"), "requires cron; intervals do not depend on a time zone");
       }
       break;
     }
     case v1::ScheduleTimes::WHEN_NOT_SET:
-      return BadField(at, "needs cron or interval");
+      return BadField(at, "requires cron or interval");
   }
   if (request.has_start_time()) {
     const FieldPath field(at, "start_time");
     ASSIGN_OR_RETURN(times.start, CheckTime(field, request.start_time()));
     if (times.start <= 0) return BadField(field, "must be after 1970-01-01T00:00:00Z");
-    if (times.start > now + limits.start_max) return BadField(field, "is more than 100 years ahead");
+    if (times.start > now + limits.start_max) return BadField(field, "is more than 100 years in the future");
   }
   if (request.has_end_time()) {
     const FieldPath field(at, "end_time");
     ASSIGN_OR_RETURN(times.end, CheckTime(field, request.end_time()));
     if (times.end <= times.start) return BadField(field, "must be after start_time, or 1970-01-01T00:00:00Z");
-    if (times.end <= now) return BadField(field, "has passed; give a time to come, or none");
+    if (times.end <= now) return BadField(field, "is in the past; use a future time, or omit it");
   }
   ASSIGN_OR_RETURN(Ticks ticks, Ticks::Make(ToTickSpec(times, times.start != 0 ? times.start : now)));
   if (!ticks.Next(ToTime(now))) {
-    if (!request.has_end_time()) return BadField(FieldPath(at, "cron"), "has no tick after start_time");
-    return BadField(FieldPath(at, "end_time"), "comes before the first tick; give a later one, or none");
+    if (!request.has_end_time()) return BadField(FieldPath(at, "cron"), "never fires after start_time");
+    return BadField(FieldPath(at, "end_time"), "is before the first run; use a later time, or omit it");
   }
   return CheckedTimes{std::move(times), std::move(ticks)};
 }
@@ -70,13 +70,15 @@ absl::StatusOr<CheckedTimes> ToTimes(const FieldPath& at, const v1::ScheduleTime
 absl::StatusOr<ScheduledTask> ToScheduledTask(const FieldPath& at, const v1::TaskSpec& spec, const ApiLimits& limits,
                                               Time now) {
   if (spec.has_run_time())
-    return BadField(FieldPath(at, "run_time"), "must be left out: the schedule's times say when");
-  if (spec.has_delay()) return BadField(FieldPath(at, "delay"), "must be left out: the schedule's times say when");
+    return BadField(FieldPath(at, "run_time"), "must be omitted: the schedule determines when tasks run");
+  if (spec.has_delay())
+    return BadField(FieldPath(at, "delay"), "must be omitted: the schedule determines when tasks run");
   if (spec.has_expire_time()) {
-    return BadField(FieldPath(at, "expire_time"), "must be left out: start_within says how long a task may wait");
+    return BadField(FieldPath(at, "expire_time"),
+                    "must be omitted; use start_within to limit how long a task may wait");
   }
   if (spec.has_start_within()) {
-    return BadField(FieldPath(at, "start_within"), "must be left out: the schedule's own start_within says it");
+    return BadField(FieldPath(at, "start_within"), "must be omitted; set start_within on the schedule instead");
   }
   ASSIGN_OR_RETURN(const Sized<EnqueueCommand> sized, ToTasks(at, spec, limits, now));
   const NewTask& checked = sized.command.tasks.front();
@@ -105,10 +107,10 @@ absl::Status ReadPolicies(const FieldPath* parent, const Request& request, const
     return BadField(at("start_within"), "must be at least 1 ms, or 0 for none");
   }
   RETURN_IF_ERROR(CheckEnum(at("catch_up"), v1::CatchUp_IsValid, request.catch_up(),
-                            "no catch-up policy; valid are none, one and all"));
+                            "not a valid catch-up policy; expected none, one or all"));
   if (request.catch_up() != v1::CATCH_UP_UNSPECIFIED) change->catch_up = static_cast<CatchUp>(request.catch_up());
   RETURN_IF_ERROR(CheckEnum(at("overlap"), v1::Overlap_IsValid, request.overlap(),
-                            "no overlap policy; valid are allow, skip and cancel previous"));
+                            "not a valid overlap policy; expected allow, skip or cancel previous"));
   if (request.overlap() != v1::OVERLAP_UNSPECIFIED) change->overlap = static_cast<Overlap>(request.overlap());
   RETURN_IF_ERROR(CheckSize(at("note"), request.note(), 0, limits.text));
   return absl::OkStatus();
@@ -178,7 +180,8 @@ absl::StatusOr<std::vector<Time>> PreviewTicks(const v1::PreviewScheduleRequest&
   if (request.has_after_time()) {
     const FieldPath field("after_time");
     ASSIGN_OR_RETURN(after, CheckTime(field, request.after_time()));
-    if (after < 0 || after > now + limits.start_max) return BadField(field, "must be from 1970 to 100 years ahead");
+    if (after < 0 || after > now + limits.start_max)
+      return BadField(field, "must be between 1970 and 100 years from now");
   }
   ASSIGN_OR_RETURN(const CheckedTimes checked, ToTimes(FieldPath("times"), request.times(), limits, now));
   std::vector<Time> ticks;

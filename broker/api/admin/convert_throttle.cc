@@ -54,7 +54,7 @@ absl::Status ReadCommon(const FieldPath* parent, const Request& request, const A
   RETURN_IF_ERROR(ReadNames(parent, "groups", request.groups(), true, limits, &change->groups));
   RETURN_IF_ERROR(ReadNames(parent, "keys", request.keys(), true, limits, &change->keys));
   RETURN_IF_ERROR(CheckEnum(at("per"), v1::ThrottlePer_IsValid, request.per(),
-                            "nothing to count by; valid are all, queue, type, group and key"));
+                            "not a valid throttle scope; expected all, queue, type, group or key"));
   if (request.per() != v1::THROTTLE_PER_UNSPECIFIED) change->per = static_cast<ThrottlePer>(request.per());
   if (request.has_max_running()) {
     RETURN_IF_ERROR(CheckNumber(at("max_running"), request.max_running(), 1, limits.throttle_units));
@@ -69,7 +69,7 @@ absl::Status ReadCommon(const FieldPath* parent, const Request& request, const A
 
 absl::Status NoThrottleForAll(const FieldPath& field) {
   return BadField(field,
-                  "a throttle cannot count across partitions. Name its queues, and make a throttle for each partition");
+                  "a throttle cannot span partitions. Specify its queues, and create one throttle per partition");
 }
 
 ThrottleCommand Finish(ThrottleVerb verb, const std::string& name, ThrottleChange change) {
@@ -96,13 +96,13 @@ absl::StatusOr<ThrottleCommand> ToCommand(const v1::CreateThrottleRequest& reque
 absl::StatusOr<ThrottleCommand> ToCommand(const v1::UpdateThrottleRequest& request, const ApiLimits& limits) {
   RETURN_IF_ERROR(CheckName(FieldPath("name"), request.name(), limits.name));
   if (request.no_max_running() && request.has_max_running()) {
-    return BadField(FieldPath("max_running"), "must be left out with no_max_running");
+    return BadField(FieldPath("max_running"), "cannot be combined with no_max_running");
   }
-  if (request.no_rate() && request.has_rate()) return BadField(FieldPath("rate"), "must be left out with no_rate");
+  if (request.no_rate() && request.has_rate()) return BadField(FieldPath("rate"), "cannot be combined with no_rate");
   ThrottleChange change;
   RETURN_IF_ERROR(ReadCommon(nullptr, request, limits, &change));
   const auto give_up = [](bool all, std::string_view field, auto* names) {
-    if (all && *names) return BadField(FieldPath(field), fmt::format("must be empty with all_{}", field));
+    if (all && *names) return BadField(FieldPath(field), fmt::format("cannot be combined with all_{}", field));
     if (all) names->emplace();
     return absl::OkStatus();
   };

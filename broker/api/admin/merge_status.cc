@@ -133,8 +133,7 @@ absl::Status MergeStatus(const v1::GetStatusRequest& request, const PartAnswers&
     const PartAnswer& answer = answers[partition];
     if (!answer.status.ok()) {
       if (!IsAway(answer.status)) return answer.status;
-      missing[partition].Add(
-          fmt::format("its queues and workers are missing here: {}", ToStd(answer.status.message())));
+      missing[partition].Add(fmt::format("its queues and workers are not shown: {}", ToStd(answer.status.message())));
       partitions.push_back(OwnViewOf(answer));
       problems.push_back(&missing[partition]);
       notices.push_back(nullptr);

@@ -104,7 +104,7 @@ void FindQueuesOfWorker(Api& api, const std::string& id, absl::Duration, FoundQu
       if (worker.name != id && fmt::format("w{}", worker.number.value()) != id) continue;
       queues.insert(queues.end(), worker.queues.begin(), worker.queues.end());
     }
-    if (queues.empty()) return done(absl::NotFoundError("there is no such worker"));
+    if (queues.empty()) return done(absl::NotFoundError("worker not found"));
     done(std::move(queues));
   });
 }

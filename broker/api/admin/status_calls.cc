@@ -20,7 +20,8 @@ void FillBroker(const Api& api, const StatusReply& status, v1::BrokerStatus* out
   *out = api.facts.Read();
   SetTimestamp(api.context.WallNow(), out->mutable_time());
   if (api.audit.crowded()) {
-    out->add_notices("the audit is full (audit.entries): its entries are deleted before audit.retention has passed");
+    out->add_notices(
+        "the audit log is full, so entries are deleted before audit.retention has passed; raise audit.entries");
   }
   out->set_epoch(status.epoch);
   out->set_throttles_waiting(static_cast<uint32_t>(std::count_if(status.throttles.begin(), status.throttles.end(),

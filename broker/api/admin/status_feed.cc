@@ -51,7 +51,8 @@ void StatusFeed::AskNow(StatusCommand command) {
 
 void StatusFeed::OnReply(Reply reply) {
   auto* part = std::get_if<StatusReply>(&reply.value);
-  if (reply.status.ok() && part == nullptr) reply.status = absl::InternalError("the core gave another answer");
+  if (reply.status.ok() && part == nullptr)
+    reply.status = absl::InternalError("internal error: unexpected response from the broker core");
   if (!reply.status.ok()) {
     parts_ = {};
     Finish(reply.status);

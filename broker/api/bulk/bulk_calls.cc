@@ -33,8 +33,9 @@ absl::Status CheckStates(const v1::BulkJobSpec& spec) {
   for (int i = 0; i < spec.filter().states_size(); ++i) {
     const v1::TaskState state = spec.filter().states(i);
     if (std::find(valid.begin(), valid.end(), state) != valid.end()) continue;
-    return absl::FailedPreconditionError(fmt::format("spec.filter.states[{}]: {} is not for {} tasks; it is for {}", i,
-                                                     WordOf(spec.action()), WordsOf({state}), WordsOf(valid)));
+    return absl::FailedPreconditionError(
+        fmt::format("spec.filter.states[{}]: {} does not apply to {} tasks; valid states: {}", i, WordOf(spec.action()),
+                    WordsOf({state}), WordsOf(valid)));
   }
   return absl::OkStatus();
 }
@@ -169,7 +170,7 @@ absl::StatusOr<BulkOrder> ToOrder(const v1::StartBulkJobRequest& request, const 
   if (spec.rate() != 0) RETURN_IF_ERROR(CheckReal(FieldPath(at, "rate"), spec.rate(), kRateMin, kRateMax));
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "reason"), spec.reason(), 0, limits.text));
   if (!spec.reason().empty() && spec.action() != v1::BULK_ACTION_CANCEL) {
-    return BadField(FieldPath(at, "reason"), "is kept with cancelled tasks only: leave it out");
+    return BadField(FieldPath(at, "reason"), "applies only when cancelling tasks; omit it");
   }
   RETURN_IF_ERROR(CheckSize(FieldPath("request_id"), request.request_id(), 0, limits.request_id));
   // First what is wrong with the filter itself.
@@ -182,7 +183,7 @@ absl::StatusOr<BulkOrder> ToOrder(const v1::StartBulkJobRequest& request, const 
   const auto& states = spec.filter().states();
   if (std::none_of(states.begin(), states.end(),
                    [&](int state) { return order.filter->MayFit(static_cast<v1::TaskState>(state)); })) {
-    return absl::FailedPreconditionError("spec.filter: nothing can fit: completed tasks have no error");
+    return absl::FailedPreconditionError("spec.filter: no task can match, because completed tasks have no error");
   }
   if (!request.request_id().empty()) order.request = HashId("b" + request.request_id());
   return order;

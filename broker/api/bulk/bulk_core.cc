@@ -78,18 +78,18 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
   if (stopping_ || !here_) return refuse(StoppingError());
   if (same != jobs_.end()) {
     if (same->second->view.spec().SerializeAsString() != order.spec.SerializeAsString()) {
-      return refuse(BadField(FieldPath("request_id"), "has begun a job with another spec"));
+      return refuse(BadField(FieldPath("request_id"), "was already used to start a job with a different spec"));
     }
     if (same->second->step != BulkJob::Step::kNew) return refuse(same->second->view);
     same->second->starting.push_back(std::move(done));
     return;
   }
   if (running() >= options_.running_max) {
-    return refuse(
-        LimitReached("limits.bulk_jobs",
-                     fmt::format("{} bulk jobs run already: wait for one, stop one, or raise limits.bulk_jobs",
-                                 options_.running_max),
-                     absl::Seconds(10)));
+    return refuse(LimitReached(
+        "limits.bulk_jobs",
+        fmt::format("{} bulk jobs are already running; wait for one to finish, stop one, or raise limits.bulk_jobs",
+                    options_.running_max),
+        absl::Seconds(10)));
   }
   const Time wall = ToMicros(now.wall);
   const Job job = std::make_shared<BulkJob>();
@@ -136,7 +136,7 @@ absl::StatusOr<BulkCore::Job> BulkCore::Find(const std::string& id) const {
   if (!here_) return StoppingError();
   const auto found = jobs_.find(id);
   if (found == jobs_.end()) {
-    return absl::NotFoundError(fmt::format("there is no bulk job {}, or it ended long ago", CutEnd(id, 64)));
+    return absl::NotFoundError(fmt::format("bulk job {} not found; it may have expired", CutEnd(id, 64)));
   }
   return found->second;
 }
@@ -160,9 +160,10 @@ void BulkCore::End(const std::string& id, Done done, BulkEffects* effects) {
   if (!job.ok()) {
     refused = job.status();
   } else if (!options_.runs) {
-    refused = absl::FailedPreconditionError("this broker is a paused fork: it shows bulk jobs and changes none");
+    refused = absl::FailedPreconditionError(
+        "this broker is in read-only inspection mode (--paused-fork) and cannot change bulk jobs");
   } else if ((*job)->over()) {
-    refused = absl::FailedPreconditionError(fmt::format("bulk job {} has ended already", id));
+    refused = absl::FailedPreconditionError(fmt::format("bulk job {} has already ended", id));
   } else if (stopping_) {
     refused = StoppingError();
   } else {

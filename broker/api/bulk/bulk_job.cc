@@ -52,7 +52,7 @@ records::BulkJobRecord BulkJob::ToRecord() const {
 
 absl::StatusOr<std::shared_ptr<BulkJob>> FromRecord(const records::BulkJobRecord& record, const ApiLimits& limits) {
   auto job = std::make_shared<BulkJob>();
-  if (!job->view.ParseFromString(record.job())) return absl::DataLossError("a stored BulkJob is broken");
+  if (!job->view.ParseFromString(record.job())) return absl::DataLossError("a stored BulkJob is corrupt");
   job->request = {record.request_high(), record.request_low()};
   if (job->view.state() != v1::BULK_JOB_STATE_RUNNING) {
     job->step = BulkJob::Step::kEnded;

@@ -83,7 +83,7 @@ void BulkJobs::EnterEngine() {
     core_.Enter(PartitionNow(), std::move(jobs));
     runs = core_.runs();
   }
-  if (running > 0 && runs) LogFor("bulk").info("jobs go on running={}", running);
+  if (running > 0 && runs) LogFor("bulk").info("jobs resumed running={}", running);
   changed_.SignalAll();
 }
 

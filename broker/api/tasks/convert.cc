@@ -29,7 +29,7 @@ RequestId FrameId(std::string_view producer_id, uint64_t frame_number) {
 // For a limit that operators set: the refusal names it.
 absl::Status CheckLimit(const FieldPath& field, std::string_view bytes, size_t size_max, std::string_view limit) {
   if (bytes.size() <= size_max) return absl::OkStatus();
-  return BadField(field, fmt::format("must be at most {} bytes ({}), is {}", size_max, limit, bytes.size()));
+  return BadField(field, fmt::format("must be at most {} bytes ({}), got {}", size_max, limit, bytes.size()));
 }
 
 absl::Status CheckHeaders(const FieldPath& field, const v1::TaskSpec& spec, const ApiLimits& limits) {
@@ -37,14 +37,13 @@ absl::Status CheckHeaders(const FieldPath& field, const v1::TaskSpec& spec, cons
   for (const auto& [key, value] : spec.headers()) {
     if (key.empty()) return BadField(field, "has an empty key");
     if (key.size() > limits.key) {
-      return BadField(field,
-                      fmt::format("keys must be at most {} bytes (limits.key), one is {}", limits.key, key.size()));
+      return BadField(field, fmt::format("keys must be at most {} bytes (limits.key), got {}", limits.key, key.size()));
     }
     size += key.size() + value.size();
   }
   if (size <= limits.headers) return absl::OkStatus();
   return BadField(field,
-                  fmt::format("must be at most {} bytes together (limits.headers), are {}", limits.headers, size));
+                  fmt::format("must be at most {} bytes in total (limits.headers), got {}", limits.headers, size));
 }
 
 absl::Status ConvertStart(const FieldPath& at, const v1::TaskSpec& spec, const ApiLimits& limits, Time now,
@@ -53,7 +52,7 @@ absl::Status ConvertStart(const FieldPath& at, const v1::TaskSpec& spec, const A
   if (spec.has_run_time()) {
     const FieldPath field(at, "run_time");
     ASSIGN_OR_RETURN(const Time run_time, CheckTime(field, spec.run_time()));
-    if (run_time > now + limits.start_max) return BadField(field, "is more than 100 years ahead");
+    if (run_time > now + limits.start_max) return BadField(field, "is more than 100 years in the future");
     task->run_time = std::max<Time>(run_time, 0);
   }
   if (spec.has_expire_time()) {
@@ -66,7 +65,7 @@ absl::Status ConvertStart(const FieldPath& at, const v1::TaskSpec& spec, const A
   }
   if (spec.has_start_within()) {
     const FieldPath field(at, "start_within");
-    if (spec.has_expire_time()) return BadField(field, "says the same as expire_time: leave one of them out");
+    if (spec.has_expire_time()) return BadField(field, "cannot be combined with expire_time; set only one of them");
     ASSIGN_OR_RETURN(task->start_within, CheckSpan(field, spec.start_within(), kMilli, limits.postpone_max));
   }
   return absl::OkStatus();
@@ -75,12 +74,15 @@ absl::Status ConvertStart(const FieldPath& at, const v1::TaskSpec& spec, const A
 absl::Status ConvertUniqueKey(const FieldPath& at, const v1::UniqueKey& key, const ApiLimits& limits, NewTask* task) {
   RETURN_IF_ERROR(
       ReadSpan(FieldPath(at, "window"), key.has_window(), key.window(), 0, limits.postpone_max, &task->unique_window));
-  RETURN_IF_ERROR(CheckEnum(FieldPath(at, "scope"), v1::UniqueScope_IsValid, key.scope(), "no scope"));
+  RETURN_IF_ERROR(
+      CheckEnum(FieldPath(at, "scope"), v1::UniqueScope_IsValid, key.scope(), "not a valid unique key scope"));
   if (key.scope() != v1::UNIQUE_SCOPE_UNSPECIFIED && task->unique_window > 0) {
-    return BadField(FieldPath(at, "scope"), "is for keys without a window: the window says how long they hold");
+    return BadField(FieldPath(at, "scope"),
+                    "cannot be combined with window, which already determines how long the key is held");
   }
   task->unique_waiting = key.scope() == v1::UNIQUE_SCOPE_WAITING;
-  RETURN_IF_ERROR(CheckEnum(FieldPath(at, "conflict"), v1::UniqueConflict_IsValid, key.conflict(), "no conflict"));
+  RETURN_IF_ERROR(
+      CheckEnum(FieldPath(at, "conflict"), v1::UniqueConflict_IsValid, key.conflict(), "not a valid conflict policy"));
   if (key.conflict() != v1::UNIQUE_CONFLICT_UNSPECIFIED) {
     task->unique_conflict = static_cast<UniqueConflict>(key.conflict());
   }
@@ -268,7 +270,7 @@ absl::StatusOr<Sized<EnqueueCommand>> ConvertMany(const RepeatedPtrField<v1::Tas
                                                   Time now) {
   if (tasks.empty()) return BadField(FieldPath("tasks"), "is required");
   if (static_cast<size_t>(tasks.size()) > limits.tasks_per_call) {
-    return BadField(FieldPath("tasks"), fmt::format("must be 1 to {} (limits.tasks_per_call), are {}",
+    return BadField(FieldPath("tasks"), fmt::format("must have 1 to {} entries (limits.tasks_per_call), got {}",
                                                     limits.tasks_per_call, tasks.size()));
   }
   return ToTasks(FieldPath("tasks"), tasks, limits, now);
@@ -305,7 +307,7 @@ absl::StatusOr<Sized<EnqueueCommand>> ToCommand(const v1::EnqueueManyRequest& re
 
 absl::StatusOr<Sized<EnqueueCommand>> ToCommand(const v1::EnqueueStreamRequest& request, std::string_view producer_id,
                                                 const ApiLimits& limits, Time now) {
-  if (request.frame_number() == 0) return BadField(FieldPath("frame_number"), "is required and counts from 1");
+  if (request.frame_number() == 0) return BadField(FieldPath("frame_number"), "is required and starts at 1");
   ASSIGN_OR_RETURN(Sized<EnqueueCommand> sized, ConvertMany(request.tasks(), limits, now));
   sized.command.request_id = FrameId(producer_id, request.frame_number());
   return sized;
@@ -337,7 +339,7 @@ absl::StatusOr<SubscribeCommand> ToCommand(const v1::SubscribeTasksRequest& requ
   for (int i = 0; i < request.states_size(); ++i) {
     const v1::TaskState state = request.states(i);
     if (state != v1::TASK_STATE_COMPLETED && state != v1::TASK_STATE_CANCELLED && state != v1::TASK_STATE_DEAD) {
-      return BadField(FieldPath("states", i), "must be completed, cancelled or dead: those that tasks finish in");
+      return BadField(FieldPath("states", i), "must be a final state: completed, cancelled or dead");
     }
   }
   SubscribeCommand command;
@@ -364,13 +366,13 @@ absl::StatusOr<RetryPolicyChange> ToRetryPolicyChange(const FieldPath& at, const
   RETURN_IF_ERROR(ReadSpan(FieldPath(at, "initial_backoff"), policy.has_initial_backoff(), policy.initial_backoff(),
                            kMilli, limits.initial_backoff_max, &change.initial_backoff));
   RETURN_IF_ERROR(CheckEnum(FieldPath(at, "backoff"), v1::Backoff_IsValid, policy.backoff(),
-                            "no backoff; valid are exponential, linear and fixed"));
+                            "not a valid backoff; expected exponential, linear or fixed"));
   if (policy.backoff() != v1::BACKOFF_UNSPECIFIED) change.backoff = static_cast<Backoff>(policy.backoff());
   if (policy.multiplier() != 0) {
     // Whoever names a multiplier means a wait that is multiplied, whatever the queue's policy is.
     if (!change.backoff) change.backoff = Backoff::kExponential;
     if (change.backoff != Backoff::kExponential) {
-      return BadField(FieldPath(at, "multiplier"), "counts with an exponential backoff only: leave it out");
+      return BadField(FieldPath(at, "multiplier"), "applies only to exponential backoff; omit it");
     }
     RETURN_IF_ERROR(CheckReal(FieldPath(at, "multiplier"), policy.multiplier(), 1, 100));
     change.multiplier = policy.multiplier();

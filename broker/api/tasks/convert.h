@@ -107,7 +107,8 @@ absl::StatusOr<Command> ToNamePage(const Request& request, std::string_view meth
   // There may be longer names than new ones can be.
   if (!request.page_token().empty() &&
       !CheckName(FieldPath("page_token"), request.page_token(), ApiLimits().name).ok()) {
-    return BadField(FieldPath("page_token"), "is none that " + std::string(method) + " gave");
+    return BadField(FieldPath("page_token"),
+                    "is invalid; use the next_page_token that " + std::string(method) + " returned");
   }
   command.after = request.page_token();
   return command;

@@ -15,19 +15,19 @@ namespace penstock::broker {
 namespace {
 
 constexpr char kHeader[] = "penstock-rerun-of";
-constexpr char kQueueRefuses[] = "the new task is refused: ";
+constexpr char kQueueRefuses[] = "the new task was rejected: ";
 
 // What is enqueued of a finished task: all but what belonged to its first run.
 absl::StatusOr<v1::TaskSpec> SpecToRerun(v1::Task task) {
   if (!IsFinal(static_cast<State>(task.state()))) {
-    return absl::FailedPreconditionError("the task is not finished: a task that waits is run at once by RetryTask");
+    return absl::FailedPreconditionError("the task is not finished; use RetryTask to run a waiting task now");
   }
-  if (task.spec().queue().empty()) return absl::NotFoundError("the queue of the task was deleted");
+  if (task.spec().queue().empty()) return absl::NotFoundError("the task's queue was deleted");
   if (task.state() != v1::TASK_STATE_DEAD && !task.input_kept()) {
-    return absl::FailedPreconditionError(fmt::format(
-        "the input of the task was not kept; `penstock queue update {} --keep-input yes` keeps that of tasks "
-        "that finish from then on",
-        task.spec().queue()));
+    return absl::FailedPreconditionError(
+        fmt::format("the task's input was not retained; run `penstock queue update {} --keep-input yes` to retain the "
+                    "input of future tasks",
+                    task.spec().queue()));
   }
   v1::TaskSpec spec = std::move(*task.mutable_spec());
   spec.clear_start();
@@ -46,7 +46,7 @@ absl::StatusOr<TaskId> TaskOf(const Reply& reply) {
   if (enqueued == nullptr) return reply.status;
   const EnqueueResult& result = enqueued->results.front();
   if (!result.duplicate) return result.task;
-  return absl::AlreadyExistsError(fmt::format("task {} has its unique key", result.task.ToString()));
+  return absl::AlreadyExistsError(fmt::format("task {} holds the same unique key", result.task.ToString()));
 }
 
 }  // namespace
@@ -58,7 +58,7 @@ absl::StatusOr<Sized<EnqueueCommand>> ToRerun(v1::Task task, ApiLimits limits) {
   // The caller has not sent these fields.
   if (!sized.ok()) {
     return absl::FailedPreconditionError(
-        fmt::format("its input is not taken any more: {}", ToStd(sized.status().message())));
+        fmt::format("the task's input is no longer valid: {}", ToStd(sized.status().message())));
   }
   sized->command.single = true;
   // Old input must not take the place of a task that waits with the same unique key.

@@ -51,7 +51,7 @@ void CreateResultLink(Api& api, const v1::CreateResultLinkRequest& request, v1::
   if (!lifetime.ok()) return call.End(lifetime.status());
   std::string web_url = api.facts.Read().web_url();
   if (web_url.empty()) {
-    return call.End(absl::FailedPreconditionError("this broker has no web port: set its option web.address"));
+    return call.End(absl::FailedPreconditionError("this broker has no web port; set web.address"));
   }
   v1::GetTaskRequest get;
   get.set_task_id(request.task_id());

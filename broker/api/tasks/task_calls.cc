@@ -39,10 +39,11 @@ void GetTask(Api& api, const v1::GetTaskRequest& request, v1::GetTaskResponse* r
 
 absl::Status ShowPage(const TaskFilter& filter, TaskPage page, v1::ListTasksResponse* response) {
   if (page.input_missing) {
-    return BadField(FieldPath("filter.states"),
-                    fmt::format("are those of finished tasks, of which this queue keeps no tag, key, group and "
-                                "payload; `penstock queue update {} --keep-input yes` keeps them from then on",
-                                filter.queue()));
+    return BadField(
+        FieldPath("filter.states"),
+        fmt::format("selects finished tasks, but this queue does not retain their tags, key, group or payload; run "
+                    "`penstock queue update {} --keep-input yes` to retain them for future tasks",
+                    filter.queue()));
   }
   for (v1::Task& task : page.tasks) *response->add_tasks() = std::move(task);
   if (!page.at_end) response->set_next_page_token(page.next.ToString());

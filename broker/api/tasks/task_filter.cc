@@ -29,7 +29,7 @@ absl::StatusOr<TaskFilter> TaskFilter::Make(const FieldPath& at, const v1::TaskF
   if (!fields.type().empty()) RETURN_IF_ERROR(CheckName(FieldPath(at, "type"), fields.type(), limits.name));
   for (int i = 0; i < fields.states_size(); ++i) {
     if (!v1::TaskState_IsValid(fields.states(i)) || fields.states(i) == v1::TASK_STATE_UNSPECIFIED) {
-      return BadField(FieldPath(at, "states", i), "is no state of a task");
+      return BadField(FieldPath(at, "states", i), "is not a valid task state");
     }
   }
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "tag"), fields.tag(), 0, limits.tag));
@@ -92,7 +92,7 @@ absl::StatusOr<bool> TaskFilter::FitsLastAttempt(const v1::Task& task, TaskReade
   const bool must_be_settled = settled_by_ && task.state() == v1::TASK_STATE_RETRYABLE;
   if (error_.empty() && !must_be_settled) return true;
   const std::optional<TaskId> id = TaskId::Parse(task.task_id());
-  if (!id) return absl::InternalError("a task without an id");
+  if (!id) return absl::InternalError("a task has no id");
   ASSIGN_OR_RETURN(const std::optional<records::AttemptRecord> last, reader->LastAttempt(*id));
   if (!last) return error_.empty();
   if (must_be_settled && last->end_time() > *settled_by_) return false;

@@ -13,7 +13,8 @@ namespace penstock::broker {
 namespace {
 
 absl::Status NoSuchTask(TaskId task) {
-  return absl::NotFoundError("there is no task " + task.ToString() + ", or it is finished and forgotten");
+  return absl::NotFoundError("task " + task.ToString() +
+                             " not found; it may have finished and passed its retention period");
 }
 
 // Being due is a comparison, not a write: what the store has as scheduled or retryable is available once its time has
@@ -184,7 +185,7 @@ absl::StatusOr<bool> TaskReader::FillFromBlock(TaskId task, const TaskParts& par
 
 absl::Status TaskReader::FillSpec(std::string_view spec, const TaskParts& parts, v1::Task* out) {
   if (!out->mutable_spec()->ParseFromArray(spec.data(), static_cast<int>(spec.size()))) {
-    return absl::DataLossError("its stored TaskSpec is broken");
+    return absl::DataLossError("its stored TaskSpec is corrupt");
   }
   if (!parts.payload) out->mutable_spec()->clear_payload();
   return absl::OkStatus();
@@ -193,7 +194,7 @@ absl::Status TaskReader::FillSpec(std::string_view spec, const TaskParts& parts,
 absl::Status TaskReader::FillFromChange(TaskId task, const records::TaskRecord& record, const TaskParts& parts,
                                         v1::Task* out) {
   auto changed = GetRecord<records::SpecRecord>(*store_, Family::kTasks, keys_.Spec(task));
-  if (absl::IsNotFound(changed.status())) return absl::DataLossError("what it was changed to is missing");
+  if (absl::IsNotFound(changed.status())) return absl::DataLossError("its updated spec is missing");
   RETURN_IF_ERROR(changed.status());
   RETURN_IF_ERROR(FillSpec(changed->spec(), parts, out));
   ASSIGN_OR_RETURN(const records::QueueRecord* queue, Queue(QueueId(record.queue_id())));
@@ -234,7 +235,7 @@ absl::Status TaskReader::ReadFinished(const FinishedTask& finished, uint32_t buc
   if (!finished.record.empty()) {
     records::TaskRecord record;
     if (!record.ParseFromArray(finished.record.data(), static_cast<int>(finished.record.size()))) {
-      return absl::DataLossError("its record in the history is broken");
+      return absl::DataLossError("its history record is corrupt");
     }
     return ShowRecord(finished.task, record, parts, out);
   }

@@ -40,7 +40,7 @@ class ContextSource final : public TaskSource {
           if constexpr (requires { named.ticket; }) {
             broker::Ask(context_.door, context_.tickets, std::move(named), bytes, std::move(done));
           } else {
-            done(Reply{Ticket(), absl::InternalError("this command has no answer"), {}});
+            done(Reply{Ticket(), absl::InternalError("this command has no response"), {}});
           }
         },
         command);
@@ -68,10 +68,11 @@ class Walker final : public std::enable_shared_from_this<Walker> {
 
   void Start() {
     if (token_.phase >= kEnd) {
-      return Finish(BadField(FieldPath("page_token"), "is not the next_page_token of a page before"));
+      return Finish(BadField(FieldPath("page_token"), "is invalid; use the next_page_token of the previous page"));
     }
     if (token_.phase != kStart && token_.filter != filter_->hash()) {
-      return Finish(BadField(FieldPath("page_token"), "is that of another filter: begin a new list"));
+      return Finish(
+          BadField(FieldPath("page_token"), "belongs to a different filter; start again from the first page"));
     }
     token_.filter = filter_->hash();
     if (token_.phase == kStart) NextPhase();
@@ -258,7 +259,8 @@ class Walker final : public std::enable_shared_from_this<Walker> {
         continue;
       }
       if (slots.empty()) {
-        if (run.entry >= (*block)->entries().size()) return absl::DataLossError("a lane names no entry of its block");
+        if (run.entry >= (*block)->entries().size())
+          return absl::DataLossError("a lane refers to a missing block entry");
         const auto fresh = (*block)->FreshSlots(run.entry);
         slots.assign(fresh.begin(), fresh.end());
       }
@@ -291,7 +293,7 @@ class Walker final : public std::enable_shared_from_this<Walker> {
                                             auto body = OpenValue(key, value);
                                             broken = body.status();
                                             if (body.ok() && !DecodeTimer(*body, &run.count, &run.kind))
-                                              broken = absl::DataLossError("a timer is broken");
+                                              broken = absl::DataLossError("a timer is corrupt");
                                             if (broken.ok()) runs.push_back(run);
                                             return broken.ok() && runs.size() < kCostMax;
                                           }));
@@ -466,7 +468,7 @@ absl::StatusOr<TaskListing> ToListing(const v1::ListTasksRequest& request, const
   if (!states.empty() && std::none_of(states.begin(), states.end(),
                                       [&](int state) { return filter.MayFit(static_cast<v1::TaskState>(state)); })) {
     return BadField(FieldPath("filter.states"),
-                    "has no state in which such a task can be found: completed tasks have no error");
+                    "includes no state that can match, because completed tasks have no error");
   }
   filter.set_shows_last_error(request.include_last_error());
   listing.filter = std::make_shared<const TaskFilter>(std::move(filter));

@@ -63,12 +63,12 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
       case v1::TASK_STATE_RETRYABLE:
         break;
       case v1::TASK_STATE_RUNNING:
-        return absl::FailedPreconditionError("the task is running, and cannot be changed any more");
+        return absl::FailedPreconditionError("the task is running and can no longer be changed");
       default:
         return absl::FailedPreconditionError("the task is finished");
     }
     if (request_.has_revision() && request_.revision() != task.revision()) {
-      return absl::AbortedError(fmt::format("the task is at revision {}, not {}: it was changed meanwhile",
+      return absl::AbortedError(fmt::format("the task is at revision {}, not {}: it was modified concurrently",
                                             task.revision(), request_.revision()));
     }
     ASSIGN_OR_RETURN(Sized<UpdateTaskCommand> sized, ToCommand(request_, fields_, std::move(*task.mutable_spec()),
@@ -84,7 +84,8 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
     if (absl::IsAborted(reply.status) && !request_.has_revision() && --tries_left_ > 0) return Try();
     if (!reply.status.ok()) return call_.End(reply.status);
     const auto* update = std::get_if<UpdateReply>(&reply.value);
-    if (update == nullptr) return call_.End(absl::InternalError("the core gave another answer"));
+    if (update == nullptr)
+      return call_.End(absl::InternalError("internal error: unexpected response from the broker core"));
     response_.set_revision(update->revision);
     SetTimestamp(update->run_time, response_.mutable_run_time());
     call_.End(absl::OkStatus());
@@ -107,8 +108,8 @@ absl::StatusOr<std::vector<std::string>> ChangedFields(const v1::UpdateTaskReque
   for (int i = 0; i < request.update_mask().paths_size(); ++i) {
     const std::string& path = request.update_mask().paths(i);
     if (std::find(Changeable().begin(), Changeable().end(), path) == Changeable().end()) {
-      return BadField(FieldPath(mask, "paths", i),
-                      fmt::format("'{}' cannot be changed; {} can", CutEnd(path, 128), fmt::join(Changeable(), ", ")));
+      return BadField(FieldPath(mask, "paths", i), fmt::format("'{}' cannot be changed; updatable fields: {}",
+                                                               CutEnd(path, 128), fmt::join(Changeable(), ", ")));
     }
     if (std::find(fields.begin(), fields.end(), path) == fields.end()) fields.push_back(path);
   }
@@ -116,7 +117,7 @@ absl::StatusOr<std::vector<std::string>> ChangedFields(const v1::UpdateTaskReque
   for (std::string_view field : Changeable()) {
     if (IsSet(request.spec(), field)) fields.emplace_back(field);
   }
-  if (fields.empty()) return BadField(FieldPath("spec"), "changes nothing; set a field, or name one in update_mask");
+  if (fields.empty()) return BadField(FieldPath("spec"), "nothing to update; set a field, or list one in update_mask");
   return fields;
 }
 

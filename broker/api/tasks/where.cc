@@ -69,7 +69,7 @@ class WhereParser {
   absl::StatusOr<Formula> Parse() {
     ASSIGN_OR_RETURN(Formula formula, ParseOr(0));
     SkipBlanks();
-    if (at_ < text_.size()) return Wrong("&&, || or the end");
+    if (at_ < text_.size()) return Wrong("&&, || or end of input");
     return formula;
   }
   const std::vector<PathTest>& tests() const { return tests_; }
@@ -77,7 +77,7 @@ class WhereParser {
  private:
   // What stands there is not what could.
   absl::Status Wrong(std::string_view valid) const {
-    std::string found = "the end";
+    std::string found = "end of input";
     if (at_ < text_.size()) {
       size_t size = 1;
       // A whole character of UTF-8, or a whole word.
@@ -85,7 +85,7 @@ class WhereParser {
       while (IsOfName(text_[at_]) && at_ + size < text_.size() && IsOfName(text_[at_ + size])) ++size;
       found = fmt::format("'{}'", text_.substr(at_, std::min<size_t>(size, 40)));
     }
-    return absl::InvalidArgumentError(fmt::format("at {}: {} where {} should be", at_ + 1, found, valid));
+    return absl::InvalidArgumentError(fmt::format("at {}: unexpected {}; expected {}", at_ + 1, found, valid));
   }
 
   void SkipBlanks() {
@@ -139,8 +139,8 @@ class WhereParser {
 
   absl::StatusOr<Formula> ParseNot(int depth) {
     if (depth > Where::kDepthMax) {
-      return absl::InvalidArgumentError(
-          fmt::format("at {}: more than {} parentheses and negations within each other", at_ + 1, Where::kDepthMax));
+      return absl::InvalidArgumentError(fmt::format(
+          "at {}: parentheses and negations are nested more than {} levels deep", at_ + 1, Where::kDepthMax));
     }
     if (Take("!")) {
       ASSIGN_OR_RETURN(Formula inner, ParseNot(depth + 1));
@@ -177,7 +177,7 @@ class WhereParser {
       PathStep step;
       if (Take(".")) {
         step.name = std::string(Word());
-        if (step.name.empty()) return Wrong("a field's name (of letters, digits, _ and -; others as [\"name\"])");
+        if (step.name.empty()) return Wrong("a field name (letters, digits, _ and -; otherwise use [\"name\"])");
         at_ += step.name.size();
       } else if (Take("[")) {
         const char next = Peek();
@@ -186,7 +186,7 @@ class WhereParser {
         } else {
           step.is_index = true;
           const auto [end, error] = std::from_chars(text_.data() + at_, text_.data() + text_.size(), step.index);
-          if (error != std::errc() || !IsDigit(next)) return Wrong("an index from 0 on, or a name in quotes");
+          if (error != std::errc() || !IsDigit(next)) return Wrong("a non-negative index or a quoted name");
           at_ = static_cast<size_t>(end - text_.data());
         }
         if (!Take("]")) return Wrong("]");
@@ -249,11 +249,11 @@ class WhereParser {
     } else if (TakeWord("false")) {
       literal.kind = Kind::kBool;
     } else if (!TakeWord("null")) {
-      return Wrong("a text in quotes, a number, true, false or null");
+      return Wrong("a quoted string, a number, true, false or null");
     }
     if (needs_order && literal.kind != Kind::kNumber && literal.kind != Kind::kText) {
       at_ = begin;
-      return Wrong("a number or a text in quotes, which alone have an order,");
+      return Wrong("a number or a quoted string, because other values are not ordered");
     }
     test->literals.push_back(std::move(literal));
     return absl::OkStatus();
@@ -292,7 +292,7 @@ class WhereParser {
     }
     if (at_ >= text_.size()) {
       return absl::InvalidArgumentError(
-          fmt::format("at {}: the text that begins here has no end: {} is missing", begin + 1, quote));
+          fmt::format("at {}: unterminated string; the closing {} is missing", begin + 1, quote));
     }
     ++at_;
     return text;
@@ -422,7 +422,7 @@ class PayloadReader final : public Json::json_sax_t {
 
 absl::StatusOr<Where> Where::Parse(std::string_view text) {
   if (text.size() > kTextMax) {
-    return absl::InvalidArgumentError(fmt::format("must be at most {} bytes, is {}", kTextMax, text.size()));
+    return absl::InvalidArgumentError(fmt::format("must be at most {} bytes, got {}", kTextMax, text.size()));
   }
   WhereParser parser(text);
   ASSIGN_OR_RETURN(Formula formula, parser.Parse());

@@ -19,7 +19,7 @@ constexpr size_t kTaskIdBytesShown = 64;
 absl::Status CheckSome(const FieldPath& field, int count, size_t max) {
   if (count == 0) return BadField(field, "is required");
   if (static_cast<size_t>(count) <= max) return absl::OkStatus();
-  return BadField(field, fmt::format("must be 1 to {}, are {}", max, count));
+  return BadField(field, fmt::format("must have 1 to {} entries, got {}", max, count));
 }
 
 absl::Status ConvertNames(const v1::Hello& hello, const FieldPath& at, const ApiLimits& limits,
@@ -32,7 +32,7 @@ absl::Status ConvertNames(const v1::Hello& hello, const FieldPath& at, const Api
     RETURN_IF_ERROR(CheckName(field, hello.queues(i), limits.name));
     RETURN_IF_ERROR(CheckPartition(field, hello.queues(i), limits));
     if (!seen.insert(hello.queues(i)).second)
-      return BadField(field, fmt::format("'{}' is given twice", hello.queues(i)));
+      return BadField(field, fmt::format("'{}' is listed twice", hello.queues(i)));
     command->queues.push_back(hello.queues(i));
   }
   seen.clear();
@@ -41,7 +41,7 @@ absl::Status ConvertNames(const v1::Hello& hello, const FieldPath& at, const Api
     const v1::HandledType& type = hello.types(i);
     const FieldPath field(type_at, "type");
     RETURN_IF_ERROR(CheckName(field, type.type(), limits.name));
-    if (!seen.insert(type.type()).second) return BadField(field, fmt::format("'{}' is given twice", type.type()));
+    if (!seen.insert(type.type()).second) return BadField(field, fmt::format("'{}' is listed twice", type.type()));
     RETURN_IF_ERROR(CheckNumber(FieldPath(type_at, "max_concurrency"), type.max_concurrency(), 0, limits.concurrency));
     command->types.push_back({type.type(), static_cast<uint32_t>(type.max_concurrency())});
   }
@@ -52,7 +52,7 @@ absl::Status ConvertHeldTasks(const v1::Hello& hello, const FieldPath& at, const
                               OpenSessionCommand* command) {
   const FieldPath field(at, "held_tasks");
   if (hello.held_tasks().empty()) return absl::OkStatus();
-  if (!command->resume) return BadField(field, "counts with session_id only");
+  if (!command->resume) return BadField(field, "requires session_id");
   RETURN_IF_ERROR(CheckSome(field, hello.held_tasks_size(), limits.held_tasks));
   for (int i = 0; i < hello.held_tasks_size(); ++i) {
     const FieldPath held_at(at, "held_tasks", i);
@@ -79,10 +79,11 @@ absl::Status ConvertCool(const FieldPath& at, v1::CoolScope scope, std::optional
                          std::string_view after_name, const ApiLimits& limits, TaskOutcome* outcome) {
   if (scope == v1::COOL_SCOPE_UNSPECIFIED) return absl::OkStatus();
   const FieldPath field(at, "cool");
-  RETURN_IF_ERROR(CheckEnum(field, v1::CoolScope_IsValid, scope, "no scope; valid are queue, type, group and key"));
-  if (!after) return BadField(field, fmt::format("needs {}: for how long it is left alone", after_name));
+  RETURN_IF_ERROR(
+      CheckEnum(field, v1::CoolScope_IsValid, scope, "not a valid cooldown scope; expected queue, type, group or key"));
+  if (!after) return BadField(field, fmt::format("requires {}, the duration of the cooldown", after_name));
   if (*after > limits.cool_max) {
-    return BadField(FieldPath(at, after_name), fmt::format("must be at most {} with cool, is {}",
+    return BadField(FieldPath(at, after_name), fmt::format("must be at most {} when cool is set, got {}",
                                                            absl::FormatDuration(ToDuration(limits.cool_max)),
                                                            absl::FormatDuration(ToDuration(*after))));
   }
@@ -171,7 +172,7 @@ class WorkReader {
       input.stuck_tasks.push_back(task);
     }
     if (!request_.outcomes().empty() && request_.frame_number() == 0) {
-      return BadField(FieldPath("frame_number"), "is required with outcomes and counts from 1");
+      return BadField(FieldPath("frame_number"), "is required with outcomes and starts at 1");
     }
     input.frame_number = request_.frame_number();
     input.draining = request_.draining();
@@ -247,11 +248,12 @@ class WorkReader {
     if (report.has_checkpoint()) {
       // Half of one would be of no use: what was saved before stays.
       if (report.checkpoint().size() > limits_.checkpoint) {
-        return Refuse(report,
-                      BadField(FieldPath("checkpoint"),
-                               fmt::format("must be at most {} bytes (limits.checkpoint), is {}; what was saved "
-                                           "before stays",
-                                           limits_.checkpoint, report.checkpoint().size())));
+        return Refuse(
+            report,
+            BadField(
+                FieldPath("checkpoint"),
+                fmt::format("must be at most {} bytes (limits.checkpoint), got {}; the previous checkpoint is kept",
+                            limits_.checkpoint, report.checkpoint().size())));
       }
       progress.checkpoint = report.checkpoint();
     }
@@ -347,8 +349,8 @@ void ToProto(const Refusal& refusal, v1::Refusal* out) {
   out->set_task_id(refusal.task.ToString());
   out->set_fencing_token(refusal.token.value());
   out->set_reason(static_cast<v1::Refusal::Reason>(refusal.reason));
-  out->set_message(refusal.reason == RefusalReason::kStaleLease        ? "the lease is no longer this session's"
-                   : refusal.reason == RefusalReason::kAlreadyFinished ? "finished before under this lease"
+  out->set_message(refusal.reason == RefusalReason::kStaleLease        ? "this session no longer holds the lease"
+                   : refusal.reason == RefusalReason::kAlreadyFinished ? "already finished under this lease"
                                                                        : refusal.message);
 }
 

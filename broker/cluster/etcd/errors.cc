@@ -51,12 +51,12 @@ std::string ExplainRejection(const absl::Status& status, const ClusterOptions& o
 
 std::string ExplainAlarm(std::string_view alarm) {
   if (alarm == "NOSPACE") {
-    return "etcd has reached its space quota (alarm NOSPACE), so nothing is stored. Run etcdctl compact REVISION and "
+    return "etcd has reached its space quota (alarm NOSPACE), so writes are blocked. Run etcdctl compact REVISION and "
            "etcdctl defrag --cluster, or raise --quota-backend-bytes; then run: etcdctl alarm disarm";
   }
   if (alarm == "CORRUPT") {
-    return "etcd has found inconsistent data (alarm CORRUPT), so nothing is stored. Replace the member that etcdctl "
-           "alarm list names; then run: etcdctl alarm disarm";
+    return "etcd has found inconsistent data (alarm CORRUPT), so writes are blocked. Replace the member shown by "
+           "etcdctl alarm list; then run: etcdctl alarm disarm";
   }
   return fmt::format("etcd has raised alarm {}. See etcd's log, fix the cause, then run: etcdctl alarm disarm", alarm);
 }

@@ -51,8 +51,8 @@ ClusterView Assessor::Assess(ClusterView view, Span now) {
 
   if (view.problem.empty() && view.role != v1::ClusterBroker::ROLE_LEADS && !AnotherLeads(parts_, now)) {
     cluster.add_problems(
-        "nobody leads at the moment. If no broker takes over within cluster.failover_after, check each with penstock "
-        "cluster status --own-view");
+        "there is no leader at the moment. If no failover happens within cluster.failover_after, check each broker "
+        "with penstock cluster status --own-view");
   }
   if (parts_.replica.led_epoch() != 0) {
     AddRedundancy(on_loopback, now, &cluster);
@@ -132,7 +132,7 @@ void Assessor::AddLeadersAssessment(Span now, v1::Cluster* cluster) {
         "the leader {} runs an older version, so this view covers only this broker and etcd", cluster->leader()));
   } else if (cluster->problems().empty()) {
     cluster->add_problems(
-        fmt::format("the leader {} has not reported its status to this broker. If that lasts, check the network",
+        fmt::format("the leader {} has not reported its status to this broker. If this persists, check the network",
                     cluster->leader()));
   }
 }

@@ -34,9 +34,10 @@ Differences CompareSettings(const SettingsByBroker& brokers) {
       groups.insert(fmt::format("{}: {}", fmt::join(names, ", "), value));
     }
     if (!affects_callers.contains(setting)) continue;
-    out.problems.push_back(fmt::format(
-        "{} differs between brokers ({}), which callers would notice after a failover. Make it the same on all",
-        setting, fmt::join(groups, "; ")));
+    out.problems.push_back(
+        fmt::format("{} differs between brokers ({}), which callers would notice after a failover. Use the same value "
+                    "on all brokers",
+                    setting, fmt::join(groups, "; ")));
   }
   return out;
 }

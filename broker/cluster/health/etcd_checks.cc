@@ -24,7 +24,7 @@ std::string ProblemOf(const etcd::MemberState& member, const ClusterOptions& opt
   const std::string subject = fmt::format("etcd member {}{}at {}", name, name.empty() ? "" : " ",
                                           info.address().empty() ? member.host : info.address());
   if (member.kind == Kind::kForeign) {
-    return subject + " belongs to another etcd cluster than the other addresses. Stop it, or correct cluster.etcd";
+    return subject + " belongs to a different etcd cluster than the other addresses. Stop it, or correct cluster.etcd";
   }
   if (member.kind == Kind::kUnstarted) {
     return fmt::format(
@@ -120,9 +120,8 @@ Findings CheckEtcd(const etcd::Snapshot& snapshot, const EtcdFigures& requests, 
 std::string ExplainEtcdOutage(const EtcdFigures& requests, const ClusterOptions& options) {
   if (!requests.rejection.empty()) return requests.rejection;
   return fmt::format(
-      "etcd does not answer ({}), so nothing is stored and nobody takes over. Bring back a majority of its members: "
-      "{}. "
-      "If they run, check the network and cluster.tls",
+      "etcd is not responding ({}), so writes and failovers are blocked. Restore a majority of its members: {}. If "
+      "they are running, check the network and cluster.tls",
       requests.error.empty() ? "it is slow" : requests.error, fmt::join(options.etcd, ", "));
 }
 

@@ -31,7 +31,8 @@ std::vector<std::string> CheckRedundancy(const std::vector<BrokerPlacement>& bro
                                : copies > 2            ? "Add a broker, or lower cluster.copies"
                                                        : "Add a broker";
     return {
-        fmt::format("no broker may fail: {} copies need {} brokers in sync to survive that, and the cluster has {}. {}",
+        fmt::format("the cluster cannot tolerate a broker failure: with {} replicas that requires {} brokers in sync, "
+                    "but the cluster has {}. {}",
                     copies, copies + 1, in_sync, remedy)};
   }
   std::vector<std::string> problems;
@@ -39,7 +40,7 @@ std::vector<std::string> CheckRedundancy(const std::vector<BrokerPlacement>& bro
     if (on_loopback || (names.size() < copies && in_sync - names.size() >= copies)) continue;
     problems.push_back(
         fmt::format("host {} runs the brokers {}, so {}. Move them to separate machines", host, fmt::join(names, ", "),
-                    names.size() >= copies ? "it may hold all copies of a commit" : "too few remain if it fails"));
+                    names.size() >= copies ? "it may hold all replicas of a commit" : "too few remain if it fails"));
   }
   return problems;
 }

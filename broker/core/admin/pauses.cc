@@ -34,7 +34,7 @@ void Pauses::End(QueueState* queue, const QueuePart& part) {
 absl::Status Pauses::Pause(QueueState* queue, const QueuePart& part, Time until) {
   if (queue->pauses.size() >= kPausesMax && !queue->pauses.contains(part)) {
     return absl::FailedPreconditionError(
-        fmt::format("queue {} has {} pauses already: resume some, or pause the whole queue", queue->name, kPausesMax));
+        fmt::format("queue {} already has {} pauses; resume some, or pause the entire queue", queue->name, kPausesMax));
   }
   End(queue, part);
   queue->pauses[part] = until;

@@ -38,7 +38,7 @@ absl::Status CheckSettings(const QueueSettingsChange& change, QueueSettings sett
   ApplySettings(change, &settings);
   if (change.drop_oldest.value_or(false) && settings.max_waiting == 0 && settings.max_waiting_bytes == 0) {
     return InvalidField("queue.settings.overflow_policy",
-                        "drops nothing without a limit; give max_waiting or max_waiting_bytes, too, or leave it out");
+                        "has no effect without a limit; also set max_waiting or max_waiting_bytes, or omit it");
   }
   return absl::OkStatus();
 }
@@ -47,7 +47,7 @@ absl::Status CheckSettings(const QueueSettingsChange& change, QueueSettings sett
 
 QueueState* QueueAdmin::Find(Ticket ticket, std::string_view name) {
   QueueState* queue = context_.state.FindQueue(name);
-  if (queue == nullptr) context_.ReplyTo(ticket, absl::NotFoundError(fmt::format("there is no queue {}", name)));
+  if (queue == nullptr) context_.ReplyTo(ticket, absl::NotFoundError(fmt::format("queue {} not found", name)));
   return queue;
 }
 
@@ -83,7 +83,7 @@ void QueueAdmin::Apply(const QueueCommand& command) {
 absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) {
   QueueState* queue = context_.state.FindQueue(command.queue);
   if (command.verb == QueueVerb::kCreate) {
-    if (queue != nullptr) return absl::AlreadyExistsError(fmt::format("queue {} exists already", command.queue));
+    if (queue != nullptr) return absl::AlreadyExistsError(fmt::format("queue {} already exists", command.queue));
     RETURN_IF_ERROR(CheckSettings(command.settings, context_.options.queue_defaults));
     ASSIGN_OR_RETURN(queue, enqueuer_.QueueFor(command.queue));
     ApplySettings(command.settings, &queue->settings);
@@ -93,7 +93,7 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
     reply->queue = View(queue);
     return absl::OkStatus();
   }
-  if (queue == nullptr) return absl::NotFoundError(fmt::format("there is no queue {}", command.queue));
+  if (queue == nullptr) return absl::NotFoundError(fmt::format("queue {} not found", command.queue));
   switch (command.verb) {
     case QueueVerb::kCreate:
       break;
@@ -228,9 +228,9 @@ void QueueAdmin::Apply(const ReleaseKeyCommand& command) {
   }
   const TaskId holder = lane->hold()->task;
   if (context_.state.FindLease(holder) != nullptr) {
-    return context_.ReplyTo(command.ticket, absl::FailedPreconditionError(fmt::format(
-                                                "task {} holds this key and is running; cancel it, and its key is free",
-                                                holder.ToString())));
+    return context_.ReplyTo(
+        command.ticket, absl::FailedPreconditionError(fmt::format(
+                            "task {} holds this key and is running; cancel it to release the key", holder.ToString())));
   }
   context_.state.SetHold(lane, std::nullopt);
   context_.effects.needs_sync = true;

@@ -56,8 +56,9 @@ absl::Status Schedules::Restore(const StoreReader& store) {
       schedule->ticks = *std::move(ticks);
       SetNext(schedule.get(), view.next);
     } else {
-      view.error = fmt::format("it waits: {}; start the broker again when that is mended, or update the schedule",
-                               ToStd(ticks.status().message()));
+      view.error =
+          fmt::format("the schedule is suspended: {}; fix the cause and restart the broker, or update the schedule",
+                      ToStd(ticks.status().message()));
       view.error_time = context_.now.wall;
       context_.Fact(LogFact::Kind::kScheduleFailed, fmt::format("schedule={} {}", view.name, view.error));
     }
@@ -80,10 +81,10 @@ void Schedules::Apply(const ScheduleCommand& command) {
 absl::Status Schedules::Change(const ScheduleCommand& command, ScheduleReply* reply) {
   Schedule* schedule = Find(command.name);
   if (command.verb == ScheduleVerb::kCreate) {
-    if (schedule != nullptr) return absl::AlreadyExistsError(fmt::format("schedule {} exists already", command.name));
+    if (schedule != nullptr) return absl::AlreadyExistsError(fmt::format("schedule {} already exists", command.name));
     ASSIGN_OR_RETURN(schedule, Create(command));
   }
-  if (schedule == nullptr) return absl::NotFoundError(fmt::format("there is no schedule {}", command.name));
+  if (schedule == nullptr) return absl::NotFoundError(fmt::format("schedule {} not found", command.name));
   ScheduleView& view = schedule->view;
   switch (command.verb) {
     case ScheduleVerb::kGet:
@@ -132,9 +133,10 @@ absl::Status Schedules::Change(const ScheduleCommand& command, ScheduleReply* re
 absl::StatusOr<Schedules::Schedule*> Schedules::Create(const ScheduleCommand& command) {
   const ScheduleChange& change = *command.change;
   if (schedules_.size() >= context_.options.max_schedules) {
-    return LimitReached("limits.schedules",
-                        fmt::format("there are {} schedules already; delete some, or raise limits.schedules",
-                                    context_.options.max_schedules));
+    return LimitReached(
+        "limits.schedules",
+        fmt::format("the limit of {} schedules has been reached; delete some, or raise limits.schedules",
+                    context_.options.max_schedules));
   }
   auto schedule = std::make_unique<Schedule>();
   ScheduleView& view = schedule->view;
@@ -152,10 +154,11 @@ absl::Status Schedules::Update(const ScheduleChange& change, Schedule* schedule)
   if (change.task) {
     const size_t others = bytes_ - definition->task.bytes();
     if (others + change.task->bytes() > context_.options.max_schedule_bytes) {
-      return LimitReached("limits.schedule_bytes",
-                          fmt::format("the tasks of all schedules would have more than {} bytes; make payloads "
-                                      "smaller, or raise limits.schedule_bytes",
-                                      context_.options.max_schedule_bytes));
+      return LimitReached(
+          "limits.schedule_bytes",
+          fmt::format(
+              "the tasks of all schedules would exceed {} bytes; use smaller payloads, or raise limits.schedule_bytes",
+              context_.options.max_schedule_bytes));
     }
     definition->task = *change.task;
   }
@@ -166,8 +169,8 @@ absl::Status Schedules::Update(const ScheduleChange& change, Schedule* schedule)
   if ((change.overlap || change.task) && definition->overlap == Overlap::kCancelPrevious &&
       !definition->task.unique_key.empty()) {
     return InvalidField(Find(view.name) == nullptr ? "schedule.overlap" : "overlap",
-                        "cannot be to cancel the previous task while the task has a unique key: the previous one "
-                        "may have it until it has ended, and the next would be refused; leave out unique_key");
+                        "cannot cancel the previous task when the task has a unique key: the previous task may hold "
+                        "the key until it ends, so the next one would be rejected; omit unique_key");
   }
   // The same times go on with the ticks they had.
   if (change.times && (*change.times != definition->times || !schedule->ticks)) {
@@ -313,7 +316,7 @@ absl::StatusOr<TaskId> Schedules::MakeTask(Schedule* schedule, Time tick) {
   const EnqueueResult made = enqueuer_.Add(tasks).front();
   if (made.duplicate) {
     return absl::AlreadyExistsError(
-        fmt::format("task {} has the unique key of schedule {}", made.task.ToString(), view.name));
+        fmt::format("task {} holds the unique key of schedule {}", made.task.ToString(), view.name));
   }
   ++view.fired_total;
   view.last_tick = tick;

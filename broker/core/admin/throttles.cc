@@ -56,12 +56,13 @@ absl::Status Throttles::Change(const ThrottleCommand& command, ThrottleReply* re
   auto found = throttles_.find(command.name);
   if (command.verb == ThrottleVerb::kCreate) {
     if (found != throttles_.end()) {
-      return absl::AlreadyExistsError(fmt::format("throttle {} exists already", command.name));
+      return absl::AlreadyExistsError(fmt::format("throttle {} already exists", command.name));
     }
     if (throttles_.size() >= context_.options.max_throttles) {
-      return LimitReached("limits.throttles",
-                          fmt::format("there are {} throttles already; delete some, or raise limits.throttles",
-                                      context_.options.max_throttles));
+      return LimitReached(
+          "limits.throttles",
+          fmt::format("the limit of {} throttles has been reached; delete some, or raise limits.throttles",
+                      context_.options.max_throttles));
     }
     Throttle throttle;
     throttle.id = NewId();
@@ -70,7 +71,7 @@ absl::Status Throttles::Change(const ThrottleCommand& command, ThrottleReply* re
     RETURN_IF_ERROR(Update(*command.change, "throttle.", &throttle));
     found = throttles_.emplace(command.name, std::move(throttle)).first;
   } else if (found == throttles_.end()) {
-    return absl::NotFoundError(fmt::format("there is no throttle {}", command.name));
+    return absl::NotFoundError(fmt::format("throttle {} not found", command.name));
   }
   switch (command.verb) {
     case ThrottleVerb::kGet:

@@ -86,7 +86,8 @@ absl::StatusOr<ExplainReply> Explainer::Explain(TaskId task) {
   if (!stored.ok()) {
     if (!absl::IsNotFound(stored.status())) return stored.status();
     if (!lifecycle_.FinishedUnder(task)) {
-      return absl::NotFoundError(fmt::format("there is no task {}, or it is finished and forgotten", task.ToString()));
+      return absl::NotFoundError(
+          fmt::format("task {} not found; it may have finished and passed its retention period", task.ToString()));
     }
     reply.state = State::kCompleted;
     return reply;
@@ -97,7 +98,7 @@ absl::StatusOr<ExplainReply> Explainer::Explain(TaskId task) {
   }
   Lane* lane = context_.state.FindLane(stored->lane);
   if (stored->block == nullptr) {
-    return absl::DataLossError(fmt::format("task {}: its block is gone", task.ToString()));
+    return absl::DataLossError(fmt::format("task {}: its block is missing", task.ToString()));
   }
   const LaneId waits_in = stored->record ? LaneId(stored->record->lane_id()) : stored->block->lane_of(task.slot()).lane;
   if (lane == nullptr || lane->id != waits_in) {
@@ -132,7 +133,7 @@ absl::StatusOr<ExplainReply> Explainer::Explain(TaskId task) {
     if (reason.until == kNever) reason.until = 0;
   }
   if (reply.before > 0) {
-    reply.reasons.push_back(Reason(Code::kTurn, fmt::format("tasks of its queue before it: about {}", reply.before)));
+    reply.reasons.push_back(Reason(Code::kTurn, fmt::format("tasks ahead of it in the queue: about {}", reply.before)));
   }
   return reply;
 }
@@ -155,15 +156,15 @@ std::string Explainer::WaitingReason(const Lease& lease) const {
 }
 
 void Explainer::AddSuspect(const Lifecycle::StoredTask& task, std::vector<WaitReason>* reasons) const {
-  std::string text = fmt::format("it is suspected of crashing workers ({} lost runs in a row), and waits for ",
+  std::string text = fmt::format("it is suspected of crashing workers ({} lost runs in a row) and is waiting for ",
                                  task.record->lost_runs());
   const auto& sessions = dispatcher_.sessions().all();
   const auto reserved = sessions.find(dispatcher_.reservations().HolderOf(task.lane.queue, task.type));
   if (reserved != sessions.end()) {
     text += fmt::format("worker {} to finish its other tasks", reserved->second->worker_name);
   } else {
-    text += IsolationOf(task.type) == Isolation::kAlone ? "a worker that has no other task"
-                                                        : "a worker that has no other suspect";
+    text +=
+        IsolationOf(task.type) == Isolation::kAlone ? "an idle worker" : "a worker that is not running another suspect";
   }
   reasons->push_back(Reason(Code::kSuspect, std::move(text)));
 }
@@ -173,7 +174,7 @@ std::vector<WaitReason> Explainer::Reasons(const Lifecycle::StoredTask& task, La
   const QueueState& queue = *lane->queue;
   std::vector<WaitReason> reasons;
   if (dispatcher_.stopped()) {
-    reasons.push_back(Reason(Code::kBrokerStopping, "the broker is stopping and hands out no more tasks"));
+    reasons.push_back(Reason(Code::kBrokerStopping, "the broker is stopping and no longer dispatches tasks"));
   }
   if (ReadyIndex::IsBlocked(queue)) {
     reasons.push_back(Paused(fmt::format("queue {} is paused", queue.name), queue.pauses.at(QueuePart())));
@@ -240,7 +241,7 @@ void Explainer::AddBusy(const Lifecycle::StoredTask& task, const Lane& lane, con
   if (busy == 0) return;
   reasons->push_back(
       Reason(Code::kWorkersBusy,
-             fmt::format("no worker that handles type {} in queue {} has room: {} of them {} {} tasks on {} slots",
+             fmt::format("all workers that handle type {} in queue {} are busy: {} of them {} {} tasks on {} slots",
                          context_.state.TypeName(task.type), lane.queue->name, busy, busy == 1 ? "has" : "have", held,
                          slots)));
   if (isolating > 0) {
@@ -264,21 +265,21 @@ void Explainer::AddKey(const Lifecycle::StoredTask& task, Lane* lane, uint64_t t
         const Session& away = *session->second;
         reason.until = context_.now.wall + std::max<Span>(away.deadline - context_.now.elapsed, 0);
         if (away.awaited) reason.code = Code::kReclaim;
-        reason.text += fmt::format(", whose worker {} {} and has {} to come back", away.worker_name,
-                                   away.awaited ? "was lost with a restart of the broker" : "is not connected",
+        reason.text += fmt::format(", whose worker {} {} and has {} to reconnect", away.worker_name,
+                                   away.awaited ? "was disconnected by a broker restart" : "is not connected",
                                    After(reason.until));
       } else {
         reason.text += ", which is running";
       }
     } else if (hold->due == kNever) {
       reason.until = kNever;
-      reason.text += ", which is dead and keeps it: redrive or delete that task, or release the key";
+      reason.text += ", which is dead; redrive or delete that task, or release the key";
     } else if (hold->due > context_.now.wall) {
       // Its own reasons are not this task's; but it does not run before then.
       reason.until = hold->due;
       reason.text += fmt::format(", which runs again in {}", After(hold->due));
     } else {
-      reason.text += ", which waits to run again";
+      reason.text += ", which is waiting to run again";
     }
     reasons->push_back(std::move(reason));
   }
@@ -290,11 +291,11 @@ void Explainer::AddKey(const Lifecycle::StoredTask& task, Lane* lane, uint64_t t
   WaitReason turn = Reason(Code::kKeyTurn, "");
   if (first && *first != task.id && *first != holder) {
     turn.tasks.push_back(*first);
-    turn.text = fmt::format("task {} of its key is before it", first->ToString());
+    turn.text = fmt::format("it is behind task {} with the same key", first->ToString());
     if (before > 1) turn.text += fmt::format(", and {} more", before - 1);
   } else {
-    turn.text =
-        before == 1 ? "a task of its key is before it" : fmt::format("{} tasks of its key are before it", before);
+    turn.text = before == 1 ? "it is behind another task with the same key"
+                            : fmt::format("it is behind {} tasks with the same key", before);
   }
   reasons->push_back(std::move(turn));
 }

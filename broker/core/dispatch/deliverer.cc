@@ -21,7 +21,7 @@ constexpr uint32_t kTries = 256;
 std::optional<Lifecycle::StoredTask> Deliverer::LoadStored(TaskId task) {
   auto stored = lifecycle_.Load(task);
   if (stored.ok() && stored->block != nullptr) return *std::move(stored);
-  context_.Unreadable(stored.ok() ? absl::DataLossError("its block is gone") : stored.status(),
+  context_.Unreadable(stored.ok() ? absl::DataLossError("its block is missing") : stored.status(),
                       "task " + task.ToString());
   return std::nullopt;
 }
@@ -134,11 +134,12 @@ bool Deliverer::LoadFront(Lane* lane) {
         // Every task of it is finished, or it is damaged: then it is reported, and the lane goes on behind it.
         if (!absl::IsNotFound(block.status())) {
           const TypeId type = lane->key.fifo ? run.type() : lane->key.type;
-          context_.Unreadable(block.status(),
-                              fmt::format("block {}: its tasks of queue={} type={} priority={}, from {} on, do not run",
-                                          run.block.value(), lane->queue->name, context_.state.TypeName(type),
-                                          lane->key.fifo ? run.priority() : lane->key.priority,
-                                          TaskId(context_.state.partition(), run.block.value(), 0).ToString()));
+          context_.Unreadable(
+              block.status(),
+              fmt::format("block {}: its tasks with queue={} type={} priority={}, starting at {}, will not run",
+                          run.block.value(), lane->queue->name, context_.state.TypeName(type),
+                          lane->key.fifo ? run.priority() : lane->key.priority,
+                          TaskId(context_.state.partition(), run.block.value(), 0).ToString()));
         }
         context_.state.PopRun(lane);
         continue;

@@ -456,12 +456,13 @@ std::string Meters::Explain(const MeterVerdict& closed) {
   switch (closed.state) {
     case MeterState::kFull: {
       const Meter* meter = Find(closed.key);
-      return fmt::format("{} is full: {} of {} run", who, meter == nullptr ? 0 : meter->running, rule->max_running);
+      return fmt::format("{} is at its concurrency limit: {} of {} running", who, meter == nullptr ? 0 : meter->running,
+                         rule->max_running);
     }
     case MeterState::kRate:
-      return fmt::format("{} has reached its rate and opens in {}", who, opens);
+      return fmt::format("{} is at its rate limit for another {}", who, opens);
     case MeterState::kCooled:
-      return fmt::format("a handler asked to leave {} alone for another {}", who, opens);
+      return fmt::format("a handler requested a cooldown for {}, which ends in {}", who, opens);
     case MeterState::kOpen:
       break;
   }

@@ -111,12 +111,13 @@ void Sessions::Open(const OpenSessionCommand& command) {
     auto found = by_id_.find(command.session_id);
     if (found == by_id_.end()) {
       return refuse(
-          absl::NotFoundError("the session has ended and its tasks were given to others; connect without session_id"));
+          absl::NotFoundError("the session has ended and its tasks were reassigned; reconnect without session_id"));
     }
     return Resume(found->second, command);
   }
   if (sessions_.size() >= context_.options.max_sessions) {
-    return refuse(LimitReached("limits.sessions", fmt::format("there are {} worker sessions already", sessions_.size()),
+    return refuse(LimitReached("limits.sessions",
+                               fmt::format("the limit of {} worker sessions has been reached", sessions_.size()),
                                absl::Seconds(5)));
   }
   auto session = std::make_unique<Session>();
@@ -446,7 +447,7 @@ bool Sessions::Tick() {
     }
     if (session->connected()) {
       context_.MessageFor(session->stream).end = absl::AbortedError(
-          fmt::format("nothing was heard from this worker for its lease of {}; its tasks were given to others",
+          fmt::format("this worker sent no heartbeat within its lease of {}; its tasks were reassigned",
                       penstock::FormatDuration(ToDuration(session->lease))));
     }
     End(session, false);
@@ -470,9 +471,9 @@ void Sessions::Drain(const DrainWorkerCommand& command) {
   }
   if (matches != 1) {
     context_.ReplyTo(command.ticket,
-                     matches == 0 ? absl::NotFoundError(fmt::format("there is no worker {}", command.worker))
+                     matches == 0 ? absl::NotFoundError(fmt::format("worker {} not found", command.worker))
                                   : absl::FailedPreconditionError(fmt::format(
-                                        "{} workers are named {}; name one by its id", matches, command.worker)));
+                                        "{} workers are named {}; specify the worker id", matches, command.worker)));
     return;
   }
   chosen->draining = true;

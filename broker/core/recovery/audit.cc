@@ -117,7 +117,7 @@ class Audit {
     if (!applied.ok()) return false;
     report_.applied = *applied;
     const auto clock = ReadClockNote(store_, context_.options.partition);
-    Need(clock.status(), "how the clocks stood");
+    Need(clock.status(), "the clock record");
     report_.wall_time = applied->time_micros + clock.value_or(ClockNote()).offset;
     Each(Family::kMeta, 't',
          [&](std::string_view key, std::string_view value) { Need(RestoreType(key, value, &context_.state), "type"); });
@@ -152,7 +152,7 @@ class Audit {
     if (!blocks_.emplace(id, *std::move(block)).second) Problem("block {} is stored twice", id.value());
     const BlockState* state = context_.state.FindBlock(id);
     if ((state != nullptr && state->compacted) != compacted) {
-      Problem("block {} is stored {}compacted, the state says otherwise", id.value(), compacted ? "" : "un");
+      Problem("block {} is stored {}compacted, but the state disagrees", id.value(), compacted ? "" : "un");
     }
   }
 
@@ -174,7 +174,7 @@ class Audit {
       case 'B':
         return AddBlock(BlockId(task.block()), key, value, true);
       case 'S':
-        if (auto spec = Read<records::SpecRecord>(key, value, "what a task was changed to", task)) {
+        if (auto spec = Read<records::SpecRecord>(key, value, "a task's updated spec", task)) {
           changed_[task] = std::make_unique<ChangedTask>(*std::move(spec));
         }
         return;
@@ -228,11 +228,11 @@ class Audit {
     context_.state.ForEachLease([&](const Lease& lease) {
       Put(lease.task, Place::kLease);
       ++counters_[lease.queue].running;
-      if (!tokens.insert(lease.token).second) Problem("two leases have one token");
+      if (!tokens.insert(lease.token).second) Problem("two leases have the same token");
       const std::string task = lease.task.ToString();
       if (!sessions_.contains(lease.session)) Problem("lease of a session that is not recorded: {}", task);
       if (lease.exceptional != (RecordOf(lease.task) != nullptr)) {
-        Problem("lease of {} is {}exceptional, its record says otherwise", task, lease.exceptional ? "" : "not ");
+        Problem("lease of {} is {}exceptional, but its record disagrees", task, lease.exceptional ? "" : "not ");
       }
     });
   }
@@ -250,11 +250,11 @@ class Audit {
       if (state != nullptr && state->is_gone(task.slot())) continue;
       ++count;
       Put(task, lane != nullptr ? Place::kLane : Place::kPurgedLane, id);
-      if (RecordOf(task) != nullptr) ProblemOf(task, "task {} waits in a lane and has a record");
+      if (RecordOf(task) != nullptr) ProblemOf(task, "task {} is waiting in a lane but has a record");
       if (lane == nullptr) continue;
       CountBytes(lane->key.queue, task, block);
       if (block.lane_of(task.slot()).lane != id) {
-        Problem("task {} waits in lane {}, its block says another", task.ToString(), id.value());
+        Problem("task {} is waiting in lane {}, but its block specifies another lane", task.ToString(), id.value());
       }
     }
     return count;
@@ -267,17 +267,17 @@ class Audit {
       ProblemOf(hold.task, "lane {1} is held by task {0}{2}", lane.id.value(), what);
     };
     if (const Lease* lease = context_.state.FindLease(hold.task)) {
-      if (lease->lane() != lane.key) problem(", which runs for another");
-      if (hold.due != kNever) problem(" with a time, although it runs");
+      if (lease->lane() != lane.key) problem(", which is running in another lane");
+      if (hold.due != kNever) problem(" with a due time, although it is running");
       return;
     }
     const records::TaskRecord* record = RecordOf(hold.task);
-    if (record == nullptr) return problem(", which neither runs nor has a record");
+    if (record == nullptr) return problem(", which is not running and has no record");
     const auto state = static_cast<State>(record->state());
     if (state == State::kDead
             ? hold.due != kNever
             : IsFinal(state) || record->run_time() != hold.due || record->lane_id() != lane.id.value()) {
-      problem(", whose record says something else");
+      problem(", whose record disagrees");
     }
   }
 
@@ -310,7 +310,7 @@ class Audit {
       lane.runs.VisitBack(count);
       if (lane.hold() != nullptr) CheckHold(lane);
       if (fresh != lane.fresh_count) {
-        Problem("lane {} counts {} fresh tasks and has {}", id.value(), lane.fresh_count, fresh);
+        Problem("lane {} counts {} fresh tasks but has {}", id.value(), lane.fresh_count, fresh);
       }
       counters_[lane.key.queue].available += fresh;
     }
@@ -338,7 +338,7 @@ class Audit {
                                                                  : State::kAvailable;
       if (record->state() != static_cast<uint32_t>(expected) || record->run_time() != run.position.due ||
           record->lane_id() != lane.id.value()) {
-        ProblemOf(task, "the record of timed task {} says something else");
+        ProblemOf(task, "the record of timed task {} disagrees with its timer");
       }
     }
     if (const auto block = blocks_.find(BlockId(task.block())); block != blocks_.end()) {
@@ -358,7 +358,7 @@ class Audit {
       const LaneId id(Decoder(key.substr(2)).Big32());
       const TimerKey timer = ParseTimerKey(key);
       TimerRun run{{timer.due, timer.task}, 1, TimerKind::kScheduled};
-      if (!DecodeTimer(Open(key, value, "timer"), &run.count, &run.kind)) Problem("a timer is broken");
+      if (!DecodeTimer(Open(key, value, "timer"), &run.count, &run.kind)) Problem("a timer is corrupt");
       ++report_.timers;
       const Lane* lane = context_.state.FindLane(id);
       const auto& purged = context_.state.purged_lanes();
@@ -373,14 +373,14 @@ class Audit {
         } else if (std::any_of(purged.begin(), purged.end(), [id](const auto& gone) { return gone.lane == id; })) {
           Put(task, Place::kPurgedTimers, id);
         } else {
-          Problem("task {} has a timer in lane {}, which is not there", task.ToString(), id.value());
+          Problem("task {} has a timer in lane {}, which does not exist", task.ToString(), id.value());
         }
       }
     });
     for (const auto& [id, lane] : context_.state.lanes()) {
       const auto [timed, due] = counts[id];
       if (timed == lane->timed_count() && due == lane->timed_due()) continue;
-      Problem("lane {} counts {} timed tasks, {} due, and has {}, {}", id.value(), lane->timed_count(),
+      Problem("lane {} counts {} timed tasks, {} due, but has {}, {}", id.value(), lane->timed_count(),
               lane->timed_due(), timed, due);
     }
   }
@@ -393,7 +393,7 @@ class Audit {
       const auto state = static_cast<State>(record.state());
       const QueueId queue(record.queue_id());
       if (!IsFinal(state)) {
-        if (!places_.contains(task)) ProblemOf(task, "task {} has a record but waits nowhere");
+        if (!places_.contains(task)) ProblemOf(task, "task {} has a record but is not in any lane");
         continue;
       }
       Put(task, state == State::kDead ? Place::kDeadSet : Place::kFinished);
@@ -405,7 +405,7 @@ class Audit {
         ProblemOf(task, "finished task {} is not in its index");
       }
       if (finished_.erase(context_.keys.Retention(record.forget_time(), task)) == 0) {
-        ProblemOf(task, "finished task {} is never forgotten");
+        ProblemOf(task, "finished task {} is missing from the retention index");
       }
     }
     // A changed task has what it was changed to, as long as it has a payload.
@@ -414,18 +414,18 @@ class Audit {
       const bool needs = record.revision() != 0 && state != State::kCompleted && state != State::kCancelled;
       if (needs == (ChangeOf(task) != nullptr)) continue;
       ProblemOf(task, "task {} {}",
-                needs ? "was changed, and nobody knows to what" : "was not changed, and something says so");
+                needs ? "was updated, but its updated spec is missing" : "was not updated, but has an updated spec");
     }
     for (const auto& [task, changed] : changed_) {
-      if (RecordOf(task) == nullptr) ProblemOf(task, "task {} was changed and has no record");
+      if (RecordOf(task) == nullptr) ProblemOf(task, "task {} was updated but has no record");
     }
     for (const auto& [task, count] : belongings_) {
-      if (RecordOf(task) == nullptr) ProblemOf(task, "{1} records of task {0}, which has none", count);
+      if (RecordOf(task) == nullptr) ProblemOf(task, "{1} orphaned records of task {0}", count);
     }
     for (const auto& [task, record] : records_) {
       const bool stored = checkpoints_.contains(task);
       if (record.has_checkpoint() == stored) continue;
-      ProblemOf(task, "a checkpoint of task {} is {}stored, its record says otherwise", stored ? "" : "not ");
+      ProblemOf(task, "a checkpoint of task {} is {}stored, but its record disagrees", stored ? "" : "not ");
     }
   }
 
@@ -447,7 +447,7 @@ class Audit {
     const BlockId id(task.block());
     const BlockState* state = context_.state.FindBlock(id);
     if (blocks_.contains(id) && (state == nullptr || !state->is_finished(task.slot()))) {
-      ProblemOf(task, "task {} is in the history, its slot is not finished");
+      ProblemOf(task, "task {} is in the history, but its slot is not finished");
     }
   }
 
@@ -456,7 +456,7 @@ class Audit {
     for (const auto& [id, block] : blocks_) {
       const BlockState* state = context_.state.FindBlock(id);
       if (state != nullptr && state->total != block->slot_count()) {
-        Problem("block {} has {} slots, its state {}", id.value(), block->slot_count(), state->total);
+        Problem("block {} has {} slots, but its state has {}", id.value(), block->slot_count(), state->total);
       }
       uint32_t alive = 0;
       for (uint32_t slot = 0; slot < block->slot_count(); ++slot) {
@@ -470,11 +470,11 @@ class Audit {
         }
         ++alive;
         if (place == nullptr) ProblemOf(task, "task {} is lost");
-        if (finished) ProblemOf(task, "task {} is finished, its slot is not");
-        if (block->dropped(slot)) ProblemOf(task, "the payload of task {} is gone");
+        if (finished) ProblemOf(task, "task {} is finished, but its slot is not");
+        if (block->dropped(slot)) ProblemOf(task, "the payload of task {} is missing");
       }
       if (state != nullptr && state->alive != alive) {
-        Problem("block {} counts {} living tasks and has {}", id.value(), state->alive, alive);
+        Problem("block {} counts {} live tasks but has {}", id.value(), state->alive, alive);
       }
       if (alive == 0) Problem("block {} is finished and still stored", id.value());
     }
@@ -497,7 +497,7 @@ class Audit {
     if (block == blocks_.end() || !ExtrasOf(task, *block->second).unique_waiting) return;
     const records::TaskRecord* record = RecordOf(task);
     if (place->second.kind == Place::kLease || (record != nullptr && record->handed_out())) {
-      ProblemOf(task, "unique key {1} is held by {0}, which was handed out", key);
+      ProblemOf(task, "unique key {1} is held by {0}, which was already dispatched", key);
     }
   }
 
@@ -506,7 +506,7 @@ class Audit {
       const bool done = key[1] == 'D';
       Decoder decoder(key);
       decoder.Raw(done ? 1 + 1 + 4 + 1 + 8 : 1 + 1 + 8);
-      ProblemOf(TaskId(decoder.Big64()), "the {1} names {0}, which is not so",
+      ProblemOf(TaskId(decoder.Big64()), "the {1} has a stale entry for {0}",
                 done ? "index of finished tasks" : "retention index");
     }
     Each(Family::kIndex, 'U', [&](std::string_view key, std::string_view value) {
@@ -521,12 +521,12 @@ class Audit {
     Each(Family::kIndex, 'X', [&](std::string_view key, std::string_view value) {
       Decoder decoder(Open(key, value, "expiry list"));
       while (decoder.ok() && !decoder.done()) decoder.Bytes();
-      if (!decoder.ok()) Problem("an expiry list is broken");
+      if (!decoder.ok()) Problem("an expiry list is corrupt");
     });
     Each(Family::kIndex, 'F', [&](std::string_view key, std::string_view value) {
       Need(DecodeAddresses(Open(key, value, "history addresses")).status(), "history addresses");
       const BlockId block(Decoder(key.substr(2)).Big64());
-      if (blocks_.contains(block)) Problem("block {} is stored, and its history says it is gone", block.value());
+      if (blocks_.contains(block)) Problem("block {} is stored, but its history marks it as deleted", block.value());
     });
     Each(Family::kIndex, 'S', [&](std::string_view key, std::string_view) {
       Decoder decoder(key.substr(2));
@@ -537,7 +537,7 @@ class Audit {
       for (const auto& garbage : context_.state.segment_garbage()) {
         known = known || (garbage.lane == id && segment >= garbage.begin && segment < garbage.end);
       }
-      if (!known) Problem("segment {} of lane {} is nobody's", segment, id.value());
+      if (!known) Problem("segment {} of lane {} is orphaned", segment, id.value());
     });
   }
 
@@ -570,28 +570,28 @@ class Audit {
       ++report_.schedules;
       Read<records::ScheduleRecord>(key, value, "schedule " + name);
       if (!Has(context_.keys.ScheduleProgress(name))) {
-        Problem("nothing tells how far schedule {} is", name);
+        Problem("the progress record of schedule {} is missing", name);
       }
     });
     Each(Family::kMeta, 'n', [&](std::string_view key, std::string_view value) {
       const std::string name(key.substr(2));
       Read<records::ScheduleProgressRecord>(key, value, "progress of schedule " + name);
       if (!Has(context_.keys.Schedule(name))) {
-        Problem("there is progress of schedule {}, which is not there", name);
+        Problem("found a progress record for schedule {}, which does not exist", name);
       }
     });
     Each(Family::kMeta, 'l', [&](std::string_view key, std::string_view value) {
       const std::string name(key.substr(2));
       const auto record = Read<records::ThrottleRecord>(key, value, "throttle " + name);
       if (record && record->id() < kThrottleIdsBegin) {
-        Problem("throttle {} has the number {}, which is not a throttle's", name, record->id());
+        Problem("throttle {} has the invalid number {}", name, record->id());
       }
     });
     Each(Family::kMeta, 'b', [&](std::string_view key, std::string_view value) {
       Read<records::BulkJobRecord>(key, value, "bulk job " + std::string(key.substr(2)));
     });
     Each(Family::kMeta, 'u', [&](std::string_view key, std::string_view value) {
-      Read<records::AuditRecord>(key, value, "an entry of the audit");
+      Read<records::AuditRecord>(key, value, "an audit log entry");
     });
     Each(Family::kMeta, 'g', [&](std::string_view key, std::string_view value) {
       Read<records::SigningKeyRecord>(key, value, "the signing key");
@@ -603,7 +603,7 @@ class Audit {
       const QueueCounters& kept = queue->counters;
       const QueueCounters& c = counters_[queue->id];
       const auto compare = [this, queue_name = std::string_view(name)](std::string_view what, uint64_t a, uint64_t b) {
-        if (a != b) Problem("queue {} counts {} {} tasks and has {}", queue_name, a, what, b);
+        if (a != b) Problem("queue {} counts {} {} tasks but has {}", queue_name, a, what, b);
       };
       compare("scheduled", kept.scheduled, c.scheduled);
       compare("available", kept.available, c.available);
@@ -611,7 +611,7 @@ class Audit {
       compare("retryable", kept.retryable, c.retryable);
       compare("dead", kept.dead, c.dead);
       if (queue->waiting_bytes != bytes_[queue->id]) {
-        Problem("queue {} counts {} waiting bytes and has {}", name, queue->waiting_bytes, bytes_[queue->id]);
+        Problem("queue {} counts {} waiting bytes but has {}", name, queue->waiting_bytes, bytes_[queue->id]);
       }
       report_.queues.push_back({c, name});
     }

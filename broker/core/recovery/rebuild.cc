@@ -409,7 +409,7 @@ class Rebuilder {
     std::string_view note;
     if (had_record && facts.record->revision() != 0 && facts.changed == nullptr) {
       facts.record->set_revision(0);
-      note = "what it was changed to is lost: it is as it was enqueued";
+      note = "its updates were lost; it was restored as originally enqueued";
     }
     facts.PlaceBy(its_block);
     if (facts.state() == State::kDead) {
@@ -428,7 +428,7 @@ class Rebuilder {
       facts.record->set_attempt_records(facts.attempts);
       facts.record->set_forget_time(end + new_.state.FindQueue(entry.queue)->settings.dead_retention);
       facts.record->set_has_checkpoint(facts.checkpoint);
-      return SaveDead(facts, "its record was damaged: why it died is not known");
+      return SaveDead(facts, "its record was corrupt; the failure reason is unknown");
     }
     if (WasPurged(task, had_record ? LaneId(facts.record->lane_id()) : entry.lane)) return Fate::kOver;
 
@@ -439,8 +439,8 @@ class Rebuilder {
     const records::TaskRecord* record = had_record ? &*facts.record : nullptr;
     *expiry = std::min(*expiry, Lifecycle::DeadlineOf(facts.extras(), block.create_time(), record).time);
     const bool running = known_.state.FindLease(task) != nullptr;
-    if (running && note.empty()) note = "it was running, and waits again";
-    if (!had_record && !facts.belongings.empty()) note = "its record was damaged: it begins anew";
+    if (running && note.empty()) note = "it was running and has been requeued";
+    if (!had_record && !facts.belongings.empty()) note = "its record was corrupt; it restarts from the first attempt";
     const Time run_time = block.extras(slot).run_time;
     if (!had_record && (lane->id != entry.lane || (running && entry.fifo && run_time != 0))) {
       // The block names a lane that is no more, or the task has its key although others came before it: a record says
@@ -549,7 +549,7 @@ class Rebuilder {
     return EachTask("", "", [&](const Facts& facts) {
       if (blocks_.contains(BlockId(facts.id.block())) || !facts.record) return;  // saved, or nothing but remains
       if (!IsFinal(facts.state()) || facts.state() == State::kDead) {
-        return Lost(facts.id, "its payload is lost; its record says that it waited, ran or was dead");
+        return Lost(facts.id, "its payload is lost; according to its record, it was waiting, running or dead");
       }
       ++report_.finished;
       SaveFinal(facts);
@@ -609,7 +609,7 @@ class Rebuilder {
       }
       records::ScheduleProgressRecord lost;
       lost.set_paused(true);
-      lost.set_error("how far it was is lost: it is paused until it is resumed");
+      lost.set_error("its progress was lost; it is paused until you resume it");
       lost.set_error_time(time_seen_);
       new_.Put(Family::kMeta, progress_key, lost);
       report_.schedules_paused.push_back(name);
@@ -680,7 +680,7 @@ class Rebuilder {
     }
     if (found >= lane.fresh_count) return absl::OkStatus();
     for (const BlockId block : missing) {
-      Lost(TaskId(keys_.partition(), block.value(), 0), "a block that is lost", /*whole_block=*/true);
+      Lost(TaskId(keys_.partition(), block.value(), 0), "a lost block", /*whole_block=*/true);
     }
     return absl::OkStatus();
   }

@@ -42,7 +42,7 @@ absl::Status Checkpointer::LoadCheckpoint(const StoreReader& store, KnownLanes* 
     ASSIGN_OR_RETURN(const std::string_view body, OpenValue(in_use, *value));
     Decoder decoder(body);
     sequence_ = decoder.Varint();
-    if (!decoder.ok()) return absl::DataLossError("nothing says which checkpoint counts");
+    if (!decoder.ok()) return absl::DataLossError("the pointer to the current checkpoint is missing");
   } else if (!absl::IsNotFound(value.status())) {
     return value.status();
   }

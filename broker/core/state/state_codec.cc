@@ -168,7 +168,7 @@ absl::Status GetLane(Decoder& decoder, Section section, CoreState* state) {
   const LaneId id(GetVarint32(decoder));
   uint64_t group = 0;
   const LaneKey key = GetLaneKey(decoder, &group);
-  if (state->FindLane(id) != nullptr) return absl::DataLossError("a checkpoint names a lane twice");
+  if (state->FindLane(id) != nullptr) return absl::DataLossError("a checkpoint refers to a lane twice");
   Lane* lane = state->RestoreLane(id, key, group);
   const uint64_t segment_begin = decoder.Varint();
   const uint64_t segment_end = decoder.Varint();
@@ -178,7 +178,7 @@ absl::Status GetLane(Decoder& decoder, Section section, CoreState* state) {
   auto next =
       is_packed ? PackedRuns::Decode(decoder) : PackedRuns(absl::MakeSpan(first).subspan(first.empty() ? 0 : 1));
   auto back = is_packed ? PackedRuns::Decode(decoder) : PackedRuns(GetRuns(decoder, key.fifo));
-  if (!next || !back) return absl::DataLossError("the runs of a checkpoint's lane are broken");
+  if (!next || !back) return absl::DataLossError("the runs of a checkpoint's lane are corrupt");
   lane->runs.Restore(first.empty() ? FreshRun() : first.front(), *std::move(next), segment_begin, segment_end,
                      segment_deleted, *std::move(back));
   GetLaneCounts(decoder, lane);
@@ -325,12 +325,12 @@ absl::Status ReplayRuns(std::string_view operations, Lane* lane, SegmentReader r
         state->SpillBack(lane);
         break;
       case RunOperation::kPop:
-        if (!lane->runs.has_front()) return absl::DataLossError("a delta pops a run that is not there");
+        if (!lane->runs.has_front()) return absl::DataLossError("a delta pops a run that does not exist");
         state->PopRun(lane);
         break;
       case RunOperation::kLoadSegment: {
         if (lane->runs.has_front() || lane->runs.segment_begin() == lane->runs.segment_end()) {
-          return absl::DataLossError("a delta reads a segment that is not there");
+          return absl::DataLossError("a delta reads a segment that does not exist");
         }
         ASSIGN_OR_RETURN(const std::vector<FreshRun> runs,
                          read_segment(lane->id, lane->runs.segment_begin(), lane->key.fifo));
@@ -341,7 +341,7 @@ absl::Status ReplayRuns(std::string_view operations, Lane* lane, SegmentReader r
         return absl::DataLossError("a delta has an unknown run operation");
     }
   }
-  return decoder.ok() ? absl::OkStatus() : absl::DataLossError("a delta's run operations are cut short");
+  return decoder.ok() ? absl::OkStatus() : absl::DataLossError("a delta's run operations are truncated");
 }
 
 absl::Status ReplayPurge(std::string_view operations, SegmentReader read_segment, CoreState* state) {
@@ -350,13 +350,13 @@ absl::Status ReplayPurge(std::string_view operations, SegmentReader read_segment
     const LaneId lane(GetVarint32(decoder));
     const uint8_t operation = decoder.Byte();
     if (state->purged_lanes().empty() || state->purged_lanes().back().lane != lane) {
-      return absl::DataLossError("a delta purges a lane that is not there");
+      return absl::DataLossError("a delta purges a lane that does not exist");
     }
     if (operation == 0) {
       state->RemovePurgedLane();
     } else if (operation == static_cast<uint8_t>(RunOperation::kPop)) {
       if (state->purged_lanes().back().runs.empty())
-        return absl::DataLossError("a delta purges a run that is not there");
+        return absl::DataLossError("a delta purges a run that does not exist");
       state->PopPurgedRun();
     } else {
       const CoreState::PurgedLane& purged = state->purged_lanes().back();
@@ -364,7 +364,7 @@ absl::Status ReplayPurge(std::string_view operations, SegmentReader read_segment
       state->LoadPurgedSegment(std::move(runs));
     }
   }
-  return decoder.ok() ? absl::OkStatus() : absl::DataLossError("a delta's purge is cut short");
+  return decoder.ok() ? absl::OkStatus() : absl::DataLossError("a delta's purge is truncated");
 }
 
 void PutPurgedLane(std::string* out, const CoreState::PurgedLane& purged) {
@@ -384,7 +384,7 @@ std::string EncodeRuns(const std::vector<FreshRun>& runs, bool fifo) {
 absl::StatusOr<std::vector<FreshRun>> DecodeRuns(std::string_view body, bool fifo) {
   Decoder decoder(body);
   std::vector<FreshRun> runs = GetRuns(decoder, fifo);
-  if (!decoder.ok()) return absl::DataLossError("a segment of a lane is broken");
+  if (!decoder.ok()) return absl::DataLossError("a segment of a lane is corrupt");
   return runs;
 }
 
@@ -562,7 +562,7 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
       case kBlockTouched: {
         const BlockId id(decoder.Varint());
         const uint64_t total = decoder.Varint();
-        if (total > TaskId::kSlotsMax) return absl::DataLossError("a delta names a block with too many slots");
+        if (total > TaskId::kSlotsMax) return absl::DataLossError("a delta refers to a block with too many slots");
         if (decoder.ok()) state->TouchBlock(id, static_cast<uint32_t>(total));
         break;
       }
@@ -573,7 +573,7 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
           const TaskId task = tasks.Get(decoder);
           BlockState* block = state->FindBlock(BlockId(task.block()));
           if (block == nullptr || task.slot() >= block->total)
-            return absl::DataLossError("a delta names an unknown slot");
+            return absl::DataLossError("a delta refers to an unknown slot");
           state->MarkGone(block, task.slot());
         }
         break;
@@ -591,7 +591,7 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
           Lease* lease = state->FindLease(tasks.Get(decoder));
           const uint8_t flags = decoder.Byte();
           const Time start = decoder.Signed();
-          if (lease == nullptr) return absl::DataLossError("a delta updates a lease that is not there");
+          if (lease == nullptr) return absl::DataLossError("a delta updates a lease that does not exist");
           if (flags & kStarted) state->Start(lease, start);
           if (flags & kCancelRequested) state->RequestCancel(lease);
           if (flags & kExceptional) state->MakeExceptional(lease);
@@ -637,14 +637,14 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
       case kBlock: {
         const BlockId id(decoder.Varint());
         const uint64_t total = decoder.Varint();
-        if (total > TaskId::kSlotsMax) return absl::DataLossError("a checkpoint names a block with too many slots");
-        if (state->FindBlock(id) != nullptr) return absl::DataLossError("a checkpoint names a block twice");
+        if (total > TaskId::kSlotsMax) return absl::DataLossError("a checkpoint refers to a block with too many slots");
+        if (state->FindBlock(id) != nullptr) return absl::DataLossError("a checkpoint refers to a block twice");
         BlockState* block = state->TouchBlock(id, static_cast<uint32_t>(total));
         block->compacted = decoder.Byte() != 0;
         block->finished = GetBits(decoder);
         block->gone = GetBits(decoder);
         if (!BitsFit(block->finished, total) || !BitsFit(block->gone, total)) {
-          return absl::DataLossError("a checkpoint's block has bits of slots that it does not have");
+          return absl::DataLossError("a checkpoint's block has bits set for nonexistent slots");
         }
         for (uint64_t word : block->finished) block->alive -= static_cast<uint32_t>(__builtin_popcountll(word));
         ASSIGN_OR_RETURN(const std::vector<HistoryAddress> finishes, DecodeAddresses(decoder.Bytes()));
@@ -680,11 +680,11 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
         RETURN_IF_ERROR(state->young().Apply(decoder.Bytes()));
         break;
       default:
-        return absl::DataLossError("a delta has an unknown section; a newer Penstock wrote it");
+        return absl::DataLossError("a delta has an unknown section; it was written by a newer version of Penstock");
     }
   }
   state->ClearChanges();
-  if (!decoder.ok()) return absl::DataLossError("a delta is cut short");
+  if (!decoder.ok()) return absl::DataLossError("a delta is truncated");
   return absl::OkStatus();
 }
 

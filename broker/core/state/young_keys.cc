@@ -144,7 +144,7 @@ absl::Status YoungKeys::Apply(std::string_view changes) {
     const std::string_view value = kind == kGone ? std::string_view() : decoder.Bytes();
     if (!decoder.ok() || kind < kPut || kind > kGone || key.empty() || key.size() > 1 + kKeyBytesMax ||
         static_cast<uint8_t>(key.front()) >= kFamilyCount || value.size() > kValueBytesMax) {
-      return absl::DataLossError("a change of a young key is broken");
+      return absl::DataLossError("a change record of a recent key is corrupt");
     }
     if (kind == kGone) {
       Erase(ParseKey(key));

@@ -30,7 +30,8 @@ uint64_t Excess(uint64_t there, uint64_t added, uint64_t limit) {
 absl::Status CheckTakesTasks(const QueueState& queue) {
   if (!queue.draining) return absl::OkStatus();
   return absl::FailedPreconditionError(fmt::format(
-      "queue {} is draining and takes no tasks; end that with `penstock queue resume {}`", queue.name, queue.name));
+      "queue {} is draining and does not accept tasks; to accept them again, run `penstock queue resume {}`",
+      queue.name, queue.name));
 }
 
 }  // namespace
@@ -40,8 +41,9 @@ absl::Status CheckTakesTasks(const QueueState& queue) {
 absl::StatusOr<QueueState*> Admission::QueueFor(std::string_view name) {
   if (QueueState* queue = context_.state.FindQueue(name)) return queue;
   if (context_.state.queues().size() >= context_.options.max_queues) {
-    return LimitReached("limits.queues", fmt::format("there are {} queues already; delete some, or raise limits.queues",
-                                                     context_.options.max_queues));
+    return LimitReached("limits.queues",
+                        fmt::format("the limit of {} queues has been reached; delete some, or raise limits.queues",
+                                    context_.options.max_queues));
   }
   QueueState* queue = context_.state.AddQueue(QueueId(context_.state.next().queue++), std::string(name));
   queue->settings = context_.options.queue_defaults;
@@ -56,10 +58,11 @@ absl::StatusOr<TypeId> Admission::TypeFor(std::string_view name, std::string_vie
   TypeId type = context_.state.FindType(name, labels);
   if (!type.empty()) return type;
   if (context_.state.type_count() >= context_.options.max_types) {
-    return LimitReached("limits.types",
-                        fmt::format("there are {} task types already, each with a set of worker labels counted; raise "
-                                    "limits.types, or put what varies into the payload instead of the type",
-                                    context_.options.max_types));
+    return LimitReached(
+        "limits.types",
+        fmt::format("the limit of {} task types has been reached (each set of worker labels counts separately); raise "
+                    "limits.types, or move variable data from the type to the payload",
+                    context_.options.max_types));
   }
   type = TypeId(context_.state.next().type++);
   context_.state.AddType(type, std::string(name), std::string(labels));
@@ -134,7 +137,7 @@ absl::StatusOr<records::UniqueRecord> Admission::FindRecord(const std::string& u
                    GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex, unique_key));
   const TaskId holder(record.task_id());
   const bool held = record.until() == 0 ? holder != ending : record.until() > context_.now.wall;
-  if (!held || lifecycle_.WasPurged(holder)) return absl::NotFoundError("its holder has given it up");
+  if (!held || lifecycle_.WasPurged(holder)) return absl::NotFoundError("its holder has released it");
   return record;
 }
 
@@ -157,8 +160,8 @@ absl::Status Admission::CheckLanes() const {
   if (added.empty() || there + added.size() <= context_.options.max_lanes) return absl::OkStatus();
   return LimitReached(
       "limits.lanes",
-      fmt::format("there are {} lanes, and {} more are over limits.lanes ({}): each FIFO key with tasks "
-                  "has one, and each group of a type; try later, add workers, or raise the limit",
+      fmt::format("there are {} lanes, and {} more would exceed limits.lanes ({}); each FIFO key with tasks uses one, "
+                  "as does each group of a type; retry later, add workers, or raise the limit",
                   there, added.size(), context_.options.max_lanes),
       kFullRetry);
 }
@@ -232,14 +235,14 @@ absl::Status Admission::Judge(Need* need, bool may_drop) {
     need->queue->times.refused += std::max<uint64_t>(need->tasks, 1);
     if (tasks_over > 0) {
       return LimitReached("max_waiting",
-                          fmt::format("queue {} is full: {} waiting and {} new are more than its max_waiting of {}; {}",
+                          fmt::format("queue {} is full: {} waiting and {} new tasks exceed its max_waiting of {}; {}",
                                       queue.name, queue.waiting(), need->tasks, settings.max_waiting, remedy),
                           retry);
     }
     return LimitReached(
         "max_waiting_bytes",
-        fmt::format("queue {} is full: {} waiting bytes and {} new are more than its max_waiting_bytes of {}; {}",
-                    queue.name, queue.waiting_bytes, need->bytes, settings.max_waiting_bytes, remedy),
+        fmt::format("queue {} is full: {} waiting and {} new bytes exceed its max_waiting_bytes of {}; {}", queue.name,
+                    queue.waiting_bytes, need->bytes, settings.max_waiting_bytes, remedy),
         retry);
   };
   // What is given up may have had the unique keys of these.
@@ -247,9 +250,9 @@ absl::Status Admission::Judge(Need* need, bool may_drop) {
   const uint64_t bytes_most = need->bytes + (drops ? need->held_bytes : 0);
   if ((settings.max_waiting != 0 && tasks_most > settings.max_waiting) ||
       (settings.max_waiting_bytes != 0 && bytes_most > settings.max_waiting_bytes)) {
-    return refuse("enqueue fewer at once, or raise the limit", absl::ZeroDuration());
+    return refuse("enqueue a smaller batch, or raise the limit", absl::ZeroDuration());
   }
-  if (!drops) return refuse("try later, add workers, or raise the limit", kFullRetry);
+  if (!drops) return refuse("retry later, add workers, or raise the limit", kFullRetry);
   need->drop_tasks = std::min(tasks_over, need->tasks + kDropsMax);
   need->drop_bytes = std::min(bytes_over, need->bytes + kDropBytesMax);
   // With room for those whose unique keys may be freed by it; and what leaves of itself cannot be given up.
@@ -257,8 +260,9 @@ absl::Status Admission::Judge(Need* need, bool may_drop) {
   const uint64_t held_bytes =
       (settings.max_waiting_bytes == 0 ? 0 : need->held_bytes) + queue.waiting_bytes - need->waiting_bytes;
   if (dispatcher_.CanDrop(queue, need->drop_tasks + held_tasks, need->drop_bytes + held_bytes)) return absl::OkStatus();
-  return refuse("those that wait are scheduled or of FIFO keys, which are not dropped: try later, or raise the limit",
-                kFullRetry);
+  return refuse(
+      "the waiting tasks are scheduled or have FIFO keys, so they cannot be dropped; retry later, or raise the limit",
+      kFullRetry);
 }
 
 const std::vector<Admission::Candidate>& Admission::MakeRoom() {

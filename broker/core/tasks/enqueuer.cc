@@ -35,7 +35,7 @@ Time StartOf(const Lifecycle::StoredTask& stored) {
 
 // Of a task that waits for so long still and expires before: it could only die.
 absl::Status ExpiresTooEarly(std::string_view field, Span wait) {
-  return InvalidField(field, fmt::format("must be after the task may first run, which is in {}",
+  return InvalidField(field, fmt::format("must be after the task's earliest run time, which is in {}",
                                          penstock::FormatDuration(ToDuration(wait))));
 }
 
@@ -73,8 +73,8 @@ void Enqueuer::Enqueue(const EnqueueCommand& command) {
     if (record.ok() && record->until() > context_.now.wall) {
       if (record->content_hash() != 0 && record->content_hash() != command.content_hash) {
         context_.ReplyTo(command.ticket, InvalidField("request_id",
-                                                      "was used for another request less than 10 minutes "
-                                                      "ago; repeat that one, or draw a new id"));
+                                                      "was used for a different request within the last 10 minutes; "
+                                                      "retry the original request, or use a new id"));
         return;
       }
       EnqueueReply reply;
@@ -177,17 +177,17 @@ void Enqueuer::Update(const UpdateTaskCommand& command) {
 absl::StatusOr<UpdateReply> Enqueuer::Change(const UpdateTaskCommand& command) {
   const NewTask& task = command.changed;
   if (context_.state.FindLease(command.task) != nullptr) {
-    return absl::FailedPreconditionError("the task is running, and cannot be changed any more");
+    return absl::FailedPreconditionError("the task is running and can no longer be changed");
   }
   ASSIGN_OR_RETURN(const Lifecycle::StoredTask stored, lifecycle_.LoadUnfinished(command.task));
   if (stored.record && IsFinal(static_cast<State>(stored.record->state()))) {
     return absl::FailedPreconditionError("the task is finished");
   }
-  if (stored.block == nullptr) return absl::DataLossError("the task's block is gone");
+  if (stored.block == nullptr) return absl::DataLossError("the task's block is missing");
   const uint32_t revision = stored.record ? stored.record->revision() : 0;
   if (revision != command.revision) {
     return absl::AbortedError(
-        fmt::format("the task is at revision {}, not {}: it was changed meanwhile", revision, command.revision));
+        fmt::format("the task is at revision {}, not {}: it was modified concurrently", revision, command.revision));
   }
   Lifecycle::TaskChange change;
   change.task = &task;

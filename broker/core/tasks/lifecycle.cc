@@ -69,7 +69,7 @@ absl::StatusOr<Lifecycle::StoredTask> Lifecycle::Load(TaskId task, std::unique_p
   } else if (!block.ok() && !absl::IsNotFound(block.status())) {
     return block.status();
   } else if (!stored.record) {
-    return absl::NotFoundError("there is no such task");
+    return absl::NotFoundError("task not found");
   }
   if (context_.state.FindQueue(stored.lane.queue) == nullptr)
     return absl::NotFoundError("the task's queue was deleted");

@@ -163,8 +163,8 @@ void Lifecycle::Lose(Lease* lease, std::string_view worker, bool suspicious) {
   if (lease->started) record.set_attempt(lease->attempt);
   AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_LOST,
              {"worker lost",
-              poison ? "the task repeatedly crashed its worker, the last time while it ran alone"
-                     : "the worker's connection broke or its lease ran out before the attempt ended",
+              poison ? "the task repeatedly crashed its worker, most recently while running alone"
+                     : "the worker disconnected or its lease expired before the attempt ended",
               ""},
              &record);
   context_.state.Count(queue, Counter::kFailedTotal, 1);
@@ -192,7 +192,7 @@ void Lifecycle::FinishCancelled(Lease* lease, std::string_view worker, bool repo
   if (reported) record.set_last_token(lease->token.value());
   const std::string reason = record.cancel_reason();
   AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_CANCELLED,
-             {"cancelled", reason.empty() ? "its cancellation was asked for" : std::string_view(reason), ""}, &record);
+             {"cancelled", reason.empty() ? "cancellation was requested" : std::string_view(reason), ""}, &record);
   EndWithRecord(lease, std::move(record), State::kCancelled, DeadReason::kNone);
 }
 
@@ -253,7 +253,8 @@ std::optional<std::string> Lifecycle::LoadCheckpoint(TaskId task, const records:
   if (!record.has_checkpoint()) return std::nullopt;
   auto saved = GetRecord<records::CheckpointRecord>(context_.commit, Family::kTasks, context_.keys.Checkpoint(task));
   if (saved.ok()) return std::move(*saved->mutable_checkpoint());
-  context_.Unreadable(saved.status(), fmt::format("the checkpoint of task {}, which begins anew", task.ToString()));
+  context_.Unreadable(saved.status(),
+                      fmt::format("the checkpoint of task {}, which restarts from the beginning", task.ToString()));
   return std::nullopt;
 }
 

@@ -36,7 +36,7 @@ absl::Status Lifecycle::LeaveLane(const StoredTask& task) {
     return absl::NotFoundError("the task was purged");
   }
   BlockState* block = TouchBlockOf(task.id);
-  if (block == nullptr) return absl::NotFoundError("there is no such task");
+  if (block == nullptr) return absl::NotFoundError("task not found");
   context_.state.MarkGone(block, task.id.slot());
   context_.state.CountBytes(lane->queue, task.id, -size());
   if (task.extras().run_time != 0) {
@@ -150,12 +150,12 @@ absl::Status Lifecycle::RunNow(TaskId task) {
       case State::kScheduled:
         break;
       default:
-        return absl::FailedPreconditionError("the task is neither scheduled, retryable nor dead");
+        return absl::FailedPreconditionError("the task is not scheduled, retryable or dead");
     }
     record = *stored.record;
   } else {
     if (stored.extras().run_time <= context_.now.wall) {
-      return absl::FailedPreconditionError("the task is available already");
+      return absl::FailedPreconditionError("the task is already available");
     }
     record = NewRecord(stored);
   }

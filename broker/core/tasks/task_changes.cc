@@ -51,7 +51,7 @@ absl::Status Lifecycle::CheckKeyIsFree(const StoredTask& task, const QueueState&
   const TaskId holder(record->task_id());
   const bool held = record->until() == 0 || record->until() > context_.now.wall;
   if (!held || holder == task.id || WasPurged(holder)) return absl::OkStatus();
-  return absl::FailedPreconditionError(fmt::format("task {} has the unique key {} in queue {} already",
+  return absl::FailedPreconditionError(fmt::format("task {} already holds the unique key {} in queue {}",
                                                    holder.ToString(), task.extras().unique_key, to.name));
 }
 

@@ -142,7 +142,7 @@ std::vector<ConnectionGuard::Closed> ConnectionGuard::Look(const std::vector<Ope
     if (!Shut(connection)) continue;  // it has ended by itself, or there is no descriptor: the next look tries again
     budget_.SetShut(connection.inode);
     closed.push_back({connection.peer, found->second,
-                      many_calls ? "too many calls begun and reset" : "much sent that is no whole request"});
+                      many_calls ? "too many calls started and reset" : "too much data without a complete request"});
   }
   return closed;
 }

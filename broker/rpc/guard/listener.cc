@@ -77,7 +77,8 @@ absl::StatusOr<std::unique_ptr<Listener>> Listener::Open(const ListenerOptions& 
   const std::string& address = options.address;
   const size_t colon = address.rfind(':');
   if (colon == std::string::npos) {
-    return absl::InvalidArgumentError(fmt::format("'{}' is no address; write for instance 127.0.0.1:7420", address));
+    return absl::InvalidArgumentError(
+        fmt::format("invalid address '{}'; expected host:port, such as 127.0.0.1:7420", address));
   }
   std::string host = address.substr(0, colon);
   if (host.size() >= 2 && host.front() == '[' && host.back() == ']') host = host.substr(1, host.size() - 2);
@@ -118,8 +119,9 @@ absl::Status Listener::Bind(const std::string& host, const std::string& port) {
     port_ = Peer::From(bound).port;
   }
   if (failure == 0 && !listening_.empty()) return absl::OkStatus();
-  return absl::UnavailableError(fmt::format(
-      "cannot listen on {}:{}: {}. Stop what listens there, or choose another address", host, port, Reason(failure)));
+  return absl::UnavailableError(
+      fmt::format("cannot listen on {}:{}: {}. Stop the process that uses this port, or choose another address", host,
+                  port, Reason(failure)));
 }
 
 Listener::~Listener() {
@@ -144,7 +146,7 @@ void Listener::Stop() {
   }
   const uint64_t one = 1;
   // Cannot fail: the counter is far from full.
-  if (write(wake_, &one, sizeof(one)) != sizeof(one)) LogFor("rpc").error("the listener cannot be woken");
+  if (write(wake_, &one, sizeof(one)) != sizeof(one)) LogFor("rpc").error("cannot wake the listener");
   thread_.join();
   {
     MutexLock lock(mu_);
@@ -250,7 +252,7 @@ void Listener::Refuse(int fd, const Peer& peer, std::string_view reached) {
   const absl::Duration now = ElapsedNow();
   if (now - complained_ < kComplainAgain) return;
   complained_ = now;
-  LogFor("rpc").warn("connections refused count={} reason={} last_from={}", std::exchange(refused_since_, 0), reached,
+  LogFor("rpc").warn("connections rejected count={} reason={} last_from={}", std::exchange(refused_since_, 0), reached,
                      peer.HostText());
 }
 
@@ -282,7 +284,7 @@ std::optional<ConnectionGuard::Closed> Listener::ShutWhoKeepsIt(absl::Duration n
     }
   }
   if (!ConnectionGuard::Shut(found)) return std::nullopt;
-  return ConnectionGuard::Closed{found.peer, {}, "sent without a pause and kept others from connecting"};
+  return ConnectionGuard::Closed{found.peer, {}, "flooded the port and blocked other connections"};
 }
 
 void Listener::Guard() {
@@ -309,7 +311,7 @@ void Listener::Guard() {
   if (now - told_of_shut_ < kComplainAgain) return;
   told_of_shut_ = now;
   const ConnectionGuard::Closed& last = shut.back();
-  LogFor("rpc").warn("connections shut count={} reason=\"{}\" last_from={} held={} empty={}",
+  LogFor("rpc").warn("connections closed count={} reason=\"{}\" last_from={} held={} empty={}",
                      std::exchange(shut_since_, 0), last.reason, last.peer.HostText(), last.calls.held,
                      last.calls.empty);
 }

@@ -88,7 +88,7 @@ class Answer {
     bytes_ += bytes;
     while (bytes_.size() >= kFrameHeader) {
       const size_t length = ReadBigEndian(std::string_view(bytes_).substr(0, 3));
-      if (length > kFrameMax) return absl::InternalError("what answers there does not speak HTTP/2");
+      if (length > kFrameMax) return absl::InternalError("the server at that address does not speak HTTP/2");
       if (bytes_.size() < kFrameHeader + length) return false;
       const auto type = static_cast<uint8_t>(bytes_[3]);
       const auto flags = static_cast<uint8_t>(bytes_[4]);
@@ -96,13 +96,13 @@ class Answer {
       const std::string payload = bytes_.substr(kFrameHeader, length);
       bytes_.erase(0, kFrameHeader + length);
       if (type == kGoAway || (type == kReset && stream == kStream)) {
-        return absl::InternalError("the call was broken off");
+        return absl::InternalError("the call was aborted");
       }
       if (stream != kStream) continue;
       if (type == kData) message_ += payload;
       if (IsHealth()) return true;
       if ((flags & kEndStream) != 0 && (type == kData || type == kHeaders)) {
-        return absl::InternalError("the call was refused");
+        return absl::InternalError("the call was rejected");
       }
     }
     return false;

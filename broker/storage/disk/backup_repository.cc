@@ -70,11 +70,12 @@ uint32_t UnverifiedId(const std::string& path) {
 
 absl::Status CheckBackupFormat(const std::string& path, const Fields& fields) {
   const uint64_t min_reader = NumberOf(fields, "min_reader");
-  if (min_reader == 0) return absl::DataLossError(fmt::format("{}/BACKUPS is damaged", path));
+  if (min_reader == 0) return absl::DataLossError(fmt::format("{}/BACKUPS is corrupt", path));
   if (min_reader <= kDataFormat) return absl::OkStatus();
-  return absl::FailedPreconditionError(fmt::format(
-      "a newer Penstock wrote the backups in {}: it takes one that reads backup format {}, this one reads format {}",
-      path, min_reader, kDataFormat));
+  return absl::FailedPreconditionError(
+      fmt::format("the backups in {} were written by a newer version of Penstock: they require backup format {}, but "
+                  "this version reads format {}",
+                  path, min_reader, kDataFormat));
 }
 
 // Everything below `path`, and the folder itself.
@@ -94,12 +95,12 @@ absl::Status BackupFolderError(const std::string& what, int error) {
   switch (error) {
     case EROFS:
       return absl::PermissionDeniedError(
-          fmt::format("{}. If its disk can be written to, the broker's systemd unit keeps the folder from it: "
-                      "systemctl edit penstock-broker, and name the folder in ReadWritePaths= below [Service]",
+          fmt::format("{}. If the disk is writable, the broker's systemd unit is blocking access: run systemctl edit "
+                      "penstock-broker, and add the directory to ReadWritePaths= under [Service]",
                       text));
     case EACCES:
     case EPERM:
-      return absl::PermissionDeniedError(text + ". Let the folder belong to the user that the broker runs as");
+      return absl::PermissionDeniedError(text + ". Make the broker's user the owner of the directory");
     case ENOENT:
     case ENOTDIR:
     case ELOOP:
@@ -120,10 +121,10 @@ absl::StatusOr<std::unique_ptr<BackupRepository>> BackupRepository::Open(const s
                                                                          uint64_t bytes_per_second) {
   const std::string lock = path + "/LOCK.penstock";
   const int fd = open(lock.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-  if (fd < 0) return Errno(fmt::format("cannot write to backup folder {}", path));
+  if (fd < 0) return Errno(fmt::format("cannot write to backup directory {}", path));
   if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
     close(fd);
-    return absl::UnavailableError(fmt::format("somebody else works with backup folder {} just now: try later", path));
+    return absl::UnavailableError(fmt::format("backup directory {} is in use by another process; retry later", path));
   }
   return std::unique_ptr<BackupRepository>(new BackupRepository(path, fd, bytes_per_second));
 }
@@ -135,16 +136,18 @@ absl::StatusOr<std::unique_ptr<BackupRepository>> BackupRepository::OpenFor(cons
   struct stat found {};
   if (lstat(path.c_str(), &found) == 0) {
     if (!S_ISDIR(found.st_mode)) {
-      return absl::FailedPreconditionError(fmt::format("{} is not a folder (a link is not followed)", path));
+      return absl::FailedPreconditionError(
+          fmt::format("{} is not a directory (symbolic links are not followed)", path));
     }
   } else if (mkdir(path.c_str(), 0700) != 0) {
-    return Errno(fmt::format("cannot make backup folder {}", path));
+    return Errno(fmt::format("cannot create backup directory {}", path));
   } else {
     // Its name, too, outlives a power failure.
     RETURN_IF_ERROR(SyncFolder(std::filesystem::absolute(path).parent_path().string()));
   }
   // Tasks' payloads are nobody else's business.
-  if (chmod(path.c_str(), 0700) != 0) return Errno(fmt::format("cannot close backup folder {} to others", path));
+  if (chmod(path.c_str(), 0700) != 0)
+    return Errno(fmt::format("cannot restrict the permissions of backup directory {}", path));
   ASSIGN_OR_RETURN(std::unique_ptr<BackupRepository> repository, Open(path, bytes_per_second));
   ASSIGN_OR_RETURN(const std::optional<BackupOwner> noted, ReadOwner(path));
   const BackupOwner self = {instance, lineage};
@@ -164,7 +167,7 @@ absl::StatusOr<std::unique_ptr<BackupRepository>> BackupRepository::OpenFor(cons
 absl::StatusOr<std::optional<BackupOwner>> BackupRepository::ReadOwner(const std::string& path) {
   std::error_code error;
   if (std::filesystem::is_symlink(path, error)) {
-    return absl::FailedPreconditionError(fmt::format("{} is not a folder (a link is not followed)", path));
+    return absl::FailedPreconditionError(fmt::format("{} is not a directory (symbolic links are not followed)", path));
   }
   std::string content;
   for (std::filesystem::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
@@ -175,9 +178,9 @@ absl::StatusOr<std::optional<BackupOwner>> BackupRepository::ReadOwner(const std
   if (content.empty()) return std::nullopt;
   ASSIGN_OR_RETURN(const bool is_repository, FileExists(path + "/BACKUPS"));
   if (!is_repository) {
-    return absl::FailedPreconditionError(
-        fmt::format("{} is no folder of backups: it contains {} and has no file BACKUPS; name an empty or new folder",
-                    path, content));
+    return absl::FailedPreconditionError(fmt::format(
+        "{} is not a backup directory: it contains {} and has no BACKUPS file; use an empty or new directory", path,
+        content));
   }
   ASSIGN_OR_RETURN(const std::string text, ReadWholeFile(path + "/BACKUPS"));
   const Fields fields = ParseFields(text);
@@ -188,8 +191,8 @@ absl::StatusOr<std::optional<BackupOwner>> BackupRepository::ReadOwner(const std
 absl::Status BackupRepository::CheckOwner(const std::string& path, const BackupOwner& found, const BackupOwner& self) {
   if (found.Matches(self)) return absl::OkStatus();
   return absl::FailedPreconditionError(fmt::format(
-      "{} has the backups of another broker's data (instance {}, this is {}): use another backup.dir or --folder", path,
-      found.instance, self.instance));
+      "{} contains the backups of another broker's data (instance {}, this is {}); use another backup.dir or --folder",
+      path, found.instance, self.instance));
 }
 
 absl::StatusOr<BackupCatalog> BackupRepository::ReadCatalog(const std::string& path) {
@@ -229,7 +232,7 @@ std::string BackupRepository::CatalogVersion(const std::string& path) {
 absl::StatusOr<std::unique_ptr<BackupRepository>> BackupRepository::OpenExisting(const std::string& path) {
   std::error_code error;
   if (!std::filesystem::exists(path + "/BACKUPS", error)) {
-    return absl::FailedPreconditionError(fmt::format("{} is no folder of backups: it has no file BACKUPS", path));
+    return absl::FailedPreconditionError(fmt::format("{} is not a backup directory: it has no BACKUPS file", path));
   }
   ASSIGN_OR_RETURN(std::unique_ptr<BackupRepository> repository, Open(path, 0));
   RETURN_IF_ERROR(repository->OpenEngine());
@@ -283,11 +286,11 @@ absl::StatusOr<BackupSummary> BackupRepository::Get(uint32_t id) const {
   const std::vector<uint32_t> unreadable = Damaged();
   if (std::find(unreadable.begin(), unreadable.end(), id) != unreadable.end()) {
     return absl::DataLossError(
-        fmt::format("backup {} in {} is damaged: its list of files, rocksdb/meta/{}, cannot be read", id, path_, id));
+        fmt::format("backup {} in {} is corrupt: its list of files, rocksdb/meta/{}, cannot be read", id, path_, id));
   }
   rocksdb::BackupInfo info;
   if (!engine_->GetBackupInfo(id, &info).ok()) {
-    return absl::NotFoundError(fmt::format("there is no backup {} in {}", id, path_));
+    return absl::NotFoundError(fmt::format("backup {} not found in {}", id, path_));
   }
   return ToSummary(info);
 }
@@ -305,12 +308,12 @@ absl::StatusOr<BackupSummary> BackupRepository::Create(
   };
   options.decrease_background_thread_cpu_priority = true;
   options.background_thread_cpu_priority = rocksdb::CpuPriority::kLow;
-  if (stopped_) return absl::CancelledError("the backup was given up");
+  if (stopped_) return absl::CancelledError("the backup was aborted");
   RETURN_IF_ERROR(SettleUnverified());
   rocksdb::BackupID id = highest_id_ + 1;
   RETURN_IF_ERROR(ReplaceFile(rocksdb::Env::Default(), path_, "UNVERIFIED", fmt::format("id={}\n", id)));
   const rocksdb::IOStatus made = engine_->CreateNewBackupWithMetadata(options, &db, EncodeNote(note), &id);
-  if (!made.ok() && stopped_) return absl::CancelledError("the backup was given up");
+  if (!made.ok() && stopped_) return absl::CancelledError("the backup was aborted");
   if (!made.ok()) return Annotate(ToStatus(made), fmt::format("cannot write a backup to {}", path_));
   highest_id_ = id;
   progress(bytes, true);
@@ -345,7 +348,7 @@ absl::Status BackupRepository::Verify(uint32_t id) { return VerifyFiles(id, /*wi
 absl::Status BackupRepository::VerifyFiles(uint32_t id, bool with_content) {
   ASSIGN_OR_RETURN(const BackupSummary backup, Get(id));
   const auto damaged = [&](std::string_view what) {
-    return absl::DataLossError(fmt::format("backup {} in {} is damaged: {}", id, path_, what));
+    return absl::DataLossError(fmt::format("backup {} in {} is corrupt: {}", id, path_, what));
   };
   const std::string list = ReadText(fmt::format("{}/rocksdb/meta/{}", path_, id));
   BackupContentCheck content(path_ + "/rocksdb", backup.note.applied.sequence);
@@ -361,7 +364,7 @@ absl::Status BackupRepository::VerifyFiles(uint32_t id, bool with_content) {
     if (absl::IsDataLoss(whole)) return damaged(ToStd(whole.message()));
     RETURN_IF_ERROR(whole);
   }
-  if (files == 0 || files != backup.files) return damaged("its list of files is cut short");
+  if (files == 0 || files != backup.files) return damaged("its list of files is truncated");
   return absl::OkStatus();
 }
 
@@ -371,7 +374,7 @@ absl::Status BackupRepository::VerifyFile(const std::string& name, uint32_t crc)
   std::string chunk(kProgressBytes, '\0');
   uint32_t computed = 0;
   while (in) {
-    if (stopped_) return absl::CancelledError("the backup was given up");
+    if (stopped_) return absl::CancelledError("the backup was aborted");
     in.read(chunk.data(), static_cast<std::streamsize>(chunk.size()));
     const auto count = static_cast<size_t>(in.gcount());
     computed = Crc32c(std::string_view(chunk).substr(0, count), computed);
@@ -381,7 +384,7 @@ absl::Status BackupRepository::VerifyFile(const std::string& name, uint32_t crc)
   }
   if (in.bad()) return absl::DataLossError(fmt::format("file {} cannot be read", name));
   if (computed == crc) return absl::OkStatus();
-  return absl::DataLossError(fmt::format("file {} has the checksum {}, not {}", name, computed, crc));
+  return absl::DataLossError(fmt::format("file {} has checksum {}, expected {}", name, computed, crc));
 }
 
 absl::Status BackupRepository::Delete(uint32_t id) {
@@ -421,8 +424,8 @@ absl::Status BackupRepository::NoteRestore(uint32_t id, uint64_t epoch, const st
       fmt::format("epoch={} backup={} time={} data_dir={}\n", epoch, id,
                   absl::FormatTime(absl::RFC3339_sec, WallNow(), absl::UTCTimeZone()), absl::CEscape(data_dir));
   return Annotate(ReplaceFile(rocksdb::Env::Default(), path_, "RESTORES", ReadText(file) + line),
-                  "a restore is noted with the backups, so that a later one does not give out the same ids and tokens; "
-                  "copy them to where they can be written");
+                  "each restore is recorded in the backup directory so that later restores do not reuse ids and "
+                  "tokens; copy the backups to a writable location");
 }
 
 void BackupRepository::Stop() {

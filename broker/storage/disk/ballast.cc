@@ -30,7 +30,7 @@ uint64_t Ballast::NeededFree(uint64_t free_min) const { return std::max(free_min
 bool Ballast::Keep(const DiskSpace& space, uint64_t free_min) {
   if (bytes_ == 0 || kept_ || in_vain_ || space.free < NeededFree(free_min) || !Make()) return false;
   kept_ = true;
-  if (spent_) LogFor("storage").info("the reserve for a full disk is kept again bytes={}", bytes_);
+  if (spent_) LogFor("storage").info("disk space reserve restored bytes={}", bytes_);
   spent_ = false;
   return true;
 }
@@ -39,9 +39,8 @@ bool Ballast::Release() {
   if (!kept_ || !Delete()) return false;
   kept_ = false;
   spent_ = true;
-  LogFor("storage").error(
-      "the disk is full: the reserve is given up so that tasks can be finished; free some space reserve={}",
-      FormatSize(bytes_));
+  LogFor("storage").error("the disk is full: released the reserve so that tasks can finish; free some space reserve={}",
+                          FormatSize(bytes_));
   return true;
 }
 
@@ -59,8 +58,7 @@ bool Ballast::Make() {
   // Somebody else was faster: later. Anything else will not change.
   if (error != ENOSPC && error != EDQUOT) {
     in_vain_ = true;
-    LogFor("storage").warn("no reserve for a full disk: {} cannot be given its size error=\"{}\"", path_,
-                           std::strerror(error));
+    LogFor("storage").warn("no disk space reserve: cannot allocate {} error=\"{}\"", path_, std::strerror(error));
   }
   return false;
 }

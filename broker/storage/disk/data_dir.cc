@@ -32,7 +32,7 @@ absl::Status ErrnoError(int error, std::string_view what) {
     case EACCES:
     case EPERM:
     case EROFS:
-      return absl::PermissionDeniedError(fmt::format("{}; give the broker's user a folder that it may write to", text));
+      return absl::PermissionDeniedError(fmt::format("{}; use a directory that the broker's user can write to", text));
     case ENOTDIR:
     case ENAMETOOLONG:
     case ELOOP:
@@ -62,16 +62,16 @@ absl::Status WriteSynced(int fd, std::string_view text, const std::string& path)
 absl::Status MakeFolder(const std::string& path) {
   struct stat found;
   if (stat(path.c_str(), &found) == 0) {
-    if (!S_ISDIR(found.st_mode)) return absl::InvalidArgumentError(fmt::format("{} is a file, not a folder", path));
+    if (!S_ISDIR(found.st_mode)) return absl::InvalidArgumentError(fmt::format("{} is a file, not a directory", path));
     return absl::OkStatus();
   }
-  if (errno != ENOENT) return ErrnoError(errno, fmt::format("cannot use {} as data folder", path));
+  if (errno != ENOENT) return ErrnoError(errno, fmt::format("cannot use {} as the data directory", path));
   std::error_code error;
   const std::filesystem::path parent = std::filesystem::absolute(path, error).parent_path();
   if (!error) std::filesystem::create_directories(parent, error);
-  if (error) return ErrnoError(error.value(), fmt::format("cannot create folder {}", parent.string()));
+  if (error) return ErrnoError(error.value(), fmt::format("cannot create directory {}", parent.string()));
   if (mkdir(path.c_str(), 0700) != 0 && errno != EEXIST) {
-    return ErrnoError(errno, fmt::format("cannot create folder {}", path));
+    return ErrnoError(errno, fmt::format("cannot create directory {}", path));
   }
   return SyncFolder(parent.string());
 }
@@ -87,20 +87,19 @@ absl::Status CheckOurs(const std::string& path) {
     if (name == kLockFile || name == kNewFormatFile || name == "lost+found") continue;
     foreign = name;
   }
-  if (error) return ErrnoError(error.value(), fmt::format("cannot list folder {}", path));
+  if (error) return ErrnoError(error.value(), fmt::format("cannot list directory {}", path));
   if (!foreign) return absl::OkStatus();
   return absl::FailedPreconditionError(fmt::format(
-      "{} is not a Penstock data folder: it contains {} and has no file FORMAT; name an empty or new folder", path,
+      "{} is not a Penstock data directory: it contains {} and has no FORMAT file; use an empty or new directory", path,
       *foreign));
 }
 
 absl::Status InUse(const std::string& path, int lock_fd) {
   char pid[16] = {};
   const bool known = pread(lock_fd, pid, sizeof(pid) - 1, 0) > 0;
-  return absl::AlreadyExistsError(
-      fmt::format("another broker (pid {}), or somebody who looks at it, uses data folder {}: stop it, or name another "
-                  "folder",
-                  known ? pid : "unknown", path));
+  return absl::AlreadyExistsError(fmt::format(
+      "another broker or inspection tool (pid {}) is using data directory {}; stop it, or use another directory",
+      known ? pid : "unknown", path));
 }
 
 // The lock's file descriptor. `shared`: of somebody who only looks, beside others who do; -1 if no broker has ever
@@ -111,7 +110,7 @@ absl::StatusOr<int> Lock(const std::string& path, bool shared) {
   if (fd < 0 && shared && errno == ENOENT) return -1;
   if (fd < 0) {
     return ErrnoError(
-        errno, shared ? fmt::format("cannot read {}", file) : fmt::format("cannot write to data folder {}", path));
+        errno, shared ? fmt::format("cannot read {}", file) : fmt::format("cannot write to data directory {}", path));
   }
   absl::Status status;
   if (flock(fd, (shared ? LOCK_SH : LOCK_EX) | LOCK_NB) != 0) {
@@ -132,7 +131,7 @@ std::string WithoutSlash(std::string path) {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<DataDir>> DataDir::Open(const std::string& given_path) {
-  if (given_path.empty()) return absl::InvalidArgumentError("the data folder's path is empty");
+  if (given_path.empty()) return absl::InvalidArgumentError("the data directory's path is empty");
   const std::string path = WithoutSlash(given_path);
   RETURN_IF_ERROR(MakeFolder(path));
   RETURN_IF_ERROR(CheckOurs(path));
@@ -152,9 +151,10 @@ absl::StatusOr<std::unique_ptr<DataDir>> DataDir::Open(const std::string& given_
 absl::StatusOr<std::unique_ptr<DataDir>> DataDir::OpenReadOnly(const std::string& given_path, bool damaged_too) {
   const std::string path = WithoutSlash(given_path);
   if (access(Join(path, kFormatFile).c_str(), F_OK) != 0) {
-    if (errno != ENOENT && errno != ENOTDIR) return ErrnoError(errno, fmt::format("cannot read data folder {}", path));
+    if (errno != ENOENT && errno != ENOTDIR)
+      return ErrnoError(errno, fmt::format("cannot read data directory {}", path));
     return absl::FailedPreconditionError(
-        fmt::format("{} is not a Penstock data folder: it has no file FORMAT", given_path));
+        fmt::format("{} is not a Penstock data directory: it has no FORMAT file", given_path));
   }
   ASSIGN_OR_RETURN(const int lock_fd, Lock(path, /*shared=*/true));
   std::unique_ptr<DataDir> dir(new DataDir(path, lock_fd));
@@ -165,15 +165,16 @@ absl::StatusOr<std::unique_ptr<DataDir>> DataDir::OpenReadOnly(const std::string
 
 absl::Status DataDir::FillNew(const std::string& given_path, const std::string& instance,
                               absl::FunctionRef<absl::Status(DataDir&)> fill) {
-  if (given_path.empty()) return absl::InvalidArgumentError("the new data folder's path is empty");
+  if (given_path.empty()) return absl::InvalidArgumentError("the new data directory's path is empty");
   const std::string path = WithoutSlash(given_path);
   std::error_code error;
   const bool existed = std::filesystem::exists(path, error);
   if (existed && !std::filesystem::is_empty(path, error)) {
-    return absl::FailedPreconditionError(fmt::format("{} exists already and is not empty: name a new folder", path));
+    return absl::FailedPreconditionError(fmt::format("{} already exists and is not empty; use a new directory", path));
   }
   RETURN_IF_ERROR(MakeFolder(path));
-  if (chmod(path.c_str(), 0700) != 0) return ErrnoError(errno, fmt::format("cannot close folder {} to others", path));
+  if (chmod(path.c_str(), 0700) != 0)
+    return ErrnoError(errno, fmt::format("cannot restrict the permissions of directory {}", path));
   ASSIGN_OR_RETURN(const int lock_fd, Lock(path, /*shared=*/false));
   DataDir dir(path, lock_fd);
   dir.instance_ = instance.empty() ? RandomHexId() : instance;
@@ -200,11 +201,12 @@ absl::Status DataDir::ReadFormat() {
   const uint64_t min_reader = NumberOf(fields, "min_reader");
   const std::string instance = TextOf(fields, "instance");
   if (format == 0 || min_reader == 0 || instance.empty()) {
-    return absl::DataLossError(fmt::format("{} is damaged. {}", file, kDamageAdvice));
+    return absl::DataLossError(fmt::format("{} is corrupt. {}", file, kDamageAdvice));
   }
   if (min_reader > kDataFormat) {
     return absl::FailedPreconditionError(
-        fmt::format("a newer Penstock wrote {}: it takes one that reads storage format {}, this one reads format {}",
+        fmt::format("{} was written by a newer version of Penstock: it requires storage format {}, but this version "
+                    "reads format {}",
                     path_, min_reader, kDataFormat));
   }
   format_ = format;
@@ -236,7 +238,7 @@ absl::Status DataDir::WriteFormat() {
 absl::StatusOr<DiskSpace> GetDiskSpace(const std::string& path) {
   struct statvfs info;
   if (statvfs(path.c_str(), &info) != 0) {
-    return ErrnoError(errno, fmt::format("cannot ask for the free space of {}", path));
+    return ErrnoError(errno, fmt::format("cannot determine the free space of {}", path));
   }
   return DiskSpace{.free = uint64_t{info.f_bavail} * info.f_frsize, .total = uint64_t{info.f_blocks} * info.f_frsize};
 }

@@ -145,7 +145,7 @@ void NoteLoggedCommit(const Applied& commit, uint64_t epoch_end, Applied* last, 
 
 absl::StatusOr<uint64_t> CopyLogs(const std::string& db_path, const std::string& log_path) {
   if (mkdir(log_path.c_str(), 0700) != 0 && errno != EEXIST) {
-    return absl::UnavailableError(fmt::format("cannot make folder {}: {}", log_path, std::strerror(errno)));
+    return absl::UnavailableError(fmt::format("cannot create directory {}: {}", log_path, std::strerror(errno)));
   }
   uint64_t copied = 0;
   // The logs in use first: one that is moved meanwhile is then found in the archive.

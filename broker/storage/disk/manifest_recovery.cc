@@ -52,11 +52,11 @@ absl::StatusOr<std::string> CurrentManifest(const std::string& db_path) {
   const bool sound =
       !name.empty() && name.back() == '\n' && name.rfind(kManifestHead, 0) == 0 &&
       absl::SimpleAtoi(name.substr(kManifestHead.size(), name.size() - kManifestHead.size() - 1), &number);
-  if (!sound) return absl::DataLossError(fmt::format("{} is damaged. {}", file, kDamageAdvice));
+  if (!sound) return absl::DataLossError(fmt::format("{} is corrupt. {}", file, kDamageAdvice));
   name.pop_back();
   ASSIGN_OR_RETURN(const bool named_exists, FileExists(db_path + "/" + name));
   if (!named_exists) {
-    return absl::DataLossError(fmt::format("{} names the file {}, which is not there. {}", file, name, kDamageAdvice));
+    return absl::DataLossError(fmt::format("{} refers to the missing file {}. {}", file, name, kDamageAdvice));
   }
   return name;
 }
@@ -98,7 +98,7 @@ absl::StatusOr<ManifestVerdict> JudgeManifest(const std::string& db_path, rocksd
   if (!verdict.torn()) return verdict;
   ASSIGN_OR_RETURN(const bool may_be_cut, MayBeCut(db_path, env, verdict, logs));
   if (may_be_cut) return verdict;
-  return absl::DataLossError(fmt::format("{} is damaged at byte {}, where it had been on disk. {}", path,
+  return absl::DataLossError(fmt::format("{} is corrupt at byte {}, in data that had been synced. {}", path,
                                          verdict.intact_bytes, kDamageAdvice));
 }
 
@@ -123,7 +123,7 @@ absl::Status NoteSyncedManifest(const std::string& db_path, rocksdb::Env* env, r
   std::unique_ptr<rocksdb::LogFile> log;
   if (status.ok()) status = db->GetCurrentWalFile(&log);
   if (!status.ok() || synced.manifest.empty()) {
-    return absl::UnavailableError(fmt::format("cannot tell what is synced in {}: {}", db_path, status.ToString()));
+    return absl::UnavailableError(fmt::format("cannot determine what is synced in {}: {}", db_path, status.ToString()));
   }
   synced.first_log = log->LogNumber();
   return ReplaceFile(env, db_path, std::string(kSyncedFile), synced.Encode());

@@ -144,7 +144,7 @@ bool Reclaimer::RewriteIfWorthIt(size_t family, const FamilyFiles& files, absl::
   const rocksdb::Status status = store_.db->CompactRange(options, store_.families[family], &begin, &end);
   if (!status.ok()) return false;
   state.waits_since = std::min(now, waited_since + WaitUsedBy(*rewrite));
-  LogFor("store").debug("files written anew family={} read={} dead={} merged={}", kFamilyNames[family],
+  LogFor("store").debug("files rewritten family={} read={} dead={} merged={}", kFamilyNames[family],
                         rewrite->reads_bytes, rewrite->frees_bytes, rewrite->merges);
   return true;
 }

@@ -270,7 +270,7 @@ absl::Status ToStatus(const rocksdb::Status& status) {
                        (status.IsIOError() && says(EDQUOT));
   if (is_full) return absl::ResourceExhaustedError(fmt::format("the disk is full: {}", text));
   if (status.IsCorruption() && says(EIO)) return absl::UnavailableError(text);
-  if (status.IsCorruption()) return absl::DataLossError(fmt::format("stored data is damaged: {}", text));
+  if (status.IsCorruption()) return absl::DataLossError(fmt::format("stored data is corrupt: {}", text));
   if (status.IsInvalidArgument()) return absl::InvalidArgumentError(text);
   return absl::UnavailableError(text);
 }

@@ -193,7 +193,7 @@ class ReadOnlyStore final : public DbReader<Store> {
       : DbReader(&opened->db(), opened->families(), nullptr), opened_(std::move(opened)) {}
 
   absl::Status Commit(const CommitBatch&, bool) override {
-    return absl::FailedPreconditionError("the store was opened for reading");
+    return absl::FailedPreconditionError("the store is open read-only");
   }
   // Nothing changes: the data are their own snapshot.
   std::unique_ptr<StoreReader> Snapshot() const override { return std::make_unique<ReadOnlyStore>(opened_); }
@@ -303,9 +303,11 @@ absl::Status OpenError(const rocksdb::Status& status, const std::string& path) {
   switch (error.code()) {
     case absl::StatusCode::kDataLoss:
       return absl::DataLossError(
-          fmt::format("the database in {} is damaged ({}). {}", path, status.ToString(), kDamageAdvice));
+          fmt::format("the database in {} is corrupt ({}). {}", path, status.ToString(), kDamageAdvice));
     case absl::StatusCode::kResourceExhausted:
-      return Annotate(error, fmt::format("no space to open the database in {}: free some and start again", path));
+      return Annotate(
+          error,
+          fmt::format("not enough disk space to open the database in {}; free some space and start again", path));
     case absl::StatusCode::kInvalidArgument:
       // RocksDB's guesses when CURRENT cannot be opened: the options are to blame, direct I/O if a second try works
       // (DBImpl::Recover). Nobody asks for direct I/O, and no option of ours depends on the file system.
@@ -326,12 +328,11 @@ absl::StatusOr<std::unique_ptr<Store>> OpenRocksDbStore(const RocksDbStoreOption
   ASSIGN_OR_RETURN(const OpenReport found, RecoverWal(options.path, options.env));
   if (report != nullptr) *report = found;
   if (found.step == 3) {
-    LogFor("store").warn("cut an unsynced tail off the write-ahead log, which nobody was promised bytes={} from=\"{}\"",
+    LogFor("store").warn("truncated an unsynced, unacknowledged tail of the write-ahead log bytes={} from=\"{}\"",
                          found.dropped_bytes, found.dropped_from);
   }
   if (found.manifest_dropped_bytes > 0) {
-    LogFor("store").warn("cut an unsynced tail off the MANIFEST, which nothing depends on bytes={}",
-                         found.manifest_dropped_bytes);
+    LogFor("store").warn("truncated an unsynced, unused tail of the MANIFEST bytes={}", found.manifest_dropped_bytes);
   }
 
   const std::shared_ptr<rocksdb::Cache> cache =
@@ -366,7 +367,7 @@ absl::StatusOr<std::unique_ptr<Store>> OpenRocksDbStore(const RocksDbStoreOption
   const uint64_t recovered = db->GetLatestSequenceNumber();
   if (recovered < found.last_sequence) {
     store.reset();
-    return absl::DataLossError(fmt::format("the database in {} has recovered up to {} only, its log reaches {}. {}",
+    return absl::DataLossError(fmt::format("the database in {} recovered only up to {}, but its log reaches {}. {}",
                                            options.path, recovered, found.last_sequence, kDamageAdvice));
   }
   LogFor("store").info("opened path={} wal_files={} wal_bytes={} step={}", options.path, found.wal_files,
@@ -378,12 +379,12 @@ absl::StatusOr<std::unique_ptr<Store>> OpenReadOnlyStore(const std::string& db_p
   std::error_code error;
   if (!std::filesystem::exists(db_path, error) || std::filesystem::is_empty(db_path, error)) {
     return absl::FailedPreconditionError(
-        fmt::format("{} holds no database: no broker has finished its first start there", db_path));
+        fmt::format("{} contains no database: no broker has completed its first startup there", db_path));
   }
   ASSIGN_OR_RETURN(const WalVerdict verdict, JudgeWal(db_path, rocksdb::Env::Default()));
   if (verdict.state == WalVerdict::State::kRotten && !damaged_too) {
     return absl::DataLossError(
-        fmt::format("the write-ahead log is damaged: {}. Commits that were on disk and confirmed cannot be read",
+        fmt::format("the write-ahead log is corrupt: {}. Commits that were synced and acknowledged cannot be read",
                     verdict.report.dropped_from));
   }
   absl::StatusOr<std::unique_ptr<ReadOnlyDb>> db = OpenJudged(db_path, verdict);

@@ -36,7 +36,7 @@ absl::Status RocksDbWatch::Condemn(const absl::Status& status) {
     // Damage that a compaction meets is there after a restart, too.
     const bool damaged = absl::IsDataLoss(status);
     const std::string text =
-        fmt::format("the store {}: {}", damaged ? "is damaged and cannot go on" : "failed and must be opened anew",
+        fmt::format("the store {}: {}", damaged ? "is corrupt and cannot continue" : "failed and must be reopened",
                     ToStd(status.message()));
     fatal_ = damaged ? WithDamageAdvice(absl::DataLossError(text)) : absl::UnavailableError(text);
     LogFor("store").error("{}", text);
@@ -125,7 +125,7 @@ void RocksDbWatch::OnStallConditionsChanged(const rocksdb::WriteStallInfo& info)
   }
   // RocksDB tells of a stop when the write that it held up is done, which is mostly after it has told of the end.
   if (begins && stalls <= 0) {
-    LogFor("store").warn("write stall came and went family={} was={}", info.cf_name, name(to));
+    LogFor("store").warn("transient write stall family={} was={}", info.cf_name, name(to));
   } else if (stalls >= 0) {
     LogFor("store").warn("write stall changed family={} from={} to={}", info.cf_name, name(from), name(to));
   }

@@ -53,9 +53,8 @@ absl::Status ReadTables(const ReadOnlyDb& db, Family family, Store* to, SalvageR
       [&](std::string_view after, std::string_view next, bool readable, const absl::Status& error) {
         if (readable) return;  // entry by entry
         const std::string end = next.empty() ? "" : fmt::format(" and before {}", Hex(next));
-        report->damage.push_back(
-            {"", name, Hex(after), TaskId(),
-             fmt::format("nothing can be read behind this key{}: {}", end, ToStd(error.message()))});
+        report->damage.push_back({"", name, Hex(after), TaskId(),
+                                  fmt::format("data is unreadable after this key{}: {}", end, ToStd(error.message()))});
       });
   flush();
   return status;
@@ -113,7 +112,7 @@ absl::StatusOr<std::unique_ptr<ReadOnlyDb>> OpenTables(const std::string& db_pat
   }
   report->manifest_rebuilt = true;
   const std::string copy = scratch + "/tables";
-  RETURN_IF_ERROR(Annotate(RebuildManifest(db_path, copy, wanted), "the table files cannot be listed anew"));
+  RETURN_IF_ERROR(Annotate(RebuildManifest(db_path, copy, wanted), "cannot rebuild the list of table files"));
   return ReadOnlyDb::Open(copy, env, {});
 }
 
@@ -130,7 +129,7 @@ absl::Status ReadLogs(const std::string& db_path, const std::map<uint32_t, uint6
       LoggedCommit commit;
       if (record.damaged) {
         commit = ParseDamagedCommit(payload, [&](Family family, std::string_view key) {
-          report->damage.push_back(DamageOf(family, key, "its value in the write-ahead log is damaged", scan.path));
+          report->damage.push_back(DamageOf(family, key, "its value in the write-ahead log is corrupt", scan.path));
         });
       } else {
         absl::StatusOr<LoggedCommit> parsed = ParseLoggedCommit(payload);
@@ -183,7 +182,7 @@ absl::StatusOr<SalvageReport> SalvageDb(const std::string& db_path, const std::s
   }
   RETURN_IF_ERROR(ReadLogs(db_path, needed, to, &report));
   if (report.values + report.log_commits == 0) {
-    return absl::DataLossError(fmt::format("nothing can be read in {}: restore a backup", db_path));
+    return absl::DataLossError(fmt::format("no readable data in {}; restore a backup", db_path));
   }
   return report;
 }

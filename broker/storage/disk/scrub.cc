@@ -168,7 +168,7 @@ class Scrub {
       if (!status.ok()) {
         Damaged(name, status.ToString());
       } else if (const WalScan scan = ScanWal(content); scan.damaged()) {
-        Damaged(name, fmt::format("the write-ahead log is damaged at byte {}", scan.intact_bytes));
+        Damaged(name, fmt::format("the write-ahead log is corrupt at byte {}", scan.intact_bytes));
       }
     }
     return absl::OkStatus();
@@ -195,7 +195,7 @@ class Scrub {
       if (intact == content.size()) break;
       // Twice at the same place: not the end that is being written.
       if (name == damaged_name && intact == damaged_at) {
-        Damaged(name, fmt::format("the list of the database's files is damaged at byte {}", intact));
+        Damaged(name, fmt::format("the database MANIFEST is corrupt at byte {}", intact));
         break;
       }
       damaged_name = name;

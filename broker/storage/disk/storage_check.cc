@@ -55,8 +55,9 @@ absl::Status CheckLog(const WalVerdict& verdict, StorageCheck* check) {
   check->log = verdict.state;
   check->open = verdict.report;
   if (verdict.state == WalVerdict::State::kRotten) {
-    check->damage.push_back({verdict.report.dropped_from, "", "", TaskId(),
-                             "the write-ahead log is damaged: commits that were on disk and confirmed cannot be read"});
+    check->damage.push_back(
+        {verdict.report.dropped_from, "", "", TaskId(),
+         "the write-ahead log is corrupt: commits that were synced and acknowledged cannot be read"});
   }
   std::optional<Applied> previous;
   for (const WalScan& scan : verdict.scans) {
@@ -69,10 +70,10 @@ absl::Status CheckLog(const WalVerdict& verdict, StorageCheck* check) {
       if (!previous || restored || commit.Follows(*previous)) {
         ++check->commits_chained;
       } else if (verdict.state == WalVerdict::State::kWhole) {
-        check->damage.push_back({scan.path, "", "", TaskId(),
-                                 fmt::format("commit {} in the write-ahead log does not follow commit {}: its chain of "
-                                             "hashes is broken",
-                                             commit.applied->sequence, previous->sequence)});
+        check->damage.push_back(
+            {scan.path, "", "", TaskId(),
+             fmt::format("commit {} in the write-ahead log does not follow commit {}: the hash chain is broken",
+                         commit.applied->sequence, previous->sequence)});
       }
       previous = *commit.applied;
       return true;
@@ -113,11 +114,11 @@ absl::StatusOr<StorageCheck> CheckStorage(const std::string& db_path) {
         },
         [&](std::string_view after, std::string_view next, bool readable, const absl::Status& error) {
           const std::string reach = readable       ? ""
-                                    : next.empty() ? ", nothing behind it can be read"
+                                    : next.empty() ? ", and everything after it is unreadable"
                                                    : fmt::format(" and cannot be read up to {}", Hex(next));
           check.damage.push_back(
               {"", kFamilyNames[i], Hex(after), TaskId(),
-               fmt::format("a block behind this key is damaged{}: {}", reach, ToStd(error.message()))});
+               fmt::format("a block after this key is corrupt{}: {}", reach, ToStd(error.message()))});
         });
   }
   return check;

@@ -46,7 +46,7 @@ absl::StatusOr<bool> FileExists(const std::string& path) {
   struct stat info {};
   if (stat(path.c_str(), &info) == 0) return true;
   if (errno == ENOENT || errno == ENOTDIR) return false;
-  return Errno("look at", path);
+  return Errno("stat", path);
 }
 
 absl::StatusOr<std::string> ReadWholeFile(const std::string& path) { return ReadFileStart(path, UINT64_MAX); }

@@ -21,8 +21,8 @@ namespace penstock::broker {
 
 // What whoever meets damage is told to do about it.
 inline constexpr std::string_view kDamageAdvice =
-    "Nothing was changed. Restore a backup, or save what can be read with `penstock-broker --repair --to NEW_FOLDER`; "
-    "see \"A damaged folder\" in docs/operations/broker.md";
+    "Nothing was changed. Restore a backup, or recover the readable data with `penstock-broker --repair --to NEW_DIR`; "
+    "see \"Data corruption\" in docs/operations/broker.md";
 
 // Adds it to a DataLoss that does not have it yet; everything else stays as it is.
 absl::Status WithDamageAdvice(const absl::Status& status);

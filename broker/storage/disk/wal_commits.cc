@@ -48,7 +48,7 @@ absl::Status ForEachOperation(std::string_view batch,
     }
     const auto* const tag =
         std::find_if(std::begin(kTags), std::end(kTags), [&](auto known) { return known.tag == byte; });
-    if (tag == std::end(kTags)) return absl::DataLossError("a write batch with an operation that is none of ours");
+    if (tag == std::end(kTags)) return absl::DataLossError("a write batch has an unknown operation");
     const uint64_t family = tag->has_family ? decoder.Varint() : 0;
     CommitBatch::Operation operation{
         tag->kind, static_cast<Family>(std::min<uint64_t>(family, kFamilyCount)), decoder.Bytes(), {}};
@@ -57,8 +57,8 @@ absl::Status ForEachOperation(std::string_view batch,
     --count;
     RETURN_IF_ERROR(visit(operation));
   }
-  if (!decoder.ok()) return absl::DataLossError("a write batch that is cut short");
-  return count == 0 ? absl::OkStatus() : absl::DataLossError("a write batch with another number of operations");
+  if (!decoder.ok()) return absl::DataLossError("a write batch is truncated");
+  return count == 0 ? absl::OkStatus() : absl::DataLossError("a write batch has the wrong number of operations");
 }
 
 // The partition's byte stands before the name.
@@ -79,7 +79,7 @@ bool LoggedCommit::Follows(const Applied& previous) const {
 absl::StatusOr<LoggedCommit> ParseLoggedCommit(std::string_view payload) {
   LoggedCommit commit;
   RETURN_IF_ERROR(ForEachOperation(payload, [&](const CommitBatch::Operation& operation) {
-    if (operation.family == kUnknownFamily) return absl::DataLossError("a write batch with an unknown family");
+    if (operation.family == kUnknownFamily) return absl::DataLossError("a write batch has an unknown column family");
     if (PutsApplied(operation)) {
       ASSIGN_OR_RETURN(commit.applied, DecodeApplied(operation.key, operation.value));
       commit.hashed_bytes = commit.writes.bytes();

@@ -81,7 +81,7 @@ absl::StatusOr<WalVerdict> JudgeWal(const std::string& db_path, rocksdb::Env* en
     ASSIGN_OR_RETURN(const bool has_tables, HasTables(db_path));
     if (has_tables || !scans.empty()) {
       return absl::DataLossError(
-          fmt::format("{} holds data, but its file CURRENT is missing. {}", db_path, kDamageAdvice));
+          fmt::format("{} contains data, but its CURRENT file is missing. {}", db_path, kDamageAdvice));
     }
   }
   if (verdict.manifest.torn()) report.manifest_dropped_bytes = verdict.manifest.bytes - verdict.manifest.intact_bytes;
@@ -124,9 +124,9 @@ absl::StatusOr<OpenReport> RecoverWal(const std::string& db_path, rocksdb::Env* 
   ASSIGN_OR_RETURN(WalVerdict verdict, JudgeWal(db_path, env));
   const ManifestVerdict& manifest = verdict.manifest;
   if (verdict.state == WalVerdict::State::kRotten) {
-    return absl::DataLossError(
-        fmt::format("the write-ahead log is damaged: {}. Commits that were on disk and confirmed cannot be read{}. {}",
-                    verdict.report.dropped_from, DescribeReadableCommits(db_path, env, manifest), kDamageAdvice));
+    return absl::DataLossError(fmt::format(
+        "the write-ahead log is corrupt: {}. Commits that were synced and acknowledged cannot be read{}. {}",
+        verdict.report.dropped_from, DescribeReadableCommits(db_path, env, manifest), kDamageAdvice));
   }
   if (manifest.torn()) RETURN_IF_ERROR(CutFile(db_path + "/" + manifest.manifest, manifest.intact_bytes));
   if (verdict.state == WalVerdict::State::kTorn) {
