@@ -22,7 +22,7 @@ namespace penstock::broker {
 // What whoever meets damage is told to do about it.
 inline constexpr std::string_view kDamageAdvice =
     "Nothing was changed. Restore a backup, or recover the readable data with `penstock-broker --repair --to NEW_DIR`; "
-    "see \"Data corruption\" in docs/operations/broker.md";
+    "see \"Recover a corrupt data directory\" in docs/operations/backups.md";
 
 // Adds it to a DataLoss that does not have it yet; everything else stays as it is.
 absl::Status WithDamageAdvice(const absl::Status& status);
