@@ -1,11 +1,16 @@
 // The Connect protocol with JSON. Addresses are relative, so the page works behind any path prefix.
 import type { Calls, Streams } from '../gen/api';
 
+/** The reason of an error from an authenticating proxy. The request did not reach the broker. */
+export const proxyRejected = 'PROXY_REJECTED';
+
 export class CallError extends Error {
   constructor(
     /** A status code in small letters, such as "not_found". */
     readonly code: string,
     message: string,
+    /** The reason in the error's ErrorInfo, or `proxyRejected`. */
+    readonly reason = '',
   ) {
     super(message);
   }
@@ -13,6 +18,11 @@ export class CallError extends Error {
   /** Nobody answered, so asking again may help, and a change may or may not have been made. */
   get away(): boolean {
     return this.code === 'unavailable' || this.code === 'deadline_exceeded';
+  }
+
+  /** A host that is not in web.hosts is served only with a token. */
+  get needsSignIn(): boolean {
+    return this.code === 'unauthenticated' || this.reason === 'HOST_NOT_ALLOWED';
   }
 }
 
@@ -24,19 +34,44 @@ export function asCallError(error: unknown): CallError {
 interface WireError {
   code?: string;
   message?: string;
+  details?: { debug?: { reason?: string } }[];
 }
 
-const noAnswer = () => new CallError('unavailable', 'the broker does not answer');
+const connectCodes = new Set(
+  `canceled unknown invalid_argument deadline_exceeded not_found already_exists permission_denied resource_exhausted
+  failed_precondition aborted out_of_range unimplemented internal unavailable data_loss unauthenticated`.split(/\s+/),
+);
 
-export async function send(path: string, init: RequestInit): Promise<Response> {
-  const response = await fetch(path, init).catch(() => {
+const fromWire = ({ code = 'unknown', message = code, details }: WireError) =>
+  new CallError(code, message, details?.find(({ debug }) => debug?.reason)?.debug?.reason);
+
+const noAnswer = () => new CallError('unavailable', 'the broker is not responding');
+
+const rejectedByProxy = () =>
+  new CallError('unauthenticated', 'the proxy rejected the request; your session may have expired', proxyRejected);
+
+/** The page's directory. It omits "user:password@", which fetch rejects. */
+export const baseUrl = (): string => new URL('.', location.origin + location.pathname).href;
+
+/** Never sets Authorization: that header belongs to the proxy, if there is one. */
+export async function send(path: string, init: RequestInit & { headers?: Record<string, string> }): Promise<Response> {
+  const response = await fetch(baseUrl() + path, {
+    ...init,
+    headers: { ...init.headers, 'Penstock-Client': 'dashboard' },
+    // A redirect to a login page on another site would be indistinguishable from a network error.
+    redirect: 'manual',
+  }).catch(() => {
     throw noAnswer();
   });
+  const isLoginPage = response.ok && response.headers.get('Content-Type')?.startsWith('text/html');
+  if (response.type === 'opaqueredirect' || isLoginPage) throw rejectedByProxy();
   if (response.ok) return response;
   const error = (await response.json().catch(() => null)) as WireError | null;
-  if (error?.code) throw new CallError(error.code, error.message ?? error.code);
-  // A proxy answered in the broker's place.
-  throw new CallError(response.status >= 500 ? 'unavailable' : 'unknown', `the answer was HTTP ${response.status}`);
+  if (error?.code && connectCodes.has(error.code)) throw fromWire(error);
+  const { status } = response;
+  if ([401, 403, 511].includes(status)) throw rejectedByProxy();
+  if (status >= 500) throw new CallError('unavailable', `the broker is not responding (HTTP ${status})`);
+  throw new CallError('unknown', `unexpected response (HTTP ${status}); check the proxy configuration and web.url`);
 }
 
 /** The signals of loads that only repeat an earlier one. Their calls may share an answer with other open pages. */
@@ -94,7 +129,7 @@ export async function* stream<M extends keyof Streams>(
     const value: unknown = JSON.parse(new TextDecoder().decode(bytes.subarray(envelopeBytes, end)));
     if ((bytes[0] ?? 0) & endOfStream) {
       const { error } = value as { error?: WireError };
-      if (error) throw new CallError(error.code ?? 'unknown', error.message ?? 'the call failed');
+      if (error) throw fromWire(error);
       return;
     }
     yield value as Streams[M]['response'];

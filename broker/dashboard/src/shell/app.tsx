@@ -9,6 +9,7 @@ import { status } from '../state/status';
 import { useStore } from '../state/store';
 import { sentence } from '../text/format';
 import { ActionDialog } from './action_dialog';
+import { ConnectionError } from './connection_error';
 import { Keys } from './keys';
 import { Menu } from './menu';
 import { pages } from './pages';
@@ -20,8 +21,8 @@ function Stale() {
   if (!data || !(error ?? overdue)) return null;
   return (
     <div class="banner">
-      <b role="alert">{sentence(error?.message ?? 'the broker is slow to answer')}</b> What you see is stale: it is from{' '}
-      <Ago time={time} />. This page keeps trying.
+      <b role="alert">{sentence(error?.message ?? 'the broker is responding slowly')}</b> Showing stale data from{' '}
+      <Ago time={time} />. Retrying…
     </div>
   );
 }
@@ -38,10 +39,10 @@ function Page() {
       </div>
     </>
   );
-  if (fault) return refusal('This page cannot be shown', fault instanceof Error ? fault.message : '');
-  if (!page) return refusal('No such page', 'The menu has all pages.');
-  if (!maySomewhere('read')) return refusal('Nothing to see', 'The dashboard needs the right read for some queue.');
-  if (page.offered?.() === false) return refusal('Not allowed', 'You lack the right for this page.');
+  if (fault) return refusal('This page failed to load', fault instanceof Error ? fault.message : '');
+  if (!page) return refusal('Page not found', 'Choose a page from the menu.');
+  if (!maySomewhere('read')) return refusal('No access', 'You need the read permission on at least one queue.');
+  if (page.offered?.() === false) return refusal('Not allowed', 'You do not have permission to view this page.');
   return <Loading of={status.value}>{(data) => page.draw(data, name)}</Loading>;
 }
 
@@ -62,13 +63,13 @@ function Dashboard() {
   return (
     <div class="frame">
       <button type="button" class="skip" onClick={() => main.current?.focus()}>
-        Skip the menu
+        Skip to content
       </button>
       <Menu />
       <main ref={main} tabIndex={-1}>
         <Stale />
         <div class={(error ?? overdue) ? 'page stale' : 'page'}>
-          {session.value.data?.readOnly && <Note tone="plain">Read-only: this port changes nothing.</Note>}
+          {session.value.data?.readOnly && <Note tone="plain">Read-only mode: changes are disabled.</Note>}
           <Page key={place} />
         </div>
         <Toast />
@@ -84,6 +85,7 @@ export function App() {
   const { page } = useStore(route);
   useLayoutEffect(() => session.start(), []);
   if (loaded.data === undefined) {
+    if (loaded.error) return <ConnectionError error={loaded.error} />;
     return (
       <main class="alone">
         <h1>Penstock</h1>

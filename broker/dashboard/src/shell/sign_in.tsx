@@ -1,23 +1,26 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { asCallError } from '../api/connect';
-import { Copyable } from '../parts/bits';
+import { Copyable, Note } from '../parts/bits';
+import { EnvironmentBadge } from '../parts/environment';
+import { environment } from '../state/environment';
 import { href, route } from '../state/route';
-import { signIn } from '../state/session';
+import { signIn, signOutWarning } from '../state/session';
+import { useStore } from '../state/store';
 import { sentence } from '../text/format';
 
 /** `optional`: the broker shows something without a token, too. */
 export function SignIn({ optional }: { optional: boolean }) {
   const input = useRef<HTMLInputElement>(null);
   const [failure, setFailure] = useState<string>();
+  const warning = useStore(signOutWarning);
   useLayoutEffect(() => {
-    document.title = 'Sign in · Penstock';
+    document.title = ['Sign in', environment.name, 'Penstock'].filter(Boolean).join(' · ');
     input.current?.focus();
   }, []);
 
   const submit = async () => {
     const token = input.current?.value.trim() ?? '';
-    // Other characters cannot stand in a header.
-    if (!/^[!-~]+$/.test(token)) return setFailure('That is no token.');
+    if (!/^[!-~]+$/.test(token)) return setFailure('Invalid token. Paste it without spaces or other text.');
     try {
       await signIn(token);
       if (route.value.page === 'sign-in') history.replaceState(null, '', href(''));
@@ -38,6 +41,8 @@ export function SignIn({ optional }: { optional: boolean }) {
       >
         <img src="icon.svg" alt="" width="40" height="40" />
         <h1>Sign in to Penstock</h1>
+        <EnvironmentBadge />
+        {warning && <Note tone="warn">{sentence(warning)}</Note>}
         <div class="field">
           <label for="token">Token</label>
           <input id="token" ref={input} type="password" autocomplete="off" required />
@@ -48,9 +53,9 @@ export function SignIn({ optional }: { optional: boolean }) {
           </p>
         )}
         <button class="main">Sign in</button>
-        {optional && <a href={href('')}>Go on without a token</a>}
+        {optional && <a href={href('')}>Continue without a token</a>}
         <div>
-          <small>Whoever keeps the broker's access file makes a token:</small>
+          <small>Ask your administrator for a token, or create one:</small>
           <Copyable text="penstock access token create NAME --file FILE" />
         </div>
       </form>

@@ -107,7 +107,7 @@ export class Loader<T> extends Store<Loaded<T>> {
       }, wait);
     }
     this.set(next);
-    if (next.error?.code === 'unauthenticated') refusals.set(refusals.value + 1);
+    if (next.error?.needsSignIn) refusals.set(refusals.value + 1);
   }
 }
 

@@ -1,21 +1,26 @@
 // Who the reader is. The token goes to the broker once, which keeps it in a cookie that scripts cannot read.
-import { asCallError, call, send } from '../api/connect';
+import { asCallError, call, proxyRejected, send } from '../api/connect';
 import type { GetCallerResponse } from '../gen/api';
 import { allows, type Right } from '../rules/rights';
 import { Loader, refusals } from './load';
+import { Store } from './store';
 
 /** The caller, or null for one who has to sign in. */
 export const session = new Loader<GetCallerResponse | null>({
   load: ({ signal }) =>
     call('AccessService/GetCaller', {}, signal).catch((error: unknown) => {
-      if (asCallError(error).code === 'unauthenticated') return null;
+      const { needsSignIn, reason } = asCallError(error);
+      if (needsSignIn && reason !== proxyRejected) return null;
       throw error;
     }),
   // Rights change without a restart.
   every: 15_000,
 });
 
-refusals.subscribe(() => session.reload());
+refusals.subscribe(() => {
+  // The session's own failure counts as a refusal, too, and must not cause a loop.
+  if (!session.value.error?.needsSignIn) session.reload();
+});
 
 /** Whether the reader has a right for a queue; without one, for the whole broker. */
 export const may = (right: Right, queue = '*'): boolean => allows(session.value.data?.rules ?? [], right, queue);
@@ -26,11 +31,33 @@ export const mayChange = (right: Right, queue?: string): boolean => !session.val
 export const maySomewhere = (right: Right): boolean =>
   session.value.data?.rules?.some((rule) => rule.rights?.includes(right)) ?? false;
 
-// After either of these the page is loaded anew, so that nothing of the reader before stays in it.
-export const signIn = (token: string) =>
-  send('session', { method: 'POST', headers: { Authorization: `Bearer ${token}` } });
+/** False for a user who is identified by a proxy or a client certificate. */
+export const canSignOut = (): boolean => session.value.data?.expireTime !== undefined;
+
+/** Why the last sign-out was incomplete. The sign-in page shows it. */
+export const signOutWarning = new Store<string | undefined>(undefined);
+
+// The page is reloaded after signing in or out, so that it keeps no data of the previous user.
+export async function signIn(token: string): Promise<void> {
+  await send('session', {
+    method: 'POST',
+    headers: { 'Content-Type': 'application/json' },
+    body: JSON.stringify({ token }),
+  });
+  const { signedIn } = (await (await send('session', {})).json()) as { signedIn: boolean };
+  if (signedIn) return;
+  throw new Error(
+    'the token is valid, but the session cookie did not reach the broker. Allow cookies for this site, use HTTPS, ' +
+      'and check that the proxy forwards the Cookie and Set-Cookie headers',
+  );
+}
 
 export async function signOut(): Promise<void> {
-  await send('session', { method: 'DELETE' });
+  await send('session', { method: 'DELETE' }).catch((error: unknown) => {
+    const { reason, message } = asCallError(error);
+    if (reason === 'REVOCATION_PENDING') signOutWarning.set(message);
+    session.reload();
+    throw error;
+  });
   location.reload();
 }

@@ -1,0 +1,9 @@
+// The options web.environment and web.environment_color. The broker writes them into the page, so they need no token.
+const meta = (name: string) => document.querySelector<HTMLMetaElement>(`meta[name="${name}"]`)?.content;
+
+export const environment = {
+  /** Empty if the option is not set. */
+  name: meta('penstock-environment') ?? '',
+  /** Always "#rrggbb". */
+  color: meta('penstock-environment-color') ?? '#57606a',
+};
