@@ -147,15 +147,15 @@ class InDepth(BackupCase):
         cluster.start()
         cluster.begin()
         for name in cluster.brokers:
-            self.await_problem(f"broker {name}: no backup can be made: backups/default has the backups of another")
+            self.await_problem(f"broker {name}: cannot create backups: backups/default has the backups of another")
         self.refused(6, "another broker's data", "backup", "create", "--keep", "1")
 
     def test_the_status_names_an_unusable_directory_in_any_role(self):
         cluster = self.start()
         (cluster.folder / "backups-a").touch()
         (cluster.folder / "backups-c/default/photos").mkdir(parents=True)
-        self.await_problem("broker a: no backup can be made: cannot write to backups-a")
-        self.await_problem("broker c: no backup can be made: backups-c/default is no folder of backups")
+        self.await_problem("broker a: cannot create backups: cannot write to backups-a")
+        self.await_problem("broker c: cannot create backups: backups-c/default is no folder of backups")
         self.assertEqual(cluster.penstock("status").stdout.count("no backup can be made"), 2)
         self.refused(6, "Not a directory", "backup", "create")
         (cluster.folder / "backups-a").unlink()

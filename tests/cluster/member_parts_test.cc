@@ -124,7 +124,7 @@ TEST_F(TermTest, WhatTakesFromAWorkerWaitsForEtcdAndFailsIfAnotherLeads) {
 TEST_F(TermTest, NothingIsCommittedOrAnsweredAfterAnUnreadableRecord) {
   Begin(absl::Milliseconds(1));
   term_->TrustUntil(absl::InfiniteDuration());
-  log_->OnUnreadable("task 1: its block is gone");
+  log_->OnUnreadable("task 1: its block is missing");
   EXPECT_TRUE(absl::IsAborted(log_->Commit({}, &written_)));
   EXPECT_TRUE(absl::IsAborted(log_->Commit(CommitAfter({}), &written_)));
   EXPECT_FALSE(term_->Next());

@@ -191,7 +191,7 @@ TEST(MergingTest, StatusAddsUpAndSaysWhoseProblemItIs) {
   merged.Clear();
   ASSERT_TRUE(Merge(request, {away, Answered(first), Answered(first)}, ThreePartitions(), &merged).ok());
   EXPECT_THAT(merged.broker().problems(0),
-              HasSubstr("partition 0: its queues and workers are missing here: nobody leads"));
+              HasSubstr("partition 0: its queues and workers are not shown: nobody leads"));
   EXPECT_EQ(merged.broker().cluster().partitions_size(), 3);
   merged.Clear();
   EXPECT_TRUE(absl::IsUnavailable(Merge(request, {away, away, away}, ThreePartitions(), &merged)));

@@ -119,7 +119,7 @@ class Running(ClusterCase):
         self.ok("bench", "enqueue", "--tasks", "4000", "--fsync-dir", str(cluster.folder))
         cluster.start(late)
         cluster.await_well()
-        self.assertIn("a copy of the leader's store has arrived", cluster.log(late))
+        self.assertIn("received a copy of the leader's store", cluster.log(late))
 
         cluster.end(damaged)
         newest = max((cluster.data(damaged) / "cluster/log").iterdir())

@@ -253,7 +253,7 @@ TEST_F(BulkTest, ARerunThatItsQueueWillNotTakeFailsWithTheReason) {
   ASSERT_TRUE(client_->CancelTask(Enqueue(1, {.keep_input = true}).front()).ok());
   const std::vector<std::string> rerun = {"bulk", "rerun", "--queue", "mail", "--yes", "--timeout", "2m"};
   ASSERT_EQ(Cli({"queue", "drain", "mail"}).code, 0);
-  EXPECT_THAT(Cli(rerun).err, HasSubstr("failed: the new task is refused: queue mail is draining"));
+  EXPECT_THAT(Cli(rerun).err, HasSubstr("failed: the new task was rejected: queue mail is draining"));
   ASSERT_EQ(Cli({"queue", "resume", "mail"}).code, 0);
   ASSERT_TRUE(client_->Queues().Update("mail", {.max_waiting_bytes = 10}).ok());
   EXPECT_THAT(Cli(rerun).err, HasSubstr("failed: queue mail is full"));

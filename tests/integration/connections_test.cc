@@ -324,15 +324,14 @@ TEST_F(ConnectionsTest, WhoIsNotUnderstoodOverTlsIsToldWhy) {
 
   auto plain = Run("penstock", {"status"});
   EXPECT_EQ(plain->Wait(), 5);
-  EXPECT_EQ(plain->output(),
-            fmt::format("penstock: cannot reach the broker at localhost:{}: TLS: the broker speaks TLS, "
-                        "and this client does not; name the authority of its certificate (--tls-ca)\n",
-                        port_));
+  EXPECT_EQ(plain->output(), fmt::format("penstock: cannot reach the broker at localhost:{}: TLS: the broker requires "
+                                         "TLS, but this client is not using it; set the CA certificate (--tls-ca)\n",
+                                         port_));
   auto trusting = Run("penstock", {"status", "--tls-ca", certificate});
   EXPECT_EQ(trusting->Wait(), 5);
   EXPECT_EQ(trusting->output(),
             fmt::format("penstock: cannot reach the broker at localhost:{}: TLS: the broker's certificate expired on "
-                        "2023-11-14 22:13 UTC; the broker needs a new one (its tls.cert)\n",
+                        "2023-11-14 22:13 UTC; renew it (tls.cert on the broker)\n",
                         port_));
   auto worker = Run("penstock-worker", {"--config", WorkerFile(), "--tls.ca", certificate});
   EXPECT_THAT(worker->WaitForLine("disconnected"), HasSubstr("reason=\"TLS: the broker's certificate expired on "));

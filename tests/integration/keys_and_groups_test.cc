@@ -199,7 +199,8 @@ TEST_F(KeysAndGroupsTest, WrongWeightsAreRefusedAndNothingChanges) {
   grpc::ClientContext context;
   const grpc::Status status = admin_->UpdateQueue(&context, update, &updated);
   EXPECT_EQ(status.error_code(), grpc::StatusCode::INVALID_ARGUMENT);
-  EXPECT_EQ(status.error_message(), "queue.settings.group_weights: must be 0.001 to 1000, that of group a is -1");
+  EXPECT_EQ(status.error_message(),
+            "queue.settings.group_weights: must be 0.001 to 1000, but the weight of group a is -1");
   v1::GetQueueRequest get;
   get.set_name("orders");
   v1::GetQueueResponse queue;

@@ -194,7 +194,7 @@ TEST_F(RetriesTest, ATaskThatCouldOnlyExpireIsRefused) {
   EXPECT_EQ(FieldOf(refused.status()), "expire_time") << refused.status();
   const std::string at = absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", soon, absl::UTCTimeZone());
   EXPECT_THAT(Cli({"enqueue", "mail", "t", "--delay", "1h", "--expire-at", at}).err,
-              HasSubstr("task.expire_time: must be after the task may first run, which is in 1h"));
+              HasSubstr("task.expire_time: must be after the task's earliest run time, which is in 1h"));
   const TaskId task = Enqueue({.delay = absl::Minutes(5), .expire_time = soon});
   EXPECT_THAT(Cli({"task", "update", task.ToString(), "--delay", "1h"}).err,
               HasSubstr("spec.expire_time: must be after"));
@@ -272,7 +272,7 @@ TEST_F(RetriesTest, AQueueIsLeftAloneWhenAHandlerAsksForIt) {
   request.mutable_outcomes(0)->mutable_failed()->set_cool(v1::COOL_SCOPE_QUEUE);
   worker.Say(request);
   const TaskId second = Enqueue();
-  EXPECT_EQ(Get(second).waiting_reason, "a handler asked to leave queue mail alone for another 30s");
+  EXPECT_EQ(Get(second).waiting_reason, "a handler requested a cooldown for queue mail, which ends in 30s");
   broker_->Advance(absl::Seconds(29));
   EXPECT_EQ(Get(second).state, TaskState::kAvailable);
   broker_->Advance(absl::Seconds(1));

@@ -236,7 +236,7 @@ void Script::SetOptions(const Words& words) {
     } else if (name == "grace") {
       options_.session_grace = ParseSpan(value);
     } else {
-      Wrong("no such option", name);
+      Wrong("unknown option", name);
     }
   }
 }

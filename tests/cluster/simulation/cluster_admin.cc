@@ -92,7 +92,7 @@ absl::Status Claim(SimCluster& cluster, const Chosen& chosen, const ClusterRecor
   const MemoryLog& log = cluster.log(chosen.broker);
   if (log.synced() < log.last().sequence) return absl::UnavailableError("the broker is syncing its log");
   if (!cluster.replica(chosen.broker)->BeginAnew(chosen.epoch, cluster.now(), origin))
-    return absl::UnavailableError("the broker is about to lead");
+    return absl::UnavailableError("the broker is about to become the leader");
   cluster.Wake(chosen.broker);
   return absl::OkStatus();
 }

@@ -297,7 +297,7 @@ CliFixture::CliFixture() {
   limit->set_option("limits.payload");
   limit->set_value("2 MiB");
   limit->set_default_value("1 MiB");
-  limit->set_description("Largest payload of a task.");
+  limit->set_description("Maximum size of a task's payload.");
 }
 
 Ran CliFixture::RunAt(const std::string& address, std::vector<std::string> arguments) {

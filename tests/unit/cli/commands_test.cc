@@ -60,7 +60,7 @@ TEST_F(CommandsTest, StatusOfAnEmptyBrokerTeaches) {
 }
 
 TEST_F(CommandsTest, StatusSaysWhatIsWrongAndExitsWith1) {
-  broker.status.mutable_broker()->add_problems("the storage refuses writes; see the broker's log");
+  broker.status.mutable_broker()->add_problems("the storage rejects writes; see the broker's log");
   broker.status.mutable_broker()->set_enqueues_refused(true);
   broker.status.mutable_broker()->set_disk_free_bytes(1 << 30);
   broker.status.mutable_queues(1)->mutable_stats()->add_unhandled_types("report.render");
@@ -172,7 +172,7 @@ v1::ExplainTaskResponse Explanation() {
   paused->set_text("queue mail is paused");
   v1::WaitReason* throttled = explain.add_reasons();
   throttled->set_code(v1::WaitReason::CODE_THROTTLED);
-  throttled->set_text("throttle gpu is full: 2 of 2 run");
+  throttled->set_text("throttle gpu is at its concurrency limit: 2 of 2 running");
   throttled->add_task_ids(kRunning);
   throttled->set_throttle("gpu");
   v1::WaitReason* turn = explain.add_reasons();
@@ -197,7 +197,7 @@ TEST_F(CommandsTest, ExplainNamesEveryReasonAndWhenItStarts) {
                     HasSubstr("starts    about 1m 15s")));
   const Ran unknown = Run({"explain", "0000000009999"});
   EXPECT_EQ(unknown.code, 3);
-  EXPECT_THAT(unknown.err, HasSubstr("there is no task 0000000009999"));
+  EXPECT_THAT(unknown.err, HasSubstr("task 0000000009999 not found"));
 }
 
 TEST_F(CommandsTest, ExplainSaysWhenNothingKeepsATaskOrNobodyCanTell) {
@@ -232,7 +232,7 @@ TEST_F(CommandsTest, AQueueIsWatched) {
   EXPECT_THAT(ran.err, HasSubstr("1,234 more finished while this was too slow"));
   EXPECT_THAT(broker.Calls(), Contains("SubscribeTasks queue: \"mail\" states: TASK_STATE_DEAD"));
   EXPECT_EQ(Run({"queue", "watch", "mail", "-o", "name"}).out, std::string(kDead) + "\n");
-  broker.Fail("SubscribeTasks", absl::NotFoundError("there is no queue mail"));
+  broker.Fail("SubscribeTasks", absl::NotFoundError("queue mail not found"));
   EXPECT_NE(Run({"queue", "watch", "mail"}).code, 0);
 }
 
@@ -278,7 +278,7 @@ TEST_F(CommandsTest, PausingSeveralQueuesExitsWith7WhenSomeFail) {
   const Ran ran = Run({"queue", "resume", "mail", "nope"});
   EXPECT_EQ(ran.code, 7);
   EXPECT_EQ(ran.out, "queue mail resumed\n");
-  EXPECT_EQ(ran.err, "penstock: nope: there is no queue nope\n");
+  EXPECT_EQ(ran.err, "penstock: nope: queue nope not found\n");
   EXPECT_EQ(Run({"queue", "drain", "nope", "none"}).code, 3);
 }
 
@@ -467,7 +467,7 @@ TEST_F(CommandsTest, TaskListsTakeWholeFilters) {
                        "start_create_time { seconds: 1799992800 } end_create_time { seconds: 1799998200 } "
                        "error: \"no answer\" where: \"payload.a == 1\" } page_size: 100"));
   EXPECT_THAT(Run({"task", "list", "--state", "scheduled,ded"}).err,
-              HasSubstr("'ded' is none of scheduled|available|"));
+              HasSubstr("'ded' is not one of scheduled|available|"));
   EXPECT_THAT(Run({"task", "list", "--created-after", "soon"}).err, HasSubstr("neither a time nor how long ago"));
 }
 
@@ -497,10 +497,10 @@ TEST_F(CommandsTest, BulkJobsAreStartedAwaitedAndReported) {
   job.mutable_spec()->set_dry_run(true);
   EXPECT_EQ(Run({"bulk", "delete", "--queue", "mail", "--dry-run"}).out, "b1 done: 335 tasks fitted, 1,000 seen\n");
   job.set_state(v1::BULK_JOB_STATE_FAILED);
-  job.set_error("there is no queue mail");
+  job.set_error("queue mail not found");
   const Ran failed = Run({"bulk", "wait", "b1"});
   EXPECT_EQ(failed.code, 1);
-  EXPECT_EQ(failed.err, "penstock: bulk job b1 failed: there is no queue mail\n");
+  EXPECT_EQ(failed.err, "penstock: bulk job b1 failed: queue mail not found\n");
 }
 
 TEST_F(CommandsTest, BulkJobsAreListedShownAndStopped) {
@@ -760,12 +760,12 @@ TEST_F(CommandsTest, WrongUpdatesOfTasksSayWhatWouldBeRight) {
   const std::vector<std::pair<std::vector<std::string>, std::string>> cases = {
       {{}, "penstock: change: names nothing to change\n"},
       {{"--clear", "priority"},
-       "penstock: --clear: 'priority' is none of headers|tags|worker-labels|retry-policy|expire-at\n"},
+       "penstock: --clear: 'priority' is not one of headers|tags|worker-labels|retry-policy|expire-at\n"},
       {{"--start-within", "1m", "--expire-at", "2027-01-16T08:00:00Z"},
        "penstock: say --start-within or --expire-at, not both\n"},
       {{"--header", "x"}, "penstock: --header: 'x' is not KEY=VALUE\n"},
       {{"--backoff", "fixed", "--multiplier", "2"},
-       "penstock: backoff_multiplier: counts with an exponential backoff only: leave it out\n"},
+       "penstock: backoff_multiplier: applies only to exponential backoff; omit it\n"},
   };
   for (const auto& [options, error] : cases) {
     std::vector<std::string> arguments = {"task", "update", kScheduled};
@@ -781,7 +781,7 @@ TEST_F(CommandsTest, TasksAreDeletedOneByOne) {
   const Ran ran = Run({"task", "delete", kScheduled, "0000000009999", kDead});
   EXPECT_EQ(ran.code, 7);
   EXPECT_EQ(ran.out, "task 0000000004003 deleted\ntask 0000000004001 deleted\n");
-  EXPECT_EQ(ran.err, "penstock: 0000000009999: there is no task 0000000009999\n");
+  EXPECT_EQ(ran.err, "penstock: 0000000009999: task 0000000009999 not found\n");
 }
 
 TEST_F(CommandsTest, EnqueueTakesOneWayToExpire) {
@@ -867,7 +867,7 @@ TEST_F(CommandsTest, WhatCannotBeReadIsToldAndNothingBehindItGoesIn) {
     std::string problem;
   } cases[] = {
       {"one\ntwo\n" + std::string(17 << 20, 'x') + "\nfour\n",
-       "line 3 has more than 16 MiB, the most that limits.payload can allow"},
+       "line 3 is longer than 16 MiB, the most that limits.payload can allow"},
       {std::string("one\ntwo\nth\0ree\nfour\n", 19), "line 3 has a NUL byte, "},
   };
   for (const auto& c : cases) {
@@ -903,7 +903,7 @@ TEST_F(CommandsTest, PayloadsOfFilesStayAsTheyAre) {
   }
   std::ofstream(folder / "payload", std::ios::binary) << std::string((16 << 20) + 1, 'x');
   EXPECT_THAT(Run({"enqueue", "q", "t", "--file", folder / "payload"}).err,
-              EndsWith("it has more than 16 MiB, the most that limits.payload can allow\n"));
+              EndsWith("the input is larger than 16 MiB, the most that limits.payload can allow\n"));
 }
 
 TEST_F(CommandsTest, LinesGoInAllAtOnceOrNotAtAll) {

@@ -244,9 +244,9 @@ TEST_F(UsageTest, MistakesExitWith2AndSayWhatWasMeant) {
       {{"queue", "frobnicate"}, "penstock: unknown command 'frobnicate'\n"},
       {{"status", "--outptu", "json"}, "penstock: unknown option '--outptu'; did you mean --output?\n"},
       {{"status", "extra"}, "penstock: unknown argument 'extra'\n"},
-      {{"status", "-o", "xml"}, "penstock: --output: 'xml' is none of table|json|jsonl|yaml|name\n"},
+      {{"status", "-o", "xml"}, "penstock: --output: 'xml' is not one of table|json|jsonl|yaml|name\n"},
       {{"status", "--timeout", "5x"},
-       "penstock: --timeout: '5x' is no duration; write for instance 250ms, 30s, 5m, 1h30m or 7d\n"},
+       "penstock: --timeout: invalid duration '5x'; expected a value such as 250ms, 30s, 5m, 1h30m or 7d\n"},
       {{"status", "--timeout", "0s"}, "penstock: --timeout: must be at least 1ms, is 0s\n"},
       {{"status", "--watch=0s"}, "penstock: --watch: must be at least 10ms, is 0s\n"},
       {{"top", "--every", "10ms"}, "penstock: --every: must be at least 100ms, is 10ms\n"},
@@ -254,7 +254,7 @@ TEST_F(UsageTest, MistakesExitWith2AndSayWhatWasMeant) {
       {{"enqueue", "q", "t", "--file", "/no/such"},
        "penstock: --file: cannot read /no/such: No such file or directory\n"},
       {{"enqueue", "q"}, "penstock: TYPE is required\n"},
-      {{"enqueue", "q", "t", "--priority", "10"}, "penstock: --priority: '10' is no number from 0 to 9\n"},
+      {{"enqueue", "q", "t", "--priority", "10"}, "penstock: --priority: '10' is not a number from 0 to 9\n"},
       {{"enqueue", "q", "t", "--header", "x"}, "penstock: --header: 'x' is not KEY=VALUE\n"},
       {{"enqueue", "q", "t", "--header", "X-Trace: 1"},
        "penstock: --header: 'X-Trace: 1' is not KEY=VALUE; write X-Trace=1\n"},
@@ -269,13 +269,13 @@ TEST_F(UsageTest, MistakesExitWith2AndSayWhatWasMeant) {
       {{"enqueue", "q", "t", "x", "--all-or-none"}, "penstock: --all-or-none goes with --stdin-lines\n"},
       {{"enqueue", "q", "t", "--stdin-lines", "--request-id", "r"},
        "penstock: --request-id is for one call: with --stdin-lines it needs --all-or-none\n"},
-      {{"enqueue", "q!", "t"}, "penstock: queue: may hold A-Z a-z 0-9 . _ : - / only, is 'q!'\n"},
+      {{"enqueue", "q!", "t"}, "penstock: queue: may contain only A-Z a-z 0-9 . _ : - /, got 'q!'\n"},
       {{"status", "-o", "name"}, "penstock: this has no name: use another --output than name\n"},
       {{"bench", "enqueue", "-o", "name"}, "penstock: this has no name: use another --output than name\n"},
       {{"status", "--tls-cert", "x"}, "penstock: --tls-cert and --tls-key go together\n"},
       {{"status", "--tls-ca", "/no/such/file"},
        "penstock: --tls-ca: cannot read /no/such/file: No such file or directory\n"},
-      {{"queue", "list", "--limit", "-1"}, "penstock: --limit: '-1' is no number from 0 on\n"},
+      {{"queue", "list", "--limit", "-1"}, "penstock: --limit: '-1' is not a number from 0 on\n"},
       {{"task", "list", "--page-token", "x"},
        "penstock: --page-token: a token is a queue's, so --queue is needed with it\n"},
   };
@@ -296,7 +296,7 @@ TEST_F(UsageTest, AGroupWithoutACommandShowsItsHelp) {
 TEST_F(UsageTest, ArgumentsMayBeNamedLikeCommands) {
   const Ran ran = Run({"queue", "get", "status"});
   EXPECT_EQ(ran.code, 3);
-  EXPECT_EQ(ran.err, "penstock: there is no queue status\n");
+  EXPECT_EQ(ran.err, "penstock: queue status not found\n");
   EXPECT_EQ(Run({"enqueue", "list", "get", "queue"}).code, 0);
 }
 

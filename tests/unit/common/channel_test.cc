@@ -199,7 +199,7 @@ TEST_F(ChannelTest, ACertificateThatDoesNotCountIsSaidWithItsDate) {
   const KeyAndCertificate expired = MakeCertificate("DNS:localhost", then - absl::Hours(1), then);
   ServeTls(expired);
   EXPECT_EQ(Problem(Trusting(expired.certificate)),
-            "TLS: the broker's certificate expired on 2023-11-14 22:13 UTC; the broker needs a new one (its tls.cert)");
+            "TLS: the broker's certificate expired on 2023-11-14 22:13 UTC; renew it (tls.cert on the broker)");
   // Another authority's end is not the broker's.
   const KeyAndCertificate old = MakeCertificate("DNS:old", then - absl::Hours(3), then - absl::Hours(2));
   EXPECT_THAT(Problem(Trusting(old.certificate + expired.certificate)), HasSubstr("expired on 2023-11-14 22:13 UTC"));
@@ -213,7 +213,7 @@ TEST_F(ChannelTest, AWrongHostNameIsSaid) {
       MakeCertificate("DNS:broker.example,IP:10.0.0.7", now_ - absl::Hours(1), now_ + absl::Hours(1));
   ServeTls(other);
   EXPECT_EQ(Problem(Trusting(other.certificate)),
-            "TLS: wrong host name: the broker's certificate is for broker.example, 10.0.0.7, not for localhost");
+            "TLS: host name mismatch: the broker's certificate is for broker.example, 10.0.0.7, not for localhost");
 }
 
 TEST_F(ChannelTest, AnUnknownAuthorityIsSaid) {
@@ -228,15 +228,15 @@ TEST_F(ChannelTest, AnUnknownAuthorityIsSaid) {
 TEST_F(ChannelTest, WhereOnlyOneSpeaksTlsItIsSaid) {
   ServeTls(good_);
   EXPECT_EQ(Problem(To(port_)),
-            "TLS: the broker speaks TLS, and this client does not; name the authority of its certificate (CA)");
+            "TLS: the broker requires TLS, but this client is not using it; set the CA certificate (CA)");
   Serve();
-  EXPECT_EQ(Problem(Trusting(good_.certificate)), "TLS: the broker does not speak TLS, and this client does (CA)");
+  EXPECT_EQ(Problem(Trusting(good_.certificate)), "TLS: the broker does not use TLS, but this client does (CA)");
 }
 
 TEST_F(ChannelTest, ABrokerThatWantsCertificatesSaysSo) {
   ServeTls(good_, good_.certificate);
   ChannelOptions options = Trusting(good_.certificate);
-  EXPECT_EQ(Problem(options), "TLS: the broker wants a certificate of this client (CERT and KEY)");
+  EXPECT_EQ(Problem(options), "TLS: the broker requires a client certificate (CERT and KEY)");
   const absl::Time then = absl::FromUnixSeconds(1'700'000'000);
   const KeyAndCertificate expired = MakeCertificate("DNS:client", then - absl::Hours(1), then);
   options.tls.certificate.path = Write("cert.pem", expired.certificate);

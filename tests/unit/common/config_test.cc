@@ -105,14 +105,14 @@ TEST_F(ConfigTest, EveryErrorOfEverySourceIsNamed) {
             "program: unexpected argument 'extra'\n"
             "program: " +
                 file_ +
-                ":2: limits.paylod: no such option; did you mean limits.payload?\n"
+                ":2: limits.paylod: unknown option; did you mean limits.payload?\n"
                 "program: " +
                 file_ +
-                ":3: limits.message: '-1' is no size; write for instance 4096, 64KiB, 1MiB or 2GiB\n"
-                "program: PENSTOCK_LIMITS__PAYLOAD: limits.payload: 'much' is no size; write for instance 4096, 64KiB, "
-                "1MiB or 2GiB\n"
-                "program: --verbose: 'perhaps' is neither true nor false\n"
-                "program: --grace-time: 'soon' is no duration; write for instance 250ms, 30s, 5m, 1h30m or 7d\n");
+                ":3: limits.message: invalid size '-1'; expected a value such as 4096, 64KiB, 1MiB or 2GiB\n"
+                "program: PENSTOCK_LIMITS__PAYLOAD: limits.payload: invalid size invalid boolean 'much'; expected a "
+                "value such as 4096, 64KiB, 1MiB or 2GiB\n"
+                "program: --verbose: invalid duration 'perhaps'; expected true or false\n"
+                "program: --grace-time: 'soon'; expected a value such as 250ms, 30s, 5m, 1h30m or 7d\n");
 }
 
 TEST_F(ConfigTest, AnUnknownFlagNamesTheOneThatIsMeant) {

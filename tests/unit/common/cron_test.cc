@@ -167,7 +167,7 @@ TEST(CronTest, AStepBehindAValueGoesOnToTheEnd) {
 
 TEST(CronTest, WhatIsNotValidIsRefusedWithWhatWouldBe) {
   EXPECT_EQ(ProblemOf("60 * * * *"),
-            "minute \"60\" is not valid; valid are 0-59, a-b, *, each with /step, and lists a,b");
+            "minute \"60\" is not valid; expected 0-59, a-b or *, each with an optional /step, or a list a,b");
   EXPECT_THAT(ProblemOf("0 24 * * *"), HasSubstr("hour \"24\""));
   EXPECT_THAT(ProblemOf("0 0 0 * *"), HasSubstr("1-31 or L"));
   EXPECT_THAT(ProblemOf("0 0 * 13 *"), HasSubstr("1-12 or JAN-DEC"));

@@ -71,12 +71,13 @@ TEST(LineReaderTest, MarksOfUnicodeAreNoText) {
   for (const std::string& text : {"\xff\xfe"
                                   "a\0\n\0"s,
                                   "\xfe\xff\0a\0\n"s}) {
-    EXPECT_THAT(LinesOf(text), ElementsAre("error: it is UTF-16; make it UTF-8 first: iconv -f UTF-16 -t UTF-8"));
+    EXPECT_THAT(LinesOf(text),
+                ElementsAre("error: the input is UTF-16; convert it to UTF-8 first: iconv -f UTF-16 -t UTF-8"));
   }
-  EXPECT_THAT(LinesOf("ann\nb\0b\n"s),
-              ElementsAre("ann",
-                          "error: line 2 has a NUL byte, which no text has; UTF-16 has them, and so has what find "
-                          "-print0 prints"));
+  EXPECT_THAT(
+      LinesOf("ann\nb\0b\n"s),
+      ElementsAre("ann",
+                  "error: line 2 contains a NUL byte; expected UTF-8 text, not UTF-16 or the output of find -print0"));
 }
 
 TEST(LineReaderTest, AnyOtherByteIsKept) {
@@ -89,12 +90,12 @@ TEST(LineReaderTest, AnyOtherByteIsKept) {
 
 TEST(LineReaderTest, ALineBeyondTheLimitIsRefusedWithoutReadingOn) {
   const Input endless("short\n" + std::string(50'000'000, 'x'));
-  EXPECT_THAT(LinesOf(endless.fd()), ElementsAre("short", "error: line 2 has more than 1 KiB"));
+  EXPECT_THAT(LinesOf(endless.fd()), ElementsAre("short", "error: line 2 is longer than 1 KiB"));
   EXPECT_LT(lseek(endless.fd(), 0, SEEK_CUR), 1'000'000);
   // What is no part of the line does not count.
   const std::string longest(1'024, 'x');
   EXPECT_THAT(LinesOf("\xef\xbb\xbf" + longest + "\r\n"), ElementsAre(longest));
-  EXPECT_THAT(LinesOf(longest + "x\n"), ElementsAre("error: line 1 has more than 1 KiB"));
+  EXPECT_THAT(LinesOf(longest + "x\n"), ElementsAre("error: line 1 is longer than 1 KiB"));
 }
 
 TEST(LineReaderTest, LongAndShortLinesGoThroughTheSameBuffer) {
@@ -144,7 +145,8 @@ TEST(ReadFileTest, GivesEveryByteOrTheReason) {
   for (int i = 0; i < 1'000'000; ++i) bytes += static_cast<char>(i * 7);
   EXPECT_EQ(ReadAll(Input(bytes).fd(), bytes.size()).value(), bytes);
   EXPECT_EQ(ReadAll(Input("").fd(), 10).value(), "");
-  EXPECT_EQ(ReadAll(Input(bytes).fd(), bytes.size() - 1).status(), absl::OutOfRangeError("it has more than 977 KiB"));
+  EXPECT_EQ(ReadAll(Input(bytes).fd(), bytes.size() - 1).status(),
+            absl::OutOfRangeError("the input is larger than 977 KiB"));
   EXPECT_EQ(ReadFile("/", 10).status(), absl::InvalidArgumentError("Is a directory"));
   EXPECT_EQ(ReadFile("/no/such", 10).status(), absl::NotFoundError("No such file or directory"));
 }

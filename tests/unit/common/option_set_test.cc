@@ -95,34 +95,34 @@ TEST_F(OptionSetTest, WrongValuesAreAllNamedWithLineValueAndWhatIsValid) {
       Read(
           "dry_run: maybe\nlimits:\n  count: 101\n  payload: 17 MiB\n  watermark: lots\nratio: 2\nwait: 30\nmode: off\n"
           "name:\nqueues: {a: b}\nformat: [text]\n"),
-      "t.yaml:1: dry_run: 'maybe' is neither true nor false\n"
+      "t.yaml:1: dry_run: invalid boolean 'maybe'; expected true or false\n"
       "t.yaml:3: limits.count: '101' is too large; valid: 1 to 100\n"
-      "t.yaml:4: limits.payload: '17 MiB' is too large; valid: 1 KiB to 16 MiB\n"
-      "t.yaml:5: limits.watermark: 'lots' is no size; write for instance 4096, 64KiB, 1MiB or 2GiB, or auto\n"
-      "t.yaml:6: ratio: '2' is too large; valid: 0 to 1\n"
-      "t.yaml:7: wait: '30' is no duration; write for instance 250ms, 30s, 5m, 1h30m or 7d\n"
-      "t.yaml:8: mode: 'off' is none of auto, on\n"
-      "t.yaml:9: name: has no value; write one (\"\" for an empty text), or delete the line for the default\n"
-      "t.yaml:10: queues: a list is expected\n"
-      "t.yaml:11: format: one value is expected");
+      "t.yaml:4: limits.payload: invalid size '17 MiB' is too large; valid: 1 KiB to 16 MiB\n"
+      "t.yaml:5: limits.watermark: 'lots'; expected a value such as 4096, 64KiB, 1MiB or 2GiB, or auto\n"
+      "t.yaml:6: ratio: invalid duration '2' is too large; valid: 0 to 1\n"
+      "t.yaml:7: wait: '30'; expected a value such as 250ms, 30s, 5m, 1h30m or 7d\n"
+      "t.yaml:8: mode: 'off' is not one of auto, on\n"
+      "t.yaml:9: name: has no value; set one (\"\" for an empty string), or delete the line to use the default\n"
+      "t.yaml:10: queues: expected a list\n"
+      "t.yaml:11: format: expected a single value");
   EXPECT_EQ(values_.count, 10);
 }
 
 TEST_F(OptionSetTest, IntegersBeyondAnyTypeAreTooLarge) {
   EXPECT_THAT(Read("limits: {count: 99999999999999999999}\n"), HasSubstr("too large"));
   EXPECT_THAT(Read("limits: {count: -99999999999999999999}\n"), HasSubstr("too small"));
-  EXPECT_THAT(Read("limits: {count: 5x}\n"), HasSubstr("'5x' is no whole number"));
+  EXPECT_THAT(Read("limits: {count: 5x}\n"), HasSubstr("'5x' is not an integer"));
 }
 
 TEST_F(OptionSetTest, UnknownKeyNamesTheNearest) {
   EXPECT_EQ(Read("limits:\n  paylaod: 1MiB\n"),
-            "t.yaml:2: limits.paylaod: no such option; did you mean limits.payload?");
-  EXPECT_EQ(Read("limit:\n  count: 1\n"), "t.yaml:1: limit: no such option; did you mean limits?");
-  EXPECT_EQ(Read("payload: 1MiB\n"), "t.yaml:1: payload: no such option; did you mean limits.payload?");
-  EXPECT_EQ(Read("zzzzzzzzzzzz: 1\n"), "t.yaml:1: zzzzzzzzzzzz: no such option");
-  EXPECT_EQ(Read("limits: 5\n"), "t.yaml:1: limits: a section; its options stand below it, indented");
+            "t.yaml:2: limits.paylaod: unknown option; did you mean limits.payload?");
+  EXPECT_EQ(Read("limit:\n  count: 1\n"), "t.yaml:1: limit: unknown option; did you mean limits?");
+  EXPECT_EQ(Read("payload: 1MiB\n"), "t.yaml:1: payload: unknown option; did you mean limits.payload?");
+  EXPECT_EQ(Read("zzzzzzzzzzzz: 1\n"), "t.yaml:1: zzzzzzzzzzzz: unknown option");
+  EXPECT_EQ(Read("limits: 5\n"), "t.yaml:1: limits: is a section; indent its options below it");
   EXPECT_EQ(Read("limits:\n"), "");
-  EXPECT_EQ(Read("- a\n"), "t.yaml:1: options are expected here, each as 'name: value'");
+  EXPECT_EQ(Read("- a\n"), "t.yaml:1: expected options in the form 'name: value'");
 }
 
 TEST_F(OptionSetTest, EntriesOfASubtreeAreReadByASetOfTheirOwn) {
@@ -143,7 +143,7 @@ TEST_F(OptionSetTest, EntriesOfASubtreeAreReadByASetOfTheirOwn) {
   EXPECT_EQ(handlers[0].type, "a");
   EXPECT_EQ(handlers[0].slots, 3u);
   EXPECT_EQ(errors.ToString(),
-            "t.yaml:4: handlers[1].typo: no such option; did you mean type?\n"
+            "t.yaml:4: handlers[1].typo: unknown option; did you mean type?\n"
             "t.yaml:5: handlers[1].slots: '0' is too small; valid: 1 to 8");
 }
 
@@ -164,7 +164,7 @@ TEST_F(OptionSetTest, EnvironmentIsRead) {
   EXPECT_EQ(values_.count, 7);
   EXPECT_TRUE(values_.flag);
   EXPECT_THAT(values_.queues, ElementsAre("b", "c"));
-  EXPECT_EQ(errors.ToString(), "PENSTOCK_RATIO: ratio: 'much' is no number; valid: 0 to 1");
+  EXPECT_EQ(errors.ToString(), "PENSTOCK_RATIO: ratio: 'much' is not a number; valid: 0 to 1");
   EXPECT_THAT(warnings, ElementsAre("PENSTOCK_LIMITS__NOSUCH is no option",
                                     "PENSTOCK_LIMITS__PAYLAOD is no option; did you mean PENSTOCK_LIMITS__PAYLOAD?",
                                     "PENSTOCK_LIMIT__PAYLOAD is no option; did you mean PENSTOCK_LIMITS__PAYLOAD?"));

@@ -154,9 +154,9 @@ TEST(UnitsTest, TimesAreReadInTheFormsOfIso8601) {
 }
 
 TEST(UnitsTest, TimesThatMayMeanSeveralAreRefusedWithTheRightForm) {
-  EXPECT_EQ(ParseTime("2026-11-22 15:04").status().message(),
-            "'2026-11-22 15:04' does not say which time zone is meant; write 2026-11-22T15:04Z for UTC, or an offset: "
-            "2026-11-22T15:04+01:00");
+  EXPECT_EQ(
+      ParseTime("2026-11-22 15:04").status().message(),
+      "'2026-11-22 15:04' has no time zone; use 2026-11-22T15:04Z for UTC, or add an offset: 2026-11-22T15:04+01:00");
   EXPECT_THAT(std::string(ParseTime("2026-11-22").status().message()), HasSubstr("write 2026-11-22T00:00Z for UTC"));
   for (const char* text : {"", "noon", "01/02/2027", "22.11.2026 15:04", "2026-13-01T00:00:00Z", "2026-11-22T25:00:00Z",
                            "2026-11-22T15:04:05 CST", "infinite-future", "2026-11-22T15:04:05Zulu", "1795359845"}) {

@@ -52,7 +52,7 @@ TEST(YamlNodeTest, ScalarsStayText) {
 }
 
 TEST(YamlNodeTest, WhatIsNotSupportedIsRefusedWithItsLine) {
-  EXPECT_EQ(ErrorOf("a: 1\nb: 2\na: 3\n"), "t.yaml:3: 'a' stands here again; it was set in line 1");
+  EXPECT_EQ(ErrorOf("a: 1\nb: 2\na: 3\n"), "t.yaml:3: duplicate key 'a'; first set on line 1");
   EXPECT_THAT(ErrorOf("a: &x 1\nb: *x\n"), StartsWith("t.yaml:2: aliases are not supported"));
   EXPECT_THAT(ErrorOf("a: !!binary abc\n"), StartsWith("t.yaml:1: tags are not supported"));
   EXPECT_THAT(ErrorOf("a: 1\n---\nb: 2\n"), HasSubstr("a second document starts here"));
@@ -69,8 +69,7 @@ TEST(YamlNodeTest, FilesOfWindowsMeanTheSame) {
 }
 
 TEST(YamlNodeTest, WhatNobodySeesIsNamed) {
-  EXPECT_EQ(ErrorOf("a: 1\n\tb: 2\n"),
-            "t.yaml:2: a tab stands at the beginning of this line; YAML is indented with blanks");
+  EXPECT_EQ(ErrorOf("a: 1\n\tb: 2\n"), "t.yaml:2: this line is indented with a tab; YAML requires spaces");
   EXPECT_THAT(ErrorOf("a:\r\n\t- type: b\r\n"), StartsWith("t.yaml:2: a tab "));
   EXPECT_THAT(ErrorOf("a:\n  -\ttype: b\n    c: d\n"), StartsWith("t.yaml:2: a tab "));
   EXPECT_EQ(Parse("a:\t1\t# one\n").Find("a")->text, "1") << "a tab elsewhere is none";
@@ -91,7 +90,7 @@ TEST(YamlNodeTest, WhatNobodySeesIsNamed) {
 
 TEST(YamlNodeTest, DepthKeysAndBytesAreLimited) {
   EXPECT_THAT(ErrorOf(std::string(kYamlDepthMax + 1, '[') + std::string(kYamlDepthMax + 1, ']')),
-              HasSubstr("more than 32 levels"));
+              HasSubstr("more than 32 levels of nesting"));
   EXPECT_THAT(ErrorOf(std::string(100'000, '[')), StartsWith("t.yaml:1: "));
   std::string keys;
   for (size_t i = 0; i <= kYamlEntriesMax; ++i) keys += "k" + std::to_string(i) + ": 1\n";

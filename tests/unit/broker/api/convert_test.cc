@@ -234,13 +234,13 @@ TEST(ConvertTest, EveryFieldIsTakenInsideAndRefusedOutsideItsLimit) {
 TEST(ConvertTest, ErrorsSayWhatWouldBeRight) {
   v1::TaskSpec spec = GoodSpec();
   spec.set_priority(12);
-  EXPECT_EQ(Convert(spec).message(), "tasks[3].priority: must be 0 to 9, is 12");
+  EXPECT_EQ(Convert(spec).message(), "tasks[3].priority: must be 0 to 9, got 12");
   spec = GoodSpec();
   Set(spec.mutable_run_timeout(), 90 * kDaySeconds);
-  EXPECT_EQ(Convert(spec).message(), "tasks[3].run_timeout: must be 1ms to 30d, is 90d");
+  EXPECT_EQ(Convert(spec).message(), "tasks[3].run_timeout: must be 1ms to 30d, got 90d");
   spec = GoodSpec();
   spec.set_payload(std::string((1 << 20) + 1, 'x'));
-  EXPECT_EQ(Convert(spec).message(), "tasks[3].payload: must be at most 1048576 bytes (limits.payload), is 1048577");
+  EXPECT_EQ(Convert(spec).message(), "tasks[3].payload: must be at most 1048576 bytes (limits.payload), got 1048577");
 }
 
 TEST(ConvertTest, CommandCarriesWhatTheCoreDecidesBy) {

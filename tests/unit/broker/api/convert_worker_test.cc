@@ -231,12 +231,12 @@ TEST_F(ConvertWorkTest, ResultAtTheLimitIsTaken) {
 
 TEST_F(ConvertWorkTest, ResultThatIsTooLargeIsAFailure) {
   AddOutcome()->mutable_completed()->set_result(std::string((1 << 20) + 1, 'r'));
-  ExpectTakenAsFailure("completed.result: must be at most 1048576 bytes, is 1048577");
+  ExpectTakenAsFailure("completed.result: must be at most 1048576 bytes, got 1048577");
 }
 
 TEST_F(ConvertWorkTest, LongContentTypeIsAFailure) {
   AddOutcome()->mutable_completed()->set_content_type(std::string(129, 'c'));
-  ExpectTakenAsFailure("completed.content_type: must be at most 128 bytes, is 129");
+  ExpectTakenAsFailure("completed.content_type: must be at most 128 bytes, got 129");
 }
 
 TEST_F(ConvertWorkTest, TasksOfACompletionAreTaken) {
@@ -260,13 +260,13 @@ TEST_F(ConvertWorkTest, WrongTaskOfACompletionIsAFailure) {
     completed->mutable_enqueue(i)->set_type("next");
   }
   completed->mutable_enqueue(1)->set_priority(10);
-  ExpectTakenAsFailure("completed.enqueue[1].priority: must be 0 to 9, is 10");
+  ExpectTakenAsFailure("completed.enqueue[1].priority: must be 0 to 9, got 10");
 }
 
 TEST_F(ConvertWorkTest, TooManyTasksOfACompletionAreAFailure) {
   v1::TaskOutcome::Completed* completed = AddOutcome()->mutable_completed();
   for (int i = 0; i < 1'001; ++i) completed->add_enqueue();
-  ExpectTakenAsFailure("completed.enqueue: must be at most 1000, are 1001");
+  ExpectTakenAsFailure("completed.enqueue: must have at most 1000 entries, got 1001");
 }
 
 TEST_F(ConvertWorkTest, NoOutcomeAtAllIsAFailure) {
@@ -276,12 +276,12 @@ TEST_F(ConvertWorkTest, NoOutcomeAtAllIsAFailure) {
 
 TEST_F(ConvertWorkTest, LongErrorTypeIsAFailure) {
   AddOutcome()->mutable_failed()->mutable_error()->set_type(std::string(257, 'e'));
-  ExpectTakenAsFailure("failed.error.type: must be at most 256 bytes, is 257");
+  ExpectTakenAsFailure("failed.error.type: must be at most 256 bytes, got 257");
 }
 
 TEST_F(ConvertWorkTest, SnoozeBeyondItsLimitIsAFailure) {
   AddOutcome()->mutable_snoozed()->mutable_delay()->set_seconds(365 * 86'400 + 1);
-  ExpectTakenAsFailure("snoozed.delay: must be 0s to 365d, is 365d");
+  ExpectTakenAsFailure("snoozed.delay: must be 0s to 365d, got 365d");
 }
 
 TEST_F(ConvertWorkTest, CoolingSaysWhatAndForHowLong) {
@@ -302,26 +302,26 @@ TEST_F(ConvertWorkTest, CoolingSaysWhatAndForHowLong) {
 
 TEST_F(ConvertWorkTest, CoolingWithoutATimeIsAFailure) {
   AddOutcome()->mutable_failed()->set_cool(v1::COOL_SCOPE_QUEUE);
-  ExpectTakenAsFailure("failed.cool: needs retry_after: for how long it is left alone");
+  ExpectTakenAsFailure("failed.cool: requires retry_after, the duration of the cooldown");
 }
 
 TEST_F(ConvertWorkTest, CoolingForTooLongIsAFailure) {
   v1::TaskOutcome::Failed* failed = AddOutcome()->mutable_failed();
   failed->set_cool(v1::COOL_SCOPE_QUEUE);
   failed->mutable_retry_after()->set_seconds(3'601);
-  ExpectTakenAsFailure("failed.retry_after: must be at most 1h with cool, is 1h1s");
+  ExpectTakenAsFailure("failed.retry_after: must be at most 1h when cool is set, got 1h1s");
 }
 
 TEST_F(ConvertWorkTest, SnoozeThatCoolsForTooLongIsAFailure) {
   v1::TaskOutcome::Snoozed* snoozed = AddOutcome()->mutable_snoozed();
   snoozed->set_cool(v1::COOL_SCOPE_GROUP);
   snoozed->mutable_delay()->set_seconds(7'200);
-  ExpectTakenAsFailure("snoozed.delay: must be at most 1h with cool, is 2h");
+  ExpectTakenAsFailure("snoozed.delay: must be at most 1h when cool is set, got 2h");
 }
 
 TEST_F(ConvertWorkTest, UnknownScopeToCoolIsAFailure) {
   AddOutcome()->mutable_snoozed()->set_cool(static_cast<v1::CoolScope>(9));
-  ExpectTakenAsFailure("snoozed.cool: 9 is no scope; valid are queue, type, group and key");
+  ExpectTakenAsFailure("snoozed.cool: 9 is not a valid cooldown scope; expected queue, type, group or key");
 }
 
 TEST_F(ConvertWorkTest, CheckpointBeyondItsLimitIsRefusedWithItsReport) {
@@ -340,13 +340,13 @@ TEST_F(ConvertWorkTest, CheckpointBeyondItsLimitIsRefusedWithItsReport) {
   ASSERT_EQ(work.refusals.size(), 1u);
   EXPECT_EQ(work.refusals[0].reason(), v1::Refusal::REASON_INVALID);
   EXPECT_EQ(work.refusals[0].message(),
-            "checkpoint: must be at most 65536 bytes (limits.checkpoint), is 65537; what was saved before stays");
+            "checkpoint: must be at most 65536 bytes (limits.checkpoint), got 65537; the previous checkpoint is kept");
 }
 
 TEST_F(ConvertWorkTest, NegativeRunTimeIsAFailure) {
   AddOutcome()->mutable_completed();
   request_->mutable_outcomes(0)->mutable_run_duration()->set_seconds(-1);
-  ExpectTakenAsFailure("run_duration: must be 0s to 365d, is -1s");
+  ExpectTakenAsFailure("run_duration: must be 0s to 365d, got -1s");
 }
 
 TEST_F(ConvertWorkTest, LongErrorTextIsCutInTheMiddle) {

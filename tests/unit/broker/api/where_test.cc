@@ -143,16 +143,17 @@ TEST(WhereTest, DeepAndWidePayloadsAreReadInTheirStride) {
 }
 
 TEST(WhereTest, WhatIsWrongIsSaidWithItsPlaceAndWhatWouldBeRight) {
-  EXPECT_EQ(ErrorOf(""), "at 1: the end where a path (payload.name), has(), ! or ( should be");
-  EXPECT_EQ(ErrorOf("customer == 1"), "at 1: 'customer' where a path (payload.name), has(), ! or ( should be");
+  EXPECT_EQ(ErrorOf(""), "at 1: unexpected the end; expected a path (payload.name), has(), ! or (");
+  EXPECT_EQ(ErrorOf("customer == 1"), "at 1: unexpected 'customer'; expected a path (payload.name), has(), ! or (");
   EXPECT_EQ(ErrorOf("payload.a = 1"),
-            "at 11: '=' where ==, !=, <, <=, >, >=, in, contains, &&, ||, .name or [index] should be");
-  EXPECT_EQ(ErrorOf("payload.a == b"), "at 14: 'b' where a text in quotes, a number, true, false or null should be");
-  EXPECT_EQ(ErrorOf("payload.a == 1 payload.b"), "at 16: 'payload' where &&, || or the end should be");
-  EXPECT_EQ(ErrorOf("(payload.a == 1"), "at 16: the end where &&, || or ) should be");
-  EXPECT_EQ(ErrorOf("payload.a == 'x"), "at 14: the text that begins here has no end: ' is missing");
+            "at 11: unexpected '='; expected ==, !=, <, <=, >, >=, in, contains, &&, ||, .name or [index]");
+  EXPECT_EQ(ErrorOf("payload.a == b"),
+            "at 14: unexpected 'b'; expected a quoted string, a number, true, false or null");
+  EXPECT_EQ(ErrorOf("payload.a == 1 payload.b"), "at 16: unexpected 'payload'; expected &&, || or end of input");
+  EXPECT_EQ(ErrorOf("(payload.a == 1"), "at 16: unexpected the end; expected &&, || or )");
+  EXPECT_EQ(ErrorOf("payload.a == 'x"), "at 14: unterminated string; the closing ' is missing");
   EXPECT_EQ(ErrorOf("payload.a < true"),
-            "at 13: 'true' where a number or a text in quotes, which alone have an order, should be");
+            "at 13: unexpected 'true'; expected a number or a quoted string, because other values are not ordered");
   EXPECT_THAT(ErrorOf("payload."), HasSubstr("a field's name"));
   EXPECT_THAT(ErrorOf("payload.1"), HasSubstr("a field's name"));
   EXPECT_THAT(ErrorOf("payload[-1]"), HasSubstr("an index from 0 on"));

@@ -71,7 +71,7 @@ TEST_F(EngineSlotTest, CommandsReachTheNextEngineAfterAFailure) {
   EXPECT_TRUE(absl::IsUnavailable(StatusOf(lost)));
   AwaitFailure().IgnoreError();
   EXPECT_TRUE(absl::IsUnavailable(PostToSlot(StatusCommand{NewTicket()})));
-  slot_.Set(nullptr, absl::UnavailableError("the storage refuses writes"));
+  slot_.Set(nullptr, absl::UnavailableError("the storage rejects writes"));
   engine().Stop();
   store_.Fail(absl::OkStatus());
   Fill();

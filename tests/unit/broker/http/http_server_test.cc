@@ -147,7 +147,7 @@ TEST_F(HttpServerTest, WhatIsNoRequestForItIsRefused) {
   EXPECT_EQ(Ask("nonsense\r\n\r\n"), "") << "not HTTP at all: the connection is shut";
   EXPECT_THAT(Ask("GET / HTTP/1.1\r\nno field\r\n\r\n"), StartsWith("HTTP/1.1 400 "));
   EXPECT_THAT(Ask("DELETE / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"),
-              AllOf(Says(405, "405: valid are GET, HEAD, OPTIONS\n"), kAllowed));
+              AllOf(Says(405, "405: allowed methods: GET, HEAD, OPTIONS\n"), kAllowed));
 }
 
 TEST_F(HttpServerTest, ProbesMayAskByOptions) {
@@ -166,7 +166,7 @@ TEST_F(HttpServerTest, ProbesMayAskByOptions) {
 TEST_F(HttpServerTest, BodiesAndEndlessHeadsAreRefused) {
   StartServer();
   EXPECT_THAT(Ask("POST /metrics HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\n\r\n"),
-              AllOf(Says(405, "405: valid are GET, HEAD, OPTIONS\n"), kAllowed));
+              AllOf(Says(405, "405: allowed methods: GET, HEAD, OPTIONS\n"), kAllowed));
   EXPECT_THAT(Ask("GET / HTTP/1.1\r\nHost: x\r\nX: " + std::string(kEndlessHead, 'x')), StartsWith("HTTP/1.1 4"));
 }
 

@@ -269,7 +269,7 @@ TEST_F(AdminServiceTest, UnknownQueueIsNotFound) {
   v1::GetQueueRequest request;
   request.set_name("zzz");
   v1::GetQueueResponse response;
-  queue_status_ = absl::NotFoundError("there is no queue zzz");
+  queue_status_ = absl::NotFoundError("queue zzz not found");
   EXPECT_EQ(Call(&Stub::GetQueue, request, &response).error_code(), grpc::StatusCode::NOT_FOUND);
   EXPECT_EQ(queue_.verb, QueueVerb::kGet);
   EXPECT_EQ(FieldOf(FromGrpc(Call(&Stub::GetQueue, v1::GetQueueRequest(), &response))), "name");

@@ -126,7 +126,7 @@ TEST_F(ScheduleServiceTest, CreateChecksBeforeItAsks) {
 }
 
 TEST_F(ScheduleServiceTest, TheCoresRefusalIsTheAnswer) {
-  status_ = absl::NotFoundError("there is no schedule x");
+  status_ = absl::NotFoundError("schedule x not found");
   v1::GetScheduleRequest request;
   request.set_name("x");
   v1::GetScheduleResponse response;

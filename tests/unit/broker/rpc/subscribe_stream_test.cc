@@ -116,7 +116,7 @@ TEST_F(SubscribeTest, ASlowReaderIsToldHowManyItMissed) {
 
 TEST_F(SubscribeTest, AQueueThatIsNotThereOrGoesEndsIt) {
   Open();
-  door.Fail(door.Take<SubscribeCommand>().ticket, absl::NotFoundError("there is no queue mail"));
+  door.Fail(door.Take<SubscribeCommand>().ticket, absl::NotFoundError("queue mail not found"));
   EXPECT_EQ(stream_->Finish().error_code(), grpc::StatusCode::NOT_FOUND);
   EXPECT_EQ(door.waiting(), 0u) << "the core does not know it";
 }

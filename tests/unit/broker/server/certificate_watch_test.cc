@@ -36,8 +36,7 @@ TEST_F(CertificateWatchTest, TellsOfTheEndBeforeAndAfterItUntilTheFileIsReplaced
   EXPECT_EQ(watch_.figures().problem, "");
   EXPECT_EQ(watch_.figures().notice,
             "the TLS certificate " + file_ +
-                " expires on 2028-01-15 08:00 UTC; replace it (tls.cert); the broker reads it by "
-                "itself");
+                " expires on 2028-01-15 08:00 UTC; replace it (tls.cert); the broker reloads it automatically");
   LookAfter(absl::Hours(24 * 365));
   EXPECT_EQ(watch_.figures().notice, "");
   EXPECT_THAT(watch_.figures().problem, HasSubstr("it expired on 2028-01-15 08:00 UTC; replace it (tls.cert)"));

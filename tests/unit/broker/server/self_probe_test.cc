@@ -40,9 +40,9 @@ class SelfProbeTest : public ::testing::Test {
 TEST_F(SelfProbeTest, ServiceManagerIsToldOnlyWhileTheBrokerAnswers) {
   probe_.Start();
   EXPECT_EQ(AwaitProbes().failure, "");
-  Answer(absl::DeadlineExceededError("no answer within 10s"));
+  Answer(absl::DeadlineExceededError("no response within 10s"));
   const SelfProbeFigures deaf = AwaitProbes();
-  EXPECT_EQ(deaf.failure, "no answer within 10s");
+  EXPECT_EQ(deaf.failure, "no response within 10s");
   EXPECT_GT(deaf.failed, 0u);
   const uint64_t told = alive_;
   AwaitProbes();

@@ -102,7 +102,7 @@ TEST(ServerTest, DamageEndsTheBrokerWithTheExitCodeForAPerson) {
   GatedStore store;
   auto server = Server::StartOn(OnLoopback(), store, SystemClock()).value();
   auto client = Connect(*server, WhenUnavailable::kFailFast);
-  store.Fail(absl::DataLossError("the store is damaged and cannot go on"));
+  store.Fail(absl::DataLossError("the store is corrupt and cannot continue"));
   EXPECT_FALSE(client->Enqueue("q", "t", "x").ok());
   const absl::Status end = server->Wait();
   EXPECT_TRUE(absl::IsDataLoss(end)) << end;

@@ -46,8 +46,7 @@ TEST_F(RocksDbWatchTest, AStopThatIsToldAfterItsEndIsNotLoggedAsIfItLasted) {
   EXPECT_EQ(Tell("tasks", Condition::kStopped, Condition::kNormal), "");
   EXPECT_EQ(Tell("blocks", Condition::kNormal, Condition::kStopped),
             "write stall changed family=blocks from=none to=stopped\n");
-  EXPECT_EQ(Tell("tasks", Condition::kNormal, Condition::kStopped),
-            "write stall came and went family=tasks was=stopped\n");
+  EXPECT_EQ(Tell("tasks", Condition::kNormal, Condition::kStopped), "transient write stall family=tasks was=stopped\n");
 }
 
 }  // namespace

@@ -155,7 +155,7 @@ TEST_F(CommandTest, CommandSaysWhenItIsRunAgainAndWhatCools) {
   EXPECT_LT(outcome.delay(), absl::ZeroDuration()) << "none";
   EXPECT_THAT(recorder_->log,
               ElementsAre("penstock-retry-after: soon", HasSubstr("ignored"), "penstock-retry-after: 1s world",
-                          HasSubstr("'world' is none of queue, type, group, key")));
+                          HasSubstr("'world' is not one of queue, type, group, key")));
 }
 
 TEST_F(CommandTest, NothingIsLeftInTheTemporaryFolder) {

@@ -103,7 +103,7 @@ TEST(DaemonOptionsTest, NoLimitOfTheResultIsTheBrokers) {
 TEST(DaemonOptionsTest, NamesThatTheBrokerWouldRefuseAreNamed) {
   DaemonOptions options;
   EXPECT_THAT(Problems("queues: [q]\nhandlers:\n  - type: \"a b\"\n    command: [/bin/cat]\n", &options),
-              HasSubstr("type may hold A-Z a-z 0-9 . _ : - / only, is 'a b'"));
+              HasSubstr("type may contain only A-Z a-z 0-9 . _ : - /, got 'a b'"));
   DaemonOptions other;
   EXPECT_THAT(Problems("queues: [\"q q\"]\nhandlers:\n  - type: t\n    command: [/bin/cat]\n", &other),
               HasSubstr("queues: a name may hold"));
