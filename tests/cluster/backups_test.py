@@ -109,14 +109,14 @@ class OwnDirectories(BackupCase):
             self.assertEqual(self.listed(at=name), [("a", 1), ("a", 2), ("b", 1)])
         self.assertEqual(self.listed("--on", "b"), [("b", 1)])
         self.refused(3, "no broker z", "backup", "list", "--on", "z")
-        self.refused(3, "no backup 9", "backup", "verify", "9")
+        self.refused(3, "backup 9 not found", "backup", "verify", "9")
         self.assertEqual(re.findall(r"on broker (\w)", self.ok("backup", "verify", "1", at="c")), ["a", "b"])
         self.refused(2, "brokers a and b each have a backup 1", "backup", "delete", "1", "--yes")
         self.ok("backup", "delete", "2", "--yes", at="b")
 
         cluster.lose_disk("a")
         self.refused(0, "the list may be incomplete: broker a", "backup", "list")
-        self.refused(6, "cannot tell which brokers", "backup", "delete", "1", "--yes")
+        self.refused(6, "cannot determine which brokers", "backup", "delete", "1", "--yes")
         self.ok("backup", "delete", "1", "--on", "b", "--yes", at="c")
         cluster.start("a")
         self.lead("a")
@@ -147,7 +147,7 @@ class InDepth(BackupCase):
         cluster.start()
         cluster.begin()
         for name in cluster.brokers:
-            self.await_problem(f"broker {name}: cannot create backups: backups/default has the backups of another")
+            self.await_problem(f"broker {name}: cannot create backups: backups/default contains the backups of another")
         self.refused(6, "another broker's data", "backup", "create", "--keep", "1")
 
     def test_the_status_names_an_unusable_directory_in_any_role(self):
@@ -155,12 +155,12 @@ class InDepth(BackupCase):
         (cluster.folder / "backups-a").touch()
         (cluster.folder / "backups-c/default/photos").mkdir(parents=True)
         self.await_problem("broker a: cannot create backups: cannot write to backups-a")
-        self.await_problem("broker c: cannot create backups: backups-c/default is no folder of backups")
-        self.assertEqual(cluster.penstock("status").stdout.count("no backup can be made"), 2)
+        self.await_problem("broker c: cannot create backups: backups-c/default is not a backup directory")
+        self.assertEqual(cluster.penstock("status").stdout.count("cannot create backups"), 2)
         self.refused(6, "Not a directory", "backup", "create")
         (cluster.folder / "backups-a").unlink()
         shutil.rmtree(cluster.folder / "backups-c")
-        until("the problems are gone", lambda: "no backup" not in str(cluster.view()))
+        until("the problems are gone", lambda: "cannot create backups" not in str(cluster.view()))
         self.lead("b")
         self.assertEqual(self.metric("a", "penstock_backup_failed"), 1)
         until(

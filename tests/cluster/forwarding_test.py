@@ -54,7 +54,7 @@ class ForwardingCase(ClusterCase):
             try:
                 return stream, next(stream)
             except Refused as error:
-                if "nobody leads" not in error.message:
+                if "there is no leader" not in error.message:
                     raise
                 return None
 
@@ -161,11 +161,11 @@ class Quick(ForwardingCase):
 
         with self.subTest("streams are forwarded on request"):
             for metadata in ([], [FORWARD, ("penstock-unreachable", cluster.address(other))]):
-                with self.assertRaisesRegex(Refused, f"does not lead; {leader} does"):
+                with self.assertRaisesRegex(Refused, f"is not the leader; the leader is {leader}"):
                     self.open(follower, "EnqueueStream", frame("mail"), *metadata, token=ann)
             with self.assertRaisesRegex(Refused, "unauthenticated"):
                 self.open(follower, "EnqueueStream", frame("mail"), FORWARD)
-            with self.assertRaisesRegex(Refused, "for the brokers"):
+            with self.assertRaisesRegex(Refused, "only brokers of the same cluster"):
                 self.open(leader, "EnqueueStream", frame("mail"), token=root, port=LINK)
             stream, response = self.open(follower, "EnqueueStream", frame("mail"), FORWARD, token=ann)
             self.has(response["results"][0]["taskId"])

@@ -47,7 +47,7 @@ class Patterns(ChangeCase):
         self.refused(6, "queue sms is in partition 1, and would belong to partition 2", *CHECK, "push", "sms")
         self.refused(6, "queue q is in partition 0", *CHECK, "sms q")
         self.refused(6, "queue sms is in partition 1", *CHECK)
-        self.refused(2, "has a comma", *CHECK, "a,b")
+        self.refused(2, "contains a comma", *CHECK, "a,b")
 
 
 class InDepth(ChangeCase):

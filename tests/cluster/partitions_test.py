@@ -18,7 +18,7 @@ from local_cluster import LINK, WEB, until
 from steady_load import SteadyLoad, broken_promises
 
 MAIL = ["--cluster.partitions", "mail.* sms"]
-APART = "is in partition 1, and what it goes with is in partition 0"
+APART = "is in partition 1, but the rest of the request is for partition 0"
 WEB_CLIENT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 # How the ids of tasks begin.
 OF_0, OF_1, OF_2 = "00", "02", "04"
@@ -145,7 +145,7 @@ class Running(PartitionCase):
                 tasks_of_frame = [{"queue": queue, "type": "t"}]
                 stream.say({"producerId": b64("0123456789abcdef"), "frameNumber": number, "tasks": tasks_of_frame})
             self.assertEqual(next(stream)["results"][0]["taskId"][:2], OF_1)
-            with self.assertRaisesRegex(Refused, "open a stream for each"):
+            with self.assertRaisesRegex(Refused, "open one stream per partition"):
                 list(stream)
 
         with self.subTest("links, and a port that changes nothing"):
@@ -167,7 +167,7 @@ class Running(PartitionCase):
             self.assertEqual(self.ok("schedule", "run", "night", at=neither)[:2], OF_1)
             self.ok("schedule", "delete", "night", at=first)
             self.refused(3, "night", "schedule", "get", "night")
-            self.refused(2, "across partitions", "throttle", "create", "all", "--max-running", "1")
+            self.refused(2, "cannot span partitions", "throttle", "create", "all", "--max-running", "1")
             self.refused(2, APART, "throttle", "create", "two", "--queue", "a", "--queue", "sms", "--max-running", "1")
             self.ok("throttle", "create", "slow", "--queue", "sms", "--max-running", "1")
             self.ok("throttle", "update", "slow", "--max-running", "2", at=first)
@@ -249,7 +249,7 @@ class Running(PartitionCase):
             "queue",
             "list",
         ]
-        self.assertIn("for the brokers", subprocess.run(astray, capture_output=True, text=True).stderr)
+        self.assertIn("only brokers of the same cluster", subprocess.run(astray, capture_output=True, text=True).stderr)
         entry = json.loads(self.ok("audit", "--who", "ann", "-o", "jsonl", at=neither))
         self.assertEqual((entry["method"], entry["outcome"]), ("CancelTask", "permission_denied"))
 
@@ -276,13 +276,13 @@ class Running(PartitionCase):
         cluster.start(first)
         self.enqueue(first, "steady")
         status = cluster.penstock("status", at=first).stdout
-        self.assertIn("partition 1: its queues and workers are missing here", status)
+        self.assertIn("partition 1: its queues and workers are not shown", status)
         self.assertIn("steady", status)
         self.refused(5, "partition 1", "queue", "list", "--timeout", "1s", at=first)
         # A cooling outlasts both that and the end of the leader that was to pass it on.
         worker = self.start_worker("a")
         self.ok("enqueue", "a", "cools", at=first)
-        until("it is told", lambda: "cooled has not reached partition 1" in cluster.penstock("status", at=first).stdout)
+        until("it is told", lambda: "cooldowns have not reached partition 1" in cluster.penstock("status", at=first).stdout)
         worker.kill()
         cluster.end(first)
         (cluster.data(first) / "partitions/1").rename(cluster.folder / "empty")
@@ -301,13 +301,13 @@ class Changing(PartitionCase):
 
         def begin_anew():
             until(
-                "all see it", lambda: all("begun with" in str(cluster.partitions(name)[0]) for name in cluster.brokers)
+                "all see it", lambda: all("bootstrapped with" in str(cluster.partitions(name)[0]) for name in cluster.brokers)
             )
             return cluster.penstock("cluster", "begin", "--anew")
 
         self.restart(*MAIL)
         self.assertIn("queue sms is in partition 0, and would belong to partition 1", begin_anew().stderr)
-        self.refused(5, "the cluster was begun with []", "enqueue", "sms", "t", "--timeout", "1s")
+        self.refused(5, "the cluster was bootstrapped with []", "enqueue", "sms", "t", "--timeout", "1s")
 
         self.restart()
         self.has(blocking)
@@ -317,7 +317,7 @@ class Changing(PartitionCase):
         self.assertEqual(self.enqueue(queue="sms")[:2], OF_1)
         self.has(kept)
         cluster.await_well()
-        self.refused(6, "begun already", "cluster", "begin")
+        self.refused(6, "already been bootstrapped", "cluster", "begin")
 
 
 if __name__ == "__main__":

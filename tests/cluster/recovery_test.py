@@ -158,10 +158,10 @@ class CorruptionInDepth(RecoveryCase):
             self.corrupt(name)
         for name in "ab":
             self.scrub(name)
-        self.await_problem("Nothing is served until an intact broker")
+        self.await_problem("The cluster is unavailable until an intact broker")
         cluster.end("a", "b")
         cluster.start("a", "b")
-        self.await_problem("Nothing is served until an intact broker")
+        self.await_problem("The cluster is unavailable until an intact broker")
         self.refused(6, "may have the only intact replica", "cluster", "forget", "c")
         self.assertNotEqual(cluster.penstock("enqueue", "q", "t", "x", "--timeout", "1s").returncode, 0)
         cluster.start("c")
@@ -200,7 +200,7 @@ class CorruptionInDepth(RecoveryCase):
         self.assertRegex(refused.stderr, "the store is corrupt.*--accept-loss")
         subprocess.run([*command, "--accept-loss"], check=True, capture_output=True)
         cluster.start("b")
-        self.await_problem("has ended: broker a left", at="b")
+        self.await_problem("was dissolved: broker a left", at="b")
 
     def test_a_complete_log_rebuilds_the_store_if_all_are_corrupt(self):
         cluster = self.begin_with_tables(*PATIENT)
@@ -378,14 +378,14 @@ class Leaving(RecoveryCase):
         self.assertGreater(int(cluster.log("a").rsplit(" epoch=", 1)[1].split()[0]), epoch + 8000)
         cluster.start("b", "c")
         for name in "bc":
-            self.await_problem("has ended: broker a left", at=name)
+            self.await_problem("was dissolved: broker a left", at=name)
         for command in (["rebuild"], ["begin"], ["begin", "--anew"]):
             self.refused(6, "broker a left", "cluster", *command, at="bc")
 
         cluster.end("a")
         cluster.lose_disk("b", "c")
         cluster.start()
-        self.await_problem("has ended", at="a")
+        self.await_problem("was dissolved", at="a")
         self.ok("cluster", "begin")
         self.has(task)
 

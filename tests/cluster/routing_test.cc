@@ -57,9 +57,9 @@ TEST(PlacementTest, MistakesAreNamed) {
     return std::string(Placement::Make(entries).status().message());
   };
   EXPECT_THAT(problem({"mail.*", "mail.urgent"}), HasSubstr("narrower pattern first"));
-  EXPECT_THAT(problem({"mail, sms"}), HasSubstr("blanks"));
+  EXPECT_THAT(problem({"mail, sms"}), HasSubstr("spaces"));
   EXPECT_THAT(problem({" "}), HasSubstr("without a queue"));
-  EXPECT_THAT(problem({"mail?"}), HasSubstr("* stands for any text"));
+  EXPECT_THAT(problem({"mail?"}), HasSubstr("use * as a wildcard"));
   EXPECT_THAT(problem(std::vector<std::string>(16, "x")), HasSubstr("at most 15"));
 }
 

@@ -28,13 +28,13 @@ class Beginning(ClusterCase):
         cluster.end(*cluster.brokers, how=signal.SIGTERM)
         cluster.start()
         for name in cluster.brokers:
-            self.await_problem("has not been begun", at=name)
+            self.await_problem("has not been bootstrapped", at=name)
         self.refused(5, "penstock cluster begin", "status", "--timeout", "1s")
         self.refused(6, "both have queues", "cluster", "begin")
         self.assertIn("b leads, with its data", self.ok("cluster", "begin", at="b"))
-        self.refused(6, "begun already", "cluster", "begin", at="b")
+        self.refused(6, "already been bootstrapped", "cluster", "begin", at="b")
         cluster.await_well("a", "b")
-        self.await_problem("broker c: its data are not those of the cluster")
+        self.await_problem("broker c: its data does not belong to the cluster")
         self.await_problem(f"{cluster.data('c')} may have the only copy of its tasks")
         self.ok("cluster", "lead", "a")
         self.has(before)
@@ -88,20 +88,20 @@ class Running(ClusterCase):
         self.assertIn(f'penstock_cluster_away{{broker="{follower}"}} 0', self.http(leader, "/metrics")[1])
 
         self.refused(3, "has no broker z", "cluster", "lead", "z")
-        self.refused(6, "still runs", "cluster", "forget", follower)
-        self.refused(6, "3 brokers are level", "cluster", "copies", "1")
+        self.refused(6, "is still running", "cluster", "forget", follower)
+        self.refused(6, "3 brokers are in sync", "cluster", "copies", "1")
         self.refused(6, "nothing to rebuild", "cluster", "rebuild")
-        self.refused(6, "leads the cluster", "cluster", "begin", "--anew", "--accept-loss")
+        self.refused(6, "is the cluster's leader", "cluster", "begin", "--anew", "--accept-loss")
         cluster.end(follower)
-        self.await_problem(f"broker {follower} is away")
-        self.assertIn(f"broker {follower} is away", cluster.penstock("status").stdout)
-        self.refused(6, "away or behind", "cluster", "lead", follower)
+        self.await_problem(f"broker {follower} is down")
+        self.assertIn(f"broker {follower} is down", cluster.penstock("status").stdout)
+        self.refused(6, "down or lagging", "cluster", "lead", follower)
         self.ok("cluster", "forget", follower)
         self.assertNotIn(follower, [broker["name"] for broker in cluster.view(leader)["brokers"]])
         until("two local brokers are no problem", lambda: cluster.penstock("cluster", "status").returncode == 0)
 
         cluster.launch(follower, [*cluster.command(follower), "--cluster.broker-name", leader])
-        self.await_problem(f"another broker is called {leader}", at=follower)
+        self.await_problem(f"another broker is also named {leader}", at=follower)
 
     def test_a_follower_says_that_it_cannot_reach_its_leader(self):
         cluster = self.make(brokers=2)
@@ -126,7 +126,7 @@ class Running(ClusterCase):
         newest.write_bytes(bytes(byte ^ 1 for byte in newest.read_bytes()))
         cluster.start(damaged)
         cluster.await_well()
-        self.assertIn("left out a torn or damaged part", cluster.log(damaged))
+        self.assertIn("skipped a torn or corrupt part", cluster.log(damaged))
 
         for name in cluster.brokers:
             self.ok("cluster", "lead", name)
@@ -204,7 +204,7 @@ class Missing(ClusterCase):
         self.await_problem("commits wait for a second copy")
         self.ok("cluster", "copies", "1")
         alone = self.enqueue()
-        self.assertIn("one lost disk loses tasks", cluster.penstock("status").stdout)
+        self.assertIn("a single disk failure loses tasks", cluster.penstock("status").stdout)
 
         cluster.end(leader)
         cluster.start(*self.others(leader))
@@ -217,16 +217,16 @@ class Missing(ClusterCase):
         self.assertGreater(self.enqueue(), alone)
         self.refused(3, "", "task", "get", alone)
         cluster.start(leader)
-        self.await_problem(f"broker {leader}: its data are not those of the cluster")
+        self.await_problem(f"broker {leader}: its data does not belong to the cluster")
 
     def test_etcd_for_a_while_then_its_data_then_an_old_backup_of_it(self):
         cluster = self.begin()
         etcd = cluster.members[0]
         tasks = [self.enqueue()]
         cluster.end(etcd)
-        self.await_problem("etcd does not answer")
+        self.await_problem("etcd is not responding")
         until(
-            "callers are told", lambda: "etcd does not answer" in cluster.penstock("status", "--timeout", "1s").stderr
+            "callers are told", lambda: "etcd is not responding" in cluster.penstock("status", "--timeout", "1s").stderr
         )
         shutil.copytree(cluster.data(etcd), cluster.folder / "old")
         cluster.start(etcd)
@@ -237,7 +237,7 @@ class Missing(ClusterCase):
         shutil.copytree(cluster.folder / "old", cluster.data(etcd))
         cluster.start(etcd)
         for name in cluster.brokers:
-            self.await_problem("etcd has an old record", at=name)
+            self.await_problem("etcd has outdated metadata", at=name)
         self.ok("cluster", "rebuild", at="c")
         cluster.await_well()
         self.has(*tasks)
@@ -248,12 +248,12 @@ class Missing(ClusterCase):
         cluster.end()
         cluster.lose_disk(etcd)
         cluster.start(etcd, "a")
-        self.await_problem("etcd has lost the record", at="a")
+        self.await_problem("etcd has lost the metadata", at="a")
         self.refused(6, "penstock cluster rebuild", "cluster", "begin", at="a")
         self.refused(6, "penstock cluster rebuild", "cluster", "begin", "--anew", at="a")
         self.refused(6, "do not answer with their data: b, c", "cluster", "rebuild")
         cluster.start("b")
-        self.await_problem("etcd has lost the record", at="b")
+        self.await_problem("etcd has lost the metadata", at="b")
         rebuilt = json.loads(self.ok("cluster", "rebuild", "-o", "json"))
         self.assertEqual((rebuilt["leader"], rebuilt["copies"]), ("b", 2))
         cluster.start("c")
@@ -290,7 +290,7 @@ class Missing(ClusterCase):
         restored = self.offline("b", "--restore", cluster.folder / "backups/default")
         self.assertEqual(restored.returncode, 0, restored.stderr)
         cluster.start()
-        self.await_problem("If they are to replace the cluster's", at="b")
+        self.await_problem("To replace the cluster's data", at="b")
         until("both have seen the record", lambda: all(cluster.view(name).get("epoch") for name in cluster.brokers))
         self.assertIn("b leads", self.ok("cluster", "begin", "--anew", "--accept-loss"))
         cluster.await_well()

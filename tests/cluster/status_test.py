@@ -31,12 +31,12 @@ class Basics(StatusCase):
         self.await_metric(first, r"\npenstock_cluster_problems 0")
 
         cluster.end(second)
-        self.await_status(1, f"broker {second} is away", at=first)
+        self.await_status(1, f"broker {second} is down", at=first)
         until("it is forgotten", lambda: cluster.penstock("cluster", "forget", second).returncode in (0, 3))
-        self.await_status(1, "no broker may fail", "Add a broker")
+        self.await_status(1, "cannot tolerate a broker failure", "Add a broker")
         self.await_metric(leader, r"\npenstock_cluster_problems [1-9]")
         cluster.end(first)
-        self.await_problem(f"broker {first} is away")
+        self.await_problem(f"broker {first} is down")
         self.refused(6, "penstock cluster copies 1", "cluster", "forget", first)
         self.ok("cluster", "copies", "1")
         self.ok("cluster", "forget", first)
@@ -78,7 +78,7 @@ class Basics(StatusCase):
 
 class Brokers(StatusCase):
     def test_copies_that_allow_no_failure(self):
-        for copies, words in (("3", "3 copies need 4 brokers"), ("1", "cluster.copies is 1")):
+        for copies, words in (("3", "with 3 replicas that requires 4 brokers"), ("1", "cluster.copies is 1")):
             cluster = self.begin(*PATIENT, "--cluster.copies", copies)
             self.await_status(1, words)
             cluster.end()
@@ -99,7 +99,7 @@ class Brokers(StatusCase):
             leader = cluster.await_well(partition=-1)
             follower = self.others(leader)[0]
             cluster.send(leader, signal.SIGSTOP)
-            self.await_status(1, "nobody leads at the moment", at=follower)
+            self.await_status(1, "there is no leader at the moment", at=follower)
             self.await_metric(follower, r"\npenstock_cluster_problems\S* [1-9]")
             cluster.end()
 
@@ -140,7 +140,7 @@ class Etcd(StatusCase):
         self.enqueue()
         cluster.lose_disk("etcd-c")
         self.restart("etcd-c", "--initial-cluster", f"etcd-c=http://{cluster.address('etcd-c', ETCD_PEERS)}")
-        self.await_status(1, f"{addresses[2]} belongs to another etcd cluster")
+        self.await_status(1, f"{addresses[2]} belongs to a different etcd cluster")
 
     def test_alarms_come_with_their_remedy(self):
         cluster = self.make()

@@ -103,7 +103,7 @@ std::string JudgeDamaged(const std::string& data_dir, const std::string& changed
   }
   if (verify.code != 0 && verify.output.empty()) return "--verify does not say what is wrong" + verified;
   if (verify.code != 0 && !asserted && !Contains(verify.output, "--repair") &&
-      !Contains(verify.output, "newer Penstock")) {
+      !Contains(verify.output, "newer version of Penstock")) {
     return "--verify does not name the command that saves what can be read" + verified;
   }
 
@@ -116,7 +116,7 @@ std::string JudgeDamaged(const std::string& data_dir, const std::string& changed
     if (!Contains(broker.output(), name) && !Contains(broker.output(), data_dir)) {
       return "the refusal does not name the file" + said();
     }
-    if (!Contains(broker.output(), "--repair") && !Contains(broker.output(), "newer Penstock")) {
+    if (!Contains(broker.output(), "--repair") && !Contains(broker.output(), "newer version of Penstock")) {
       return "the refusal does not name the command that saves what can be read" + said();
     }
     if (verify.code == 0) return "the start is refused, and --verify finds nothing" + said();

@@ -155,7 +155,7 @@ TEST_F(BackupTest, FolderThatCannotBeWrittenToIsKnownAtTheStart) {
   std::ofstream(folder_ / "file") << "in the way";
   ASSERT_NO_FATAL_FAILURE(StartBroker(data_, {"--backup.dir", folder_ / "file/backups"}));
   Cli({"backup", "list"});  // answered by the thread that has looked at the folder before
-  EXPECT_THAT(Cli({"status"}).out, HasSubstr("no backup can be made"));
+  EXPECT_THAT(Cli({"status"}).out, HasSubstr("cannot create backups"));
   const Ran made = Cli({"backup", "create"});
   EXPECT_EQ(made.code, 6) << made.out;
   EXPECT_THAT(made.out, HasSubstr("Not a directory"));
@@ -268,7 +268,7 @@ TEST_F(BackupTest, RestoredFolderThatIsLostIsRestoredWithItsLogs) {
   const Ran refused = Run(
       {"penstock-broker", "--restore", backups_ + "/default", "--data-dir", folder_ / "fifth", "--logs", lost + "/db"});
   EXPECT_EQ(refused.code, 78) << refused.out;
-  EXPECT_THAT(refused.out, HasSubstr("one between is missing"));
+  EXPECT_THAT(refused.out, HasSubstr("a log in between is missing"));
 }
 
 // The logs that were copied beside the backups lead from one to any commit before the next.
@@ -311,10 +311,11 @@ TEST_F(BackupTest, RestoreEndsAtTheMomentOrCommitThatIsAskedFor) {
   expect_it_ends_before(restore(commit.substr(0, commit.find(','))));
 
   // What cannot be shown to be that moment is refused, and leaves nothing behind.
-  for (const auto& [until, why] : std::map<std::string, std::string>{{too_early, "an older one is needed"},
-                                                                     {"2999-01-01T00:00:00Z", "To restore so far"},
-                                                                     {"99999999", "To restore so far"},
-                                                                     {"yesterday", "neither a time"}}) {
+  for (const auto& [until, why] :
+       std::map<std::string, std::string>{{too_early, "an older backup is needed"},
+                                          {"2999-01-01T00:00:00Z", "To restore up to that point"},
+                                          {"99999999", "To restore up to that point"},
+                                          {"yesterday", "invalid recovery target"}}) {
     const Ran refused = restore(until);
     EXPECT_EQ(refused.code, 78) << refused.out;
     EXPECT_THAT(refused.out, HasSubstr(why));
@@ -336,8 +337,8 @@ TEST_F(BackupTest, PausedForkShowsAndChangesNothing) {
   const auto client = Client::Connect(address()).value();
   const auto refused = client->Enqueue({.queue = "q", .type = "t", .payload = "p"});
   EXPECT_TRUE(absl::IsFailedPrecondition(refused.status())) << refused.status();
-  EXPECT_THAT(std::string(refused.status().message()), HasSubstr("paused fork"));
-  EXPECT_THAT(Cli({"status"}).out, HasSubstr("paused fork"));
+  EXPECT_THAT(std::string(refused.status().message()), HasSubstr("inspection mode"));
+  EXPECT_THAT(Cli({"status"}).out, HasSubstr("inspection mode"));
   EXPECT_NE(Cli({"queue", "purge", "q", "--yes"}).code, 0);
   EXPECT_EQ(Cli({"schedule", "list"}).code, 0);
   StopBroker();
@@ -394,7 +395,7 @@ TEST_F(BackupTest, FolderOfANewerVersionIsRefusedWithASentence) {
     command.insert(command.end(), way.begin(), way.end());
     const Ran ran = Run(command);
     EXPECT_EQ(ran.code, 78) << ran.out;
-    EXPECT_THAT(ran.out, HasSubstr("newer Penstock"));
+    EXPECT_THAT(ran.out, HasSubstr("newer version of Penstock"));
   }
   EXPECT_EQ(Fingerprint(data_ + "/db"), before);
   EXPECT_EQ(testing::ReadFile(data_ + "/FORMAT"), format);

@@ -172,7 +172,7 @@ TEST_F(DaemonsTest, PluginThatCrashesItsWorkerIsQuarantinedAndOtherTasksRunAgain
   for (const TaskAttempt& attempt : dead.attempts) {
     EXPECT_EQ(attempt.outcome, "lost");
     EXPECT_EQ(attempt.error_type, "worker lost");
-    EXPECT_THAT(attempt.error_message, HasSubstr(attempt.number < 3 ? "connection broke" : "ran alone"));
+    EXPECT_THAT(attempt.error_message, HasSubstr(attempt.number < 3 ? "worker disconnected" : "running alone"));
   }
   const TaskInfo other = client->GetTask(hold).value();
   ASSERT_EQ(other.attempts.size(), 2u);

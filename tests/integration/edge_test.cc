@@ -152,7 +152,7 @@ TEST_F(EdgeTest, EveryMethodSaysThatARequestCannotBeRead) {
                      [&](const grpc::Status& answer) { status.set_value(answer); });
       const grpc::Status answer = status.get_future().get();
       EXPECT_EQ(answer.error_code(), grpc::INVALID_ARGUMENT) << path;
-      EXPECT_THAT(answer.error_message(), HasSubstr("cannot be read")) << path;
+      EXPECT_THAT(answer.error_message(), HasSubstr("cannot parse the request")) << path;
     }
   }
   EXPECT_GT(methods, 50);
@@ -172,7 +172,7 @@ TEST_F(EdgeTest, WhoeverTakesAllConnectionsOfAnAddressShutsOutNobodyElse) {
   EXPECT_TRUE(client->Enqueue("q", "t", std::string("x")).ok());
   EXPECT_EQ(Metric("penstock_connections_refused_total{reason=\"limits.connections_per_address\"}"), 184u);
   EXPECT_GE(Metric("penstock_connections"), 1u);
-  EXPECT_FALSE(broker_->WaitForLine("connections refused").empty());
+  EXPECT_FALSE(broker_->WaitForLine("connections rejected").empty());
   for (int fd : held) close(fd);
 }
 
@@ -242,9 +242,9 @@ TEST_F(EdgeTest, BrokerWhoseGrpcIsDeafSaysSoAndGivesNoSignOfLifeUntilItHearsAgai
   StoppedThreads threads;
   if (!threads.Stop(broker_->pid(), "nexting_thread")) GTEST_SKIP() << "no debugger may attach to processes here";
 
-  ASSERT_FALSE(broker_->WaitForLine("does not answer on its own port").empty()) << broker_->output();
+  ASSERT_FALSE(broker_->WaitForLine("is not responding on its own port").empty()) << broker_->output();
   EXPECT_THAT(HttpGet(http_port_, "/healthz"), HasSubstr("503"));
-  EXPECT_THAT(HttpGet(http_port_, "/healthz"), HasSubstr("not live: the broker does not answer on its own port"));
+  EXPECT_THAT(HttpGet(http_port_, "/healthz"), HasSubstr("not live: the broker is not responding on its own port"));
   EXPECT_EQ(Metric("penstock_self_probe_failing"), 1u);
   while (!notify.NextIfThere().empty()) {
   }
@@ -255,7 +255,7 @@ TEST_F(EdgeTest, BrokerWhoseGrpcIsDeafSaysSoAndGivesNoSignOfLifeUntilItHearsAgai
 
   threads.GoOn();
   EXPECT_EQ(notify.Next(), "WATCHDOG=1");
-  ASSERT_FALSE(broker_->WaitForLine("answers on its own port again").empty()) << broker_->output();
+  ASSERT_FALSE(broker_->WaitForLine("is responding on its own port again").empty()) << broker_->output();
   while (HttpGet(http_port_, "/healthz").find("200 OK") == std::string::npos) std::this_thread::yield();
 }
 

@@ -129,7 +129,7 @@ TEST_F(ExamplesTest, Handlers) {
   const std::string busy = enqueue("a busy mail");
   while (Cli({"task", "get", busy}).find("429") == std::string::npos) {
   }
-  EXPECT_THAT(Cli({"explain", enqueue("a mail")}), HasSubstr("a handler asked to leave type mail.send alone"));
+  EXPECT_THAT(Cli({"explain", enqueue("a mail")}), HasSubstr("a handler requested a cooldown for type mail.send"));
   worker.Signal(SIGTERM);
   EXPECT_EQ(worker.Wait(), 0) << worker.output();
 }

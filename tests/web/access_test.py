@@ -278,7 +278,7 @@ class TheFile(Case):
         cut.append(self.enterContext(b.worker("q", token="bob")))
 
         b.replace_access("rules:\n  - {who: ann, queues: q, rights: al}\n")
-        until(lambda: "access file is wrong" in json.dumps(b.web("GetStatus", {}, "bob")))
+        until(lambda: "access file is invalid" in json.dumps(b.web("GetStatus", {}, "bob")))
         until(lambda: any("access.yaml:2: 'al' is no right" in line for line in b.log))
 
         b.write_access([ROOT, ann])
@@ -366,7 +366,7 @@ class Audit(Case):
         for _ in range(110):
             b.web("PauseQueue", {"name": "q"})
         until(lambda: [int(e["position"]) for e in self.entries(b)] == list(range(110, 10, -1)))
-        self.assertIn("the audit is full", json.dumps(b.web("GetStatus")))
+        self.assertIn("the audit log is full", json.dumps(b.web("GetStatus")))
         first = b.web("ListAuditEntries", {"pageSize": 60})
         second = b.web("ListAuditEntries", {"pageSize": 60, "pageToken": first["nextPageToken"]})
         self.assertEqual((first["entries"] + second["entries"], "nextPageToken" in second), (self.entries(b), False))

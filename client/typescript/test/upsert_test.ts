@@ -65,7 +65,7 @@ test('a schedule that has ended can be upserted with the same times only', async
     );
   }
   for (const name of ['interval', 'new']) {
-    await assert.rejects(client.schedules.upsert(name, { task, times: { interval: '2h', endTime } }), /has passed/);
+    await assert.rejects(client.schedules.upsert(name, { task, times: { interval: '2h', endTime } }), /is in the past/);
   }
 });
 

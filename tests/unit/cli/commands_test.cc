@@ -868,7 +868,7 @@ TEST_F(CommandsTest, WhatCannotBeReadIsToldAndNothingBehindItGoesIn) {
   } cases[] = {
       {"one\ntwo\n" + std::string(17 << 20, 'x') + "\nfour\n",
        "line 3 is longer than 16 MiB, the most that limits.payload can allow"},
-      {std::string("one\ntwo\nth\0ree\nfour\n", 19), "line 3 has a NUL byte, "},
+      {std::string("one\ntwo\nth\0ree\nfour\n", 19), "line 3 contains a NUL byte; "},
   };
   for (const auto& c : cases) {
     input = c.text;

@@ -205,7 +205,7 @@ TEST_F(ChannelTest, ACertificateThatDoesNotCountIsSaidWithItsDate) {
   EXPECT_THAT(Problem(Trusting(old.certificate + expired.certificate)), HasSubstr("expired on 2023-11-14 22:13 UTC"));
   const KeyAndCertificate early = MakeCertificate("DNS:localhost", now_ + absl::Hours(48), now_ + absl::Hours(96));
   ServeTls(early);
-  EXPECT_THAT(Problem(Trusting(early.certificate)), StartsWith("TLS: the broker's certificate counts only from "));
+  EXPECT_THAT(Problem(Trusting(early.certificate)), StartsWith("TLS: the broker's certificate is not valid before "));
 }
 
 TEST_F(ChannelTest, AWrongHostNameIsSaid) {
@@ -220,8 +220,7 @@ TEST_F(ChannelTest, AnUnknownAuthorityIsSaid) {
   ServeTls(good_);
   const KeyAndCertificate other = MakeCertificate("DNS:localhost", now_ - absl::Hours(1), now_ + absl::Hours(1));
   const std::string problem = Problem(Trusting(other.certificate));
-  EXPECT_THAT(problem,
-              StartsWith("TLS: unknown authority: the broker's certificate is signed by CN = test, which is "));
+  EXPECT_THAT(problem, StartsWith("TLS: unknown CA: the broker's certificate is signed by CN = test, which is "));
   EXPECT_THAT(problem, HasSubstr("ca.pem (CA)"));
 }
 

@@ -100,19 +100,20 @@ TEST_F(ConfigTest, EveryErrorOfEverySourceIsNamed) {
   EXPECT_EQ(Run({"-c", file_.c_str(), "--grace-time=soon", "--verbose=perhaps", "--limits.masage", "5", "extra"},
                 {{"PENSTOCK_LIMITS__PAYLOAD", "much"}}),
             kExitConfig);
-  EXPECT_EQ(err_.str(),
-            "program: --limits.masage: no such flag; did you mean --limits.message?\n"
-            "program: unexpected argument 'extra'\n"
-            "program: " +
-                file_ +
-                ":2: limits.paylod: unknown option; did you mean limits.payload?\n"
-                "program: " +
-                file_ +
-                ":3: limits.message: invalid size '-1'; expected a value such as 4096, 64KiB, 1MiB or 2GiB\n"
-                "program: PENSTOCK_LIMITS__PAYLOAD: limits.payload: invalid size invalid boolean 'much'; expected a "
-                "value such as 4096, 64KiB, 1MiB or 2GiB\n"
-                "program: --verbose: invalid duration 'perhaps'; expected true or false\n"
-                "program: --grace-time: 'soon'; expected a value such as 250ms, 30s, 5m, 1h30m or 7d\n");
+  EXPECT_EQ(
+      err_.str(),
+      "program: --limits.masage: unknown flag; did you mean --limits.message?\n"
+      "program: unexpected argument 'extra'\n"
+      "program: " +
+          file_ +
+          ":2: limits.paylod: unknown option; did you mean limits.payload?\n"
+          "program: " +
+          file_ +
+          ":3: limits.message: invalid size '-1'; expected a value such as 4096, 64KiB, 1MiB or 2GiB\n"
+          "program: PENSTOCK_LIMITS__PAYLOAD: limits.payload: invalid size 'much'; expected a "
+          "value such as 4096, 64KiB, 1MiB or 2GiB\n"
+          "program: --verbose: invalid boolean 'perhaps'; expected true or false\n"
+          "program: --grace-time: invalid duration 'soon'; expected a value such as 250ms, 30s, 5m, 1h30m or 7d\n");
 }
 
 TEST_F(ConfigTest, AnUnknownFlagNamesTheOneThatIsMeant) {
@@ -123,10 +124,10 @@ TEST_F(ConfigTest, AnUnknownFlagNamesTheOneThatIsMeant) {
   };
   for (const auto& [given, meant] : cases) {
     EXPECT_EQ(Run({given, "1"}), kExitConfig);
-    EXPECT_EQ(err_.str(), fmt::format("program: {}: no such flag; did you mean {}?\n", given, meant));
+    EXPECT_EQ(err_.str(), fmt::format("program: {}: unknown flag; did you mean {}?\n", given, meant));
   }
   EXPECT_EQ(Run({"--zzzzzzzzzzzz=1"}), kExitConfig);
-  EXPECT_EQ(err_.str(), "program: --zzzzzzzzzzzz: no such flag\n");
+  EXPECT_EQ(err_.str(), "program: --zzzzzzzzzzzz: unknown flag\n");
 }
 
 TEST_F(ConfigTest, ContradictionNamesWhereTheValueStands) {
@@ -138,7 +139,7 @@ TEST_F(ConfigTest, ContradictionNamesWhereTheValueStands) {
 TEST_F(ConfigTest, ContradictionsAreNamedBesideErrorsThatTheyHaveNothingToDoWith) {
   WriteFile("limits:\n  message: 10\ngrace_time: soon\n");
   EXPECT_EQ(Run({"--check-config", "-c", file_.c_str()}), kExitConfig);
-  EXPECT_THAT(err_.str(), StartsWith("program: " + file_ + ":3: grace_time: 'soon' is no duration"));
+  EXPECT_THAT(err_.str(), StartsWith("program: " + file_ + ":3: grace_time: invalid duration 'soon'"));
   EXPECT_THAT(err_.str(), HasSubstr("\nprogram: " + file_ + ":2: limits.message: smaller than limits.payload\n"));
   // The payload that was meant is not known: perhaps they do not contradict each other.
   WriteFile("limits:\n  message: 10\n  payload: much\n");
@@ -192,8 +193,9 @@ TEST_F(ConfigTest, HelpAndVersionNeedNoValidConfiguration) {
 
 TEST_F(ConfigTest, MisspeltVariableIsWarnedOf) {
   EXPECT_EQ(Run({}, {{"PENSTOCK_LIMITS__PAYLOADS", "5"}}), std::nullopt);
-  EXPECT_EQ(err_.str(),
-            "program: warning: PENSTOCK_LIMITS__PAYLOADS is no option; did you mean PENSTOCK_LIMITS__PAYLOAD?\n");
+  EXPECT_EQ(
+      err_.str(),
+      "program: warning: PENSTOCK_LIMITS__PAYLOADS is not a known option; did you mean PENSTOCK_LIMITS__PAYLOAD?\n");
 }
 
 TEST(ReadEnvironmentTest, HoldsTheProcessesVariables) {

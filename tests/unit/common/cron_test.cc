@@ -174,9 +174,9 @@ TEST(CronTest, WhatIsNotValidIsRefusedWithWhatWouldBe) {
   EXPECT_THAT(ProblemOf("0 0 * * 8"), HasSubstr("0-7 or SUN-SAT"));
   EXPECT_THAT(ProblemOf("0 0 * * FRI-MON"), HasSubstr("write 5-7,0-1"));
   EXPECT_THAT(ProblemOf("0 0 12 ? * 2-6"),
-              HasSubstr("day of month \"?\" is Quartz's: write *, and days of the week by"));
-  EXPECT_THAT(ProblemOf("@every 5m"), HasSubstr("an interval is no cron expression"));
-  EXPECT_THAT(ProblemOf("*/0 * * * *"), HasSubstr("a step that is not 1 to 59"));
+              HasSubstr("day of month \"?\" is Quartz syntax; use * instead, and use names for weekdays"));
+  EXPECT_THAT(ProblemOf("@every 5m"), HasSubstr("use an interval instead of cron"));
+  EXPECT_THAT(ProblemOf("*/0 * * * *"), HasSubstr("a step outside the range 1 to 59"));
   EXPECT_THAT(ProblemOf("0 0 * *"), HasSubstr("has 4 fields"));
   EXPECT_THAT(ProblemOf(""), HasSubstr("has 0 fields"));
   EXPECT_THAT(ProblemOf("0 0 0 0 * * *"), HasSubstr("has 7 fields"));
@@ -185,7 +185,7 @@ TEST(CronTest, WhatIsNotValidIsRefusedWithWhatWouldBe) {
   for (const char* text : {"- * * * *", "1- * * * *", "-1 * * * *", "+1 * * * *", "1,,2 * * * *", ", * * * *",
                            "/5 * * * *", "*/ * * * *", "*/-1 * * * *", "1-2-3 * * * *", "*/5/5 * * * *", "0x1 * * * *",
                            "99999999999 * * * *", "* L * * *", "0 0 LW * *", "0 0 * * 5L", "1.5 * * * *"}) {
-    EXPECT_THAT(ProblemOf(text), HasSubstr("valid are")) << text;
+    EXPECT_THAT(ProblemOf(text), HasSubstr("expected")) << text;
   }
 }
 

@@ -71,7 +71,7 @@ TEST_F(LoggingTest, LevelsAreReadInTheFormsInWhichTheyArePrinted) {
 }
 
 TEST_F(LoggingTest, WrongLevelAndFormatAreNamed) {
-  EXPECT_THAT(std::string(SetUpTo("xml", "info").message()), HasSubstr("'xml' is neither text nor json"));
+  EXPECT_THAT(std::string(SetUpTo("xml", "info").message()), HasSubstr("'xml' is not one of text, json"));
   EXPECT_THAT(std::string(SetUpTo("text", "loud").message()), HasSubstr("'loud' is not one of trace"));
   for (const char* level : {"info,engine=debug", "INFO", "Warning", "critical", "info, engine=DEBUG"}) {
     EXPECT_TRUE(ValidateLogLevel(level).ok()) << level;

@@ -97,10 +97,10 @@ TEST_F(OptionSetTest, WrongValuesAreAllNamedWithLineValueAndWhatIsValid) {
           "name:\nqueues: {a: b}\nformat: [text]\n"),
       "t.yaml:1: dry_run: invalid boolean 'maybe'; expected true or false\n"
       "t.yaml:3: limits.count: '101' is too large; valid: 1 to 100\n"
-      "t.yaml:4: limits.payload: invalid size '17 MiB' is too large; valid: 1 KiB to 16 MiB\n"
-      "t.yaml:5: limits.watermark: 'lots'; expected a value such as 4096, 64KiB, 1MiB or 2GiB, or auto\n"
-      "t.yaml:6: ratio: invalid duration '2' is too large; valid: 0 to 1\n"
-      "t.yaml:7: wait: '30'; expected a value such as 250ms, 30s, 5m, 1h30m or 7d\n"
+      "t.yaml:4: limits.payload: '17 MiB' is too large; valid: 1 KiB to 16 MiB\n"
+      "t.yaml:5: limits.watermark: invalid size 'lots'; expected a value such as 4096, 64KiB, 1MiB or 2GiB, or auto\n"
+      "t.yaml:6: ratio: '2' is too large; valid: 0 to 1\n"
+      "t.yaml:7: wait: invalid duration '30'; expected a value such as 250ms, 30s, 5m, 1h30m or 7d\n"
       "t.yaml:8: mode: 'off' is not one of auto, on\n"
       "t.yaml:9: name: has no value; set one (\"\" for an empty string), or delete the line to use the default\n"
       "t.yaml:10: queues: expected a list\n"
@@ -165,9 +165,10 @@ TEST_F(OptionSetTest, EnvironmentIsRead) {
   EXPECT_TRUE(values_.flag);
   EXPECT_THAT(values_.queues, ElementsAre("b", "c"));
   EXPECT_EQ(errors.ToString(), "PENSTOCK_RATIO: ratio: 'much' is not a number; valid: 0 to 1");
-  EXPECT_THAT(warnings, ElementsAre("PENSTOCK_LIMITS__NOSUCH is no option",
-                                    "PENSTOCK_LIMITS__PAYLAOD is no option; did you mean PENSTOCK_LIMITS__PAYLOAD?",
-                                    "PENSTOCK_LIMIT__PAYLOAD is no option; did you mean PENSTOCK_LIMITS__PAYLOAD?"));
+  EXPECT_THAT(warnings,
+              ElementsAre("PENSTOCK_LIMITS__NOSUCH is not a known option",
+                          "PENSTOCK_LIMITS__PAYLAOD is not a known option; did you mean PENSTOCK_LIMITS__PAYLOAD?",
+                          "PENSTOCK_LIMIT__PAYLOAD is not a known option; did you mean PENSTOCK_LIMITS__PAYLOAD?"));
   EXPECT_EQ(set_.Find("limits.count")->origin(), "PENSTOCK_LIMITS__COUNT");
 }
 
@@ -216,7 +217,7 @@ TEST(OptionSetDeathTest, ContradictingDeclarationsEndTheProcess) {
   EXPECT_DEATH(set.Text({.path = "a.b", .what = "Again."}, &value), "collides with a.b");
   EXPECT_DEATH(set.Text({.path = "a", .what = "A section."}, &value), "section of another option");
   EXPECT_DEATH(set.Text({.path = "a.b.c", .what = "Below."}, &value), "collides with a.b");
-  EXPECT_DEATH(set.Text({.path = "A", .what = "Upper."}, &value), "lower case");
+  EXPECT_DEATH(set.Text({.path = "A", .what = "Upper."}, &value), "lowercase");
 }
 
 }  // namespace

@@ -55,8 +55,8 @@ TEST(YamlNodeTest, WhatIsNotSupportedIsRefusedWithItsLine) {
   EXPECT_EQ(ErrorOf("a: 1\nb: 2\na: 3\n"), "t.yaml:3: duplicate key 'a'; first set on line 1");
   EXPECT_THAT(ErrorOf("a: &x 1\nb: *x\n"), StartsWith("t.yaml:2: aliases are not supported"));
   EXPECT_THAT(ErrorOf("a: !!binary abc\n"), StartsWith("t.yaml:1: tags are not supported"));
-  EXPECT_THAT(ErrorOf("a: 1\n---\nb: 2\n"), HasSubstr("a second document starts here"));
-  EXPECT_THAT(ErrorOf("[a, b]: 1\n"), StartsWith("t.yaml:1: a key must be a word"));
+  EXPECT_THAT(ErrorOf("a: 1\n---\nb: 2\n"), HasSubstr("a second YAML document starts here"));
+  EXPECT_THAT(ErrorOf("[a, b]: 1\n"), StartsWith("t.yaml:1: a key must be a string"));
   EXPECT_THAT(ErrorOf("a: [1, 2\n"), StartsWith("t.yaml:"));
 }
 
@@ -75,8 +75,8 @@ TEST(YamlNodeTest, WhatNobodySeesIsNamed) {
   EXPECT_EQ(Parse("a:\t1\t# one\n").Find("a")->text, "1") << "a tab elsewhere is none";
   EXPECT_THAT(ErrorOf("a: 1\nb:\xc2\xa0"
                       "2\n"),
-              StartsWith("t.yaml:2: a no-break space stands here"));
-  EXPECT_THAT(ErrorOf("a:\n\xc2\xa0 b: 2\n"), StartsWith("t.yaml:2: a no-break space stands here"));
+              StartsWith("t.yaml:2: found a non-breaking space"));
+  EXPECT_THAT(ErrorOf("a:\n\xc2\xa0 b: 2\n"), StartsWith("t.yaml:2: found a non-breaking space"));
   EXPECT_EQ(Parse("a: 5\xc2\xa0km # \xc2\xa0\n").Find("a")->text, "5\xc2\xa0km");
   // A text of several lines may hold anything; its end is seen.
   const std::string note =
@@ -84,8 +84,8 @@ TEST(YamlNodeTest, WhatNobodySeesIsNamed) {
       "see below\n";
   EXPECT_EQ(Parse("a: |\n  " + note).Find("a")->text, note);
   EXPECT_EQ(Parse("- a: >-  # folded\n\n    " + note + "  b: 1\n").items[0].Find("b")->text, "1");
-  EXPECT_THAT(ErrorOf("- a: |2\n    x\n  " + note), StartsWith("t.yaml:3: a no-break space stands here"));
-  EXPECT_THAT(ErrorOf("```yaml\na: 1\n```\n"), StartsWith("t.yaml:1: ``` is no YAML"));
+  EXPECT_THAT(ErrorOf("- a: |2\n    x\n  " + note), StartsWith("t.yaml:3: found a non-breaking space"));
+  EXPECT_THAT(ErrorOf("```yaml\na: 1\n```\n"), StartsWith("t.yaml:1: ``` is a Markdown code fence"));
 }
 
 TEST(YamlNodeTest, DepthKeysAndBytesAreLimited) {

@@ -378,13 +378,14 @@ TEST_F(BulkJobsTest, OrdersAreChecked) {
   spec_.mutable_filter()->add_states(v1::TASK_STATE_RUNNING);
   absl::Status status = Start().status();
   EXPECT_TRUE(absl::IsFailedPrecondition(status));
-  EXPECT_THAT(status.message(), HasSubstr("retry is not for running tasks; it is for scheduled, retryable, dead"));
+  EXPECT_THAT(status.message(),
+              HasSubstr("retry does not apply to running tasks; valid states: scheduled, retryable, dead"));
   spec_.set_action(v1::BULK_ACTION_RERUN);
   spec_.mutable_filter()->set_states(0, v1::TASK_STATE_COMPLETED);
   spec_.mutable_filter()->set_error("refused");
   status = Start().status();
   EXPECT_TRUE(absl::IsFailedPrecondition(status));
-  EXPECT_THAT(status.message(), HasSubstr("nothing can fit"));
+  EXPECT_THAT(status.message(), HasSubstr("no task can match"));
   spec_.clear_filter();
   EXPECT_EQ(field(), "spec.filter");
   spec_.mutable_filter()->set_queue("none");

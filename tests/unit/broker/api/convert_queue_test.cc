@@ -70,19 +70,19 @@ TEST(ConvertQueueTest, WhatIsWrongIsNamedWithWhatWouldBeValid) {
     void (*change)(v1::QueueSettings& settings);
   };
   const Case cases[] = {
-      {"durability", "sync and relaxed", [](auto& s) { s.set_durability(static_cast<v1::Durability>(9)); }},
-      {"dead_key_policy", "release and block",
+      {"durability", "sync or relaxed", [](auto& s) { s.set_durability(static_cast<v1::Durability>(9)); }},
+      {"dead_key_policy", "release or block",
        [](auto& s) { s.set_dead_key_policy(static_cast<v1::DeadKeyPolicy>(9)); }},
-      {"overflow_policy", "reject and drop oldest",
+      {"overflow_policy", "reject or drop oldest",
        [](auto& s) { s.set_overflow_policy(static_cast<v1::OverflowPolicy>(9)); }},
-      {"group_weights", "0.001 to 1000, that of group a is -1",
+      {"group_weights", "0.001 to 1000, but the weight of group a is -1",
        [](auto& s) { (*s.mutable_group_weights())["a"] = -1; }},
       {"result_retention", "365d", [](auto& s) { s.mutable_result_retention()->set_seconds(366 * 86'400); }},
       {"run_timeout", "1ms to 30d", [](auto& s) { s.mutable_run_timeout(); }},
       {"retry_policy.max_attempts", "1 to 1000", [](auto& s) { s.mutable_retry_policy()->set_max_attempts(-1); }},
       {"retry_policy.multiplier", "1 to 100", [](auto& s) { s.mutable_retry_policy()->set_multiplier(0.5); }},
       {"retry_policy.jitter", "0 to 1", [](auto& s) { s.mutable_retry_policy()->set_jitter(1.5); }},
-      {"retry_policy.backoff", "exponential, linear and fixed",
+      {"retry_policy.backoff", "exponential, linear or fixed",
        [](auto& s) { s.mutable_retry_policy()->set_backoff(static_cast<v1::Backoff>(9)); }},
       // Contradictions.
       {"retry_policy.max_backoff", "10s to 365d",

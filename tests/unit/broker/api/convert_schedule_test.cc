@@ -121,7 +121,7 @@ TEST(ConvertScheduleTest, WhatIsWrongIsNamedWithWhatWouldBeRight) {
        [](v1::Schedule& s) { s.mutable_times()->mutable_interval()->set_nanos(999'999'000); }},
       {"schedule.times.interval", "",
        [](v1::Schedule& s) { s.mutable_times()->mutable_interval()->set_seconds(366 * 86'400); }},
-      {"schedule.times.time_zone", "goes with cron",
+      {"schedule.times.time_zone", "requires cron",
        [](v1::Schedule& s) {
          s.mutable_times()->mutable_interval()->set_seconds(5);
          s.mutable_times()->set_time_zone("UTC");
@@ -131,21 +131,23 @@ TEST(ConvertScheduleTest, WhatIsWrongIsNamedWithWhatWouldBeRight) {
          s.mutable_times()->mutable_start_time()->set_seconds(1'900'000'000);
          s.mutable_times()->mutable_end_time()->set_seconds(1'900'000'000);
        }},
-      {"schedule.times.end_time", "has passed",
+      {"schedule.times.end_time", "is in the past",
        [](v1::Schedule& s) { s.mutable_times()->mutable_end_time()->set_seconds(1'700'000'000); }},
-      {"schedule.times.end_time", "before the first tick",
+      {"schedule.times.end_time", "before the first run",
        [](v1::Schedule& s) { s.mutable_times()->mutable_end_time()->set_seconds(1'800'000'060); }},
       {"schedule.times.start_time", "100 years",
        [](v1::Schedule& s) { s.mutable_times()->mutable_start_time()->set_seconds(5'000'000'000); }},
       {"schedule.times.start_time", "1970", [](v1::Schedule& s) { s.mutable_times()->mutable_start_time(); }},
       {"schedule.task.queue", "", [](v1::Schedule& s) { s.mutable_task()->clear_queue(); }},
       {"schedule.task.priority", "", [](v1::Schedule& s) { s.mutable_task()->set_priority(10); }},
-      {"schedule.task.run_time", "times say when", [](v1::Schedule& s) { s.mutable_task()->mutable_run_time(); }},
-      {"schedule.task.delay", "times say when", [](v1::Schedule& s) { s.mutable_task()->mutable_delay(); }},
+      {"schedule.task.run_time", "the schedule determines when",
+       [](v1::Schedule& s) { s.mutable_task()->mutable_run_time(); }},
+      {"schedule.task.delay", "the schedule determines when",
+       [](v1::Schedule& s) { s.mutable_task()->mutable_delay(); }},
       {"schedule.task.expire_time", "start_within", [](v1::Schedule& s) { s.mutable_task()->mutable_expire_time(); }},
       {"schedule.start_within", "", [](v1::Schedule& s) { s.mutable_start_within()->set_seconds(-1); }},
       {"schedule.start_within", "1 ms", [](v1::Schedule& s) { s.mutable_start_within()->set_nanos(1'000); }},
-      {"schedule.catch_up", "none, one and all", [](v1::Schedule& s) { s.set_catch_up(static_cast<v1::CatchUp>(9)); }},
+      {"schedule.catch_up", "none, one or all", [](v1::Schedule& s) { s.set_catch_up(static_cast<v1::CatchUp>(9)); }},
       {"schedule.overlap", "skip", [](v1::Schedule& s) { s.set_overlap(static_cast<v1::Overlap>(9)); }},
       {"schedule.note", "", [](v1::Schedule& s) { s.set_note(std::string(1'025, 'n')); }},
   };

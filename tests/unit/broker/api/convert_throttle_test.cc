@@ -72,8 +72,8 @@ TEST(ConvertThrottleTest, WhatIsWrongIsNamedWithWhatWouldBeRight) {
        [](auto& t) {
          for (int i = 0; i < 1'000; ++i) t.add_queues("q");
        }},
-      {"throttle.per", "all, queue, type, group and key", [](auto& t) { t.set_per(static_cast<v1::ThrottlePer>(9)); }},
-      {"throttle.max_running", "1 to 1000000, is 0", [](auto& t) { t.set_max_running(0); }},
+      {"throttle.per", "all, queue, type, group or key", [](auto& t) { t.set_per(static_cast<v1::ThrottlePer>(9)); }},
+      {"throttle.max_running", "1 to 1000000, got 0", [](auto& t) { t.set_max_running(0); }},
       {"throttle.max_running", "1 to 1000000", [](auto& t) { t.set_max_running(1'000'001); }},
       {"throttle.rate.tasks", "1 to 1000000", [](auto& t) { t.mutable_rate()->clear_tasks(); }},
       {"throttle.rate.tasks", "1 to 1000000", [](auto& t) { t.mutable_rate()->set_tasks(1'000'001); }},

@@ -143,24 +143,24 @@ TEST(WhereTest, DeepAndWidePayloadsAreReadInTheirStride) {
 }
 
 TEST(WhereTest, WhatIsWrongIsSaidWithItsPlaceAndWhatWouldBeRight) {
-  EXPECT_EQ(ErrorOf(""), "at 1: unexpected the end; expected a path (payload.name), has(), ! or (");
+  EXPECT_EQ(ErrorOf(""), "at 1: unexpected end of input; expected a path (payload.name), has(), ! or (");
   EXPECT_EQ(ErrorOf("customer == 1"), "at 1: unexpected 'customer'; expected a path (payload.name), has(), ! or (");
   EXPECT_EQ(ErrorOf("payload.a = 1"),
             "at 11: unexpected '='; expected ==, !=, <, <=, >, >=, in, contains, &&, ||, .name or [index]");
   EXPECT_EQ(ErrorOf("payload.a == b"),
             "at 14: unexpected 'b'; expected a quoted string, a number, true, false or null");
   EXPECT_EQ(ErrorOf("payload.a == 1 payload.b"), "at 16: unexpected 'payload'; expected &&, || or end of input");
-  EXPECT_EQ(ErrorOf("(payload.a == 1"), "at 16: unexpected the end; expected &&, || or )");
+  EXPECT_EQ(ErrorOf("(payload.a == 1"), "at 16: unexpected end of input; expected &&, || or )");
   EXPECT_EQ(ErrorOf("payload.a == 'x"), "at 14: unterminated string; the closing ' is missing");
   EXPECT_EQ(ErrorOf("payload.a < true"),
             "at 13: unexpected 'true'; expected a number or a quoted string, because other values are not ordered");
-  EXPECT_THAT(ErrorOf("payload."), HasSubstr("a field's name"));
-  EXPECT_THAT(ErrorOf("payload.1"), HasSubstr("a field's name"));
-  EXPECT_THAT(ErrorOf("payload[-1]"), HasSubstr("an index from 0 on"));
-  EXPECT_THAT(ErrorOf("payload[99999999999999999999]"), HasSubstr("an index from 0 on"));
-  EXPECT_THAT(ErrorOf("payload[0"), HasSubstr("the end where ] should be"));
+  EXPECT_THAT(ErrorOf("payload."), HasSubstr("a field name"));
+  EXPECT_THAT(ErrorOf("payload.1"), HasSubstr("a field name"));
+  EXPECT_THAT(ErrorOf("payload[-1]"), HasSubstr("a non-negative index"));
+  EXPECT_THAT(ErrorOf("payload[99999999999999999999]"), HasSubstr("a non-negative index"));
+  EXPECT_THAT(ErrorOf("payload[0"), HasSubstr("unexpected end of input; expected ]"));
   EXPECT_THAT(ErrorOf("payload.a in 1"), HasSubstr("[ and a list of values"));
-  EXPECT_THAT(ErrorOf("payload.a in []"), HasSubstr("a text in quotes, a number"));
+  EXPECT_THAT(ErrorOf("payload.a in []"), HasSubstr("a quoted string, a number"));
   EXPECT_THAT(ErrorOf("payload.a in [1 2]"), HasSubstr("a comma or ]"));
   EXPECT_THAT(ErrorOf("has payload.a"), HasSubstr("( and a path"));
   EXPECT_THAT(ErrorOf("payload.a == '\\x'"), HasSubstr("an escape"));

@@ -107,19 +107,21 @@ TEST(BrokerOptionsTest, TlsLetsOtherMachinesIn) {
 
 TEST(BrokerOptionsTest, HalfOfTlsIsNamed) {
   EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.tls.certificate_file = "/nonexistent.pem"; }),
-              AllOf(HasSubstr("tls.key: is missing"), HasSubstr("tls.cert: '/nonexistent.pem' cannot be read")));
+              AllOf(HasSubstr("tls.key: is required"), HasSubstr("tls.cert: '/nonexistent.pem' cannot be read")));
   EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.tls.key_file = "/nonexistent.pem"; }),
-              HasSubstr("tls.cert: is missing"));
+              HasSubstr("tls.cert: is required"));
   EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.tls.client_ca_file = "/nonexistent.pem"; }),
               HasSubstr("tls.client_ca: has no effect"));
 }
 
 TEST(BrokerOptionsTest, AddressesAreChecked) {
   EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.grpc.address = "7420"; }),
-              HasSubstr("grpc.address: '7420' is no address"));
-  EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.http.address = "x"; }), HasSubstr("http.address: 'x' is no address"));
+              HasSubstr("grpc.address: invalid address '7420'"));
+  EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.http.address = "x"; }),
+              HasSubstr("http.address: invalid address 'x'"));
   EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.http.address = ""; }), IsEmpty());
-  EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.http.address = o.grpc.address; }), HasSubstr("is grpc.address too"));
+  EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.http.address = o.grpc.address; }),
+              HasSubstr("is already used by grpc.address"));
   EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.grpc.address = o.http.address = "127.0.0.1:0"; }), IsEmpty());
 }
 
@@ -144,7 +146,7 @@ TEST(BrokerOptionsTest, ContradictionsAreAllNamed) {
   EXPECT_THAT(problems, HasSubstr("sessions.lease_default: 2h is longer than sessions.lease_max (1h)"));
   EXPECT_THAT(problems, HasSubstr("sessions.grace: 3h is longer than sessions.lease_default (2h)"));
   EXPECT_THAT(problems, HasSubstr("retry.initial_backoff: 2h is longer than retry.max_backoff (1h)"));
-  EXPECT_THAT(problems, HasSubstr("retry.multiplier: counts with retry.backoff=exponential only"));
+  EXPECT_THAT(problems, HasSubstr("retry.multiplier: applies only with retry.backoff=exponential"));
   EXPECT_THAT(problems, HasSubstr("limits.message: 4 MiB is too small for limits.payload (8 MiB)"));
   EXPECT_THAT(problems, HasSubstr("limits.log_bytes_per_task: 1 KiB cannot hold one line"));
   EXPECT_THAT(problems, HasSubstr("limits.mailbox: 1 MiB cannot hold one message"));
@@ -159,13 +161,13 @@ TEST(BrokerOptionsTest, WhatIsWrongWithAClusterIsNamed) {
                 o.cluster.host = "a:7422";
                 o.cluster.address = "0.0.0.0:7422";
               }),
-              AllOf(HasSubstr("'a:b' is no address"), HasSubstr("https://c needs cluster.tls"), HasSubstr("'my tasks'"),
-                    HasSubstr("without a port"), HasSubstr("could copy all tasks")));
+              AllOf(HasSubstr("invalid address 'a:b'"), HasSubstr("https://c requires cluster.tls"),
+                    HasSubstr("'my tasks'"), HasSubstr("without a port"), HasSubstr("could copy all tasks")));
   EXPECT_THAT(ProblemsOf([](BrokerOptions& o) {
                 o.cluster.etcd = {"a"};
                 o.cluster.tls.key_file = SourcePath("README.md");
               }),
-              AllOf(HasSubstr("cluster.tls.ca"), HasSubstr("needs ca, cert and key")));
+              AllOf(HasSubstr("cluster.tls.ca"), HasSubstr("requires ca, cert and key")));
 }
 
 TEST(BrokerOptionsTest, ReflectionFollowsTheAddressUnlessItIsSet) {

@@ -320,7 +320,7 @@ TEST_F(GrpcServerTest, ProbeNoticesAServerWhoseThreadsAreBlocked) {
   while ((answered = server->Probe(absl::Milliseconds(500))).ok()) {
   }
   EXPECT_TRUE(absl::IsDeadlineExceeded(answered)) << answered;
-  EXPECT_NE(std::string(answered.message()).find("no answer within"), std::string::npos) << answered;
+  EXPECT_NE(std::string(answered.message()).find("no response within"), std::string::npos) << answered;
   service.Open();
   for (std::thread& caller : callers) caller.join();
   EXPECT_TRUE(server->Probe(kLong).ok()) << server->Probe(kLong);

@@ -57,7 +57,7 @@ TEST_F(CertificateWatchTest, OneThatDoesNotCountYetIsAProblem) {
   Write(absl::Hours(24));
   LookAfter(-absl::Hours(1));
   EXPECT_THAT(watch_.figures().problem,
-              HasSubstr("it counts only from 2027-01-15 08:00 UTC on, and here it is 2027-01-15 07:00 UTC"));
+              HasSubstr("it is not valid before 2027-01-15 08:00 UTC, and the current time is 2027-01-15 07:00 UTC"));
 }
 
 TEST_F(CertificateWatchTest, AFileThatIsBeingReplacedChangesNothing) {

@@ -320,7 +320,7 @@ TEST(ServerTest, DamageThatAScrubFindsIsToldInTheStatusAndTheBrokerGoesOn) {
     status = StatusOf(*server);
   }
   EXPECT_THAT(status.problems(),
-              ElementsAre(AllOf(HasSubstr("stored files are damaged"), HasSubstr("penstock-broker --repair"),
+              ElementsAre(AllOf(HasSubstr("stored files are corrupt"), HasSubstr("penstock-broker --repair"),
                                 HasSubstr(std::filesystem::path(flipped).filename().string()))));
   auto client = Connect(*server);
   auto worker = StartWorker(*server);

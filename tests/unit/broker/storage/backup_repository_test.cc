@@ -128,7 +128,7 @@ TEST_F(BackupRepositoryTest, NewerFormatIsRefusedWithASentence) {
   WriteFile(path() + "/BACKUPS", "format=9\nmin_reader=9\ninstance=i1\n");
   const auto refused = BackupRepository::OpenExisting(path());
   EXPECT_EQ(refused.status().code(), absl::StatusCode::kFailedPrecondition);
-  EXPECT_THAT(std::string(refused.status().message()), HasSubstr("newer Penstock"));
+  EXPECT_THAT(std::string(refused.status().message()), HasSubstr("newer version of Penstock"));
 }
 
 TEST_F(BackupRepositoryTest, OnlyOneWorksWithTheFolder) {

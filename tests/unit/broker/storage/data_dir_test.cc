@@ -69,7 +69,7 @@ TEST_F(DataDirTest, SecondBrokerIsKeptOut) {
   ASSERT_TRUE(first.ok()) << first.status();
   const absl::Status second = OpenError(path_);
   EXPECT_TRUE(absl::IsAlreadyExists(second));
-  EXPECT_THAT(Message(second), HasSubstr("another broker (pid " + std::to_string(getpid()) + ")"));
+  EXPECT_THAT(Message(second), HasSubstr("another broker or inspection tool (pid " + std::to_string(getpid()) + ")"));
   first->reset();
   EXPECT_TRUE(DataDir::Open(path_).ok());
 }
@@ -79,13 +79,13 @@ TEST_F(DataDirTest, ForeignFolderIsRefusedAndLeftAlone) {
   Write(path_ + "/thesis.tex", "precious");
   const absl::Status status = OpenError(path_);
   EXPECT_TRUE(absl::IsFailedPrecondition(status));
-  EXPECT_THAT(Message(status), HasSubstr("not a Penstock data folder: it contains thesis.tex"));
+  EXPECT_THAT(Message(status), HasSubstr("not a Penstock data directory: it contains thesis.tex"));
   EXPECT_FALSE(std::filesystem::exists(path_ + "/LOCK.penstock"));
 }
 
 TEST_F(DataDirTest, FileInsteadOfFolderIsRefused) {
   Write(path_, "");
-  EXPECT_THAT(Message(OpenError(path_)), HasSubstr("is a file, not a folder"));
+  EXPECT_THAT(Message(OpenError(path_)), HasSubstr("is a file, not a directory"));
   EXPECT_TRUE(absl::IsInvalidArgument(OpenError(path_)));
   EXPECT_TRUE(absl::IsInvalidArgument(OpenError(path_ + "/inside")));
   EXPECT_TRUE(absl::IsInvalidArgument(OpenError("")));
@@ -99,7 +99,8 @@ TEST_F(DataDirTest, FolderOfANewerPenstockIsRefused) {
     for (const absl::Status& status : {OpenError(path_), DataDir::OpenReadOnly(path_).status()}) {
       EXPECT_TRUE(absl::IsFailedPrecondition(status));
       EXPECT_EQ(Message(status), "a newer Penstock wrote " + path_ +
-                                     ": it takes one that reads storage format 6, this one reads format 5");
+                                     " was written by a newer version of Penstock: it requires storage format 6, but "
+                                     "this version reads format 5");
     }
     EXPECT_EQ(Read(path_ + "/FORMAT"), text);
   }
@@ -148,7 +149,7 @@ TEST_F(DataDirTest, UnwritableFolderIsASentence) {
     status = OpenError(path_);
   }).join();
   EXPECT_TRUE(absl::IsPermissionDenied(status));
-  EXPECT_THAT(Message(status), HasSubstr("cannot write to data folder"));
+  EXPECT_THAT(Message(status), HasSubstr("cannot write to data directory"));
 }
 
 TEST_F(DataDirTest, DiskSpaceIsThatOfTheFileSystem) {

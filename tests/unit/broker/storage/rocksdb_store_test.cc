@@ -112,7 +112,7 @@ TEST_F(RocksDbStoreTest, FailedSyncIsFinalUntilReopened) {
   fs_->FailLogSyncs(true);
   const absl::Status failed = Put("unknown");
   EXPECT_TRUE(absl::IsUnavailable(failed)) << failed;
-  EXPECT_THAT(std::string(failed.message()), HasSubstr("must be opened anew"));
+  EXPECT_THAT(std::string(failed.message()), HasSubstr("must be reopened"));
   fs_->FailLogSyncs(false);
   EXPECT_TRUE(absl::IsUnavailable(Put("after")));
   EXPECT_TRUE(absl::IsUnavailable(store_->GetHealth().status));
@@ -240,7 +240,7 @@ TEST_F(RocksDbStoreTest, DatabaseWithoutCurrentIsNotTakenForANewOne) {
   std::filesystem::remove(folder_ / "db/CURRENT");
   const absl::Status status = Open();
   EXPECT_TRUE(absl::IsDataLoss(status)) << status;
-  EXPECT_THAT(std::string(status.message()), HasSubstr("CURRENT is missing"));
+  EXPECT_THAT(std::string(status.message()), HasSubstr("CURRENT file is missing"));
 }
 
 TEST_F(RocksDbStoreTest, DamagedManifestIsDataLoss) {

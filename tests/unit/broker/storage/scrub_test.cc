@@ -75,7 +75,7 @@ TEST_F(ScrubTest, RottenTableFileIsNamed) {
   ASSERT_EQ(tables.size(), 1u);
   FlipBit(tables[0], 50'000);
   const std::string name = std::filesystem::path(tables[0]).filename().string();
-  EXPECT_THAT(Scrub().damage, ElementsAre(AllOf(StartsWith(name), HasSubstr("damaged"), HasSubstr("default"))));
+  EXPECT_THAT(Scrub().damage, ElementsAre(AllOf(StartsWith(name), HasSubstr("corrupt"), HasSubstr("default"))));
 }
 
 TEST_F(ScrubTest, MissingTableFileIsNamed) {
@@ -91,7 +91,7 @@ TEST_F(ScrubTest, RottenLogThatIsCompleteIsNamed) {
   ASSERT_EQ(logs.size(), 2u);
   FlipBit(logs[0], 120'000);
   const std::string name = std::filesystem::path(logs[0]).filename().string();
-  EXPECT_THAT(Scrub().damage, ElementsAre(AllOf(StartsWith(name), HasSubstr("write-ahead log is damaged"))));
+  EXPECT_THAT(Scrub().damage, ElementsAre(AllOf(StartsWith(name), HasSubstr("write-ahead log is corrupt"))));
 }
 
 TEST_F(ScrubTest, RottenManifestIsNamed) {
@@ -100,7 +100,7 @@ TEST_F(ScrubTest, RottenManifestIsNamed) {
     if (entry.path().filename().string().starts_with("MANIFEST")) manifest = entry.path().string();
   }
   FlipBit(manifest, 20);
-  EXPECT_THAT(Scrub().damage, ElementsAre(AllOf(StartsWith("MANIFEST"), HasSubstr("damaged at byte"))));
+  EXPECT_THAT(Scrub().damage, ElementsAre(AllOf(StartsWith("MANIFEST"), HasSubstr("corrupt at byte"))));
 }
 
 TEST_F(ScrubTest, StopEndsAScrubThatWaitsForItsTurn) {

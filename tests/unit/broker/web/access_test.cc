@@ -88,7 +88,7 @@ TEST(AccessTest, APassHoldsUntilItsTokenEndsOrItsOwnRightsChange) {
 }
 
 TEST(AccessTest, ALastTokenThatEndsSoonIsNoticed) {
-  EXPECT_THAT(AccessWatch::NoticeOf(*PolicyOf(""), kNoon), HasSubstr("the last token of ann ends on 2027-01-15"));
+  EXPECT_THAT(AccessWatch::NoticeOf(*PolicyOf(""), kNoon), HasSubstr("the last token of ann expires on 2027-01-15"));
   EXPECT_EQ(AccessWatch::NoticeOf(*PolicyOf(""), kNoon - absl::Hours(7 * 24)), "");
   EXPECT_EQ(AccessWatch::NoticeOf({{}, {{"ann", "1", kNoon + absl::Hours(1)}, {"ann", "2", kNoon + absl::Hours(999)}}},
                                   kNoon),
