@@ -40,6 +40,11 @@ penstock_library(penstock_api
     bulk/bulk_core.cc
     bulk/bulk_job.cc
     bulk/bulk_jobs.cc
+    bulk/task_selection.cc
+    search/block_window.cc
+    search/cursor.cc
+    search/page_builder.cc
+    search/search_calls.cc
     workers/convert_worker.cc
     workers/delivery_wire.cc
   UNIT

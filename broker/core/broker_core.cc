@@ -122,7 +122,7 @@ struct BrokerCore::Parts {
   std::vector<ExplainTaskCommand> explains;  // of this step
   struct ListQuestion {
     uint64_t young = 0;  // young keys up to this number are to be settled before
-    std::variant<ListLanesCommand, ListRunningCommand> question;
+    std::variant<ListLanesCommand, ListRunningCommand, RecentBlocksCommand> question;
   };
   std::deque<ListQuestion> lists;
   std::optional<ClockNote> new_clock;
@@ -252,6 +252,9 @@ void BrokerCore::Parts::Apply(Command& command) {
                    lists.push_back({context.state.young().next_number(), list});
                  },
                  [&](ListRunningCommand& list) {
+                   lists.push_back({context.state.young().next_number(), list});
+                 },
+                 [&](RecentBlocksCommand& list) {
                    lists.push_back({context.state.young().next_number(), list});
                  },
                  [&](QueueCommand& queue) { queue_admin.Apply(queue); },

@@ -197,6 +197,7 @@ struct UpdateTaskCommand {
   NewTask changed;
   bool keep_start = true;
   std::shared_ptr<const void> keepalive;
+  bool redrive = false;  // the task is dead, and is retried in its new form
   static bool read_only() { return false; }
 };
 
@@ -259,6 +260,15 @@ struct ListRunningCommand {
   std::string queue;
   RunningPlace after;
   uint32_t limit = 100;
+  static bool read_only() { return true; }
+};
+
+// What only the core knows about the newest blocks up to `last`. See RecentBlocksReply.
+struct RecentBlocksCommand {
+  Ticket ticket;
+  std::string queue;  // empty: all queues
+  uint64_t last = 0;
+  bool with_progress = false;  // fill RecentBlocksReply::blocks
   static bool read_only() { return true; }
 };
 
@@ -379,12 +389,13 @@ struct StatusCommand {
 inline constexpr uint32_t kStatusPart = 256;
 
 // Every command must declare read_only(): true if it changes no stored data. A paused fork accepts only such commands.
-using Command = std::variant<EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand,
-                             GetTaskCommand, WatchTaskCommand, UnwatchCommand, CancelTaskCommand, RetryTaskCommand,
-                             UpdateTaskCommand, DeleteTaskCommand, ExplainTaskCommand, SubscribeCommand,
-                             PutRecordsCommand, ListLanesCommand, ListRunningCommand, QueueCommand, DeadTasksCommand,
-                             ListKeysCommand, ReleaseKeyCommand, StatusCommand, ScheduleCommand, ListSchedulesCommand,
-                             ThrottleCommand, ListThrottlesCommand, FollowCoolingsCommand, CoolCommand>;
+using Command =
+    std::variant<EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
+                 WatchTaskCommand, UnwatchCommand, CancelTaskCommand, RetryTaskCommand, UpdateTaskCommand,
+                 DeleteTaskCommand, ExplainTaskCommand, SubscribeCommand, PutRecordsCommand, ListLanesCommand,
+                 ListRunningCommand, RecentBlocksCommand, QueueCommand, DeadTasksCommand, ListKeysCommand,
+                 ReleaseKeyCommand, StatusCommand, ScheduleCommand, ListSchedulesCommand, ThrottleCommand,
+                 ListThrottlesCommand, FollowCoolingsCommand, CoolCommand>;
 
 }  // namespace penstock::broker
 

@@ -156,6 +156,26 @@ struct RunningReply {
   RunningPlace next;
 };
 
+struct RecentBlocksReply {
+  struct Queue {
+    QueueId id;
+    std::string name;
+    LaneId first_lane;  // tasks that wait in earlier lanes were purged
+    bool has_completed = false;
+  };
+  // A block from which tasks have been taken.
+  struct Block {
+    uint64_t id = 0;
+    std::vector<uint64_t> finished;  // a bitmap of slots
+    std::string finishes;            // AddressList::body
+  };
+  std::vector<Queue> queues;
+  // The following lists are complete from this block on.
+  uint64_t first = 0;
+  std::vector<TaskSnapshot> running;
+  std::vector<Block> blocks;
+};
+
 struct QueueCounters {
   uint64_t scheduled = 0;
   uint64_t available = 0;
@@ -294,8 +314,8 @@ struct Reply {
   Ticket ticket;
   absl::Status status;
   std::variant<std::monostate, EnqueueReply, TaskReply, CancelReply, RetryReply, UpdateReply, ExplainReply, LanesReply,
-               RunningReply, QueueReply, DeadTasksReply, KeysReply, StatusReply, ScheduleReply, SchedulesReply,
-               ThrottleReply, ThrottlesReply, CoolingsReply>
+               RunningReply, RecentBlocksReply, QueueReply, DeadTasksReply, KeysReply, StatusReply, ScheduleReply,
+               SchedulesReply, ThrottleReply, ThrottlesReply, CoolingsReply>
       value;
 };
 

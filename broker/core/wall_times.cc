@@ -34,6 +34,9 @@ class Shifter {
   void operator()(RunningReply& reply) const {
     for (TaskSnapshot& task : reply.tasks) Shift(&task);
   }
+  void operator()(RecentBlocksReply& reply) const {
+    for (TaskSnapshot& task : reply.running) Shift(&task);
+  }
   void operator()(QueueReply& reply) const { Shift(&reply.queue); }
   void operator()(KeysReply& reply) const {
     for (KeyView& key : reply.keys) {

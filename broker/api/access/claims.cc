@@ -42,7 +42,7 @@ absl::Status CheckClaim(const Grant& grant, const Claim& claim, const QueueNames
 
 void ClaimTaskFilter(const v1::TaskFilter& filter, Claim* claim) {
   claim->queues = {filter.queue()};
-  if (!filter.where().empty()) claim->rights.push_back(Right::kReadPayloads);
+  if (!filter.where().empty() || filter.search_payloads()) claim->rights.push_back(Right::kReadPayloads);
 }
 
 }  // namespace penstock::broker

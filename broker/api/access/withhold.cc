@@ -23,6 +23,7 @@ void WithholdPayloadsUnless(absl::FunctionRef<bool(const std::string& queue)> al
     spec->clear_headers();
   } else if (auto* filter = DynamicCastToGenerated<v1::TaskFilter>(message)) {
     if (!filter->where().empty() && !allowed(filter->queue())) filter->set_where("(withheld)");
+    if (filter->search_payloads() && !allowed(filter->queue())) filter->set_text("(withheld)");
   }
   const google::protobuf::Reflection& reflection = *message->GetReflection();
   std::vector<const google::protobuf::FieldDescriptor*> fields;

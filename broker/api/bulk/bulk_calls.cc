@@ -52,6 +52,47 @@ BulkJobs::Done AnswerWith(Response* response, Call& call) {
 void StartBulkJob(Api& api, const v1::StartBulkJobRequest& request, v1::StartBulkJobResponse* response, Call& call) {
   absl::StatusOr<BulkOrder> order = ToOrder(request, api.context.limits, api.context.ReadingNow().now);
   if (!order.ok()) return call.End(order.status());
+  if (!order->spec.filter().text().empty() && !order->spec.dry_run()) {
+    // An older broker that took over the job would ignore the field.
+    return call.End(
+        BadField(FieldPath("spec.filter.text"),
+                 "is only allowed in a dry run; set keep_selection, and pass the job to StartSelectedBulkJob"));
+  }
+  api.bulk_jobs.Start(*std::move(order), AnswerWith(response, call));
+}
+
+absl::Status AddSelection(const v1::StartSelectedBulkJobRequest& request, BulkOrder* order) {
+  constexpr int kTaskIdsMax = 100'000;
+  if (request.task_ids().empty() == request.dry_run_job_id().empty()) {
+    return BadField(FieldPath("task_ids"), "set either task_ids or dry_run_job_id");
+  }
+  if (request.task_ids_size() > kTaskIdsMax)
+    return BadField(FieldPath("task_ids"), "must have at most 100,000 entries");
+  RETURN_IF_ERROR(CheckSize(FieldPath("dry_run_job_id"), request.dry_run_job_id(), 0, kJobIdMax));
+  auto selection = std::make_shared<TaskSelection>();
+  for (int i = 0; i < request.task_ids_size(); ++i) {
+    ASSIGN_OR_RETURN(const TaskId task, CheckTaskId(FieldPath("task_ids", i), request.task_ids(i)));
+    selection->Add(task);
+  }
+  order->dry_run_id = request.dry_run_job_id();
+  order->selection_hash = HashId(order->dry_run_id + selection->Encode()).low;
+  order->selection = std::move(selection);
+  return absl::OkStatus();
+}
+
+v1::StartBulkJobRequest WithoutSelection(const v1::StartSelectedBulkJobRequest& request) {
+  v1::StartBulkJobRequest plain;
+  *plain.mutable_spec() = request.spec();
+  plain.set_request_id(request.request_id());
+  return plain;
+}
+
+void StartSelectedBulkJob(Api& api, const v1::StartSelectedBulkJobRequest& request,
+                          v1::StartSelectedBulkJobResponse* response, Call& call) {
+  absl::StatusOr<BulkOrder> order =
+      ToOrder(WithoutSelection(request), api.context.limits, api.context.ReadingNow().now);
+  const absl::Status status = order.ok() ? AddSelection(request, &*order) : order.status();
+  if (!status.ok()) return call.End(status);
   api.bulk_jobs.Start(*std::move(order), AnswerWith(response, call));
 }
 
@@ -106,6 +147,10 @@ void ClaimStartBulkJob(const v1::StartBulkJobRequest& request, Claim* claim) {
     claim->rights.push_back(Right::kEnqueue);
   }
   ClaimTaskFilter(spec.filter(), claim);
+}
+
+void ClaimSelectedBulkJob(const v1::StartSelectedBulkJobRequest& request, Claim* claim) {
+  ClaimStartBulkJob(WithoutSelection(request), claim);
 }
 
 void FilterBulkJobs(const Grant& grant, v1::ListBulkJobsResponse* response) {
@@ -167,6 +212,7 @@ absl::StatusOr<BulkOrder> ToOrder(const v1::StartBulkJobRequest& request, const 
                     "BULK_ACTION_RERUN");
   }
   if (!spec.has_filter()) return BadField(FieldPath(at, "filter"), "is required");
+  if (spec.keep_selection() && !spec.dry_run()) return BadField(FieldPath(at, "keep_selection"), "requires dry_run");
   if (spec.rate() != 0) RETURN_IF_ERROR(CheckReal(FieldPath(at, "rate"), spec.rate(), kRateMin, kRateMax));
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "reason"), spec.reason(), 0, limits.text));
   if (!spec.reason().empty() && spec.action() != v1::BULK_ACTION_CANCEL) {
@@ -193,6 +239,8 @@ std::vector<Method> BulkMethods() {
   return {
       Unary<v1::StartBulkJobRequest, v1::StartBulkJobResponse>(
           kChanges, Right::kOperate, scope::Of<ClaimStartBulkJob>(), route::ByQueue(), StartBulkJob),
+      Unary<v1::StartSelectedBulkJobRequest, v1::StartSelectedBulkJobResponse>(
+          kChanges, Right::kOperate, scope::Of<ClaimSelectedBulkJob>(), route::ByQueue(), StartSelectedBulkJob),
       Unary<v1::GetBulkJobRequest, v1::GetBulkJobResponse>(kAsks, Right::kRead, scope::Of<kClaimBulkJob>(),
                                                            route::ByName<kLookUpBulkJob>(), GetBulkJob),
       Unary<v1::ListBulkJobsRequest, v1::ListBulkJobsResponse>(kAsks, Right::kRead, scope::AnyQueue<FilterBulkJobs>(),

@@ -4,12 +4,14 @@
 // What BulkService is asked for, checked.
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "broker/api/api_limits.h"
+#include "broker/api/bulk/task_selection.h"
 #include "broker/api/tasks/task_filter.h"
 #include "broker/core/command.h"
 #include "penstock/v1/bulk_service.pb.h"
@@ -21,6 +23,10 @@ struct BulkOrder {
   v1::BulkJobSpec spec;  // its filter names the states
   std::shared_ptr<const TaskFilter> filter;
   RequestId request;
+  // For a job on a selection: the tasks or the dry run that has them, and a hash of either.
+  std::shared_ptr<const TaskSelection> selection = {};
+  std::string dry_run_id = {};
+  std::optional<uint64_t> selection_hash = {};
 };
 
 // `now` is partition time: what becomes of tasks later is none of the job's business.

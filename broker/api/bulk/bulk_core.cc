@@ -33,6 +33,8 @@ constexpr absl::Duration kLookEvery = absl::Minutes(1);
 constexpr Span kForgetAfter = kDay;
 constexpr absl::Duration kForgetEvery = absl::Seconds(1);
 constexpr size_t kEndedMax = 200;
+// For all finished dry runs together; the oldest selections expire first.
+constexpr size_t kCountedRangesMax = 2 * TaskSelection::kRangesMax;
 
 Command CommandFor(const v1::BulkJobSpec& spec, TaskId task) {
   switch (spec.action()) {
@@ -59,7 +61,7 @@ absl::StatusOr<std::vector<BulkFate>> ReadFates(const BulkInquiry& inquiry, Task
     }
     RETURN_IF_ERROR(status);
     ASSIGN_OR_RETURN(const bool fits, inquiry.filter->Fits(task, reader));
-    fates.push_back(FateOf(inquiry.spec, &task, fits));
+    fates.push_back(FateOf(inquiry.spec, &task, fits && task.spec().queue() == inquiry.filter->queue()));
   }
   return fates;
 }
@@ -77,7 +79,8 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
       });
   if (stopping_ || !here_) return refuse(StoppingError());
   if (same != jobs_.end()) {
-    if (same->second->view.spec().SerializeAsString() != order.spec.SerializeAsString()) {
+    if (same->second->view.spec().SerializeAsString() != order.spec.SerializeAsString() ||
+        same->second->selection_hash != order.selection_hash) {
       return refuse(BadField(FieldPath("request_id"), "was already used to start a job with a different spec"));
     }
     if (same->second->step != BulkJob::Step::kNew) return refuse(same->second->view);
@@ -91,6 +94,11 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
                     options_.running_max),
         absl::Seconds(10)));
   }
+  if (!order.dry_run_id.empty()) {
+    const auto counted = CountedFor(order);
+    if (!counted.ok()) return refuse(counted.status());
+    order.selection = *counted;
+  }
   const Time wall = ToMicros(now.wall);
   const Job job = std::make_shared<BulkJob>();
   // In the order of their beginning.
@@ -103,6 +111,9 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
   SetTimestamp(wall, job->view.mutable_create_time());
   job->request = order.request;
   job->filter = std::move(order.filter);
+  job->selection = std::move(order.selection);
+  job->selection_hash = order.selection_hash;
+  if (order.spec.keep_selection()) job->counted = std::make_shared<TaskSelection>();
   job->starting.push_back(std::move(done));
   jobs_.emplace(job->view.job_id(), job);
   // The core tells whether there is such a queue.
@@ -139,6 +150,23 @@ absl::StatusOr<BulkCore::Job> BulkCore::Find(const std::string& id) const {
     return absl::NotFoundError(fmt::format("bulk job {} not found; it may have expired", CutEnd(id, 64)));
   }
   return found->second;
+}
+
+absl::StatusOr<std::shared_ptr<const TaskSelection>> BulkCore::CountedFor(const BulkOrder& order) const {
+  ASSIGN_OR_RETURN(const Job dry_run, Find(order.dry_run_id));
+  const v1::BulkJobSpec& spec = dry_run->view.spec();
+  if (!spec.keep_selection() || spec.action() != order.spec.action() ||
+      spec.filter().SerializeAsString() != order.spec.filter().SerializeAsString()) {
+    return absl::FailedPreconditionError(
+        "dry_run_job_id must name a dry run with keep_selection and the same action and filter");
+  }
+  if (dry_run->view.state() != v1::BULK_JOB_STATE_DONE)
+    return absl::FailedPreconditionError("the dry run has not completed");
+  if (dry_run->counted == nullptr) {
+    return absl::FailedPreconditionError(
+        "the selection has expired or was lost in a broker restart; nothing was changed, so count the tasks again");
+  }
+  return dry_run->counted;
 }
 
 absl::StatusOr<v1::BulkJob> BulkCore::Get(const std::string& id) const {
@@ -182,6 +210,14 @@ BulkCore::Jobs BulkCore::ReadJobs(const StoreReader& store, uint8_t partition, c
   const absl::Status scanned =
       store.Scan(Family::kMeta, keys.First('b'), keys.Past('b'), [&](std::string_view key, std::string_view value) {
         const auto record = OpenRecord<records::BulkJobRecord>(key, value);
+        if (key.ends_with(kSelectionSuffix)) {
+          // It follows its job, which fails without it.
+          const auto owner = jobs.find(std::string(key.substr(2, key.rfind('/') - 2)));
+          auto selection = record.ok() ? TaskSelection::Decode(record->selection()) : record.status();
+          if (owner != jobs.end() && selection.ok())
+            owner->second->selection = std::make_shared<TaskSelection>(*std::move(selection));
+          return true;
+        }
         absl::StatusOr<Job> job = record.ok() ? FromRecord(*record, limits) : record.status();
         if (job.ok()) {
           jobs.emplace(std::string(key.substr(2)), *std::move(job));
@@ -262,6 +298,9 @@ absl::Duration BulkCore::Advance(const Now& now, const Job& job, BulkEffects* ef
         BeginEnd(now, job, v1::BULK_JOB_STATE_DONE, effects);
       } else if (stopping_ || now.elapsed - job->kept >= kKeepEvery) {
         Keep(now, job, effects);
+      } else if (job->selection_hash) {
+        job->TakeSelectedPage();
+        return Advance(now, job, effects);
       } else {
         job->step = Step::kLooking;
         effects->looks.push_back({job->filter, job->next, job->PageSize(), [this, job](absl::StatusOr<TaskPage> page) {
@@ -348,6 +387,11 @@ void BulkCore::Forget(const Now& now, BulkEffects* effects) {
     if (job->over()) ended.push_back(job);
   }
   std::sort(ended.begin(), ended.end(), [](const Job& a, const Job& b) { return a->end_time < b->end_time; });
+  size_t ranges = 0;
+  for (auto job = ended.rbegin(); job != ended.rend(); ++job) {
+    if ((*job)->counted != nullptr) ranges += (*job)->counted->range_count();
+    if (ranges > kCountedRangesMax) (*job)->counted.reset();
+  }
   for (size_t i = 0; i < ended.size(); ++i) {
     if (ended[i]->end_time > forgotten && i + kEndedMax >= ended.size()) break;
     const std::string id = ended[i]->view.job_id();
@@ -383,8 +427,9 @@ void BulkCore::WaitOrFail(const Job& job, const absl::Status& status) {
 }
 
 void BulkCore::Put(const Job& job, OnPut on_put, BulkEffects* effects) {
-  PutRecordsCommand command{{}, ApiRecord::kBulkJob, {{job->view.job_id(), job->ToRecord().SerializeAsString()}}};
-  const size_t bytes = kSmallCommandBytes + command.records[0].body.size();
+  PutRecordsCommand command = job->ToCommand();
+  size_t bytes = kSmallCommandBytes;
+  for (const PutRecordsCommand::Record& record : command.records) bytes += record.body.size();
   effects->posts.push_back(
       {std::move(command), bytes, [this, job, on_put](const Now& now, const Reply& reply, BulkEffects* more) {
          (this->*on_put)(now, job, reply.status, more);
@@ -408,9 +453,7 @@ void BulkCore::OnPage(const Job& job, absl::StatusOr<TaskPage> page) {
   for (const v1::Task& task : page->tasks) {
     if (job->LimitReached()) break;
     const std::optional<TaskId> id = TaskId::Parse(task.task_id());
-    if (!id || !IsToChange(view.spec(), task)) continue;
-    view.set_matched(view.matched() + 1);
-    if (!view.spec().dry_run()) job->pending.push_back(*id);
+    if (id && IsToChange(view.spec(), task)) job->CountMatch(*id);
   }
   if (!job->pending.empty()) job->step = BulkJob::Step::kKeep;
 }
@@ -434,6 +477,7 @@ void BulkCore::OnEnded(const Now&, const Job& job, const absl::Status& status, B
     return;
   }
   job->step = BulkJob::Step::kEnded;
+  job->selection.reset();
   job->view.set_state(job->ending);
   (job->ending == v1::BULK_JOB_STATE_DONE      ? figures_.done
    : job->ending == v1::BULK_JOB_STATE_STOPPED ? figures_.stopped
@@ -522,7 +566,12 @@ void BulkCore::OnFates(const Job& job, const absl::StatusOr<std::vector<BulkFate
   if (!fates.ok()) return WaitOrFail(job, fates.status());
   job->inquiry.reset();
   const std::deque<TaskId> tasks = std::exchange(job->pending, {});
+  const bool page_is_new = std::exchange(job->page_is_new, false);
   for (size_t i = 0; i < fates->size(); ++i) {
+    if (page_is_new) {
+      (*fates)[i] == BulkFate::kToChange ? job->CountMatch(tasks[i]) : job->view.set_skipped(job->view.skipped() + 1);
+      continue;
+    }
     if ((*fates)[i] == BulkFate::kToChange) job->pending.push_back(tasks[i]);
     if ((*fates)[i] == BulkFate::kChanged) job->view.set_changed(job->view.changed() + 1);
     if ((*fates)[i] == BulkFate::kSkipped) job->view.set_skipped(job->view.skipped() + 1);

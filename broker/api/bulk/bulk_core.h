@@ -159,6 +159,8 @@ class BulkCore {
   static void WaitOrFail(const Job& job, const absl::Status& status);
   size_t running() const;
   absl::StatusOr<Job> Find(const std::string& id) const;
+  // The tasks that the order's dry run has counted.
+  absl::StatusOr<std::shared_ptr<const TaskSelection>> CountedFor(const BulkOrder& order) const;
 
   static void Answer(std::vector<Done> waiting, absl::StatusOr<v1::BulkJob> answer, BulkEffects* effects,
                      BulkAnswer::News news = BulkAnswer::News::kNone) {

@@ -32,6 +32,45 @@ void BulkJob::Allow(absl::Duration now) {
   allowed = now;
 }
 
+void BulkJob::TakeSelectedPage() {
+  if (selection == nullptr) {
+    failure = absl::DataLossError("the job's task selection is missing or corrupt; select the tasks again");
+    return;
+  }
+  pending = selection->After(selection_cursor, PageSize());
+  at_end = pending.empty();
+  if (at_end) return;
+  selection_cursor = pending.back();
+  view.set_seen(view.seen() + pending.size());
+  page_is_new = true;
+  step = Step::kCheck;
+}
+
+void BulkJob::CountMatch(TaskId task) {
+  if (counted != nullptr && !counted->Add(task)) return;
+  view.set_matched(view.matched() + 1);
+  if (!view.spec().dry_run()) pending.push_back(task);
+  if (counted != nullptr && counted->range_count() > TaskSelection::kRangesMax) {
+    counted.reset();
+    failure = absl::OutOfRangeError(
+        "too many tasks to select (over 1,000,000); narrow the filter, or run the penstock command with --yes, which "
+        "needs no selection");
+  }
+}
+
+PutRecordsCommand BulkJob::ToCommand() const {
+  PutRecordsCommand command{{}, ApiRecord::kBulkJob, {{view.job_id(), ToRecord().SerializeAsString()}}};
+  if (selection_hash && step == Step::kNew) {
+    records::BulkJobRecord record;
+    record.set_job("\xff");
+    record.set_selection(selection->Encode());
+    command.records.push_back({view.job_id() + kSelectionSuffix, record.SerializeAsString()});
+  } else if (selection_hash && step == Step::kEnding) {
+    command.records.push_back({view.job_id() + kSelectionSuffix, ""});
+  }
+  return command;
+}
+
 records::BulkJobRecord BulkJob::ToRecord() const {
   records::BulkJobRecord record;
   v1::BulkJob job = view;
@@ -44,6 +83,11 @@ records::BulkJobRecord BulkJob::ToRecord() const {
     record.set_at_end(at_end);
     for (TaskId task : pending) record.add_pending_task_ids(task.value());
   }
+  if (selection_hash) {
+    record.set_page_token("selection");
+    record.set_selection_hash(*selection_hash);
+    record.set_selection_cursor(selection_cursor.value());
+  }
   record.set_job(job.SerializeAsString());
   record.set_request_high(request.high);
   record.set_request_low(request.low);
@@ -54,12 +98,14 @@ absl::StatusOr<std::shared_ptr<BulkJob>> FromRecord(const records::BulkJobRecord
   auto job = std::make_shared<BulkJob>();
   if (!job->view.ParseFromString(record.job())) return absl::DataLossError("a stored BulkJob is corrupt");
   job->request = {record.request_high(), record.request_low()};
+  if (record.has_selection_hash()) job->selection_hash = record.selection_hash();
+  job->selection_cursor = TaskId(record.selection_cursor());
   if (job->view.state() != v1::BULK_JOB_STATE_RUNNING) {
     job->step = BulkJob::Step::kEnded;
     ASSIGN_OR_RETURN(job->end_time, CheckTime(FieldPath("end_time"), job->view.end_time()));
     return job;
   }
-  ASSIGN_OR_RETURN(job->next, PageToken::Parse(record.page_token()));
+  ASSIGN_OR_RETURN(job->next, PageToken::Parse(job->selection_hash ? "" : record.page_token()));
   job->at_end = record.at_end();
   for (uint64_t task : record.pending_task_ids()) job->pending.push_back(TaskId(task));
   job->step = job->pending.empty() ? BulkJob::Step::kLook : BulkJob::Step::kCheck;

@@ -11,6 +11,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "broker/api/bulk/task_selection.h"
 #include "broker/api/page_token.h"
 #include "broker/api/tasks/task_filter.h"
 #include "broker/core/command.h"
@@ -52,6 +53,14 @@ struct BulkJob {
   std::shared_ptr<BulkInquiry> inquiry;  // kCheck: what was answered of them, before something was full
   size_t in_flight = 0;
 
+  // A job on a selection takes its pages from there instead of from a walk.
+  std::optional<uint64_t> selection_hash;
+  std::shared_ptr<const TaskSelection> selection;
+  TaskId selection_cursor;
+  bool page_is_new = false;  // kCheck: none of the pending tasks has been counted or changed
+  // What a dry run with keep_selection has matched. It is not stored.
+  std::shared_ptr<TaskSelection> counted;
+
   bool held = false;     // the engine went away under it: nothing more until it is read again
   bool paused = false;   // something was full: not at once again
   bool blocked = false;  // the mailbox is full
@@ -73,8 +82,18 @@ struct BulkJob {
   // Fills up the allowance.
   void Allow(absl::Duration now);
 
+  // Makes the next page of the selection pending.
+  void TakeSelectedPage();
+  // Counts a matching task, unless a dry run has met it before.
+  void CountMatch(TaskId task);
+
   records::BulkJobRecord ToRecord() const;
+  // Stores the job, and its selection for as long as it runs.
+  PutRecordsCommand ToCommand() const;
 };
+
+// Follows the job's id in the id of the record that holds its selection.
+inline constexpr char kSelectionSuffix[] = "/selection";
 
 // InvalidArgument: its filter is not valid any more; the view is there nevertheless. DataLoss: it is broken.
 absl::StatusOr<std::shared_ptr<BulkJob>> FromRecord(const records::BulkJobRecord& record, const ApiLimits& limits);

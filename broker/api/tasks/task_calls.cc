@@ -5,6 +5,7 @@
 
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
+#include "broker/api/search/search_calls.h"
 #include "broker/api/tasks/task_reader.h"
 #include "broker/api/tasks/task_walk.h"
 #include "common/status.h"
@@ -123,6 +124,7 @@ std::vector<Method> TaskMethods() {
                                                             route::ByTask(), GetTask)),
       Shared(Unary<v1::ListTasksRequest, v1::ListTasksResponse>(kAsks, Right::kRead, scope::Of<ClaimListTasks>(),
                                                                 route::ByQueue(), ListTasks)),
+      search::SearchTasksMethod(),
       LongPoll(Unary<v1::WaitTaskRequest, v1::WaitTaskResponse>(kAsks, Right::kReadPayloads, scope::Task(),
                                                                 route::ByTask(), WaitTask)),
       Stream<v1::WatchTaskRequest, v1::WatchTaskResponse>(kAsks, Right::kRead, scope::Task(), route::ByTask(),

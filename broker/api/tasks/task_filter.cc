@@ -10,6 +10,7 @@
 #include "common/text.h"
 #include "fmt/format.h"
 #include "google/protobuf/util/time_util.h"
+#include "nlohmann/json.hpp"
 #include "xxhash.h"
 
 namespace penstock::broker {
@@ -21,11 +22,25 @@ bool Contains(std::string_view text, std::string_view small_letters) {
   return absl::StrContains(absl::AsciiStrToLower(ToAbsl(text)), ToAbsl(small_letters));
 }
 
+// The text as it appears in a JSON string whose encoder escapes all non-ASCII characters, as those of Python and PHP
+// do.
+std::string EscapeAsJson(const std::string& text) {
+  const std::string quoted =
+      nlohmann::json(text).dump(-1, ' ', /*ensure_ascii=*/true, nlohmann::json::error_handler_t::replace);
+  return quoted.substr(1, quoted.size() - 2);
+}
+
 }  // namespace
 
 absl::StatusOr<TaskFilter> TaskFilter::Make(const FieldPath& at, const v1::TaskFilter& fields,
                                             const ApiLimits& limits) {
   RETURN_IF_ERROR(CheckName(FieldPath(at, "queue"), fields.queue(), limits.name));
+  return MakeForAnyQueue(at, fields, limits);
+}
+
+absl::StatusOr<TaskFilter> TaskFilter::MakeForAnyQueue(const FieldPath& at, const v1::TaskFilter& fields,
+                                                       const ApiLimits& limits) {
+  if (!fields.queue().empty()) RETURN_IF_ERROR(CheckName(FieldPath(at, "queue"), fields.queue(), limits.name));
   if (!fields.type().empty()) RETURN_IF_ERROR(CheckName(FieldPath(at, "type"), fields.type(), limits.name));
   for (int i = 0; i < fields.states_size(); ++i) {
     if (!v1::TaskState_IsValid(fields.states(i)) || fields.states(i) == v1::TASK_STATE_UNSPECIFIED) {
@@ -36,6 +51,7 @@ absl::StatusOr<TaskFilter> TaskFilter::Make(const FieldPath& at, const v1::TaskF
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "key"), fields.key(), 0, limits.key));
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "group"), fields.group(), 0, limits.key));
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "error"), fields.error(), 0, limits.label));
+  RETURN_IF_ERROR(CheckSize(FieldPath(at, "text"), fields.text(), 0, limits.label));
   TaskFilter filter;
   filter.fields_ = fields;
   if (fields.has_start_create_time()) {
@@ -52,6 +68,8 @@ absl::StatusOr<TaskFilter> TaskFilter::Make(const FieldPath& at, const v1::TaskF
     if (!where.ok()) return BadField(FieldPath(at, "where"), ToStd(where.status().message()));
     filter.where_ = *std::move(where);
   }
+  filter.text_ = absl::AsciiStrToLower(fields.text());
+  filter.json_text_ = EscapeAsJson(filter.text_);
   filter.error_ = absl::AsciiStrToLower(fields.error());
   if (!fields.key().empty()) filter.key_ = NameHash(fields.key());
   if (!fields.group().empty()) filter.group_ = NameHash(fields.group());
@@ -85,7 +103,26 @@ absl::StatusOr<bool> TaskFilter::Fits(const v1::Task& task, TaskReader* reader) 
       TimeUtil::TimestampToMicroseconds(task.end_time()) > reader->ToWall(*settled_by_))
     return false;
   ASSIGN_OR_RETURN(const bool fits, FitsLastAttempt(task, reader));
-  return fits && (!where_ || where_->Fits(spec.payload()));
+  if (!fits || (where_ && !where_->Fits(spec.payload()))) return false;
+  if (text_.empty()) return true;
+  return ContainsText(task, reader);
+}
+
+absl::StatusOr<bool> TaskFilter::ContainsText(const v1::Task& task, TaskReader* reader) const {
+  const v1::TaskSpec& spec = task.spec();
+  const auto has = [this](std::string_view text) { return Contains(text, text_); };
+  if (has(task.task_id()) || has(spec.type()) || has(spec.key()) || has(spec.group()) ||
+      std::any_of(spec.tags().begin(), spec.tags().end(), has)) {
+    return true;
+  }
+  if (fields_.search_payloads() &&
+      (has(spec.payload()) || (json_text_ != text_ && Contains(spec.payload(), json_text_)))) {
+    return true;
+  }
+  if (task.attempt() == 0 || task.state() == v1::TASK_STATE_COMPLETED) return false;
+  ASSIGN_OR_RETURN(const TaskId id, CheckTaskId(FieldPath("task_id"), task.task_id()));
+  ASSIGN_OR_RETURN(const std::optional<records::AttemptRecord> last, reader->LastAttempt(id));
+  return last && (has(last->error_type()) || has(last->error_message()));
 }
 
 absl::StatusOr<bool> TaskFilter::FitsLastAttempt(const v1::Task& task, TaskReader* reader) const {

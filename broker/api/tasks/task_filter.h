@@ -21,6 +21,9 @@ class TaskFilter {
  public:
   // InvalidArgument names the field below `at`.
   static absl::StatusOr<TaskFilter> Make(const FieldPath& at, const v1::TaskFilter& filter, const ApiLimits& limits);
+  // Like Make, but the queue is optional.
+  static absl::StatusOr<TaskFilter> MakeForAnyQueue(const FieldPath& at, const v1::TaskFilter& filter,
+                                                    const ApiLimits& limits);
 
   const v1::TaskFilter& fields() const { return fields_; }
   const std::string& queue() const { return fields_.queue(); }
@@ -40,8 +43,9 @@ class TaskFilter {
   // Whether a task that no worker ever had can fit.
   bool MayFitUntouched() const { return error_.empty(); }
   bool FitsCreateTime(Time time) const { return time >= start_create_time_ && time < end_create_time_; }
+  Time start_create_time() const { return start_create_time_; }
   // What has to be read of a task for Fits.
-  TaskParts parts() const { return {.payload = where_.has_value()}; }
+  TaskParts parts() const { return {.payload = where_.has_value() || (!text_.empty() && fields_.search_payloads())}; }
   // Looks at what costs least first. `task` was read with parts(); `reader` reads what else it takes.
   absl::StatusOr<bool> Fits(const v1::Task& task, TaskReader* reader) const;
 
@@ -55,11 +59,14 @@ class TaskFilter {
  private:
   TaskFilter() = default;
   absl::StatusOr<bool> FitsLastAttempt(const v1::Task& task, TaskReader* reader) const;
+  absl::StatusOr<bool> ContainsText(const v1::Task& task, TaskReader* reader) const;
 
   v1::TaskFilter fields_;
   Time start_create_time_ = INT64_MIN;
   Time end_create_time_ = INT64_MAX;
   std::string error_;  // in small letters
+  std::string text_;   // lowercase
+  std::string json_text_;
   std::optional<Where> where_;
   uint64_t key_ = 0;
   uint64_t group_ = 0;

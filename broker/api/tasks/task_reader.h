@@ -65,6 +65,7 @@ class TaskReader {
 
   const StoreReader& store() const { return *store_; }
   const Keys& keys() const { return keys_; }
+  Time wall_now() const { return ToWall(time_.now); }
   Time ToWall(Time stored) const { return stored + time_.wall_offset; }
 
  private:

@@ -62,6 +62,9 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
       case v1::TASK_STATE_AVAILABLE:
       case v1::TASK_STATE_RETRYABLE:
         break;
+      case v1::TASK_STATE_DEAD:
+        if (request_.retry()) break;
+        return absl::FailedPreconditionError("the task is dead; set retry (--retry) to update it and run it again");
       case v1::TASK_STATE_RUNNING:
         return absl::FailedPreconditionError("the task is running and can no longer be changed");
       default:
@@ -150,6 +153,7 @@ absl::StatusOr<Sized<UpdateTaskCommand>> ToCommand(const v1::UpdateTaskRequest& 
   ASSIGN_OR_RETURN(const Sized<EnqueueCommand> converted, ToTasks(FieldPath("spec"), spec, limits, now));
   Sized<UpdateTaskCommand> sized;
   sized.command.changed = converted.command.tasks.front();
+  sized.command.redrive = request.retry();
   sized.command.keep_start = !starts_anew;
   sized.command.keepalive = converted.command.keepalive;
   sized.bytes = sizeof(UpdateTaskCommand) + converted.bytes;

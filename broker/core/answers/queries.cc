@@ -207,6 +207,53 @@ void Queries::Answer(const ListRunningCommand& command) {
   context_.ReplyTo(command.ticket, std::move(reply));
 }
 
+void Queries::AddRecentLeases(const QueueState* queue, uint64_t last, RecentBlocksReply* reply) {
+  constexpr size_t kLeasesWanted = 1'024;
+  std::vector<const Lease*> found;
+  for (const auto& [session, leases] : context_.state.lease_lists()) {
+    for (uint32_t index = leases->first; index != kNoLease; index = context_.state.LeaseAt(index).next) {
+      const Lease& lease = context_.state.LeaseAt(index);
+      if (lease.task.block() <= last && (queue == nullptr || lease.queue == queue->id)) found.push_back(&lease);
+    }
+  }
+  if (found.size() > kLeasesWanted) {
+    std::nth_element(found.begin(), found.begin() + kLeasesWanted, found.end(),
+                     [](const Lease* a, const Lease* b) { return a->task > b->task; });
+    reply->first = std::max(reply->first, found[kLeasesWanted]->task.block());
+  }
+  for (const Lease* lease : found) {
+    if (lease->task.block() >= reply->first) reply->running.push_back(RunningSnapshot(*lease));
+  }
+}
+
+void Queries::Answer(const RecentBlocksCommand& command) {
+  constexpr size_t kBlocksMax = 256;
+  RecentBlocksReply reply;
+  const auto add = [&](const QueueState& queue) {
+    const LaneId first_lane = queue.lanes.empty() ? LaneId(UINT32_MAX) : *queue.lanes.begin();
+    reply.queues.push_back({queue.id, queue.name, first_lane, queue.counters.completed_total > 0});
+  };
+  const QueueState* only = nullptr;
+  if (command.queue.empty()) {
+    for (const auto& [name, queue] : context_.state.queues()) add(*queue);
+  } else {
+    only = queues_.Find(command.ticket, command.queue);
+    if (only == nullptr) return;
+    add(*only);
+  }
+  const auto& blocks = context_.state.blocks();
+  for (auto it = blocks.upper_bound(BlockId(command.last)); command.with_progress && it != blocks.begin();) {
+    const BlockState& block = *(--it)->second;
+    if (reply.blocks.size() == kBlocksMax) {
+      reply.first = block.id.value() + 1;
+      break;
+    }
+    reply.blocks.push_back({block.id.value(), block.finished, block.finishes.body()});
+  }
+  AddRecentLeases(only, command.last, &reply);
+  context_.ReplyTo(command.ticket, std::move(reply));
+}
+
 WorkerView Queries::ViewOf(SessionNumber number, const Session& session) const {
   WorkerView view;
   view.number = number;

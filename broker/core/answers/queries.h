@@ -27,10 +27,13 @@ class Queries {
   TaskSnapshot Snapshot(TaskId task);
   void Answer(const ListLanesCommand& command);
   void Answer(const ListRunningCommand& command);
+  void Answer(const RecentBlocksCommand& command);
   void Answer(const StatusCommand& command, uint64_t epoch);
 
  private:
   TaskSnapshot RunningSnapshot(const Lease& lease);
+  // Adds the newest running tasks of the queue (null: of all queues) up to block `last`.
+  void AddRecentLeases(const QueueState* queue, uint64_t last, RecentBlocksReply* reply);
   WorkerView ViewOf(SessionNumber number, const Session& session) const;
   // The first of the lane's segments that may hold runs of this block or later ones.
   uint64_t SegmentOf(const Lane& lane, BlockId block);

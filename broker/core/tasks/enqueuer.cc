@@ -179,8 +179,11 @@ absl::StatusOr<UpdateReply> Enqueuer::Change(const UpdateTaskCommand& command) {
   if (context_.state.FindLease(command.task) != nullptr) {
     return absl::FailedPreconditionError("the task is running and can no longer be changed");
   }
-  ASSIGN_OR_RETURN(const Lifecycle::StoredTask stored, lifecycle_.LoadUnfinished(command.task));
-  if (stored.record && IsFinal(static_cast<State>(stored.record->state()))) {
+  ASSIGN_OR_RETURN(Lifecycle::StoredTask stored, lifecycle_.LoadUnfinished(command.task));
+  if (command.redrive && (!stored.record || static_cast<State>(stored.record->state()) != State::kDead)) {
+    return absl::FailedPreconditionError("the task is not dead; update it without retry");
+  }
+  if (!command.redrive && stored.record && IsFinal(static_cast<State>(stored.record->state()))) {
     return absl::FailedPreconditionError("the task is finished");
   }
   if (stored.block == nullptr) return absl::DataLossError("the task's block is missing");
@@ -194,11 +197,16 @@ absl::StatusOr<UpdateReply> Enqueuer::Change(const UpdateTaskCommand& command) {
   const Time now = context_.now.wall;
   if (!command.keep_start) change.run_time = task.delay > 0 ? now + task.delay : task.run_time;
   const Time start = change.run_time ? *change.run_time : StartOf(stored);
-  if (start > now && task.expire_time <= start && Lifecycle::MayExpire(stored.record ? &*stored.record : nullptr)) {
+  if (!command.redrive && start > now && task.expire_time <= start &&
+      Lifecycle::MayExpire(stored.record ? &*stored.record : nullptr)) {
     return ExpiresTooEarly("spec.expire_time", start - now);
   }
   // Last of all what may make a queue: a name that was misspelt in a wrong request leaves none behind.
   ASSIGN_OR_RETURN(change.place, admission_.AdmitChange(stored, task));
+  if (command.redrive) {
+    lifecycle_.Redrive(std::move(stored));
+    ASSIGN_OR_RETURN(stored, lifecycle_.Load(command.task));
+  }
   return lifecycle_.Change(stored, change);
 }
 

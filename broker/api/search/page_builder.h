@@ -1,0 +1,68 @@
+#ifndef PENSTOCK_BROKER_API_SEARCH_PAGE_BUILDER_H_
+#define PENSTOCK_BROKER_API_SEARCH_PAGE_BUILDER_H_
+
+#include <bitset>
+#include <functional>
+#include <map>
+#include <memory>
+
+#include "absl/container/flat_hash_map.h"
+#include "broker/api/access/gate.h"
+#include "broker/api/search/block_window.h"
+#include "broker/api/search/cursor.h"
+#include "broker/api/tasks/task_filter.h"
+#include "broker/core/command.h"
+#include "penstock/v1/task_service.pb.h"
+
+namespace penstock::broker::search {
+
+struct Query {
+  TaskFilter filter;
+  std::shared_ptr<const Pass> pass;  // null: the caller may read everything
+  uint32_t page_size = 0;
+  bool count_only = false;
+};
+
+// Collects one page of one partition. Until it is complete, pass the reply to NextCommand() to Advance().
+class PageBuilder {
+ public:
+  PageBuilder(Query query, Position from) : query_(std::move(query)), position_(from) {}
+
+  bool complete() const;
+  RecentBlocksCommand NextCommand() const;
+  // `reader` is a snapshot from after the reply.
+  absl::Status Advance(const RecentBlocksReply& core, TaskReader& reader);
+  // Adds the tasks or counts, and returns where the next page starts.
+  Position Finish(v1::SearchTasksResponse* response);
+
+ private:
+  using ReadTask = absl::FunctionRef<absl::Status(const TaskParts& parts, v1::Task* task)>;
+
+  uint64_t last_block() const { return TaskId(position_.before - 1).block(); }
+  bool WantsUnstarted() const;
+  bool MayMatch(const RecordSummary& record) const;
+  bool IsLiveLane(QueueId queue, LaneId lane) const;
+  // Notes how far back the search has come. Returns whether the filter accepts the time.
+  bool Reach(Time wall_create_time);
+  // True the first time that it sees a task of the current block.
+  bool FirstVisit(TaskId task);
+
+  absl::Status VisitBlock(uint64_t id, const BlockParts& parts, TaskReader& reader);
+  absl::Status VisitCompleted(uint64_t block, const HistoryAddress& address, TaskReader& reader);
+  absl::Status VisitUnstarted(uint64_t id, const BlockParts& parts, TaskReader& reader);
+  absl::Status ConsiderStored(TaskId task, TaskReader& reader);
+  absl::Status Consider(TaskId id, TaskReader& reader, ReadTask read);
+
+  const Query query_;
+  Position position_;
+  absl::flat_hash_map<QueueId, LaneId> first_lanes_;  // of the queues that are searched
+  std::bitset<TaskId::kSlotsMax> visited_;
+  // The newest matches: at most one more than a page, which shows that there is another page.
+  std::map<TaskId, v1::Task, std::greater<>> tasks_;
+  std::map<v1::TaskState, uint64_t> counts_;
+  size_t cost_ = 0;
+};
+
+}  // namespace penstock::broker::search
+
+#endif  // PENSTOCK_BROKER_API_SEARCH_PAGE_BUILDER_H_
