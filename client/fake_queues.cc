@@ -30,7 +30,8 @@ QueueInfo NewQueue(const std::string& name) {
       .dead_key_policy = DeadKeyPolicy::kRelease,
       .group_weights = std::map<std::string, double>(),
       .keep_input = false,
-      .max_crashes = 3};
+      .max_crashes = 3,
+      .late_threshold = absl::Minutes(1)};
   info.create_time = WallNow();
   return info;
 }
@@ -47,6 +48,7 @@ absl::Status Apply(const QueueSettings& change, QueueSettings* settings) {
   RETURN_IF_ERROR(CheckSpan("run_timeout", change.run_timeout, absl::Milliseconds(1), 30 * kDay));
   RETURN_IF_ERROR(CheckSpan("result_retention", change.result_retention, absl::ZeroDuration(), 365 * kDay));
   RETURN_IF_ERROR(CheckSpan("dead_retention", change.dead_retention, absl::ZeroDuration(), 3'650 * kDay));
+  RETURN_IF_ERROR(CheckSpan("late_threshold", change.late_threshold, absl::ZeroDuration(), 365 * kDay));
   if (change.cancelled_retention != kAsCompleted) {
     RETURN_IF_ERROR(CheckSpan("cancelled_retention", change.cancelled_retention, absl::ZeroDuration(), 365 * kDay));
   }

@@ -37,6 +37,7 @@ absl::StatusOr<v1::UpdateQueueRequest> ToRequest(const std::string& name, const 
   fill("group_weights", settings.group_weights,
        [&](const auto& to) { out->mutable_group_weights()->insert(to.begin(), to.end()); });
   fill("max_crashes", settings.max_crashes, [&](auto to) { out->set_max_crashes(to); });
+  fill("late_threshold", settings.late_threshold, [&](auto to) { SetProto(to, out->mutable_late_threshold()); });
   fill("keep_input", settings.keep_input, [&](auto to) { out->set_keep_input(to); });
   return request;
 }
@@ -54,6 +55,7 @@ QueueSettings ToSettings(const v1::QueueSettings& settings) {
   out.overflow_policy = static_cast<OverflowPolicy>(settings.overflow_policy());
   out.dead_key_policy = static_cast<DeadKeyPolicy>(settings.dead_key_policy());
   if (settings.max_crashes() != 0) out.max_crashes = settings.max_crashes();
+  if (settings.has_late_threshold()) out.late_threshold = FromProto(settings.late_threshold());
   out.keep_input = settings.keep_input();
   out.group_weights.emplace(settings.group_weights().begin(), settings.group_weights().end());
   return out;

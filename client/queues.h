@@ -46,6 +46,8 @@ struct QueueSettings {
   std::optional<std::map<std::string, double>> group_weights = {};  // in place of all; who is not named has 1
   std::optional<bool> keep_input = {};  // of tasks that are completed or cancelled from then on; see Client::RerunTask
   std::optional<uint32_t> max_crashes = {};  // of workers, before a suspect is quarantined: 1 to 100
+  // The queue is reported as late when a task has been available for this long; 0: never.
+  std::optional<absl::Duration> late_threshold = {};
 };
 
 // All of a queue, or those of its tasks that are of one type, group or FIFO key: set one at most, and not to nothing.

@@ -12,6 +12,7 @@ penstock_library(penstock_core
     admin/throttles.cc
     answers/backlog_rate.cc
     answers/estimator.cc
+    stats/collector.cc
   UNIT
     answers/explainer.cc
     answers/lane_position.cc

@@ -157,6 +157,7 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
   for (const auto& [id, lane] : context.state.lanes()) parts->timers.Restore(lane.get());
   RETURN_IF_ERROR(parts->throttles.Restore(store));
   parts->queue_admin.Restore();
+  context.stats.Restore();
   parts->dispatcher.Restore();
   RETURN_IF_ERROR(parts->schedules.Restore(store));
   if (options.paused) {
@@ -268,6 +269,7 @@ void BrokerCore::Parts::Apply(Command& command) {
                  [&](ListThrottlesCommand& list) { throttles.Answer(list); },
                  [&](FollowCoolingsCommand& follow) { coolings.Apply(follow); },
                  [&](CoolCommand& cool) { coolings.Apply(cool); },
+                 [&](TakeStatsCommand& take) { context.ReplyTo(take.ticket, context.stats.Take(context.now.wall)); },
              },
              command);
 }

@@ -388,6 +388,12 @@ struct StatusCommand {
 // What is asked for at once, so that other commands do not wait long behind a status: about a millisecond.
 inline constexpr uint32_t kStatusPart = 256;
 
+// Returns a stats::Sample and starts the next one. Only stats::Recorder may send this command.
+struct TakeStatsCommand {
+  Ticket ticket;
+  static bool read_only() { return true; }
+};
+
 // Every command must declare read_only(): true if it changes no stored data. A paused fork accepts only such commands.
 using Command =
     std::variant<EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
@@ -395,7 +401,7 @@ using Command =
                  DeleteTaskCommand, ExplainTaskCommand, SubscribeCommand, PutRecordsCommand, ListLanesCommand,
                  ListRunningCommand, RecentBlocksCommand, QueueCommand, DeadTasksCommand, ListKeysCommand,
                  ReleaseKeyCommand, StatusCommand, ScheduleCommand, ListSchedulesCommand, ThrottleCommand,
-                 ListThrottlesCommand, FollowCoolingsCommand, CoolCommand>;
+                 ListThrottlesCommand, FollowCoolingsCommand, CoolCommand, TakeStatsCommand>;
 
 }  // namespace penstock::broker
 

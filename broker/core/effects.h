@@ -15,6 +15,7 @@
 #include "broker/core/command.h"
 #include "broker/model/queue_times.h"
 #include "broker/model/schedule.h"
+#include "broker/model/task_stats.h"
 #include "broker/model/throttle.h"
 #include "broker/model/types.h"
 #include "broker/storage/history.h"
@@ -315,7 +316,7 @@ struct Reply {
   absl::Status status;
   std::variant<std::monostate, EnqueueReply, TaskReply, CancelReply, RetryReply, UpdateReply, ExplainReply, LanesReply,
                RunningReply, RecentBlocksReply, QueueReply, DeadTasksReply, KeysReply, StatusReply, ScheduleReply,
-               SchedulesReply, ThrottleReply, ThrottlesReply, CoolingsReply>
+               SchedulesReply, ThrottleReply, ThrottlesReply, CoolingsReply, stats::Sample>
       value;
 };
 

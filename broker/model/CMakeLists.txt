@@ -1,6 +1,7 @@
 # The words that storage, core and API share: values, without anything that is done with them.
 penstock_library(penstock_model
   SOURCES
+    duration_histogram.cc
     task_terms.cc
     throttle.cc
   DEPENDS penstock_common penstock_status_details absl::status

@@ -10,18 +10,20 @@ Span DurationHistogram::LowerBound(uint32_t bucket) {
   return static_cast<Span>(bucket - (shift << kSubBucketBits)) << shift;
 }
 
-void DurationHistogram::Include(uint32_t bucket) {
-  if (counts_.empty()) first_ = bucket;
-  if (bucket < first_) {
-    counts_.insert(counts_.begin(), first_ - bucket, 0);
-    first_ = bucket;
-  }
-  counts_.resize(std::max<size_t>(counts_.size(), bucket - first_ + 1));
+void DurationHistogram::AddSummary(Span min, Span max, double sum) {
+  min_ = std::min(min_, min);
+  max_ = std::max(max_, max);
+  sum_ += sum;
+  const uint32_t first = BucketFor(min_);
+  if (!empty() && first < first_) counts_.insert(counts_.begin(), first_ - first, 0);
+  first_ = first;
+  counts_.resize(BucketFor(max_) - first_ + 1);
 }
 
 void DurationHistogram::Merge(const DurationHistogram& other) {
-  other.ForEachBucket([this](uint32_t bucket, uint64_t count) { AddToBucket(bucket, count); });
+  if (other.empty()) return;
   AddSummary(other.min_, other.max_, other.sum_);
+  other.ForEachBucket([this](uint32_t bucket, uint64_t count) { AddToBucket(bucket, count); });
 }
 
 uint64_t DurationHistogram::count() const { return std::accumulate(counts_.begin(), counts_.end(), uint64_t{0}); }

@@ -27,6 +27,7 @@ struct QueueSettings {
   std::optional<Span> cancelled_retention;  // absent: result_retention
   bool keep_input = false;                  // of completed and cancelled tasks
   uint32_t max_crashes = 3;                 // of workers, before a suspect is quarantined
+  Span late_threshold = kMinute;            // for display only; 0: never late
 
   friend bool operator==(const QueueSettings&, const QueueSettings&) = default;
 };
@@ -46,6 +47,7 @@ struct QueueSettingsChange {
   std::optional<std::optional<Span>> cancelled_retention;
   std::optional<bool> keep_input;
   std::optional<uint32_t> max_crashes;
+  std::optional<Span> late_threshold;
 };
 
 // What is left alone for a while; the numbers equal penstock.v1.CoolScope.

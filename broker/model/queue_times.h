@@ -17,10 +17,14 @@ inline constexpr std::array<Span, 16> kTimeBounds = {
 struct TimeCounts {
   std::array<uint64_t, kTimeBounds.size() + 1> counts{};  // not cumulative
   Span sum = 0;
+  size_t last = 0;
 
   void Add(Span time) {
     time = std::max<Span>(time, 0);
-    ++counts[static_cast<size_t>(std::lower_bound(kTimeBounds.begin(), kTimeBounds.end(), time) - kTimeBounds.begin())];
+    // Consecutive tasks mostly fall into the same bucket, so the search starts at the last one.
+    while (last < kTimeBounds.size() && time > kTimeBounds[last]) ++last;
+    while (last > 0 && time <= kTimeBounds[last - 1]) --last;
+    ++counts[last];
     sum += time;
   }
 };

@@ -80,6 +80,7 @@ TEST_F(QueuesTest, EverySettingOfTheApiCanBeGivenChangedAndRead) {
   settings.group_weights = {{"gold", 3}};
   settings.keep_input = true;
   settings.max_crashes = 5;
+  settings.late_threshold = absl::ZeroDuration();
   const auto created = queues().Create("created", settings);
   ASSERT_TRUE(created.ok()) << created.status();
   const v1::QueueSettings wanted = Read("created");

@@ -149,6 +149,7 @@ void VisitSettings(Visit visit) {
                  "not a valid overflow policy; expected reject or drop oldest"});
   visit("keep_input", &S::keep_input, &C::keep_input, AnyValue<bool>{&M::keep_input, &M::set_keep_input});
   visit("max_crashes", &S::max_crashes, &C::max_crashes, CountUpTo{100});
+  visit("late_threshold", &S::late_threshold, &C::late_threshold, SpanWithin{0, &ApiLimits::postpone_max});
 }
 
 const FieldDescriptor* SettingField(const char* name) { return v1::QueueSettings::descriptor()->FindFieldByName(name); }

@@ -29,6 +29,7 @@ void ApplySettings(const QueueSettingsChange& change, QueueSettings* settings) {
   if (change.max_waiting_bytes) settings->max_waiting_bytes = *change.max_waiting_bytes;
   if (change.drop_oldest) settings->drop_oldest = *change.drop_oldest;
   if (change.max_crashes) settings->max_crashes = *change.max_crashes;
+  if (change.late_threshold) settings->late_threshold = *change.late_threshold;
   if (change.keep_input) settings->keep_input = *change.keep_input;
 }
 
@@ -261,6 +262,7 @@ absl::Status QueueAdmin::Delete(QueueState* queue, bool force) {
   enqueuer_.Forget(queue->name);
   dispatcher_.Forget(*queue);
   estimator_.Forget(queue->id);
+  context_.stats.Close(queue);
   context_.state.RemoveQueue(queue);
   return absl::OkStatus();
 }

@@ -217,26 +217,33 @@ Lease* Sessions::CurrentLease(const Session& session, TaskId task, FencingToken 
 
 void Sessions::Start(Lease* lease, Time start_time) {
   context_.state.Start(lease, start_time);
-  NoteWait(*lease, &context_.state.FindQueue(lease->queue)->times);
+  QueueState* queue = context_.state.FindQueue(lease->queue);
+  NoteWait(*lease, &queue->times, &context_.stats.Of(queue, lease->type));
 }
 
-void Sessions::NoteWait(const Lease& lease, QueueTimes* times) {
-  if (lease.available_time != 0) times->wait.Add(lease.start_time - lease.available_time);
+void Sessions::NoteWait(const Lease& lease, QueueTimes* times, stats::Tally* tally) {
+  if (lease.available_time == 0) return;
+  const Span wait = std::max<Span>(lease.start_time - lease.available_time, 0);
+  times->wait.Add(wait);
+  tally->wait.Add(wait);
 }
 
 void Sessions::ApplyOutcome(Session* session, const TaskOutcome& outcome, SessionMessage& message) {
   Lease* lease = CurrentLease(*session, outcome.task, outcome.token, message);
   if (lease == nullptr) return;
-  QueueTimes& times = context_.state.FindQueue(lease->queue)->times;
+  QueueState* queue = context_.state.FindQueue(lease->queue);
+  QueueTimes& times = queue->times;
+  stats::Tally& tally = context_.stats.Of(queue, lease->type);
   // A task may be given back before its handler began. A handler that gave it back has run for a time.
   if (!lease->started && (outcome.kind != OutcomeKind::kReleased || outcome.run_duration > 0)) {
     context_.state.StartEnding(lease, context_.now.wall - std::max<Span>(outcome.run_duration, 0));
-    NoteWait(*lease, &times);
+    NoteWait(*lease, &times, &tally);
   } else if (outcome.run_duration > 0) {
     lease->start_time = context_.now.wall - outcome.run_duration;
   }
   if (outcome.run_duration > 0) {
     times.run.Add(outcome.run_duration);
+    tally.run.Add(outcome.run_duration);
     observer_.TaskRan(*lease, outcome.run_duration);
   }
   if (!progress_.empty()) ForgetProgress(outcome.task);

@@ -593,6 +593,9 @@ class Audit {
     Each(Family::kMeta, 'u', [&](std::string_view key, std::string_view value) {
       Read<records::AuditRecord>(key, value, "an audit log entry");
     });
+    Each(Family::kMeta, 'h', [&](std::string_view key, std::string_view value) {
+      Read<records::StatsRecord>(key, value, "a statistics record");
+    });
     Each(Family::kMeta, 'g', [&](std::string_view key, std::string_view value) {
       Read<records::SigningKeyRecord>(key, value, "the signing key");
     });

@@ -20,6 +20,9 @@ records::QueueRecord MakeQueueRecord(const QueueState& queue) {
   record.set_dead_blocks_key(queue.settings.dead_blocks_key);
   for (const auto& [group, weight] : queue.settings.group_weights) (*record.mutable_group_weights())[group] = weight;
   record.set_max_crashes(queue.settings.max_crashes);
+  if (queue.settings.late_threshold != QueueSettings().late_threshold) {
+    record.set_late_threshold(queue.settings.late_threshold);
+  }
   record.set_max_waiting(queue.settings.max_waiting);
   record.set_max_waiting_bytes(queue.settings.max_waiting_bytes);
   record.set_drop_oldest(queue.settings.drop_oldest);
@@ -61,6 +64,7 @@ void ReadQueueRecord(const records::QueueRecord& record, QueueState* queue) {
   for (const auto& [group, weight] : record.group_weights()) queue->settings.group_weights[group] = weight;
   SetWeights(queue);
   if (record.max_crashes() != 0) queue->settings.max_crashes = record.max_crashes();
+  if (record.has_late_threshold()) queue->settings.late_threshold = record.late_threshold();
   queue->settings.max_waiting = record.max_waiting();
   queue->settings.max_waiting_bytes = record.max_waiting_bytes();
   queue->settings.drop_oldest = record.drop_oldest();

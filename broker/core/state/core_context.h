@@ -16,6 +16,7 @@
 #include "broker/core/state/commit_builder.h"
 #include "broker/core/state/core_state.h"
 #include "broker/core/state/lane_head.h"
+#include "broker/core/stats/collector.h"
 #include "broker/storage/history.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/records.h"
@@ -40,6 +41,7 @@ struct CoreContext {
   CommitBuilder commit;
   BlockCache blocks;
   LaneHeads heads;
+  broker::stats::Collector stats{state};
 
   ClockNote clock;
   // What clocks on the wall show, for what people name by it.

@@ -30,6 +30,7 @@
 #include "broker/model/isolation.h"
 #include "broker/model/meter.h"
 #include "broker/model/queue_times.h"
+#include "broker/model/task_stats.h"
 #include "broker/model/task_terms.h"
 #include "broker/model/types.h"
 #include "broker/storage/history.h"
@@ -53,6 +54,7 @@ struct QueueState {
   QueueCounters counters;
   absl::btree_set<LaneId> lanes;
   QueueTimes times;
+  broker::stats::QueueCursor stats;
   std::string newer_record;  // see IfNewer (storage/records.h)
   bool dirty = false;        // counters changed in this batch
 

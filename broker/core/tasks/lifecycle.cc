@@ -316,6 +316,8 @@ void Lifecycle::Finish(TaskId task, QueueState* queue, const End& end) {
                          : end.state == State::kCancelled ? Counter::kCancelledTotal
                                                           : Counter::kCompletedTotal,
                          1);
+    stats::Tally& tally = context_.stats.Of(queue, end.type);
+    ++(dead ? tally.dead : end.state == State::kCancelled ? tally.cancelled : tally.completed);
     if (watchers_.anybody()) NotifyWatchers(task, *end.state, end.attempt, end.result, end.content_type);
     if (watchers_.subscribed()) NotifySubscribers(*queue, end.type, task, *end.state, end.attempt, end.reason);
   }

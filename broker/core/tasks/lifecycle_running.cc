@@ -104,6 +104,7 @@ void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& err
   record.set_last_token(lease->token.value());
   AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_FAILED, error, &record);
   context_.state.Count(queue, Counter::kFailedTotal, 1);
+  ++context_.stats.Of(queue, lease->type).failed;
   if (lease->cancel_requested) {
     return EndWithRecord(lease, std::move(record), State::kCancelled, DeadReason::kNone);
   }
@@ -169,6 +170,7 @@ void Lifecycle::Lose(Lease* lease, std::string_view worker, bool suspicious) {
              &record);
   context_.state.Count(queue, Counter::kFailedTotal, 1);
   ++queue->times.attempts_lost;
+  ++context_.stats.Of(queue, lease->type).failed;
   const auto stored = LoadRunning(*lease, record);
   const RetryPolicy policy = stored.ok() ? PolicyOf(*queue, *stored) : queue->settings.retry_policy;
   if (lease->cancel_requested) {
