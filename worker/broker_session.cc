@@ -29,8 +29,8 @@ constexpr absl::Duration kGoodbye = absl::Seconds(2);
 constexpr absl::Duration kKeeperMin = absl::Milliseconds(5);
 constexpr absl::Duration kKeeperMax = absl::Milliseconds(400);
 
-// Connecting again would be answered in the same way.
-bool IsForGood(const absl::Status& status) {
+// The configuration of the worker or the broker has to change before a Hello can succeed.
+bool IsRejection(const absl::Status& status) {
   return absl::IsInvalidArgument(status) || absl::IsUnauthenticated(status) || absl::IsPermissionDenied(status) ||
          absl::IsUnimplemented(status);
 }
@@ -212,6 +212,7 @@ void BrokerSession::TakeWelcome(const v1::Welcome& welcome, std::vector<WorkerCo
   *cancels = core_.OnWelcome(welcome.resumed(), FromProto(welcome.lease()), lost, ToIds(welcome.cancelled_task_ids()),
                              ElapsedNow());
   welcomed_ = true;
+  ever_welcomed_ = true;
   away_reasons_.clear();
   LogFor("worker").info("connected broker={} resumed={} lost={}", attempt_->broker(), welcome.resumed(), lost_count);
   keeper_due_.Signal();
@@ -235,9 +236,6 @@ void BrokerSession::OnDone(Reactor* reactor, const absl::Status& status) {
     reactor_ = nullptr;
     ended_ = true;
     const bool was_connected = std::exchange(welcomed_, false);
-    if (!was_connected && IsForGood(status)) {
-      refused_ = Annotate(status, "the broker at " + options_.broker + " refuses this worker");
-    }
     writing_ = false;
     core_.OnDisconnected();
     if (const std::optional<size_t> limit = MessageMaxIn(status); limit && was_connected) {
@@ -253,27 +251,50 @@ void BrokerSession::OnDone(Reactor* reactor, const absl::Status& status) {
       acknowledged_.SignalAll();
       LogFor("worker").warn("session lost broker={} running={}; beginning a new one", options_.broker, cancels.size());
     }
-    // OK, UNKNOWN, INTERNAL: a proxy has ended the stream.
-    const bool is_away = absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status) || status.ok() ||
-                         absl::IsUnknown(status) || absl::IsInternal(status);
-    const Route::Next next = is_away ? route_->OnFailure(attempt_, status) : Route::Next();
-    reconnect_at_ = ElapsedNow() + std::min(core_.NextBackoff(RandomFraction()), next.pause_max);
-    const std::string reason(ToStd(status.message()));
-    const bool is_news = (was_connected || !next.untried) && away_reasons_[attempt_->broker()] != reason;
-    if (!closing_ && refused_.ok() && is_news) {  // once, not at every attempt
-      // What is not known yet the next attempt tells.
-      const std::optional<absl::Status> why =
-          was_connected ? status : attempt_->maker().Explain(status, absl::ZeroDuration());
-      if (why) {
-        away_reasons_[attempt_->broker()] = reason;
-        LogFor("worker").warn("disconnected broker={} reason=\"{}\"; connecting again", attempt_->broker(),
-                              ToStd(why->message()));
-      }
+    if (!was_connected && IsRejection(status)) {
+      OnRejected(status);
+    } else {
+      ScheduleReconnect(status, was_connected);
     }
   }
   CancelAll(cancels);
   keeper_due_.Signal();
   changed_.SignalAll();
+}
+
+void BrokerSession::ScheduleReconnect(const absl::Status& status, bool was_connected) {
+  // OK, UNKNOWN, INTERNAL: a proxy has ended the stream.
+  const bool is_away = absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status) || status.ok() ||
+                       absl::IsUnknown(status) || absl::IsInternal(status);
+  const Route::Next next = is_away ? route_->OnFailure(attempt_, status) : Route::Next();
+  reconnect_at_ = ElapsedNow() + std::min(core_.NextBackoff(RandomFraction()), next.pause_max);
+  const std::string reason(ToStd(status.message()));
+  const bool is_news = (was_connected || !next.untried) && away_reasons_[attempt_->broker()] != reason;
+  if (!closing_ && is_news) {  // once, not at every attempt
+    // What is not known yet the next attempt tells.
+    const std::optional<absl::Status> why =
+        was_connected ? status : attempt_->maker().Explain(status, absl::ZeroDuration());
+    if (why) {
+      away_reasons_[attempt_->broker()] = reason;
+      LogFor("worker").warn("disconnected broker={} reason=\"{}\"; connecting again", attempt_->broker(),
+                            ToStd(why->message()));
+    }
+  }
+}
+
+void BrokerSession::OnRejected(const absl::Status& status) {
+  if (!ever_welcomed_) {
+    refused_ = Annotate(status, "the broker at " + options_.broker + " rejected this worker");
+    return;
+  }
+  // Each broker has its own access file, so try the next one, but without the short pauses of a failover.
+  route_->OnFailure(attempt_, status);
+  reconnect_at_ = ElapsedNow() + core_.NextBackoff(RandomFraction());
+  const std::string reason = status.ToString();
+  if (std::exchange(away_reasons_[attempt_->broker()], reason) != reason) {
+    LogFor("worker").error("the broker rejected this worker; retrying broker={} reason=\"{}\"", attempt_->broker(),
+                           ToStd(status.message()));
+  }
 }
 
 void BrokerSession::OnGone() {
@@ -394,7 +415,7 @@ bool BrokerSession::WaitUntil(absl::Duration timeout, const std::function<bool()
   const absl::Duration limit = ElapsedNow() + timeout;
   while (!done()) {
     const absl::Duration left = limit - ElapsedNow();
-    if (left <= absl::ZeroDuration()) return false;
+    if (interrupted_ || left <= absl::ZeroDuration()) return false;
     changed_.WaitFor(mu_, left);
   }
   return true;
@@ -454,6 +475,12 @@ void BrokerSession::Stop(absl::Duration grace) {
     attempt_ = {};
     stopped_ = true;
   }
+  changed_.SignalAll();
+}
+
+void BrokerSession::Interrupt() {
+  MutexLock lock(mu_);
+  interrupted_ = true;
   changed_.SignalAll();
 }
 

@@ -36,6 +36,8 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   void Drain();
   // See Worker::Stop; the executor is stopped by the caller afterwards.
   void Stop(absl::Duration grace);
+  // Makes a current or later Stop skip its waits for handlers and for the broker.
+  void Interrupt();
   // See Worker::Wait.
   absl::Status Wait();
   WorkerHealth health() const;
@@ -58,6 +60,8 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   void OnWriteDone(Reactor* reactor, bool ok);
   void OnEnd(Reactor* reactor);
   void OnDone(Reactor* reactor, const absl::Status& status);
+  void ScheduleReconnect(const absl::Status& status, bool was_connected) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void OnRejected(const absl::Status& status) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // The stream's reactor has been deleted.
   void OnGone();
   void Keep();
@@ -85,10 +89,12 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   int reactors_ ABSL_GUARDED_BY(mu_) = 0;   // not deleted yet
   bool ended_ ABSL_GUARDED_BY(mu_) = true;  // the reactor takes no more writes
   bool welcomed_ ABSL_GUARDED_BY(mu_) = false;
+  bool ever_welcomed_ ABSL_GUARDED_BY(mu_) = false;
+  bool interrupted_ ABSL_GUARDED_BY(mu_) = false;
   bool writing_ ABSL_GUARDED_BY(mu_) = false;
   bool flushed_ ABSL_GUARDED_BY(mu_) = false;      // the last request was empty
   absl::Status stuck_error_ ABSL_GUARDED_BY(mu_);  // too many handlers are stuck
-  absl::Status refused_ ABSL_GUARDED_BY(mu_);      // the broker will not have us, ever
+  absl::Status refused_ ABSL_GUARDED_BY(mu_);      // rejected before its first session
   // Why each broker is not connected, as gRPC says it; logged once.
   std::map<std::string, std::string> away_reasons_ ABSL_GUARDED_BY(mu_);
   bool asked_to_drain_ ABSL_GUARDED_BY(mu_) = false;

@@ -35,6 +35,7 @@ struct Worker::Parts {
   std::unique_ptr<Executor> executor;
   // Set last by Start; the session and the executor live from then on.
   std::atomic<bool> started = false;
+  bool owns_process = false;
 
   // Whether the type may be registered.
   bool Admit(const std::string& type, int max_concurrency);
@@ -54,6 +55,7 @@ constexpr int kTasksMax = 1'000;
 // signal mask, and programs that handlers start must not inherit a changed one.
 std::atomic<int> signal_pipe = -1;
 std::atomic<int> signal_count = 0;
+std::atomic<bool> second_signal_exits = false;
 std::atomic<pid_t> signal_owner = 0;
 
 void OnSignal(int number) {
@@ -64,10 +66,18 @@ void OnSignal(int number) {
     return;
   }
   const int saved = errno;
-  if (signal_count.fetch_add(1) > 0) _exit(128 + number);  // the second does not wait for handlers
+  if (signal_count.fetch_add(1) > 0 && second_signal_exits) _exit(128 + number);
   const char byte = static_cast<char>(number);
   [[maybe_unused]] const ssize_t written = write(signal_pipe.load(), &byte, 1);
   errno = saved;
+}
+
+// Returns the number of the next signal, or 0 once the worker has stopped.
+int ReadSignal(int descriptor) {
+  unsigned char byte = 0;
+  while (read(descriptor, &byte, 1) < 0 && errno == EINTR) {
+  }
+  return byte;
 }
 
 }  // namespace
@@ -178,6 +188,11 @@ int Worker::running() const { return health().running; }
 
 WorkerHealth Worker::health() const { return parts_->started ? parts_->session->health() : WorkerHealth(); }
 
+absl::Status Worker::RunAsMain() {
+  parts_->owns_process = true;
+  return Run();
+}
+
 absl::Status Worker::Run() {
   int ends[2];
   if (pipe2(ends, O_CLOEXEC) != 0) return absl::ErrnoToStatus(errno, "cannot make a pipe for signals");
@@ -188,6 +203,7 @@ absl::Status Worker::Run() {
     return absl::FailedPreconditionError("another worker of this process is in Run; use Start, Wait and Stop");
   }
   signal_count = 0;
+  second_signal_exits = parts_->owns_process;
   signal_owner = getpid();
   struct sigaction action = {}, before_term = {}, before_int = {};
   action.sa_handler = OnSignal;
@@ -197,19 +213,22 @@ absl::Status Worker::Run() {
   sigaction(SIGINT, &action, &before_int);
   absl::Status status = Start();
   if (status.ok()) {
-    absl::Status refused;
-    std::thread drained([&] {
-      refused = Wait();
+    std::thread waiter([&] {
+      status = Wait();
+      Stop();
       const char byte = 0;
       [[maybe_unused]] const ssize_t written = write(ends[1], &byte, 1);
     });
-    char byte = 0;
-    while (read(ends[0], &byte, 1) < 0 && errno == EINTR) {
+    bool interrupted = false;
+    if (const int number = ReadSignal(ends[0]); number != 0) {
+      LogFor("worker").info("signal {}; draining running={}", number, running());
+      std::thread stopper([this] { Stop(); });
+      interrupted = ReadSignal(ends[0]) != 0;
+      if (interrupted) parts_->session->Interrupt();
+      stopper.join();
     }
-    if (byte != 0) LogFor("worker").info("signal {}; draining running={}", static_cast<int>(byte), running());
-    Stop();
-    drained.join();
-    status = refused;
+    waiter.join();
+    if (interrupted) status = absl::CancelledError("a second signal interrupted the graceful shutdown");
   }
   sigaction(SIGTERM, &before_term, nullptr);
   sigaction(SIGINT, &before_int, nullptr);

@@ -82,9 +82,11 @@ class Worker {
 
   void Use(Middleware middleware);
 
-  // Works until SIGTERM or SIGINT, then drains and returns; a second signal ends the process at once. Errors as Start
-  // and Wait. For programs that do nothing else.
+  // Works until SIGTERM or SIGINT, then drains and returns. A second signal cancels the handlers and returns Cancelled
+  // without waiting for them. Other errors are those of Start and Wait.
   absl::Status Run();
+  // Like Run, but a second signal exits the process with 128 + the signal number.
+  absl::Status RunAsMain();
 
   // For programs with a life of their own. InvalidArgument: an option or a registration is wrong.
   absl::Status Start();
@@ -93,8 +95,8 @@ class Worker {
   // Drains, waits for running handlers for drain_grace, cancels the rest, hands back what is unfinished without using
   // up an attempt, says goodbye. Safe twice and early.
   void Stop();
-  // Waits until an operator drained the worker and it is empty, or Stop was called: OK. Or until the broker refused it
-  // for good (a name is wrong, no permission, no such service): why; the worker does not connect again then.
+  // Waits until an operator drained the worker and it is empty, or Stop was called: OK. Returns the broker's error if
+  // it rejects the worker before its first session; later rejections are logged and retried.
   // Aborted: more than max_stuck handlers are stuck, and the worker is draining; call Stop and restart the process.
   absl::Status Wait();
 

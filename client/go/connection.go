@@ -3,6 +3,7 @@ package penstock
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 	"time"
@@ -54,15 +55,17 @@ func (w *Worker) keep(closing context.Context) {
 	}
 }
 
-// connect keeps the worker connected until it closes, or the broker refuses it for good.
+// connect keeps the worker connected until it closes, or the broker rejects it before its first session.
 func (w *Worker) connect(closing context.Context) {
 	defer w.parts.Done()
 	log := w.options.Logger
 	told := map[string]string{} // by address: a reason is logged once, not at every attempt
-	sessionID, shortSessions := "", 0
+	sessionID, shortSessions, everWelcomed := "", 0, false
 	for failures := 1; closing.Err() == nil; failures++ {
 		turn, began := w.route.Turn(), time.Now()
 		welcomed, err := w.session(closing, turn, &sessionID)
+		everWelcomed = everWelcomed || welcomed
+		rejected := !welcomed && isRejection(err)
 		w.route.Note(turn, err, time.Now())
 		w.mu.Lock()
 		w.connected = false
@@ -77,8 +80,8 @@ func (w *Worker) connect(closing context.Context) {
 			w.cancel(cancels)
 			log.Warn("penstock: the session is lost; beginning a new one", "broker", turn.Address, "running", len(cancels))
 		}
-		if !welcomed && isForGood(err) {
-			w.refused = fmt.Errorf("penstock: the broker at %s refuses this worker: %w", turn.Address, fromStatus(err))
+		if rejected && !everWelcomed {
+			w.refused = fmt.Errorf("penstock: the broker at %s rejected this worker: %w", turn.Address, fromStatus(err))
 			log.Error(w.refused.Error()) // nobody may be waiting for a worker in the background
 		}
 		w.notify()
@@ -97,20 +100,31 @@ func (w *Worker) connect(closing context.Context) {
 			failures = shortSessions
 			clear(told)
 		}
-		if why := w.connection.Cause(status.Convert(err).Message()); err != nil && why != told[turn.Address] && closing.Err() == nil {
-			told[turn.Address] = why
-			log.Warn("penstock: no connection to the broker; trying again", "broker", turn.Address, "reason", why)
+		level, message := slog.LevelWarn, "penstock: disconnected from the broker; reconnecting"
+		if rejected {
+			level, message = slog.LevelError, "penstock: the broker rejected this worker; retrying"
+		}
+		if why := w.connection.Cause(status.Convert(err).Message()); err != nil && message+why != told[turn.Address] && closing.Err() == nil {
+			told[turn.Address] = message + why
+			log.Log(closing, level, message, "broker", turn.Address, "reason", why)
 		}
 		again := w.connection
 		if !idle {
 			again.PauseMax = pauseWithTasks
 		}
-		pause(closing, w.route.Pause(again.Pause(failures), time.Now()))
+		delay := again.Pause(failures)
+		if rejected {
+			// Each broker has its own access file, so try the next one, but without the short pauses of a failover.
+			w.route.Note(turn, status.Error(codes.Unavailable, err.Error()), time.Now())
+		} else {
+			delay = w.route.Pause(delay, time.Now())
+		}
+		pause(closing, delay)
 	}
 }
 
-// isForGood says that connecting again would be answered in the same way.
-func isForGood(err error) bool {
+// isRejection reports whether the configuration of the worker or the broker has to change before a hello can succeed.
+func isRejection(err error) bool {
 	switch status.Code(err) {
 	case codes.InvalidArgument, codes.Unauthenticated, codes.PermissionDenied, codes.Unimplemented:
 		return true
@@ -130,7 +144,6 @@ func (w *Worker) session(closing context.Context, turn rpc.Turn, sessionID *stri
 		return false, status.Error(codes.Unavailable, err.Error())
 	}
 	defer func() { _ = conn.Close() }()
-	// The file is read anew, for a token that the broker has withdrawn would end the worker.
 	w.connection.Token.Fresh()
 	stream, err := conn.NewStream(turn.StreamContext(ctx), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, rpc.Method("WorkerService/Work"))
 	if err != nil {

@@ -109,3 +109,26 @@ func TestStopReleasesLastAttemptsThatHangOrPanic(t *testing.T) {
 		must(job.Result(t.Context(), client, task.ID))(t)
 	}
 }
+
+func TestASecondSignalCancelsHandlersAndReturnsFromRun(t *testing.T) {
+	if !inChildProcess(t) {
+		return
+	}
+	broker, self := penstocktest.Start(t), must(os.FindProcess(os.Getpid()))(t)
+	worker := penstock.NewWorker(penstock.WorkerOptions{Endpoint: broker.Endpoint, Queues: []string{"mail"}, DrainGrace: time.Hour})
+	cancelled := make(chan error, 1)
+	penstock.Handle(worker, "hang", func(ctx context.Context, _ *penstock.Task, _ string) (string, error) {
+		err := errors.Join(self.Signal(syscall.SIGTERM), self.Signal(os.Interrupt))
+		<-ctx.Done()
+		cancelled <- err
+		<-t.Context().Done()
+		return "", nil
+	})
+	must(broker.Client().Enqueue(t.Context(), "mail", "hang", ""))(t)
+	if err := worker.Run(t.Context()); !errors.Is(err, penstock.ErrInterrupted) {
+		t.Fatalf("Run returned %v", err)
+	}
+	if err := errors.Join(<-cancelled, worker.Wait()); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -97,4 +98,17 @@ func TestClientAndWorkerTalkTLS(t *testing.T) {
 	if _, err := penstock.LoadTLS(key, "", ""); err == nil || !strings.Contains(err.Error(), "has no PEM certificate") {
 		t.Errorf("a key as authority: %v", err)
 	}
+}
+
+func TestFieldsReplacedAfterLoadTLSTakeEffect(t *testing.T) {
+	trusted, other := newAuthority(t), newAuthority(t)
+	cert, key := trusted.make("broker")
+	broker := penstocktest.Start(t, penstocktest.Options{Arguments: []string{"--tls.cert", cert, "--tls.key", key, "--tls.client-ca", trusted.path("authority.pem")}})
+	config := must(penstock.LoadTLS(other.path("authority.pem"), other.path("authority.pem"), other.path("authority.key")))(t)
+	config.Certificates = []tls.Certificate{must(tls.LoadX509KeyPair(trusted.make("client")))(t)}
+	config.RootCAs = x509.NewCertPool()
+	config.RootCAs.AppendCertsFromPEM(must(os.ReadFile(trusted.path("authority.pem")))(t))
+	client := must(penstock.NewClient(penstock.ClientOptions{Endpoint: broker.Endpoint, TLS: config}))(t)
+	defer func() { _ = client.Close() }()
+	must(client.Enqueue(t.Context(), "mail", "echo", "x"))(t)
 }

@@ -93,6 +93,7 @@ type Worker struct {
 	hooks     int   // failure hooks that are running
 	stuck     int   // handlers, as last logged
 	stopping  bool
+	forced bool // Stop skips its waits
 	startup   *startup           // nil unless OnStart is running
 	closing   context.CancelFunc // ends the connection
 	calling   bool               // a goroutine was called to work and has not come yet
@@ -221,32 +222,40 @@ func (w *Worker) prepare() (session.Options, error) {
 	}, w.checkPeriodic()
 }
 
-// Run runs tasks until the context ends, or until SIGTERM or SIGINT. Then it takes no more, waits for the handlers that
-// run (DrainGrace), and returns. A second signal ends the process at once. An error says that the worker cannot work: an
-// option is wrong, the broker refuses it, or too many handlers are stuck.
+// ErrInterrupted is returned by Run after a second signal.
+var ErrInterrupted = errors.New("penstock: a second signal interrupted the graceful shutdown")
+
+// Run runs tasks until the context ends, or until SIGTERM or SIGINT. Then it waits up to DrainGrace for running handlers,
+// and returns. A second signal cancels them, and Run returns ErrInterrupted without waiting. Run also fails if an option is
+// invalid, the broker rejects the worker before its first session, or too many handlers are stuck.
 func (w *Worker) Run(ctx context.Context) error {
-	signals, returned := make(chan os.Signal, 2), make(chan struct{})
+	signals, result := make(chan os.Signal, 2), make(chan error, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
-	defer close(returned)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	log := orDefault(w.options.Logger, slog.Default())
-	go func() {
-		for first := true; ; first = false {
-			select {
-			case got := <-signals:
-				if !first {
-					number, _ := got.(syscall.Signal)
-					os.Exit(128 + int(number)) // as a shell tells it
-				}
-				log.Info("penstock: draining; a second signal ends the process", "signal", got.String(), "running", w.Running())
-				cancel()
-			case <-returned:
-				return
-			}
-		}
-	}()
+	go func() { result <- w.runUntilDone(ctx) }()
+	select {
+	case err := <-result:
+		return err
+	case got := <-signals:
+		log.Info("penstock: draining; send a second signal to stop immediately", "signal", got.String(), "running", w.Running())
+		cancel()
+	}
+	select {
+	case err := <-result:
+		return err
+	case <-signals:
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.forced = true
+		w.notify()
+		return ErrInterrupted
+	}
+}
+
+func (w *Worker) runUntilDone(ctx context.Context) error {
 	if err := w.Start(ctx); err != nil {
 		return err
 	}
@@ -430,6 +439,9 @@ func (w *Worker) waitUntil(most time.Duration, done func() bool) bool {
 	timer := time.NewTimer(most)
 	defer timer.Stop()
 	for !done() {
+		if w.forced {
+			return false
+		}
 		if w.changed == nil {
 			w.changed = make(chan struct{})
 		}

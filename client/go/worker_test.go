@@ -468,7 +468,7 @@ func TestAWorkerInTheBackgroundSaysThatItIsRefused(t *testing.T) {
 	if err := worker.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := worker.Wait(); err == nil || !book.has("refuses this worker") {
+	if err := worker.Wait(); err == nil || !book.has("rejected this worker") {
 		t.Errorf("it ended with %v, and did not log that", err)
 	}
 }

@@ -272,6 +272,7 @@ class RunningWorker {
     if (status.ok()) watcher_ = std::thread([this] { Watch(); });
     return status;
   }
+  bool connected() const { return worker_.health().connected; }
   void Drain() { worker_.Drain(); }
   void Stop() {
     {
@@ -530,6 +531,7 @@ class Driver {
     if (what == "close") return Close(request);
     if (what == "work") return Work(request);
     if (what == "drain" || what == "stop") return End(what, request);
+    if (what == "health") return Health(request);
     if (what == "watch") return BeginWatch(request);
     if (what == "subscribe") return Subscribe(request);
     if (what == "unwatch") return Unwatch(request);
@@ -579,6 +581,11 @@ class Driver {
     MutexLock lock(mu_);
     workers_[request.at("worker")] = worker;
     return Ok();
+  }
+
+  Json Health(const Json& request) {
+    MutexLock lock(mu_);
+    return Ok({{"connected", workers_.at(request.at("worker"))->connected()}});
   }
 
   Json End(const std::string& what, const Json& request) {

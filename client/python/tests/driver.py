@@ -546,6 +546,7 @@ OTHERS: dict[str, Callable[[Json], Any]] = {
     "unwatch": unwatch,
     "work": work,
     "drain": drain,
+    "health": lambda request: {"connected": _workers[request["worker"]].health().connected},
     "stop": stop,
 }
 

@@ -168,7 +168,7 @@ def test_a_signal_lets_a_worker_finish(penstock_broker: TestBroker, tmp_path: Pa
         worker.send_signal(number)
         _, said = worker.communicate()
         assert worker.returncode == 0, said
-        assert "a second signal ends it at once" in said
+        assert "send a second signal to stop immediately" in said
     assert client.get(task).state == "completed"
 
 
@@ -183,6 +183,21 @@ def test_a_second_signal_ends_a_worker_at_once(penstock_broker: TestBroker, tmp_
             pass
         worker.send_signal(signal.SIGINT)
         assert worker.wait() == 130
+
+
+def test_a_second_signal_returns_control_to_the_application(penstock_broker: TestBroker) -> None:
+    penstock_broker.client().enqueue("mail", "t", {"seconds": 3600})
+    program = WORKER.replace("=60", "=3600") + "try: worker.run()\nfinally: print(worker.health().live)"
+    pipe = subprocess.PIPE
+    with subprocess.Popen([sys.executable, "-c", program], stdout=pipe, stderr=pipe, text=True) as worker:
+        assert worker.stdout is not None
+        assert worker.stderr is not None
+        assert worker.stdout.readline() == "began\n"
+        worker.terminate()
+        assert any("second signal" in line for line in worker.stderr)
+        worker.terminate()
+        assert worker.stdout.read() == "False\n"
+        assert worker.wait() == 143
 
 
 @pytest.mark.parametrize(

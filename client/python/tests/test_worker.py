@@ -526,4 +526,4 @@ def test_a_worker_in_the_background_says_that_it_is_refused(
     worker.handler("first")(lambda: None)
     with worker, pytest.raises(errors.InvalidArgument):
         worker.wait()
-    assert "refuses this worker" in caplog.text
+    assert "rejected this worker" in caplog.text

@@ -118,24 +118,6 @@ test('a result that is withheld is an error, and tokens are not shown', async ()
   assert.doesNotMatch(shownInFull([ann, rita, worker, task]), /pst_/);
 });
 
-test('handlers are asked to end when the token of their worker is withdrawn', async () => {
-  await using broker = await guardedBroker();
-  const options = { endpoint: broker.endpoint, token: tokens.ann };
-  await using client = new Client(options);
-  await using worker = new Worker({ ...options, queues: ['mail'], log: (): void => undefined });
-  const handler = new EventEmitter();
-  const aborted = once(handler, 'aborted');
-  worker.handle('last', async (_, task) => {
-    writeAccess('rita');
-    await once(task.signal, 'abort');
-    handler.emit('aborted');
-  });
-  await client.enqueue('mail', 'last');
-  worker.start();
-  await assert.rejects(worker.stopped, { code: 'UNAUTHENTICATED' });
-  await aborted;
-});
-
 test('a broker for tests does not mind the token of its user', async () => {
   process.env['PENSTOCK_TOKEN'] = tokens.ann;
   await using broker = await TestBroker.start();

@@ -192,7 +192,7 @@ test('a worker that never found its broker stops at once', async (t) => {
 test('a worker that the broker refuses says why', async (t) => {
   const { worker } = makeWorker(t, { labels: { gpu: 'two words' } });
   worker.handle('a', () => undefined);
-  await assert.rejects(worker.run(), { code: 'INVALID_ARGUMENT', message: /the broker refuses this worker: .*labels/ });
+  await assert.rejects(worker.run(), { code: 'INVALID_ARGUMENT', message: /the broker rejected this worker: .*labels/ });
 });
 
 test('a worker in the background says that it is refused', async (t) => {
@@ -200,7 +200,7 @@ test('a worker in the background says that it is refused', async (t) => {
   worker.handle('a', () => undefined);
   worker.start();
   await assert.rejects(worker.stopped);
-  assert.match(lines.join('\n'), /the broker refuses this worker/);
+  assert.match(lines.join('\n'), /the broker rejected this worker/);
 });
 
 test('an address that is not the option endpoint is an error, and no reason to take the default', () => {

@@ -133,18 +133,16 @@
     - {do: enqueue, task: {}, despite: PERMISSION_DENIED, ok: {task_id: !as task}}
     - {do: get, task_id: $task, ok: {state: available}}
 
-- rule: a worker keeps its task while its token is replaced, and one whose token is withdrawn ends
+- rule: a worker keeps its task while its token is replaced
   broker: {sessions.grace: 25s}
   access:
     rules:
       - {who: [ann], queues: [$queue], rights: [enqueue, read-payloads]}
-      - {who: [wim, will], queues: [$queue, other], rights: [work]}
-    tokens: {ann: {who: ann}, old: {who: wim}, new: {who: wim}, will: {who: will}}
+      - {who: [wim], queues: [$queue], rights: [work]}
+    tokens: {ann: {who: ann}, old: {who: wim}, new: {who: wim}}
   given:
     - token_file: $old
     - {do: work, token_file: $token_file}
-    - {do: work, worker: withdrawn, token: $will, queues: [other]}
-    - {call: AdminService.ListWorkers, until: {workers: !size 2}}
     - {do: open, token: $ann}
     - {do: enqueue, task: {}, ok: {task_id: !as task}}
     - {do: wait, task_id: $task, timeout: 3600, later: wait}
@@ -155,9 +153,8 @@
     - access:
         rules:
           - {who: [ann], queues: [$queue], rights: [all]}
-          - {who: [wim, will], queues: [$queue, other], rights: [work]}
+          - {who: [wim], queues: [$queue], rights: [work]}
         tokens: {ann: {who: ann}, new: {who: wim}}
-    - {event: stopped, worker: withdrawn, error: {code: UNAUTHENTICATED}}
     - {do: end, run: $run, outcome: done, result: bye}
   then:
     - {answer: wait, ok: {state: completed, attempt: 1, result: bye}}

@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import json
 import os
+import re
 import subprocess
 import threading
 from collections.abc import Callable
@@ -29,6 +30,7 @@ class Driver:
         self._changed = threading.Condition()
         self._answers: dict[int, Json] = {}
         self._events: list[Json] = []
+        self._log: list[str] = []
         self._on_run: Callable[[Json], Json | None] | None = None
         self._open_runs: set[int] = set()
         self._old = {"of": 0, "run": 0}  # numbers of requests and runs up to which events are of earlier cases
@@ -99,6 +101,13 @@ class Driver:
         with self._changed:
             return [event for event in self._events if wanted(event)]
 
+    def await_log(self, pattern: str) -> None:
+        """Waits for a matching line on standard error, and discards the lines so far."""
+        with self._changed:
+            if not self._changed.wait_for(lambda: any(re.search(pattern, line) for line in self._log), LIMIT):
+                raise Problem(f"no log line matches {pattern!r} after {LIMIT:.0f} s")
+            self._log.clear()
+
     def on_run(self, answer: Callable[[Json], Json | None] | None) -> None:
         """`answer` says at once how a handler that begins shall end; None, or no `answer`: somebody else does."""
         with self._changed:
@@ -113,6 +122,7 @@ class Driver:
         """Ends a case: what came and was not taken goes."""
         with self._changed:
             self._events.clear()
+            self._log.clear()
             self._answers.clear()
             self._open_runs.clear()
             self._old = dict(self._last)
@@ -176,3 +186,6 @@ class Driver:
         assert self._process.stderr is not None
         for line in self._process.stderr:
             self.note("#", line.rstrip("\n"))
+            with self._changed:
+                self._log.append(line)
+                self._changed.notify_all()

@@ -20,7 +20,7 @@ from kit.proxy import Proxy
 from kit.relay import Relay
 from kit.values import Names
 
-_OF_WORKERS = {"work", "drain", "stop"}
+_OF_WORKERS = {"work", "drain", "stop", "health"}
 _KIT_FIELDS = {"ok", "fails", "later", "repeat", "as", "despite"}
 _MADE_UP = {"types": [{"type": "work"}], "concurrency": 4, "drain_grace": 5}
 """Of workers."""
@@ -78,6 +78,7 @@ class Player:
             "answer": self._answer,
             "event": self._event,
             "none": self._none,
+            "logged": lambda step: self._driver.await_log(step["logged"]),
             "broker": self._steer_broker,
             "call": self._call,
             "task": self._task,

@@ -169,6 +169,8 @@ func (d *driver) do(request object) (any, error) {
 		return object{}, d.client(request).Close()
 	case "work":
 		return object{}, d.work(request)
+	case "health":
+		return object{"connected": d.worker(request).Health().Connected}, nil
 	case "drain":
 		d.worker(request).Drain()
 		return object{}, nil

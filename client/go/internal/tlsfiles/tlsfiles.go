@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"slices"
 	"sync"
 	"weak"
 
@@ -20,6 +21,10 @@ import (
 // tls.Config has no callback for RootCAs. This map from a pool to its caSource also covers clones of a config, and leaves
 // verification to crypto/tls.
 var caSources sync.Map
+
+// pairSources maps a client certificate to the function that rereads it. GetClientCertificate would be simpler, but it
+// takes precedence over Certificates, which callers may replace.
+var pairSources sync.Map
 
 type caSource struct {
 	original *x509.CertPool
@@ -74,43 +79,48 @@ func SetCertificate(config *tls.Config, certificate, key string) error {
 		return err
 	}
 	reload := reloader(pair, load)
+	pair.Certificate = slices.Clone(pair.Certificate) // the map must not keep its own key alive
+	id := any(weak.Make(&pair.Certificate[0]))
+	pairSources.Store(id, reload)
+	runtime.AddCleanup(&pair.Certificate[0], pairSources.Delete, id)
 	config.Certificates = []tls.Certificate{pair}
-	config.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		pair, err := reload()
-		if err != nil {
-			return nil, fmt.Errorf("rereading %s and %s: %w", certificate, key, err)
-		}
-		if request.SupportsCertificate(&pair) != nil {
-			return &tls.Certificate{}, nil // as crypto/tls does: the server decides whether it needs one
-		}
-		return &pair, nil
-	}
 	return nil
 }
 
-// Credentials returns gRPC credentials that reread the file of SetCA, unless the caller has changed RootCAs.
+// Credentials returns gRPC credentials that reread the files of SetCA and SetCertificate, except for the parts of the
+// config that the caller has replaced.
 func Credentials(config *tls.Config) credentials.TransportCredentials {
-	fixed := credentials.NewTLS(config)
-	if found, ok := caSources.Load(weak.Make(config.RootCAs)); ok && found.(caSource).original.Equal(config.RootCAs) {
-		return &reloading{fixed, config, found.(caSource)}
-	}
-	return fixed
+	return &reloading{credentials.NewTLS(config), config.Clone()}
 }
 
 type reloading struct {
 	credentials.TransportCredentials
 	config *tls.Config
-	source caSource
 }
 
 func (r *reloading) Clone() credentials.TransportCredentials { return r }
 
-func (r *reloading) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	pool, err := r.source.reload()
-	if err != nil {
-		return nil, nil, fmt.Errorf("rereading the CA file: %w", err)
-	}
+func (r *reloading) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (_ net.Conn, _ credentials.AuthInfo, err error) {
 	config := r.config.Clone()
-	config.RootCAs = pool
+	if found, ok := caSources.Load(weak.Make(config.RootCAs)); ok && found.(caSource).original.Equal(config.RootCAs) {
+		if config.RootCAs, err = found.(caSource).reload(); err != nil {
+			return nil, nil, fmt.Errorf("rereading the CA file: %w", err)
+		}
+	}
+	config.Certificates = slices.Clone(config.Certificates)
+	for i, pair := range config.Certificates {
+		if config.Certificates[i], err = reloadPair(pair); err != nil {
+			return nil, nil, fmt.Errorf("rereading the client certificate and its key: %w", err)
+		}
+	}
 	return credentials.NewTLS(config).ClientHandshake(ctx, authority, raw)
+}
+
+func reloadPair(pair tls.Certificate) (tls.Certificate, error) {
+	if len(pair.Certificate) > 0 {
+		if reload, ok := pairSources.Load(weak.Make(&pair.Certificate[0])); ok {
+			return reload.(func() (tls.Certificate, error))()
+		}
+	}
+	return pair, nil
 }

@@ -98,6 +98,7 @@ def run(load: Callable[[], Worker], options: Mapping[str, Any]) -> None:
 
 def _apply(worker: Worker, options: Mapping[str, Any]) -> None:
     settings = worker._settings
+    settings.owns_process = True
     settings.task_log_level = logging.INFO
     for name in _OVERRIDES:
         if options.get(name) is not None:

@@ -13,7 +13,7 @@ from penstock._client import Client
 from penstock._new_task import NewTask
 from penstock._options import check_name
 from penstock._status import is_refused_for_now
-from penstock.errors import Cancelled, DeadlineExceeded, Error, InvalidArgument, PermissionDenied, Unavailable
+from penstock.errors import Cancelled, DeadlineExceeded, Error, InvalidArgument, PermissionDenied, Unauthenticated, Unavailable
 
 if TYPE_CHECKING:
     from penstock._handlers import Handler
@@ -71,7 +71,8 @@ def _upsert_until_answered(client: Client, name: str, task: NewTask, settings: S
             client.schedules.upsert(name, task, **settings)
             return
         except Error as error:
-            if not (isinstance(error, Unavailable | DeadlineExceeded) or is_refused_for_now(error)):
+            # The session reports a rejected token, and decides whether the worker stops.
+            if not (isinstance(error, Unavailable | DeadlineExceeded | Unauthenticated) or is_refused_for_now(error)):
                 raise
         failures += 1
         client._core.connection.closing.wait(_backoff.pause(failures))

@@ -48,8 +48,8 @@ _GOODBYE = 2.0
 _WAIT_SLICE = 0.1
 # How long it waits for a welcome. A connection that lives says nothing of who is behind it.
 _WELCOME = 30.0
-# Connecting again would be answered in the same way.
-_FOR_GOOD = (InvalidArgument, PermissionDenied, Unauthenticated, Unimplemented)
+# The configuration of the worker or the broker has to change before a hello can succeed.
+_REJECTIONS = (InvalidArgument, PermissionDenied, Unauthenticated, Unimplemented)
 # How gRPC reports a frame over the broker's limit.
 _TOO_LARGE = re.compile(r"larger than max(?: \(\d+ vs\. (\d+)\))?")
 
@@ -95,6 +95,8 @@ class Session:
         self._address = ""  # of the broker that was called last
         self._id = ""
         self._welcomed = False
+        self._ever_welcomed = False
+        self._interrupted = False
         self._away_reasons: dict[str, str] = {}  # by address: each is logged once, not at each attempt
         self._wakes_at = float("inf")  # the timer's next look
         self._stop_connecting = threading.Event()
@@ -144,7 +146,6 @@ class Session:
         try:
             way = self._connection.way()
             self._address = way.turn.address
-            # The file is read anew, for a token that the broker has withdrawn would end the worker.
             metadata = (*(self._connection.token.metadata(fresh=True) or ()), *way.turn.forward)
             call = way.link.method("stream_stream", "WorkerService/Work")(requests, metadata=metadata)
             with self.lock:
@@ -162,7 +163,10 @@ class Session:
             if self._welcomed and (too_large := _TOO_LARGE.search(failure.details() or "")):
                 with self.lock:
                     self.core.on_frame_too_large(int(too_large[1] or 0))
-            return self._connection.failed(way, failure)
+            cause = self._connection.failed(way, failure)
+            if not self._welcomed and isinstance(cause, _REJECTIONS):
+                self._connection.move_on(way)  # each broker has its own access file
+            return cause
         except Error as error:  # a token or certificate file that is being replaced
             return Unavailable(error.message)
         except ValueError:  # the channel was closed in this moment, for a fork
@@ -279,7 +283,7 @@ class Session:
         cancels = self.core.on_welcome(
             welcome.resumed, to_timedelta(welcome.lease).total_seconds(), lost, list(welcome.cancelled_task_ids), now
         )
-        self._welcomed = True
+        self._welcomed = self._ever_welcomed = True
         self._away_reasons.clear()
         _log.info("connected broker=%s resumed=%s lost=%d", self._address, welcome.resumed, count)
         return cancels
@@ -289,10 +293,6 @@ class Session:
         cancels: list[Cancel] = []
         with self.lock:
             was_welcomed, self._welcomed = self._welcomed, False
-            if not was_welcomed and isinstance(error, _FOR_GOOD):
-                error.args = (f"the broker at {self._address} refuses this worker: {error.message}",)
-                _log.error("%s", error)  # nobody may be waiting for a worker in the background
-                self.refused = self.error = error
             self.core.on_disconnected()
             self.executor.on_disconnected()
             if isinstance(error, NotFound) and self._id:
@@ -300,14 +300,30 @@ class Session:
                 self._id = ""
                 cancels = self.core.on_session_lost()
                 _log.warning("session lost running=%d; beginning a new one", len(cancels))
-            pause = 0.0 if forked else self._connection.pause(self.core.next_pause(monotonic()))
-            reason = str(error or "the broker ended the stream")
-            if not (forked or self._closing or self.refused) and reason != self._away_reasons.get(self._address):
-                self._away_reasons[self._address] = reason
-                _log.warning("disconnected broker=%s reason=%r; connecting again", self._address, reason)
+            pause = 0.0 if forked else self.core.next_pause(monotonic())
+            if not was_welcomed and isinstance(error, _REJECTIONS):
+                self._on_rejected(error)
+            elif not (forked or self._closing):
+                pause = self._connection.pause(pause)
+                reason = str(error or "the broker ended the stream")
+                self._log_once(logging.WARNING, f"disconnected broker={self._address} reason={reason!r}; reconnecting")
             self._changed.notify_all()
         self._cancel(cancels)
         return pause
+
+    def _on_rejected(self, error: Error) -> None:
+        message = f"the broker at {self._address} rejected this worker: {error.message}"
+        if self._ever_welcomed:
+            self._log_once(logging.ERROR, f"{message}; retrying")
+            return
+        error.args = (message,)
+        _log.error("%s", error)  # nobody may be waiting for a worker in the background
+        self.refused = self.error = error
+
+    def _log_once(self, level: int, message: str) -> None:
+        if message != self._away_reasons.get(self._address):
+            self._away_reasons[self._address] = message
+            _log.log(level, "%s", message)
 
     def _cancel(self, cancels: list[Cancel]) -> None:
         for run, reason in cancels:
@@ -425,10 +441,15 @@ class Session:
         limit = monotonic() + timeout
         while not true():
             left = limit - monotonic()
-            if left <= 0:
+            if left <= 0 or self._interrupted:
                 return False
             self._changed.wait(min(left, _WAIT_SLICE))
         return True
+
+    def interrupt(self) -> bool:
+        """Makes `stop` skip its waits, unless it is past them. Takes no lock, so a signal handler may call it."""
+        self._interrupted = True
+        return not self._closing
 
     def stop(self) -> None:
         """Finishes what runs, hands back what does not end in time, and says goodbye."""

@@ -121,19 +121,24 @@ class Worker(Handlers):
     # Running.
 
     def run(self) -> None:
-        """Runs until SIGTERM or Ctrl-C, and then finishes what it has begun. A second signal ends it at once.
+        """Runs until SIGTERM or Ctrl-C, then shuts down gracefully. It waits for a broker that is down.
 
-        Raises an error if the broker rejects the worker, or `WorkerStuck`. It waits for a broker that is down.
+        A second signal cancels the handlers without waiting for them, and raises `SystemExit`.
+        Raises an error if the broker rejects the worker before its first session, or `WorkerStuck`.
         """
         signals: list[int] = []  # not an Event, whose lock the interrupted code may hold
 
         def on_signal(number: int) -> None:
-            if signals:
-                os._exit(128 + number)
             signals.append(number)
+            if len(signals) > 1:
+                if self._settings.owns_process:
+                    os._exit(128 + number)
+                if self._session is None or not self._session.interrupt():
+                    raise SystemExit(128 + number)  # interrupts a start or stop hook
+                return
             # Not by print, which may be what the signal has interrupted.
             with suppress(OSError):  # Ctrl-C may have ended the reader of a pipe
-                os.write(2, b"penstock: finishing what runs; a second signal ends it at once\n")
+                os.write(2, b"penstock: waiting for running tasks; send a second signal to stop immediately\n")
 
         def wait(session: Session) -> None:
             while not signals and not session.has_ended():
@@ -143,6 +148,8 @@ class Worker(Handlers):
             session = self._session
             assert session is not None
             _django_connections.around(wait, session)  # the start and stop hooks use this thread's connections
+        if len(signals) > 1:
+            raise SystemExit(128 + signals[1])
         if session.error is not None:
             raise session.error
 

@@ -35,6 +35,7 @@ class Settings:
     """The modules that set the worker up, which child processes import too."""
     program: str = ""
     """The first part of the default name."""
+    owns_process: bool = False
     task_log_level: int = logging.DEBUG
 
     def core_options(self, handlers: Collection[BoundHandler]) -> CoreOptions:

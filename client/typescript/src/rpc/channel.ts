@@ -113,7 +113,8 @@ export class Channel {
     this.link.renew();
   }
 
-  private moveOn(turn: Turn, error: PenstockError): void {
+  /** Sends later calls to the next address. */
+  moveOn(turn: Turn, error: PenstockError): void {
     if (this.closed) return;
     this.route.fail(turn, error instanceof NotLeader ? error.leader : undefined, elapsed());
     if (this.route.inCluster) this.failure = error;

@@ -115,6 +115,11 @@ export class Lifecycle {
     this.post({ kind: 'stop' });
   }
 
+  /** Makes `stop` skip its waits for handlers and for the broker. */
+  interrupt(): void {
+    this.post({ kind: 'interrupt' });
+  }
+
   /** False: they failed, or the worker stops without them. */
   private async runStartHooks(): Promise<boolean> {
     const { signal } = this.stopping;
@@ -225,6 +230,9 @@ export class Lifecycle {
       case 'disconnected':
         this.connected = false;
         return logger.warn({}, `${message.reason}; connecting again`);
+      case 'rejected':
+        this.connected = false;
+        return logger.error({}, `${message.reason}; retrying`);
       case 'notice':
         return logger.warn({}, message.text);
       case 'draining':

@@ -13,7 +13,7 @@ import type { Periodic } from './handlers';
 import type { Logger } from './logger';
 
 const retryDelay = 1000;
-const transient = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'RESOURCE_EXHAUSTED', 'ABORTED']);
+const transient = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'RESOURCE_EXHAUSTED', 'ABORTED', 'UNAUTHENTICATED']);
 
 /** Returns the schedule and its name. Only the broker can check a cron expression and a time zone. */
 export function toSchedule(

@@ -85,7 +85,7 @@ export type ToMain =
   | { kind: 'takenBack' }
   | { kind: 'cancel'; index: number; reason: CancelReason }
   | { kind: 'connected'; limits: Limits }
-  | { kind: 'disconnected'; reason: string }
+  | { kind: 'disconnected' | 'rejected'; reason: string }
   | { kind: 'notice'; text: string }
   | { kind: 'draining' }
   | { kind: 'ended'; error: PlainError | undefined };
@@ -101,6 +101,7 @@ export type ToThread =
   /** The handler has outlived its run timeout and ignored its signal. */
   | { kind: 'stuck'; index: number }
   | { kind: 'pong' }
+  | { kind: 'interrupt' }
   | { kind: 'stop' };
 
 /** What the context of a task needs of its worker. */

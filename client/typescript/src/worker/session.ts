@@ -28,8 +28,11 @@ const afterCancel = 1000;
 const flushTime = 5000;
 const goodbyeTime = 2000;
 
-/** Connecting again would be answered in the same way. */
-const forGood = new Set(['INVALID_ARGUMENT', 'UNAUTHENTICATED', 'PERMISSION_DENIED', 'UNIMPLEMENTED']);
+/** The longest backoff of a rejected worker that has tasks, which the broker keeps only for its session grace period. */
+const pauseWithTasks = 500;
+
+/** The configuration of the worker or the broker has to change before a Hello can succeed. */
+const rejections = new Set(['INVALID_ARGUMENT', 'UNAUTHENTICATED', 'PERMISSION_DENIED', 'UNIMPLEMENTED']);
 
 const clockOffset = clockOrigin() - (workerData as SessionOptions).clockOrigin;
 /** Milliseconds on the main thread's clock. */
@@ -43,10 +46,12 @@ class Session {
   private welcomed = false;
   private sessionId = '';
   private timer: NodeJS.Timeout | undefined;
+  private reconnectTimer: NodeJS.Timeout | undefined;
   private timerAt = Infinity;
   private flushing = false;
   private askedToDrain = false;
   private stopping = false;
+  private interrupted = false;
   private ended = false;
   /** By address: each is told once, not at every attempt. */
   private readonly awayReasons = new Map<string, string>();
@@ -109,6 +114,9 @@ class Session {
       case 'pong':
         this.pingTime = undefined;
         break;
+      case 'interrupt':
+        this.interrupted = true;
+        break;
       case 'stop':
         void this.stop();
         break;
@@ -127,7 +135,6 @@ class Session {
       return this.away(error as PenstockError);
     }
     if (this.ended) return;
-    // The file is read anew, for a token that the broker has withdrawn would end the worker.
     this.channel.options.token?.fresh();
     const stream = this.channel.open(workerServiceWork.path, {
       message: (bytes) => {
@@ -169,27 +176,33 @@ class Session {
       this.cancelAll(cancels);
       this.tell({ kind: 'notice', text: `the session is lost, and with it ${cancels.length} running tasks` });
     }
-    // A proxy without a backend may respond with HTTP 404, which gRPC maps to UNIMPLEMENTED.
-    const noBackend = error?.code === 'UNIMPLEMENTED' && this.everWelcomed;
-    if (!wasConnected && error !== undefined && forGood.has(error.code) && !noBackend && !this.stopping) {
-      // A token may be withdrawn while handlers run, and nobody will hear of their outcomes.
-      this.core.drain();
-      this.cancelAll(this.core.runningTasks());
-      // Fields of the hello are options of the worker.
-      const [message, field] = [error.message, error.field].map((text) => text?.replace(/^hello\./, ''));
-      return this.end({ code: error.code, message: `the broker refuses this worker: ${message}`, field });
-    }
+    if (!wasConnected && error !== undefined && rejections.has(error.code)) return this.onRejected(error);
     this.away(error ?? new PenstockError('UNAVAILABLE', 'the broker ended the stream'));
   }
 
+  private onRejected(error: PenstockError): void {
+    // Fields of the hello are options of the worker.
+    const [problem, field] = [error.message, error.field].map((text) => text?.replace(/^hello\./, ''));
+    const message = `the broker rejected this worker: ${problem}`;
+    if (!this.everWelcomed && !this.stopping) return this.end({ code: error.code, message, field });
+    // Each broker has its own access file, so try the next one, but without the short pauses of a failover.
+    this.channel.moveOn(this.channel.route.turn, error);
+    const pause = this.core.reconnectPause(now());
+    this.reconnect('rejected', message, this.core.idle ? pause : Math.min(pause, pauseWithTasks));
+  }
+
   private away(error: PenstockError): void {
+    this.reconnect('disconnected', error.message, this.channel.pause(this.core.reconnectPause(now())));
+  }
+
+  private reconnect(kind: 'disconnected' | 'rejected', reason: string, pause: number): void {
     this.notify();
     if (this.ended || (this.stopping && this.core.idle)) return;
-    if (this.awayReasons.get(this.address) !== error.message) {
-      this.awayReasons.set(this.address, error.message);
-      this.tell({ kind: 'disconnected', reason: error.message });
+    if (this.awayReasons.get(this.address) !== reason) {
+      this.awayReasons.set(this.address, reason);
+      this.tell({ kind, reason });
     }
-    setTimeout(() => void this.connect(), this.channel.pause(this.core.reconnectPause(now())));
+    this.reconnectTimer = setTimeout(() => void this.connect(), pause);
   }
 
   private onResponse(bytes: Buffer): void {
@@ -364,7 +377,7 @@ class Session {
     const limit = now() + time;
     while (!done()) {
       const left = limit - now();
-      if (left <= 0) return false;
+      if (left <= 0 || this.interrupted) return false;
       await new Promise<void>((resolve) => {
         const timer = setTimeout(resolve, Math.min(left, timerMax));
         this.changed.push(() => {
@@ -404,6 +417,7 @@ class Session {
     if (this.ended) return;
     this.ended = true;
     clearTimeout(this.timer);
+    clearTimeout(this.reconnectTimer);
     this.tell({ kind: 'ended', error });
     this.channel.close();
     parentPort!.close();

@@ -89,16 +89,23 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
 
   /**
    * Runs until SIGTERM or SIGINT comes, `stop` is called, or an operator drains the worker: then it takes no more tasks
-   * and finishes those that run. A second signal ends the process. Rejects if the worker cannot continue.
+   * and finishes those that run. Rejects if the worker cannot continue. A second signal aborts the handlers and rejects
+   * with `CANCELLED` without waiting for them.
    */
   async run(): Promise<void> {
+    let interrupt: (error: PenstockError) => void;
+    const interrupted = new Promise<never>((_, reject) => (interrupt = reject));
     const removeListeners = onShutdownSignals(
       () => void this.stop(),
-      (signal) => process.exit(signal === 'SIGINT' ? 130 : 143),
+      (signal) => {
+        if (this.ownsProcess) process.exit(signal === 'SIGINT' ? 130 : 143);
+        this.#lifecycle?.interrupt();
+        interrupt(new PenstockError('CANCELLED', 'a second signal interrupted the graceful shutdown'));
+      },
     );
     try {
       this.start();
-      await this.over;
+      await Promise.race([this.over, interrupted]);
     } finally {
       removeListeners();
     }

@@ -133,6 +133,7 @@ function end({ task, end: finish }: Run, request: Request): Json {
 /** The answer; undefined: it is no request of a worker's. */
 export async function workerRequest(request: Request, send: Send): Promise<unknown> {
   if (request.do === 'work') return work(request, send);
+  if (request.do === 'health') return { connected: workers.get(request.worker)!.health.connected };
   if (request.do === 'drain' || request.do === 'stop') {
     const worker = workers.get(request.worker);
     workers.delete(request.worker);
