@@ -119,7 +119,7 @@ int main(int argc, char** argv) {
       return fail(status);
     }
   }
-  const absl::Status status = worker.Run();
+  const absl::Status status = worker.RunAsMain();
   if (absl::IsAborted(status)) {
     std::cerr << "penstock-worker: " << status.message() << "\n";
     // Stuck handlers still run, so static destructors could crash or hang.

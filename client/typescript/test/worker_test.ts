@@ -246,16 +246,15 @@ test('SIGTERM lets a worker finish what it runs', async (t) => {
   assert.equal(await task.result(), 'waited');
 });
 
-test('a second signal ends a worker at once', async (t) => {
+test('a second signal makes run() reject without exiting the process', async (t) => {
   const { child, line } = startProgram(t);
   const task = await client.enqueue('slow', 'slow.wait', 3_600_000);
   assert.equal(await line(), 'begun');
   child.kill('SIGINT');
   // It was heard when the worker says that it drains.
   while (!(await isDraining())) await new Promise((resolve) => setTimeout(resolve, 10));
-  const repeat = setInterval(() => child.kill('SIGINT'), 100);
-  t.after(() => clearInterval(repeat));
-  assert.deepEqual(await once(child, 'exit'), [130, null]);
+  child.kill('SIGTERM');
+  assert.equal(await line(), 'CANCELLED');
   await client.cancel(task.id);
 });
 

@@ -30,7 +30,8 @@ _ENDINGS: dict[str, bytes | Headers] = {
     "OK trailers": [("grpc-status", "0")],
     "trailers without a status": [("x-proxy", "closing")],
 }
-_FAULTS = {"GOAWAY", "HTTP 502", "HTTP 503", "HTTP 504", *_ENDINGS, *(f"RST_STREAM {c.name}" for c in ErrorCodes)}
+_HTTP_ERRORS = [f"HTTP {status}" for status in (401, 403, 404, 502, 503, 504)]
+_FAULTS = {"GOAWAY", *_HTTP_ERRORS, *_ENDINGS, *(f"RST_STREAM {c.name}" for c in ErrorCodes)}
 
 
 class Proxy:

@@ -857,6 +857,22 @@ TEST_F(WorkerValuesTest, ForkedChildDiesOfItsSignalWithoutDrainingTheWorker) {
   run.join();
 }
 
+TEST_F(WorkerTest, SecondSignalReturnsFromRunWithoutWaitingForHandlers) {
+  const auto release = std::make_shared<Gate>();
+  WorkerOptions options = Options();
+  options.drain_grace = absl::Hours(1);
+  Worker worker(options);
+  worker.RegisterRaw("hang", [release](TaskContext&, std::string_view) {
+    raise(SIGTERM);
+    raise(SIGTERM);
+    release->Wait();
+    return Outcome::Done();
+  });
+  Enqueue("hang", "");
+  EXPECT_TRUE(absl::IsCancelled(worker.Run()));
+  release->Open();
+}
+
 TEST_F(WorkerTest, HealthCountsStuckHandlersAndWaitReportsTooMany) {
   const auto release = std::make_shared<Gate>();
   WorkerOptions options = Options();
