@@ -7,6 +7,7 @@ import (
 	"iter"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -41,8 +42,6 @@ type ClientOptions struct {
 	FailFast bool
 	// InFlightBytes of tasks may be on their way to the broker; further enqueues wait for room. Default: 16 MiB.
 	InFlightBytes int
-	// EnqueueMiddleware wraps every enqueue of this client, the first one outermost.
-	EnqueueMiddleware []EnqueueMiddleware
 }
 
 // A Client is how a service hands over tasks and learns what became of them. Any goroutine may use it; concurrent
@@ -59,7 +58,7 @@ type Client struct {
 	close   context.CancelFunc
 	closed  sync.Once
 
-	middleware []EnqueueMiddleware
+	middleware atomic.Pointer[[]EnqueueMiddleware]
 	backend    bridge.Backend // replaces all connections in a client of penstocktest.Queue
 }
 
@@ -96,8 +95,6 @@ func newClient(options ClientOptions, getenv environment) (*Client, error) {
 		caller:  rpc.NewCaller(connection, channel),
 		stream:  enqueue.NewStream(channel, connection, options.InFlightBytes),
 		waits:   waits{options: connection, connections: []*waitConnection{{channel: channel}}},
-
-		middleware: options.EnqueueMiddleware,
 	}, nil
 }
 
@@ -138,8 +135,8 @@ func (c *Client) EnqueueTask(ctx context.Context, task NewTask) (Enqueued, error
 
 // EnqueueMany stores up to 10,000 tasks, all or none. An error names the task: tasks[3].queue.
 func (c *Client) EnqueueMany(ctx context.Context, tasks []NewTask) ([]Enqueued, error) {
-	if len(c.middleware) > 0 && len(tasks) > 0 {
-		return enqueueThrough(ctx, c.middleware, tasks, c.enqueueTasks)
+	if middleware := c.middleware.Load(); middleware != nil && len(tasks) > 0 {
+		return enqueueThrough(ctx, *middleware, tasks, c.enqueueTasks)
 	}
 	return c.enqueueTasks(ctx, tasks)
 }

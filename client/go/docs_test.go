@@ -65,7 +65,8 @@ func addTenant(next penstock.EnqueueFunc) penstock.EnqueueFunc {
 
 func TestDocsEnqueueMiddlewareAlsoWrapsFollowUpTasks(t *testing.T) {
 	broker, middleware := penstocktest.Start(t), []penstock.EnqueueMiddleware{addTenant}
-	client := must(penstock.NewClient(penstock.ClientOptions{Endpoint: broker.Endpoint, EnqueueMiddleware: middleware}))(t)
+	client := must(penstock.NewClient(penstock.ClientOptions{Endpoint: broker.Endpoint}))(t)
+	client.Use(middleware...)
 	defer func() { must(0, client.Close())(t) }()
 	worker := penstock.NewWorker(penstock.WorkerOptions{EnqueueMiddleware: middleware})
 	worker.Use(func(next penstock.Handler) penstock.Handler {

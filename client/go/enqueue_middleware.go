@@ -13,6 +13,19 @@ type EnqueueFunc func(ctx context.Context, tasks []NewTask) ([]Enqueued, error)
 // An EnqueueMiddleware wraps enqueues. It may change the tasks, or return an error instead of calling next.
 type EnqueueMiddleware func(next EnqueueFunc) EnqueueFunc
 
+// Use wraps all later enqueues of this client in middleware, the first one outermost.
+func (c *Client) Use(middleware ...EnqueueMiddleware) {
+	for {
+		before, all := c.middleware.Load(), slices.Clone(middleware)
+		if before != nil {
+			all = slices.Concat(*before, middleware)
+		}
+		if c.middleware.CompareAndSwap(before, &all) {
+			return
+		}
+	}
+}
+
 func enqueueThrough(ctx context.Context, middleware []EnqueueMiddleware, tasks []NewTask, next EnqueueFunc) ([]Enqueued, error) {
 	copies := make([]NewTask, len(tasks)) // changes must not reach the caller's tasks
 	for i, task := range tasks {

@@ -28,9 +28,9 @@ func (testSupport) Start(worker *Worker, getenv func(string) string) error {
 
 func (testSupport) Encode(task NewTask) (*pb.TaskSpec, error) { return task.spec() }
 
-func (testSupport) NewClient(backend bridge.Backend, middleware []EnqueueMiddleware) *Client {
+func (testSupport) NewClient(backend bridge.Backend) *Client {
 	closing, end := context.WithCancel(context.Background())
-	return &Client{closing: closing, close: end, backend: backend, middleware: middleware}
+	return &Client{closing: closing, close: end, backend: backend}
 }
 
 func (c *Client) enqueueOffline(ctx context.Context, specs []*pb.TaskSpec) ([]*pb.EnqueueResult, error) {

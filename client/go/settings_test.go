@@ -43,3 +43,6 @@ func TestTestBrokersIgnoreTheConnectionVariables(t *testing.T) {
 	broker.Work(worker)
 	must(client.Wait(t.Context(), must(client.Enqueue(t.Context(), "mail", "x", nil))(t)))(t)
 }
+
+// Released programs compare ClientOptions and use them as map keys.
+var _ map[penstock.ClientOptions]bool

@@ -14,7 +14,7 @@ var library = bridge.Library.(interface {
 	Start(worker *penstock.Worker, getenv func(string) string) error
 
 	Encode(task penstock.NewTask) (*pb.TaskSpec, error)
-	NewClient(backend bridge.Backend, middleware []penstock.EnqueueMiddleware) *penstock.Client
+	NewClient(backend bridge.Backend) *penstock.Client
 	NewRunner(ctx context.Context, worker *penstock.Worker) (bridge.Runner, error)
 	// NewTask returns a handler's context, and a function that takes the reports since its last call.
 	NewTask(ctx context.Context, delivery *pb.Delivery) (context.Context, func() *pb.WorkRequest)

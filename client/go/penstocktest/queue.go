@@ -13,8 +13,6 @@ import (
 type QueueOptions struct {
 	// Inline runs due tasks before each enqueue returns. Default: tasks wait for RunUntilIdle.
 	Inline bool
-	// EnqueueMiddleware is as in penstock.ClientOptions.
-	EnqueueMiddleware []penstock.EnqueueMiddleware
 }
 
 // A Queue replaces the broker in unit tests. It records enqueues and runs real handlers with real encoding, middleware,
@@ -29,7 +27,7 @@ type Queue struct {
 // NewQueue creates an empty Queue, which holds tasks for any number of queue names.
 func NewQueue(tb testing.TB, options QueueOptions) *Queue {
 	store := newStore(options.Inline)
-	return &Queue{recorder{tb, store.specs}, store, library.NewClient(store, options.EnqueueMiddleware)}
+	return &Queue{recorder{tb, store.specs}, store, library.NewClient(store)}
 }
 
 // Client returns a client that can enqueue tasks and read their state, result and log.
