@@ -181,3 +181,10 @@ def test_a_type_alias_is_what_it_stands_for() -> None:
         object.__setattr__(names["Tree"], "__value__", eval("Ordered | list[Tree]", names))
     tree = [Ordered(1), [Ordered(2)]]
     assert payload.decode(*payload.encode(tree), names["Tree"]) == tree
+
+
+@pytest.mark.parametrize(("key", "text"), [(1, "1"), (-1.5e20, "-1.5e+20"), (True, "true"), (None, "null")])
+def test_untyped_keys_that_collide_in_json_are_rejected(key: Any, text: str) -> None:
+    with pytest.raises(PayloadError, match=r"payload\.rows\[0\].*same string"):
+        payload.encode({"rows": [{key: "a", text: "b"}]})
+    assert payload.decode(*payload.encode([{key: "a"}, {text: "b"}])) == [{text: "a"}, {text: "b"}]

@@ -18,7 +18,7 @@ from penstock._frames import Part
 from penstock._generic_call import generic_call
 from penstock._loop import waiter
 from penstock._names import check_names, suggest_names
-from penstock._new_task import NewTask, new_task, require_new_task
+from penstock._new_task import NewTask, explain_queue_option, new_task, require_new_task
 from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
 from penstock._options import EnqueueOptions
 from penstock._proto import task_service_pb2 as pb
@@ -78,6 +78,7 @@ class AsyncClient:
     async def enqueue(
         self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]
     ) -> AsyncTaskId[Any]: ...
+    @explain_queue_option
     async def enqueue(
         self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
     ) -> AsyncTaskId[Any]:

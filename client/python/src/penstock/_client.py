@@ -16,7 +16,7 @@ from penstock._core import Core
 from penstock._enqueue import Waiter
 from penstock._generic_call import generic_call
 from penstock._names import check_names, suggest_names
-from penstock._new_task import NewTask, new_task, require_new_task
+from penstock._new_task import NewTask, explain_queue_option, new_task, require_new_task
 from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
 from penstock._options import EnqueueOptions
 from penstock._proto import task_service_pb2 as pb
@@ -88,6 +88,7 @@ class Client:
     def enqueue(self, task: NewTask[T], /, **options: Unpack[EnqueueOptions]) -> TaskId[T]: ...
     @overload
     def enqueue(self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]) -> TaskId[Any]: ...
+    @explain_queue_option
     def enqueue(
         self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
     ) -> TaskId[Any]:
@@ -120,6 +121,7 @@ class Client:
     def submit(
         self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]
     ) -> Future[TaskId[Any]]: ...
+    @explain_queue_option
     def submit(
         self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
     ) -> Future[TaskId[Any]]:

@@ -10,7 +10,7 @@ from typing import Any, Protocol, Unpack
 
 from penstock import _payload
 from penstock._clock import monotonic
-from penstock._new_task import NewTask, new_task
+from penstock._new_task import NewTask, explain_queue_option, new_task
 from penstock._options import EnqueueOptions
 from penstock._outcome import Cancelled
 from penstock._outgoing import write_follow_up
@@ -42,7 +42,7 @@ class Context:
         "_reason",
         "_reporter",
         "_run",
-        "_stop",
+        "_sleepers",
         "_task_bytes",
         "_tasks",
         "payload",
@@ -54,7 +54,7 @@ class Context:
         self._run = run
         self._began = monotonic()
         self._reason: CancelReason | None = None
-        self._stop: threading.Event | None = None
+        self._sleepers: list[threading.Event] = []
         self._callbacks: list[Callable[[], None]] = []
         self._tasks: list[bytes] | None = None
         self._task_bytes = 0
@@ -140,19 +140,20 @@ class Context:
 
     def sleep(self, seconds: Seconds) -> bool:
         """Waits; less if the handler should end. Returns `cancelled`."""
-        if self._stop is None:
-            self._stop = threading.Event()
-            if self._reason is not None:
-                self._stop.set()
-        return self._stop.wait(to_seconds(seconds, "seconds"))
+        timeout, woken = to_seconds(seconds, "seconds"), threading.Event()
+        self._sleepers.append(woken)
+        try:
+            return self._reason is not None or woken.wait(timeout)
+        finally:
+            self._sleepers.remove(woken)
 
     def _cancel(self, reason: CancelReason) -> bool:
         """False: it was told before, and this changes nothing."""
         if self._reason is not None and reason not in ("lease_lost", "timeout"):
             return False
         self._reason = reason
-        if self._stop is not None:
-            self._stop.set()
+        for woken in self._sleepers.copy():
+            woken.set()
         callbacks, self._callbacks = self._callbacks, []
         for callback in callbacks:
             try:
@@ -195,6 +196,7 @@ class Context:
         """
         self._reporter.checkpoint(self._run, _payload.encode(value, "checkpoint")[0])
 
+    @explain_queue_option
     def enqueue(
         self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
     ) -> None:

@@ -77,6 +77,12 @@ def _checked(method: Callable[..., Any], what: str) -> Callable[..., Any]:
         check_names(kwargs, known, what)
         return method(*args, **kwargs)
 
+    return wrap_like(method, call)
+
+
+def wrap_like(method: Callable[..., Any], call: Callable[..., Any]) -> Callable[..., Any]:
+    """Gives `call` the signature of `method`, and makes it a coroutine function if `method` is one."""
+
     async def call_async(*args: Any, **kwargs: Any) -> Any:
         return await call(*args, **kwargs)
 

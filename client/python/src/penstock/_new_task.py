@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, cast
 
-from penstock._names import check_names
+from penstock._names import check_names, wrap_like
 from penstock._options import OPTION_NAMES, EnqueueOptions, write_task
 
 if TYPE_CHECKING:
@@ -15,6 +16,7 @@ if TYPE_CHECKING:
     R = typing_extensions.TypeVar("R", covariant=True, default=Any)
 else:
     R = TypeVar("R", covariant=True)
+F = TypeVar("F", bound=Callable[..., Any])
 
 
 class NewTask(Generic[R]):
@@ -76,3 +78,14 @@ def new_task(queue: str | NewTask, type: str | None, payload: Any, options: Enqu
     copy = NewTask(task.queue, task.type, task.payload, **merged)
     copy._result, copy._client = task._result, task._client
     return copy
+
+
+def explain_queue_option(method: F) -> F:
+    """Replaces Python's "multiple values for argument" for `enqueue(task, queue=...)` with advice."""
+
+    def call(*args: Any, **kwargs: Any) -> Any:
+        if "queue" in kwargs and len(args) > 1 and isinstance(args[1], NewTask):
+            raise TypeError("this task already has a queue; to change it, use task.options(queue=...).with_args(...)")
+        return method(*args, **kwargs)
+
+    return cast(F, wrap_like(method, call))

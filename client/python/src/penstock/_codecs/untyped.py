@@ -6,6 +6,7 @@ import dataclasses
 import enum
 import json
 import math
+import re
 import sys
 from collections import deque
 from collections.abc import Mapping
@@ -17,11 +18,16 @@ import penstock._codecs  # `resolve` imports this module, so it is looked up at 
 from penstock._codecs.base import reject
 
 _MAX_DEPTH = 100
+# How the json module writes a key that is not a str. Only such a key can collide with another.
+_CONVERTED_KEY = re.compile(r'"(?:[-0-9][-+.0-9e]*|true|false|null)":')
 
 
 def dumps(value: Any, place: str) -> bytes:
     try:
-        return _encode(value).encode()
+        text = _encode(value)
+        if _CONVERTED_KEY.search(text):
+            _check_keys(text)
+        return text.encode()
     except (TypeError, ValueError, RecursionError):
         pass  # The slower path converts dict keys, or finds the field to report.
     plain = to_plain(value, place)
@@ -103,4 +109,10 @@ def _by_class(value: Any, place: str = "") -> Any:
     return codec.encode(value, place)
 
 
+def _require_unique_keys(pairs: list[tuple[str, Any]]) -> None:
+    if len(dict(pairs)) < len(pairs):
+        raise ValueError("duplicate key")
+
+
+_check_keys = json.JSONDecoder(object_pairs_hook=_require_unique_keys).raw_decode
 _encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_by_class).encode
