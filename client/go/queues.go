@@ -53,6 +53,8 @@ type QueueSettings struct {
 	GroupWeights       map[string]float64
 	KeepInput          *bool // of tasks that are completed or cancelled
 	MaxCrashes         int   // how often a task may crash workers before it is quarantined
+	// LateThreshold is how long a task may wait before the queue is reported as late. Default: 1 min; 0: never.
+	LateThreshold *time.Duration
 }
 
 // A QueuePart is the tasks of a queue that are of one type, group or FIFO key. The zero value is the whole queue.

@@ -240,6 +240,7 @@ Json Show(const QueueSettings& settings) {
   Put("result_retention", settings.result_retention, &json);
   Put("cancelled_retention", settings.cancelled_retention, &json);
   Put("dead_retention", settings.dead_retention, &json);
+  Put("late_threshold", settings.late_threshold, &json);
   Put("max_waiting", settings.max_waiting, &json);
   Put("max_waiting_bytes", settings.max_waiting_bytes, &json);
   Put("overflow_policy", settings.overflow_policy, &json);
@@ -384,6 +385,7 @@ QueueSettings ToQueueSettings(const Json& settings) {
   Take(settings, "result_retention", &out.result_retention);
   Take(settings, "cancelled_retention", &out.cancelled_retention);
   Take(settings, "dead_retention", &out.dead_retention);
+  Take(settings, "late_threshold", &out.late_threshold);
   Take(settings, "max_waiting", &out.max_waiting);
   Take(settings, "max_waiting_bytes", &out.max_waiting_bytes);
   Take(settings, "overflow_policy", &out.overflow_policy);

@@ -13,6 +13,8 @@ export interface QueueSettings {
   /** How long completed and cancelled tasks are kept. */
   resultRetention?: Span | undefined;
   deadRetention?: Span | undefined;
+  /** How long a task may wait before the queue is reported as late. Default: 1 min; 0: never. */
+  lateThreshold?: Span | undefined;
   cancelledRetention?: Span | undefined;
   runTimeout?: Span | undefined;
   /** What becomes of a FIFO key when the task that holds it dies. */

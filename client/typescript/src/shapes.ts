@@ -71,6 +71,7 @@ export const queueSettings: Shape<admin.QueueSettings> = {
   retryPolicy,
   resultRetention: true,
   deadRetention: true,
+  lateThreshold: true,
   cancelledRetention: true,
   runTimeout: true,
   deadKeyPolicy: true,

@@ -10,6 +10,7 @@
         result_retention: 3600
         cancelled_retention: 60
         dead_retention: 7200
+        late_threshold: 600
         max_waiting: 10
         max_waiting_bytes: 1000000
         overflow_policy: drop_oldest

@@ -37,6 +37,7 @@ class QueueSettings(TypedDict, total=False):
     result_retention: Seconds
     cancelled_retention: Seconds
     dead_retention: Seconds
+    late_threshold: Seconds
     run_timeout: Seconds
     dead_key_policy: Literal["release", "block"]
     group_weights: Mapping[str, float]

@@ -12,6 +12,7 @@ export function tlsOption(caFile: string | undefined): { tls?: { ca: Buffer } } 
 const durations = new Set(
   (
     'delay start_within run_timeout life_timeout initial_backoff max_backoff window result_retention dead_retention ' +
+    'late_threshold ' +
     'cancelled_retention interval period duration timeout lease drain_grace batch_wait remaining time_left oldest_age ' +
     'expected low high retry_after'
   ).split(' '),
