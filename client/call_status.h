@@ -16,11 +16,11 @@ namespace penstock {
 // (HTTP/2's ENHANCE_YOUR_CALM).
 inline absl::Status CallStatus(const grpc::Status& status) {
   if (status.error_code() == grpc::StatusCode::CANCELLED) {
-    return absl::UnavailableError("the broker cancelled the call, as one that stops does: " + status.error_message());
+    return absl::UnavailableError("the broker cancelled the call and may be shutting down: " + status.error_message());
   }
   if (status.error_code() == grpc::StatusCode::RESOURCE_EXHAUSTED &&
       status.error_message().find("RST_STREAM with error code 11") != std::string::npos) {
-    return absl::UnavailableError("the broker has no memory for the call just now: " + status.error_message());
+    return absl::UnavailableError("the broker is temporarily out of memory for requests: " + status.error_message());
   }
   // An HTTP/2 proxy resets or truncates the stream when its broker dies.
   const std::string message = status.error_message();

@@ -19,8 +19,8 @@ class CallbackScope {
   static absl::Status CheckMayBlock() {
     if (!Inside()) return absl::OkStatus();
     return absl::FailedPreconditionError(
-        "this call blocks, and a client's callback must not: its thread brings the answers. Use EnqueueAsync, "
-        "EnqueueManyAsync or WaitAsync there, or hand over to a thread of your own");
+        "blocking calls are not allowed in a client callback, whose thread delivers responses; use EnqueueAsync, "
+        "EnqueueManyAsync or WaitAsync instead, or make the call on another thread");
   }
   static bool Inside() { return depth_ > 0; }
 

@@ -59,7 +59,7 @@ absl::StatusOr<std::vector<EnqueueResult>> Client::EnqueueMany(std::vector<NewTa
 }
 
 absl::StatusOr<std::string> Client::ResultLink(TaskId, absl::Duration) {
-  return absl::UnimplementedError("this client makes no links");
+  return absl::UnimplementedError("this client does not support signed URLs");
 }
 
 absl::StatusOr<std::string> Client::Call(const std::string&, const std::string&) {
@@ -67,7 +67,7 @@ absl::StatusOr<std::string> Client::Call(const std::string&, const std::string&)
 }
 
 absl::StatusOr<TaskId> Client::RerunTask(TaskId) {
-  return absl::UnimplementedError("this client does not run tasks again");
+  return absl::UnimplementedError("this client does not support rerunning tasks");
 }
 
 absl::StatusOr<TaskInfo> Client::WaitTask(TaskId id, absl::Duration timeout) {
@@ -114,7 +114,7 @@ absl::StatusOr<BulkJobInfo> BulkClient::Wait(const std::string& id, absl::Durati
   while (true) {
     ASSIGN_OR_RETURN(BulkJobInfo job, Get(id));
     if (job.ended()) return job;
-    if (ElapsedNow() >= deadline) return absl::DeadlineExceededError("bulk job " + id + " runs still");
+    if (ElapsedNow() >= deadline) return absl::DeadlineExceededError("bulk job " + id + " is still running");
     absl::SleepFor(std::min(pause, deadline - ElapsedNow()));
     pause = std::min(pause * 2, absl::Seconds(1));
   }
@@ -132,7 +132,8 @@ absl::Status ClientOptions::Validate() const {
   if (reconnect_min < absl::Milliseconds(1) || reconnect_max < reconnect_min) {
     return InvalidField("reconnect_max", "must be at least reconnect_min, which must be at least 1 ms");
   }
-  if (cert_file.empty() != key_file.empty()) return InvalidField("cert_file", "set cert_file and key_file, or neither");
+  if (cert_file.empty() != key_file.empty())
+    return InvalidField("cert_file", "set both cert_file and key_file, or neither");
   return absl::OkStatus();
 }
 

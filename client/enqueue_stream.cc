@@ -45,14 +45,14 @@ size_t BytesIn(const v1::TaskSpec& task) {
 absl::Status TooLarge(int tasks, size_t bytes, size_t bytes_max) {
   return FieldOverLimit(
       tasks == 1 ? "tasks[0].payload" : "tasks",
-      fmt::format("the call is a message of {} bytes, and the broker takes at most {} ({}): its limits.message",
+      fmt::format("the request is {} bytes, but the broker accepts at most {} ({}); see limits.message",
                   FormatCount(bytes), FormatCount(bytes_max), FormatSize(bytes_max)),
       "limits.message");
 }
 
 // A refusal of a frame that an earlier stream may have brought to the broker.
 absl::Status InDoubt(const absl::Status& refusal) {
-  return {refusal.code(), std::string(refusal.message()) + "; it was sent before, so the outcome is unknown"};
+  return {refusal.code(), std::string(refusal.message()) + "; the request was already sent, so the outcome is unknown"};
 }
 
 }  // namespace
@@ -118,7 +118,7 @@ void EnqueueStream::Add(std::vector<v1::TaskSpec> tasks, absl::Duration deadline
 std::optional<absl::Status> EnqueueStream::Judge(const Call& call) {
   if (bytes_ > 0 && bytes_ + call.bytes > options_.in_flight_bytes && !CallbackScope::Inside()) {
     if (ElapsedNow() < call.deadline) return std::nullopt;
-    return absl::DeadlineExceededError("too much is on its way to the broker already; nothing was sent");
+    return absl::DeadlineExceededError("too many bytes are already in flight to the broker; nothing was sent");
   }
   // One call at a time tries whether the broker is back, after a pause; the others fail at once.
   if (options_.when_unavailable == WhenUnavailable::kFailFast && !connected_ && failures_ > 0 &&
@@ -433,14 +433,15 @@ void EnqueueStream::OnRefused(const absl::Status& status, Answers* answers) {
   for (const auto& frame : refused) {
     if (in_doubt) {
       FailCalls(*frame,
-                absl::ResourceExhaustedError(fmt::format("the broker ended the stream over this call: {}; the outcome "
-                                                         "is unknown",
-                                                         std::string(status.message()))),
+                absl::ResourceExhaustedError(
+                    fmt::format("the broker closed the stream because of this request: {}; the outcome "
+                                "is unknown",
+                                std::string(status.message()))),
                 answers);
     } else if (frame->perhaps_stored && frame->calls.size() > 1) {
       // An earlier broker may have had a higher limit; under new numbers it would be stored again.
       FailCalls(*frame,
-                absl::DeadlineExceededError("the connection was cut, and the frame is too large to be sent "
+                absl::DeadlineExceededError("the connection was lost, and the request is too large to be sent "
                                             "again (limits.message); the outcome is unknown"),
                 answers);
     } else {
@@ -493,7 +494,7 @@ void EnqueueStream::FailAll(const absl::Status& status, Answers* answers) {
 }
 
 void EnqueueStream::FailOverdue(absl::Duration now, Answers* answers) {
-  const std::string why = last_error_.ok() ? "no answer from the broker in time" : std::string(last_error_.message());
+  const std::string why = last_error_.ok() ? "timed out waiting for the broker" : std::string(last_error_.message());
   const bool fail_fast = options_.when_unavailable == WhenUnavailable::kFailFast;
   const auto fail = [&](Frame& frame, bool sent) {
     bool wanted = false;
@@ -512,7 +513,7 @@ void EnqueueStream::FailOverdue(absl::Duration now, Answers* answers) {
                                 ? frame.refusal
                                 : absl::DeadlineExceededError(fmt::format(
                                       "{}; the outcome is unknown{}", why,
-                                      too_old ? ", and too long has passed to send it again without harm" : "")));
+                                      too_old ? ", and it is too late to retry without risking a duplicate" : "")));
     }
     return wanted;
   };

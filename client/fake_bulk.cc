@@ -25,11 +25,12 @@ absl::StatusOr<BulkJobInfo> FakeBulk::Start(BulkJobSpec spec, const std::string&
   if (spec.filter.states.empty()) spec.filter.states = valid;
   for (TaskState state : spec.filter.states) {
     if (std::find(valid.begin(), valid.end(), state) == valid.end()) {
-      return absl::FailedPreconditionError(std::string("the action is not for tasks that are ") + ToString(state));
+      return absl::FailedPreconditionError(std::string("the action does not apply to tasks that are ") +
+                                           ToString(state));
     }
   }
   if (!spec.reason.empty() && spec.action != BulkAction::kCancel) {
-    return InvalidField("spec.reason", "is kept with cancelled tasks only: leave it out");
+    return InvalidField("spec.reason", "applies only when cancelling tasks; omit it");
   }
   if (!request_id.empty()) {
     MutexLock lock(mu_);
@@ -57,7 +58,7 @@ absl::StatusOr<BulkJobInfo> FakeBulk::Get(const std::string& id) {
   for (const BulkJobInfo& job : jobs_) {
     if (job.id == id) return job;
   }
-  return absl::NotFoundError("there is no bulk job " + id);
+  return absl::NotFoundError("bulk job " + id + " not found");
 }
 
 absl::StatusOr<std::vector<BulkJobInfo>> FakeBulk::List() {
@@ -67,7 +68,7 @@ absl::StatusOr<std::vector<BulkJobInfo>> FakeBulk::List() {
 
 absl::StatusOr<BulkJobInfo> FakeBulk::Stop(const std::string& id) {
   ASSIGN_OR_RETURN(const BulkJobInfo job, Get(id));
-  return absl::FailedPreconditionError("bulk job " + job.id + " has ended already");
+  return absl::FailedPreconditionError("bulk job " + job.id + " has already finished");
 }
 
 }  // namespace penstock

@@ -218,7 +218,7 @@ void FakeClient::SetExplanation(TaskId id, TaskExplanation explanation) {
 
 absl::StatusOr<TaskInfo> FakeClient::InfoLocked(TaskId id) const {
   const auto found = tasks_.find(id);
-  if (found == tasks_.end()) return absl::NotFoundError("there is no task " + id.ToString());
+  if (found == tasks_.end()) return absl::NotFoundError("task " + id.ToString() + " not found");
   return found->second.Tell();
 }
 
@@ -286,7 +286,7 @@ std::shared_ptr<void> FakeClient::Watch(TaskId id, WatchCallback changed) {
 absl::StatusOr<std::vector<TaskId>> FakeClient::Find(const TaskFilter& filter) const {
   if (filter.start_create_time || filter.end_create_time || !filter.error.empty() || !filter.where.empty()) {
     return absl::UnimplementedError(
-        "a FakeClient knows queue, states, type, tag, key and group of a filter; penstock::test_broker knows all");
+        "FakeClient filters only by queue, states, type, tag, key and group; use penstock::test_broker");
   }
   MutexLock lock(mu_);
   std::vector<TaskId> found;

@@ -56,7 +56,7 @@ absl::Status Apply(const QueueSettings& change, QueueSettings* settings) {
   for (const auto& [group, weight] : change.group_weights.value_or(std::map<std::string, double>())) {
     if (weight >= 0.001 && weight <= 1'000) continue;
     return InvalidField("queue.settings.group_weights",
-                        fmt::format("must be 0.001 to 1000, that of group {} is {}", group, weight));
+                        fmt::format("must be 0.001 to 1000 for group {}, got {}", group, weight));
   }
   ASSIGN_OR_RETURN(v1::UpdateQueueRequest changed, ToRequest("", *settings));
   google::protobuf::util::FieldMaskUtil::MergeOptions replace;
@@ -68,7 +68,7 @@ absl::Status Apply(const QueueSettings& change, QueueSettings* settings) {
   if (all.max_crashes() > 100) return InvalidField("queue.settings.max_crashes", "must be 1 to 100");
   if (change.overflow_policy == OverflowPolicy::kDropOldest && all.max_waiting() == 0 && all.max_waiting_bytes() == 0) {
     return InvalidField("queue.settings.overflow_policy",
-                        "drops nothing without a limit; give max_waiting or max_waiting_bytes, too, or leave it out");
+                        "has no effect without a limit; also set max_waiting or max_waiting_bytes, or omit it");
   }
   *settings = ToSettings(all);
   return absl::OkStatus();
@@ -78,7 +78,7 @@ absl::Status Apply(const QueueSettings& change, QueueSettings* settings) {
 
 absl::StatusOr<FakeQueues::Kept*> FakeQueues::FindLocked(const std::string& name) {
   const auto found = queues_.find(name);
-  if (found == queues_.end()) return absl::NotFoundError("there is no queue " + name);
+  if (found == queues_.end()) return absl::NotFoundError("queue " + name + " not found");
   return &found->second;
 }
 
@@ -86,7 +86,7 @@ absl::Status FakeQueues::Admit(const std::string& name) {
   MutexLock lock(mu_);
   const Kept& kept = queues_.try_emplace(name, Kept{NewQueue(name), {}}).first->second;
   if (!kept.info.draining) return absl::OkStatus();
-  return absl::FailedPreconditionError("queue " + name + " is draining and takes no tasks");
+  return absl::FailedPreconditionError("queue " + name + " is draining and does not accept new tasks");
 }
 
 void FakeQueues::Hold(const std::string& queue, const HeldKey& key) {
@@ -100,7 +100,7 @@ absl::StatusOr<QueueInfo> FakeQueues::Create(const std::string& name, const Queu
   RETURN_IF_ERROR(Apply(settings, &info.settings));
   MutexLock lock(mu_);
   if (queues_.try_emplace(name, Kept{info, {}}).second) return info;
-  return absl::AlreadyExistsError("queue " + name + " exists already");
+  return absl::AlreadyExistsError("queue " + name + " already exists");
 }
 
 absl::StatusOr<QueueInfo> FakeQueues::Update(const std::string& name, const QueueSettings& settings) {

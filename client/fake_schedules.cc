@@ -37,21 +37,21 @@ absl::StatusOr<std::vector<absl::Time>> TicksOf(const std::string& field, const 
   for (auto next = made->Next(now); next && ticks.size() < static_cast<size_t>(count); next = made->Next(*next)) {
     ticks.push_back(*next);
   }
-  if (ticks.empty()) return InvalidField(field + ".end_time", "comes before the first tick");
+  if (ticks.empty()) return InvalidField(field + ".end_time", "is before the first scheduled run");
   return ticks;
 }
 
 // As the broker: a task that runs keeps its unique key until it has ended.
 absl::Status CheckOverlap(const std::string& field, const ScheduleInfo& info) {
   if (info.overlap != Overlap::kCancelPrevious || info.task.options.unique_key.empty()) return absl::OkStatus();
-  return InvalidField(field, "cannot be kCancelPrevious while the task has a unique key; leave out unique_key");
+  return InvalidField(field, "cannot be kCancelPrevious while the task has a unique key; omit unique_key");
 }
 
 }  // namespace
 
 absl::StatusOr<ScheduleInfo*> FakeSchedules::FindLocked(const std::string& name) {
   auto found = schedules_.find(name);
-  if (found == schedules_.end()) return absl::NotFoundError("there is no schedule " + name);
+  if (found == schedules_.end()) return absl::NotFoundError("schedule " + name + " not found");
   return &found->second;
 }
 
@@ -66,7 +66,7 @@ absl::StatusOr<ScheduleInfo> FakeSchedules::Create(NewSchedule schedule) {
   RETURN_IF_ERROR(CheckOverlap("schedule.overlap", info));
   MutexLock lock(mu_);
   const auto [made, added] = schedules_.try_emplace(info.name, info);
-  if (!added) return absl::AlreadyExistsError("schedule " + info.name + " exists already");
+  if (!added) return absl::AlreadyExistsError("schedule " + info.name + " already exists");
   return made->second;
 }
 

@@ -15,7 +15,7 @@ namespace {
 absl::Status Check(const NewThrottle& throttle, const std::string& at) {
   if (throttle.max_running == 0) return InvalidField(at + "max_running", "must be 1 to 1000000");
   if (!throttle.max_running && !throttle.rate) {
-    return InvalidField(at + "max_running", "must be at least 1 without a rate: a throttle has to limit something");
+    return InvalidField(at + "max_running", "must be at least 1 unless a rate is set");
   }
   for (const std::vector<std::string>* names : {&throttle.groups, &throttle.keys}) {
     const auto wrong = std::find_if(names->begin(), names->end(),
@@ -26,7 +26,8 @@ absl::Status Check(const NewThrottle& throttle, const std::string& at) {
         "must be 1 to 256 bytes");
   }
   if ((throttle.per == ThrottlePer::kKey || throttle.keys.size() == 1) && throttle.max_running) {
-    return InvalidField(at + "max_running", "says nothing per key: of a FIFO key one task runs at a time anyway");
+    return InvalidField(at + "max_running",
+                        "has no effect per key, because tasks with the same FIFO key already run one at a time");
   }
   if (throttle.rate && (throttle.rate->period < absl::Milliseconds(1) || throttle.rate->period > absl::Hours(24))) {
     return InvalidField(at + "rate.period", "must be 1 ms to 24 h");
@@ -34,7 +35,7 @@ absl::Status Check(const NewThrottle& throttle, const std::string& at) {
   return absl::OkStatus();
 }
 
-absl::Status NoThrottle(const std::string& name) { return absl::NotFoundError("there is no throttle " + name); }
+absl::Status NoThrottle(const std::string& name) { return absl::NotFoundError("throttle " + name + " not found"); }
 
 }  // namespace
 
@@ -48,7 +49,7 @@ absl::StatusOr<ThrottleInfo> FakeThrottles::Create(NewThrottle throttle) {
   static_cast<NewThrottle&>(info) = std::move(throttle);
   MutexLock lock(mu_);
   const auto [made, added] = throttles_.try_emplace(info.name, info);
-  if (!added) return absl::AlreadyExistsError("throttle " + info.name + " exists already");
+  if (!added) return absl::AlreadyExistsError("throttle " + info.name + " already exists");
   return made->second;
 }
 

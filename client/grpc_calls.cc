@@ -63,7 +63,7 @@ absl::Status GrpcCalls::Call(absl::FunctionRef<grpc::Status(Way&, grpc::ClientCo
 }
 
 absl::StatusOr<Route::Attempt> GrpcCalls::AwaitConnection(absl::Duration deadline) {
-  std::string why = "it does not answer";
+  std::string why = "no response";
   while (true) {
     const Route::Attempt attempt = route_->Current();
     const absl::Duration began = ElapsedNow();

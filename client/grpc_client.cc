@@ -62,7 +62,7 @@ class GrpcClient : public Client {
     stream_.Add(std::move(tasks), deadline,
                 [done = std::move(done)](absl::StatusOr<std::vector<EnqueueResult>> results) {
                   if (!results.ok()) return done(OfOneTask(results.status()));
-                  if (results->size() != 1) return done(absl::InternalError("the broker answered with no result"));
+                  if (results->size() != 1) return done(absl::InternalError("the broker returned no result"));
                   done(results->front());
                 });
   }
@@ -140,7 +140,7 @@ class GrpcClient : public Client {
     request.set_request_id(RandomHexId());
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::RerunTask, request));
     const std::optional<TaskId> made = TaskId::Parse(response.task_id());
-    if (!made) return absl::InternalError("the broker answered with no task");
+    if (!made) return absl::InternalError("the broker returned no task");
     return *made;
   }
 

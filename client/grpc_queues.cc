@@ -105,7 +105,7 @@ QueueInfo ToQueueInfo(const v1::Queue& queue) {
 template <class Request>
 absl::StatusOr<Request> NamedPart(const std::string& name, const QueuePart& part) {
   if (part.type.has_value() + part.group.has_value() + part.key.has_value() > 1) {
-    return InvalidField("part", "name one of type, group and key");
+    return InvalidField("part", "set only one of type, group and key");
   }
   Request request;
   request.set_name(name);

@@ -10,8 +10,10 @@ namespace penstock {
 namespace {
 
 absl::Status FillTask(NewTask task, v1::TaskSpec* out) {
-  if (task.options.delay != absl::ZeroDuration()) return InvalidField("task.delay", "the schedule's times say when");
-  if (task.options.timeout != absl::ZeroDuration()) return InvalidField("task.timeout", "is not for schedules");
+  if (task.options.delay != absl::ZeroDuration())
+    return InvalidField("task.delay", "must not be set, because the schedule determines when the task runs");
+  if (task.options.timeout != absl::ZeroDuration())
+    return InvalidField("task.timeout", "is not supported in schedules");
   return FillTaskSpec(std::move(task), out);
 }
 
@@ -26,7 +28,7 @@ std::vector<absl::Time> ToTimes(const google::protobuf::RepeatedPtrField<google:
 
 absl::Status FillTimes(const ScheduleTimes& times, v1::ScheduleTimes* out) {
   if (times.cron.empty() == (times.interval == absl::ZeroDuration())) {
-    return InvalidField("times", "needs cron or interval, and not both");
+    return InvalidField("times", "set either cron or interval, not both");
   }
   if (times.cron.empty()) {
     SetProto(times.interval, out->mutable_interval());
@@ -134,7 +136,7 @@ class GrpcSchedules final : public ScheduleClient {
     ASSIGN_OR_RETURN(const v1::RunScheduleNowResponse response,
                      calls_.Ask(&Stub::RunScheduleNow, name, GrpcCalls::IfAway::kGiveUp));
     const auto task = TaskId::Parse(response.task_id());
-    if (!task) return absl::InternalError("the broker answered with no task id");
+    if (!task) return absl::InternalError("the broker returned no task id");
     return *task;
   }
 

@@ -35,13 +35,13 @@ absl::Status CheckName(std::string_view field, const std::string& name, size_t s
 // Of a text that may be anything. One wrong byte would make the whole frame unreadable, with the tasks of others.
 absl::Status CheckText(std::string_view field, std::string_view text, size_t size_max) {
   if (text.size() > size_max) return InvalidField(field, fmt::format("must be at most {} bytes", size_max));
-  if (!IsUtf8(text)) return InvalidField(field, "must be UTF-8; bytes of another kind belong into the payload");
+  if (!IsUtf8(text)) return InvalidField(field, "must be UTF-8; put binary data in the payload");
   return absl::OkStatus();
 }
 
 absl::Status CheckSpan(std::string_view field, absl::Duration value, absl::Duration least, absl::Duration most) {
   if (value >= least && value <= most) return absl::OkStatus();
-  return InvalidField(field, "must be " + absl::FormatDuration(least) + " to " + absl::FormatDuration(most) + ", is " +
+  return InvalidField(field, "must be " + absl::FormatDuration(least) + " to " + absl::FormatDuration(most) + ", got " +
                                  absl::FormatDuration(value));
 }
 
@@ -89,7 +89,7 @@ absl::Status FillPolicy(const EnqueueOptions& options, v1::RetryPolicy* policy) 
   }
   if (options.backoff) {
     if (*options.backoff != BackoffKind::kExponential && options.backoff_multiplier != 0) {
-      return InvalidField("backoff_multiplier", "counts with an exponential backoff only: leave it out");
+      return InvalidField("backoff_multiplier", "applies only to exponential backoff; omit it");
     }
     policy->set_backoff(ToProto(*options.backoff));
   }
@@ -117,7 +117,7 @@ absl::Status FillUniqueKey(const EnqueueOptions& options, v1::TaskSpec* spec) {
   RETURN_IF_ERROR(CheckText("unique_key", options.unique_key, 256));
   RETURN_IF_ERROR(CheckSpan("unique_window", options.unique_window, absl::ZeroDuration(), kYear));
   if (options.unique_while_waiting && has_window) {
-    return InvalidField("unique_while_waiting", "is for keys without a unique_window");
+    return InvalidField("unique_while_waiting", "applies only to keys without a unique_window");
   }
   v1::UniqueKey* const unique = spec->mutable_unique_key();
   unique->set_key(options.unique_key);
@@ -221,7 +221,7 @@ absl::Status CheckHeaders(std::string_view field, const TextMap& headers) {
     RETURN_IF_ERROR(CheckText(field, value, kHeaderBytesMax));
     bytes += key.size() + value.size();
   }
-  return bytes > kHeaderBytesMax ? InvalidField(field, "must be at most 1 MiB together") : absl::OkStatus();
+  return bytes > kHeaderBytesMax ? InvalidField(field, "must be at most 1 MiB in total") : absl::OkStatus();
 }
 
 absl::Status CheckLabels(std::string_view field, const TextMap& labels) {
@@ -364,7 +364,7 @@ absl::Status FillUpdate(TaskId id, const TaskChange& change, v1::UpdateTaskReque
   request->set_task_id(id.ToString());
   if (change.revision) request->set_revision(*change.revision);
   request->mutable_update_mask()->mutable_paths()->Assign(fields.begin(), fields.end());
-  return fields.empty() ? InvalidField("change", "names nothing to change") : absl::OkStatus();
+  return fields.empty() ? InvalidField("change", "must set at least one field") : absl::OkStatus();
 }
 
 void FillTaskFilter(const TaskFilter& filter, v1::TaskFilter* out) {

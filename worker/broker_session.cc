@@ -74,7 +74,7 @@ class BrokerSession::Reactor : public grpc::ClientBidiReactor<v1::WorkRequest, v
   void OnWriteDone(bool ok) override { session_->OnWriteDone(this, ok); }
   void OnDone(const grpc::Status& status) override {
     const std::shared_ptr<BrokerSession> session = session_;
-    absl::Status result = unanswered_ ? absl::DeadlineExceededError("it does not answer") : CallStatus(status);
+    absl::Status result = unanswered_ ? absl::DeadlineExceededError("no response") : CallStatus(status);
     if (attempt_->moved()) result = absl::UnavailableError("it stopped responding and now has another IP address");
     session->OnDone(this, result);
     delete this;
@@ -189,7 +189,7 @@ void BrokerSession::OnRead(Reactor* reactor, v1::WorkResponse* response) {
       if (auto cancel = core_.OnCancelled(task)) cancels.push_back(*cancel);
     }
     if (response->drain() && !std::exchange(asked_to_drain_, true)) {
-      LogFor("worker").info("asked to drain running={}", core_.running());
+      LogFor("worker").info("drain requested running={}", core_.running());
       DrainLocked();
     }
     acknowledged_.SignalAll();
@@ -220,7 +220,7 @@ void BrokerSession::TakeWelcome(const v1::Welcome& welcome, std::vector<WorkerCo
 
 void BrokerSession::TakeRefusal(const v1::Refusal& refusal, std::vector<WorkerCore::Cancel>* cancels) {
   if (refusal.reason() == v1::Refusal::REASON_INVALID) {
-    LogFor("worker").error("report refused task={} problem=\"{}\"", refusal.task_id(), refusal.message());
+    LogFor("worker").error("report rejected task={} problem=\"{}\"", refusal.task_id(), refusal.message());
   }
   const TaskId task = TaskId::Parse(refusal.task_id()).value_or(TaskId());
   const bool start_refused = core_.AwaitsAcknowledgement(task, refusal.fencing_token());
@@ -249,7 +249,7 @@ void BrokerSession::OnDone(Reactor* reactor, const absl::Status& status) {
       session_id_.clear();
       cancels = core_.OnSessionLost();
       acknowledged_.SignalAll();
-      LogFor("worker").warn("session lost broker={} running={}; beginning a new one", options_.broker, cancels.size());
+      LogFor("worker").warn("session lost broker={} running={}; starting a new one", options_.broker, cancels.size());
     }
     if (!was_connected && IsRejection(status)) {
       OnRejected(status);
@@ -276,7 +276,7 @@ void BrokerSession::ScheduleReconnect(const absl::Status& status, bool was_conne
         was_connected ? status : attempt_->maker().Explain(status, absl::ZeroDuration());
     if (why) {
       away_reasons_[attempt_->broker()] = reason;
-      LogFor("worker").warn("disconnected broker={} reason=\"{}\"; connecting again", attempt_->broker(),
+      LogFor("worker").warn("disconnected broker={} reason=\"{}\"; reconnecting", attempt_->broker(),
                             ToStd(why->message()));
     }
   }
@@ -436,7 +436,7 @@ void BrokerSession::Stop(absl::Duration grace) {
     };
     if (!WaitUntil(grace, drained)) {
       cancels = core_.RunningTasks();
-      LogFor("worker").warn("drain grace is over running={}; cancelling them", core_.running());
+      LogFor("worker").warn("drain grace period expired running={}; cancelling them", core_.running());
     }
   }
   CancelAll(cancels);
@@ -449,7 +449,7 @@ void BrokerSession::Stop(absl::Duration grace) {
     }
     // The keeper goes on connecting if the broker is away: its restart is no reason to run again what is done.
     if (!core_.settled() && !welcomed_ && refused_.ok()) {
-      LogFor("worker").info("waiting for the broker to take the last outcomes outcomes={} at_most={}",
+      LogFor("worker").info("waiting for the broker to acknowledge the last outcomes outcomes={} at_most={}",
                             core_.unconfirmed(), absl::FormatDuration(kFlush));
     }
     if (!WaitUntil(kFlush, [this]() ABSL_NO_THREAD_SAFETY_ANALYSIS { return core_.settled() || !refused_.ok(); })) {

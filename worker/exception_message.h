@@ -12,7 +12,7 @@ namespace penstock::internal {
 // Describes a thrown value, with its nested causes.
 inline std::string ExceptionMessage(const std::exception_ptr& thrown) {
   const auto text_of = [](const char* text) { return std::string(text == nullptr ? "(null)" : text); };
-  if (thrown == nullptr) return "the handler threw an exception of another language";
+  if (thrown == nullptr) return "the handler threw a non-C++ exception";
   try {
     std::rethrow_exception(thrown);
   } catch (const std::exception& error) {

@@ -25,13 +25,13 @@ struct FollowUps {
   absl::Status Add(v1::TaskSpec task) {
     if (tasks.size() >= kFollowUpsMax) {
       return absl::ResourceExhaustedError(fmt::format(
-          "a completion enqueues at most {} tasks; let one of them enqueue the rest, or use a client", kFollowUpsMax));
+          "a handler can enqueue at most {} tasks; let one of them enqueue the rest, or use a client", kFollowUpsMax));
     }
     const size_t size = task.ByteSizeLong();
     if (bytes + size > kFollowUpBytesMax) {
       return absl::ResourceExhaustedError(fmt::format(
-          "a completion enqueues at most {} bytes of tasks, would enqueue {}; store large data elsewhere and "
-          "enqueue where, or use a client",
+          "a handler can enqueue at most {} bytes of tasks, would enqueue {}; store large data elsewhere and "
+          "enqueue a reference, or use a client",
           kFollowUpBytesMax, bytes + size));
     }
     bytes += size;

@@ -50,9 +50,9 @@ void SetOutcome(const WorkerCore::OutcomeReport& report, size_t result_max, v1::
       if (outcome.result().size() > result_max) {
         auto* failed = out->mutable_failed();
         failed->mutable_error()->set_type("result too large");
-        failed->mutable_error()->set_message(
-            fmt::format("the result has {} bytes; the broker takes {}: store it elsewhere and return where",
-                        outcome.result().size(), result_max));
+        failed->mutable_error()->set_message(fmt::format(
+            "the result has {} bytes, but the broker accepts at most {}; store it elsewhere and return a reference",
+            outcome.result().size(), result_max));
         failed->set_reject(true);
         return;
       }

@@ -38,7 +38,7 @@ std::vector<Outcome> CallHandler(const RawBatchHandler& handler, std::span<const
   return std::vector<Outcome>(
       tasks.size(),
       Outcome::Retry({"batch",
-                      fmt::format("the batch handler returned {} outcomes for {} tasks; it has to return one for each",
+                      fmt::format("the batch handler returned {} outcomes for {} tasks; return one per task",
                                   outcomes.size(), tasks.size()),
                       ""}));
 }

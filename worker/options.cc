@@ -22,7 +22,7 @@ absl::Status WorkerOptions::Validate() const {
     return InvalidField("broker", std::string(listed.message()));
   }
   if (name.size() > 256 || !IsUtf8(name)) return InvalidField("name", "must be at most 256 bytes of UTF-8");
-  if (queues.empty()) return InvalidField("queues", "name at least one queue to take tasks from");
+  if (queues.empty()) return InvalidField("queues", "must list at least one queue");
   if (queues.size() > 1'000) return InvalidField("queues", "must be at most 1,000");
   for (const std::string& queue : queues) {
     if (const std::string problem = ProblemOfName(queue); !problem.empty()) {
@@ -46,7 +46,8 @@ absl::Status WorkerOptions::Validate() const {
   if (reconnect_min < absl::Milliseconds(1) || reconnect_max < reconnect_min) {
     return InvalidField("reconnect_max", "must be at least reconnect_min, which must be at least 1 ms");
   }
-  if (cert_file.empty() != key_file.empty()) return InvalidField("cert_file", "set cert_file and key_file, or neither");
+  if (cert_file.empty() != key_file.empty())
+    return InvalidField("cert_file", "set both cert_file and key_file, or neither");
   if (version.size() > 256 || !IsUtf8(version)) return InvalidField("version", "must be at most 256 bytes of UTF-8");
   return absl::OkStatus();
 }

@@ -212,7 +212,7 @@ class Registry {
   // The same for a handler of several tasks at once. A host that does not know them refuses the plug-in.
   void HandleBatch(std::string_view type, BatchHandler handler, BatchOptions options = {}) {
     if (!knows_batches()) {
-      return Fail("this worker knows no batch handlers: use penstock-worker 0.2 or newer");
+      return Fail("this worker does not support batch handlers; use penstock-worker 0.2 or newer");
     }
     auto owned = std::make_unique<BatchHandler>(std::move(handler));
     if (host_.register_batch_handler(host_.context, ToText(type), &Registry::RunBatch, owned.get(), options.max_size,
@@ -293,7 +293,7 @@ inline int Init(const penstock_host* host, penstock_plugin* plugin, std::string_
   } catch (const std::exception& error) {
     registry.Fail(error.what());
   } catch (...) {
-    registry.Fail("the registering function threw something that is not a std::exception");
+    registry.Fail("the registration function threw something that is not a std::exception");
   }
   return registry.failed() ? 1 : 0;
 }

@@ -90,9 +90,9 @@ bool Worker::Parts::Admit(const std::string& type, int max_concurrency) {
   if (const std::string wrong = ProblemOfName(type); !wrong.empty()) return Refuse("type", wrong);
   if (type_limits.contains(type)) return Refuse("type", type + " is registered twice");
   if (max_concurrency < 0 || max_concurrency > 10'000) {
-    return Refuse("max_concurrency", "of type " + type + " must be 0 to 10,000");
+    return Refuse("max_concurrency", "for type " + type + " must be 0 to 10,000");
   }
-  if (started) return Refuse("type", type + " is registered after the start");
+  if (started) return Refuse("type", type + " must be registered before the worker starts");
   type_limits[type] = max_concurrency;
   return true;
 }
@@ -109,13 +109,13 @@ void Worker::RegisterRawBatch(std::string type, RawBatchHandler handler, BatchOp
                                                 : parts_->options.concurrency;
   if (options.max_size < 0 || options.max_size > slots) {
     parts_->Refuse("max_size",
-                   fmt::format("of type {} must be 1 to {}, the tasks of it that run at once, or 0 for these; is {}. "
+                   fmt::format("for type {} must be 1 to its concurrency ({}), or 0 for that maximum, got {}. "
                                "Raise concurrency for larger batches",
                                type, slots, options.max_size));
     return;
   }
   if (options.max_wait < absl::ZeroDuration() || options.max_wait > absl::Seconds(10)) {
-    parts_->Refuse("max_wait", "of type " + type + " must be 0 to 10 s");
+    parts_->Refuse("max_wait", "for type " + type + " must be 0 to 10 s");
     return;
   }
   if (options.max_size == 0) options.max_size = slots;
@@ -125,7 +125,7 @@ void Worker::RegisterRawBatch(std::string type, RawBatchHandler handler, BatchOp
 void Worker::Use(Middleware middleware) { parts_->middleware.push_back(std::move(middleware)); }
 
 absl::Status Worker::Start() {
-  if (parts_->started) return absl::FailedPreconditionError("the worker was started already");
+  if (parts_->started) return absl::FailedPreconditionError("the worker has already been started");
   RETURN_IF_ERROR(parts_->options.Validate());
   RETURN_IF_ERROR(parts_->registration);
   if (parts_->type_limits.empty() || parts_->type_limits.size() > 1'000) {
@@ -195,7 +195,7 @@ absl::Status Worker::RunAsMain() {
 
 absl::Status Worker::Run() {
   int ends[2];
-  if (pipe2(ends, O_CLOEXEC) != 0) return absl::ErrnoToStatus(errno, "cannot make a pipe for signals");
+  if (pipe2(ends, O_CLOEXEC) != 0) return absl::ErrnoToStatus(errno, "cannot create the signal pipe");
   int none = -1;
   if (!signal_pipe.compare_exchange_strong(none, ends[1])) {
     close(ends[0]);

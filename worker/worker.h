@@ -151,7 +151,7 @@ RawBatchHandler Worker::BatchOf(Handler handler, Parse parse, Done done) {
       if (responses.size() != places.size()) {
         outcome = Outcome::Retry({"batch",
                                   "the batch handler returned " + std::to_string(responses.size()) + " outcomes for " +
-                                      std::to_string(places.size()) + " tasks; it has to return one for each",
+                                      std::to_string(places.size()) + " tasks; return one per task",
                                   ""});
       } else {
         outcome = OutcomeOr<Response>(std::move(responses[i])).ToOutcome(done);

@@ -306,8 +306,8 @@ void WorkerCore::OnProgress(TaskId id, uint64_t token, double percent, std::stri
 absl::Status WorkerCore::OnCheckpoint(TaskId id, uint64_t token, std::string checkpoint) {
   if (checkpoint.size() > CheckpointMax()) {
     return InvalidField("checkpoint",
-                        fmt::format("must be at most {} bytes (the broker's limits.{}), has {}; store it "
-                                    "elsewhere and save where",
+                        fmt::format("must be at most {} bytes (the broker's limits.{}), got {}; store it "
+                                    "elsewhere and save a reference",
                                     CheckpointMax(), CheckpointMax() < limits_.checkpoint ? "message" : "checkpoint",
                                     checkpoint.size()));
   }
@@ -379,8 +379,7 @@ int WorkerCore::stuck() const {
 
 Outcome WorkerCore::TimedOut(const Task& task) {
   return Outcome::Retry(
-      {"timeout",
-       fmt::format("the attempt did not end within its run timeout of {}", absl::FormatDuration(task.run_timeout)),
+      {"timeout", fmt::format("the attempt exceeded its run timeout of {}", absl::FormatDuration(task.run_timeout)),
        ""});
 }
 

@@ -105,7 +105,7 @@ func (b Bulk) Wait(ctx context.Context, id string) (*BulkJob, error) {
 		}
 		pause(ctx, wait)
 		if ctx.Err() != nil {
-			return nil, fromStatus(status.Error(status.FromContextError(ctx.Err()).Code(), fmt.Sprintf("bulk job %s has not ended in time", id)))
+			return nil, fromStatus(status.Error(status.FromContextError(ctx.Err()).Code(), fmt.Sprintf("timed out waiting for bulk job %s", id)))
 		}
 	}
 }

@@ -30,28 +30,28 @@ func checkSpec(spec *pb.TaskSpec) error {
 		checkPolicy(spec.RetryPolicy),
 	}
 	if spec.Priority != nil && (*spec.Priority < 0 || *spec.Priority > 9) {
-		checks = append(checks, invalid("priority", "must be 0 to 9, is %d", *spec.Priority))
+		checks = append(checks, invalid("priority", "must be 0 to 9, got %d", *spec.Priority))
 	}
 	if spec.Cost != nil && (*spec.Cost < 1 || *spec.Cost > 1000) {
-		checks = append(checks, invalid("cost", "must be 1 to 1,000, is %d", *spec.Cost))
+		checks = append(checks, invalid("cost", "must be 1 to 1,000, got %d", *spec.Cost))
 	}
 	if spec.ExpireTime != nil && spec.StartWithin != nil {
-		checks = append(checks, invalid("start_within", "give StartWithin or ExpireAt, not both"))
+		checks = append(checks, invalid("start_within", "set StartWithin or ExpireAt, not both"))
 	}
 	if unique := spec.UniqueKey; unique != nil {
 		checks = append(checks, checkSize("unique_key", unique.Key, 1, 256), checkSpan("unique_key.window", unique.Window, 0, year))
 		if unique.Window != nil && unique.Scope != 0 {
-			checks = append(checks, invalid("unique_key.scope", "is for keys without a window"))
+			checks = append(checks, invalid("unique_key.scope", "applies only to keys without a window"))
 		}
 	}
 	if len(spec.Tags) > 16 {
-		checks = append(checks, invalid("tags", "must be at most 16, are %d", len(spec.Tags)))
+		checks = append(checks, invalid("tags", "must be at most 16, got %d", len(spec.Tags)))
 	}
 	for _, tag := range spec.Tags {
 		checks = append(checks, checkSize("tags", tag, 1, 128))
 	}
 	if len(spec.WorkerLabels) > 8 {
-		checks = append(checks, invalid("worker_labels", "must be at most 8, are %d", len(spec.WorkerLabels)))
+		checks = append(checks, invalid("worker_labels", "must be at most 8, got %d", len(spec.WorkerLabels)))
 	}
 	for key, value := range spec.WorkerLabels {
 		checks = append(checks, checkName("worker_labels", key, 64), checkName("worker_labels", value, 64))
@@ -72,13 +72,13 @@ func checkPolicy(policy *pb.RetryPolicy) error {
 		return nil
 	}
 	if policy.MaxAttempts < 0 || policy.MaxAttempts > 1000 {
-		return invalid("retry_policy.max_attempts", "must be 1 to 1,000, is %d", policy.MaxAttempts)
+		return invalid("retry_policy.max_attempts", "must be 1 to 1,000, got %d", policy.MaxAttempts)
 	}
 	if policy.Multiplier != 0 && !(policy.Multiplier >= 1 && policy.Multiplier <= 100) {
-		return invalid("retry_policy.multiplier", "must be 1 to 100, is %v", policy.Multiplier)
+		return invalid("retry_policy.multiplier", "must be 1 to 100, got %v", policy.Multiplier)
 	}
 	if policy.Jitter != nil && !(*policy.Jitter >= 0 && *policy.Jitter <= 1) {
-		return invalid("retry_policy.jitter", "must be 0 to 1, is %v", *policy.Jitter)
+		return invalid("retry_policy.jitter", "must be 0 to 1, got %v", *policy.Jitter)
 	}
 	if err := checkSpan("retry_policy.initial_backoff", policy.InitialBackoff, time.Millisecond, month); err != nil {
 		return err
@@ -88,7 +88,7 @@ func checkPolicy(policy *pb.RetryPolicy) error {
 
 func checkSize(field, text string, least, most int) error {
 	if len(text) < least || len(text) > most {
-		return invalid(field, "must have %d to %d bytes, has %d", least, most, len(text))
+		return invalid(field, "must have %d to %d bytes, got %d", least, most, len(text))
 	}
 	return nil
 }
@@ -96,7 +96,7 @@ func checkSize(field, text string, least, most int) error {
 // checkSpan looks at a time that may be absent.
 func checkSpan(field string, span *durationpb.Duration, least, most time.Duration) error {
 	if span != nil && (span.AsDuration() < least || span.AsDuration() > most) {
-		return invalid(field, "must be %v to %v, is %v", least, most, span.AsDuration())
+		return invalid(field, "must be %v to %v, got %v", least, most, span.AsDuration())
 	}
 	return nil
 }

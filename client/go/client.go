@@ -146,7 +146,7 @@ func (c *Client) enqueueTasks(ctx context.Context, tasks []NewTask) ([]Enqueued,
 		return []Enqueued{}, nil
 	}
 	if len(tasks) > 10_000 {
-		return nil, invalid("tasks", "must be at most 10,000, are %d", len(tasks))
+		return nil, invalid("tasks", "must be at most 10,000, got %d", len(tasks))
 	}
 	specs := make([]*pb.TaskSpec, len(tasks))
 	for i, task := range tasks {
@@ -334,7 +334,7 @@ func (c *Client) Update(ctx context.Context, id string, changes ...TaskOption) (
 			continue
 		}
 		if change.set == nil {
-			return 0, invalid("changes", "an empty TaskOption")
+			return 0, invalid("changes", "must not contain an empty TaskOption")
 		}
 		if err := change.set(request.Spec); err != nil {
 			return 0, invalid(change.field, "%v", err)

@@ -215,7 +215,7 @@ func TestADeadTaskIsAnErrorWithItsStory(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	id = must(client.Enqueue(t.Context(), "mail", "x", []int{1}))(t)
-	if _, err := penstock.Result[penstock.None](t.Context(), client, id); err == nil || !strings.Contains(err.Error(), "the payload is no JSON for penstock_test.welcome") {
+	if _, err := penstock.Result[penstock.None](t.Context(), client, id); err == nil || !strings.Contains(err.Error(), "the payload is not valid JSON for penstock_test.welcome") {
 		t.Errorf("a wrong payload: %v", err)
 	}
 	id = must(client.Enqueue(t.Context(), "mail", "unknown", nil))(t)

@@ -78,7 +78,7 @@ func (w *Worker) connect(closing context.Context) {
 			sessionID = ""
 			cancels := w.core.OnSessionLost()
 			w.cancel(cancels)
-			log.Warn("penstock: the session is lost; beginning a new one", "broker", turn.Address, "running", len(cancels))
+			log.Warn("penstock: session expired; starting a new one", "broker", turn.Address, "running", len(cancels))
 		}
 		if rejected && !everWelcomed {
 			w.refused = fmt.Errorf("penstock: the broker at %s rejected this worker: %w", turn.Address, fromStatus(err))
@@ -155,7 +155,7 @@ func (w *Worker) session(closing context.Context, turn rpc.Turn, sessionID *stri
 	if err := stream.SendMsg(&pb.WorkRequest{Hello: hello}); err != nil {
 		return false, rpc.CallError(closing, stream.RecvMsg(&pb.WorkResponse{}))
 	}
-	silence := time.AfterFunc(welcomeTime, func() { cancel(status.Error(codes.Unavailable, "the broker does not answer")) })
+	silence := time.AfterFunc(welcomeTime, func() { cancel(status.Error(codes.Unavailable, "the broker is not responding")) })
 	defer silence.Stop()
 	response := &pb.WorkResponse{}
 	if err := stream.RecvMsg(response); err != nil {
@@ -248,7 +248,7 @@ func (w *Worker) take(response *pb.WorkResponse) {
 	}
 	for _, refusal := range response.Refusals {
 		if refusal.Reason == pb.Refusal_REASON_INVALID {
-			w.options.Logger.Error("penstock: the broker refused a report", "task", refusal.TaskId, "problem", refusal.Message)
+			w.options.Logger.Error("penstock: the broker rejected a report", "task", refusal.TaskId, "problem", refusal.Message)
 		}
 		cancels = w.core.OnRefusal(refusal, cancels)
 	}
@@ -257,7 +257,7 @@ func (w *Worker) take(response *pb.WorkResponse) {
 	}
 	if response.Drain && !w.asked {
 		w.asked = true
-		w.options.Logger.Info("penstock: asked to drain", "running", w.core.Running())
+		w.options.Logger.Info("penstock: drain requested", "running", w.core.Running())
 		w.core.Drain()
 	}
 	w.cancel(cancels)

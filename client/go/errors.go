@@ -17,23 +17,23 @@ import (
 // all the same.
 var (
 	// ErrInvalid: a field is wrong; Error.Field names it.
-	ErrInvalid = errors.New("a field is wrong")
+	ErrInvalid = errors.New("invalid argument")
 	// ErrNotFound: there is no such task, queue, schedule or throttle.
 	ErrNotFound = errors.New("not found")
 	// ErrExists: there is one of that name already.
-	ErrExists = errors.New("exists already")
+	ErrExists = errors.New("already exists")
 	// ErrState: the task or queue is in a state that does not allow it, for instance finished or draining.
-	ErrState = errors.New("not possible in this state")
+	ErrState = errors.New("not allowed in the current state")
 	// ErrChanged: somebody else has changed the task. Look at it again.
-	ErrChanged = errors.New("changed meanwhile")
+	ErrChanged = errors.New("modified concurrently")
 	// ErrLimit: a limit of the broker is reached; Error.Limit names it.
-	ErrLimit = errors.New("a limit is reached")
+	ErrLimit = errors.New("limit exceeded")
 	// ErrUnavailable: there is no broker, and the client is to fail fast.
-	ErrUnavailable = errors.New("the broker is away")
+	ErrUnavailable = errors.New("broker unavailable")
 	// ErrUnauthenticated: the broker wants a token, and there is none, or it is unknown or has ended.
-	ErrUnauthenticated = errors.New("not known to the broker")
+	ErrUnauthenticated = errors.New("unauthenticated")
 	// ErrDenied: the client lacks a right, which the message names.
-	ErrDenied = errors.New("not allowed")
+	ErrDenied = errors.New("permission denied")
 	// ErrClosed: the client was closed while it made the call, or before.
 	ErrClosed = errors.New("the client is closed")
 )
@@ -95,11 +95,11 @@ func checkName(field, name string, most int) error {
 		switch {
 		case letter >= 'a' && letter <= 'z', letter >= 'A' && letter <= 'Z', letter >= '0' && letter <= '9', strings.ContainsRune("._:-/", letter):
 		default:
-			return invalid(field, "a name may have A-Z a-z 0-9 . _ : - / only, is %q", name)
+			return invalid(field, "a name may contain only A-Z a-z 0-9 . _ : - /, got %q", name)
 		}
 	}
 	if name == "" || len(name) > most {
-		return invalid(field, "a name must have 1 to %d characters, has %d", most, len(name))
+		return invalid(field, "a name must have 1 to %d characters, got %d", most, len(name))
 	}
 	return nil
 }

@@ -197,10 +197,10 @@ func makeSpec(queue, taskType string, payload any, options []TaskOption) (*pb.Ta
 	}
 	for _, option := range options {
 		if option.field == "queue" || option.field == "payload" || option.field == "revision" {
-			return nil, invalid(option.field, "ToQueue, NewPayload and IfRevision are for Client.Update")
+			return nil, invalid(option.field, "ToQueue, NewPayload and IfRevision apply only to Client.Update")
 		}
 		if option.set == nil {
-			return nil, invalid("options", "an empty TaskOption")
+			return nil, invalid("options", "must not contain an empty TaskOption")
 		}
 		if err := option.set(spec); err != nil {
 			return nil, invalid(option.field, "%v", err)
@@ -238,5 +238,5 @@ func notUTF8(spec *pb.TaskSpec, i int) error {
 			break
 		}
 	}
-	return invalid(fmt.Sprintf("tasks[%d].%s", i, field), "must be UTF-8; bytes of another kind belong into the payload")
+	return invalid(fmt.Sprintf("tasks[%d].%s", i, field), "must be UTF-8; put binary data in the payload")
 }

@@ -101,7 +101,7 @@ func decodeInto(payload Payload, into any) error {
 		return nil
 	case proto.Message:
 		if err := proto.Unmarshal(payload.Bytes, into); err != nil {
-			return fmt.Errorf("is no %s: %w%s", into.ProtoReflect().Descriptor().FullName(), err, whatItIs(payload, protobufType))
+			return fmt.Errorf("is not a valid %s: %w%s", into.ProtoReflect().Descriptor().FullName(), err, whatItIs(payload, protobufType))
 		}
 		return nil
 	}
@@ -110,10 +110,10 @@ func decodeInto(payload Payload, into any) error {
 			*into = nil // as it was sent
 			return nil
 		}
-		return fmt.Errorf("is empty, and no JSON for %v", reflect.TypeOf(into).Elem())
+		return fmt.Errorf("is empty; expected JSON for %v", reflect.TypeOf(into).Elem())
 	}
 	if err := exactjson.Unmarshal(payload.Bytes, into); err != nil {
-		return fmt.Errorf("is no JSON for %v: %w%s", reflect.TypeOf(into).Elem(), err, whatItIs(payload, jsonType))
+		return fmt.Errorf("is not valid JSON for %v: %w%s", reflect.TypeOf(into).Elem(), err, whatItIs(payload, jsonType))
 	}
 	return nil
 }
@@ -123,5 +123,5 @@ func whatItIs(payload Payload, wanted string) string {
 	if payload.ContentType == "" || strings.HasPrefix(payload.ContentType, wanted) {
 		return ""
 	}
-	return fmt.Sprintf(" (it is %s)", payload.ContentType)
+	return fmt.Sprintf(" (content type %s)", payload.ContentType)
 }

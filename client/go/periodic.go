@@ -47,7 +47,7 @@ func checkSchedule(schedule NewSchedule) error {
 	case times.Cron == "" && times.TimeZone != "":
 		return invalid("times.time_zone", "applies only to Cron")
 	case times.Cron != "" && !strings.Contains(times.Cron, "@") && fields != 5 && fields != 6:
-		return invalid("times.cron", "must have 5 or 6 fields, is %q", times.Cron)
+		return invalid("times.cron", "must have 5 or 6 fields, got %q", times.Cron)
 	case message.Task.Start != nil || message.Task.ExpireTime != nil:
 		return invalid("task", "remove Delay, RunAt and ExpireAt; the schedule decides when the task runs")
 	}

@@ -47,7 +47,7 @@ func tlsFromEnvironment(getenv environment) (*tls.Config, error) {
 			return nil, nil
 		}
 	default:
-		return nil, invalid("PENSTOCK_TLS", "must be 1, true, 0 or false, is %q", mode)
+		return nil, invalid("PENSTOCK_TLS", "must be 1, true, 0 or false, got %q", mode)
 	}
 	config, err := loadTLS(ca, certificate, key, "PENSTOCK_TLS_CA", "PENSTOCK_TLS_CERT and PENSTOCK_TLS_KEY")
 	if err == nil {

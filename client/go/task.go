@@ -28,7 +28,7 @@ var (
 	// ErrLeaseLost: the task was given to others. Whatever this handler still does, it does beside another.
 	ErrLeaseLost = errors.New("penstock: the task was given to another worker")
 	// ErrWorkerStops: the worker stops, and its drain grace is over. The task goes to another worker.
-	ErrWorkerStops = errors.New("penstock: the worker stops")
+	ErrWorkerStops = errors.New("penstock: the worker is shutting down")
 )
 
 var causes = map[session.Reason]error{
@@ -195,10 +195,10 @@ func (t *Task) addFollowUp(ctx context.Context, task NewTask) error {
 	}
 	size := proto.Size(spec)
 	if len(t.next) == nextTasksMax {
-		return overLimit("a completion enqueues at most %d tasks; let one of them enqueue the rest, or use a Client", nextTasksMax)
+		return overLimit("a handler can enqueue at most %d tasks; let one of them enqueue the rest, or use a Client", nextTasksMax)
 	}
 	if t.bytes+size > nextBytesMax {
-		return overLimit("a completion enqueues at most %d bytes of tasks; store large data elsewhere and enqueue where, or use a Client", nextBytesMax)
+		return overLimit("a handler can enqueue at most %d bytes of tasks; store large data elsewhere and enqueue a reference, or use a Client", nextBytesMax)
 	}
 	t.next = append(t.next, spec)
 	t.bytes += size

@@ -82,7 +82,7 @@ func TestClientAndWorkerTalkTLS(t *testing.T) {
 		authority string // empty: no TLS
 		want      string
 	}{
-		{"", "a broker with TLS ends connections without it"},
+		{"", "the broker may require TLS"},
 		{stranger.path("authority.pem"), "certificate signed by unknown authority"},
 		{authority.path("authority.pem"), "certificate"},
 	} {

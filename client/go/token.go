@@ -22,7 +22,7 @@ func (Token) MarshalText() ([]byte, error) { return []byte(hidden), nil }
 func findToken(text Token, file string, getenv environment) (*token.Source, error) {
 	textField, fileField := "Token", "TokenFile"
 	if text != "" && file != "" {
-		return nil, invalid(textField, "give Token or TokenFile, not both")
+		return nil, invalid(textField, "set Token or TokenFile, not both")
 	}
 	if text == "" && file == "" {
 		textField, fileField = "PENSTOCK_TOKEN", "PENSTOCK_TOKEN_FILE"

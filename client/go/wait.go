@@ -110,7 +110,7 @@ func (c *Client) Wait(ctx context.Context, id string) (*TaskInfo, error) {
 			continue
 		}
 		if ctx.Err() != nil {
-			text := fmt.Sprintf("task %s has not finished in time", id)
+			text := fmt.Sprintf("timed out waiting for task %s", id)
 			if last != nil {
 				text += ": " + status.Convert(rpc.Explain(c.options, last, nil)).Message()
 			}
@@ -159,7 +159,7 @@ func ResultOf[T any](task *TaskInfo) (T, error) {
 	var none T
 	switch {
 	case task.Withheld:
-		return none, fromStatus(status.Errorf(codes.PermissionDenied, "the result of task %s needs the right read-payloads for its queue", task.ID))
+		return none, fromStatus(status.Errorf(codes.PermissionDenied, "the result of task %s requires the read-payloads permission for its queue", task.ID))
 	case !task.State.Finished():
 		return none, fromStatus(status.Errorf(codes.FailedPrecondition, "task %s has no result yet: it is %s", task.ID, task.State))
 	case task.State != Completed:

@@ -162,15 +162,15 @@ func (w *Worker) prepare() (session.Options, error) {
 	case w.mistake != nil:
 		return session.Options{}, w.mistake
 	case len(o.Queues) == 0:
-		return session.Options{}, invalid("Queues", "name at least one queue to take tasks from")
+		return session.Options{}, invalid("Queues", "must list at least one queue")
 	case len(w.handlers) == 0:
 		return session.Options{}, invalid("types", "the worker has no handler; register one with penstock.Handle")
 	case o.Concurrency < 1 || o.Concurrency > 10_000:
-		return session.Options{}, invalid("Concurrency", "must be 1 to 10,000, is %d", o.Concurrency)
+		return session.Options{}, invalid("Concurrency", "must be 1 to 10,000, got %d", o.Concurrency)
 	case o.Prefetch < NoPrefetch || o.Prefetch > 64:
-		return session.Options{}, invalid("Prefetch", "must be NoPrefetch or 1 to 64, is %d", o.Prefetch)
+		return session.Options{}, invalid("Prefetch", "must be NoPrefetch or 1 to 64, got %d", o.Prefetch)
 	case o.MaxStuck < NoStuck:
-		return session.Options{}, invalid("MaxStuck", "must be NoStuck or positive, is %d", o.MaxStuck)
+		return session.Options{}, invalid("MaxStuck", "must be NoStuck or positive, got %d", o.MaxStuck)
 	case o.DrainGrace < 0:
 		return session.Options{}, invalid("DrainGrace", "must not be negative")
 	}
@@ -193,16 +193,16 @@ func (w *Worker) prepare() (session.Options, error) {
 		options := handler.options
 		atOnce := orDefault(options.MaxConcurrency, o.Concurrency)
 		if options.MaxConcurrency < 0 || options.MaxConcurrency > o.Concurrency {
-			return session.Options{}, invalid("MaxConcurrency", "of %s must be 1 to the worker's %d, is %d", name, o.Concurrency, options.MaxConcurrency)
+			return session.Options{}, invalid("MaxConcurrency", "for type %s, must be 1 to the worker's concurrency (%d), got %d", name, o.Concurrency, options.MaxConcurrency)
 		}
 		if handler.batch != nil {
 			options.BatchSize = orDefault(options.BatchSize, atOnce)
 			options.BatchWait = orDefault(options.BatchWait, 10*time.Millisecond)
 			if options.BatchSize < 1 || options.BatchSize > atOnce {
-				return session.Options{}, invalid("MaxSize", "of %s must be 1 to the %d tasks that run at once, is %d", name, atOnce, options.BatchSize)
+				return session.Options{}, invalid("MaxSize", "for type %s, must be 1 to its concurrency (%d), got %d", name, atOnce, options.BatchSize)
 			}
 			if options.BatchWait < 0 || options.BatchWait > 10*time.Second {
-				return session.Options{}, invalid("MaxWait", "of %s must be at most 10 s, is %v", name, options.BatchWait)
+				return session.Options{}, invalid("MaxWait", "for type %s, must be at most 10 s, got %v", name, options.BatchWait)
 			}
 			largest = max(largest, options.BatchSize)
 		}
@@ -281,7 +281,7 @@ func (w *Worker) startWith(ctx context.Context, getenv environment) error {
 	w.starting.Lock()
 	defer w.starting.Unlock()
 	if w.core != nil {
-		return fmt.Errorf("penstock: the worker was started before; make a new one")
+		return fmt.Errorf("penstock: the worker has already been started; create a new one")
 	}
 	options, err := w.prepare()
 	if err != nil {
@@ -404,7 +404,7 @@ func (w *Worker) Stop() {
 	drained := func() bool { return w.core.Running() == 0 || w.failure != nil && w.core.Running() == w.core.Stuck() }
 	if !w.waitUntil(w.options.DrainGrace, drained) {
 		cancels := w.core.CancelRunning()
-		log.Warn("penstock: the drain grace is over; cancelling handlers", "running", len(cancels))
+		log.Warn("penstock: the drain grace period expired; cancelling handlers", "running", len(cancels))
 		w.cancel(cancels)
 		w.waitUntil(afterCancel, drained)
 		w.core.HandBackRunning()

@@ -300,7 +300,7 @@ func TestWhatIsWrongWithAWorkerIsSaidAtItsStart(t *testing.T) {
 	twice := handled(penstock.WorkerOptions{Queues: []string{"mail"}})
 	penstock.Handle(twice, "x", echo)
 	for text, worker := range map[string]*penstock.Worker{
-		"name at least one queue": handled(penstock.WorkerOptions{}),
+		"at least one queue": handled(penstock.WorkerOptions{}),
 		"has no handler":          penstock.NewWorker(penstock.WorkerOptions{Queues: []string{"mail"}}),
 		"x has two handlers":      twice,
 		`is "two words"`:          handled(penstock.WorkerOptions{Queues: []string{"two words"}}),

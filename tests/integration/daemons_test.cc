@@ -198,7 +198,8 @@ TEST_F(DaemonsTest, WorkerWhoseBrokerIsAwayStopsAndSaysWhatWasNotConfirmed) {
   LetGo(held);
   worker->Signal(SIGTERM);
   EXPECT_EQ(worker->Wait(), 0) << worker->output();
-  EXPECT_THAT(worker->output(), HasSubstr("waiting for the broker to take the last outcomes outcomes=1 at_most=5s"));
+  EXPECT_THAT(worker->output(),
+              HasSubstr("waiting for the broker to acknowledge the last outcomes outcomes=1 at_most=5s"));
   EXPECT_THAT(worker->output(), HasSubstr("their tasks may run again outcomes=1"));
 }
 

@@ -86,7 +86,7 @@ func Launch(options Options) (*Broker, error) {
 	}
 	path, err := exec.LookPath(program)
 	if err != nil {
-		return nil, fmt.Errorf("penstocktest: no broker to start: %w; set PENSTOCK_BROKER_PROGRAM to a penstock-broker, or put it into PATH", err)
+		return nil, fmt.Errorf("penstocktest: cannot find the broker executable: %w; set PENSTOCK_BROKER_PROGRAM to the path of penstock-broker, or add it to PATH", err)
 	}
 	command := exec.Command(path, append([]string{"--dev", "--until-input-ends"}, options.Arguments...)...)
 	command.Stderr = options.Log
@@ -109,7 +109,7 @@ func Launch(options Options) (*Broker, error) {
 	}
 	broker.Endpoint = said["PENSTOCK_ENDPOINT"]
 	if said["PENSTOCK_DEV_ENDPOINT"] == "" {
-		return nil, errors.Join(fmt.Errorf("penstocktest: %s did not start; its log says why", path), broker.Close())
+		return nil, errors.Join(fmt.Errorf("penstocktest: %s failed to start; see its log", path), broker.Close())
 	}
 	broker.control, err = rpc.Dial(rpc.Options{PauseMin: time.Millisecond, PauseMax: time.Second}, said["PENSTOCK_DEV_ENDPOINT"], false)
 	if err != nil {

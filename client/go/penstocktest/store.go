@@ -134,7 +134,7 @@ func (s *store) Call(method string, request, response proto.Message) error {
 	id := ofTask.GetTaskId()
 	found := s.byID[id]
 	if found == nil {
-		return status.Errorf(codes.NotFound, "there is no task %s", id)
+		return status.Errorf(codes.NotFound, "task %s not found", id)
 	}
 	shown := proto.Clone(found.Task).(*pb.Task)
 	if found.due > s.advanced {

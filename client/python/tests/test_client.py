@@ -80,8 +80,8 @@ def test_all_or_none_of_many_are_stored(penstock_broker: TestBroker) -> None:
         ({"dealy": 3}, "a task has no option 'dealy'; did you mean 'delay'"),
         ({"run_time": datetime.datetime(2026, 1, 1)}, "run_time: needs a time zone"),
         ({"tags": "new"}, r"tags: must be a list, not one str: \['new'\]"),
-        ({"backoff": "none"}, "backoff: must be one of exponential, linear, fixed, is 'none'"),
-        ({"delay": "1h"}, "delay: must be seconds or a timedelta, is '1h'"),
+        ({"backoff": "none"}, "backoff: must be one of exponential, linear, fixed, got 'none'"),
+        ({"delay": "1h"}, "delay: must be seconds or a timedelta, got '1h'"),
     ],
 )
 def test_a_wrong_option_is_named_before_anything_is_sent(options: Any, message: str, refusing_endpoint: str) -> None:

@@ -106,7 +106,7 @@ def test_a_message_with_a_bad_token_is_not_sent_again() -> None:
 
 def test_a_message_whose_fate_nobody_knows_is_not_sent_under_another_id() -> None:
     frames, frame, callers = together("a", "b")
-    error = Unavailable("the broker is away")
+    error = Unavailable("broker unavailable")
     tell(frames.refused(frame, error))
     assert [str(caller.answers[0]) for caller in callers] == [str(error)] * 2
     assert callers[0].answers[0] is not callers[1].answers[0]

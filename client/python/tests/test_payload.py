@@ -130,10 +130,10 @@ def test_a_value_that_contains_itself_is_refused() -> None:
     ("data", "wanted", "message"),
     [
         (b'{"name": "x"}', Item, "payload.price: is missing"),
-        (b'{"name": 3, "price": 1}', Item, "payload.name: must be a text, is int 3"),
+        (b'{"name": 3, "price": 1}', Item, "payload.name: must be a string, got int 3"),
         (b'{"name": "x", "price": 1, "colour": "green"}', Item, "payload.colour: must be one of 'red', 'blue'"),
-        (b"[1, null]", list[int], r"payload\[1\]: must be an integer, is null"),
-        (b"true", int, "payload: must be an integer, is bool True"),
+        (b"[1, null]", list[int], r"payload\[1\]: must be an integer, got null"),
+        (b"true", int, "payload: must be an integer, got bool True"),
         (b"[1, 2", Any, "payload is not JSON"),
         (b"\xff", dict, "payload is not JSON"),
         (b"\xff\xff", wrappers_pb2.StringValue, "payload is not a google.protobuf.StringValue"),
@@ -167,7 +167,7 @@ def test_json_is_known_by_its_other_names(content_type: str) -> None:
 
 
 def test_bytes_that_are_no_text_do_not_fit_a_str() -> None:
-    with pytest.raises(PayloadError, match="payload is not a text in UTF-8"):
+    with pytest.raises(PayloadError, match="payload is not valid UTF-8"):
         payload.decode(b"\xff", "", str)
 
 

@@ -207,7 +207,7 @@ def test_a_second_signal_returns_control_to_the_application(penstock_broker: Tes
         ("mail:workers", "mail has no 'workers'"),
         ("mail:handler", "mail:handler is no penstock.Worker but Task"),
         ("broken", "cannot import broken: ModuleNotFoundError: No module named 'nothing' ("),
-        ("empty", "empty has no workers: name one, as in empty:worker"),
+        ("empty", "empty has no workers; specify one, such as empty:worker"),
     ],
 )
 def test_the_command_line_says_what_is_wrong(tmp_path: Path, name: str, problem: str) -> None:

@@ -231,7 +231,7 @@ def test_a_run_timeout_ends_an_attempt(penstock_broker: TestBroker) -> None:
 
     with (
         worker,
-        pytest.raises(errors.TaskDead, match=r"timeout: the attempt did not end within its run timeout of 0.1 s"),
+        pytest.raises(errors.TaskDead, match=r"timeout: the attempt exceeded its run timeout of 0.1 s"),
     ):
         thread.enqueue().wait()
 
@@ -357,9 +357,9 @@ def test_a_process_that_crashes_costs_one_task(penstock_broker: TestBroker) -> N
         child = task_in_a_process.enqueue("work").wait()
         assert child != os.getpid()
         assert task_in_a_process.enqueue("work").wait() == child
-        with pytest.raises(errors.TaskDead, match="process: the handler's process ended by SIGKILL"):
+        with pytest.raises(errors.TaskDead, match="process: the handler's process was killed by SIGKILL"):
             task_in_a_process.enqueue("crash").wait()
-        with pytest.raises(errors.TaskDead, match="process: the handler's process ended with exit code 3"):
+        with pytest.raises(errors.TaskDead, match="process: the handler's process exited with code 3"):
             task_in_a_process.enqueue("exit").wait()
         task = task_in_a_process.enqueue("wait")
         for info in client.watch(task):

@@ -149,7 +149,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   /** Wraps every `enqueue` and `enqueueMany` of this client, the first middleware outermost. */
   use(middleware: EnqueueMiddleware): this {
     if (typeof middleware !== 'function')
-      throw invalidField('middleware', `must be a function, is ${shown(middleware)}`);
+      throw invalidField('middleware', `must be a function, got ${shown(middleware)}`);
     this.middleware.push(middleware);
     return this;
   }

@@ -245,7 +245,7 @@ export class EnqueueFrames {
           frame.due = Math.min(frame.due, call.deadline);
           continue;
         }
-        const text = refused?.message ?? why?.message ?? 'no answer from the broker in time';
+        const text = refused?.message ?? why?.message ?? 'timed out waiting for the broker';
         if (refused !== undefined && (this.options.failFast || !maybeStored)) this.settle(call, refused);
         else if (maybeStored) this.settle(call, unknown('DEADLINE_EXCEEDED', text));
         else this.settle(call, new PenstockError('DEADLINE_EXCEEDED', `${text}; nothing was sent`));
@@ -392,7 +392,7 @@ function unknown(code: ErrorCode, why: string): PenstockError {
 function tooLarge(tasks: number, bytes: number, max: number): PenstockError {
   return invalidField(
     tasks === 1 ? 'payload' : 'tasks',
-    `the call is a message of ${bytes} bytes, and the broker takes at most ${max}: its limits.message`,
+    `the request is ${bytes} bytes, but the broker accepts at most ${max}; see limits.message`,
     { limit: 'limits.message' },
   );
 }

@@ -75,7 +75,7 @@ export function checkOptions<Options>(
   const shape = (Array.isArray(known) ? Object.fromEntries(known.map((name) => [name, true])) : known) as AnyShape;
   if (!isRecord(options)) {
     const names = Object.keys(shape).join(', ');
-    throw invalidField(path || 'options', `must be an object with some of ${names}; is ${shown(options)}`);
+    throw invalidField(path || 'options', `must be an object with any of ${names}, got ${shown(options)}`);
   }
   const prefix = path && `${path}.`;
   for (const name of Object.keys(options)) {

@@ -62,13 +62,13 @@ export function decodeValue(
   } catch (error) {
     if (error instanceof PenstockError) throw error;
     if (contentType === '') return bytes;
-    throw new PenstockError('INVALID_ARGUMENT', `it is no JSON: ${(error as Error).message}`, { cause: error });
+    throw new PenstockError('INVALID_ARGUMENT', `invalid JSON: ${(error as Error).message}`, { cause: error });
   }
 }
 
 /** Validates the option `codecs`. A misplaced codec would silently fall back to JSON. */
 export function checkCodecs(codecs: Codecs | undefined): void {
   if (codecs === undefined) return;
-  if (!isRecord(codecs)) throw invalidField('codecs', `must be an object with task types as keys, is ${shown(codecs)}`);
+  if (!isRecord(codecs)) throw invalidField('codecs', `must be an object with task types as keys, got ${shown(codecs)}`);
   for (const [type, pair] of Object.entries(codecs)) checkOptions(pair, ['payload', 'result'], `codecs.${type}`);
 }

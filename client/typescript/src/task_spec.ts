@@ -41,7 +41,7 @@ export function toSpec(
 
 export function checkIsTask(task: NewTask): void {
   if (typeof task !== 'object' || task === null || 'with' in task) {
-    throw invalidField('task', `must be definition.with(payload) or { queue, type, payload }, is ${shown(task)}`);
+    throw invalidField('task', `must be definition.with(payload) or { queue, type, payload }, got ${shown(task)}`);
   }
 }
 
@@ -85,7 +85,7 @@ const name = /^[\w.:\-/]{1,256}$/;
 
 export function checkName(value: unknown, field: string): void {
   if (typeof value === 'string' && name.test(value)) return;
-  throw invalidField(field, `must have 1 to 256 characters of A-Z a-z 0-9 . _ : - /, is ${shown(value)}`);
+  throw invalidField(field, `must have 1 to 256 characters of A-Z a-z 0-9 . _ : - /, got ${shown(value)}`);
 }
 
 /**
@@ -97,12 +97,12 @@ export function checkSpec(spec: TaskSpecInit, payloadMax: number): void {
   checkName(spec.type, 'type');
   const { payload, priority, cost, tags } = spec;
   const size = typeof payload === 'string' ? Buffer.byteLength(payload) : (payload?.length ?? 0);
-  if (size > payloadMax) throw invalidField('payload', `must be at most ${payloadMax} bytes, has ${size}`);
+  if (size > payloadMax) throw invalidField('payload', `must be at most ${payloadMax} bytes, got ${size}`);
   if (priority !== undefined && !(priority >= 0 && priority <= 9)) {
-    throw invalidField('priority', `must be 0 to 9, is ${shown(priority)}`);
+    throw invalidField('priority', `must be 0 to 9, got ${shown(priority)}`);
   }
   if (cost !== undefined && !(cost >= 1 && cost <= 1000))
-    throw invalidField('cost', `must be 1 to 1000, is ${shown(cost)}`);
+    throw invalidField('cost', `must be 1 to 1000, got ${shown(cost)}`);
   if (tags !== undefined && (tags.length > 16 || tags.includes(''))) {
     throw invalidField('tags', 'must be at most 16, and none may be empty');
   }
@@ -130,7 +130,7 @@ export function toTask(message: TaskMessage, codecs: Codecs | undefined): Task {
   return Object.defineProperty(task, 'result', {
     enumerable: false,
     get: () => {
-      const why = `the result of task ${taskId} needs the right read-payloads for its queue`;
+      const why = `the result of task ${taskId} requires the read-payloads permission for its queue`;
       throw new PenstockError('PERMISSION_DENIED', why);
     },
   });

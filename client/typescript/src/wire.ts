@@ -81,14 +81,14 @@ export class Writer {
 
   uint32(value: number, field: string): void {
     if (!Number.isInteger(value) || value < 0 || value >= two32) {
-      throw invalidField(field, `must be a whole number from 0 on, is ${shown(value)}`);
+      throw invalidField(field, `must be a non-negative integer, got ${shown(value)}`);
     }
     this.varint(value);
   }
 
   int32(value: number, field: string): void {
     if (!Number.isInteger(value) || value < -two32 / 2 || value >= two32 / 2) {
-      throw invalidField(field, `must be a whole number, is ${shown(value)}`);
+      throw invalidField(field, `must be an integer, got ${shown(value)}`);
     }
     if (value < 0) this.big(BigInt(value));
     else this.varint(value);
@@ -96,7 +96,7 @@ export class Writer {
 
   long(value: Wide, field: string): void {
     if (typeof value === 'bigint') return this.big(value);
-    if (!Number.isSafeInteger(value)) throw invalidField(field, `must be a whole number, is ${shown(value)}`);
+    if (!Number.isSafeInteger(value)) throw invalidField(field, `must be an integer, got ${shown(value)}`);
     if (value < 0) return this.big(BigInt(value));
     this.need(10);
     while (value >= two32 / 2) {
@@ -114,12 +114,12 @@ export class Writer {
   }
 
   bool(value: boolean, field: string): void {
-    if (typeof value !== 'boolean') throw invalidField(field, `must be true or false, is ${shown(value)}`);
+    if (typeof value !== 'boolean') throw invalidField(field, `must be true or false, got ${shown(value)}`);
     this.varint(value ? 1 : 0);
   }
 
   double(value: number, field: string): void {
-    if (typeof value !== 'number') throw invalidField(field, `must be a number, is ${shown(value)}`);
+    if (typeof value !== 'number') throw invalidField(field, `must be a number, got ${shown(value)}`);
     this.need(8);
     f64[0] = value;
     this.buffer.set(f64Bytes, this.pos);
@@ -127,7 +127,7 @@ export class Writer {
   }
 
   fixed64(value: bigint, field: string): void {
-    if (BigInt.asUintN(64, value) !== value) throw invalidField(field, `must fit 64 unsigned bits, is ${value}`);
+    if (BigInt.asUintN(64, value) !== value) throw invalidField(field, `must fit 64 unsigned bits, got ${value}`);
     this.need(8);
     this.pos = this.buffer.writeBigUInt64LE(value, this.pos);
   }
@@ -135,13 +135,13 @@ export class Writer {
   enum(numbers: Record<string, number>, word: string, field: string): void {
     const value = Object.hasOwn(numbers, word) ? numbers[word] : undefined;
     if (value === undefined) {
-      throw invalidField(field, `must be one of ${Object.keys(numbers).join(', ')}, is ${shown(word)}`);
+      throw invalidField(field, `must be one of ${Object.keys(numbers).join(', ')}, got ${shown(word)}`);
     }
     this.varint(value);
   }
 
   string(value: string, field: string): void {
-    if (typeof value !== 'string') throw invalidField(field, `must be a text, is ${shown(value)}`);
+    if (typeof value !== 'string') throw invalidField(field, `must be a string, got ${shown(value)}`);
     this.text(value);
   }
 
@@ -195,7 +195,7 @@ export class Writer {
 
   bytes(value: Uint8Array | string, field: string): void {
     if (typeof value === 'string') return this.text(value);
-    if (!types.isUint8Array(value)) throw invalidField(field, `must be a Uint8Array, is ${shown(value)}`);
+    if (!types.isUint8Array(value)) throw invalidField(field, `must be a Uint8Array, got ${shown(value)}`);
     this.raw(value);
   }
 
@@ -209,7 +209,7 @@ export class Writer {
   time(value: Moment, field: string): void {
     const millis = types.isDate(value) ? value.getTime() : typeof value === 'string' ? Date.parse(value) : NaN;
     if (Number.isNaN(millis)) {
-      throw invalidField(field, `must be a valid Date, or a text such as '2030-01-31T12:00:00Z', is ${shown(value)}`);
+      throw invalidField(field, `must be a valid Date, or a string such as '2030-01-31T12:00:00Z', got ${shown(value)}`);
     }
     const seconds = Math.floor(millis / 1000);
     // A text may be more exact than a Date.
@@ -233,17 +233,17 @@ export class Writer {
 
   /** Two members of a oneof are set. The receiver would silently keep the last. */
   conflict(field: string, other: string): never {
-    throw invalidField(field, `give ${other} or ${field}, not both`);
+    throw invalidField(field, `set ${other} or ${field}, not both`);
   }
 
   list<T>(value: readonly T[], field: string): readonly T[] {
-    if (!Array.isArray(value)) throw invalidField(field, `must be an array, is ${shown(value)}`);
+    if (!Array.isArray(value)) throw invalidField(field, `must be an array, got ${shown(value)}`);
     return value as readonly T[];
   }
 
   record<T extends object>(value: T, field: string): T {
     if (!isRecord(value)) {
-      throw invalidField(field, `must be an object, is ${shown(value)}`);
+      throw invalidField(field, `must be an object, got ${shown(value)}`);
     }
     return value;
   }

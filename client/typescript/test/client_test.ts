@@ -64,7 +64,7 @@ test('many tasks are enqueued together, or none', async () => {
   });
   await assert.rejects(client.enqueueMany([{ queue: 'many', type: 'a', payload: NaN }]), {
     field: 'tasks[0].payload',
-    message: 'tasks[0].payload: is NaN, which JSON has no form for',
+    message: 'tasks[0].payload: is NaN, which JSON cannot represent',
   });
   const found = [];
   for await (const { type } of client.list({ queue: 'many' }, { pageSize: 1 })) found.push(type);
@@ -145,7 +145,7 @@ test('enqueues outlast a broker that goes away, and are stored once', async () =
 test('without a broker calls wait until their timeout, or fail at once', async (t) => {
   const endpoint = await stoppedBroker(t);
   await using patient = new Client({ endpoint, timeout: 150 });
-  const why = `no connection to the broker at ${endpoint}: nobody listens there`;
+  const why = `no connection to the broker at ${endpoint}: connection refused`;
   // A busy machine may not have learnt the reason within the timeout. The client remembers it once it has.
   for (let told = ''; !told.includes(why);) told = await patient.get('002zj60000000').then(String, String);
   await assert.rejects(patient.enqueue('a', 'b', 1), {

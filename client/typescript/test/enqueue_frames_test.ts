@@ -187,7 +187,7 @@ test('a call that is larger than the broker takes is refused, and others are not
   stream.sent();
   stream.frames.onCut(new PenstockError('RESOURCE_EXHAUSTED', 'Received message larger than max (5042 vs. 4096)'), 0);
   assert.deepEqual(stream.sent(), ['2: small']);
-  assert.match(stream.settled[0]!, /^large: INVALID_ARGUMENT payload: .* at most 4096: its limits.message/);
+  assert.match(stream.settled[0]!, /^large: INVALID_ARGUMENT payload: .* at most 4096; see limits.message/);
   assert.throws(() => stream.add('larger', { size: 6000 }), { field: 'payload', limit: 'limits.message' });
 });
 

@@ -12,20 +12,20 @@ test('JSON that would lose something is an error that names it', () => {
       { user: { id: 5n } },
       'payload.user.id: is a BigInt below 2^53, which would arrive as a number; send a number or a string',
     ],
-    [{ prices: [1, NaN] }, 'payload.prices[1]: is NaN, which JSON has no form for'],
-    [{ price: Infinity, none: null }, 'payload.price: is Infinity, which JSON has no form for'],
-    [[1, undefined], 'payload[1]: is undefined, which JSON has no form for; use null'],
-    [{ at: new Date('x') }, 'payload.at: is an invalid Date, which JSON has no form for'],
-    [{ seen: new Map() }, 'payload.seen: is a Map, which JSON has no form for; use an object or array'],
+    [{ prices: [1, NaN] }, 'payload.prices[1]: is NaN, which JSON cannot represent'],
+    [{ price: Infinity, none: null }, 'payload.price: is Infinity, which JSON cannot represent'],
+    [[1, undefined], 'payload[1]: is undefined, which JSON cannot represent; use null'],
+    [{ at: new Date('x') }, 'payload.at: is an invalid Date, which JSON cannot represent'],
+    [{ seen: new Map() }, 'payload.seen: is a Map, which JSON cannot represent; use an object or array'],
     [
       { picture: Buffer.from('x') },
-      'payload.picture: is binary data, which JSON has no form for; send a Uint8Array alone, or a text in Base64',
+      'payload.picture: is binary data, which JSON cannot represent; send a Uint8Array alone, or a Base64 string',
     ],
-    [{ user: Promise.resolve(1) }, 'payload.user: is a Promise, which JSON has no form for; await it'],
-    [{ cause: new Error('x') }, 'payload.cause: is an Error, which JSON has no form for; send its message'],
-    [{ like: /a/ }, 'payload.like: is a RegExp, which JSON has no form for; send it as a text'],
-    [circular, 'payload.self.again: contains itself, which JSON has no form for'],
-    [() => 1, 'payload: is a function, which JSON has no form for'],
+    [{ user: Promise.resolve(1) }, 'payload.user: is a Promise, which JSON cannot represent; await it'],
+    [{ cause: new Error('x') }, 'payload.cause: is an Error, which JSON cannot represent; send its message'],
+    [{ like: /a/ }, 'payload.like: is a RegExp, which JSON cannot represent; send it as a string'],
+    [circular, 'payload.self.again: contains itself, which JSON cannot represent'],
+    [() => 1, 'payload: is a function, which JSON cannot represent'],
   ];
   for (const [value, message] of wrong) {
     assert.throws(() => toJson(value, 'payload'), { code: 'INVALID_ARGUMENT', message });
@@ -69,7 +69,7 @@ test('values come back as what they were sent', () => {
 test('bytes of no type are JSON if they can be', () => {
   assert.deepEqual(decodeValue(Buffer.from('{"to": "ada"}'), '', undefined), { to: 'ada' });
   assert.deepEqual(decodeValue(Buffer.from('hello'), '', undefined), Buffer.from('hello'));
-  assert.throws(() => decodeValue(Buffer.from('{"to'), 'application/json', undefined), /it is no JSON/);
+  assert.throws(() => decodeValue(Buffer.from('{"to'), 'application/json', undefined), /invalid JSON/);
 });
 
 test('spans are milliseconds, or texts with units', () => {

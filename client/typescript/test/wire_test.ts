@@ -128,17 +128,17 @@ test('a key called __proto__ is a key like others', () => {
 test('a value of the wrong type is an error that names its field', () => {
   const write = (spec: Record<string, unknown>): void => messages.encodeTaskSpec(new Writer(), spec);
   const wrong: [Record<string, unknown>, string][] = [
-    [{ queue: undefined, type: 5 }, 'type: must be a text, is 5'],
-    [{ priority: '9' }, "priority: must be a whole number, is '9'"],
-    [{ priority: 1.5 }, 'priority: must be a whole number, is 1.5'],
-    [{ tags: 'urgent' }, "tags: must be an array, is 'urgent'"],
-    [{ headers: null }, 'headers: must be an object, is null'],
-    [{ headers: { a: 1 } }, 'headers: must be a text, is 1'],
-    [{ keepInput: 'no' }, "keepInput: must be true or false, is 'no'"],
-    [{ delay: NaN }, "delay: must be a number of milliseconds or a text such as '30s' or '1h30m', is NaN"],
-    [{ runTime: new Date('x') }, "runTime: must be a valid Date, or a text such as '2030-01-31T12:00:00Z', is a Date"],
-    [{ retryPolicy: { backoff: 'random' } }, "backoff: must be one of exponential, linear, fixed, is 'random'"],
-    [{ payload: { a: 1 } }, 'payload: must be a Uint8Array, is an object'],
+    [{ queue: undefined, type: 5 }, 'type: must be a string, got 5'],
+    [{ priority: '9' }, "priority: must be an integer, got '9'"],
+    [{ priority: 1.5 }, 'priority: must be an integer, got 1.5'],
+    [{ tags: 'urgent' }, "tags: must be an array, got 'urgent'"],
+    [{ headers: null }, 'headers: must be an object, got null'],
+    [{ headers: { a: 1 } }, 'headers: must be a string, got 1'],
+    [{ keepInput: 'no' }, "keepInput: must be true or false, got 'no'"],
+    [{ delay: NaN }, "delay: must be a number of milliseconds or a string such as '30s' or '1h30m', got NaN"],
+    [{ runTime: new Date('x') }, "runTime: must be a valid Date, or a string such as '2030-01-31T12:00:00Z', got a Date"],
+    [{ retryPolicy: { backoff: 'random' } }, "backoff: must be one of exponential, linear, fixed, got 'random'"],
+    [{ payload: { a: 1 } }, 'payload: must be a Uint8Array, got an object'],
   ];
   for (const [spec, message] of wrong) assert.throws(() => write(spec), { code: 'INVALID_ARGUMENT', message });
 });

@@ -163,7 +163,7 @@ test('an attempt that takes too long fails, and its handler is shown as stuck un
   assert.deepEqual(rig.core.onTime(1009), []);
   assert.deepEqual(rig.core.onTime(1010), [{ index, reason: 'timeout' }]);
   const request = rig.request(1010)!;
-  assert.equal(request.outcomes[0]!.failed!.error!.message, 'the attempt did not end within its run timeout of 1s');
+  assert.equal(request.outcomes[0]!.failed!.error!.message, 'the attempt exceeded its run timeout of 1s');
   assert.deepEqual(request.stuckTaskIds, ['a']);
   // It keeps its slot.
   assert.equal(request.credit, 0);

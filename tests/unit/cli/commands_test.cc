@@ -758,7 +758,7 @@ TEST_F(CommandsTest, AnUpdateOfATaskKeepsTheRestOfItsRetryPolicy) {
 
 TEST_F(CommandsTest, WrongUpdatesOfTasksSayWhatWouldBeRight) {
   const std::vector<std::pair<std::vector<std::string>, std::string>> cases = {
-      {{}, "penstock: change: names nothing to change\n"},
+      {{}, "penstock: change: must set at least one field\n"},
       {{"--clear", "priority"},
        "penstock: --clear: 'priority' is not one of headers|tags|worker-labels|retry-policy|expire-at\n"},
       {{"--start-within", "1m", "--expire-at", "2027-01-16T08:00:00Z"},

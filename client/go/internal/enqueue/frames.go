@@ -44,7 +44,7 @@ const (
 	sendAgain = 9 * time.Minute
 )
 
-const maybe = "; the outcome is unknown: the task may be enqueued or not"
+const maybe = "; the outcome is unknown: the task may have been enqueued"
 
 // `never` and `always` are moments beyond all others. Moments count from any start.
 const (
@@ -265,7 +265,7 @@ func (f *frames) onAnswer(response *pb.EnqueueStreamResponse, now time.Duration)
 		results := response.Results
 		for _, call := range answered.calls {
 			if len(results) < call.Tasks {
-				call.end(nil, status.Error(codes.Internal, "the broker answered with too few results"))
+				call.end(nil, status.Error(codes.Internal, "the broker returned too few results"))
 				continue
 			}
 			mine := results[:call.Tasks:call.Tasks]
@@ -429,7 +429,7 @@ func (f *frames) onRefused(err error, now time.Duration) {
 	for number, frame := range f.inFlight {
 		if inDoubt {
 			f.bytes -= frame.bytes
-			frame.fail(status.Errorf(codes.ResourceExhausted, "the broker ended the stream over this call: %s; the outcome is unknown", message))
+			frame.fail(status.Errorf(codes.ResourceExhausted, "the broker closed the stream because of this request: %s; the outcome is unknown", message))
 			delete(f.inFlight, number)
 		} else if len(refused) == 0 {
 			frame.suspect = true
@@ -442,7 +442,7 @@ func (f *frames) onRefused(err error, now time.Duration) {
 		if frame.perhapsStored && len(frame.calls) > 1 {
 			// An earlier broker may have had a higher limit; under new numbers it would be stored again.
 			f.bytes -= frame.bytes
-			frame.fail(status.Error(codes.DeadlineExceeded, "the connection was cut, and the frame is too large to be sent again (limits.message); the outcome is unknown"))
+			frame.fail(status.Error(codes.DeadlineExceeded, "the connection was lost, and the request is too large to be sent again (limits.message); the outcome is unknown"))
 			continue
 		}
 		f.refuseOrSplit(frame, tooLarge(frame.tasks, frame.bytes, f.messageMax))
@@ -562,7 +562,7 @@ func (f *frames) timeout(sent, tooOld bool) error {
 		message += "; nothing was enqueued"
 	}
 	if tooOld {
-		message += ", and too long has passed to send it again without harm"
+		message += ", and it is too late to retry without risking a duplicate"
 	}
 	return status.Error(codes.DeadlineExceeded, message)
 }
@@ -572,7 +572,7 @@ func tooLarge(tasks, bytes, limit int) error {
 	if tasks == 1 {
 		field = "tasks[0].payload"
 	}
-	return invalid(field, fmt.Sprintf("the call is a message of %d bytes, and the broker takes at most %d (limits.message)", bytes, limit),
+	return invalid(field, fmt.Sprintf("the request is %d bytes, but the broker accepts at most %d (limits.message)", bytes, limit),
 		&errdetails.ErrorInfo{Reason: "LIMIT", Domain: "penstock.dev", Metadata: map[string]string{"limit": "limits.message"}})
 }
 

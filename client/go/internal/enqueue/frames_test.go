@@ -120,7 +120,7 @@ func TestAFrameThatTheBrokerMayHaveForgottenIsGivenUp(t *testing.T) {
 	s.now = sendAgain
 	s.expect("not sent", s.next(), "")
 	s.frames.onTime(s.now)
-	if got := said(call); !strings.HasPrefix(got, "DeadlineExceeded") || !strings.Contains(got, "may be enqueued or not") {
+	if got := said(call); !strings.HasPrefix(got, "DeadlineExceeded") || !strings.Contains(got, "may have been enqueued") {
 		t.Errorf("got %q", got)
 	}
 }
@@ -252,8 +252,8 @@ func TestFailFastInAClusterTriesEveryAddressAndSaysWhatMayHaveBeenStored(t *test
 	s.expect("the first keeps its number", s.next(), "#1 with 1")
 	s.expect("the second", s.next(), "#2 with 1")
 	s.end(follower.Err())
-	s.expect("sent to a leader", said(first), "Unavailable: no leader answers at a:1, b:1: it follows"+maybe)
-	s.expect("sent to a follower", said(second), "Unavailable: no leader answers at a:1, b:1: it follows")
+	s.expect("sent to a leader", said(first), "Unavailable: no leader is reachable at a:1, b:1: it follows"+maybe)
+	s.expect("sent to a follower", said(second), "Unavailable: no leader is reachable at a:1, b:1: it follows")
 }
 
 func TestACallWhoseTimeIsUpSaysWhatMayHaveBecomeOfIt(t *testing.T) {
@@ -271,7 +271,7 @@ func TestACallWhoseTimeIsUpSaysWhatMayHaveBecomeOfIt(t *testing.T) {
 	call = s.call(1, 20)
 	s.expect("who was told so does not travel", s.next(), "#1 with 1")
 	s.frames.expire(call, s.now)
-	if got := said(call); !strings.HasSuffix(got, "may be enqueued or not") {
+	if got := said(call); !strings.HasSuffix(got, "may have been enqueued") {
 		t.Errorf("sent: got %q", got)
 	}
 }

@@ -25,7 +25,7 @@ const keepEvery = 100 * time.Millisecond
 var ErrStopped = status.Error(codes.Canceled, "the client was closed; the outcome is unknown")
 
 // errNewToken ends a stream whose token was replaced: it would keep the rights of the old one.
-var errNewToken = errors.New("there is a new token")
+var errNewToken = errors.New("the token has changed")
 
 // A Stream brings calls to the broker. Any goroutine may use it.
 type Stream struct {
@@ -163,7 +163,7 @@ func (s *Stream) add(ctx context.Context, call *Call, now time.Duration) error {
 		case <-ctx.Done():
 			err = status.FromContextError(ctx.Err()).Err()
 		case <-timer.C:
-			err = status.Error(codes.DeadlineExceeded, "too much is on its way to the broker already; nothing was sent")
+			err = status.Error(codes.DeadlineExceeded, "too many bytes are already in flight to the broker; nothing was sent")
 		}
 		timer.Stop()
 		s.mu.Lock()
@@ -392,7 +392,7 @@ func (codec) Unmarshal(data mem.BufferSlice, into any) error {
 	buffer := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	defer buffer.Free()
 	if err := proto.Unmarshal(buffer.ReadOnlyData(), into.(proto.Message)); err != nil {
-		return fmt.Errorf("the broker's answer cannot be read: %w", err)
+		return fmt.Errorf("cannot decode the broker's response: %w", err)
 	}
 	return nil
 }

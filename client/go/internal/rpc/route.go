@@ -40,7 +40,7 @@ func ReadAddresses(text string) ([]string, error) {
 	for _, entry := range entries {
 		// One address alone may be any target of gRPC's.
 		if !strings.Contains(entry, ":") || len(entries) > 1 && !hostAndPort.MatchString(entry) {
-			return nil, fmt.Errorf("write host:port, for instance 127.0.0.1:7420; is %q", entry)
+			return nil, fmt.Errorf("must be host:port, such as 127.0.0.1:7420, got %q", entry)
 		}
 		if !slices.Contains(addresses, entry) {
 			addresses = append(addresses, entry)

@@ -208,9 +208,9 @@ func Explain(options Options, err, last error) error {
 		if last != nil && (why == "" || why == context.DeadlineExceeded.Error()) {
 			why = options.Cause(status.Convert(last).Message())
 		}
-		text := fmt.Sprintf("the broker at %s does not answer", strings.Join(options.Addresses, ", "))
+		text := fmt.Sprintf("the broker at %s is not responding", strings.Join(options.Addresses, ", "))
 		if len(options.Addresses) > 1 {
-			text = "no leader answers at " + strings.Join(options.Addresses, ", ")
+			text = "no leader is reachable at " + strings.Join(options.Addresses, ", ")
 		}
 		if why != "" && why != context.DeadlineExceeded.Error() {
 			text += ": " + why
@@ -235,9 +235,9 @@ func (o Options) Cause(message string) string {
 	}
 	switch {
 	case hungUp && o.TLS == nil:
-		message += " (a broker with TLS ends connections without it)"
+		message += " (the broker may require TLS)"
 	case hungUp && len(o.TLS.Certificates) == 0 && o.TLS.GetClientCertificate == nil:
-		message += " (the broker may want a certificate of its clients)"
+		message += " (the broker may require a client certificate)"
 	}
 	return message
 }
@@ -258,10 +258,10 @@ func CallError(ctx context.Context, err error) error {
 	}
 	said := status.Convert(err)
 	if said.Code() == codes.Canceled && ctx.Err() == nil {
-		return status.Error(codes.Unavailable, "the broker cancelled the call, as one that stops does: "+said.Message())
+		return status.Error(codes.Unavailable, "the broker cancelled the call and may be shutting down: "+said.Message())
 	}
 	if said.Code() == codes.ResourceExhausted && strings.Contains(said.Message(), "ENHANCE_YOUR_CALM") {
-		return status.Error(codes.Unavailable, "the broker has no memory for the call just now: "+said.Message())
+		return status.Error(codes.Unavailable, "the broker is temporarily out of memory for requests: "+said.Message())
 	}
 	// A proxy that loses its broker ends the call without a status.
 	reset := strings.HasPrefix(said.Message(), "stream terminated by RST_STREAM") && said.Code() != codes.DeadlineExceeded && ctx.Err() == nil

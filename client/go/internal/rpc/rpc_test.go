@@ -48,13 +48,13 @@ func TestErrorsSayWhereTheBrokerWasLookedForAndWhatCameOfIt(t *testing.T) {
 		err, last error
 		want      string
 	}{
-		{plain, refused, nil, "the broker at b:1 does not answer: dial tcp 127.0.0.1:1: connect: connection refused"},
-		{plain, late, refused, "the broker at b:1 does not answer: dial tcp 127.0.0.1:1: connect: connection refused"},
-		{plain, status.Error(codes.Unavailable, `502 (Bad Gateway); transport: received unexpected content-type "text/html"`), nil, "the broker at b:1 does not answer: 502 (Bad Gateway)"},
-		{plain, late, nil, "the broker at b:1 does not answer"},
-		{plain, preface, nil, "the broker at b:1 does not answer: error reading server preface: EOF (a broker with TLS ends connections without it)"},
-		{secure, preface, nil, "the broker at b:1 does not answer: error reading server preface: EOF (the broker may want a certificate of its clients)"},
-		{Options{Addresses: []string{"a:1", "b:1"}}, late, nil, "no leader answers at a:1, b:1"},
+		{plain, refused, nil, "the broker at b:1 is not responding: dial tcp 127.0.0.1:1: connect: connection refused"},
+		{plain, late, refused, "the broker at b:1 is not responding: dial tcp 127.0.0.1:1: connect: connection refused"},
+		{plain, status.Error(codes.Unavailable, `502 (Bad Gateway); transport: received unexpected content-type "text/html"`), nil, "the broker at b:1 is not responding: 502 (Bad Gateway)"},
+		{plain, late, nil, "the broker at b:1 is not responding"},
+		{plain, preface, nil, "the broker at b:1 is not responding: error reading server preface: EOF (the broker may require TLS)"},
+		{secure, preface, nil, "the broker at b:1 is not responding: error reading server preface: EOF (the broker may require a client certificate)"},
+		{Options{Addresses: []string{"a:1", "b:1"}}, late, nil, "no leader is reachable at a:1, b:1"},
 		{plain, status.Error(codes.NotFound, "no task"), nil, "no task"},
 	} {
 		got := Explain(test.options, test.err, test.last)

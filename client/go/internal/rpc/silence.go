@@ -124,7 +124,7 @@ func (s *guardedSocket) Read(into []byte) (int, error) {
 		s.heard.Store(true)
 	}
 	if err != nil && s.stoodStill.Load() {
-		err = errors.New("it has stopped responding")
+		err = errors.New("the connection stopped responding")
 	}
 	return count, err
 }

@@ -186,7 +186,7 @@ func (c *Core) OnProgress(run *Run, percent float64, text string) {
 // OnCheckpoint keeps what a handler saves for the next attempt. An error: it is too large, and what was saved stays.
 func (c *Core) OnCheckpoint(run *Run, checkpoint []byte) error {
 	if len(checkpoint) > c.limits.Checkpoint {
-		return fmt.Errorf("must be at most %d bytes (the broker's limits.checkpoint), has %d; store it elsewhere and save where", c.limits.Checkpoint, len(checkpoint))
+		return fmt.Errorf("must be at most %d bytes (the broker's limits.checkpoint), got %d; store it elsewhere and save a reference", c.limits.Checkpoint, len(checkpoint))
 	}
 	if !c.limits.fitsCheckpoint(checkpoint) {
 		return fmt.Errorf("has %d bytes and does not fit into a message of %d (the broker's limits.message); store it elsewhere and save a reference", len(checkpoint), c.limits.Message)

@@ -160,7 +160,7 @@ func cancelled() *pb.TaskOutcome {
 }
 
 func timedOut(run *Run) *pb.TaskOutcome {
-	return failed("timeout", "the attempt did not end within its run timeout of "+run.Delivery.RunTimeout.AsDuration().String(), "")
+	return failed("timeout", "the attempt exceeded its run timeout of "+run.Delivery.RunTimeout.AsDuration().String(), "")
 }
 
 func isCompleted(message *pb.TaskOutcome) bool { return message.GetCompleted() != nil }

@@ -64,7 +64,7 @@ func (l *Limits) clean(message *pb.TaskOutcome) int {
 	if completed := message.GetCompleted(); completed != nil {
 		switch size := sizeOf(message); {
 		case len(completed.Result) > l.Result:
-			reject("result too large", "the result has %d bytes; the broker takes %d (limits.result): store it elsewhere and return where", len(completed.Result), l.Result)
+			reject("result too large", "the result has %d bytes, but the broker accepts at most %d (limits.result); store it elsewhere and return a reference", len(completed.Result), l.Result)
 		case len(completed.ContentType) > contentTypeMax:
 			reject("invalid result", "the result's content type has %d bytes; use at most %d", len(completed.ContentType), contentTypeMax)
 		case size+partBytes > l.Message:

@@ -69,7 +69,7 @@ func plan(of reflect.Type, message protoreflect.MessageDescriptor) []pair {
 		}
 		descriptor := message.Fields().ByName(protoreflect.Name(Name(field)))
 		if descriptor == nil {
-			panic(fmt.Sprintf("penstock: %v.%s is no field of %s", of, field.Name, message.FullName()))
+			panic(fmt.Sprintf("penstock: %v.%s is not a field of %s", of, field.Name, message.FullName()))
 		}
 		pairs = append(pairs, pair{field.Index, descriptor})
 	}
@@ -159,7 +159,7 @@ func EnumNumber(enum protoreflect.EnumDescriptor, text string) (protoreflect.Enu
 	}
 	value := enum.Values().ByName(protoreflect.Name(prefix(enum) + strings.ToUpper(text)))
 	if value == nil || value.Number() == 0 {
-		return 0, fmt.Errorf("%q is no %s", text, enum.Name())
+		return 0, fmt.Errorf("%q is not a valid %s", text, enum.Name())
 	}
 	return value.Number(), nil
 }
@@ -267,7 +267,7 @@ func writeOne(value reflect.Value, field protoreflect.FieldDescriptor, made prot
 		}
 		return protoreflect.Value{}, fmt.Errorf("must not be negative")
 	}
-	panic(fmt.Sprintf("penstock: no way to write %v into %s", value.Type(), field.FullName()))
+	panic(fmt.Sprintf("penstock: cannot convert %v to %s", value.Type(), field.FullName()))
 }
 
 // clamp keeps a number that is too large for its field too large for its limit, whatever the field's size.

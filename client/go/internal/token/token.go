@@ -100,7 +100,7 @@ func parse(text string) (token string, ok bool) {
 func read(file string) (string, error) {
 	opened, err := os.Open(file)
 	if err != nil && usual.MatchString(file) {
-		return "", errors.New("must name a file, and is a token")
+		return "", errors.New("expected a file path, got a token")
 	}
 	if err != nil {
 		return "", err
@@ -112,7 +112,7 @@ func read(file string) (string, error) {
 	}
 	token, ok := parse(textOf(data))
 	if !ok || len(data) > fileBytes {
-		return "", fmt.Errorf("%s must hold a token of %s, and nothing else", file, rule)
+		return "", fmt.Errorf("%s must contain a token of %s, and nothing else", file, rule)
 	}
 	return token, nil
 }

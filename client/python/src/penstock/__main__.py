@@ -19,7 +19,7 @@ def find_worker(name: str) -> Worker:
         module = importlib.import_module(module_name)
     except ModuleNotFoundError as error:
         if error.name is not None and (module_name == error.name or module_name.startswith(error.name + ".")):
-            fail(f"there is no module {error.name!r} in {os.getcwd()} or in PYTHONPATH")
+            fail(f"cannot find module {error.name!r} in {os.getcwd()} or in PYTHONPATH")
         fail(_problem(module_name, error))
     except Exception as error:
         fail(_problem(module_name, error))
@@ -30,11 +30,11 @@ def find_worker(name: str) -> Worker:
                 fail(f"{module_name} has no {path!r}")
             found = getattr(found, part)
         if not isinstance(found, Handlers):
-            fail(f"{name} is no penstock.Worker but {type(found).__qualname__}")
+            fail(f"{name} must be a penstock.Worker, got {type(found).__qualname__}")
         return found if isinstance(found, Worker) else Worker(found)
     workers = {key: value for key, value in vars(module).items() if isinstance(value, Worker)}
     if len(workers) != 1:
-        fail(f"{module_name} has {len(workers) or 'no'} workers: name one, as in {module_name}:worker")
+        fail(f"{module_name} has {len(workers) or 'no'} workers; specify one, such as {module_name}:worker")
     return next(iter(workers.values()))
 
 

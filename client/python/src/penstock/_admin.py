@@ -126,7 +126,7 @@ def resume_queue(name: str, part: Mapping[str, Any]) -> Operation[None]:
 def _fill_part(request: Any, part: Mapping[str, Any], *options: str) -> None:
     check_names(part, {*Part.__annotations__, *options}, "the call")
     if len(part) > 1:
-        raise InvalidArgument("a part of a queue is a type, a group or a key, not several of them", field="part")
+        raise InvalidArgument("pass only one of type, group and key", field="part")
     _fill(request, part)
 
 

@@ -54,7 +54,7 @@ def _wait() -> None:
     for flushed in watched:
         lost = flushed.flush(_LONGEST)
         if lost:
-            _log.error("the process ends, and the broker has not confirmed the last %d bytes of enqueues", lost)
+            _log.error("the process is exiting before the broker has confirmed the last %d bytes of enqueues", lost)
 
 
 def _after_fork() -> None:

@@ -20,7 +20,7 @@ def run(handler: BoundHandler, contexts: list[Context], loop: EventLoop) -> list
     batch = _Batch(handler, contexts, loop)
     # With a loop to delegate to, the coroutine never suspends, so one step completes it.
     for _ in batch.run().__await__():
-        raise AssertionError("a batch on a thread suspended")
+        raise AssertionError("a synchronous batch handler was unexpectedly suspended")
     return batch.outcomes()
 
 

@@ -149,7 +149,7 @@ class Attempts:
     def after(self, error: Error, way: Way) -> float:
         """When to call again, by time.monotonic. Raises what the call ends with."""
         if isinstance(error, Cancelled):  # not by us: a broker that stops cancels what it has no time to answer
-            error = Unavailable(f"the broker cancelled the call, as one that stops does: {error.message}")
+            error = Unavailable(f"the broker cancelled the call and may be shutting down: {error.message}")
         if isinstance(error, DeadlineExceeded) and self._refusal is not None:
             error = self._refusal  # says more, and nothing was done
         if isinstance(error, PermissionDenied) and self._in_doubt:
@@ -169,7 +169,7 @@ class Attempts:
         self._failures += 1
         # A follower that is first in the list is nothing to warn of.
         if away and (not not_taken or connection.tried_all(self._first_way)) and connection.is_news(way):
-            _log.warning("%s; trying again until the deadline of the call", error)
+            _log.warning("%s; retrying until the call times out", error)
         pause = _backoff.pause(self._failures)
         again = monotonic() + (error.retry_after or 0.0) + (connection.pause(pause) if away else pause)
         if again >= self._deadline:

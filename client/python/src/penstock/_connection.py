@@ -128,7 +128,7 @@ class Connection:
         """The error of a finished gRPC call. If it says that there is no leader at that address, the route moves on."""
         error = error_of(call, way.turn.address, in_cluster=way.link.in_cluster)
         if isinstance(error, Cancelled) and way.link.stood_still:
-            error = Unavailable(f"broker at {way.turn.address}: it has stopped responding")
+            error = Unavailable(f"broker at {way.turn.address}: the connection stopped responding")
         if isinstance(error, Unavailable):
             leader = error.leader if isinstance(error, NotTaken) else None
             # gRPC reconnects by itself, but with the old certificates and timeout, and after a failed DNS lookup it

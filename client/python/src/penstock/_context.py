@@ -159,7 +159,7 @@ class Context:
             try:
                 callback()
             except BaseException:  # even sys.exit must not end the thread of the session
-                _log.exception("a callback of on_cancel failed task=%s", self.id)
+                _log.exception("an on_cancel callback failed task=%s", self.id)
         return True
 
     def on_cancel(self, callback: Callable[[], None]) -> None:
@@ -211,11 +211,11 @@ class Context:
             self._tasks = []
         if len(self._tasks) >= _TASKS_MAX:
             raise ResourceExhausted(
-                f"a completion enqueues at most {_TASKS_MAX:,} tasks; let one of them enqueue the rest, or use a client"
+                f"a handler can enqueue at most {_TASKS_MAX:,} tasks; let one of them enqueue the rest, or use a client"
             )
         if self._task_bytes + len(spec) > _TASK_BYTES_MAX:
             raise ResourceExhausted(
-                f"a completion enqueues at most {_TASK_BYTES_MAX:,} bytes of tasks; store large data elsewhere, or use a "
+                f"a handler can enqueue at most {_TASK_BYTES_MAX:,} bytes of tasks; store large data elsewhere, or use a "
                 "client"
             )
         self._task_bytes += len(spec)

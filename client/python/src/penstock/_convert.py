@@ -32,7 +32,7 @@ def enum_words(enum: EnumDescriptor) -> dict[int, str]:
 def enum_number(enum: EnumDescriptor, word: Any, label: str) -> int:
     words = {text: number for number, text in enum_words(enum).items() if number != 0}
     if word not in words:
-        raise InvalidArgument(f"{label}: must be one of {', '.join(words)}, is {word!r}", field=label)
+        raise InvalidArgument(f"{label}: must be one of {', '.join(words)}, got {word!r}", field=label)
     return words[word]
 
 

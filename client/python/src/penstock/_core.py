@@ -34,7 +34,7 @@ class Core:
         self._endpoint = endpoint
         self.timeout = to_seconds(timeout, "timeout")
         if not 0.001 <= self.timeout <= 86_400:
-            raise InvalidArgument(f"timeout: must be from 1 ms to 24 h, is {timeout}", field="timeout")
+            raise InvalidArgument(f"timeout: must be from 1 ms to 24 h, got {timeout}", field="timeout")
         self.fail_fast = fail_fast
         self._tls = tls
         self._token = token
@@ -64,7 +64,7 @@ class Core:
 
     def part_of_many(self, tasks: list[NewTask], timeout: Seconds | None, done: Any) -> Part:
         if len(tasks) > 10_000:
-            raise InvalidArgument(f"tasks: must be at most 10,000 in a call, are {len(tasks):,}", field="tasks")
+            raise InvalidArgument(f"tasks: must be at most 10,000 in a call, got {len(tasks):,}", field="tasks")
         parts: list[bytes] = []
         queues: list[str] = []
         span = _tracing.EnqueueSpan(tasks[0].queue, len(tasks)) if _tracing.enabled else None

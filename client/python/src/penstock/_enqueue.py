@@ -158,7 +158,7 @@ class Enqueuer:
             while (frames := self._frames_for(part)).bytes > self.in_flight_bytes:
                 left = part.deadline - monotonic()
                 if left <= 0:
-                    raise DeadlineExceeded("too much is on its way to the broker already; nothing was sent")
+                    raise DeadlineExceeded("too many bytes are already in flight to the broker; nothing was sent")
                 self._changed.wait(left)
             return frames
         finally:

@@ -117,7 +117,7 @@ class TaskInfo:
     def value(self, type: Any = Any) -> Any:
         """The result as the handler returned it, or as a type says. Raises `errors.PermissionDenied` if it is withheld."""
         if self.withheld:
-            raise PermissionDenied(f"the result of task {self.id} needs the right read-payloads for its queue")
+            raise PermissionDenied(f"the result of task {self.id} requires the read-payloads permission for its queue")
         return _payload.decode(self.result, self.result_content_type, type, "result")
 
 

@@ -108,7 +108,7 @@ def fill_spec(spec: task_pb.TaskSpec, options: Mapping[str, Any]) -> None:
         if name in _RANGES and isinstance(value, int | float):
             low, high = _RANGES[name]
             if not low <= value <= high:
-                raise InvalidArgument(f"{name}: must be {low} to {high:,}, is {value}", field=name)
+                raise InvalidArgument(f"{name}: must be {low} to {high:,}, got {value}", field=name)
         if name == "delay":
             set_duration(spec.delay, max(to_seconds(value, name), 0), name)
         elif name == "unique_while_waiting":
@@ -127,7 +127,7 @@ _NAME = re.compile(r"[A-Za-z0-9._:/-]{1,256}")
 def check_name(name: Any, field: str) -> str:
     """Of a queue or a type."""
     if not isinstance(name, str) or not _NAME.fullmatch(name):
-        raise InvalidArgument(f"{field}: must be 1 to 256 of A-Z a-z 0-9 . _ : - /, is {name!r:.80}", field=field)
+        raise InvalidArgument(f"{field}: must be 1 to 256 of A-Z a-z 0-9 . _ : - /, got {name!r:.80}", field=field)
     return name
 
 

@@ -35,7 +35,7 @@ class Limits:
         most, limit = min((self.checkpoint, "limits.checkpoint"), (self.message - REPORT_OVERHEAD, "limits.message"))
         if len(data) > most:
             raise InvalidArgument(
-                f"checkpoint: must be at most {most:,} bytes (the broker's {limit}), has {len(data):,}; store it "
+                f"checkpoint: must be at most {most:,} bytes (the broker's {limit}), got {len(data):,}; store it "
                 "elsewhere and save its location",
                 field="checkpoint",
                 limit=limit,
@@ -121,7 +121,7 @@ class Decision(Exception):
 
 def _check_cool(cool: CoolScope | None) -> CoolScope | None:
     if cool and cool not in get_args(CoolScope):
-        raise InvalidArgument(f"cool: must be one of {', '.join(get_args(CoolScope))}, is {cool!r}", field="cool")
+        raise InvalidArgument(f"cool: must be one of {', '.join(get_args(CoolScope))}, got {cool!r}", field="cool")
     return cool
 
 

@@ -49,7 +49,7 @@ def decode(data: bytes, content_type: str, wanted: Any = Any, what: str = "paylo
         try:
             return data.decode()
         except UnicodeDecodeError:
-            raise PayloadError(f"{what} is not a text in UTF-8", field=what) from None
+            raise PayloadError(f"{what} is not valid UTF-8", field=what) from None
     codec = wanted if isinstance(wanted, Codec) else codec_for(wanted)
     if content_type == BYTES and codec.matches(data) and not codec.matches([]):  # such as `bytes | None`
         return data

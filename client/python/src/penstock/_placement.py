@@ -40,8 +40,8 @@ class Placement:
             if self.of(queue) != partition:
                 field = f"tasks[{index}].queue"
                 raise InvalidArgument(
-                    f"{field}: {queue} is in partition {self.of(queue)}, and what it goes with is in partition "
-                    f"{partition}. Use a call, a worker or a throttle for each, or keep these queues in one partition "
+                    f"{field}: {queue} is in partition {self.of(queue)}, but the other queues are in partition "
+                    f"{partition}. Use a separate call, worker or throttle per partition, or keep these queues in one partition "
                     "(cluster.partitions)",
                     field=field,
                 )

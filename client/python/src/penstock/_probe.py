@@ -27,7 +27,7 @@ class Probe(socketserver.ThreadingTCPServer):
         host, _, port = str(address).rpartition(":")
         if not host or not port.isdecimal() or int(port) > 65_535:
             raise InvalidArgument(
-                f"health_address: must be HOST:PORT, such as 127.0.0.1:8080, is {address!r}", field="health_address"
+                f"health_address: must be HOST:PORT, such as 127.0.0.1:8080, got {address!r}", field="health_address"
             )
         self.health = health
         self.address_family = socket.AF_INET6 if ":" in host else socket.AF_INET

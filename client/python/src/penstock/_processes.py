@@ -45,11 +45,11 @@ class Recycling:
     def __post_init__(self) -> None:
         if self.max_tasks is not None and self.max_tasks < 1:
             raise InvalidArgument(
-                f"max_tasks_per_child: must be at least 1, is {self.max_tasks}", field="max_tasks_per_child"
+                f"max_tasks_per_child: must be at least 1, got {self.max_tasks}", field="max_tasks_per_child"
             )
         if self.max_memory is not None and self.max_memory < 8 << 20:
             raise InvalidArgument(
-                f"max_memory_per_child: must be at least 8 MiB, is {self.max_memory:,} bytes",
+                f"max_memory_per_child: must be at least 8 MiB, got {self.max_memory:,} bytes",
                 field="max_memory_per_child",
             )
         if self.max_memory is not None and os.name == "nt":
@@ -203,9 +203,9 @@ class _Process:
     def _describe_end(self) -> str:
         code = self.exit_code() or 0
         if code >= 0:
-            return f"the handler's process ended with exit code {code}"
+            return f"the handler's process exited with code {code}"
         names = {each.value: each.name for each in signal.Signals}
-        return f"the handler's process ended by {names.get(-code, f'signal {-code}')}"
+        return f"the handler's process was killed by {names.get(-code, f'signal {-code}')}"
 
     def _cancel(self, context: Context, grace: float) -> None:
         with self._lock:

@@ -76,7 +76,7 @@ class Handlers:
     def _queue_of_tasks(self) -> str:
         if self._queue is None:
             raise InvalidArgument(
-                "queue: the task has none: name it in task(..., queue=...) or in Handlers(queue)", field="queue"
+                "queue: the task has no queue; set it in task(..., queue=...) or in Handlers(queue)", field="queue"
             )
         return self._queue
 
@@ -146,7 +146,7 @@ class Handlers:
         `max_wait`: how long, in seconds, the first task waits for company.
         """
         if not 1 <= max_size <= 1_000:
-            raise InvalidArgument(f"max_size: must be 1 to 1,000, is {max_size}", field="max_size")
+            raise InvalidArgument(f"max_size: must be 1 to 1,000, got {max_size}", field="max_size")
 
         def decorate(function: F) -> F:
             signature = Signature(function, fields=False, batch=True)
@@ -258,7 +258,7 @@ class Handlers:
         kill_grace: float,
     ) -> None:
         if processes and signature.is_async:
-            raise TypeError(f"{type}: a handler in a process is an ordinary function, no coroutine function")
+            raise TypeError(f"{type}: processes=True requires a regular function, not a coroutine function")
         where: Where = "process" if processes else "loop" if signature.is_async else "thread"
         self._put(
             Handler(type, function, signature, where=where, max_concurrency=max_concurrency, kill_grace=kill_grace)

@@ -38,7 +38,7 @@ def read_addresses(endpoint: str | Sequence[str]) -> list[str]:
 
 
 def _wrong(entry: object) -> InvalidArgument:
-    return InvalidArgument(f"endpoint: must be host:port, is {entry!r}", field="endpoint")
+    return InvalidArgument(f"endpoint: must be host:port, got {entry!r}", field="endpoint")
 
 
 def is_dns_name(address: str) -> bool:

@@ -241,7 +241,7 @@ class Session:
             for refusal in response.refusals:
                 self.core.outbox.on_refused(refusal)
                 if refusal.reason == pb.Refusal.REASON_INVALID:
-                    _log.error("report refused task=%s problem=%r", refusal.task_id, refusal.message)
+                    _log.error("report rejected task=%s problem=%r", refusal.task_id, refusal.message)
                 elif refusal.reason == pb.Refusal.REASON_STALE_LEASE:
                     cancels += self.core.on_stale(refusal.task_id, refusal.fencing_token)
             for task in response.cancelled_task_ids:
@@ -251,7 +251,7 @@ class Session:
             self._take_notices()
             if response.drain and not self._asked_to_drain:
                 self._asked_to_drain = True
-                _log.info("asked to drain running=%d", self.core.running)
+                _log.info("drain requested running=%d", self.core.running)
                 self._drain()
             self.executor.assign(now)
             self.told(now)
@@ -299,7 +299,7 @@ class Session:
                 # What we hold was given to others. A new session begins with the next hello.
                 self._id = ""
                 cancels = self.core.on_session_lost()
-                _log.warning("session lost running=%d; beginning a new one", len(cancels))
+                _log.warning("session lost running=%d; starting a new one", len(cancels))
             pause = 0.0 if forked else self.core.next_pause(monotonic())
             if not was_welcomed and isinstance(error, _REJECTIONS):
                 self._on_rejected(error)
@@ -461,7 +461,7 @@ class Session:
             grace = min(self._options.drain_grace, self._drain_deadline - monotonic())
             if not self._wait_until(grace, lambda: core.active == 0):
                 cancels = core.running_tasks()
-                _log.warning("drain grace is over running=%d; cancelling them", core.running)
+                _log.warning("drain grace period expired running=%d; cancelling them", core.running)
         self._cancel(cancels)
         with self.lock:
             if cancels:
@@ -471,7 +471,7 @@ class Session:
             if not self._wait_until(_FLUSH, lambda: not core.unconfirmed or self.refused is not None):
                 # It may have taken them all the same.
                 _log.warning(
-                    "the broker did not confirm the last outcomes=%d; their tasks may run again", core.unconfirmed
+                    "the broker did not confirm the last outcomes; their tasks may run again outcomes=%d", core.unconfirmed
                 )
             self._closing = True
             self._stop_connecting.set()

@@ -109,7 +109,7 @@ class Signature:
         first, *others = self.parameters
         if any(each.default is _EMPTY for each in others):
             raise TypeError(
-                f"{self._name}: a handler has one parameter, the payload, and before it maybe a penstock.Context"
+                f"{self._name}: a handler must take one parameter, the payload, optionally preceded by a penstock.Context"
             )
         hint = self._item(self._hint(first))
         self.payload = hint if _payload.is_read_directly(hint) else self._codec(first.name, hint)

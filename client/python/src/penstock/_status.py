@@ -92,11 +92,11 @@ def error_of(call: Any, endpoint: str, *, in_cluster: bool = False) -> errors.Er
             status = details_pb.Status.FromString(value)
             return make_error(code.value[0], message, status.details)
     if code is grpc.StatusCode.DEADLINE_EXCEEDED:
-        message = f"no answer from the broker at {endpoint} in time"
+        message = f"timed out waiting for the broker at {endpoint}"
     if code is grpc.StatusCode.RESOURCE_EXHAUSTED and (sizes := _TOO_LARGE.search(message)):
         size, most = (int(number) for number in sizes.groups())
         return errors.InvalidArgument(
-            f"the call is a message of {size:,} bytes, and the broker takes at most {most:,} (its limits.message)",
+            f"the request is {size:,} bytes, but the broker accepts at most {most:,} (limits.message)",
             limit="limits.message",
         )
     if code is grpc.StatusCode.OK:
@@ -125,7 +125,7 @@ def is_refused_for_now(error: errors.Error) -> bool:
     return isinstance(error, errors.ResourceExhausted) and error.retry_after is not None
 
 
-_IN_DOUBT = "; it was sent before, so the outcome is unknown"
+_IN_DOUBT = "; the request was already sent, so the outcome is unknown"
 
 
 def in_doubt(error: errors.Error) -> errors.Error:

@@ -33,4 +33,4 @@ class Submitted(Future[T]):
         if not self._asked and self.done() and not self.cancelled():
             error = super().exception()
             if error is not None:
-                _log.error("an enqueue failed, and nobody asked for its result: %s: %s", type(error).__name__, error)
+                _log.error("an enqueue failed, and its result was never retrieved: %s: %s", type(error).__name__, error)

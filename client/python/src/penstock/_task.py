@@ -74,7 +74,7 @@ class Task(Generic[P, R]):
         """Calls the function directly."""
         if self._signature.wants_context:
             name = self._function.__name__
-            raise TypeError(f"{name} wants a penstock.Context: call {name}.function(context, ...)")
+            raise TypeError(f"{name} requires a penstock.Context; call {name}.function(context, ...)")
         return self._function(*args, **kwargs)
 
     def _copy(self) -> Task[P, R]:
@@ -139,7 +139,7 @@ class Task(Generic[P, R]):
         if (settings.get("cron") is None) == (settings.get("interval") is None):
             raise InvalidArgument(f"periodic task {self.type}: pass either cron or interval", field="times")
         if isinstance(args, str | bytes | Mapping):
-            raise TypeError(f"periodic task {self.type}: args must be a list or a tuple, is {args!r:.60}")
+            raise TypeError(f"periodic task {self.type}: args must be a list or a tuple, got {args!r:.60}")
         task = functools.partial(self.with_args, *args, **(kwargs or {}))
         self._signature.periodic.append(Declaration(name, task, settings))
 

@@ -45,7 +45,7 @@ class Timer:
             try:
                 function()
             except Exception:
-                _log.exception("a timed call of the library failed")
+                _log.exception("an internal timer callback failed")
             del function
 
 

@@ -18,7 +18,7 @@ def to_seconds(value: Seconds, field: str) -> float:
         return value.total_seconds()
     if isinstance(value, int | float) and not isinstance(value, bool) and abs(value) < 1e12:
         return value
-    raise InvalidArgument(f"{field}: must be seconds or a timedelta, is {value!r}", field=field)
+    raise InvalidArgument(f"{field}: must be seconds or a timedelta, got {value!r}", field=field)
 
 
 def set_duration(message: Any, value: Seconds, field: str) -> None:
@@ -30,10 +30,10 @@ def set_duration(message: Any, value: Seconds, field: str) -> None:
 
 def set_timestamp(message: Any, value: datetime.datetime, field: str) -> None:
     if not isinstance(value, datetime.datetime):
-        raise InvalidArgument(f"{field}: must be a datetime, is {value!r}", field=field)
+        raise InvalidArgument(f"{field}: must be a datetime, got {value!r}", field=field)
     if value.tzinfo is None:
         raise InvalidArgument(
-            f"{field}: needs a time zone, such as datetime.now(timezone.utc) has; {value} has none", field=field
+            f"{field}: must have a time zone, as in datetime.now(timezone.utc), got {value}", field=field
         )
     passed = value - _EPOCH
     message.seconds = passed.days * 86400 + passed.seconds

@@ -34,7 +34,7 @@ class Token:
 
     def __init__(self, token: str | None = None, file: FilePath | None = None) -> None:
         if token is not None and file is not None:
-            raise InvalidArgument("token: give token or token_file, not both", field="token")
+            raise InvalidArgument("token: set token or token_file, not both", field="token")
         token_field, file_field = "token", "token_file"
         if token is None and file is None:
             token_field, file_field = "PENSTOCK_TOKEN", "PENSTOCK_TOKEN_FILE"
@@ -72,10 +72,10 @@ def _read(path: str, field: str) -> Metadata:
             data = file.read(_FILE_BYTES + 1)
     except OSError as error:
         mixed_up = _USUAL.fullmatch(path)
-        problem = "must name a file, and is a token" if mixed_up else f"cannot read {path}: {error.strerror}"
+        problem = "expected a file path, got a token" if mixed_up else f"cannot read {path}: {error.strerror}"
         raise InvalidArgument(f"{field}: {problem}", field=field) from None
     wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     metadata = _metadata_of(data.decode("utf-16" if wide else "utf-8", errors="replace"))
     if metadata is None or len(data) > _FILE_BYTES:
-        raise InvalidArgument(f"{field}: {path} must hold a token of {_RULE}, and nothing else", field=field)
+        raise InvalidArgument(f"{field}: {path} must contain a token of {_RULE}, and nothing else", field=field)
     return metadata

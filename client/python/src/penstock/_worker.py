@@ -164,7 +164,7 @@ class Worker(Handlers):
     def start(self, *, loop: asyncio.AbstractEventLoop | None = None) -> None:
         """Runs in the background until `stop`. `loop`: where coroutine functions run; by default on one of its own."""
         if self._shutdown is not None:
-            raise RuntimeError("the worker runs already")
+            raise RuntimeError("the worker is already running")
         if _intercept.current is not None:
             raise RuntimeError(
                 "a Worker cannot start while a TestQueue is active; call run_until_idle(), or use TestBroker"

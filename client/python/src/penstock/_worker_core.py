@@ -577,5 +577,5 @@ def _timed_out(run: Run) -> Outcome:
     return Outcome(
         "retry",
         error_type="timeout",
-        message=f"the attempt did not end within its run timeout of {_timeout_of(run):g} s",
+        message=f"the attempt exceeded its run timeout of {_timeout_of(run):g} s",
     )

@@ -43,7 +43,7 @@ class Settings:
             raise InvalidArgument("the worker has no handlers: decorate functions with task or handler", field="types")
         for name, least in (("concurrency", 1), ("prefetch", 0), ("max_stuck", 0)):
             if (value := getattr(self, name)) is not None and not least <= value <= _TASKS_MAX:
-                raise InvalidArgument(f"{name}: must be {least} to {_TASKS_MAX:,}, is {value}", field=name)
+                raise InvalidArgument(f"{name}: must be {least} to {_TASKS_MAX:,}, got {value}", field=name)
         for name in ("max_tasks_per_child", "max_memory_per_child"):
             if getattr(self, name) is not None and not any(each.where == "process" for each in handlers):
                 raise InvalidArgument(
@@ -68,7 +68,7 @@ class Settings:
 
     def session_options(self, handlers: Collection[BoundHandler], queues: list[str]) -> SessionOptions:
         if not queues:
-            raise InvalidArgument("queues: the worker has none; use Worker(queues=[...]) or --queues", field="queues")
+            raise InvalidArgument("queues: the worker has no queues; use Worker(queues=[...]) or --queues", field="queues")
         for queue in queues:
             check_name(queue, "queues")
         script = Path(sys.argv[0])

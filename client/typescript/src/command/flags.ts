@@ -9,7 +9,7 @@ Run the Worker that the file MODULE exports, as its default export or as "worker
   -Q, --queues A,B                Take tasks from these queues
   -c, --concurrency N             Run up to N tasks at once
       --health-address HOST:PORT  Serve /healthz and /readyz on this address
-      --log-level LEVEL           Log from info (default), warn or error up, unless the worker has its own logger
+      --log-level LEVEL           Set the level to info (default), warn or error, unless the worker has its own logger
       --reload                    Restart when a source file below the current directory changes
   -h, --help                      Show this help
 
@@ -45,7 +45,7 @@ export function parseFlags(args: string[]): Flags | 'help' {
   if (values['health-address'] !== undefined) overrides.healthAddress = values['health-address'];
   if (values.concurrency !== undefined) {
     if (!/^[1-9]\d*$/.test(values.concurrency)) {
-      throw new Error(`--concurrency must be a positive integer, is '${values.concurrency}'`);
+      throw new Error(`--concurrency must be a positive integer, got '${values.concurrency}'`);
     }
     overrides.concurrency = Number(values.concurrency);
   }

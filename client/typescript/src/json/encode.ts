@@ -5,7 +5,7 @@ import { isRecord } from '../options';
 
 /** Deeper values take the slow path, which detects cycles. */
 const plainDepthMax = 64;
-const unsupported = 'which JSON has no form for';
+const unsupported = 'which JSON cannot represent';
 const { isRawJSON } = JSON as { isRawJSON?: (value: unknown) => boolean };
 
 export function toJson(value: unknown, field: string): string {
@@ -95,13 +95,13 @@ function problemOfObject(value: object): string | undefined {
   const prototype = Object.getPrototypeOf(value) as object | null;
   if (prototype === null || Object.getPrototypeOf(prototype) === null) return undefined;
   if (ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value)) {
-    return `is binary data, ${unsupported}; send a Uint8Array alone, or a text in Base64`;
+    return `is binary data, ${unsupported}; send a Uint8Array alone, or a Base64 string`;
   }
   if (Symbol.iterator in value || Symbol.asyncIterator in value)
     return `is ${shown(value)}, ${unsupported}; use an object or array`;
   if (types.isPromise(value)) return `is a Promise, ${unsupported}; await it`;
   if (types.isNativeError(value) || value instanceof Error) return `is an Error, ${unsupported}; send its message`;
-  if (types.isRegExp(value)) return `is a RegExp, ${unsupported}; send it as a text`;
+  if (types.isRegExp(value)) return `is a RegExp, ${unsupported}; send it as a string`;
   if (Object.keys(value).length > 0) return undefined;
   const hidesState = !isRecord(value) || Object.getOwnPropertyNames(prototype).some((name) => name !== 'constructor');
   return hidesState ? `is ${shown(value)}, which would arrive as {}; use a plain object or add toJSON()` : undefined;

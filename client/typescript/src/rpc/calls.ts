@@ -125,7 +125,7 @@ export class Calls {
   /** Waits for a place at the gate. */
   private place(deadline: number, signal: AbortSignal | undefined): Promise<void> {
     return this.stops.run(signal, (resolve, reject) => {
-      const late = (): void => reject(new PenstockError('DEADLINE_EXCEEDED', 'too many calls are under way'));
+      const late = (): void => reject(new PenstockError('DEADLINE_EXCEEDED', 'too many calls are in flight'));
       const timer = setTimeout(late, deadline - elapsed());
       const forget = this.gate.wait(resolve);
       return () => {
@@ -163,7 +163,7 @@ export class Calls {
       };
       const stream = this.channel.open(path, events, timeout);
       const late = (): void =>
-        stream.cancel(new PenstockError('DEADLINE_EXCEEDED', 'no answer from the broker in time'));
+        stream.cancel(new PenstockError('DEADLINE_EXCEEDED', 'timed out waiting for the broker'));
       // An answer that came while the process was busy is read first.
       const timer = setTimeout(() => setImmediate(late), timeout);
       stream.send(message);

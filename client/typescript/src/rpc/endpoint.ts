@@ -39,7 +39,7 @@ export function toEndpoints(given: string | readonly string[] | undefined): Endp
     const endpoint = typeof entry === 'string' ? readEndpoint(entry) : undefined;
     if (endpoint !== undefined) return endpoint;
     const field = given === undefined ? 'PENSTOCK_ENDPOINT' : 'endpoint';
-    throw invalidField(field, `must be host:port, for instance ${defaultEndpoint}, is ${shown(entry)}`);
+    throw invalidField(field, `must be host:port, such as ${defaultEndpoint}, got ${shown(entry)}`);
   });
 }
 
@@ -50,15 +50,15 @@ export function explainFailure(
   tls: boolean,
 ): PenstockError {
   const code = error?.code ?? '';
-  let why = error?.message || 'it closed the connection';
-  if (code === 'ECONNREFUSED') why = 'nobody listens there';
-  else if (code === 'ENOTFOUND') why = `there is no host ${endpoint.host}`;
+  let why = error?.message || 'the server closed the connection';
+  if (code === 'ECONNREFUSED') why = 'connection refused';
+  else if (code === 'ENOTFOUND') why = `cannot resolve host ${endpoint.host}`;
   else if (/WRONG_VERSION_NUMBER|PACKET_LENGTH/.test(code))
-    why = 'it speaks no TLS, which the option tls or a PENSTOCK_TLS variable asks for';
+    why = 'the server does not use TLS; check the tls option and the PENSTOCK_TLS variables';
   else if (/CERT|SIGNATURE|ISSUER/.test(code))
-    why = `its certificate is refused: ${why} (the option tls.ca, or PENSTOCK_TLS_CA)`;
+    why = `certificate verification failed: ${why} (check tls.ca or PENSTOCK_TLS_CA)`;
   else if (!tls && (error === undefined || /ECONNRESET|ERR_HTTP2|EPROTO/.test(code))) {
-    why = `it closed the connection (${why}); does it ask for TLS, or is it no broker?`;
+    why = `the server closed the connection (${why}); check that it is a broker and whether it requires TLS`;
   }
   return new PenstockError('UNAVAILABLE', `no connection to the broker at ${endpoint.text}: ${why}`, { cause: error });
 }

@@ -160,7 +160,7 @@ export class Link {
       session.destroy(failure);
       socket.abort();
     };
-    const moved = (): void => drop('its name has a new address');
+    const moved = (): void => drop('its DNS name resolves to a new address');
     let timer = this.watchAttempt(session, drop, () => resolution?.check(() => session.connecting && moved()));
     session.on('error', (error: Error) => (failure ??= error));
     session.once('remoteSettings', () => {
@@ -196,7 +196,7 @@ export class Link {
     let ticks = 0;
     return setInterval(() => {
       if (++ticks % resolveEvery === 0) resolveAgain();
-      const why = `it did not greet within ${(ticks * tick) / 1000} s`;
+      const why = `the handshake timed out after ${(ticks * tick) / 1000} s`;
       if (ticks === limit) this.timeouts++;
       if (ticks >= limit || session.destroyed) drop(why);
       else if (inCluster && this.waiters && ++this.waiters.ticks >= connectTicksInCluster)
@@ -276,7 +276,7 @@ function watchSilence(session: ClientHttp2Session, inCluster: boolean, drop: (wh
     bytesRead = session.socket.bytesRead;
     // The answer counts as any other bytes do.
     if (silent === ask) session.ping(() => undefined);
-    if (silent >= leave) drop(`the broker has not answered for ${(leave * tick) / 1000} s`);
+    if (silent >= leave) drop(`the broker has not responded for ${(leave * tick) / 1000} s`);
   }, tick);
   return timer.unref();
 }

@@ -120,7 +120,7 @@ export function trailersError(trailers: IncomingHttpHeaders): PenstockError | un
   const error = statusError(code, message, decodeStatus(new Reader(bytes), bytes.length).details);
   // A broker that stops cancels what it has no time to answer.
   if (error.code === 'CANCELLED') {
-    return new PenstockError('UNAVAILABLE', `the broker cancelled the call, as one that stops does: ${message}`);
+    return new PenstockError('UNAVAILABLE', `the broker cancelled the call and may be shutting down: ${message}`);
   }
   return error;
 }

@@ -55,7 +55,7 @@ export class Stops {
   /** What `work` gives, unless the time is up before. It is not begun for a caller who has gone. */
   within<Result>(work: () => Promise<Result>, millis: number, signal: AbortSignal | undefined): Promise<Result> {
     return this.run(signal, (resolve, reject) => {
-      const late = (): void => reject(new PenstockError('DEADLINE_EXCEEDED', 'the broker does not answer'));
+      const late = (): void => reject(new PenstockError('DEADLINE_EXCEEDED', 'the broker is not responding'));
       const timer = setTimeout(late, millis);
       work().then(resolve, reject);
       return () => clearTimeout(timer);

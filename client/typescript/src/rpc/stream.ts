@@ -72,7 +72,7 @@ export class Stream {
       if (this.trailers !== null) return this.finish(this.trailers);
       const reset = stream.rstCode;
       const busy = reset === constants.NGHTTP2_ENHANCE_YOUR_CALM;
-      const why = busy ? 'the broker has no memory for the call just now' : 'the connection to the broker broke';
+      const why = busy ? 'the broker is temporarily out of memory for requests' : 'the connection to the broker was lost';
       this.finish(new PenstockError('UNAVAILABLE', why));
     });
   }
@@ -134,7 +134,7 @@ export class Stream {
     while (chunk.length - at >= prefixBytes && !this.ended) {
       const size = chunk.readUInt32BE(at + 1);
       if (size > receivedMax || chunk[at] !== 0) {
-        return this.cancel(new PenstockError('INTERNAL', `the answer is no message, or has ${size} bytes`));
+        return this.cancel(new PenstockError('INTERNAL', `the response is malformed or too large (${size} bytes)`));
       }
       this.wanted = prefixBytes + size;
       if (chunk.length - at < this.wanted) break;

@@ -64,7 +64,7 @@ function fromEnvironment(): TlsSettings | undefined {
   const enabled = variable('')?.toLowerCase();
   if (enabled === '0' || enabled === 'false') return undefined;
   if (enabled !== undefined && enabled !== '1' && enabled !== 'true') {
-    throw invalidField('PENSTOCK_TLS', `must be 1, true, 0 or false, is ${shown(enabled)}`);
+    throw invalidField('PENSTOCK_TLS', `must be 1, true, 0 or false, got ${shown(enabled)}`);
   }
   const given = {
     caFile: variable('_CA'),
@@ -87,7 +87,7 @@ function validated(given: TlsOptions, fieldOf: (pem: Pem) => string): TlsSetting
       throw invalidField(fieldOf(pem), `must be PEM data; for a path use tls.${pem}File`);
     }
     if (file === undefined) continue;
-    if (content !== undefined) throw invalidField(fieldOf(pem), `give ${pem} or ${pem}File, not both`);
+    if (content !== undefined) throw invalidField(fieldOf(pem), `set ${pem} or ${pem}File, not both`);
     if (typeof file !== 'string' || isPem(file)) throw invalidField(fieldOf(pem), 'must be the path of a PEM file');
     readPem(file, fieldOf(pem));
     // The process may change its working directory.

@@ -27,7 +27,7 @@ const freshTime = 1000;
 
 /** What the options say, or else the environment; undefined: there is no token. */
 export function findToken({ token, tokenFile }: TokenOptions): TokenSource | undefined {
-  if (token !== undefined && tokenFile !== undefined) throw invalidField('token', 'give token or tokenFile, not both');
+  if (token !== undefined && tokenFile !== undefined) throw invalidField('token', 'set token or tokenFile, not both');
   if (token !== undefined) return ofText(token, 'token');
   if (tokenFile !== undefined) return ofFile(tokenFile, 'tokenFile');
   const { PENSTOCK_TOKEN: text, PENSTOCK_TOKEN_FILE: file } = process.env;
@@ -69,21 +69,21 @@ function tokenIn(text: string): string | undefined {
 
 function ofText(text: unknown, field: string): TokenSource {
   const token = typeof text === 'string' ? tokenIn(text) : undefined;
-  if (token === undefined) throw invalidField(field, `must be a text of ${rule}`);
+  if (token === undefined) throw invalidField(field, `must be a string of ${rule}`);
   return { token, file: undefined };
 }
 
 function ofFile(file: unknown, field: string): TokenSource {
-  if (typeof file !== 'string') throw invalidField(field, 'must be the name of a file');
+  if (typeof file !== 'string') throw invalidField(field, 'must be a file path');
   let bytes: Buffer;
   try {
     bytes = readStart(file);
   } catch (error) {
-    if (usual.test(file)) throw invalidField(field, 'must name a file, and is a token');
+    if (usual.test(file)) throw invalidField(field, 'expected a file path, got a token');
     throw invalidField(field, `cannot read ${file}: ${(error as NodeJS.ErrnoException).code}`, { cause: error });
   }
   const token = bytes.length > fileBytes ? undefined : tokenIn(textOf(bytes));
-  if (token === undefined) throw invalidField(field, `${file} must hold a token of ${rule}, and nothing else`);
+  if (token === undefined) throw invalidField(field, `${file} must contain a token of ${rule}, and nothing else`);
   // The process may change its folder.
   return { token, file: resolve(file) };
 }

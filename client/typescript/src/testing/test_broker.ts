@@ -56,7 +56,7 @@ export class TestBroker {
           error.code === 'ENOENT' ? '; set PENSTOCK_BROKER_PROGRAM, or the option program, to penstock-broker' : '';
         reject(new PenstockError('NOT_FOUND', `cannot start ${program}: ${error.message}${hint}`, { cause: error }));
       });
-      child.once('exit', (code) => reject(new PenstockError('UNAVAILABLE', `${program} ended with code ${code}`)));
+      child.once('exit', (code) => reject(new PenstockError('UNAVAILABLE', `${program} exited with code ${code}`)));
       const found = new Map<string, string>();
       createInterface({ input: child.stdout }).on('line', (line) => {
         const at = line.indexOf('=');

@@ -40,7 +40,7 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
     checkOptions(options, ['client', 'worker', 'inline']);
     const { worker, inline = false } = options;
     if ((inline || worker !== undefined) && !(worker instanceof Worker)) {
-      throw invalidField('worker', `must be a Worker, is ${shown(worker)}`);
+      throw invalidField('worker', `must be a Worker, got ${shown(worker)}`);
     }
     this.#worker = worker?.parts();
     this.client =
@@ -81,7 +81,7 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
       payload === undefined ? type : `${type} ${inspect(payload, { depth: 8 })}`;
     const actual = this.enqueued().map((task) => `\n  ${show(task.type, task.payload)}`);
     throw new AssertionError({
-      message: `expected the task ${show(type, expected)}, but enqueued were:${actual.join('') || ' none'}`,
+      message: `expected the task ${show(type, expected)}; enqueued tasks:${actual.join('') || ' none'}`,
     });
   }
 
@@ -101,7 +101,7 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
   /** Moves the queue's clock, so that delayed and snoozed tasks become due. It does not run them. */
   advance(by: Span): void {
     const millis = toMillis(by, 'by');
-    if (millis < 0) throw invalidField('by', `must not be negative, is ${shown(by)}`);
+    if (millis < 0) throw invalidField('by', `must not be negative, got ${shown(by)}`);
     this.#store.advance(millis);
   }
 
@@ -144,7 +144,7 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
 
   #task(id: string): Promise<StoredTask> {
     const task = this.#store.tasks.get(id);
-    return task ? Promise.resolve(task) : Promise.reject(new PenstockError('NOT_FOUND', `there is no task ${id}`));
+    return task ? Promise.resolve(task) : Promise.reject(new PenstockError('NOT_FOUND', `task ${id} not found`));
   }
 
   /** Every call of a client reaches the network through one of these. */

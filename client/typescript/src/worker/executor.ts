@@ -137,7 +137,7 @@ async function callBatch(handler: BatchHandler, items: readonly BatchItem[]): Pr
     }
     const count = Array.isArray(results) ? `${results.length} results` : shown(results);
     throw new Error(
-      `the batch handler returned ${count} for ${items.length} tasks; it has to return an array with one for each`,
+      `the batch handler returned ${count} for ${items.length} tasks; return an array with one result per task`,
     );
   } catch (error) {
     return items.map(() => rejected(error));

@@ -26,10 +26,10 @@ export class Hooks {
       const events = Object.keys(this.lists).join(', ');
       throw invalidField(
         'event',
-        `must be one of ${events}, is ${shown(event)}; middleware (worker.use) sees every attempt`,
+        `must be one of ${events}, got ${shown(event)}; middleware (worker.use) sees every attempt`,
       );
     }
-    if (typeof hook !== 'function') throw invalidField('hook', `must be a function, is ${shown(hook)}`);
+    if (typeof hook !== 'function') throw invalidField('hook', `must be a function, got ${shown(hook)}`);
     this.lists[event].push(hook);
   }
 

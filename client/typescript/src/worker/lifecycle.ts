@@ -229,7 +229,7 @@ export class Lifecycle {
         return logger.info({}, 'connected to the broker');
       case 'disconnected':
         this.connected = false;
-        return logger.warn({}, `${message.reason}; connecting again`);
+        return logger.warn({}, `${message.reason}; reconnecting`);
       case 'rejected':
         this.connected = false;
         return logger.error({}, `${message.reason}; retrying`);
@@ -237,7 +237,7 @@ export class Lifecycle {
         return logger.warn({}, message.text);
       case 'draining':
         this.state = 'draining';
-        return logger.warn({}, 'an operator drains this worker');
+        return logger.warn({}, 'an operator is draining this worker');
     }
   }
 

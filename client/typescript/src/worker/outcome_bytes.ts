@@ -57,7 +57,7 @@ function writeResult(w: Writer, task: TaskContext, value: unknown, { codecs, lim
         const size = typeof bytes === 'string' ? Buffer.byteLength(bytes) : bytes.length;
         if (size > limits.result) {
           throw new RejectError(
-            `the result has ${size} bytes, and the broker takes ${limits.result}; store it elsewhere and return where`,
+            `the result has ${size} bytes, but the broker accepts at most ${limits.result}; store it elsewhere and return a reference`,
           );
         }
       }

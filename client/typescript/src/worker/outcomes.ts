@@ -51,5 +51,5 @@ export class Release extends Error {
 }
 
 export function timeoutMessage(runTimeout: number): string {
-  return `the attempt did not end within its run timeout of ${showMillis(runTimeout)}`;
+  return `the attempt exceeded its run timeout of ${showMillis(runTimeout)}`;
 }

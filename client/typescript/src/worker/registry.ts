@@ -53,7 +53,7 @@ export class Registry {
     checkOptions(options, ['concurrency', 'periodic', 'sandboxed']);
     checkFunction(handler, 'handler');
     const { sandboxed = false } = options;
-    if (typeof sandboxed !== 'boolean') throw invalidField('sandboxed', `must be a boolean, is ${shown(sandboxed)}`);
+    if (typeof sandboxed !== 'boolean') throw invalidField('sandboxed', `must be a boolean, got ${shown(sandboxed)}`);
     this.register(target, options, {
       handler,
       sandboxed,
@@ -85,7 +85,7 @@ export class Registry {
     const definition = typeof target === 'object' ? target : undefined;
     const type = definition?.type ?? (target as string);
     checkName(type, 'type');
-    if (this.handlers.has(type)) throw invalidField('type', `'${type}' has a handler already`);
+    if (this.handlers.has(type)) throw invalidField('type', `'${type}' already has a handler`);
     checkCount(concurrency, 'concurrency', 1, this.settings.concurrency);
     const { queues, codecs } = this.settings;
     const defaults = definition ?? { type, queue: queues?.length === 1 ? queues[0] : undefined };
@@ -100,5 +100,5 @@ export class Registry {
 }
 
 function checkFunction(value: unknown, field: string): void {
-  if (typeof value !== 'function') throw invalidField(field, `must be a function, is ${shown(value)}`);
+  if (typeof value !== 'function') throw invalidField(field, `must be a function, got ${shown(value)}`);
 }

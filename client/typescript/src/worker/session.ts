@@ -147,7 +147,7 @@ class Session {
     });
     const late = setTimeout(() => {
       if (!this.welcomed && this.stream === stream)
-        stream.cancel(new PenstockError('UNAVAILABLE', 'the broker does not answer'));
+        stream.cancel(new PenstockError('UNAVAILABLE', 'the broker is not responding'));
     }, welcomeTime);
     this.stream = stream;
     stream.onDrain(() => this.soon());
@@ -174,7 +174,7 @@ class Session {
       this.sessionId = '';
       const cancels = this.core.onSessionLost();
       this.cancelAll(cancels);
-      this.tell({ kind: 'notice', text: `the session is lost, and with it ${cancels.length} running tasks` });
+      this.tell({ kind: 'notice', text: `the session expired; cancelling ${cancels.length} running tasks` });
     }
     if (!wasConnected && error !== undefined && rejections.has(error.code)) return this.onRejected(error);
     this.away(error ?? new PenstockError('UNAVAILABLE', 'the broker ended the stream'));
@@ -265,7 +265,7 @@ class Session {
   private onRefusal(refusal: Refusal, cancels: Cancel[]): void {
     if (refusal.reason === 'stale_lease') this.core.onStale(refusal.taskId, refusal.fencingToken, cancels);
     if (refusal.reason === 'invalid') {
-      this.tell({ kind: 'notice', text: `the broker refused a report of task ${refusal.taskId}: ${refusal.message}` });
+      this.tell({ kind: 'notice', text: `the broker rejected a report for task ${refusal.taskId}: ${refusal.message}` });
     }
   }
 

@@ -61,17 +61,17 @@ const shape: Shape<WorkerOptions> = {
 export function checkCount(value: number | undefined, field: string, min: number, max = Infinity): void {
   if (value === undefined || ((Number.isInteger(value) || value === Infinity) && value >= min && value <= max)) return;
   const range = max === Infinity ? `an integer of at least ${min}` : `${min} to ${max}`;
-  throw invalidField(field, `must be ${range}, is ${shown(value)}`);
+  throw invalidField(field, `must be ${range}, got ${shown(value)}`);
 }
 
 export function toSettings(options: WorkerOptions): Settings {
   checkOptions(options, shape);
   const { queues, labels, prefetch, codecs, concurrency = 10, maxStuck = concurrency } = options;
   if (queues !== undefined && (!Array.isArray(queues) || queues.length === 0)) {
-    throw invalidField('queues', `must be an array of at least one name, is ${shown(queues)}`);
+    throw invalidField('queues', `must be an array of at least one name, got ${shown(queues)}`);
   }
   for (const queue of queues ?? []) checkName(queue, 'queues');
-  if (!isRecord(labels ?? {})) throw invalidField('labels', `must be an object of strings, is ${shown(labels)}`);
+  if (!isRecord(labels ?? {})) throw invalidField('labels', `must be an object of strings, got ${shown(labels)}`);
   checkCount(concurrency, 'concurrency', 1, 10_000);
   checkCount(maxStuck, 'maxStuck', 0, 10_000);
   checkCount(prefetch, 'prefetch', 0);
@@ -102,13 +102,13 @@ export function defaultName(program: string): string {
 
 function toDuration(span: Span, field: string): number {
   const millis = toMillis(span, field);
-  if (millis < 0) throw invalidField(field, `must not be negative, is ${shown(span)}`);
+  if (millis < 0) throw invalidField(field, `must not be negative, got ${shown(span)}`);
   return millis;
 }
 
 function toLogger({ log, logger }: WorkerOptions): Logger {
   if (logger !== undefined) {
-    if (log !== undefined) throw invalidField('logger', 'give log or logger, not both');
+    if (log !== undefined) throw invalidField('logger', 'set log or logger, not both');
     if (logLevels.every((level) => typeof logger?.[level] === 'function')) return logger;
     throw invalidField('logger', `must have the methods ${logLevels.join(', ')}, as a pino logger does`);
   }
@@ -120,7 +120,7 @@ function toLogger({ log, logger }: WorkerOptions): Logger {
 function toAddress(address: string): Settings['healthAddress'] {
   const [, ipv6, host = ipv6, port] = /^(?:\[(.+)\]|([^:]+)):(\d+)$/.exec(address) ?? [];
   if (host !== undefined && Number(port) <= 65_535) return { host, port: Number(port) };
-  throw invalidField('healthAddress', `must be host:port, such as 127.0.0.1:8081, is ${shown(address)}`);
+  throw invalidField('healthAddress', `must be host:port, such as 127.0.0.1:8081, got ${shown(address)}`);
 }
 
 function toSandbox({
@@ -145,6 +145,6 @@ function toBytes(size: number | string): number {
   if (bytes >= 2 ** 20) return bytes;
   throw invalidField(
     'sandbox.maxMemory',
-    `must be at least 1 MiB, in bytes or as a string such as '512MiB' or '2GiB', is ${shown(size)}`,
+    `must be at least 1 MiB, in bytes or as a string such as '512MiB' or '2GiB', got ${shown(size)}`,
   );
 }

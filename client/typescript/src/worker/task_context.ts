@@ -28,7 +28,7 @@ const reasons: Record<CancelReason, string> = {
   cancelled: 'the task was cancelled',
   timeout: 'the run timeout of the attempt has passed',
   lease_lost: 'another worker has the task',
-  shutdown: 'the worker stops',
+  shutdown: 'the worker is shutting down',
 };
 
 /** What a handler knows of its task, and may say. */
@@ -117,7 +117,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   /** How far the task is, 0 to 100, for those who watch it. */
   progress(percent: number, text = ''): void {
     if (typeof percent === 'bigint' || (typeof percent === 'object' && percent !== null)) {
-      throw invalidField('percent', `must be a number from 0 to 100, is ${shown(percent)}; put details into the text`);
+      throw invalidField('percent', `must be a number from 0 to 100, got ${shown(percent)}; put details into the text`);
     }
     if (!this.#ended) {
       this.#links.tell({ kind: 'progress', index: this.#index, percent, text: cut(text, 1024) });
@@ -134,12 +134,12 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   /** Keeps something for the next attempt, should there be one: a text, or bytes. */
   saveCheckpoint(checkpoint: string | Uint8Array): void {
     if (typeof checkpoint !== 'string' && !(Array.isArray(checkpoint) || 'byteLength' in Object(checkpoint))) {
-      throw invalidField('checkpoint', `must be a string or a Uint8Array, is ${shown(checkpoint)}; use JSON.stringify`);
+      throw invalidField('checkpoint', `must be a string or a Uint8Array, got ${shown(checkpoint)}; use JSON.stringify`);
     }
     const bytes = typeof checkpoint === 'string' ? Buffer.from(checkpoint) : new Uint8Array(checkpoint);
     const max = this.#links.limits.checkpoint;
     if (bytes.length > max) {
-      const problem = `must be at most ${max} bytes (the broker's limits.checkpoint), has ${bytes.length}; store it elsewhere and save where`;
+      const problem = `must be at most ${max} bytes (the broker's limits.checkpoint), got ${bytes.length}; store it elsewhere and save a reference`;
       throw invalidField('checkpoint', problem, { limit: 'limits.checkpoint' });
     }
     if (!this.#ended) this.#links.tell({ kind: 'checkpoint', index: this.#index, checkpoint: bytes });
@@ -172,7 +172,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
     try {
       writeFollowUp(w, spec);
       if (this.#followUpCount === followUpsMax || w.pos > followUpBytesMax) {
-        const problem = `a completion enqueues at most ${followUpsMax} tasks of 2 MiB in all; use a client for more`;
+        const problem = `a handler can enqueue at most ${followUpsMax} tasks of 2 MiB in total; use a client for more`;
         throw new PenstockError('RESOURCE_EXHAUSTED', problem);
       }
     } catch (error) {

@@ -145,7 +145,7 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
 
   private beforeStart(what: string): Registry {
     if (this.over === undefined) return this.#registry;
-    throw new PenstockError('FAILED_PRECONDITION', `${what} are registered before the worker starts`);
+    throw new PenstockError('FAILED_PRECONDITION', `${what} must be registered before the worker starts`);
   }
 
   private configure({ module, overrides, logger }: CommandSettings): void {
@@ -166,7 +166,7 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
       const problem = 'a module for penstock-node or sandbox.module must export its worker without starting it';
       throw new PenstockError('FAILED_PRECONDITION', `${problem}; move start() or run() to another module`);
     }
-    if (this.over !== undefined) throw new PenstockError('FAILED_PRECONDITION', 'the worker was started already');
+    if (this.over !== undefined) throw new PenstockError('FAILED_PRECONDITION', 'the worker has already been started');
     const { handlers, hasSandboxed } = this.#registry;
     if (handlers.size === 0) {
       throw new PenstockError('FAILED_PRECONDITION', 'the worker has no handlers; register them with handle()');

@@ -107,7 +107,7 @@ TEST(PluginCppTest, WhatAnOlderHostDoesNotKnowIsToldToThePlugin) {
   FakeRun resume;
   host.Run(task, &resume);
   EXPECT_EQ(resume.outcome, "retry_after") << "without what it cools";
-  EXPECT_THAT(LoadLambdas(R"({"batch":true})").error(), HasSubstr("knows no batch handlers"));
+  EXPECT_THAT(LoadLambdas(R"({"batch":true})").error(), HasSubstr("does not support batch handlers"));
 }
 
 TEST(PluginCppTest, ExceptionsBecomeARetryWithTheirType) {

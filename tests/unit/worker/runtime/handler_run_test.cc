@@ -107,7 +107,7 @@ TEST_F(BatchRunTest, SecondCallOfNextRunsTheTaskAlone) {
 
 TEST_F(BatchRunTest, WrongNumberOfOutcomesFailsAllThroughTheMiddlewareToo) {
   const RawBatchHandler one = [](std::span<const RawBatchTask>) { return std::vector<Outcome>{Outcome::Done("one")}; };
-  const std::string problem = "error the batch handler returned 1 outcomes for 2 tasks; it has to return one for each";
+  const std::string problem = "error the batch handler returned 1 outcomes for 2 tasks; return one per task";
   EXPECT_THAT(Run(one, {"1", "2"}), ElementsAre(problem, problem));
   EXPECT_THAT(Run(WrapBatch(one, {Noting("x")}), {"1", "2"}), ElementsAre(problem, problem));
 }

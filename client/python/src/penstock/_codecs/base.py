@@ -39,7 +39,7 @@ def reject(place: str, problem: str) -> NoReturn:
 
 
 def mismatch(value: Any, place: str, expected: str) -> NoReturn:
-    reject(place, f"must be {expected}, is {describe(value)}")
+    reject(place, f"must be {expected}, got {describe(value)}")
 
 
 def describe(value: Any) -> str:

@@ -58,7 +58,7 @@ class Scalar(Codec):
         try:
             return self._read(value)
         except _INVALID as error:
-            reject(place, f"must be {self._expected}, is {describe(value)} ({error!s:.200})")
+            reject(place, f"must be {self._expected}, got {describe(value)} ({error!s:.200})")
 
 
 class Bytes(Codec):

@@ -36,7 +36,7 @@ class TestBroker:
         found = shutil.which(program)
         if found is None:
             raise FileNotFoundError(
-                f"there is no {program}: build Penstock, and name its broker in PENSTOCK_BROKER_PROGRAM or put it into PATH"
+                f"cannot find {program}; set PENSTOCK_BROKER_PROGRAM to the path of penstock-broker, or add it to PATH"
             )
         command = [found, "--dev", "--until-input-ends", *(["--still-clock"] if still_clock else []), *arguments]
         self._process = subprocess.Popen(
@@ -46,7 +46,7 @@ class TestBroker:
         said = dict(self._process.stdout.readline().strip().partition("=")[::2] for _ in range(2))
         if "PENSTOCK_DEV_ENDPOINT" not in said:
             self.close()
-            raise RuntimeError(f"{' '.join(command)} ended with exit code {self._process.returncode}")
+            raise RuntimeError(f"{' '.join(command)} exited with code {self._process.returncode}")
         self.endpoint = said["PENSTOCK_ENDPOINT"]
         self._dev_endpoint = said["PENSTOCK_DEV_ENDPOINT"]
         self._channel: Any = None
