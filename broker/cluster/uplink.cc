@@ -76,7 +76,7 @@ absl::Status Uplink::LookAtFetch(Span now) {
     const bool repairs = integrity_.health() != StoreHealth::kIntact;
     RETURN_IF_ERROR(
         folder_.CompleteCopy(repairs ? ClusterFolder::Replacement::kRepair : ClusterFolder::Replacement::kCatchUp));
-    return absl::AbortedError("received a copy of the leader's store");
+    return absl::AbortedError("a copy of the leader's store has arrived");
   }
   fetch_failure_ = *outcome;
   // The first copy that fails its verification is requested again at once, so that the leader checks its own store.

@@ -34,7 +34,7 @@ int main(int argc, char** argv) {
   spec.action = penstock::BulkAction::kCancel;
   spec.filter.queue = "invoices";
   spec.filter.where = "payload.customer == 7 && payload.month < 12";
-  spec.reason = "customer 7 has left";
+  spec.reason = "customer 7 closed their account";
   absl::StatusOr<penstock::BulkJobInfo> job = (*client)->Bulk().Start(spec, "leave-7");
   if (!job.ok()) return Fail(job.status());
   while (!job->ended()) {

@@ -33,7 +33,7 @@ int main(int argc, char** argv) {
   for (const char* text : {"draft", "better", "good"}) {
     const auto result = IndexSoon(**client, "page-7", text);
     if (!result.ok()) return Fail(result.status());
-    std::cout << "task " << result->id.ToString() << (result->replaced ? " has the new text" : " is new") << std::endl;
+    std::cout << "task " << result->id.ToString() << (result->replaced ? " was updated" : " is new") << std::endl;
   }
 
   // The customer has corrected the address while the mail waits.

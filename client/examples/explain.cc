@@ -17,10 +17,10 @@ int Fail(const absl::Status& status) {
 
 void Print(const penstock::TaskExplanation& explanation) {
   for (const penstock::WaitReason& reason : explanation.reasons) std::cout << "  " << reason.text << std::endl;
-  if (explanation.position) std::cout << "  before it: about " << explanation.position->expected << std::endl;
+  if (explanation.position) std::cout << "  tasks ahead: about " << explanation.position->expected << std::endl;
   if (explanation.starts_in) {
     std::cout << "  starts in about " << explanation.starts_in->expected << ", " << explanation.starts_in->high
-              << " at most, nine times in ten" << std::endl;
+              << " at most (90th percentile)" << std::endl;
   }
 }
 
@@ -40,7 +40,7 @@ int main(int argc, char** argv) {
   }
   const auto explanation = (*client)->ExplainTask(task);
   if (!explanation.ok()) return Fail(explanation.status());
-  std::cout << "task " << task.ToString() << (explanation->position ? " waits" : " does not wait") << std::endl;
+  std::cout << "task " << task.ToString() << (explanation->position ? " is waiting" : " is not waiting") << std::endl;
   Print(*explanation);
   if (argc > 2) return 0;
 

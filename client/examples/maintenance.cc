@@ -48,7 +48,7 @@ int main(int argc, char** argv) {
     if (task.ok()) std::cout << "the mail is " << penstock::ToString(task->state) << std::endl;
   });
   if (const auto printed = (*client)->WaitTask(*letter, absl::Minutes(1)); !printed.ok()) return Fail(printed.status());
-  std::cout << "letters are printed meanwhile" << std::endl;
+  std::cout << "letters are still being printed" << std::endl;
 
   provider_is_up = true;
   if (auto resumed = queues.Resume(kQueue, {.type = "mail.send"}); !resumed.ok()) return Fail(resumed);
@@ -60,7 +60,7 @@ int main(int argc, char** argv) {
   auto job = (*client)->Bulk().Start(spec);
   if (job.ok()) job = (*client)->Bulk().Wait(job->id, absl::Minutes(1));
   if (!job.ok()) return Fail(job.status());
-  std::cout << job->changed << " dead mail is tried again" << std::endl;
+  std::cout << job->changed << " dead mail task redriven" << std::endl;
   for (const penstock::TaskId& task : {*mail, *died}) {
     if (const auto sent = (*client)->WaitTask(task, absl::Minutes(1)); !sent.ok()) return Fail(sent.status());
   }

@@ -33,7 +33,8 @@ absl::StatusOr<std::vector<penstock::TaskId>> Fill(penstock::Client& client) {
     const auto parcel = client.Enqueue(kQueue, "parcel.send", parcels.size() == 7 ? "no address" : "a book",
                                        {.key = "customer-" + std::to_string(parcels.size() % 10)});
     if (penstock::LimitOf(parcel.status()) == "max_waiting") {
-      std::cout << parcels.size() << " parcels wait, the next is refused: " << parcel.status().message() << std::endl;
+      std::cout << parcels.size() << " parcels are waiting, and the next is rejected: " << parcel.status().message()
+                << std::endl;
       return parcels;
     }
     if (!parcel.ok()) return parcel.status();
@@ -43,7 +44,7 @@ absl::StatusOr<std::vector<penstock::TaskId>> Fill(penstock::Client& client) {
 
 penstock::Outcome Send(penstock::TaskContext& context, std::string_view parcel) {
   context.Log("packed " + std::string(parcel));
-  if (parcel == "no address") return penstock::Outcome::Reject({"Undeliverable", "there is no address on it", ""});
+  if (parcel == "no address") return penstock::Outcome::Reject({"Undeliverable", "the parcel has no address", ""});
   context.WaitForCancel(absl::Milliseconds(100));
   return penstock::Outcome::Done();
 }
@@ -76,9 +77,10 @@ int main(int argc, char** argv) {
     if (i > 0) continue;
     const absl::StatusOr<penstock::QueueInfo> queue = queues.Get(kQueue);
     if (!queue.ok()) return Fail(queue.status());
-    std::cout << queue->waiting() << " wait, " << queue->running << " run";
+    std::cout << queue->waiting() << " waiting, " << queue->running << " running";
     if (queue->drained_in) {
-      std::cout << "; all are sent in about " << queue->drained_in->expected << ", at most " << queue->drained_in->high;
+      std::cout << "; all will be sent in about " << queue->drained_in->expected << ", at most "
+                << queue->drained_in->high;
     }
     std::cout << std::endl;
   }
@@ -91,13 +93,13 @@ int main(int argc, char** argv) {
     const auto log = (*client)->ListTaskLogLines(key.task);
     if (!holder.ok() || !log.ok()) return Fail(holder.ok() ? log.status() : holder.status());
     std::cout << key.waiting << " parcels of " << key.key
-              << " wait for a dead one: " << holder->attempts.back().error_message << std::endl;
+              << " are blocked by a dead task: " << holder->attempts.back().error_message << std::endl;
     for (const penstock::TaskLogLine& line : log->lines) std::cout << "  " << line.text << std::endl;
     if (const absl::Status released = queues.ReleaseKey(kQueue, key.key); !released.ok()) return Fail(released);
   }
   const auto last = (*client)->WaitTask((*parcels)[37], absl::Minutes(1));
   if (!last.ok()) return Fail(last.status());
-  std::cout << "the last parcel of " << (last->finished() ? "them is sent" : "them waits still") << std::endl;
+  std::cout << "the last parcel of " << (last->finished() ? "them was sent" : "them is still waiting") << std::endl;
 
   worker.Stop();
   const absl::Status deleted = queues.Delete(kQueue, /*force=*/true);

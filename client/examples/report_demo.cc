@@ -52,7 +52,7 @@ bool Print(const std::string& title, const absl::StatusOr<std::string>& result) 
                            report.value("seconds", 0.0), report.value("path", ""))
             << std::endl;
   for (const json& warning : report.value("warnings", json::array())) {
-    std::cout << "  not certain: " << warning.get<std::string>() << std::endl;
+    std::cout << "  warning: " << warning.get<std::string>() << std::endl;
   }
   return true;
 }
@@ -93,19 +93,19 @@ int Run(const std::string& broker, const std::string& out, const std::vector<std
   for (size_t i = 0; i < ids.size(); ++i) {
     if (Print(pages[i].title, (*client)->Wait<std::string>(ids[i], absl::Minutes(5)))) ++made;
   }
-  std::cout << fmt::format("{} of {} reports are made, in {}", made, ids.size(), out) << std::endl;
+  std::cout << fmt::format("{} of {} reports were generated in {}", made, ids.size(), out) << std::endl;
   return made == ids.size() ? 0 : 1;
 }
 
 }  // namespace
 
 int main(int argc, char** argv) {
-  CLI::App app("Enqueues report.generate tasks and waits for the reports.", "report_demo");
+  CLI::App app("Enqueue report.generate tasks and wait for the reports.", "report_demo");
   std::string broker = "127.0.0.1:7420";
   std::string out = "reports";
   std::vector<std::string> files;
   app.add_option("--broker", broker, "host:port of the broker")->capture_default_str();
-  app.add_option("--out", out, "Folder for the reports")->capture_default_str();
+  app.add_option("--out", out, "Output directory for the reports")->capture_default_str();
   app.add_option("files", files, "JUnit XML files")->required()->check(CLI::ExistingFile);
   CLI11_PARSE(app, argc, argv);
   // The worker has another working folder.

@@ -51,7 +51,7 @@ int main(int argc, char** argv) {
         (*client)->Enqueue(letter ? "newsletters" : "mail", "mail.send", "hello", {.cost = cost});
     if (!task.ok()) return Fail(task.status());
   }
-  std::cout << "20 tasks wait for throttle " << info->name << ": at most " << *info->max_running << " at a time, "
-            << info->rate->tasks << " a second" << std::endl;
+  std::cout << "20 tasks are waiting for throttle " << info->name << ": at most " << *info->max_running
+            << " at a time, " << info->rate->tasks << " per second" << std::endl;
   return 0;
 }

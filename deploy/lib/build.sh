@@ -14,16 +14,16 @@ require_build_folder() {
       -print -quit 2>/dev/null) || true
     [[ -n "$place" ]] || return 0
   else
-    fail "$place is in the way: it should be a folder, to build in."
+    fail "$place is not a directory. Move it, because the build needs that path."
   fi
-  owner=$(stat --format=%U -- "$place" 2>/dev/null) || owner='nobody knows whom'
+  owner=$(stat --format=%U -- "$place" 2>/dev/null) || owner='an unknown user'
   if [[ -O "$place" ]]; then
-    fail "cannot build in $root/build: you may not write $place, though it is yours. Make it writable (chmod u+w) and call again."
+    fail "cannot build in $root/build: $place is read-only. Make it writable (chmod u+w) and try again."
   fi
   local hint
-  hint="Call again as $owner, or make the folder yours: sudo chown -R $(id -un) $(printf %q "$root/build")"
+  hint="Run the script as $owner, or take ownership of the directory: sudo chown -R $(id -un) $(printf %q "$root/build")"
   if [[ "$place" == "$root" ]]; then
-    hint="Call again as $owner, or let the project's folder be yours, or copy it."
+    hint="Run the script as $owner, take ownership of the project directory, or copy it."
   fi
   fail "cannot build in $root/build: $place belongs to $owner. $hint"
 }
@@ -42,7 +42,7 @@ configure() {
   fi
   if ! (cd -- "$root" && cmake "${fresh[@]}" --preset "$preset") >"$log" 2>&1; then
     tail -n 20 "$log" >&2
-    complain "cannot configure preset $preset: CMake's reason is above, all of it in $log."
+    complain "cannot configure preset $preset: see the CMake error above, or the full log in $log."
     return 1
   fi
 }
@@ -64,7 +64,7 @@ build_preset() {
     (cd -- "$root" && NINJA_STATUS='[%f/%t] ' "${command[@]}" 2>&1) | tee "$log" | every_tenth || status=1
   fi
   if ((status != 0)); then
-    complain "preset $preset does not build: the compiler's reason is above."
+    complain "preset $preset failed to build: see the compiler error above."
   fi
   return "$status"
 }

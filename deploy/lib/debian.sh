@@ -28,9 +28,9 @@ make_packages() {
     rm -rf -- "$work"
     tail -n 20 "$log" | indent >&2
     if grep -q 'No space left on device' "$log"; then
-      complain "no room on the disk for packages: $(df --output=avail -h -- "$root/build" | tail -n 1 | tr -d ' ') are free."
+      complain "not enough disk space for the packages: $(df --output=avail -h -- "$root/build" | tail -n 1 | tr -d ' ') free."
     else
-      complain "CPack made no packages: its reason is above, all of it in $log."
+      complain "CPack failed: see the error above, or the full log in $log."
     fi
     return 1
   fi

@@ -7,7 +7,7 @@ check_system() {
   # shellcheck source=/dev/null
   name=$(. /etc/os-release 2>/dev/null && printf '%s %s' "${ID:-unknown}" "${VERSION_ID:-}") || name='unknown '
   if [[ "$name" != 'debian 12' ]]; then
-    warn "this is made for Debian 12, and this machine is \"${name% }\": packages may have other names or versions. Going on."
+    warn "this script targets Debian 12, but this machine runs \"${name% }\": package names and versions may differ. Continuing."
   fi
 }
 
@@ -19,7 +19,7 @@ check_disk() {
     built=$(du -sm -- "$folder/build" | cut -f 1)
   fi
   if ((free + built < needed)); then
-    fail "not enough disk: $folder has $free MB free, and this needs about $((needed - built)) MB. Free some and call again."
+    fail "not enough disk space: $folder has $free MB free, but the build needs about $((needed - built)) MB. Free some space and try again."
   fi
 }
 

@@ -46,6 +46,6 @@ require_free_port() {
   local owner
   owner=$(port_owner "$1")
   if [[ -n "$owner" ]]; then
-    fail "port $1 is taken by $owner. $2" 69
+    fail "port $1 is in use by $owner. $2" 69
   fi
 }

@@ -24,7 +24,7 @@ start_report_job() {
     if ! kill -0 "$job_pid" 2>/dev/null; then
       job_pid=''
       indent <"$log" >&2
-      fail 'the tasks were not enqueued: the reason is above.'
+      fail 'the tasks were not enqueued: see the error above.'
     fi
     sleep 0.05
   done
@@ -64,5 +64,5 @@ watch_report_job() {
   job_pid=''
   show_status "$1" "$2"
   tail -n +2 -- "$log" | indent
-  ((status == 0)) || fail 'not every report was made: the reason is above.'
+  ((status == 0)) || fail 'some reports were not generated: see the error above.'
 }

@@ -11,7 +11,7 @@ explain_exit() {
   wait "$1" || status=$?
   if [[ "$1" == "$broker_pid" ]]; then broker_pid=''; else worker_pid=''; fi
   tail -n 10 -- "$3" | indent >&2
-  fail "$2 ended with exit code $status; its last lines are above, all of them in $3."
+  fail "$2 exited with code $status; see the output above, or the full log in $3."
 }
 
 # http_ready PORT: whether GET /readyz answers 200. With bash alone: a fresh Debian has no curl.
@@ -57,13 +57,13 @@ stop_service() {
     sleep 0.05
   done
   if kill -0 "$pid" 2>/dev/null; then
-    warn "$name (process $pid) did not stop within 40 s, and is killed"
+    warn "$name (process $pid) did not stop within 40 s; killing it"
     kill -KILL "$pid" 2>/dev/null || true
   fi
   wait "$pid" || status=$?
   # 143: it had not got so far that it could answer SIGTERM.
   if ((status != 0 && status != 143)); then
-    warn "$name ended with exit code $status"
+    warn "$name exited with code $status"
     return 1
   fi
 }

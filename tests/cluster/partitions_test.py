@@ -110,7 +110,7 @@ class Running(PartitionCase):
             for name in cluster.brokers:
                 self.assertEqual(self.status(name)["totals"]["available"], "5")
                 self.assertEqual(self.names("queue", "list", at=name), sorted(tasks))
-            self.refused(3, "no task", "task", "cancel", OF_2 + tasks["a"][2:])
+            self.refused(3, "not found", "task", "cancel", OF_2 + tasks["a"][2:])
             self.refused(2, APART, "task", "update", tasks["a"], "--queue", "sms")
             self.ok("task", "update", tasks["mail.b"], "--queue", "sms")
             self.assertEqual(len(self.names("task", "list", "--queue", "sms", at=first)), 2)

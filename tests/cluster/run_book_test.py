@@ -62,7 +62,7 @@ class Beginning(ClusterCase):
         self.assertRegex(started.stdout, r"(?s)2 of 2 copies.*export PENSTOCK_ENDPOINT=", started.stderr)
         self.cluster = LocalCluster(folder)
         task = self.enqueue()
-        self.assertIn("there is no z", script("kill", "z").stderr)
+        self.assertIn("unknown name 'z'", script("kill", "z").stderr)
         # The member that all brokers have talked to so far.
         script("kill", "a", "etcd-a")
         self.enqueue()
@@ -119,7 +119,7 @@ class Running(ClusterCase):
         self.ok("bench", "enqueue", "--tasks", "4000", "--fsync-dir", str(cluster.folder))
         cluster.start(late)
         cluster.await_well()
-        self.assertIn("received a copy of the leader's store", cluster.log(late))
+        self.assertIn("a copy of the leader's store has arrived", cluster.log(late))
 
         cluster.end(damaged)
         newest = max((cluster.data(damaged) / "cluster/log").iterdir())

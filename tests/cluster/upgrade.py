@@ -23,7 +23,7 @@ from steady_load import SteadyLoad, broken_promises
 
 RELEASE = "ded253e"
 GIT = ["git", "-c", "safe.directory=*", "-C", ROOT]
-COPIED = "received a copy of the leader's store"
+COPIED = "a copy of the leader's store has arrived"
 
 
 def git(*arguments):

@@ -68,7 +68,7 @@ TEST_F(ExamplesTest, Schedule) {
 
 TEST_F(ExamplesTest, Throttle) {
   EXPECT_THAT(Run("throttle_example"), HasSubstr("at most 3 at a time, 10 a second"));
-  EXPECT_THAT(Run("throttle_example"), HasSubstr("20 tasks wait for throttle mail-provider"));
+  EXPECT_THAT(Run("throttle_example"), HasSubstr("20 tasks are waiting for throttle mail-provider"));
 }
 
 TEST_F(ExamplesTest, Retries) {
@@ -100,13 +100,13 @@ TEST_F(ExamplesTest, Tenants) {
 
 TEST_F(ExamplesTest, Queues) {
   EXPECT_THAT(Run("queues_example"),
-              AllOf(HasSubstr("40 parcels wait, the next is refused"), HasSubstr("there is no address on it"),
+              AllOf(HasSubstr("40 parcels wait, the next is refused"), HasSubstr("the parcel has no address"),
                     HasSubstr("packed no address"), HasSubstr("the last parcel of them is sent")));
 }
 
 TEST_F(ExamplesTest, Maintenance) {
   EXPECT_THAT(Run("maintenance_example"),
-              AllOf(HasSubstr("letters are printed meanwhile"), HasSubstr("1 dead mail is tried again"),
+              AllOf(HasSubstr("letters are still being printed"), HasSubstr("1 dead mail task redriven"),
                     HasSubstr("the mail is completed"), HasSubstr("then: queue letters is draining")));
 }
 

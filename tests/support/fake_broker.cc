@@ -123,7 +123,7 @@ class FakeBroker::Admin : public v1::AdminService::Service {
     for (const v1::Worker& worker : broker_.workers) {
       if (worker.worker_id() == request->worker() || worker.name() == request->worker()) return grpc::Status::OK;
     }
-    return ToGrpc(absl::NotFoundError("there is no worker " + request->worker()));
+    return ToGrpc(absl::NotFoundError("worker " + request->worker() + " not found"));
   }
   grpc::Status ListKeys(grpc::ServerContext*, const v1::ListKeysRequest* request,
                         v1::ListKeysResponse* response) override {
@@ -196,7 +196,7 @@ class FakeBroker::Admin : public v1::AdminService::Service {
       *out = queue;
       return grpc::Status::OK;
     }
-    return ToGrpc(absl::NotFoundError("there is no queue " + name));
+    return ToGrpc(absl::NotFoundError("queue " + name + " not found"));
   }
   uint64_t TakeDead(int limit) {
     const uint64_t taken = std::min(broker_.dead_tasks, static_cast<uint64_t>(limit));
@@ -306,7 +306,8 @@ class FakeBroker::Tasks : public v1::TaskService::Service {
                            v1::ExplainTaskResponse* response) override {
     RETURN_IF_FAILED(ExplainTask);
     auto found = broker_.explains.find(request->task_id());
-    if (found == broker_.explains.end()) return ToGrpc(absl::NotFoundError("there is no task " + request->task_id()));
+    if (found == broker_.explains.end())
+      return ToGrpc(absl::NotFoundError("task " + request->task_id() + " not found"));
     *response = found->second;
     return grpc::Status::OK;
   }
@@ -365,7 +366,7 @@ class FakeBroker::Tasks : public v1::TaskService::Service {
       *out = task;
       return grpc::Status::OK;
     }
-    return ToGrpc(absl::NotFoundError("there is no task " + id));
+    return ToGrpc(absl::NotFoundError("task " + id + " not found"));
   }
 
   FakeBroker& broker_;
@@ -413,7 +414,7 @@ class FakeBroker::Bulk : public v1::BulkService::Service {
       *out = job;
       return grpc::Status::OK;
     }
-    return ToGrpc(absl::NotFoundError("there is no bulk job " + id));
+    return ToGrpc(absl::NotFoundError("bulk job " + id + " not found"));
   }
 
   FakeBroker& broker_;
@@ -484,7 +485,7 @@ class FakeBroker::Schedules : public v1::ScheduleService::Service {
       *out = schedule;
       return grpc::Status::OK;
     }
-    return ToGrpc(absl::NotFoundError("there is no schedule " + name));
+    return ToGrpc(absl::NotFoundError("schedule " + name + " not found"));
   }
 
   FakeBroker& broker_;
@@ -532,7 +533,7 @@ class FakeBroker::Throttles : public v1::ThrottleService::Service {
       *out = throttle;
       return grpc::Status::OK;
     }
-    return ToGrpc(absl::NotFoundError("there is no throttle " + name));
+    return ToGrpc(absl::NotFoundError("throttle " + name + " not found"));
   }
 
   FakeBroker& broker_;

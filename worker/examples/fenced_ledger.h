@@ -33,7 +33,7 @@ class FencedLedger {
                      "CREATE TABLE IF NOT EXISTS account (id TEXT PRIMARY KEY, balance INTEGER NOT NULL, fence INTEGER "
                      "NOT NULL)",
                      nullptr, nullptr, nullptr) != SQLITE_OK) {
-      return ledger.Error("cannot make the table");
+      return ledger.Error("cannot create the table");
     }
     return ledger;
   }

@@ -50,7 +50,7 @@ int main(int argc, char** argv) {
     std::string account;
     int64_t balance = 0;
     if (!ParsePayload(payload, &account, &balance)) {
-      return Outcome::Reject({"payload", "write ACCOUNT BALANCE, for instance 'ann 120'", ""});
+      return Outcome::Reject({"payload", "expected ACCOUNT BALANCE, such as 'ann 120'", ""});
     }
     absl::StatusOr<FencedLedger> ledger = FencedLedger::Open(path);
     if (!ledger.ok()) return Outcome::FromStatus(ledger.status());

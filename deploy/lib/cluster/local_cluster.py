@@ -29,7 +29,7 @@ def until(what: str, probe: Callable[[], T | None], seconds: float = 120) -> T:
     deadline = time.monotonic() + seconds
     while not (answer := probe()):
         if time.monotonic() > deadline:
-            raise ClusterError(f"waited in vain until {what}")
+            raise ClusterError(f"timed out waiting until {what}")
         time.sleep(0.05)
     return answer
 
@@ -169,7 +169,7 @@ class LocalCluster:
         def has_started() -> bool:
             last_start = self.log(name).rsplit("--- start\n", 1)[-1]
             if self.pid(name) is None:
-                raise ClusterError(f"{name} has not started:\n{last_start[-1000:]}")
+                raise ClusterError(f"{name} failed to start:\n{last_start[-1000:]}")
             return name in self.members or "ready grpc=" in last_start
 
         until(f"{name} listens", has_started)
@@ -228,7 +228,7 @@ class LocalCluster:
                 return self.penstock("cluster", "begin").returncode == 0
             return states == {"STATE_FITS"}
 
-        until("the cluster is begun", is_begun)
+        until("the cluster is bootstrapped", is_begun)
         self.await_well()
 
     def await_well(self, *names: str, partition: int = 0) -> str:

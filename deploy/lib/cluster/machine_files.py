@@ -10,7 +10,7 @@ from machine_admin.directory import INSTALL, ROLES, MachineDirectory, ca_stem, e
 
 DROP_IN = """[Service]
 Environment=PENSTOCK_CLUSTER__BROKER_NAME={name}
-# Clients and the other machines may connect. Name their networks instead of "any" to keep all others out.
+# Clients and the other machines may connect. Replace "any" with their networks to block all others.
 IPAddressAllow=any
 """
 
@@ -76,7 +76,7 @@ def write_machines(
     folder.mkdir(parents=True, exist_ok=True)
     with MachineDirectory(folder) as directory:
         if any(folder.iterdir()):
-            raise ClusterError(f"{folder} is not empty, and no key is overwritten: name another folder")
+            raise ClusterError(f"{folder} is not empty; choose another directory so that no keys are overwritten")
         folder.chmod(0o700)
         directory.machines = machines
         for role in ROLES:

@@ -1,14 +1,14 @@
-# The options of penstock-broker that are not at their defaults here, and examples of some that often are not.
-#   All of them, with what each does:   /usr/share/penstock/broker.yaml
-#   After a change, is it right?        penstock-broker --config /etc/penstock/broker.yaml --check-config
-#   Then:                               systemctl restart penstock-broker
-# The service may write to /var/lib/penstock and /backup/penstock, and only this machine reaches it, until systemctl edit
-# penstock-broker says more: "What the units allow" in /usr/share/doc/penstock/deploy/README.md.
+# Configuration of penstock-broker, with commented examples of common settings.
+#   Reference of all options:  /usr/share/penstock/broker.yaml
+#   Validate a change:         penstock-broker --config /etc/penstock/broker.yaml --check-config
+#   Apply it:                  systemctl restart penstock-broker
+# By default, the service accepts only local connections and may write only to /var/lib/penstock and /backup/penstock.
+# To change that, see "What the units allow" in /usr/share/doc/penstock/deploy/README.md.
 
-# Where the tasks are. For --verify and other calls by hand: the service has them there in any case.
+# The data directory for manual commands such as --verify. The systemd unit sets its own.
 data_dir: /var/lib/penstock
 
-# To let other machines in: an address that they reach, and a certificate.
+# To accept remote connections, set a reachable address and a certificate.
 #grpc:
 #  address: 0.0.0.0:7420
 #tls:
@@ -16,11 +16,11 @@ data_dir: /var/lib/penstock
 #  key: /etc/penstock/broker.key
 #  client_ca: /etc/penstock/ca.pem
 
-# Where backups go: penstock backup create.
+# The directory for backups (penstock backup create).
 #backup:
 #  dir: /backup/penstock
 
-# Memory of the whole broker. MemoryMax= of the service is twice as much: raise both.
+# The broker's memory budget. The unit's MemoryMax= is twice this value; raise both together.
 #limits:
 #  memory: 1 GiB
 

@@ -1,28 +1,28 @@
-# The worker penstock-worker@reports: makes HTML reports of JUnit XML.
-#   All options and kinds of handlers:  /usr/share/penstock/worker.yaml
-#   After a change, is it right?        penstock-worker --config /etc/penstock/worker-reports.yaml --check-config
-#   Then:                               systemctl restart penstock-worker@reports
-# Another worker is another file: penstock-worker@mail reads /etc/penstock/worker-mail.yaml.
+# Configuration of penstock-worker@reports, which generates HTML reports from JUnit XML.
+#   Reference of all options:  /usr/share/penstock/worker.yaml
+#   Validate a change:         penstock-worker --config /etc/penstock/worker-reports.yaml --check-config
+#   Apply it:                  systemctl restart penstock-worker@reports
+# Each worker has its own file: penstock-worker@mail reads /etc/penstock/worker-mail.yaml.
 #
-# A task names files that the user penstock-worker can read, and a folder that it may write to:
+# The user penstock-worker must be able to read a task's files and write to its output directory:
 #   penstock enqueue reports report.generate --wait \
 #     '{"files": ["/srv/ci/junit.xml"], "output": "/var/lib/penstock-worker/reports"}'
-# Other folders are opened by systemctl edit penstock-worker@reports: "What the units allow" in
+# To allow other directories, run systemctl edit penstock-worker@reports. See "What the units allow" in
 # /usr/share/doc/penstock/deploy/README.md.
 
 queues: [reports]
 handlers:
   - plugin: /usr/lib/penstock/plugins/penstock-report.so
-    # Of each of its types at once. 0: as many as the worker runs.
+    # Concurrency limit per task type. 0: the worker's concurrency.
     max_concurrency: 2
-    # Files are read and written below these alone. Set it when people whom you do not trust can enqueue.
+    # Restrict file access to these directories. Set this if untrusted users can enqueue tasks.
     #options:
     #  folders: [/srv/ci, /var/lib/penstock-worker/reports]
 
-# Tasks that run at once.
+# Maximum number of concurrent tasks.
 #concurrency: 8
 
-# A broker elsewhere, and the authority of its certificate.
+# A remote broker and its CA certificate.
 #broker: queue.example.org:7420
 #tls:
 #  ca: /etc/penstock/ca.pem

@@ -172,7 +172,7 @@ TEST(CronTest, WhatIsNotValidIsRefusedWithWhatWouldBe) {
   EXPECT_THAT(ProblemOf("0 0 0 * *"), HasSubstr("1-31 or L"));
   EXPECT_THAT(ProblemOf("0 0 * 13 *"), HasSubstr("1-12 or JAN-DEC"));
   EXPECT_THAT(ProblemOf("0 0 * * 8"), HasSubstr("0-7 or SUN-SAT"));
-  EXPECT_THAT(ProblemOf("0 0 * * FRI-MON"), HasSubstr("write 5-7,0-1"));
+  EXPECT_THAT(ProblemOf("0 0 * * FRI-MON"), HasSubstr("use 5-7,0-1"));
   EXPECT_THAT(ProblemOf("0 0 12 ? * 2-6"),
               HasSubstr("day of month \"?\" is Quartz syntax; use * instead, and use names for weekdays"));
   EXPECT_THAT(ProblemOf("@every 5m"), HasSubstr("use an interval instead of cron"));

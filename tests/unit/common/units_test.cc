@@ -96,7 +96,7 @@ TEST(UnitsTest, PeopleReadTwoUnitsAndThreeDigits) {
   EXPECT_EQ(penstock::FormatDuration(absl::Hours(27)), "1d 3h");
   EXPECT_EQ(penstock::FormatDuration(-absl::Seconds(30)), "-30s");
   EXPECT_EQ(penstock::FormatDuration(absl::Hours(24 * 36'525)), "36525d");
-  EXPECT_EQ(penstock::FormatDuration(absl::InfiniteDuration()), "for ever");
+  EXPECT_EQ(penstock::FormatDuration(absl::InfiniteDuration()), "forever");
   EXPECT_EQ(FormatSize(17), "17 B");
   EXPECT_EQ(FormatSize(65'536), "64 KiB");
   EXPECT_EQ(FormatSize(1'268'777), "1.21 MiB");
@@ -157,7 +157,7 @@ TEST(UnitsTest, TimesThatMayMeanSeveralAreRefusedWithTheRightForm) {
   EXPECT_EQ(
       ParseTime("2026-11-22 15:04").status().message(),
       "'2026-11-22 15:04' has no time zone; use 2026-11-22T15:04Z for UTC, or add an offset: 2026-11-22T15:04+01:00");
-  EXPECT_THAT(std::string(ParseTime("2026-11-22").status().message()), HasSubstr("write 2026-11-22T00:00Z for UTC"));
+  EXPECT_THAT(std::string(ParseTime("2026-11-22").status().message()), HasSubstr("use 2026-11-22T00:00Z for UTC"));
   for (const char* text : {"", "noon", "01/02/2027", "22.11.2026 15:04", "2026-13-01T00:00:00Z", "2026-11-22T25:00:00Z",
                            "2026-11-22T15:04:05 CST", "infinite-future", "2026-11-22T15:04:05Zulu", "1795359845"}) {
     EXPECT_THAT(std::string(ParseTime(text).status().message()), HasSubstr("2026-11-22T15:04:05+01:00")) << text;

@@ -36,28 +36,28 @@ struct Root {
 
 constexpr Root kRoots[] = {
     {"html", "an HTML page", ""},
-    {"test-run", "a result of NUnit 3", "--result='FILE;transform=nunit3-junit.xslt'"},
-    {"test-results", "a result of NUnit 2", ""},
-    {"assemblies", "a result of xUnit.net", "-junit FILE"},
-    {"assembly", "a result of xUnit.net", "-junit FILE"},
-    {"TestRun", "a result of Visual Studio (trx)", "--logger junit, of the package JunitXml.TestLogger"},
-    {"Site", "a result of CTest for CDash", "--output-junit FILE"},
-    {"Catch", "a result of Catch2", "--reporter junit"},
-    {"Catch2TestRun", "a result of Catch2", "--reporter junit"},
-    {"doctest", "a result of doctest", "--reporters=junit"},
-    {"TestLog", "a log of Boost.Test", "--log_format=JUNIT"},
-    {"TestResult", "a result of Boost.Test", "--log_format=JUNIT"},
-    {"testng-results", "a result of TestNG", ""},
-    {"robot", "a result of Robot Framework", "--xunit FILE"},
+    {"test-run", "NUnit 3 output", "--result='FILE;transform=nunit3-junit.xslt'"},
+    {"test-results", "NUnit 2 output", ""},
+    {"assemblies", "xUnit.net output", "-junit FILE"},
+    {"assembly", "xUnit.net output", "-junit FILE"},
+    {"TestRun", "Visual Studio (trx) output", "--logger junit, from the JunitXml.TestLogger package"},
+    {"Site", "CTest output for CDash", "--output-junit FILE"},
+    {"Catch", "Catch2 output", "--reporter junit"},
+    {"Catch2TestRun", "Catch2 output", "--reporter junit"},
+    {"doctest", "doctest output", "--reporters=junit"},
+    {"TestLog", "a Boost.Test log", "--log_format=JUNIT"},
+    {"TestResult", "a Boost.Test report", "--log_format=JUNIT"},
+    {"testng-results", "TestNG output", ""},
+    {"robot", "Robot Framework output", "--xunit FILE"},
     {"coverage", "a coverage report", ""},
-    {"report", "a coverage report of JaCoCo", ""},
-    {"checkstyle", "a result of Checkstyle", ""}};
+    {"report", "a JaCoCo coverage report", ""},
+    {"checkstyle", "Checkstyle output", ""}};
 
 }  // namespace
 
 std::string WhatElseBeginsWith(std::string_view bytes, std::string_view text) {
   for (const auto& [mark, name] : kPacked) {
-    if (bytes.starts_with(mark)) return fmt::format("this is packed by {}: unpack it first", name);
+    if (bytes.starts_with(mark)) return fmt::format("this file is compressed with {}; decompress it first", name);
   }
   text = Trim(text);
   const std::string small = absl::AsciiStrToLower(ToAbsl(text.substr(0, 20)));
@@ -65,17 +65,17 @@ std::string WhatElseBeginsWith(std::string_view bytes, std::string_view text) {
     if (small.starts_with(beginning)) return fmt::format("this is {}, not JUnit XML", name);
   }
   if (text.empty() || text[0] == '<') return "";
-  return fmt::format("this is no XML: it begins with '{}'", CutUtf8(Trim(text.substr(0, text.find('\n'))), 40));
+  return fmt::format("this is not XML: it begins with '{}'", CutUtf8(Trim(text.substr(0, text.find('\n'))), 40));
 }
 
 std::string WhatElseHasRoot(std::string_view root) {
   for (const Root& known : kRoots) {
     if (root != known.name) continue;
     std::string text = fmt::format("this is {}, not JUnit XML", known.what);
-    if (!known.option.empty()) text += fmt::format(", which it writes by {}", known.option);
+    if (!known.option.empty()) text += fmt::format("; generate JUnit XML with {}", known.option);
     return text;
   }
-  return fmt::format("this is no JUnit XML: the root element is <{}> instead of <testsuites> or <testsuite>",
+  return fmt::format("this is not JUnit XML: the root element is <{}> instead of <testsuites> or <testsuite>",
                      CutUtf8(root, 100));
 }
 

@@ -119,19 +119,19 @@ class JunitReader::Impl {
     const XML_Error code = XML_GetErrorCode(parser_);
     if (code == XML_ERROR_JUNK_AFTER_DOC_ELEMENT || code == XML_ERROR_MISPLACED_XML_PI) {
       return ErrorHere(
-          "something stands behind the end of the document; documents that were joined are to be given one by one");
+          "unexpected content after the end of the document; pass concatenated documents as separate files");
     }
     const XML_LChar* const parser_says = XML_ErrorString(code);
-    return ErrorHere(parser_says != nullptr ? parser_says : "broken XML");
+    return ErrorHere(parser_says != nullptr ? parser_says : "malformed XML");
   }
 
   // Of a document that ended while more was expected.
   absl::Status EndError() const {
     if (first_bytes_.empty()) return ErrorAt(1, 0, "the file is empty");
-    if (Trim(first_text_).empty() && !cleaner_.in_comment()) return ErrorAt(1, 0, "the file is empty but for blanks");
+    if (Trim(first_text_).empty() && !cleaner_.in_comment()) return ErrorAt(1, 0, "the file contains only whitespace");
     if (!in_document_ && !WhatElseBeginsWith(first_bytes_, first_text_).empty()) return Error();
     if (!stack_.empty() || !in_document_ || cleaner_.in_comment()) {
-      return ErrorHere("the file ends before its last element is closed: it was cut off");
+      return ErrorHere("the file is truncated: it ends before its last element is closed");
     }
     return Error();
   }
@@ -167,7 +167,7 @@ class JunitReader::Impl {
         LearnMark(attributes["time"]);
         return suites_.Enter(element, attributes);
       case Element::kCase:
-        if (case_) return Refuse("a <testcase> stands inside a <testcase>");
+        if (case_) return Refuse("a <testcase> is nested inside another <testcase>");
         case_has_time_ = !attributes["time"].empty();
         case_.emplace(builder_->limits(), suites_.NameFor(attributes["classname"]), attributes,
                       ReadTime(attributes["time"]));
@@ -263,7 +263,7 @@ class JunitReader::Impl {
                        unreadable_time_));
     }
     if (!guessed_time_.empty()) {
-      Warn(fmt::format("its times do not tell whether a comma separates thousands or the decimals: {}", guessed_time_));
+      Warn(fmt::format("the comma in its durations could be a thousands or a decimal separator: {}", guessed_time_));
     }
   }
 

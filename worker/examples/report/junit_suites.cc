@@ -137,8 +137,8 @@ void JunitSuites::Finish() {
   if (const uint64_t others = not_set_up_count_ - not_set_up_.size(); others > 0) {
     names += fmt::format(" and {} more", FormatCount(others));
   }
-  builder_->Warn(fmt::format("{}: all tests of {} {} were skipped without a reason, as GoogleTest does when a set-up "
-                             "fails. Look at what it printed.",
+  builder_->Warn(fmt::format("{}: all tests of {} {} were skipped without a reason, as GoogleTest does when setup "
+                             "fails. Check the test output.",
                              document_, not_set_up_count_ == 1 ? "suite" : "suites", names),
                  true);
 }

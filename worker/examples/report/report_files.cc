@@ -98,7 +98,7 @@ absl::Status ReplaceFile(const std::string& path, std::string_view content, std:
   const fs::path folder = fs::path(path).parent_path();
   std::error_code error;
   fs::create_directories(folder, error);
-  if (error) return FileError("creating the folder", folder.string(), error.value());
+  if (error) return FileError("creating the directory", folder.string(), error.value());
 
   std::string plain_writer(writer.substr(0, 64));
   std::replace_if(
@@ -129,7 +129,7 @@ absl::Status CheckAllowed(const std::string& path, const std::vector<std::string
     if (root_rest == root.end() || (root_rest->empty() && std::next(root_rest) == root.end())) return absl::OkStatus();
   }
   return absl::FailedPreconditionError(
-      fmt::format("{} is outside of the folders that the plug-in's option 'folders' allows", ToUtf8(path)));
+      fmt::format("{} is outside the directories allowed by the plug-in option 'folders'", ToUtf8(path)));
 }
 
 }  // namespace penstock::report

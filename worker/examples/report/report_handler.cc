@@ -69,7 +69,7 @@ class Generation {
   absl::Status ReadDocuments() {
     // Every file is opened once before anything is read: a missing one is told at once, and the whole size is known.
     for (const std::string& path : request_.files) {
-      if (task_->cancelled()) return absl::CancelledError("cancelled while the files were looked up");
+      if (task_->cancelled()) return absl::CancelledError("cancelled while locating the files");
       RETURN_IF_ERROR(CheckAllowed(path, options_.folders));
       ASSIGN_OR_RETURN(const InputFile file, InputFile::Open(path));
       bytes_in_all_ += file.size_bytes();

@@ -49,7 +49,7 @@ std::string BoundedText::ToString() const {
   if (dropped_ == 0 && tail_.size() <= half_) return head_ + tail_;
   std::string_view end = std::string_view(tail_).substr(tail_.size() - half_);
   while (!end.empty() && IsContinuation(end.front())) end.remove_prefix(1);
-  return fmt::format("{}\n… {} bytes left out …\n{}", head_, FormatCount(dropped_ + tail_.size() - end.size()), end);
+  return fmt::format("{}\n… {} bytes omitted …\n{}", head_, FormatCount(dropped_ + tail_.size() - end.size()), end);
 }
 
 double Totals::pass_rate() const {

@@ -31,7 +31,7 @@ absl::Status CheckObject(std::string_view what, const Json& json, std::initializ
   for (const auto& item : json.items()) {
     if (std::find(fields.begin(), fields.end(), item.key()) != fields.end()) continue;
     return Wrong(CutUtf8(item.key(), 100),
-                 fmt::format("unknown field; known are {}", fmt::join(fields.begin(), fields.end(), ", ")));
+                 fmt::format("unknown field; expected one of {}", fmt::join(fields.begin(), fields.end(), ", ")));
   }
   return absl::OkStatus();
 }
@@ -45,7 +45,7 @@ absl::StatusOr<Json> ParseObject(std::string_view what, std::string_view text,
     std::string why = error.what();  // It quotes the payload, which may be anything.
     std::replace_if(
         why.begin(), why.end(), [](char c) { return static_cast<unsigned char>(c) >= 0x80; }, '?');
-    return Wrong(what, fmt::format("is no valid JSON: {}", why));
+    return Wrong(what, fmt::format("is not valid JSON: {}", why));
   }
   RETURN_IF_ERROR(CheckObject(what, json, fields));
   return json;
@@ -57,7 +57,7 @@ absl::Status ReadText(const Json& json, const char* field, size_t size_bytes_max
   if (found == json.end()) return absl::OkStatus();
   if (!found->is_string()) return Wrong(field, fmt::format("must be a string, not {}", found->type_name()));
   *value = found->get<std::string>();
-  if (value->size() > size_bytes_max) return Wrong(field, fmt::format("must have at most {} bytes", size_bytes_max));
+  if (value->size() > size_bytes_max) return Wrong(field, fmt::format("must be at most {} bytes", size_bytes_max));
   return absl::OkStatus();
 }
 
@@ -103,14 +103,15 @@ absl::Status ReadPath(std::string_view field, std::string* path) {
   constexpr size_t kPathBytesMax = 4095;
   if (path->starts_with(kFileUrl)) {
     std::optional<std::string> named = PathOfUrl(*path);
-    if (!named.has_value()) return Wrong(field, "is a URL with a % that no two hexadecimal digits follow");
+    if (!named.has_value())
+      return Wrong(field, "is a URL with invalid percent-encoding: % must be followed by two hexadecimal digits");
     *path = *std::move(named);
   }
   if (path->empty() || path->front() != '/') {
     return Wrong(field, fmt::format("must be an absolute path, not '{}'", *path));
   }
-  if (path->size() > kPathBytesMax) return Wrong(field, fmt::format("must have at most {} bytes", kPathBytesMax));
-  if (path->find('\0') != std::string::npos) return Wrong(field, "must not contain a zero byte");
+  if (path->size() > kPathBytesMax) return Wrong(field, fmt::format("must be at most {} bytes", kPathBytesMax));
+  if (path->find('\0') != std::string::npos) return Wrong(field, "must not contain a NUL byte");
   return absl::OkStatus();
 }
 
@@ -129,7 +130,7 @@ absl::Status ReadLinks(const Json& json, std::vector<ReportLink>* links) {
     RETURN_IF_ERROR(Annotate(ReadText(element, "title", ReportRequest::kTitleBytesMax, &link.title), name));
     RETURN_IF_ERROR(Annotate(ReadText(element, "page", kNameBytesMax, &link.page), name));
     if (link.page.empty() || link.page.find('/') != std::string::npos) {
-      return Wrong(name, "page: must be the name of a file in the report's folder");
+      return Wrong(name, "page: must be the name of a file in the report's directory");
     }
     if (link.title.empty()) link.title = link.page;
     links->push_back(std::move(link));
@@ -180,9 +181,9 @@ absl::StatusOr<ReportRequest> ParseReportRequest(std::string_view text) {
   RETURN_IF_ERROR(ReadTexts(json, "inline", ReportRequest::kDocumentsMax, &request.inline_documents));
   RETURN_IF_ERROR(ReadPaths("files", &request.files));
   if (request.files.empty() && request.inline_documents.empty()) {
-    return Wrong("files", "name at least one JUnit XML file, or give one in inline");
+    return Wrong("files", "specify at least one JUnit XML file, or provide one in inline");
   }
-  if (request.output.empty()) return Wrong("output", "is required: the folder or the .html file to write");
+  if (request.output.empty()) return Wrong("output", "is required: the directory or the .html file to write");
   RETURN_IF_ERROR(ReadPath("output", &request.output));
   RETURN_IF_ERROR(ReadLinks(json, &request.links));
   if (request.title.empty()) request.title = request.suite.empty() ? "Test report" : request.suite;

@@ -169,7 +169,7 @@ absl::Status TextDecoder::Use(std::string_view encoding) {
   iconv_t const converter = IsConvertible(encoding) ? iconv_open("UTF-8", name_.c_str()) : none;
   if (converter == none) {
     return absl::InvalidArgumentError(
-        fmt::format("its encoding, '{}', is not known here: save it as UTF-8", ToUtf8(encoding.substr(0, 40))));
+        fmt::format("unsupported encoding '{}'; save the file as UTF-8", ToUtf8(encoding.substr(0, 40))));
   }
   converter_ = {converter, &iconv_close};
   encoding_ = Encoding::kOther;
@@ -203,8 +203,8 @@ void TextDecoder::DecodeOther(bool complete, std::string* text) {
 std::string TextDecoder::Complaint() const {
   if (foreign_bytes_ == 0) return "";
   const std::string bytes = foreign_bytes_ == 1 ? "1 byte is" : FormatCount(foreign_bytes_) + " bytes are";
-  if (encoding_ == Encoding::kUtf8) return fmt::format("{} no UTF-8 and read as windows-1252", bytes);
-  return fmt::format("{} no {} and shown as {}", bytes, name_, kReplacement);
+  if (encoding_ == Encoding::kUtf8) return fmt::format("{} not valid UTF-8 and read as windows-1252", bytes);
+  return fmt::format("{} not valid {} and shown as {}", bytes, name_, kReplacement);
 }
 
 std::string ToUtf8(std::string_view text) {

@@ -368,7 +368,7 @@ TEST(ServerTest, AClockThatIsSetMovesMomentsAndNoSpan) {
   // Ahead by three hours, for a moment.
   clock.Set(absl::Hours(3));
   EXPECT_EQ(client->WaitTask(enqueue({}), kLong).value().create_time, right);
-  EXPECT_THAT(StatusOf(*server).notices(), ElementsAre(HasSubstr("leapt 3h ahead")));
+  EXPECT_THAT(StatusOf(*server).notices(), ElementsAre(HasSubstr("jumped 3h ahead")));
   EXPECT_EQ(state(span), TaskState::kScheduled);
   EXPECT_EQ(state(moment), TaskState::kScheduled);
   clock.Set(absl::ZeroDuration());

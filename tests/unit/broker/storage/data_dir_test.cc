@@ -98,7 +98,7 @@ TEST_F(DataDirTest, FolderOfANewerPenstockIsRefused) {
     Write(path_ + "/FORMAT", text);
     for (const absl::Status& status : {OpenError(path_), DataDir::OpenReadOnly(path_).status()}) {
       EXPECT_TRUE(absl::IsFailedPrecondition(status));
-      EXPECT_EQ(Message(status), "a newer Penstock wrote " + path_ +
+      EXPECT_EQ(Message(status), path_ +
                                      " was written by a newer version of Penstock: it requires storage format 6, but "
                                      "this version reads format 5");
     }

@@ -91,8 +91,8 @@ TEST(DocumentTimesTest, AnyTimeOfTheDocumentTellsTheMark) {
 TEST(DocumentTimesTest, WhatNothingTellsIsGuessedAloud) {
   EXPECT_THAT(Read(Document({"1,234", "12"})), HasSubstr("13.234 s\n"));
   EXPECT_THAT(Read(Document({"1,234", "12"})),
-              HasSubstr("warning: a.xml: its times do not tell whether a comma separates thousands or the decimals: "
-                        "1,234 is read as 1.234 s.\n"));
+              HasSubstr("warning: a.xml: the comma in its durations could be a thousands or a decimal separator: 1,234 "
+                        "is read as 1.234 s.\n"));
   // All the world writes 1.234 for it.
   EXPECT_THAT(Read(Document({"1.234", "12"})), Not(HasSubstr("warning")));
 }

@@ -152,7 +152,7 @@ TEST(JunitDialectsTest, GoogleTestSuiteThatWasNotSetUpIsAWarning) {
   const std::string report = ReadSample("googletest-setup.xml");
   EXPECT_THAT(report, StartsWith("6 tests, 2 passed, 0 failed, 0 errors, 4 skipped"));
   EXPECT_THAT(report, EndsWith("WARNING: googletest-setup.xml: all tests of suite LedgerTest were skipped without a "
-                               "reason, as GoogleTest does when a set-up fails. Look at what it printed.\n"));
+                               "reason, as GoogleTest does when setup fails. Check the test output.\n"));
 }
 
 TEST(JunitDialectsTest, SuiteThatListsNoTestsIsTakenAtItsWord) {
@@ -192,7 +192,7 @@ TEST(JunitDialectsTest, ForeignBytesAreAWarning) {
   EXPECT_THAT(Read("<testsuite name='Gr\xF6\xDF"
                    "e'><testcase name='a'/></testsuite>"),
               HasSubstr("suite Größe: 1 tests, 1 passed, 0 failed, 0 errors, 0 skipped, 0.000 s\n"
-                        "warning: a.xml: 2 bytes are no UTF-8 and read as windows-1252.\n"));
+                        "warning: a.xml: 2 bytes are not valid UTF-8 and read as windows-1252.\n"));
 }
 
 }  // namespace

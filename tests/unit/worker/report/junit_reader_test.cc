@@ -67,22 +67,21 @@ TEST(JunitReaderTest, PiecesMayBeCutAnywhere) {
 
 TEST(JunitReaderTest, BrokenXmlIsToldWithThePosition) {
   EXPECT_EQ(Broken("<testsuites>\n  <testsuite>\n  </testcase>\n"), "a.xml:3:5: mismatched tag");
-  EXPECT_EQ(Broken("tests: 4\n"), "a.xml:1:1: this is no XML: it begins with 'tests: 4'");
+  EXPECT_EQ(Broken("tests: 4\n"), "a.xml:1:1: this is not XML: it begins with 'tests: 4'");
   EXPECT_EQ(
       Broken("<testsuites/>\n<testsuites/>"),
-      "a.xml:2:1: something stands behind the end of the document; documents that were joined are to be given one by "
-      "one");
+      "a.xml:2:1: unexpected content after the end of the document; pass concatenated documents as separate files");
   EXPECT_EQ(Broken("<testsuites a='1' a='2'/>"), "a.xml:1:19: duplicate attribute");
   EXPECT_EQ(Broken("<testsuite>a & b</testsuite>"), "a.xml:1:15: not well-formed (invalid token)");
   EXPECT_EQ(Broken("\n\n<testsuite>&bomb;</testsuite>"), "a.xml:3:12: undefined entity");
   EXPECT_EQ(Broken("<?xml version='1.0' encoding='klingon'?><testsuite/>"),
-            "a.xml:1:1: its encoding, 'klingon', is not known here: save it as UTF-8");
+            "a.xml:1:1: unsupported encoding 'klingon'; save the file as UTF-8");
 }
 
 TEST(JunitReaderTest, EmptyAndCutOffFilesAreNamed) {
   EXPECT_EQ(Broken(""), "a.xml:1:1: the file is empty");
-  EXPECT_EQ(Broken(" \n\n"), "a.xml:3:1: the file is empty but for blanks");
-  EXPECT_EQ(Broken("<testsuites>\n"), "a.xml:2:1: the file ends before its last element is closed: it was cut off");
+  EXPECT_EQ(Broken(" \n\n"), "a.xml:3:1: the file contains only whitespace");
+  EXPECT_EQ(Broken("<testsuites>\n"), "a.xml:2:1: the file is truncated: it ends before its last element is closed");
   for (const char* text :
        {"<?xml version='1.0'?>", "<?xml vers", "<testsuites>\n <testsuite name=\"a\"", "<testsuite><testcase name='a'>",
         "<testsuite><testcase><failure><![CDATA[a", "<testsuite><!-- a", "<testsuite>&am", "<testsuite>&#1",
@@ -98,15 +97,15 @@ TEST(JunitReaderTest, OtherFilesAreCalledByTheirName) {
   EXPECT_EQ(Broken("1..2\nok 1 - a\n"), "a.xml:1:1: this is TAP, the output of a test program, not JUnit XML");
   EXPECT_EQ(Broken("<!DOCTYPE html>\n<html><body><br></body></html>"),
             "a.xml:1:1: this is an HTML page, not JUnit XML");
-  EXPECT_EQ(Broken("\x1F\x8B\x08\x04"), "a.xml:1:1: this is packed by gzip: unpack it first");
-  EXPECT_EQ(Broken("\n> npm test\n\n<testsuite/>"), "a.xml:2:1: this is no XML: it begins with '> npm test'");
+  EXPECT_EQ(Broken("\x1F\x8B\x08\x04"), "a.xml:1:1: this file is compressed with gzip; decompress it first");
+  EXPECT_EQ(Broken("\n> npm test\n\n<testsuite/>"), "a.xml:2:1: this is not XML: it begins with '> npm test'");
   EXPECT_EQ(Broken("<assemblies><assembly/></assemblies>"),
-            "a.xml:1:1: this is a result of xUnit.net, not JUnit XML, which it writes by -junit FILE");
+            "a.xml:1:1: this is xUnit.net output, not JUnit XML; generate JUnit XML with -junit FILE");
 }
 
 TEST(JunitReaderTest, OtherXmlIsRefused) {
   EXPECT_EQ(Broken("<tests><body/></tests>"),
-            "a.xml:1:1: this is no JUnit XML: the root element is <tests> instead of <testsuites> or <testsuite>");
+            "a.xml:1:1: this is not JUnit XML: the root element is <tests> instead of <testsuites> or <testsuite>");
   EXPECT_THAT(Broken("<testcase name='a'/>"), HasSubstr("no JUnit XML"));
   EXPECT_THAT(Broken("<testsuite><testcase><testcase/></testcase></testsuite>"), HasSubstr("inside a <testcase>"));
 }

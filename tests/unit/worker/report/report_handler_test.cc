@@ -190,7 +190,7 @@ TEST_F(ReportHandlerTest, BrokenXmlIsRejectedWithThePosition) {
   EXPECT_EQ(Outcome({{"files", {Sample("ctest.xml"), path}}, {"output", folder_.path() + "/r.html"}}),
             "reject xml: " + path + ":3:5: mismatched tag");
   EXPECT_EQ(Outcome({{"inline", {"<testsuite"}}, {"output", folder_.path() + "/r.html"}}),
-            "reject xml: inline[0]:1:1: the file ends before its last element is closed: it was cut off");
+            "reject xml: inline[0]:1:1: the file is truncated: it ends before its last element is closed");
   EXPECT_THAT(folder_.List(), ElementsAre("broken.xml"));
 }
 

@@ -152,7 +152,7 @@ TEST(ReportHtmlTest, UnlistedTestsAreCounted) {
 TEST(ReportHtmlTest, ExpectedFailuresAndRerunsAreSaid) {
   const std::string page = RenderHtml(ReportOf({"catch2.xml", "surefire.xml"}, "a"));
   EXPECT_THAT(page, HasSubstr("2 tests failed as expected, and counted as skipped."));
-  EXPECT_THAT(page, HasSubstr("1 test passed only when run again."));
+  EXPECT_THAT(page, HasSubstr("1 test passed only after a retry."));
   EXPECT_THAT(page, HasSubstr("expected to fail: TEST_CASE tagged with !mayfail false</td>"));
 }
 

@@ -28,7 +28,7 @@ TEST(BoundedTextTest, BeginningAndEndOfALongTextAreKept) {
 TEST(BoundedTextTest, CutsStandBetweenCharacters) {
   BoundedText text(10);
   for (int i = 0; i < 9; ++i) text.Append("€");  // three bytes each
-  EXPECT_EQ(text.ToString(), "€\n… 21 bytes left out …\n€");
+  EXPECT_EQ(text.ToString(), "€\n… 21 bytes omitted …\n€");
 }
 
 TEST(CutUtf8Test, NeverEndsWithinACharacter) {

@@ -32,16 +32,17 @@ TEST(ReportRequestTest, ReadsEveryField) {
 }
 
 TEST(ReportRequestTest, WrongFieldsAreNamed) {
-  EXPECT_THAT(Refusal(""), StartsWith("payload: is no valid JSON: "));
-  EXPECT_THAT(Refusal("{\"title\":\xff}"), StartsWith("payload: is no valid JSON: "));
+  EXPECT_THAT(Refusal(""), StartsWith("payload: is not valid JSON: "));
+  EXPECT_THAT(Refusal("{\"title\":\xff}"), StartsWith("payload: is not valid JSON: "));
   EXPECT_EQ(Refusal("[]"), "payload: must be a JSON object, not array");
-  EXPECT_EQ(Refusal(R"({"tite":1})"), "tite: unknown field; known are title, files, inline, suite, output, links");
+  EXPECT_EQ(Refusal(R"({"tite":1})"),
+            "tite: unknown field; expected one of title, files, inline, suite, output, links");
   EXPECT_EQ(Refusal(R"({"title":1})"), "title: must be a string, not number");
-  EXPECT_EQ(Refusal(R"({"title":")" + std::string(257, 'x') + "\"}"), "title: must have at most 256 bytes");
+  EXPECT_EQ(Refusal(R"({"title":")" + std::string(257, 'x') + "\"}"), "title: must be at most 256 bytes");
   EXPECT_EQ(Refusal(R"({"files":"/a"})"), "files: must be a list of strings, not string");
   EXPECT_EQ(Refusal(R"({"files":["/a",7]})"), "files[1]: must be a string, not number");
   EXPECT_EQ(Refusal(R"({"files":["a.xml"]})"), "files[0]: must be an absolute path, not 'a.xml'");
-  EXPECT_EQ(Refusal(R"({"files":["/a\u0000b"]})"), "files[0]: must not contain a zero byte");
+  EXPECT_EQ(Refusal(R"({"files":["/a\u0000b"]})"), "files[0]: must not contain a NUL byte");
   EXPECT_THAT(Refusal(R"({"output":"/o"})"), StartsWith("files: name at least one"));
   EXPECT_THAT(Refusal(R"({"files":["/a"]})"), StartsWith("output: is required"));
   EXPECT_THAT(Refusal(R"({"files":["/a"],"output":"out"})"), StartsWith("output: must be an absolute path"));
@@ -52,9 +53,9 @@ TEST(ReportRequestTest, PathsMayBeUrls) {
             "/a ä+/.xml");
   EXPECT_EQ(ParseReportRequest(R"({"files":["/a%20.xml"],"output":"file:///o%FF"})")->files[0], "/a%20.xml");
   EXPECT_EQ(Refusal(R"({"files":["file:///a%2"]})"),
-            "files[0]: is a URL with a % that no two hexadecimal digits follow");
+            "files[0]: is a URL with invalid percent-encoding: % must be followed by two hexadecimal digits");
   EXPECT_EQ(Refusal(R"({"files":["file://host/a"]})"), "files[0]: must be an absolute path, not 'host/a'");
-  EXPECT_EQ(Refusal(R"({"files":["file:///a%00"]})"), "files[0]: must not contain a zero byte");
+  EXPECT_EQ(Refusal(R"({"files":["file:///a%00"]})"), "files[0]: must not contain a NUL byte");
   EXPECT_EQ(PathText("/srv/größe 1%.html"), "/srv/größe 1%.html");
   EXPECT_EQ(PathText("/srv/gr\xF6\xDF 1%.html"), "file:///srv/gr%F6%DF%201%25.html");
 }
@@ -71,7 +72,7 @@ TEST(ReportRequestTest, LinksNameFilesBesideThePage) {
   EXPECT_EQ(Refusal(links("[7]")), "links[0]: must be a JSON object, not number");
   EXPECT_EQ(Refusal(links(R"([{"title":7}])")), "links[0]: title: must be a string, not number");
   EXPECT_EQ(Refusal(links(R"([{"page":"../b.html"}])")),
-            "links[0]: page: must be the name of a file in the report's folder");
+            "links[0]: page: must be the name of a file in the report's directory");
 }
 
 TEST(ReportRequestTest, FileNameInAFolderIsMadeOfTheTitle) {
@@ -100,7 +101,7 @@ TEST(ReportOptionsTest, FoldersAreRead) {
   EXPECT_EQ(ToStd(ParseReportOptions(R"({"folders":["srv"]})").status().message()),
             "folders[0]: must be an absolute path, not 'srv'");
   EXPECT_EQ(ToStd(ParseReportOptions(R"({"folder":[]})").status().message()),
-            "folder: unknown field; known are folders");
+            "folder: unknown field; expected one of folders");
 }
 
 }  // namespace

@@ -133,9 +133,9 @@ TEST(TextDecoderTest, DeclaredEncodingsAreRead) {
 
 TEST(TextDecoderTest, UnknownEncodingsAreRefusedByName) {
   EXPECT_EQ(Decode("<?xml version='1.0' encoding='klingon'?><a/>"),
-            "its encoding, 'klingon', is not known here: save it as UTF-8");
+            "unsupported encoding 'klingon'; save the file as UTF-8");
   EXPECT_EQ(Decode("<?xml version='1.0' encoding='ISO-2022-JP'?><a/>"),
-            "its encoding, 'ISO-2022-JP', is not known here: save it as UTF-8");
+            "unsupported encoding 'ISO-2022-JP'; save the file as UTF-8");
 }
 
 TEST(TextDecoderTest, ForeignBytesAreReadAsWindows1252AndTold) {
@@ -144,13 +144,13 @@ TEST(TextDecoderTest, ForeignBytesAreReadAsWindows1252AndTold) {
                    "e \x93x\x94</a>",
                    &complaint),
             "<a>Größe Größe “x”</a>");
-  EXPECT_EQ(complaint, "4 bytes are no UTF-8 and read as windows-1252");
+  EXPECT_EQ(complaint, "4 bytes are not valid UTF-8 and read as windows-1252");
   EXPECT_EQ(Decode("<a>\xC3", &complaint), "<a>Ã");  // cut within a character
-  EXPECT_EQ(complaint, "1 byte is no UTF-8 and read as windows-1252");
+  EXPECT_EQ(complaint, "1 byte is not valid UTF-8 and read as windows-1252");
   EXPECT_EQ(Decode("<a>\xED\xA0\x80</a>", &complaint), "<a>\uFFFD</a>");  // half of a pair
   EXPECT_EQ(complaint, "");
   EXPECT_EQ(Decode("\xFF\xFE" + Utf16("<a>", false) + "x", &complaint), "<a>\uFFFD");  // half a character
-  EXPECT_EQ(complaint, "1 byte is no UTF-16LE and shown as \uFFFD");
+  EXPECT_EQ(complaint, "1 byte is not valid UTF-16LE and shown as \uFFFD");
 }
 
 TEST(TextDecoderTest, NamesOfFilesBecomeUtf8) {
