@@ -106,7 +106,7 @@ func work(ctx context.Context) error {
 	worker := penstock.NewWorker(penstock.WorkerOptions{Queues: []string{"pages"}, Concurrency: 20})
 	penstock.Handle(worker, "page.import", func(ctx context.Context, task *penstock.Task, book Book) (penstock.None, error) {
 		var page int
-		if _, err := task.LoadCheckpoint(&page); err != nil { // of the attempt before
+		if _, err := task.LoadCheckpoint(&page); err != nil { // from the previous attempt
 			return penstock.None{}, err
 		}
 		for ; page < book.Pages; page++ {
@@ -118,7 +118,7 @@ func work(ctx context.Context) error {
 				return penstock.None{}, err
 			}
 		}
-		return penstock.None{}, task.Enqueue("mail", "mail.done", book) // comes with the completion, or not at all
+		return penstock.None{}, task.Enqueue("mail", "mail.done", book) // atomic with the completion
 	})
 	return worker.Run(ctx) // until SIGTERM
 }
@@ -141,12 +141,12 @@ func TestReadmeHandlers(t *testing.T) {
 	penstock.HandleBatch(worker, "mail.index", func(ctx context.Context, tasks []*penstock.BatchTask[Welcome, int]) error {
 		for i, task := range tasks {
 			if task.Input.To == "" {
-				task.Err = penstock.Reject(errors.New("nobody")) // this task alone
+				task.Err = penstock.Reject(errors.New("nobody")) // fails only this task
 				continue
 			}
 			task.Result = i
 		}
-		return nil // an error is that of all tasks without an Err
+		return nil // an error would fail every task that has no Err
 	}, penstock.BatchOptions{MaxSize: 100})
 	tasks := []penstock.NewTask{{Queue: "mail", Type: "mail.index", Payload: Welcome{"ada"}}, {Queue: "mail", Type: "mail.index", Payload: Welcome{}}}
 	made := must(client.EnqueueMany(t.Context(), tasks))(t)
@@ -178,7 +178,7 @@ func serve(ctx context.Context, address string, client *penstock.Client, worker 
 	case err := <-ended:
 		return err
 	case <-ctx.Done():
-		return server.Shutdown(context.Background()) // when the last request has its answer
+		return server.Shutdown(context.Background()) // waits for requests in flight
 	}
 }
 

@@ -28,8 +28,8 @@ export class Placement {
       if (this.of(queue) === partition) continue;
       throw invalidField(
         `tasks[${i}].queue`,
-        `${queue} is in partition ${this.of(queue)}, but the other queues are in partition ${partition}. ` +
-          'Use a separate call, worker or throttle per partition, or keep these queues in one partition (cluster.partitions)',
+        `${queue} is in partition ${this.of(queue)}, but the rest of the request is for partition ${partition}. ` +
+          'Use a separate call, worker or throttle for each partition, or keep these queues in one partition (cluster.partitions)',
       );
     }
     return partition;

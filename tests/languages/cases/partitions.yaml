@@ -46,8 +46,8 @@
         code: INVALID_ARGUMENT
         field: tasks[2].queue
         message: !has >-
-          mail.$queue is in partition 1, and what it goes with is in partition 0. Use a call, a worker or a throttle for each, or keep
-          these queues in one partition (cluster.partitions)
+          mail.$queue is in partition 1, but the rest of the request is for partition 0. Use a separate call, worker or throttle
+          for each partition, or keep these queues in one partition (cluster.partitions)
     - {answer: beside}
     # By now the client knows the partitions.
     - {do: enqueue_many, tasks: *both, fails: *apart}

@@ -55,7 +55,7 @@ func (p placement) ofCall(tasks []*pb.TaskSpec) (int, error) {
 	for i := 1; i < len(tasks); i++ {
 		if other := p.of(tasks[i].Queue); other != partition {
 			return 0, invalid(fmt.Sprintf("tasks[%d].queue", i), fmt.Sprintf(
-				"%s is in partition %d, but the other queues are in partition %d. Use a separate call, worker or throttle per partition, "+
+				"%s is in partition %d, but the rest of the request is for partition %d. Use a separate call, worker or throttle for each partition, "+
 					"or keep these queues in one partition (cluster.partitions)", tasks[i].Queue, other, partition))
 		}
 	}

@@ -40,8 +40,8 @@ class Placement:
             if self.of(queue) != partition:
                 field = f"tasks[{index}].queue"
                 raise InvalidArgument(
-                    f"{field}: {queue} is in partition {self.of(queue)}, but the other queues are in partition "
-                    f"{partition}. Use a separate call, worker or throttle per partition, or keep these queues in one partition "
+                    f"{field}: {queue} is in partition {self.of(queue)}, but the rest of the request is for partition "
+                    f"{partition}. Use a separate call, worker or throttle for each partition, or keep these queues in one partition "
                     "(cluster.partitions)",
                     field=field,
                 )
