@@ -99,7 +99,7 @@ int main(int argc, char** argv) {
   }
   const auto last = (*client)->WaitTask((*parcels)[37], absl::Minutes(1));
   if (!last.ok()) return Fail(last.status());
-  std::cout << "the last parcel of " << (last->finished() ? "them was sent" : "them is still waiting") << std::endl;
+  std::cout << "the last of those parcels " << (last->finished() ? "was sent" : "is still waiting") << std::endl;
 
   worker.Stop();
   const absl::Status deleted = queues.Delete(kQueue, /*force=*/true);

@@ -184,7 +184,7 @@ class Running(ClusterCase):
 
         until("its store does not open any more", is_full)
         self.assertEqual(enqueue(), 5)
-        self.await_problem("commits wait for a second copy")
+        self.await_problem("commits wait for a second replica")
         self.await_problem("its disk")
 
         filler.unlink()
@@ -201,7 +201,7 @@ class Missing(ClusterCase):
         leader = cluster.await_well()
         cluster.end(*self.others(leader))
         self.assertNotEqual(cluster.penstock("enqueue", "q", "t", "x", "--timeout", "200ms").returncode, 0)
-        self.await_problem("commits wait for a second copy")
+        self.await_problem("commits wait for a second replica")
         self.ok("cluster", "copies", "1")
         alone = self.enqueue()
         self.assertIn("a single disk failure loses tasks", cluster.penstock("status").stdout)

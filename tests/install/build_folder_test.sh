@@ -24,7 +24,7 @@ expect() {
     status=0
     (cd / && "${as_other[@]}" "$command" --jobs 1 >"$folder/out" 2>"$folder/errors") || status=$?
     # On another system than Debian 12 the first line says so.
-    errors=$(grep -v 'this is made for Debian 12' "$folder/errors") || true
+    errors=$(grep -v 'this script targets Debian 12' "$folder/errors") || true
     if ((status != 1)) || [[ "$errors" != deploy/*": cannot build in $project/build: "*"$1"* || "$errors" == *$'\n'* || -s "$folder/out" ]]; then
       printf '%s ended with %d and said:\n%s\n%s\nexpected: %s\n' "$command" "$status" "$(<"$folder/out")" "$errors" "$1" >&2
       exit 1
@@ -35,7 +35,7 @@ expect() {
 if ((EUID == 0)); then
   words='belongs to root'
 else
-  words='though it is yours'
+  words='is read-only'
 fi
 chmod a-w -- "$project"
 expect "$words"
@@ -48,7 +48,7 @@ if ((EUID == 0)); then
   chown 65534 -- "$project/build" "$project/build/logs"
   chmod u+w -- "$project/build"
   echo old >"$project/build/logs/configure-dev.log"
-  expect 'build/logs/configure-dev.log belongs to root. Call again as root, or make the folder yours: sudo chown -R nobody '
+  expect 'build/logs/configure-dev.log belongs to root. Run the script as root, or take ownership of the directory: sudo chown -R nobody '
   # `sudo cmake --install build/release` leaves a list there, which stands in nobody's way.
   rm -- "$project/build/logs/configure-dev.log"
   install -D --mode=0644 --owner=root /dev/null "$project/build/release/install_manifest.txt"

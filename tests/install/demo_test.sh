@@ -76,7 +76,7 @@ fi
 
 # Another demo says who has the port, and how to go on.
 run 69
-says errors "port $port is taken by penstock-broker (process ${kept[1]}). Stop it, or choose another: deploy/demo --port "
+says errors "port $port is in use by penstock-broker (process ${kept[1]}). Stop it, or choose another: deploy/demo --port "
 bash -c "$stop"
 for process in "${kept[@]}"; do
   while kill -0 "$process" 2>/dev/null; do sleep 0.05; done
@@ -99,10 +99,10 @@ stub offline apt-get 'echo "E: Failed to fetch http://deb.debian.org/debian/tzda
 # shellcheck disable=SC2016
 stub offline sudo 'while [[ "$1" == -* ]]; do shift; done; exec "$@"'
 PATH="$folder/offline:$PATH" run 1
-says errors 'cannot install packages: no network. Packages missing: tzdata. Install them and call again.'
+says errors 'cannot install packages: no network. Packages missing: tzdata. Install them and try again.'
 stub full df 'printf "Avail\n2048\n"'
 stub full du 'printf "0\t/\n"'
 PATH="$folder/full:$PATH" run 1
-says errors 'not enough disk: '
-says errors 'Free some and call again.'
+says errors 'not enough disk space: '
+says errors 'Free some space and try again.'
 echo "deploy/demo made $suites reports, and says what keeps it from that"

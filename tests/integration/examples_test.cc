@@ -54,7 +54,7 @@ class ExamplesTest : public ::testing::Test {
 };
 
 TEST_F(ExamplesTest, Enqueueing) {
-  EXPECT_THAT(Run("enqueueing_example"), AllOf(HasSubstr("is new"), HasSubstr("has the new text"),
+  EXPECT_THAT(Run("enqueueing_example"), AllOf(HasSubstr("is new"), HasSubstr("was updated"),
                                                HasSubstr("is at revision 1"), HasSubstr("then: NOT_FOUND")));
 }
 
@@ -67,7 +67,7 @@ TEST_F(ExamplesTest, Schedule) {
 }
 
 TEST_F(ExamplesTest, Throttle) {
-  EXPECT_THAT(Run("throttle_example"), HasSubstr("at most 3 at a time, 10 a second"));
+  EXPECT_THAT(Run("throttle_example"), HasSubstr("at most 3 at a time, 10 per second"));
   EXPECT_THAT(Run("throttle_example"), HasSubstr("20 tasks are waiting for throttle mail-provider"));
 }
 
@@ -78,7 +78,7 @@ TEST_F(ExamplesTest, Retries) {
 
 TEST_F(ExamplesTest, Explain) {
   EXPECT_THAT(Run("explain_example"),
-              AllOf(HasSubstr(" waits"), HasSubstr("no connected worker handles type image.resize"),
+              AllOf(HasSubstr(" is waiting"), HasSubstr("no connected worker handles type image.resize"),
                     HasSubstr("was cancelled")));
 }
 
@@ -99,9 +99,9 @@ TEST_F(ExamplesTest, Tenants) {
 }
 
 TEST_F(ExamplesTest, Queues) {
-  EXPECT_THAT(Run("queues_example"),
-              AllOf(HasSubstr("40 parcels wait, the next is refused"), HasSubstr("the parcel has no address"),
-                    HasSubstr("packed no address"), HasSubstr("the last parcel of them is sent")));
+  EXPECT_THAT(Run("queues_example"), AllOf(HasSubstr("40 parcels are waiting, and the next is rejected"),
+                                           HasSubstr("the parcel has no address"), HasSubstr("packed no address"),
+                                           HasSubstr("the last of those parcels was sent")));
 }
 
 TEST_F(ExamplesTest, Maintenance) {

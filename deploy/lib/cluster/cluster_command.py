@@ -135,7 +135,7 @@ def main() -> int:
         (kill, "kill brokers (a, b, c) or etcd members (etcd-a, ...)"),
         (pause, "suspend brokers or etcd members"),
         (status, "show the cluster status"),
-        (stop, "stops all"),
+        (stop, "stop all processes"),
     ):
         command = local[run.__name__] = commands.add_parser(run.__name__, help=text, description=text)
         command.add_argument("--dir", type=Path, default=Path("penstock-cluster"), help="default: %(default)s")

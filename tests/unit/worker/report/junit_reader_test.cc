@@ -86,7 +86,7 @@ TEST(JunitReaderTest, EmptyAndCutOffFilesAreNamed) {
        {"<?xml version='1.0'?>", "<?xml vers", "<testsuites>\n <testsuite name=\"a\"", "<testsuite><testcase name='a'>",
         "<testsuite><testcase><failure><![CDATA[a", "<testsuite><!-- a", "<testsuite>&am", "<testsuite>&#1",
         "<testsuit", "<testsuite></testsui"}) {
-    EXPECT_THAT(Broken(text), EndsWith("it was cut off")) << text;
+    EXPECT_THAT(Broken(text), EndsWith("it ends before its last element is closed")) << text;
   }
 }
 
@@ -106,8 +106,9 @@ TEST(JunitReaderTest, OtherFilesAreCalledByTheirName) {
 TEST(JunitReaderTest, OtherXmlIsRefused) {
   EXPECT_EQ(Broken("<tests><body/></tests>"),
             "a.xml:1:1: this is not JUnit XML: the root element is <tests> instead of <testsuites> or <testsuite>");
-  EXPECT_THAT(Broken("<testcase name='a'/>"), HasSubstr("no JUnit XML"));
-  EXPECT_THAT(Broken("<testsuite><testcase><testcase/></testcase></testsuite>"), HasSubstr("inside a <testcase>"));
+  EXPECT_THAT(Broken("<testcase name='a'/>"), HasSubstr("not JUnit XML"));
+  EXPECT_THAT(Broken("<testsuite><testcase><testcase/></testcase></testsuite>"),
+              HasSubstr("inside another <testcase>"));
 }
 
 TEST(JunitReaderTest, DoctypeIsRefusedSoThatEntitiesCannotMultiply) {
@@ -166,7 +167,7 @@ TEST(JunitReaderTest, LongTextsAreReadWithoutLimitAndKeptInPart) {
   ASSERT_EQ(report.failures.size(), 1u);
   EXPECT_LE(report.failures[0].detail.size(), builder.limits().detail_bytes + 64);
   EXPECT_THAT(report.failures[0].detail, StartsWith("begin xxx"));
-  EXPECT_THAT(report.failures[0].detail, HasSubstr(" bytes left out "));
+  EXPECT_THAT(report.failures[0].detail, HasSubstr(" bytes omitted "));
   EXPECT_THAT(report.failures[0].detail, EndsWith("xxx end"));
 }
 

@@ -18,11 +18,11 @@ TEST(BoundedTextTest, ShortTextIsKeptWhole) {
 TEST(BoundedTextTest, BeginningAndEndOfALongTextAreKept) {
   BoundedText text(10);
   for (int i = 0; i < 26; ++i) text.Append(std::string(1, static_cast<char>('a' + i)));
-  EXPECT_EQ(text.ToString(), "abcde\n… 16 bytes left out …\nvwxyz");
+  EXPECT_EQ(text.ToString(), "abcde\n… 16 bytes omitted …\nvwxyz");
   text.Clear();
   EXPECT_TRUE(text.empty());
   text.Append("abcdefghijklmnopqrstuvwxyz");
-  EXPECT_EQ(text.ToString(), "abcde\n… 16 bytes left out …\nvwxyz");
+  EXPECT_EQ(text.ToString(), "abcde\n… 16 bytes omitted …\nvwxyz");
 }
 
 TEST(BoundedTextTest, CutsStandBetweenCharacters) {
@@ -96,7 +96,7 @@ TEST(ReportBuilderTest, WhatIsAddedToAFailureStaysWithinTheLimits) {
   const Report report = builder.Build();
   EXPECT_EQ(report.totals.tests, 1u);
   EXPECT_EQ(report.failures[0].message, "first\n\nthen");
-  EXPECT_EQ(report.failures[0].detail, "xxxxxxxxxx\n… 22 bytes left out …\nyyyyyyyyyz");
+  EXPECT_EQ(report.failures[0].detail, "xxxxxxxxxx\n… 22 bytes omitted …\nyyyyyyyyyz");
 }
 
 TEST(DurationHistogramTest, EveryBucketBeginsWhereTheLastEnds) {

@@ -43,7 +43,7 @@ TEST(ReportRequestTest, WrongFieldsAreNamed) {
   EXPECT_EQ(Refusal(R"({"files":["/a",7]})"), "files[1]: must be a string, not number");
   EXPECT_EQ(Refusal(R"({"files":["a.xml"]})"), "files[0]: must be an absolute path, not 'a.xml'");
   EXPECT_EQ(Refusal(R"({"files":["/a\u0000b"]})"), "files[0]: must not contain a NUL byte");
-  EXPECT_THAT(Refusal(R"({"output":"/o"})"), StartsWith("files: name at least one"));
+  EXPECT_THAT(Refusal(R"({"output":"/o"})"), StartsWith("files: specify at least one"));
   EXPECT_THAT(Refusal(R"({"files":["/a"]})"), StartsWith("output: is required"));
   EXPECT_THAT(Refusal(R"({"files":["/a"],"output":"out"})"), StartsWith("output: must be an absolute path"));
 }
