@@ -18,7 +18,10 @@ penstock_library(penstock_api
     access/claims.cc
     access/gate.cc
     access/guard.cc
+    access/policy_audit.cc
+    access/producer_check.cc
     access/signing_key.cc
+    access/team_names.cc
     access/withhold.cc
   UNIT
     admin/backup_calls.cc

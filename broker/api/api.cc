@@ -20,6 +20,7 @@ Api::Api(ApiOptions options, CommandDoor& door, TicketTable& tickets, const Brok
       cluster(options.cluster),
       gate(std::move(options.access)),
       audit(context, options.audit),
+      policy_audit(context, gate, audit),
       signing_key(context),
       status(door, tickets),
       bulk_jobs(context, options.bulk),
@@ -49,6 +50,7 @@ void Api::CheckOpenCalls(absl::Time now) {
 
 void Api::EnterEngine() {
   audit.EnterEngine();
+  policy_audit.EnterEngine();
   if (const std::unique_ptr<StoreReader> store = context.door.Snapshot()) signing_key.Read(*store);
   // The other brokers need the key before a link or a cookie comes. Whoever makes one learns of a failure.
   if (cluster != nullptr) signing_key.Keep([](const absl::Status&) {});
@@ -58,6 +60,7 @@ void Api::EnterEngine() {
 
 void Api::LeaveEngine() {
   calls.StopOpen();
+  policy_audit.LeaveEngine();
   bulk_jobs.LeaveEngine();
   reads.AwaitIdle();
 }

@@ -6,6 +6,7 @@
 
 #include "broker/api/access/audit_log.h"
 #include "broker/api/access/gate.h"
+#include "broker/api/access/policy_audit.h"
 #include "broker/api/access/signing_key.h"
 #include "broker/api/admin/backup_door.h"
 #include "broker/api/admin/cluster_door.h"
@@ -79,6 +80,7 @@ class Api {
   Router* router = nullptr;  // set before the first call; null: this broker is standalone
   Gate gate;
   AuditLog audit;
+  PolicyAudit policy_audit;
   SigningKey signing_key;
   RateMeter rates;
   QueueHistory history;

@@ -116,6 +116,7 @@ template <class Request, class OnReply>
 void AskCore(Api& api, Call& call, const Request& request, OnReply on_reply) {
   ApiContext& context = api.context;
   const auto ask = [&](auto command, size_t bytes) {
+    if constexpr (requires { command.principal; }) command.principal = PrincipalOf(call.pass());
     Ask(context.door, context.tickets, std::move(command), bytes, std::move(on_reply), call.Patience());
   };
   if constexpr (requires { ToCommand(request, context.limits, context.WallNow()); }) {

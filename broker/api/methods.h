@@ -24,7 +24,7 @@ class Call {
  public:
   virtual ~Call() = default;
   virtual Caller caller() const = 0;
-  // Whether caller(), which costs more, has read_only or max_age.
+  // Whether caller(), which costs more, has read_only, dashboard or max_age.
   virtual bool has_conditions() const { return false; }
   // What the caller was let in with; null: it may do everything.
   virtual std::shared_ptr<const Pass> pass() const { return nullptr; }
@@ -41,6 +41,7 @@ class Call {
 
 struct Claim;
 struct NameLookup;
+class NameResolution;
 struct PartAnswer;
 
 // The queues for which a caller needs the method's permission. Built by access/scope.h.
@@ -101,6 +102,8 @@ struct Method {
       open = nullptr;
   bool of_leader = true;   // the other brokers of a cluster refuse it
   bool long_poll = false;  // a forwarded call is cancelled when its caller disconnects
+  // Resolves the name in the request among the caller's own resources (access/team_names.h).
+  void (*resolve_name)(const std::shared_ptr<NameResolution>& resolution) = nullptr;
 };
 
 absl::Span<const Method> Methods();

@@ -18,7 +18,9 @@ class OwnCall final : public Call {
       : caller_(std::move(caller)), patience_(patience), done_(std::move(done)) {}
 
   Caller caller() const override { return caller_; }
-  bool has_conditions() const override { return caller_.read_only || caller_.max_age > absl::ZeroDuration(); }
+  bool has_conditions() const override {
+    return caller_.read_only || caller_.dashboard || caller_.max_age > absl::ZeroDuration();
+  }
   absl::Duration Patience() const override { return patience_; }
   bool IsGone() const override { return false; }
   void WakeAfter(absl::Duration, std::function<void()>) override {}

@@ -37,6 +37,9 @@ struct EnqueueCommand {
   // The request has no list `tasks`, but a `task`: so errors name its fields.
   bool single = false;
   std::shared_ptr<const void> keepalive;
+  // The authenticated caller, whose request IDs are separate from those of others. Null: none.
+  std::shared_ptr<const std::string> principal = nullptr;
+  bool is_producer = true;  // the principal may wait for the tasks
   static bool read_only() { return false; }
 };
 

@@ -203,8 +203,8 @@ struct QueueView {
   QueueId id;
   std::string name;
   QueueSettings settings;
-  bool paused = false;            // as a whole, by an operator
-  std::vector<PauseView> pauses;  // without groups and keys that are cooled
+  bool paused = false;  // as a whole, by an operator
+  std::vector<PauseView> pauses;
   bool draining = false;
   Time create_time = 0;
   QueueCounters counters;
@@ -353,6 +353,13 @@ struct SessionWelcome {
   std::vector<TaskId> cancelled_tasks;
 };
 
+// For the audit log.
+struct StartedCooldown {
+  std::string queue;
+  QueuePart part;
+  Span duration = 0;
+};
+
 // What a batch has for one stream; at most one a stream and batch.
 struct SessionMessage {
   Ticket stream;
@@ -364,6 +371,7 @@ struct SessionMessage {
   bool drain = false;
   // The stream ends with this status after the rest has been sent.
   std::optional<absl::Status> end;
+  std::vector<StartedCooldown> cooldowns = {};  // not sent to the worker
 };
 
 // --- to watchers ---

@@ -5,6 +5,7 @@
 #include <cstdint>
 
 #include "broker/model/queue_settings.h"
+#include "broker/model/tenancy.h"
 #include "broker/model/types.h"
 
 namespace penstock::broker {
@@ -41,6 +42,10 @@ struct CoreOptions {
   size_t checkpoint_piece_bytes = 1 << 20;  // stored in one commit, about
   // Spacing of priorities: a lower one is served after this many tasks of a higher one at the latest.
   uint32_t priority_burst = 15;
+  // Set if the broker has an access file. Called only once a limit is reached.
+  TenantOf tenant_of = nullptr;
+
+  bool isolates_queues() const { return tenant_of != nullptr; }
 };
 
 }  // namespace penstock::broker

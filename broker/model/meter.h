@@ -31,6 +31,10 @@ inline constexpr ThrottleId kCooledKey{4};
 inline constexpr ThrottleId kPausedType{5};
 inline constexpr ThrottleId kPausedGroup{6};
 inline constexpr ThrottleId kPausedKey{7};
+// Cooldowns of a type, group or key that apply to one queue only; see Meters::QueueCoolKey.
+inline constexpr ThrottleId kCooledQueueType{8};
+inline constexpr ThrottleId kCooledQueueGroup{9};
+inline constexpr ThrottleId kCooledQueueKey{10};
 inline constexpr uint64_t kThrottleIdsBegin = 256;
 
 // What a meter keeps beyond a restart.

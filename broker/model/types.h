@@ -73,7 +73,7 @@ enum class DeadReason : uint8_t {
 };
 
 // Records that the API keeps for itself, by the letter of their keys.
-enum class ApiRecord : char { kBulkJob = 'b', kAuditEntry = 'u', kSigningKey = 'g', kStats = 'h' };
+enum class ApiRecord : char { kBulkJob = 'b', kAuditEntry = 'u', kSigningKey = 'g', kAccess = 'r', kStats = 'h' };
 
 }  // namespace penstock::broker
 

@@ -35,6 +35,11 @@ std::string EncodeCaller(const Caller& caller) {
   out.set_read_only(caller.read_only);
   out.set_max_age_micros(ToMicros(caller.max_age));
   out.set_vouched(caller.vouched);
+  out.set_dashboard(caller.dashboard);
+  if (caller.credentials.token_hash.empty() && !caller.credentials.proxy_user.empty()) {
+    out.set_proxy_user(caller.credentials.proxy_user);
+    out.set_token_hash("proxy user");
+  }
   return out.SerializeAsString();
 }
 
@@ -69,11 +74,14 @@ Caller CallerPassedOn(const grpc::CallbackServerContext& context, const Api&) {
   }
   return {.address = in.address(),
           .via = in.via_web() ? "web" : "grpc",
-          .credentials = {in.token_hash(), {in.certificate_names().begin(), in.certificate_names().end()}},
+          .credentials = {in.proxy_user().empty() ? in.token_hash() : "",
+                          {in.certificate_names().begin(), in.certificate_names().end()},
+                          in.proxy_user()},
           .read_only = in.read_only(),
           .max_age = ToDuration(in.max_age_micros()),
           .vouched = in.vouched(),
-          .passed_on = Caller::PassedOn{in.cluster(), in.partition()}};
+          .passed_on = Caller::PassedOn{in.cluster(), in.partition()},
+          .dashboard = in.dashboard()};
 }
 
 // One call, read as a stream, since an answer of one message is the same on the wire. Owns itself until OnDone.

@@ -55,7 +55,11 @@ absl::Status PartitionRouter::Misplaced() const {
 
 absl::StatusOr<Destination> PartitionRouter::Admit(const Method& method, const Message& request,
                                                    const Caller& caller) const {
-  if (!caller.vouched) RETURN_IF_ERROR(front().gate.Admit(caller.credentials, WallNow()).status());
+  if (!caller.vouched) {
+    const absl::Status admitted = front().gate.Admit(caller.credentials, WallNow()).status();
+    front().gate.CountRefusal(caller, method.name, admitted);
+    RETURN_IF_ERROR(admitted);
+  }
   if (method.of_leader) RETURN_IF_ERROR(Misplaced());
   if (!is_partitioned()) {
     const RouteRule& rule = method.route;
@@ -241,7 +245,7 @@ void PartitionRouter::Gather(const Method& method, const Message& request, Messa
 void PartitionRouter::Search(const Destination& destination, const Method& method, const Message& request,
                              Message* response, Call& call) {
   Caller caller = call.caller();
-  const auto pass = front().gate.Admit(caller.credentials, WallNow());
+  const auto pass = caller.vouched ? std::shared_ptr<const Pass>() : front().gate.Admit(caller.credentials, WallNow());
   // Such a caller learns nothing of names. The partition refuses him, and notes that.
   if (!pass.ok() || (*pass != nullptr && !CheckClaim((*pass)->grant, ClaimOf(method, request), nullptr).ok())) {
     return RunIn(destination.partition, method, request, response, call);

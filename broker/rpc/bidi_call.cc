@@ -100,6 +100,7 @@ class BidiCall final : public ByteStream, public OpenCall, private StreamTranspo
     StartWrite(response);
   }
   void Close(const grpc::Status& status) override { Finish(status); }
+  const Caller& caller() const override { return caller_; }
 
   void OnReadDone(bool ok) override {
     if (handler_ != nullptr) return handler_->OnReadDone(ok);

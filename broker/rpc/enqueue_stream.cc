@@ -156,7 +156,8 @@ class EnqueueStream final : public StreamHandler,
       if (const absl::Status placed = Place(); !placed.ok()) return End(placed);
     }
     auto sized = ToCommand(request_, producer_id_, context().limits, context().WallNow());
-    if (const absl::Status allowed = CheckRequest(seat_.pass(), request_); !allowed.ok()) sized = allowed;
+    const absl::Status allowed = CheckRequest(seat_.front().gate, transport_.caller(), seat_.pass(), request_);
+    if (!allowed.ok()) sized = allowed;
     if (!sized.ok()) {
       MutexLock lock(mu_);
       Frame& frame = frames_.emplace_back();
@@ -168,6 +169,7 @@ class EnqueueStream final : public StreamHandler,
     const Ticket ticket = context().tickets.Add(shared_from_this());
     const int window = context().door.EnqueueWindow();
     sized->command.ticket = ticket;
+    sized->command.principal = seat_.principal();
     {
       MutexLock lock(mu_);
       Frame& frame = frames_.emplace_back();

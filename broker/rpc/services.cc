@@ -79,6 +79,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
       if (!refusal.ok()) {
         // How the broker is, is nothing that a stranger learns.
         const absl::Status admitted = api_.gate.Admit(caller().credentials, WallNow()).status();
+        if (!admitted.ok()) api_.gate.CountRefusal(caller(), method_.name, admitted);
         return End(admitted.ok() ? refusal : admitted);
       }
     }

@@ -43,6 +43,8 @@ class StreamSeat {
   bool taken() const { return context_ != nullptr; }
   ApiContext& context() const { return *context_; }
   CommandPoster& poster() { return *poster_; }
+  Api& front() const { return front_; }
+  std::shared_ptr<const std::string> principal() const { return PrincipalOf(pass_); }
   const Pass* pass() const { return pass_.get(); }
 
  private:

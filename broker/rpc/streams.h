@@ -20,6 +20,7 @@ class StreamTransport {
   virtual void Read(grpc::ByteBuffer* request) = 0;
   virtual void Write(const grpc::ByteBuffer* response) = 0;
   virtual void Close(const grpc::Status& status) = 0;
+  virtual const Caller& caller() const = 0;
 
  protected:
   ~StreamTransport() = default;

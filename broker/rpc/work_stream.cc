@@ -39,7 +39,7 @@ class WorkStream final : public StreamHandler,
                          public std::enable_shared_from_this<WorkStream> {
  public:
   WorkStream(StreamTransport& transport, Api& api, std::shared_ptr<const Pass> pass)
-      : transport_(transport), seat_(api, std::move(pass), *this, /*holds_back=*/false) {}
+      : transport_(transport), caller_(transport.caller()), seat_(api, std::move(pass), *this, /*holds_back=*/false) {}
 
   void Begin() {
     self_ = shared_from_this();
@@ -102,6 +102,8 @@ class WorkStream final : public StreamHandler,
     self_.reset();  // may destroy this
   }
   void OnSessionMessage(SessionMessage message) override {
+    for (const StartedCooldown& cooldown : message.cooldowns)
+      AuditCooldown(seat_.front(), caller_, seat_.pass(), cooldown);
     {
       MutexLock lock(mu_);
       if (end_ || broken_) return;
@@ -183,7 +185,7 @@ class WorkStream final : public StreamHandler,
       RETURN_IF_ERROR(seat_.Take(queues.empty() ? 0 : seat_.router()->placement().Of(queues[0]), self_));
     }
     ASSIGN_OR_RETURN(Sized<OpenSessionCommand> sized, ToCommand(request_->hello(), context().limits));
-    RETURN_IF_ERROR(CheckRequest(seat_.pass(), *request_));
+    RETURN_IF_ERROR(CheckRequest(seat_.front().gate, caller_, seat_.pass(), *request_));
     // Both parts of the first request are checked before either counts.
     if (HasInput(*request_)) RETURN_IF_ERROR(ToInput(request_, request_size_, context().limits, 0).status());
     ticket_ = context().tickets.AddLasting(self_);
@@ -313,6 +315,7 @@ class WorkStream final : public StreamHandler,
   }
 
   StreamTransport& transport_;
+  const Caller caller_;
   StreamSeat seat_;
   std::shared_ptr<WorkStream> self_;  // from Begin until OnDone
   Ticket ticket_;                     // constant once the session is open

@@ -61,6 +61,7 @@ class Keys {
   std::string DonePrefix(QueueId queue, State state) const { return Make('D', queue.value(), state); }
   std::string Retention(Time forget, TaskId task) const { return Make('R', forget, task.value()); }
   std::string Finishes(BlockId block) const { return Make('F', block.value()); }
+  std::string Producers(BlockId block) const { return Make('P', block.value()); }
   std::string ExpiryList(uint32_t bucket, uint64_t sequence) const { return Make('X', bucket, sequence); }
   std::string Segment(LaneId lane, uint64_t segment) const { return Make('S', lane.value(), segment); }
 

@@ -7,11 +7,15 @@
 #include <vector>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "common/config/yaml_node.h"
 #include "common/input.h"
 #include "common/status.h"
 #include "common/text.h"
+#include "common/utf8.h"
 #include "fmt/format.h"
 
 namespace penstock {
@@ -32,13 +36,13 @@ absl::Status CheckKeys(const YamlNode& node, std::string_view what, std::initial
   }
   for (const YamlEntry& entry : node.entries) {
     if (std::find(keys.begin(), keys.end(), entry.key) != keys.end()) continue;
-    return absl::InvalidArgumentError(fmt::format("{}:{}: '{}' is no key of {}; valid are {}", *node.file, entry.line,
-                                                  entry.key, what, fmt::join(keys, ", ")));
+    return absl::InvalidArgumentError(fmt::format("{}:{}: unknown key '{}' in {}; expected one of {}", *node.file,
+                                                  entry.line, entry.key, what, fmt::join(keys, ", ")));
   }
   for (const std::string_view key : keys) {
     const YamlNode* value = node.Find(key);
     const bool missing = value == nullptr || value->kind == YamlNode::Kind::kNull;
-    if (all_needed && missing) return WrongAt(node, fmt::format("{} needs '{}'", what, key));
+    if (all_needed && missing) return WrongAt(node, fmt::format("{} requires the key '{}'", what, key));
   }
   return absl::OkStatus();
 }
@@ -50,13 +54,13 @@ absl::StatusOr<std::vector<std::string>> TextsOf(const YamlNode& map, std::strin
   if (node.kind == YamlNode::Kind::kScalar) texts = absl::StrSplit(node.text, ',');
   for (const YamlNode& item : node.items) {
     if (item.kind != YamlNode::Kind::kScalar) {
-      return WrongAt(item, fmt::format("{}: each item must be a text; put it in quotes", key));
+      return WrongAt(item, fmt::format("{}: each item must be a string; put it in quotes", key));
     }
     texts.push_back(item.text);
   }
   for (std::string& text : texts) absl::StripAsciiWhitespace(&text);
   if (texts.empty() || std::count(texts.begin(), texts.end(), "") > 0) {
-    return WrongAt(node, fmt::format("{} must be a list of one or more texts, none of them empty", key));
+    return WrongAt(node, fmt::format("{} must be a list of one or more non-empty strings", key));
   }
   return texts;
 }
@@ -81,7 +85,7 @@ absl::StatusOr<AccessRule> ReadRule(const YamlNode& node) {
   for (const std::string& pattern : rule.queues) {
     if (IsQueuePattern(pattern)) continue;
     return WrongAt(node,
-                   fmt::format("'{}' fits no queue; valid are A-Z a-z 0-9 . _ : - / and * for any text", pattern));
+                   fmt::format("invalid queue pattern '{}'; use A-Z a-z 0-9 . _ : - / and the wildcard *", pattern));
   }
   ASSIGN_OR_RETURN(const std::vector<std::string> rights, TextsOf(node, "rights"));
   for (const std::string& name : rights) {
@@ -90,8 +94,8 @@ absl::StatusOr<AccessRule> ReadRule(const YamlNode& node) {
     } else if (name == "all") {
       rule.rights = Rights::All();
     } else {
-      return WrongAt(node,
-                     fmt::format("'{}' is no right; valid are {}, all", name, fmt::join(Rights::All().Names(), ", ")));
+      return WrongAt(node, fmt::format("unknown permission '{}'; expected one of {}, all", name,
+                                       fmt::join(Rights::All().Names(), ", ")));
     }
   }
   return rule;
@@ -99,7 +103,7 @@ absl::StatusOr<AccessRule> ReadRule(const YamlNode& node) {
 
 absl::StatusOr<KnownToken> ReadToken(const YamlNode& node) {
   RETURN_IF_ERROR(CheckKeys(node, "a token", {"who", "sha256", "ends"}, /*all_needed=*/true));
-  KnownToken token = {node.Find("who")->text, absl::AsciiStrToLower(node.Find("sha256")->text), {}};
+  KnownToken token = {node.Find("who")->text, absl::AsciiStrToLower(node.Find("sha256")->text), {}, node.line};
   if (const absl::Status named = CheckTokenOwner(token.who); !named.ok()) return WrongAt(node, ToStd(named.message()));
   // The message does not repeat the value, which may be a token that was pasted there.
   if (token.hash.size() != kHashDigits || token.hash.find_first_not_of("0123456789abcdef") != std::string::npos) {
@@ -109,7 +113,8 @@ absl::StatusOr<KnownToken> ReadToken(const YamlNode& node) {
   if ((!absl::ParseTime(absl::RFC3339_full, ends, &token.ends, nullptr) &&
        !absl::ParseTime("%Y-%m-%d", ends, &token.ends, nullptr)) ||
       token.ends < absl::UnixEpoch() || absl::ToCivilYear(token.ends, absl::UTCTimeZone()).year() > 9'999) {
-    return WrongAt(node, fmt::format("ends: '{}' is no time; valid are 2027-03-31 and 2027-03-31T12:00:00Z", ends));
+    return WrongAt(
+        node, fmt::format("ends: invalid time '{}'; expected a date such as 2027-03-31 or 2027-03-31T12:00:00Z", ends));
   }
   return token;
 }
@@ -121,7 +126,7 @@ absl::StatusOr<std::vector<Item>> ReadList(const YamlNode& root, std::string_vie
   const YamlNode* list = root.Find(key);
   if (list == nullptr || list->kind == YamlNode::Kind::kNull) return items;
   if (list->kind != YamlNode::Kind::kList) {
-    return WrongAt(*list, fmt::format("{} must be a list: begin each with '- '", key));
+    return WrongAt(*list, fmt::format("{} must be a list: start each item with '- '", key));
   }
   for (const YamlNode& node : list->items) {
     ASSIGN_OR_RETURN(items.emplace_back(), read(node));
@@ -150,6 +155,33 @@ std::string WithTokenLine(std::string text, const std::string& line) {
   return text.insert(below, fmt::format("{}- {}{}", indent, line, end));
 }
 
+// Removes the list item that contains line `number`: the line with its dash, and the lines indented below it.
+std::string WithoutListItem(std::string_view text, int number) {
+  std::vector<std::string> lines = absl::StrSplit(ToAbsl(text), '\n');
+  const auto indent = [&](size_t line) { return lines[line].find_first_not_of(" \r"); };
+  const auto starts_with = [&](size_t line, char c) {
+    return indent(line) != std::string::npos && lines[line][indent(line)] == c;
+  };
+  size_t first = std::clamp<size_t>(number, 1, lines.size()) - 1;
+  while (first > 0 && !starts_with(first, '-')) --first;
+  size_t last = first;
+  for (size_t line = first + 1; line < lines.size(); ++line) {
+    if (indent(line) == std::string::npos || starts_with(line, '#')) continue;
+    if (indent(line) <= indent(first)) break;
+    last = line;
+  }
+  lines.erase(lines.begin() + first, lines.begin() + last + 1);
+  return absl::StrJoin(lines, "\n");
+}
+
+// " (did you mean 'ann'? ...)" if one of `names` differs from `name` only in case.
+std::string SuggestPrincipal(const std::string& name, const std::set<std::string>& names) {
+  for (const std::string& other : names) {
+    if (absl::EqualsIgnoreCase(name, other)) return fmt::format("; did you mean '{}'? Names are case-sensitive", other);
+  }
+  return "";
+}
+
 }  // namespace
 
 absl::StatusOr<std::string> ReadAccessFile(const std::string& path) {
@@ -162,14 +194,14 @@ absl::StatusOr<AccessPolicy> ParseAccessFile(std::string_view text, std::string_
   ASSIGN_OR_RETURN(const YamlNode root, ParseYaml(text, file));
   // An editor that saves in place leaves such a file for a moment.
   if (root.kind == YamlNode::Kind::kNull) {
-    return absl::InvalidArgumentError(fmt::format("{} is empty; to allow nothing, write 'rules: []'", file));
+    return absl::InvalidArgumentError(fmt::format("{} is empty; to deny everything, write 'rules: []'", file));
   }
   RETURN_IF_ERROR(CheckKeys(root, "an access file", {"rules", "tokens"}, /*all_needed=*/false));
   ASSIGN_OR_RETURN(std::vector<AccessRule> rules, ReadList(root, "rules", ReadRule));
   ASSIGN_OR_RETURN(std::vector<KnownToken> tokens, ReadList(root, "tokens", ReadToken));
   std::set<std::string> hashes;
   for (size_t i = 0; i < tokens.size(); ++i) {
-    if (!hashes.insert(tokens[i].hash).second) return WrongAt(root.Find("tokens")->items[i], "this token stands twice");
+    if (!hashes.insert(tokens[i].hash).second) return WrongAt(root.Find("tokens")->items[i], "duplicate token");
   }
   return AccessPolicy(std::move(rules), std::move(tokens));
 }
@@ -179,11 +211,12 @@ absl::Status CheckTokenOwner(std::string_view who) {
     const auto byte = static_cast<unsigned char>(c);
     return absl::ascii_isalnum(byte) || byte >= 0x80 || std::string_view("._-@+/").find(c) != std::string_view::npos;
   });
-  if (who == kAnonymous) return absl::InvalidArgumentError("'anonymous' is who has no token; choose another name");
-  if (plain && !who.empty() && who.size() <= kPrincipalMax) return absl::OkStatus();
+  if (who == kAnonymous)
+    return absl::InvalidArgumentError("'anonymous' is reserved for callers without credentials; choose another name");
+  if (plain && IsUtf8(who) && !who.empty() && who.size() <= kPrincipalMax) return absl::OkStatus();
   return absl::InvalidArgumentError(
-      fmt::format("'{}' is no name of a principal; valid are 1 to {} bytes of letters, digits and . _ - @ + /", who,
-                  kPrincipalMax));
+      fmt::format("invalid principal name '{}'; expected 1 to {} bytes of letters, digits and . _ - @ + /",
+                  absl::CHexEscape(ToAbsl(who.substr(0, kPrincipalMax))), kPrincipalMax));
 }
 
 std::string TokenLine(const KnownToken& token) {
@@ -202,7 +235,59 @@ absl::StatusOr<std::string> WithToken(std::string_view text, std::string_view fi
   const absl::StatusOr<AccessPolicy> after = ParseAccessFile(longer, file);
   if (after.ok() && after->tokens().size() == before + 1) return longer;
   return absl::InvalidArgumentError(
-      fmt::format("no line can be added to {}: save it as UTF-8, with 'tokens:' on a line of its own", file));
+      fmt::format("cannot add a token to {}: save it as UTF-8, with 'tokens:' on a line of its own", file));
+}
+
+absl::StatusOr<std::string> WithoutToken(std::string_view text, std::string_view file, const std::string& hash) {
+  ASSIGN_OR_RETURN(const AccessPolicy before, ParseAccessFile(text, file));
+  const KnownToken* token = before.FindToken(hash);
+  if (token == nullptr) return absl::NotFoundError(fmt::format("the token is not in {}", file));
+  std::string shorter = WithoutListItem(text, token->line);
+  const absl::StatusOr<AccessPolicy> after = ParseAccessFile(shorter, file);
+  if (after.ok() && after->FindToken(hash) == nullptr && after->tokens().size() + 1 == before.tokens().size() &&
+      after->rules().size() == before.rules().size()) {
+    return shorter;
+  }
+  return absl::InvalidArgumentError(
+      fmt::format("{}:{}: cannot remove a token that is not a '- ' list item in a UTF-8 file; delete it in an editor",
+                  file, token->line));
+}
+
+std::map<std::string, absl::Time> LastExpiries(const AccessPolicy& policy) {
+  std::map<std::string, absl::Time> expiries;
+  for (const KnownToken& token : policy.tokens()) {
+    absl::Time& last = expiries.try_emplace(token.who, token.ends).first->second;
+    last = std::max(last, token.ends);
+  }
+  return expiries;
+}
+
+std::vector<std::string> AccessWarnings(const AccessPolicy& policy, std::string_view file, bool has_proxy_users,
+                                        absl::Time now) {
+  std::vector<std::string> warnings;
+  std::set<std::string> owners = {std::string(kAnonymous)};
+  for (const KnownToken& token : policy.tokens()) owners.insert(token.who);
+  std::set<std::string> named;
+  for (const AccessRule& rule : policy.rules()) {
+    for (const std::string& who : rule.who) {
+      named.insert(who);
+      if (owners.contains(who) || who.starts_with(kCertificatePrefix)) continue;
+      const std::string suggestion = SuggestPrincipal(who, owners);
+      if (has_proxy_users && suggestion.empty()) continue;
+      warnings.push_back(
+          fmt::format("{}:{}: the rule names '{}', who has no token{}", file, rule.line, who, suggestion));
+    }
+  }
+  const std::map<std::string, absl::Time> expiries = LastExpiries(policy);
+  for (const KnownToken& token : policy.tokens()) {
+    if (!named.contains(token.who)) {
+      warnings.push_back(fmt::format("{}:{}: the token belongs to '{}', who is not named in any rule{}", file,
+                                     token.line, token.who, SuggestPrincipal(token.who, named)));
+    } else if (token.ends <= now && token.ends == expiries.at(token.who)) {
+      warnings.push_back(fmt::format("{}:{}: the last token of '{}' has expired", file, token.line, token.who));
+    }
+  }
+  return warnings;
 }
 
 }  // namespace penstock

@@ -4,12 +4,14 @@
 
 #include <algorithm>
 #include <iterator>
+#include <set>
 #include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_replace.h"
+#include "common/access/access_file.h"
 #include "common/random.h"
 #include "common/text.h"
 #include "fmt/format.h"
@@ -53,12 +55,13 @@ absl::StatusOr<Right> RightFor(std::string_view action) {
     if (absl::EqualsIgnoreCase(ToAbsl(word), ToAbsl(action))) return right;
     words.push_back(word);
   }
-  return absl::InvalidArgumentError(fmt::format("is no right and no action; valid are {}", fmt::join(words, ", ")));
+  return absl::InvalidArgumentError(
+      fmt::format("unknown permission or action; expected one of {}", fmt::join(words, ", ")));
 }
 
 std::string_view ScopeOf(std::string_view action, std::string_view queue) {
   const std::string word = absl::AsciiStrToLower(ToAbsl(action));
-  return queue.empty() || word == "throttle" || word == "backup" || word == "access" ? kAllQueues : queue;
+  return queue.empty() || word == "backup" || word == "access" ? kAllQueues : queue;
 }
 
 Rights Rights::All() {
@@ -116,11 +119,11 @@ bool Grant::AllowsSomewhere(Right right) const {
 absl::Status Grant::Check(Right right, std::string_view queue) const {
   if (Allows(right, queue)) return absl::OkStatus();
   if (queue == kAllQueues) return Lacks(right, "all queues (\"*\")");
-  return Lacks(right, fmt::format("the queue '{}'", absl::CHexEscape(ToAbsl(queue.substr(0, kNameShown)))));
+  return Lacks(right, fmt::format("queue '{}'", absl::CHexEscape(ToAbsl(queue.substr(0, kNameShown)))));
 }
 
 absl::Status Grant::Lacks(Right right, std::string_view what) const {
-  return absl::PermissionDeniedError(fmt::format("{} lacks the right {} for {}", name, NameOf(right), what));
+  return absl::PermissionDeniedError(fmt::format("{} lacks the {} permission for {}", name, NameOf(right), what));
 }
 
 bool Grant::AllowsTheSame(const Grant& other) const {
@@ -143,11 +146,29 @@ AccessPolicy::AccessPolicy(std::vector<AccessRule> rules, std::vector<KnownToken
       for (const std::string& who : rule.who) own[who].push_back(without_who);
     }
   }
+  std::set<std::string> patterns;
+  for (const AccessRule& rule : rules_) patterns.insert(rule.queues.begin(), rule.queues.end());
+  patterns.erase(std::string(kAllQueues));
+  patterns_.assign(patterns.begin(), patterns.end());
+  std::stable_sort(patterns_.begin(), patterns_.end(),
+                   [](const auto& a, const auto& b) { return a.size() > b.size(); });
   own[std::string(kAnonymous)];
   for (auto& [who, its_rules] : own) {
     its_rules.insert(its_rules.end(), of_everybody.begin(), of_everybody.end());
     rules_by_principal_[who] = std::make_shared<const std::vector<AccessRule>>(std::move(its_rules));
   }
+}
+
+const KnownToken* AccessPolicy::FindToken(const std::string& hash) const {
+  const auto found = token_by_hash_.find(hash);
+  return found == token_by_hash_.end() ? nullptr : &tokens_[found->second];
+}
+
+std::string_view AccessPolicy::TenantOf(std::string_view queue) const {
+  for (const std::string& pattern : patterns_) {
+    if (FitsPattern(pattern, queue)) return pattern;
+  }
+  return kAllQueues;
 }
 
 Grant AccessPolicy::GrantOf(std::string name) const {
@@ -168,15 +189,20 @@ std::vector<const AccessRule*> AccessPolicy::RulesThatAllow(std::string_view who
 absl::StatusOr<Grant> AccessPolicy::Admit(const Credentials& credentials, absl::Time now) const {
   if (!credentials.token_hash.empty()) {
     const auto found = token_by_hash_.find(credentials.token_hash);
-    if (found == token_by_hash_.end()) return absl::UnauthenticatedError("this broker does not know the token");
+    if (found == token_by_hash_.end()) return absl::UnauthenticatedError("unknown access token");
     const KnownToken& token = tokens_[found->second];
     if (now >= token.ends) {
-      return absl::UnauthenticatedError("the token ended on " +
+      return absl::UnauthenticatedError("the access token expired on " +
                                         absl::FormatTime("%Y-%m-%d %H:%M UTC", token.ends, absl::UTCTimeZone()));
     }
     Grant grant = GrantOf(token.who);
     grant.ends = token.ends;
     return grant;
+  }
+  if (!credentials.proxy_user.empty()) {
+    const absl::Status valid = CheckTokenOwner(credentials.proxy_user);
+    if (valid.ok()) return GrantOf(credentials.proxy_user);
+    return absl::UnauthenticatedError(fmt::format("the proxy's user was rejected: {}", ToStd(valid.message())));
   }
   const auto principal = [](const std::string& name) { return std::string(kCertificatePrefix) + name; };
   const std::vector<std::string>& names = credentials.certificate_names;
@@ -186,7 +212,7 @@ absl::StatusOr<Grant> AccessPolicy::Admit(const Credentials& credentials, absl::
   if (!names.empty()) return GrantOf(principal(names.front()));
   Grant anonymous = GrantOf(std::string(kAnonymous));
   if (!anonymous.rules->empty()) return anonymous;
-  return absl::UnauthenticatedError("this broker needs a token, and none was shown");
+  return absl::UnauthenticatedError("an access token is required");
 }
 
 }  // namespace penstock

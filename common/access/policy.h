@@ -69,6 +69,10 @@ struct KnownToken {
   std::string who;
   std::string hash;  // HashOfToken
   absl::Time ends;
+  int line = 0;
+
+  // Identifies the token in lists and in the audit log.
+  std::string id() const { return hash.substr(0, 12); }
 };
 
 std::string NewToken();
@@ -79,6 +83,7 @@ std::string HashOfToken(std::string_view token);
 struct Credentials {
   std::string token_hash;                      // empty: no token
   std::vector<std::string> certificate_names;  // of a certificate that the transport has verified
+  std::string proxy_user = {};                 // authenticated by a trusted proxy; empty: none
 
   // Takes the value of a header `authorization`. What is no bearer token counts as an unknown one.
   void SetAuthorization(std::string_view value);
@@ -94,7 +99,7 @@ struct Grant {
   bool AllowsSomewhere(Right right) const;
   // PermissionDenied names the right, and the queue: the caller has named it.
   absl::Status Check(Right right, std::string_view queue) const;
-  // PermissionDenied: "ann lacks the right read for `what`".
+  // PermissionDenied: "ann lacks the read permission for `what`".
   absl::Status Lacks(Right right, std::string_view what) const;
   // Wherever the rules stand in their files.
   bool AllowsTheSame(const Grant& other) const;
@@ -105,12 +110,17 @@ class AccessPolicy {
  public:
   AccessPolicy(std::vector<AccessRule> rules, std::vector<KnownToken> tokens);
 
-  // A token counts before a certificate. Unauthenticated: the token is unknown or has ended; or nothing was shown, and
-  // no rule is for anonymous callers.
+  // Precedence: token, proxy user, certificate. Unauthenticated: the token is unknown or has expired, or there are no
+  // credentials and no rule is for anonymous callers.
   absl::StatusOr<Grant> Admit(const Credentials& credentials, absl::Time now) const;
 
   // `who` empty: anybody.
   std::vector<const AccessRule*> RulesThatAllow(std::string_view who, Right right, std::string_view queue) const;
+
+  // Null: the token is not in the file.
+  const KnownToken* FindToken(const std::string& hash) const;
+  // The longest queue pattern of any rule that matches, or kAllQueues. Such queues share the broker's limits.
+  std::string_view TenantOf(std::string_view queue) const;
 
   const std::vector<AccessRule>& rules() const { return rules_; }
   const std::vector<KnownToken>& tokens() const { return tokens_; }
@@ -120,6 +130,7 @@ class AccessPolicy {
 
   std::vector<AccessRule> rules_;
   std::vector<KnownToken> tokens_;
+  std::vector<std::string> patterns_;  // longest first
   absl::flat_hash_map<std::string, size_t> token_by_hash_;
   // Anonymous is always among them.
   absl::flat_hash_map<std::string, std::shared_ptr<const std::vector<AccessRule>>> rules_by_principal_;

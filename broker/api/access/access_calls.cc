@@ -131,7 +131,7 @@ absl::Status FindRules(const AccessPolicy* policy, const v1::CheckAccessRequest&
   const absl::StatusOr<Right> right = RightFor(request.action());
   if (!right.ok()) return BadField(FieldPath("action"), ToStd(right.status().message()));
   if (policy == nullptr) {
-    return absl::FailedPreconditionError("this broker has no access file (access.file): everybody may do everything");
+    return absl::FailedPreconditionError("this broker has no access file (access.file), so all calls are allowed");
   }
   response->set_right(std::string(NameOf(*right)));
   for (const AccessRule* rule :

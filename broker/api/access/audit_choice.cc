@@ -65,7 +65,7 @@ absl::StatusOr<AuditListing> ToAuditListing(const v1::ListAuditEntriesRequest& r
   ASSIGN_OR_RETURN(listing.page_size, ToPageSize(request.page_size(), limits));
   if (request.page_token().empty()) return listing;
   ASSIGN_OR_RETURN(const PageToken token, PageToken::Parse(request.page_token()));
-  if (token.phase != kAuditPage) return BadField(FieldPath("page_token"), "is not one of ListAuditEntries");
+  if (token.phase != kAuditPage) return BadField(FieldPath("page_token"), "was not returned by ListAuditEntries");
   listing.before = token.place[0];
   return listing;
 }

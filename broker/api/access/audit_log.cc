@@ -19,6 +19,7 @@ constexpr size_t kAuditQueuesMax = 10;
 constexpr size_t kAuditNameBytes = 256;
 constexpr size_t kAuditRequestBytes = 2 << 10;
 constexpr int kRefusalsASecond = 10;
+constexpr int kCooldownsPerHour = 100;
 constexpr size_t kExpiredAtOnce = 10'000;
 constexpr char kAuditKind = static_cast<char>(ApiRecord::kAuditEntry);
 
@@ -41,6 +42,8 @@ std::string SummaryOf(const google::protobuf::Message& response) {
       parts.push_back(fmt::format("{}={}", field->name(), values.GetUInt64(response, field)));
     } else if (field->name() == "task_id") {
       parts.push_back("task_id=" + values.GetString(response, field));
+    } else if (field->message_type() == v1::EnqueueResult::descriptor()) {
+      parts.push_back(SummaryOf(values.GetMessage(response, field)));
     } else if (field->name() == "job") {
       const google::protobuf::Message& job = values.GetMessage(response, field);
       parts.push_back("job_id=" + job.GetReflection()->GetString(job, job.GetDescriptor()->FindFieldByName("job_id")));
@@ -77,6 +80,21 @@ v1::AuditEntry MakeAuditEntry(std::string_view method, std::string_view who, con
   return entry;
 }
 
+v1::AuditEntry MakeAuditEvent(std::string_view event, std::string_view who, const Caller& caller,
+                              const std::vector<std::string>& queues, const google::protobuf::Message& details) {
+  v1::AuditEntry entry = MakeAuditEntry(event, who, caller, queues, details, nullptr, absl::OkStatus());
+  entry.set_outcome("ok");
+  return entry;
+}
+
+int AuditLog::TakeCooldownAllowance(const std::string& queue) {
+  const Time hour = context_.WallNow() / kHour;
+  MutexLock lock(mu_);
+  if (std::exchange(cooldowns_hour_, hour) != hour) cooldowns_left_.clear();
+  int& left = cooldowns_left_.try_emplace(queue, kCooldownsPerHour).first->second;
+  return left == 0 ? 0 : left--;
+}
+
 void AuditLog::EnterEngine() {
   const std::unique_ptr<StoreReader> store = context_.door.Snapshot();
   if (store == nullptr) return;
@@ -87,7 +105,7 @@ void AuditLog::EnterEngine() {
         last = PositionOfKey(key);
         return false;
       });
-  if (!read.ok()) LogFor("audit").error("the audit cannot be read: {}", ToStd(read.message()));
+  if (!read.ok()) LogFor("audit").error("cannot read the audit log: {}", ToStd(read.message()));
   MutexLock lock(mu_);
   last_stored_ = last;
   last_given_ = std::max(last_given_, last);
@@ -153,7 +171,7 @@ void AuditLog::OnStored(const std::vector<Waiting>& stored, uint64_t last, const
 }
 
 void AuditLog::LogUnstored(const v1::AuditEntry& entry, const absl::Status& why) {
-  LogFor("audit").warn("an entry could not be stored error=\"{}\" {}", ToStd(why.message()), entry.ShortDebugString());
+  LogFor("audit").warn("cannot store an audit entry error=\"{}\" {}", ToStd(why.message()), entry.ShortDebugString());
 }
 
 void AuditLog::Expire() {
@@ -189,7 +207,7 @@ void AuditLog::Expire() {
         return command.records.size() < kExpiredAtOnce;
       });
   if (!read.ok()) {
-    LogFor("audit").error("the audit cannot be read: {}", ToStd(read.message()));
+    LogFor("audit").error("cannot read the audit log: {}", ToStd(read.message()));
     next_expiry_ = now + kMinute;
   } else if (!found) {
     // It must not look every second: RocksDB writes the new files of a backlog anew when a snapshot is released.

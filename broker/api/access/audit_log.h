@@ -4,6 +4,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -23,6 +24,10 @@ v1::AuditEntry MakeAuditEntry(std::string_view method, std::string_view who, con
                               const std::vector<std::string>& queues, const google::protobuf::Message& request,
                               const google::protobuf::Message* response, const absl::Status& status);
 
+// An entry with the outcome "ok" for something that is not a method of the API.
+v1::AuditEntry MakeAuditEvent(std::string_view event, std::string_view who, const Caller& caller,
+                              const std::vector<std::string>& queues, const google::protobuf::Message& details);
+
 // Who changed what, in the store. One command is under way at a time, with all that came meanwhile: so entries are
 // stored in the order of their positions, and a reader that has seen one misses none before it. Any thread.
 class AuditLog {
@@ -36,6 +41,9 @@ class AuditLog {
   // Calls `done` when the entry is on disk, or, where it cannot be stored, in the broker's log.
   void Add(v1::AuditEntry entry, std::function<void()> done);
   static void LogUnstored(const v1::AuditEntry& entry, const absl::Status& why);
+  // How many more cooldowns of the queue may be recorded in this hour, including this one. Handlers can start
+  // thousands per second, which must not displace other entries.
+  int TakeCooldownAllowance(const std::string& queue);
   // Deletes what is too old or too much. Once a second, from a thread that may wait for the disk.
   void Expire();
 
@@ -78,6 +86,8 @@ class AuditLog {
   // Refusals cost their callers nothing, so they must not push the rest out.
   Time refusals_second_ ABSL_GUARDED_BY(mu_) = 0;
   int refusals_ ABSL_GUARDED_BY(mu_) = 0;
+  Time cooldowns_hour_ ABSL_GUARDED_BY(mu_) = 0;
+  std::map<std::string, int> cooldowns_left_ ABSL_GUARDED_BY(mu_);  // by queue
 };
 
 }  // namespace penstock::broker

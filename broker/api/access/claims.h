@@ -41,6 +41,7 @@ struct Claim {
   std::optional<Subject> subject = {};
   std::optional<std::string> enqueues_into = {};  // it needs the right enqueue there, too
   bool audited = false;
+  bool or_producer = false;  // WaitTask: the principal that enqueued the task needs only the enqueue permission
 };
 
 // REQUIRES: `request` has the type of method.request.
@@ -61,7 +62,8 @@ void FindQueuesBy(Api& api, const google::protobuf::Message& request, absl::Dura
              [queues_of, done = std::move(done)](const absl::Status& status, const auto& response) {
                if (!status.ok()) return done(status);
                QueueNames queues = queues_of(static_cast<const Response&>(*response));
-               if (queues.front().empty()) return done(absl::NotFoundError("it is finished and forgotten"));
+               if (queues.front().empty())
+                 return done(absl::NotFoundError("it has finished and is no longer retained"));
                done(std::move(queues));
              });
 }

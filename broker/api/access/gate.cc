@@ -17,11 +17,25 @@ void Gate::SetPolicy(std::shared_ptr<const AccessPolicy> policy) {
   ++policy_number_;
 }
 
+void Gate::Refresh() const {
+  if (keeper_ != nullptr) keeper_->Refresh();
+}
+
+void Gate::CountRefusal(const Caller& caller, std::string_view method, const absl::Status& status) const {
+  if (keeper_ == nullptr || (!absl::IsUnauthenticated(status) && !absl::IsPermissionDenied(status))) return;
+  keeper_->OnRefusal(caller, method.substr(method.rfind('.') + 1), status);
+}
+
 absl::StatusOr<std::shared_ptr<const Pass>> Gate::Admit(const Credentials& credentials, absl::Time now) const {
   if (!controlled_) return std::shared_ptr<const Pass>();
   auto pass = std::make_shared<Pass>();
   pass->checked_by = policy_number_.load();
-  ASSIGN_OR_RETURN(pass->grant, policy()->Admit(credentials, now));
+  absl::StatusOr<Grant> grant = policy()->Admit(credentials, now);
+  if (!grant.ok() && !credentials.token_hash.empty()) {
+    Refresh();  // the token may have been created a moment ago
+    grant = policy()->Admit(credentials, now);
+  }
+  ASSIGN_OR_RETURN(pass->grant, std::move(grant));
   pass->credentials = credentials;
   return pass;
 }

@@ -30,6 +30,7 @@ struct Caller {
     uint32_t partition = 0;
   };
   std::optional<PassedOn> passed_on = std::nullopt;
+  bool dashboard = false;  // a person, whose enqueues are audited
 };
 
 // A caller that was let in. Where there is none (null), the broker has no access file, and everything is allowed.
@@ -43,6 +44,23 @@ inline bool Allows(const Pass* pass, Right right, std::string_view queue) {
   return pass == nullptr || pass->grant.Allows(right, queue);
 }
 
+// The name under which a caller's tasks and request IDs are recorded. Null if the caller is not authenticated.
+inline std::shared_ptr<const std::string> PrincipalOf(const std::shared_ptr<const Pass>& pass) {
+  if (pass == nullptr || pass->grant.name == kAnonymous) return nullptr;
+  return {pass, &pass->grant.name};
+}
+
+// The owner of the access file, shared by the gates of all partitions. Any thread.
+class GateKeeper {
+ public:
+  // Updates the gates before it returns if the file has changed. Otherwise it costs one stat(2).
+  virtual void Refresh() = 0;
+  virtual void OnRefusal(const Caller& caller, std::string_view method, const absl::Status& status) = 0;
+
+ protected:
+  ~GateKeeper() = default;
+};
+
 // The access file that is in force. Any thread.
 class Gate {
  public:
@@ -55,13 +73,20 @@ class Gate {
   // REQUIRES: controlled.
   void SetPolicy(std::shared_ptr<const AccessPolicy> policy);
 
-  // Unauthenticated. `now` is the machine's time.
+  // Before the first call. The keeper outlives all calls.
+  void set_keeper(GateKeeper* keeper) { keeper_ = keeper; }
+  void Refresh() const;
+  // Reports an Unauthenticated or PermissionDenied response to the metrics, the status and the log. Ignores others.
+  void CountRefusal(const Caller& caller, std::string_view method, const absl::Status& status) const;
+
+  // Unauthenticated, after checking that the file has not changed. `now` is the machine's time.
   absl::StatusOr<std::shared_ptr<const Pass>> Admit(const Credentials& credentials, absl::Time now) const;
   // Whether the caller would be let in with the same rights now.
   bool StillHolds(const Pass& pass, absl::Time now) const;
 
  private:
   const bool controlled_;
+  GateKeeper* keeper_ = nullptr;
   mutable Mutex mu_;
   std::shared_ptr<const AccessPolicy> policy_ ABSL_GUARDED_BY(mu_);
   // Grows after the policy has changed, so that nobody takes an older policy for the one of a number.

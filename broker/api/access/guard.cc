@@ -6,7 +6,10 @@
 #include <vector>
 
 #include "broker/api/access/claims.h"
+#include "broker/api/access/producer_check.h"
+#include "broker/api/access/team_names.h"
 #include "broker/api/access/withhold.h"
+#include "broker/api/admin/convert_queue.h"
 #include "broker/api/router.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -21,6 +24,11 @@ absl::Status CheckLeads(const Method& method, const Api& api) {
   // Only the first request of a stream both ways tells its partition.
   const bool both_ways = method.run == nullptr && method.open == nullptr;
   return both_ways && api.router != nullptr ? api.router->Misplaced() : api.cluster->Refusal();
+}
+
+void StoreAuditEntry(Api& api, v1::AuditEntry entry, std::function<void()> done) {
+  if (api.router != nullptr) return api.router->Audit(std::move(entry), std::move(done));
+  api.audit.Add(std::move(entry), std::move(done));
 }
 
 // One call on its way through the check.
@@ -39,8 +47,28 @@ struct Admission {
                                        if (found.ok()) of_subject = *found;
                                        // Then only the audit wanted to know, and the method says itself what is wrong.
                                        if (anywhere) return done(absl::OkStatus());
-                                       done(found.ok() ? CheckClaim(pass->grant, claim, &of_subject) : found.status());
+                                       if (!found.ok()) return done(found.status());
+                                       const absl::Status allowed = CheckClaim(pass->grant, claim, &of_subject);
+                                       as_producer = !allowed.ok() && MayBeProducer();
+                                       as_producer ? CheckProducer(queue(), done) : done(allowed);
                                      });
+  }
+
+  bool MayBeProducer() const {
+    return claim.or_producer && PrincipalOf(pass) != nullptr && pass->grant.AllowsSomewhere(Right::kEnqueue);
+  }
+
+  void CheckProducer(const std::string& task_queue, const std::function<void(const absl::Status&)>& done) const {
+    const absl::Status denied = pass->grant.Lacks(method.right, "the queue of this task");
+    if (!pass->grant.Allows(Right::kEnqueue, task_queue)) return done(denied);
+    IsProducerOf(api.context, claim.subject->id, pass->grant.name,
+                 [denied, done](const absl::StatusOr<bool>& own) { done(own.ok() && !*own ? denied : own.status()); });
+  }
+
+  void CountRefusal(const absl::Status& status) const {
+    // Every partition rejects a fan-out.
+    if (method.route.kind == RouteRule::Kind::kFanOut && api.context.partition != 0) return;
+    api.gate.CountRefusal(caller, method.name, status);
   }
 
   absl::Status CheckAtOnce(const Message& request) {
@@ -49,10 +77,11 @@ struct Admission {
     }
     RETURN_IF_ERROR(CheckLeads(method, api));
     if (caller.read_only && method.changes) {
-      return absl::PermissionDeniedError("this port changes nothing (the broker's option web.read_only)");
+      return absl::PermissionDeniedError("this port is read-only (broker option web.read_only)");
     }
     claim = ClaimOf(method, request);
-    if (pass != nullptr) RETURN_IF_ERROR(CheckClaim(pass->grant, claim, nullptr));
+    if (caller.dashboard && method.right == Right::kEnqueue) claim.audited = true;
+    if (pass != nullptr && !MayBeProducer()) RETURN_IF_ERROR(CheckClaim(pass->grant, claim, nullptr));
     if (method.changes && method.right == Right::kAdminister) {
       LogFor("api").info("called method={} caller={} who={}", method.name, caller.address, who());
     }
@@ -66,6 +95,7 @@ struct Admission {
   bool audited() const { return claim.audited && api.audit.on(); }
 
   void Audit(const Message& request, const Message* response, const absl::Status& status, std::function<void()> done) {
+    CountRefusal(status);
     // Such a call has changed nothing, and nobody was kept from anything.
     const bool idle = absl::IsInvalidArgument(status) || absl::IsNotFound(status) || absl::IsAlreadyExists(status) ||
                       absl::IsFailedPrecondition(status) || absl::IsResourceExhausted(status);
@@ -73,9 +103,8 @@ struct Admission {
     std::vector<std::string> queues = of_subject;
     queues.insert(queues.end(), claim.queues.begin(), claim.queues.end());
     if (claim.enqueues_into) queues.push_back(*claim.enqueues_into);
-    v1::AuditEntry entry = MakeAuditEntry(method.name, who(), caller, queues, request, response, status);
-    if (api.router != nullptr) return api.router->Audit(std::move(entry), std::move(done));
-    api.audit.Add(std::move(entry), std::move(done));
+    StoreAuditEntry(api, MakeAuditEntry(method.name, who(), caller, queues, request, response, status),
+                    std::move(done));
   }
 
   const Method& method;
@@ -84,6 +113,7 @@ struct Admission {
   std::shared_ptr<const Pass> pass;
   Claim claim;
   std::vector<std::string> of_subject;
+  bool as_producer = false;  // only Claim::or_producer can allow the call
 };
 
 // Stands between a method and the transport's call. Owns itself until that has ended.
@@ -102,6 +132,12 @@ class GuardedCall final : public Call {
   bool IsGone() const override { return call_.IsGone(); }
   void WakeAfter(absl::Duration time, std::function<void()> wake) override { call_.WakeAfter(time, std::move(wake)); }
   void End(const absl::Status& status) override {
+    if (status.ok() && admission_.as_producer) {
+      // The task may have been moved or replaced during the wait.
+      const std::string& queue = static_cast<const v1::WaitTaskResponse&>(response_).task().spec().queue();
+      return admission_.CheckProducer(queue.empty() ? admission_.queue() : queue,
+                                      [this](const absl::Status& allowed) { Respond(allowed); });
+    }
     const Pass* const pass = admission_.pass.get();
     if (status.ok() && pass != nullptr) {
       if (!pass->grant.Allows(Right::kRead, kAllQueues)) {
@@ -111,13 +147,17 @@ class GuardedCall final : public Call {
       if (const absl::Status shown = WithholdPayloads(pass, admission_.queue(), &response_); !shown.ok())
         return End(shown);
     }
+    Respond(status);
+  }
+
+ private:
+  void Respond(const absl::Status& status) {
     admission_.Audit(*request_, status.ok() ? &response_ : nullptr, status, [this, status] {
       const std::unique_ptr<GuardedCall> self(this);
       call_.End(status);
     });
   }
 
- private:
   void RunMethod() {
     if (admission_.max_age() == absl::ZeroDuration())
       return admission_.method.run(admission_.api, *request_, &response_, *this);
@@ -162,6 +202,7 @@ class GuardedCall final : public Call {
 }  // namespace
 
 void Run(const Method& method, Api& api, const Message& request, Message* response, Call& call) {
+  if (method.resolve_name != nullptr && RunWithTeamName(method, api, request, response, call)) return;
   if (api.router != nullptr) return api.router->Run(method, request, response, call);
   RunHere(method, api, request, response, call);
 }
@@ -195,13 +236,37 @@ void OpenHere(const Method& method, Api& api, std::shared_ptr<const Message> req
 
 absl::StatusOr<std::shared_ptr<const Pass>> Admit(const Method& method, Api& api, const Caller& caller) {
   Admission admission(method, api, caller);
-  RETURN_IF_ERROR(admission.CheckAtOnce(*method.request));
+  // A worker exits if its first connection is rejected, so it must not be judged by an outdated file.
+  if (method.right == Right::kWork) api.gate.Refresh();
+  const absl::Status status = admission.CheckAtOnce(*method.request);
+  admission.CountRefusal(status);
+  RETURN_IF_ERROR(status);
   return admission.pass;
 }
 
-absl::Status CheckRequest(const Pass* pass, const Message& request) {
+absl::Status CheckRequest(const Gate& gate, const Caller& caller, const Pass* pass, const Message& request) {
   if (pass == nullptr) return absl::OkStatus();
-  return CheckClaim(pass->grant, ClaimOf(MethodFor(request), request), nullptr);
+  const Method& method = MethodFor(request);
+  absl::Status status = CheckClaim(pass->grant, ClaimOf(method, request), nullptr);
+  gate.CountRefusal(caller, method.name, status);
+  return status;
+}
+
+void AuditEvent(Api& api, std::string_view event, std::string_view who, const Caller& caller,
+                std::function<void()> done) {
+  if (!api.audit.on()) return done();
+  StoreAuditEntry(api, MakeAuditEvent(event, who, caller, {}, v1::GetCallerRequest()), std::move(done));
+}
+
+void AuditCooldown(Api& api, const Caller& caller, const Pass* pass, const StartedCooldown& cooldown) {
+  const int allowance = api.audit.on() ? api.audit.TakeCooldownAllowance(cooldown.queue) : 0;
+  if (allowance == 0) return;
+  v1::QueuePause details;
+  ToProto(PauseView{cooldown.part, api.context.WallNow() + cooldown.duration, true}, &details);
+  v1::AuditEntry entry =
+      MakeAuditEvent("Cooldown", pass == nullptr ? kAnonymous : pass->grant.name, caller, {cooldown.queue}, details);
+  if (allowance == 1) entry.set_result("further cooldowns of this queue are not recorded until the next hour");
+  StoreAuditEntry(api, std::move(entry), [] {});
 }
 
 }  // namespace penstock::broker

@@ -4,7 +4,9 @@
 // The one way from a transport to the table of methods: it checks the caller's rights, takes out of the answer what the
 // caller may not see, and writes the audit.
 
+#include <functional>
 #include <memory>
+#include <string_view>
 
 #include "absl/status/statusor.h"
 #include "broker/api/methods.h"
@@ -28,7 +30,14 @@ void OpenHere(const Method& method, Api& api, std::shared_ptr<const google::prot
 // For a stream both ways: lets its caller in, if he has the method's right for any queue. Null: without a pass.
 absl::StatusOr<std::shared_ptr<const Pass>> Admit(const Method& method, Api& api, const Caller& caller);
 // And for each of its requests that names queues.
-absl::Status CheckRequest(const Pass* pass, const google::protobuf::Message& request);
+absl::Status CheckRequest(const Gate& gate, const Caller& caller, const Pass* pass,
+                          const google::protobuf::Message& request);
+
+// Audits a successful event that is not a method of the API, such as "SignIn". Calls `done` as AuditLog::Add does.
+void AuditEvent(Api& api, std::string_view event, std::string_view who, const Caller& caller,
+                std::function<void()> done);
+// Audits a cooldown that a worker's handler has started.
+void AuditCooldown(Api& api, const Caller& caller, const Pass* pass, const StartedCooldown& cooldown);
 
 }  // namespace penstock::broker
 

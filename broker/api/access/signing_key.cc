@@ -24,7 +24,7 @@ void SigningKey::Read(const StoreReader& store) {
   const absl::StatusOr<records::SigningKeyRecord> record = GetRecord<records::SigningKeyRecord>(
       store, Family::kMeta, Keys(context_.partition).OfApi(ApiRecord::kSigningKey, ""));
   if (!record.ok() && !absl::IsNotFound(record.status())) {
-    LogFor("api").error("the signing key cannot be read, so earlier links are void: {}",
+    LogFor("api").error("cannot read the signing key, so existing signed URLs are invalid: {}",
                         ToStd(record.status().message()));
   }
   MutexLock lock(mu_);

@@ -70,6 +70,9 @@ struct QueueState {
   // The first run of the lane that has waited longest, when that was last seen to have a task that waits.
   FreshRun front_seen;
 
+  // The names of recent cooldowns that its handlers started; see dispatch/cooldowns.h.
+  std::vector<QueuePart> cooldowns;
+
   // Its groups share it: each has an account (ready_index.h).
   bool shared = false;
   // What groups get, in thousandths: from settings.group_weights, by NameHash.

@@ -1,0 +1,144 @@
+#include "broker/api/access/policy_audit.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "common/logging.h"
+#include "common/text.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+namespace {
+
+using records::AccessRecord;
+// By principal and queue pattern.
+using PermissionSets = std::map<std::pair<std::string, std::string>, std::set<std::string>>;
+
+PermissionSets PermissionsIn(const AccessRecord& record) {
+  PermissionSets sets;
+  for (const AccessRecord::Rule& rule : record.rules()) {
+    for (const std::string& who : rule.who()) {
+      for (const std::string& queues : rule.queues())
+        sets[{who, queues}].insert(rule.rights().begin(), rule.rights().end());
+    }
+  }
+  return sets;
+}
+
+AccessRecord ToAccessRecord(const AccessPolicy* policy) {
+  AccessRecord record;
+  record.set_enabled(policy != nullptr);
+  if (policy == nullptr) return record;
+  for (const AccessRule& rule : policy->rules()) {
+    AccessRecord::Rule& out = *record.add_rules();
+    out.mutable_who()->Assign(rule.who.begin(), rule.who.end());
+    out.mutable_queues()->Assign(rule.queues.begin(), rule.queues.end());
+    for (const std::string_view right : rule.rights.Names()) out.add_rights(std::string(right));
+  }
+  for (const KnownToken& token : policy->tokens()) {
+    AccessRecord::Token& out = *record.add_tokens();
+    out.set_who(token.who);
+    out.set_id(token.id());
+    out.set_ends(absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", token.ends, absl::UTCTimeZone()));
+  }
+  return record;
+}
+
+// The summary repeats the details for the table of `penstock audit`, which may have no room for the request.
+v1::AuditEntry FileEvent(std::string_view event, const std::vector<std::string>& queues,
+                         const google::protobuf::Message& details, const std::string& summary) {
+  v1::AuditEntry entry = MakeAuditEvent(event, "(access file)", {.address = "", .via = "file"}, queues, details);
+  entry.set_result(summary);
+  return entry;
+}
+
+// Adds an entry for everything that `record` has and `other` lacks.
+void AddDifference(const AccessRecord& record, const AccessRecord& other, std::string_view permission_event,
+                   std::string_view token_event, std::vector<v1::AuditEntry>* entries) {
+  PermissionSets other_permissions = PermissionsIn(other);
+  for (const auto& [holder, rights] : PermissionsIn(record)) {
+    AccessRecord::Rule rule;
+    rule.add_who(holder.first);
+    rule.add_queues(holder.second);
+    for (const std::string& right : rights) {
+      if (!other_permissions[holder].contains(right)) rule.add_rights(right);
+    }
+    if (rule.rights().empty()) continue;
+    entries->push_back(FileEvent(permission_event, {holder.second}, rule,
+                                 fmt::format("who={} rights={}", holder.first, fmt::join(rule.rights(), ","))));
+  }
+  std::set<std::string> other_tokens;
+  for (const AccessRecord::Token& token : other.tokens()) other_tokens.insert(token.SerializeAsString());
+  for (const AccessRecord::Token& token : record.tokens()) {
+    if (other_tokens.contains(token.SerializeAsString())) continue;
+    entries->push_back(FileEvent(token_event, {}, token, fmt::format("who={} token={}", token.who(), token.id())));
+  }
+}
+
+std::vector<v1::AuditEntry> AccessChanges(const AccessRecord& before, const AccessRecord& after) {
+  std::vector<v1::AuditEntry> entries;
+  if (before.enabled() != after.enabled()) {
+    entries.push_back(
+        FileEvent(after.enabled() ? "EnableAccessControl" : "DisableAccessControl", {}, AccessRecord(), ""));
+  }
+  if (!after.enabled()) return entries;
+  AddDifference(before, after, "RevokePermissions", "RevokeToken", &entries);
+  AddDifference(after, before, "GrantPermissions", "AddToken", &entries);
+  return entries;
+}
+
+}  // namespace
+
+void PolicyAudit::EnterEngine() {
+  if (context_.partition != 0 || !log_.on()) return;
+  const std::unique_ptr<StoreReader> store = context_.door.Snapshot();
+  if (store == nullptr) return;
+  const auto stored = GetRecord<AccessRecord>(*store, Family::kMeta, Keys(0).OfApi(ApiRecord::kAccess, ""));
+  const bool is_first = absl::IsNotFound(stored.status());
+  if (!stored.ok() && !is_first) {
+    LogFor("audit").error("cannot read the last audited permissions; recording all of them as new: {}",
+                          ToStd(stored.status().message()));
+  }
+  {
+    MutexLock lock(mu_);
+    leads_ = true;
+    audited_ = is_first ? std::nullopt : std::optional(stored.value_or(AccessRecord()));
+  }
+  Update();
+}
+
+void PolicyAudit::LeaveEngine() {
+  MutexLock lock(mu_);
+  leads_ = false;
+}
+
+void PolicyAudit::Update() {
+  AccessRecord current;
+  std::optional<AccessRecord> before;
+  {
+    MutexLock lock(mu_);
+    if (!leads_ || (!audited_ && !gate_.controlled())) return;
+    current = ToAccessRecord(gate_.policy().get());
+    before = std::exchange(audited_, current);
+  }
+  if (!before) return Store(current);
+  std::vector<v1::AuditEntry> entries = AccessChanges(*before, current);
+  if (entries.empty()) return;
+  for (size_t i = 0; i + 1 < entries.size(); ++i) log_.Add(std::move(entries[i]), [] {});
+  // After the entries: a crash in between repeats them instead of losing them.
+  log_.Add(std::move(entries.back()), [this, current] { Store(current); });
+}
+
+void PolicyAudit::Store(const AccessRecord& record) {
+  Ask(context_.door, context_.tickets, PutRecordsCommand{{}, ApiRecord::kAccess, {{"", record.SerializeAsString()}}},
+      kSmallCommandBytes + record.ByteSizeLong(), [](const Reply& reply) {
+        // A paused fork stores nothing.
+        if (reply.status.ok() || absl::IsFailedPrecondition(reply.status)) return;
+        LogFor("audit").warn("cannot store the audited permissions: {}", ToStd(reply.status.message()));
+      });
+}
+
+}  // namespace penstock::broker

@@ -1,0 +1,271 @@
+#include "broker/api/access/team_names.h"
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "broker/api/access/claims.h"
+#include "broker/api/access/guard.h"
+#include "broker/api/own_call.h"
+#include "broker/api/router.h"
+#include "fmt/format.h"
+#include "penstock/v1/schedule_service.pb.h"
+#include "penstock/v1/throttle_service.pb.h"
+
+namespace penstock::broker {
+
+// One call whose name is being resolved. Its steps run one after another, on any thread; the last is Proceed or Fail.
+class NameResolution {
+ public:
+  NameResolution(const Method& method, Api& api, const google::protobuf::Message& request,
+                 google::protobuf::Message* response, Call& call, Grant grant)
+      : method_(method),
+        api_(api),
+        request_(request.New()),
+        response_(response),
+        call_(call),
+        grant_(std::move(grant)) {
+    request_->CopyFrom(request);
+  }
+
+  google::protobuf::Message& request() { return *request_; }
+  uint8_t PartitionOf(const std::string& queue) const { return api_.context.limits.placement.Of(queue); }
+
+  template <class Queues>
+  bool Allows(Right right, const Queues& queues) const {
+    return std::all_of(queues.begin(), queues.end(), [&](const auto& queue) { return grant_.Allows(right, queue); });
+  }
+
+  // Runs a read-only request with the broker's own permissions, in whichever partitions serve it.
+  template <class Response, class Request, class Done>
+  void Look(const Request& lookup, Done done) {
+    const auto messages = std::make_shared<std::pair<Request, Response>>(lookup, Response());
+    const Caller caller = call_.caller();
+    Run(MethodFor(lookup), api_, messages->first, &messages->second,
+        *new OwnCall({.address = caller.address, .via = caller.via, .vouched = true}, call_.Patience(),
+                     [messages, done](const absl::Status& status) { done(status, messages->second); }));
+  }
+
+  void Proceed() {
+    Call& own = *new OwnCall(call_.caller(), call_.Patience(),
+                             [keepalive = request_, &call = call_](const absl::Status& status) { call.End(status); });
+    if (api_.router != nullptr) return api_.router->Run(method_, *request_, response_, own);
+    RunHere(method_, api_, *request_, response_, own);
+  }
+  void Fail(const absl::Status& status) { call_.End(status); }
+
+ private:
+  const Method& method_;
+  Api& api_;
+  const std::shared_ptr<google::protobuf::Message> request_;
+  google::protobuf::Message* const response_;
+  Call& call_;
+  const Grant grant_;
+};
+
+namespace {
+
+// --- schedules and throttles ---
+
+struct ScheduleNames {
+  using Create = v1::CreateScheduleRequest;
+  using Get = v1::GetScheduleRequest;
+  using Found = v1::GetScheduleResponse;
+  using List = v1::ListSchedulesRequest;
+  using Page = v1::ListSchedulesResponse;
+  static v1::Schedule& Item(auto& message) { return *message.mutable_schedule(); }
+  static const auto& Items(const Page& page) { return page.schedules(); }
+  static QueueNames Queues(const v1::Schedule& schedule) { return {schedule.task().queue()}; }
+};
+
+struct ThrottleNames {
+  using Create = v1::CreateThrottleRequest;
+  using Get = v1::GetThrottleRequest;
+  using Found = v1::GetThrottleResponse;
+  using List = v1::ListThrottlesRequest;
+  using Page = v1::ListThrottlesResponse;
+  static v1::Throttle& Item(auto& message) { return *message.mutable_throttle(); }
+  static const auto& Items(const Page& page) { return page.throttles(); }
+  static QueueNames Queues(const v1::Throttle& throttle) {
+    if (throttle.queues().empty()) return {std::string(kAllQueues)};
+    return {throttle.queues().begin(), throttle.queues().end()};
+  }
+};
+
+// Among NAME and all NAME@QUEUE, chooses the one for which the caller has the highest permission. NAME wins a tie.
+template <class Kind>
+class NameSearch : public std::enable_shared_from_this<NameSearch<Kind>> {
+ public:
+  static void Resolve(const std::shared_ptr<NameResolution>& call) { std::make_shared<NameSearch>(call)->LookUp(); }
+
+  explicit NameSearch(std::shared_ptr<NameResolution> call)
+      : call_(std::move(call)),
+        create_(google::protobuf::DynamicCastToGenerated<typename Kind::Create>(&call_->request())),
+        named_(create_ != nullptr ? &Kind::Item(*create_) : &call_->request()),
+        field_(named_->GetDescriptor()->FindFieldByName("name")),
+        name_(named_->GetReflection()->GetString(*named_, field_)) {}
+
+ private:
+  enum Rank { kForeign, kReadable, kOperable, kOwn };
+  static constexpr int kPageSize = 16;
+
+  void LookUp() {
+    if (name_.find('@') != std::string::npos) return call_->Proceed();
+    typename Kind::Get get;
+    get.set_name(name_);
+    call_->Look<typename Kind::Found>(
+        get, [this, self = this->shared_from_this()](const absl::Status& status, typename Kind::Found& found) {
+          // The method itself reports an invalid name, or one that two partitions hold.
+          if (absl::IsInvalidArgument(status) || absl::IsFailedPrecondition(status)) return call_->Proceed();
+          if (!status.ok() && !absl::IsNotFound(status)) return call_->Fail(status);
+          taken_ = status.ok();
+          if (taken_) Consider(name_, Kind::Queues(Kind::Item(found)));
+          rank_ == kOwn ? call_->Proceed() : ListAfter(name_ + '@');
+        });
+  }
+
+  void ListAfter(const std::string& after) {
+    typename Kind::List list;
+    list.set_page_size(kPageSize);
+    list.set_page_token(after);
+    call_->Look<typename Kind::Page>(
+        list, [this, self = this->shared_from_this()](const absl::Status& status, const typename Kind::Page& page) {
+          // A leader of an older version rejects qualified names, and has none. If a partition is down, the caller
+          // keeps access to what it was found to have elsewhere.
+          if (absl::IsInvalidArgument(status) || (!status.ok() && rank_ != kForeign)) return call_->Proceed();
+          if (!status.ok()) return call_->Fail(status);
+          for (const auto& item : Kind::Items(page)) {
+            if (item.name().starts_with(name_ + '@')) Consider(item.name(), Kind::Queues(item));
+          }
+          page.next_page_token().starts_with(name_ + '@') ? ListAfter(page.next_page_token()) : Choose();
+        });
+  }
+
+  void Consider(const std::string& name, const QueueNames& queues) {
+    Rank rank = kForeign;
+    if (call_->Allows(Right::kRead, queues)) rank = kReadable;
+    if (call_->Allows(Right::kOperate, queues)) rank = kOperable;
+    if (call_->Allows(Right::kAdminister, queues)) rank = kOwn;
+    if (rank == kForeign || rank < rank_) return;
+    if (std::exchange(rank_, rank) != rank) best_.clear();
+    best_.push_back(name);
+  }
+
+  void Choose() {
+    std::string chosen = best_.empty() ? name_ : best_.front();
+    if (create_ != nullptr && rank_ == kOwn) {
+      return call_->Fail(absl::AlreadyExistsError(fmt::format("{} already exists as {}", name_, chosen)));
+    }
+    if (create_ != nullptr) {
+      chosen = taken_ ? name_ + '@' + Kind::Queues(Kind::Item(*create_)).front() : name_;
+    } else if (best_.size() > 1 && chosen != name_) {
+      return call_->Fail(absl::FailedPreconditionError(
+          fmt::format("the name {} is ambiguous; use one of {}", name_, fmt::join(best_, ", "))));
+    }
+    named_->GetReflection()->SetString(named_, field_, chosen);
+    call_->Proceed();
+  }
+
+  const std::shared_ptr<NameResolution> call_;
+  typename Kind::Create* const create_;  // null: the request names an existing resource
+  google::protobuf::Message* const named_;
+  const google::protobuf::FieldDescriptor* const field_;
+  const std::string name_;
+  bool taken_ = false;
+  Rank rank_ = kForeign;
+  std::vector<std::string> best_;  // the names with that rank
+};
+
+template <class Kind>
+std::vector<Method> WithNames(std::vector<Method> methods) {
+  for (Method& method : methods) {
+    if (method.route.lookup != nullptr) method.resolve_name = NameSearch<Kind>::Resolve;
+  }
+  return methods;
+}
+
+// --- workers ---
+
+// A worker has one session in each partition that it serves, and draining any of them drains the whole worker.
+bool IsSameWorker(const NameResolution& call, const v1::Worker& a, const v1::Worker& b) {
+  if (&a == &b) return true;
+  return a.pid() != 0 && a.pid() == b.pid() && a.host() == b.host() && a.name() == b.name() && !a.queues().empty() &&
+         !b.queues().empty() && call.PartitionOf(a.queues(0)) != call.PartitionOf(b.queues(0));
+}
+
+void ChooseWorker(NameResolution& call, const std::vector<v1::Worker>& sessions) {
+  auto& request = static_cast<v1::DrainWorkerRequest&>(call.request());
+  const bool by_id = std::any_of(sessions.begin(), sessions.end(),
+                                 [&](const v1::Worker& one) { return one.worker_id() == request.worker(); });
+  const v1::Worker* own = nullptr;
+  const v1::Worker* foreign = nullptr;
+  bool ambiguous = false;
+  for (const v1::Worker& session : sessions) {
+    if ((by_id ? session.worker_id() : session.name()) != request.worker()) continue;
+    const auto denied = std::find_if(sessions.begin(), sessions.end(), [&](const v1::Worker& other) {
+      return IsSameWorker(call, session, other) && !call.Allows(Right::kOperate, other.queues());
+    });
+    if (denied != sessions.end()) {
+      foreign = &*denied;
+    } else {
+      ambiguous |= own != nullptr && !IsSameWorker(call, *own, session);
+      own = &session;
+    }
+  }
+  if (foreign == nullptr) return call.Proceed();
+  if (ambiguous) {
+    return call.Fail(absl::FailedPreconditionError(
+        fmt::format("several workers are named {}; specify a worker ID", request.worker())));
+  }
+  // The guard denies, and audits, the foreign one.
+  request.set_worker((own != nullptr ? own : foreign)->worker_id());
+  call.Proceed();
+}
+
+void CollectWorkers(const std::shared_ptr<NameResolution>& call, const std::string& page_token,
+                    const std::shared_ptr<std::vector<v1::Worker>>& sessions) {
+  v1::ListWorkersRequest list;
+  list.set_page_token(page_token);
+  call->Look<v1::ListWorkersResponse>(
+      list, [call, sessions](const absl::Status& status, const v1::ListWorkersResponse& page) {
+        if (!status.ok()) return call->Fail(status);
+        sessions->insert(sessions->end(), page.workers().begin(), page.workers().end());
+        if (page.next_page_token().empty()) return ChooseWorker(*call, *sessions);
+        CollectWorkers(call, page.next_page_token(), sessions);
+      });
+}
+
+}  // namespace
+
+std::vector<Method> WithScheduleNames(std::vector<Method> methods) {
+  return WithNames<ScheduleNames>(std::move(methods));
+}
+
+std::vector<Method> WithThrottleNames(std::vector<Method> methods) {
+  return WithNames<ThrottleNames>(std::move(methods));
+}
+
+Method WithWorkerName(Method method) {
+  method.resolve_name = [](const std::shared_ptr<NameResolution>& call) {
+    CollectWorkers(call, "", std::make_shared<std::vector<v1::Worker>>());
+  };
+  return method;
+}
+
+bool RunWithTeamName(const Method& method, Api& api, const google::protobuf::Message& request,
+                     google::protobuf::Message* response, Call& call) {
+  if (!api.gate.controlled()) return false;
+  const Caller caller = call.caller();
+  // The broker that forwarded a call has resolved its name.
+  if (caller.vouched || caller.passed_on) return false;
+  const auto pass = api.gate.Admit(caller.credentials, WallNow());
+  if (!pass.ok()) return false;
+  const Grant& grant = (*pass)->grant;
+  if (grant.Allows(Right::kAdminister, kAllQueues) || !CheckClaim(grant, ClaimOf(method, request), nullptr).ok())
+    return false;
+  method.resolve_name(std::make_shared<NameResolution>(method, api, request, response, call, grant));
+  return true;
+}
+
+}  // namespace penstock::broker
