@@ -13,6 +13,7 @@ penstock_library(penstock_rpc
     guard/listener.cc
     guard/open_connections.cc
     guard/probe.cc
+    guard/stall_detector.cc
     guard/tls_files.cc
     guard/unfinished_budget.cc
   DEPENDS penstock_api penstock_common penstock_proto penstock_grpc absl::flat_hash_map

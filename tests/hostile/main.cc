@@ -85,7 +85,7 @@ class Trial {
                                                       : "";
     fmt::print("| {} | {}: {} | {:.0f}, {:.0f}, {:.0f} | {:.0f} ms | {:.0f} ms | {} MiB{} |\n", attack_.name,
                attack_.what, did_.value_or("-"), before.a_second(), during.a_second(), after.a_second(),
-               absl::ToDoubleMilliseconds(during.p99), absl::ToDoubleMilliseconds(probes.longest), memory_ >> 20,
+               absl::ToDoubleMilliseconds(during.longest), absl::ToDoubleMilliseconds(probes.longest), memory_ >> 20,
                wrong.empty() ? "" : ", **" + wrong + "**");
     if (!broker_.running()) fmt::print("{}\n", broker_.output());
     std::fflush(stdout);
@@ -173,7 +173,7 @@ int Main(int argc, char** argv) {
   }
   bool all_well = true;
   fmt::print(
-      "| attack | what it did | honest round trips/s before, during, after | p99 during | slowest probe | broker's "
+      "| attack | what it did | honest round trips/s before, during, after | slowest during | slowest probe | broker's "
       "memory |\n|---|---|---|---|---|---|\n");
   for (const Attack& attack : attacks) {
     if (!names.empty() && !Contains(names, attack.name)) continue;

@@ -12,6 +12,9 @@
 #include <algorithm>
 #include <fstream>
 #include <iterator>
+#include <set>
+#include <string>
+#include <utility>
 
 namespace penstock::broker {
 namespace {
@@ -110,6 +113,34 @@ bool ConnectionGuard::Due(absl::Duration now) {
   const bool many_calls = budget_.Due(calls_.Started());
   grown_ = unfinished_.Due(ResidentBytes());
   return grown_ || many_calls;
+}
+
+std::vector<ConnectionGuard::Closed> ConnectionGuard::EndStall(const std::vector<OpenConnections::Connection>& open) {
+  constexpr int kFloodBytes = 32 << 10;
+  std::vector<Peer> peers;
+  for (const auto& connection : open) peers.push_back(connection.peer);
+  std::map<Peer, CallsOfConnection> calls = calls_.Of(peers);
+  std::map<ino_t, StallDetector::Traffic> traffic;
+  for (const auto& connection : open)
+    traffic[connection.inode] = {ReadBytes(connection.fd), calls[connection.peer].requests};
+  const std::vector<ino_t> offenders = stalls_.Offenders(std::move(traffic));
+  const auto is_offender = [&](ino_t inode) { return std::binary_search(offenders.begin(), offenders.end(), inode); };
+  std::set<std::string> hosts;
+  for (const auto& connection : open) {
+    if (is_offender(connection.inode)) hosts.insert(connection.peer.HostText());
+  }
+  std::vector<Closed> closed;
+  for (const auto& connection : open) {
+    if (!hosts.contains(connection.peer.HostText())) continue;
+    // The offender's next connections are already waiting, and each would start the stall again.
+    int unread = 0;
+    const bool is_next =
+        calls[connection.peer].requests == 0 && ioctl(connection.fd, SIOCINQ, &unread) == 0 && unread >= kFloodBytes;
+    if ((is_offender(connection.inode) || is_next) && Shut(connection)) {
+      closed.push_back({connection.peer, calls[connection.peer], "blocked other clients without completing a request"});
+    }
+  }
+  return closed;
 }
 
 void ConnectionGuard::Looked(absl::Duration took, absl::Duration now) { next_ = std::max(next_, now + kPause * took); }

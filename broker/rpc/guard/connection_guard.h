@@ -11,6 +11,7 @@
 #include "absl/time/time.h"
 #include "broker/rpc/guard/call_counts.h"
 #include "broker/rpc/guard/open_connections.h"
+#include "broker/rpc/guard/stall_detector.h"
 #include "broker/rpc/guard/unfinished_budget.h"
 
 namespace penstock::broker {
@@ -79,6 +80,10 @@ class ConnectionGuard {
   void Looked(absl::Duration took, absl::Duration now);
   // Returns those that it closed.
   std::vector<Closed> Look(const std::vector<OpenConnections::Connection>& open, absl::Duration now);
+  // Whether gRPC is stalled, and EndStall should be called.
+  bool Stalled() { return stalls_.Due(stall_probe_.Poll()); }
+  // Returns the connections that it closed.
+  std::vector<Closed> EndStall(const std::vector<OpenConnections::Connection>& open);
   // Closes one, so that gRPC reads no more of it. False: it has ended by itself, or there is no descriptor for this.
   static bool Shut(const OpenConnections::Connection& connection);
 
@@ -86,6 +91,8 @@ class ConnectionGuard {
   CallCounts& calls_;
   CallBudget budget_;
   UnfinishedBudget unfinished_;
+  StallProbe stall_probe_;
+  StallDetector stalls_;
   bool grown_ = false;  // the process, since a look that was due for it
   absl::Duration next_ = -absl::InfiniteDuration();
 };

@@ -290,16 +290,16 @@ std::optional<ConnectionGuard::Closed> Listener::ShutWhoKeepsIt(absl::Duration n
 void Listener::Guard() {
   const absl::Duration now = ElapsedNow();
   std::vector<ConnectionGuard::Closed> shut;
+  const auto open = [this]() -> std::vector<OpenConnections::Connection> {
+    MutexLock lock(mu_);
+    return open_.All();
+  };
   if (guard_->Due(now)) {
-    std::vector<OpenConnections::Connection> open;
-    {
-      MutexLock lock(mu_);
-      open = open_.All();
-    }
-    shut = guard_->Look(open, now);
+    shut = guard_->Look(open(), now);
     const absl::Duration end = ElapsedNow();
     guard_->Looked(end - now, end);
   }
+  if (guard_->Stalled() && shut.empty()) shut = guard_->EndStall(open());
   if (const auto closed = ShutWhoKeepsIt(now)) shut.push_back(*closed);
   if (shut.empty()) return;
   {
