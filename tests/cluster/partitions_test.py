@@ -162,7 +162,7 @@ class Running(PartitionCase):
         with self.subTest("schedules and throttles"):
             self.ok("schedule", "create", "night", "sms", "t", "--cron", "0 0 1 1 *", at=first)
             self.ok("schedule", "create", "day", "a", "t", "--cron", "0 0 1 1 *", at=second)
-            self.refused(6, "taken", "schedule", "create", "night", "a", "t", "--cron", "0 0 1 1 *")
+            self.refused(6, "already in use", "schedule", "create", "night", "a", "t", "--cron", "0 0 1 1 *")
             self.assertEqual(self.names("schedule", "list"), ["day", "night"])
             self.assertEqual(self.ok("schedule", "run", "night", at=neither)[:2], OF_1)
             self.ok("schedule", "delete", "night", at=first)

@@ -31,7 +31,7 @@ TEST(InputFileTest, OnlyRegularFilesAreOpened) {
   EXPECT_EQ(InputFile::Open(folder.path() + "/none").status().code(), absl::StatusCode::kFailedPrecondition);
   const std::string fifo = folder.path() + "/fifo";
   ASSERT_EQ(mkfifo(fifo.c_str(), 0600), 0);
-  EXPECT_EQ(InputFile::Open(fifo).status().code(), absl::StatusCode::kFailedPrecondition);  // and is not waiting
+  EXPECT_EQ(InputFile::Open(fifo).status().code(), absl::StatusCode::kFailedPrecondition);  // and does not wait
 }
 
 TEST(InputFileTest, ReadsPieceByPiece) {
