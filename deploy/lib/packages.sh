@@ -13,6 +13,7 @@ build_packages=(
   prometheus-cpp-dev                                              # metrics
   libjemalloc-dev                                                 # the programs' memory
   libexpat1-dev                                                   # JUnit XML
+  libre2-dev                                                      # stack traces
   libsqlite3-dev                                                  # an example: a store that refuses stale workers
   tzdata                                                          # time zones of schedules, when it runs
   libgtest-dev libgmock-dev python3 valgrind                      # tests

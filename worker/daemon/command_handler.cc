@@ -141,11 +141,11 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
     error.message = fmt::format("{} exceeded its CPU time limit of {} s (cpu_seconds_max)", options.command[0],
                                 options.cpu_seconds_max);
     error.detail = lines.tail();
-  } else if (lines.last().empty()) {
+  } else if (std::string cause = lines.cause(); cause.empty()) {
     error.message = fmt::format("{} failed with {}", options.command[0], error.type);
   } else {
-    error.message = lines.last();
-    error.detail = lines.tail_before_last();
+    error.message = std::move(cause);
+    error.detail = lines.tail(error.message);
   }
   const bool reject = WIFEXITED(status) && std::find(options.reject_exit_codes.begin(), options.reject_exit_codes.end(),
                                                      WEXITSTATUS(status)) != options.reject_exit_codes.end();

@@ -4,14 +4,18 @@
 #include <charconv>
 #include <iterator>
 
+#include "common/ansi.h"
 #include "common/text.h"
 #include "common/units.h"
 #include "fmt/format.h"
+#include "worker/daemon/failure_cause.h"
 
 namespace penstock {
 namespace {
 
 constexpr size_t kTailBytes = 4 << 10;
+// Most runtimes print the cause above the stack frames, of which there can be thousands.
+constexpr size_t kTraceBytes = 512 << 10;
 constexpr size_t kLineBytes = 4 << 10;
 // The most that a broker can be set to keep of a task's log (limits.log_bytes_per_task). Of a program that writes
 // without end the runtime need not hear more.
@@ -53,21 +57,22 @@ void ErrorLines::Flush() {
   } else if (TakePrefix("penstock-snooze:", &rest)) {
     TakeWait(rest, true);
   } else {
-    last_ = line_;
-    tail_ += line_ + '\n';
-    // The last line is at most as long as what is told of those before it.
-    if (tail_.size() > 4 * kTailBytes) tail_.erase(0, tail_.size() - 2 * kTailBytes);
+    tail_ += StripAnsi(line_) + '\n';
+    if (tail_.size() > 2 * kTraceBytes) tail_.erase(0, tail_.size() - kTraceBytes);
     if (logged_ <= kLogBytesMax) context_.Log(line_);
     logged_ += line_.size();
   }
   line_.clear();
 }
 
-std::string ErrorLines::tail() const { return LastBytes(tail_); }
+std::string ErrorLines::cause() const { return FindFailureCause(tail_); }
 
-std::string ErrorLines::tail_before_last() const {
-  const size_t last = std::min(tail_.size(), last_.size() + 1);
-  return LastBytes(std::string_view(tail_).substr(0, tail_.size() - last));
+std::string ErrorLines::tail(std::string_view message) const {
+  if (tail_.size() < 2) return "";
+  const std::string_view text = tail_;
+  const size_t last_line = text.rfind('\n', text.size() - 2) + 1;
+  const bool repeats = text.substr(last_line, text.size() - 1 - last_line) == message;
+  return LastBytes(repeats ? text.substr(0, last_line) : text);
 }
 
 void ErrorLines::TakeProgress(std::string_view text) {
@@ -76,7 +81,7 @@ void ErrorLines::TakeProgress(std::string_view text) {
   if (error != std::errc()) return;
   text.remove_prefix(static_cast<size_t>(end - text.data()));
   while (text.starts_with(' ') || text.starts_with('%')) text.remove_prefix(1);
-  context_.Progress(percent, std::string(text));
+  context_.Progress(percent, StripAnsi(text));
 }
 
 void ErrorLines::TakeWait(std::string_view text, bool snooze) {

@@ -35,10 +35,11 @@ class ErrorLines {
   // A last line without its end.
   void Flush();
 
-  // Of the lines that were kept: the last one, the last bytes of all, and of those before the last one.
-  const std::string& last() const { return last_; }
-  std::string tail() const;
-  std::string tail_before_last() const;
+  // These ignore the lines for the daemon, and contain no ANSI sequences.
+  // One line that says why the command failed; empty if it wrote nothing.
+  std::string cause() const;
+  // The last 4 KiB. If the last line equals `message`, it is left out.
+  std::string tail(std::string_view message = {}) const;
   const std::optional<Wait>& wait() const { return wait_; }
 
  private:
@@ -47,7 +48,6 @@ class ErrorLines {
 
   TaskContext& context_;
   std::string line_;
-  std::string last_;
   std::string tail_;
   size_t logged_ = 0;  // bytes
   std::optional<Wait> wait_;

@@ -5,6 +5,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "broker/api/access/gate.h"
 #include "broker/api/fields.h"
+#include "common/ansi.h"
 #include "common/status.h"
 #include "common/text.h"
 #include "fmt/format.h"
@@ -61,6 +62,13 @@ absl::Status ConvertHeldTasks(const v1::Hello& hello, const FieldPath& at, const
     command->held_tasks.push_back({task, FencingToken(held.fencing_token()), held.started()});
   }
   return absl::OkStatus();
+}
+
+// Errors are grouped and searched by their text, which must not depend on terminal colors.
+void StripColors(v1::TaskError* error) {
+  for (std::string* text : {error->mutable_type(), error->mutable_message(), error->mutable_detail()}) {
+    if (text->find('\x1b') != std::string::npos) *text = StripAnsi(*text);
+  }
 }
 
 // Brings message and detail together under the limit; each gets half of it if both need it.
@@ -120,6 +128,7 @@ absl::Status ConvertOutcome(v1::TaskOutcome* from, const ApiLimits& limits, Time
     case v1::TaskOutcome::kFailed: {
       const FieldPath at("failed");
       v1::TaskOutcome::Failed* failed = from->mutable_failed();
+      StripColors(failed->mutable_error());
       RETURN_IF_ERROR(CheckSize(FieldPath(FieldPath(at, "error"), "type"), failed->error().type(), 0, limits.label));
       RETURN_IF_ERROR(ReadSpan(FieldPath(at, "retry_after"), failed->has_retry_after(), failed->retry_after(), 0,
                                limits.postpone_max, &outcome->delay));
