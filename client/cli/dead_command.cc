@@ -3,6 +3,7 @@
 #include "client/cli/bulk_run.h"
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
+#include "client/cli/permissions.h"
 #include "client/cli/task_filter_options.h"
 #include "client/cli/task_view.h"
 #include "common/units.h"
@@ -13,11 +14,7 @@ namespace {
 
 absl::StatusOr<int> ShowDead(CommandContext& context, const std::vector<std::string>& ids) {
   return context.ForEach(ids, [&](const std::string& id) -> absl::Status {
-    v1::GetTaskRequest request;
-    request.set_task_id(id);
-    request.set_include_payload(true);
-    ASSIGN_OR_RETURN(const v1::GetTaskResponse response, Call(context, &TaskStub::GetTask, request));
-    const v1::Task& task = response.task();
+    ASSIGN_OR_RETURN(const v1::Task task, GetTaskWithPermittedPayload(context, id));
     if (task.state() != v1::TASK_STATE_DEAD) {
       return absl::FailedPreconditionError(
           fmt::format("task {} is {}, not dead; see penstock task get {}", id, StateWord(task.state()), id));

@@ -4,6 +4,8 @@
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
 #include "client/cli/enqueue_lines.h"
+#include "client/cli/json_payload.h"
+#include "client/cli/permissions.h"
 #include "client/cli/task_fields.h"
 #include "client/cli/task_wait.h"
 #include "client/proto_time.h"
@@ -51,6 +53,7 @@ NewTask ToTask(const EnqueueArguments& arguments, absl::Time now) {
 
 absl::StatusOr<int> WaitForResult(CommandContext& context, const std::string& id) {
   ASSIGN_OR_RETURN(const v1::Task task, WaitUntilFinished(context, id, context.WaitDeadline()));
+  if (task.state() == v1::TASK_STATE_COMPLETED && task.result().empty()) RETURN_IF_ERROR(CheckResultReadable(task));
   if (context.globals.format != Format::kTable) {
     RETURN_IF_ERROR(PrintMessage(context, task, task.task_id(), nullptr));
   } else if (task.state() == v1::TASK_STATE_COMPLETED) {
@@ -62,6 +65,7 @@ absl::StatusOr<int> WaitForResult(CommandContext& context, const std::string& id
 absl::StatusOr<int> EnqueueOne(CommandContext& context, const EnqueueArguments& arguments) {
   NewTask task = ToTask(arguments, context.Now());
   RETURN_IF_ERROR(ReadPayload(context, arguments.file, &task.payload));
+  if (arguments.HasPayload()) RETURN_IF_ERROR(PrepareJsonPayload(arguments.spec.content_type(), &task.payload));
   v1::EnqueueRequest request;
   request.set_request_id(arguments.request_id);
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), request.mutable_task()));

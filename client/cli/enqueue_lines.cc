@@ -7,6 +7,7 @@
 
 #include "client/cli/calls.h"
 #include "client/cli/exit_code.h"
+#include "client/cli/json_payload.h"
 #include "client/cli/output.h"
 #include "client/cli/task_fields.h"
 #include "client/client.h"
@@ -37,14 +38,24 @@ struct Answer {
 // The payloads of standard input: its lines, without empty ones.
 class Payloads {
  public:
-  explicit Payloads(CommandContext& context) : lines_(context.console.in, kPayloadMax) {}
+  Payloads(CommandContext& context, const NewTask& model)
+      : lines_(context.console.in, kPayloadMax), json_(IsJsonContentType(model.options.content_type)) {}
 
   // nullopt: there are no more.
   absl::StatusOr<std::optional<std::string_view>> Next() {
     while (true) {
       const absl::StatusOr<std::optional<std::string_view>> line = lines_.Next();
       if (!line.ok()) return Explain(line.status());
-      if (!*line || !(*line)->empty()) return line;
+      if (!*line) return line;
+      const std::string_view text = **line;
+      if (text.empty() || (json_ && text.find_first_not_of(" \t") == std::string_view::npos)) continue;
+      // Invalid JSON ends the input: later lines of a pretty-printed document can be valid by accident.
+      if (const absl::Status valid = json_ ? ValidateJson(text, lines_.line()) : absl::OkStatus(); !valid.ok()) {
+        return absl::InvalidArgumentError(
+            fmt::format("{}; --stdin-lines requires one complete JSON value per line (split an array with jq -c '.[]')",
+                        ToStd(valid.message())));
+      }
+      return line;
     }
   }
   uint64_t line() const { return lines_.line(); }
@@ -58,6 +69,7 @@ class Payloads {
   }
 
   LineReader lines_;
+  const bool json_;
 };
 
 // Where the client's threads leave answers for the main thread.
@@ -87,7 +99,7 @@ class Answers {
 class LineEnqueuer {
  public:
   LineEnqueuer(CommandContext& context, const NewTask& model)
-      : context_(context), model_(model), list_(context, "tasks"), payloads_(context) {}
+      : context_(context), model_(model), list_(context, "tasks"), payloads_(context, model) {}
 
   absl::StatusOr<int> Run() {
     ASSIGN_OR_RETURN(client_, Client::Connect(context_.MakeClientOptions()));
@@ -198,6 +210,7 @@ class LineEnqueuer {
     if (duplicates_ > 0) text += fmt::format("; {} already existed", FormatCount(duplicates_));
     if (failed() > 0) text += fmt::format("; {} failed", FormatCount(failed()));
     if (stopped_early_) text += fmt::format("; stopped after line {}", FormatCount(payloads_.line()));
+    if (!input_.ok() && sent_ > 0) text += "; the rest of the input was skipped";
     context_.Note(text);
   }
 
@@ -239,7 +252,7 @@ absl::StatusOr<int> EnqueueLinesAtOnce(CommandContext& context, const NewTask& m
   request.set_request_id(request_id);
   std::vector<uint64_t> lines;
   size_t bytes = 0;
-  Payloads payloads(context);
+  Payloads payloads(context, model);
   while (true) {
     const absl::StatusOr<std::optional<std::string_view>> payload = payloads.Next();
     if (!payload.ok()) {

@@ -8,13 +8,13 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_replace.h"
+#include "client/cli/yaml_output.h"
 #include "common/units.h"
 #include "fmt/format.h"
 #include "fmt/ostream.h"
 #include "google/protobuf/message.h"
 #include "google/protobuf/util/json_util.h"
 #include "nlohmann/json.hpp"
-#include "yaml-cpp/yaml.h"
 
 namespace penstock::cli {
 namespace {
@@ -41,50 +41,6 @@ std::string Indented(const std::string& text, int by) {
   return absl::StrReplaceAll(text, {{"\n", "\n" + std::string(static_cast<size_t>(by), ' ')}});
 }
 
-// Text that no reader of YAML takes for a number, a date, true, or nothing.
-bool IsPlainYaml(const std::string& text) {
-  static constexpr std::string_view kWords[] = {"true", "false", "yes", "no", "on", "off", "null", "y", "n"};
-  if (text.empty() || !absl::ascii_isalpha(static_cast<unsigned char>(text[0]))) return false;
-  const std::string lower = absl::AsciiStrToLower(text);
-  if (std::find(std::begin(kWords), std::end(kWords), lower) != std::end(kWords)) return false;
-  return std::all_of(text.begin(), text.end(), [](char c) {
-    return absl::ascii_isalnum(static_cast<unsigned char>(c)) || c == '_' || c == '-' || c == '.' || c == '/';
-  });
-}
-
-void Emit(const Json& tree, YAML::Emitter* out) {
-  if (tree.is_object()) {
-    *out << (tree.empty() ? YAML::Flow : YAML::Block) << YAML::BeginMap;
-    for (const auto& [key, value] : tree.items()) {
-      *out << YAML::Key;
-      Emit(Json(key), out);
-      *out << YAML::Value;
-      Emit(value, out);
-    }
-    *out << YAML::EndMap;
-  } else if (tree.is_array()) {
-    *out << (tree.empty() ? YAML::Flow : YAML::Block) << YAML::BeginSeq;
-    for (const Json& value : tree) Emit(value, out);
-    *out << YAML::EndSeq;
-  } else if (tree.is_string()) {
-    const std::string text = tree.get<std::string>();
-    if (!IsPlainYaml(text)) *out << YAML::DoubleQuoted;
-    *out << text;
-  } else {
-    // Numbers, booleans and null are written alike in both, but for 1e-05: without a point it is text in YAML 1.1.
-    std::string text = Dump(tree, -1);
-    const size_t exponent = tree.is_number_float() ? text.find('e') : std::string::npos;
-    if (exponent != std::string::npos && text.find('.') == std::string::npos) text.insert(exponent, ".0");
-    *out << text;
-  }
-}
-
-std::string YamlOf(const Json& tree) {
-  YAML::Emitter out;
-  Emit(tree, &out);
-  return out.c_str();
-}
-
 void Print(CommandContext& context, Format format, const std::function<Json()>& tree, std::string_view name,
            const std::function<std::string()>& table) {
   std::ostream& out = context.console.out;
@@ -101,7 +57,7 @@ void Print(CommandContext& context, Format format, const std::function<Json()>& 
     case Format::kYaml:
       // Several objects are several documents.
       if (std::exchange(context.yaml_begun, true)) out << "---\n";
-      out << YamlOf(tree()) << "\n";
+      out << ToYaml(tree()) << "\n";
       break;
     case Format::kName:
       if (!name.empty()) out << name << "\n";
@@ -167,7 +123,7 @@ void ListPrinter::Add(const google::protobuf::Message& item, const Row& row) {
       out << Dump(ToTree(item), -1) << "\n";
       break;
     case Format::kYaml:
-      out << (any_ ? "  - " : "items:\n  - ") << Indented(YamlOf(ToTree(item)), 4) << "\n";
+      out << (any_ ? "  - " : "items:\n  - ") << ToYaml(ToTree(item), 4) << "\n";
       break;
     case Format::kName:
       out << NameOf(item) << "\n";
@@ -190,7 +146,7 @@ void ListPrinter::Finish(std::string_view next_page_token) {
       out << (any_ ? "\n  ]" : "{\n  \"items\": []") << ",\n  \"next_page_token\": " << token << "\n}\n";
       break;
     case Format::kYaml:
-      out << (any_ ? "" : "items: []\n") << "next_page_token: " << token << "\n";
+      out << (any_ ? "" : "items: []\n") << "next_page_token: " << ToYaml(std::string(next_page_token)) << "\n";
       break;
     case Format::kJsonl:
     case Format::kName:

@@ -1,5 +1,7 @@
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
+#include "client/cli/json_payload.h"
+#include "client/cli/permissions.h"
 #include "client/cli/task_fields.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
@@ -55,7 +57,7 @@ Cell StateOf(const v1::Schedule& schedule) {
   return ended ? Cell("ended", Style::kYellow) : Cell("active");
 }
 
-std::string RenderSchedule(const CommandContext& context, const v1::Schedule& schedule) {
+std::string RenderSchedule(const CommandContext& context, const v1::Schedule& schedule, bool withheld) {
   const absl::Time now = context.Now();
   const v1::ScheduleTimes& times = schedule.times();
   const Cell state = StateOf(schedule);
@@ -79,7 +81,7 @@ std::string RenderSchedule(const CommandContext& context, const v1::Schedule& sc
                                   Relative(FromProto(schedule.last_tick_time()), now), schedule.last_task_id()));
   }
   facts.Add("task", fmt::format("queue {}, type {}, payload {}", schedule.task().queue(), schedule.task().type(),
-                                FormatSize(schedule.task().payload().size())));
+                                withheld ? "withheld" : FormatSize(schedule.task().payload().size())));
   if (schedule.has_start_within()) {
     facts.Add("must start",
               "within " + penstock::FormatDuration(FromProto(schedule.start_within())) + ", or the task expires");
@@ -110,7 +112,16 @@ Row ScheduleRow(const v1::Schedule& schedule, absl::Time now) {
 }
 
 absl::Status PrintSchedule(CommandContext& context, const v1::Schedule& schedule) {
-  return PrintMessage(context, schedule, schedule.name(), [&] { return RenderSchedule(context, schedule); });
+  // A withheld payload looks like an empty one.
+  bool withheld = false;
+  if (schedule.task().payload().empty() && context.globals.format != Format::kName) {
+    const absl::StatusOr<bool> readable = MayReadPayloads(context, schedule.task().queue());
+    withheld = readable.ok() && !*readable;
+    if (withheld) context.Note("the payload and headers are withheld: they require the read-payloads permission");
+    // The command itself has succeeded, so this is only a warning.
+    if (!readable.ok()) context.Error(Annotate(readable.status(), "cannot check whether the payload is withheld"));
+  }
+  return PrintMessage(context, schedule, schedule.name(), [&] { return RenderSchedule(context, schedule, withheld); });
 }
 
 absl::Status GetSchedule(CommandContext& context, const std::string& name) {
@@ -179,6 +190,7 @@ absl::Status CreateSchedule(CommandContext& context, const ScheduleArguments& ar
   }
   NewTask task = ToNewTask(arguments.spec);
   RETURN_IF_ERROR(ReadPayload(context, arguments.file, &task.payload));
+  if (arguments.HasPayload()) RETURN_IF_ERROR(PrepareJsonPayload(arguments.spec.content_type(), &task.payload));
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), schedule.mutable_task()));
   ASSIGN_OR_RETURN(const auto response, Call(context, &ScheduleStub::CreateSchedule, request));
   SaySteps(context, arguments.times.cron);
@@ -227,6 +239,9 @@ absl::Status Change(CommandContext& context, const ScheduleUpdate& arguments, v1
   }
   Overlay(spec, arguments.given, task);
   RETURN_IF_ERROR(ReadPayload(context, arguments.file, task->mutable_payload()));
+  if (arguments.HasPayload() || (arguments.Has("content_type") && !task->payload().empty())) {
+    RETURN_IF_ERROR(PrepareJsonPayload(task->content_type(), task->mutable_payload()));
+  }
   NewTask changed = ToNewTask(std::move(*task));
   task->Clear();
   return FillTaskSpec(std::move(changed), task);

@@ -2,6 +2,8 @@
 
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
+#include "client/cli/json_payload.h"
+#include "client/cli/permissions.h"
 #include "client/cli/task_fields.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
@@ -37,9 +39,25 @@ absl::StatusOr<v1::UpdateTaskRequest> MakeUpdate(CommandContext& context, const 
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), &spec));
   spec.clear_type();
   if (!arguments.Has("queue")) spec.clear_queue();
-  if (given.paths().empty()) return InvalidField("change", "names nothing to change");
+  if (given.paths().empty())
+    return absl::InvalidArgumentError("nothing to update; specify a field, for example --priority 9");
   *request.mutable_update_mask() = WholeFields(given);
   return request;
+}
+
+// Validates the payload that the task will have against the content type that it will have.
+absl::Status CheckUpdatedPayload(CommandContext& context, const TaskUpdate& arguments, v1::UpdateTaskRequest* request) {
+  v1::TaskSpec& spec = *request->mutable_spec();
+  if (arguments.HasPayload()) {
+    if (arguments.Has("content_type")) return PrepareJsonPayload(spec.content_type(), spec.mutable_payload());
+    ASSIGN_OR_RETURN(const v1::GetTaskResponse current, Call(context, &TaskStub::GetTask, request->task_id()));
+    return PrepareJsonPayload(current.task().spec().content_type(), spec.mutable_payload());
+  }
+  if (!IsJsonContentType(spec.content_type())) return absl::OkStatus();
+  ASSIGN_OR_RETURN(const v1::Task task, GetTaskWithPermittedPayload(context, request->task_id()));
+  if (task.withheld()) context.Note("the stored payload was not validated: that requires the read-payloads permission");
+  if (task.spec().payload().empty()) return absl::OkStatus();
+  return Annotate(ValidateJson(task.spec().payload()), "the stored payload does not match --content-type");
 }
 
 absl::StatusOr<int> UpdateTasks(CommandContext& context, const TaskUpdate& arguments) {
@@ -47,6 +65,7 @@ absl::StatusOr<int> UpdateTasks(CommandContext& context, const TaskUpdate& argum
   return context.ForEach(arguments.ids, [&](const std::string& id) -> absl::Status {
     v1::UpdateTaskRequest request = model;
     request.set_task_id(id);
+    RETURN_IF_ERROR(CheckUpdatedPayload(context, arguments, &request));
     if (arguments.spec.has_retry_policy() && !arguments.Has("retry_policy")) {
       // A retry policy is replaced as a whole: what was not given comes from the task, as long as that is what it was
       // when it was looked at.

@@ -5,9 +5,11 @@
 
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
+#include "client/cli/permissions.h"
 #include "client/cli/task_view.h"
 #include "client/cli/task_wait.h"
 #include "client/proto_time.h"
+#include "common/ansi.h"
 #include "common/random.h"
 #include "fmt/format.h"
 
@@ -111,13 +113,13 @@ absl::Status PrintPart(CommandContext& context, const PartArguments& arguments, 
 }
 
 absl::StatusOr<int> PrintResult(CommandContext& context, const PartArguments& arguments) {
-  ASSIGN_OR_RETURN(const v1::Task task, arguments.wait
-                                            ? WaitUntilFinished(context, arguments.id, context.WaitDeadline())
-                                            : GetTask(context, arguments.id, false));
+  ASSIGN_OR_RETURN(
+      const v1::Task task,
+      arguments.wait ? WaitUntilFinished(context, arguments.id, context.WaitDeadline(), kLookEvery, CheckResultReadable)
+                     : GetTask(context, arguments.id, false));
   switch (task.state()) {
     case v1::TASK_STATE_COMPLETED:
-      if (task.withheld())
-        return absl::PermissionDeniedError("reading the result requires the read-payloads permission");
+      RETURN_IF_ERROR(CheckResultReadable(task));
       RETURN_IF_ERROR(PrintPart(context, arguments, task, task.result(), "result", task.result_content_type()));
       return kExitOk;
     case v1::TASK_STATE_DEAD:
@@ -192,8 +194,9 @@ class Tail {
     ASSIGN_OR_RETURN(const auto response, Call(context_, &TaskStub::ListTaskLogLines, request_));
     for (const v1::LogLine& line : response.lines()) {
       PrintEvent(context_, line, "", [&] {
+        const std::string text = StripAnsi(line.text());
         return fmt::format("{}  {}\n", absl::FormatTime("%H:%M:%E3S", FromProto(line.time()), absl::LocalTimeZone()),
-                           context_.console.out_is_terminal ? Printable(line.text(), true) : line.text());
+                           context_.console.out_is_terminal ? Printable(text, true) : text);
       });
     }
     context_.console.out.flush();

@@ -26,6 +26,7 @@ struct TaskArguments {
   std::string file;                   // instead of the payload
 
   bool Has(const char* field) const { return google::protobuf::util::FieldMaskUtil::IsPathInFieldMask(field, given); }
+  bool HasPayload() const { return Has("payload") || !file.empty(); }
 };
 
 // Whose fields the options set: help says what counts without them, or what 0 means.

@@ -8,6 +8,7 @@
 #include "client/cli/output.h"
 #include "client/cli/task_fields.h"
 #include "client/proto_time.h"
+#include "common/ansi.h"
 #include "common/units.h"
 #include "fmt/format.h"
 
@@ -50,6 +51,8 @@ class Story : private Facts {
     if (!spec.payload().empty()) Add("payload", Bytes(spec.payload(), spec.content_type(), "payload"));
     if (!task_.checkpoint().empty()) Add("checkpoint", Bytes(task_.checkpoint(), "", "checkpoint"));
     if (!task_.result().empty()) Add("result", Bytes(task_.result(), task_.result_content_type(), "result"));
+    if (task_.withheld())
+      Add("withheld", "payload, headers, checkpoint and result require the read-payloads permission");
     Add("log", fmt::format("penstock task tail {}", task_.task_id()));
     for (const v1::Attempt& attempt : task_.attempts()) AddAttempt(attempt);
     // Not cut: the terminal breaks long lines, and the end of an error may be what matters.
@@ -138,7 +141,7 @@ class Story : private Facts {
   void Indent(std::string_view lines) {
     lines = lines.substr(0, lines.find_last_not_of(" \r\n") + 1);
     if (lines.empty()) return;
-    for (const std::string& line : std::vector<std::string>(absl::StrSplit(Printable(lines, true), '\n'))) {
+    for (const std::string& line : std::vector<std::string>(absl::StrSplit(Printable(StripAnsi(lines), true), '\n'))) {
       text += fmt::format("  {}\n", line);
     }
   }
@@ -162,7 +165,7 @@ Cell NoteOf(const v1::Task& task) {
 
 std::string ProgressText(const v1::Progress& progress) {
   std::string text = fmt::format("{:.0f}%", progress.percent());
-  if (!progress.text().empty()) text += " " + Printable(progress.text());
+  if (!progress.text().empty()) text += " " + Printable(StripAnsi(progress.text()));
   if (progress.has_remaining()) {
     // To the second: it is a guess.
     const absl::Duration left = absl::Ceil(FromProto(progress.remaining()), absl::Seconds(1));
@@ -191,7 +194,7 @@ Style StyleOf(v1::TaskState state) {
 std::string ReasonWord(v1::DeadReason reason) { return Word(v1::DeadReason_Name(reason), "DEAD_REASON_"); }
 
 std::string ErrorLine(const v1::TaskError& error) {
-  return Printable(error.type().empty() ? error.message() : error.type() + ": " + error.message());
+  return Printable(StripAnsi(error.type().empty() ? error.message() : error.type() + ": " + error.message()));
 }
 
 std::string RenderTask(const CommandContext& context, const v1::Task& task, const v1::ExplainTaskResponse* explain) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/time/clock.h"
+#include "client/cli/calls.h"
 #include "client/cli/connection.h"
 #include "client/cli/exit_code.h"
 #include "client/cli/task_view.h"
@@ -19,6 +20,18 @@ constexpr absl::Duration kRetryDelay = absl::Milliseconds(250);
 // The first call is answered at once: the broker is there, and knows the task. What goes wrong later is waited out.
 constexpr absl::Duration kFirst = absl::Milliseconds(1);
 
+// Stands in for WaitTask, which a caller with only the read permission may not use.
+absl::StatusOr<v1::WaitTaskResponse> PollTask(CommandContext& context, const std::string& id, absl::Duration time) {
+  absl::SleepFor(std::min(time, kRetryDelay));
+  ASSIGN_OR_RETURN(v1::GetTaskResponse current, Call(context, &TaskStub::GetTask, id));
+  const v1::TaskState state = current.task().state();
+  v1::WaitTaskResponse response;
+  response.set_finished(state == v1::TASK_STATE_COMPLETED || state == v1::TASK_STATE_DEAD ||
+                        state == v1::TASK_STATE_CANCELLED);
+  response.mutable_task()->Swap(current.mutable_task());
+  return response;
+}
+
 }  // namespace
 
 absl::StatusOr<v1::Task> WaitUntilFinished(CommandContext& context, const std::string& id, absl::Duration deadline,
@@ -28,6 +41,7 @@ absl::StatusOr<v1::Task> WaitUntilFinished(CommandContext& context, const std::s
   v1::WaitTaskRequest request;
   request.set_task_id(id);
   bool answered = false;
+  bool polling = false;
   std::string state = "unknown";
   while (true) {
     // 0 would mean as long as the broker likes.
@@ -35,7 +49,9 @@ absl::StatusOr<v1::Task> WaitUntilFinished(CommandContext& context, const std::s
     const absl::Duration time = std::min(left, answered ? every : kFirst);
     SetProto(time, request.mutable_timeout());
     // The broker answers when `time` has passed; the call's own deadline is for a broker that does not.
-    absl::StatusOr<v1::WaitTaskResponse> response = broker->Call(&TaskStub::WaitTask, request, time + absl::Seconds(5));
+    absl::StatusOr<v1::WaitTaskResponse> response =
+        polling ? PollTask(context, id, time) : broker->Call(&TaskStub::WaitTask, request, time + absl::Seconds(5));
+    if (absl::IsPermissionDenied(response.status()) && !std::exchange(polling, true)) continue;
     if (response.ok()) {
       answered = true;
       state = StateWord(response->task().state());
