@@ -136,6 +136,11 @@ class GrpcQueues final : public QueueClient {
     v1::CreateQueueRequest request;
     request.mutable_queue()->Swap(filled.mutable_queue());
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::CreateQueue, request));
+    if (request.queue().settings().has_late_threshold() && !response.queue().settings().has_late_threshold()) {
+      return absl::FailedPreconditionError(
+          "the queue was created without late_threshold, which this broker does not support; upgrade the broker, then "
+          "update the queue");
+    }
     return ToQueueInfo(response.queue());
   }
 

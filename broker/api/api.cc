@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "broker/api/router.h"
+#include "broker/api/stats/recorder.h"
 
 namespace penstock::broker {
 
@@ -22,6 +23,7 @@ Api::Api(ApiOptions options, CommandDoor& door, TicketTable& tickets, const Brok
       audit(context, options.audit),
       policy_audit(context, gate, audit),
       signing_key(context),
+      recorder(std::make_shared<stats::Recorder>(context, options.record_stats)),
       status(door, tickets),
       bulk_jobs(context, options.bulk),
       queues_(door, tickets, /*with_workers=*/false) {}
@@ -39,6 +41,7 @@ void Api::Housekeep() {
     const Now now = context.clock.Read();
     rates.Sample(**answer, now);
     history.Sample(**answer, now);
+    recorder->Observe(**answer);
   });
   shared_answers.Forget(ElapsedNow());
   audit.Expire();
@@ -50,6 +53,7 @@ void Api::CheckOpenCalls(absl::Time now) {
 
 void Api::EnterEngine() {
   audit.EnterEngine();
+  recorder->EnterEngine();
   policy_audit.EnterEngine();
   if (const std::unique_ptr<StoreReader> store = context.door.Snapshot()) signing_key.Read(*store);
   // The other brokers need the key before a link or a cookie comes. Whoever makes one learns of a failure.

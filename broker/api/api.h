@@ -21,6 +21,9 @@
 namespace penstock::broker {
 
 class Router;
+namespace stats {
+class Recorder;
+}  // namespace stats
 
 // What the server knows of itself beside the core. The API adds what the core and the bulk jobs know.
 class BrokerFacts {
@@ -39,6 +42,7 @@ struct ApiOptions {
   ClusterDoor* cluster = nullptr;  // outlives the API; null: this broker is standalone
   BulkJobs::Options bulk;
   AuditOptions audit;
+  bool record_stats = true;
   std::shared_ptr<const AccessPolicy> access;  // null: everybody may do everything
 };
 
@@ -84,6 +88,7 @@ class Api {
   SigningKey signing_key;
   RateMeter rates;
   QueueHistory history;
+  const std::shared_ptr<stats::Recorder> recorder;
   StatusFeed status;
   SharedAnswers shared_answers;
   BulkJobs bulk_jobs;

@@ -24,6 +24,7 @@ class DurationHistogram {
     return (shift << kSubBucketBits) + static_cast<uint32_t>(value >> shift);
   }
   static Span LowerBound(uint32_t bucket);
+  static bool IsRange(Span min, Span max) { return 0 <= min && min <= max && max <= kLongest; }
 
   // Runs twice per task, so a duration within the known range skips all other checks.
   void Add(Span duration) {
@@ -37,7 +38,7 @@ class DurationHistogram {
   void Merge(const DurationHistogram& other);
 
   // Adds a serialized histogram: first its summary, then each bucket.
-  // REQUIRES: 0 <= min <= max <= kLongest, and BucketFor(min) <= bucket <= BucketFor(max).
+  // REQUIRES: IsRange(min, max), and BucketFor(min) <= bucket <= BucketFor(max).
   void AddSummary(Span min, Span max, double sum);
   void AddToBucket(uint32_t bucket, uint64_t count) { counts_[bucket - first_] += count; }
 

@@ -43,6 +43,8 @@ struct Sample {
   Time time = 0;  // partition time, also outside the core
   std::vector<Type> types;
   std::vector<std::pair<std::string, uint64_t>> enqueued;  // by queue
+
+  bool empty() const { return types.empty() && enqueued.empty(); }
 };
 
 // The collector's state for one queue.

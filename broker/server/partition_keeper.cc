@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "broker/api/fields.h"
+#include "broker/api/stats/recorder.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/storage/disk/rocksdb_store.h"
 #include "common/logging.h"
@@ -125,6 +126,7 @@ absl::Status PartitionKeeper::Prepare(std::shared_ptr<const AccessPolicy> access
   api_options.access = std::move(access);
   api_options.cluster = cluster_.get();
   api_options.bulk.runs = partition_.paused().ok();
+  api_options.record_stats = partition_.paused().ok();
   if (partition_.folder() != nullptr && !options_.backup.dir.empty() && partition_.paused().ok()) {
     backups_ = std::make_unique<BackupKeeper>(
         options_, *partition_.folder(), partition_.number(), [this] { ScrubNow(); },
@@ -166,6 +168,7 @@ void PartitionKeeper::StopWork() {
   if (cluster_ != nullptr) {
     // No leader hands over to a broker that has a warning.
     cluster_->SetWarnings({"it is stopping"});
+    if (MaySaveStats()) api_->recorder->Flush();
     cluster_->Resign();
   }
   if (std::shared_ptr<Engine> engine = partition_.door().Get()) engine->StopDispatch();
@@ -178,6 +181,7 @@ void PartitionKeeper::StopWork() {
 
 void PartitionKeeper::StopEngine() {
   if (api_ != nullptr) api_->StopReads();
+  if (cluster_ == nullptr && MaySaveStats()) api_->recorder->Flush();
   partition_.StopEngine();
   if (cluster_ != nullptr) cluster_->Stop();
 }
@@ -234,6 +238,9 @@ void PartitionKeeper::LookAtDisk() {
     LogFor("server").error("enqueues rejected reason=\"{}\"", ToStd(refuse.message()));
   }
 }
+
+// The space below the disk watermark is reserved for finishing tasks.
+bool PartitionKeeper::MaySaveStats() const { return api_ != nullptr && partition_.leads() && health().ready; }
 
 void PartitionKeeper::LookAtIntegrity() {
   repair::Integrity& integrity = partition_.integrity();
@@ -326,7 +333,10 @@ void PartitionKeeper::Housekeep() {
         api_->calls.StopOpen();
         if (api_->router != nullptr) LookAtStore();
       }
-      if (partition_.leads()) api_->Housekeep();
+      if (partition_.leads()) {
+        api_->Housekeep();
+        api_->recorder->Tick(MaySaveStats());
+      }
       if (partition_.leads() || in_cluster) continue;
     }
     // The engine failed. A full disk heals by itself: start a new engine, the same way as at any start. Anything else

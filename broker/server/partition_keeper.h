@@ -80,6 +80,7 @@ class PartitionKeeper final : public BrokerFacts {
 
  private:
   void Housekeep();
+  bool MaySaveStats() const;
   void LookAtDisk();
   // In a cluster: passes on the corruption that scrubs and compactions have found, and limits the quarantine.
   void LookAtIntegrity();

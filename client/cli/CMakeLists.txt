@@ -5,7 +5,7 @@ penstock_library(penstock_cli
           dead_command.cc enqueue_command.cc estimate_text.cc help.cc json_payload.cc permissions.cc
   UNIT    key_command.cc live_terminal.cc output.cc queue_command.cc queue_watch.cc schedule_command.cc status_command.cc
           status_screen.cc table.cc task_change_command.cc task_command.cc task_fields.cc task_filter_options.cc task_lists.cc
-          task_view.cc task_wait.cc throttle_command.cc tls_command.cc top_command.cc worker_command.cc yaml_output.cc
+          task_view.cc task_wait.cc throttle_command.cc tls_command.cc top_command.cc worker_command.cc stats_command.cc yaml_output.cc
   DEPENDS penstock_replica penstock_client penstock_worker penstock_grpc penstock_common fmt::fmt
   PRIVATE_DEPENDS penstock_access OpenSSL::Crypto)
 target_include_directories(penstock_cli SYSTEM PRIVATE ${CLI11_INCLUDE_DIR} ${NLOHMANN_JSON_INCLUDE_DIR})

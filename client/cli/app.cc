@@ -69,6 +69,7 @@ absl::Status PrintVersion(CommandContext& context, const std::monostate&) {
 void AddCommands(const CommandGroup& root) {
   AddStatusCommand(root);
   AddTopCommand(root);
+  AddStatsCommand(root);
   AddEnqueueCommand(root);
   AddTaskCommands(root);
   AddQueueCommands(root);

@@ -9,6 +9,7 @@ class CommandGroup;
 
 void AddStatusCommand(const CommandGroup& root);
 void AddTopCommand(const CommandGroup& root);
+void AddStatsCommand(const CommandGroup& root);
 void AddQueueCommands(const CommandGroup& root);
 // watch, into the group `queue`.
 void AddQueueWatchCommand(const CommandGroup& group);

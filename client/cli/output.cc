@@ -209,6 +209,7 @@ std::string CountOf(uint64_t count, std::string_view thing) {
 }
 
 std::string FormatRate(double per_second) {
+  if (per_second > 0 && per_second < 0.095) return fmt::format("{:.2f}", std::max(per_second, 0.01));
   if (per_second > 0 && per_second < 9.95) return fmt::format("{:.1f}", per_second);
   return FormatCount(static_cast<uint64_t>(std::llround(std::max(per_second, 0.0))));
 }

@@ -43,6 +43,8 @@ void AddSettingFields(CLI::App& command, v1::UpdateQueueRequest* out) {
   add("--cancelled-retention DURATION", "cancelled_retention",
       "Keep cancelled tasks for this long [same as --result-retention]");
   add("--run-timeout DURATION", "run_timeout", "Time out each attempt after this long");
+  add("--late-threshold DURATION", "late_threshold",
+      "Report the queue as late when a task has been available for this long; 0s: never [1m]");
   add("--dead-key-policy release|block", "dead_key_policy",
       "Choose what happens when the task that holds a FIFO key becomes dead. release: run the next task; block: wait "
       "until the dead task is redriven or deleted, or the key is released");
@@ -146,6 +148,10 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
     facts.Add("max crashes", fmt::format("{}; {} now", settings.max_crashes(), CountOf(stats.suspects(), "suspect")));
   }
   facts.Add("run timeout", penstock::FormatDuration(FromProto(settings.run_timeout())));
+  if (settings.has_late_threshold()) {
+    const absl::Duration threshold = FromProto(settings.late_threshold());
+    facts.Add("late after", threshold == absl::ZeroDuration() ? "never" : penstock::FormatDuration(threshold));
+  }
   if (settings.dead_key_policy() == v1::DEAD_KEY_POLICY_BLOCK)
     facts.Add("dead keys", "block until redriven or released");
   if (!settings.group_weights().empty()) {
@@ -201,6 +207,11 @@ absl::Status CreateQueue(CommandContext& context, const v1::UpdateQueueRequest& 
   v1::CreateQueueRequest request;
   *request.mutable_queue() = given.queue();
   ASSIGN_OR_RETURN(const v1::CreateQueueResponse response, Call(context, &AdminStub::CreateQueue, request));
+  if (request.queue().settings().has_late_threshold() && !response.queue().settings().has_late_threshold()) {
+    return absl::FailedPreconditionError(
+        "the queue was created without --late-threshold, which this broker does not support; upgrade the broker, then "
+        "update the queue");
+  }
   return PrintQueue(context, response.queue());
 }
 

@@ -29,6 +29,10 @@ Row StatusRow(const v1::Queue& queue) {
   const std::string flags = FlagsOf(queue);
   Cell note(flags, Style::kYellow);
   if (flags.empty() && stats.has_drained_in()) note = {"empty in " + EstimateText(stats.drained_in()), Style::kDim};
+  const absl::Duration late_threshold = FromProto(queue.settings().late_threshold());
+  if (!queue.paused() && late_threshold > absl::ZeroDuration() && FromProto(stats.oldest_age()) >= late_threshold) {
+    note = {note.text.empty() ? "late" : "late, " + note.text, Style::kYellow};
+  }
   const std::string oldest = penstock::FormatDuration(FromProto(stats.oldest_age()));
   return {{{.title = "NAME", .shrink_to = 12},
            {queue.name(), stats.unhandled_types_size() > 0 ? Style::kYellow : Style::kBold}},

@@ -36,6 +36,7 @@ NEEDS = {
     "SubscribeTasks": ("read", "its", IN_QUEUE),
     "GetQueue": ("read", "its", QUEUE),
     "GetQueueHistory": ("read", "its", IN_QUEUE),
+    "GetStats": ("read", "its", IN_QUEUE),
     "ListKeys": ("read", "its", IN_QUEUE),
     "GetSchedule": ("read", "its", NAMED),
     "GetThrottle": ("read", "its", NAMED),

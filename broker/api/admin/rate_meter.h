@@ -19,7 +19,7 @@ struct Rates {
 };
 
 // How fast tasks come and go, from the totals that it was shown during about the last 10 s. The server shows it the
-// status once a second. Any thread.
+// status once a second. If tasks are further apart than that, the rate comes from the gap between them. Any thread.
 class RateMeter {
  public:
   // The totals as they are at `now`. Samples that come sooner than half a second after the last are left out.
@@ -30,14 +30,29 @@ class RateMeter {
   Rates OfAll() const;
 
  private:
+  // A counter, and its latest increase.
+  struct Total {
+    uint64_t value = 0;
+    uint64_t increase = 0;
+    Span increased_at = 0;  // elapsed time
+    Span gap = 0;           // since the increase before; 0: unknown
+
+    void Update(uint64_t total, Span now);
+    double RateSince(const Total& before, Span then, Span now) const;
+  };
   struct Totals {
-    uint64_t enqueued = 0;
-    uint64_t finished = 0;
+    Total enqueued;
+    Total finished;
   };
   using Queues = absl::flat_hash_map<QueueId, Totals>;
   struct Moment {
     absl::Duration elapsed;
     Queues queues;
+
+    Totals Of(QueueId queue) const {
+      const auto found = queues.find(queue);
+      return found == queues.end() ? Totals() : found->second;
+    }
   };
 
   // Of queues of the last moment.

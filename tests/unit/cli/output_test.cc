@@ -90,6 +90,7 @@ TEST(WordsTest, TimesAndRatesAreShort) {
   EXPECT_EQ(Relative(now - absl::Milliseconds(20), now), "now");
   EXPECT_EQ(Relative(absl::UnixEpoch(), now), "-");
   EXPECT_EQ(FormatRate(0), "0");
+  EXPECT_EQ(FormatRate(1.0 / 30), "0.03");
   EXPECT_EQ(FormatRate(0.25), "0.2");
   EXPECT_EQ(FormatRate(9.96), "10");
   EXPECT_EQ(FormatRate(12345.6), "12,346");

@@ -268,6 +268,18 @@ TEST(RateMeterTest, AveragesOverTheLastTenSeconds) {
   EXPECT_EQ(meter.OfQueue(QueueId(2)).enqueue, 0);
 }
 
+TEST(RateMeterTest, OneTaskEveryTwentySecondsHasASteadyRateUntilItStops) {
+  ManualClock clock;
+  RateMeter meter;
+  for (uint64_t second = 0; second <= 140; ++second) {
+    clock.Advance(absl::Seconds(1));
+    meter.Sample(Totals(std::min<uint64_t>(second / 20, 5), 0), clock.Read());
+    if (second < 40 || second > 120) continue;
+    EXPECT_DOUBLE_EQ(meter.OfAll().enqueue, 0.05) << second;
+  }
+  EXPECT_EQ(meter.OfAll().enqueue, 0);
+}
+
 TEST(RateMeterTest, NewQueueCountsFromNothingAndADeletedOneNotAtAll) {
   ManualClock clock;
   RateMeter meter;

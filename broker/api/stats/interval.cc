@@ -1,0 +1,106 @@
+#include "broker/api/stats/interval.h"
+
+#include "broker/storage/records.h"
+
+namespace penstock::broker::stats {
+namespace {
+
+using Record = records::StatsIntervalRecord;
+
+void EncodeHistogram(const DurationHistogram& histogram, Record::Histogram* out) {
+  out->set_min(histogram.min());
+  out->set_max(histogram.max());
+  out->set_sum(histogram.sum());
+  uint32_t previous = DurationHistogram::BucketFor(histogram.min());
+  histogram.ForEachBucket([&](uint32_t bucket, uint64_t count) {
+    out->add_buckets(bucket - previous);
+    out->add_buckets(count);
+    previous = bucket;
+  });
+}
+
+bool DecodeHistogram(const Record::Histogram& record, DurationHistogram* out) {
+  if (record.buckets().empty()) return true;
+  if (!DurationHistogram::IsRange(record.min(), record.max()) || record.buckets_size() % 2 != 0) return false;
+  out->AddSummary(record.min(), record.max(), record.sum());
+  uint32_t bucket = DurationHistogram::BucketFor(record.min());
+  const uint32_t last = DurationHistogram::BucketFor(record.max());
+  for (int i = 0; i < record.buckets_size(); i += 2) {
+    if (record.buckets(i) > last - bucket) return false;
+    bucket += static_cast<uint32_t>(record.buckets(i));
+    out->AddToBucket(bucket, record.buckets(i + 1));
+  }
+  return true;
+}
+
+}  // namespace
+
+std::pair<const std::string, Interval::Queue>& Interval::Admit(const std::string& queue) {
+  const bool named = queues_.size() < kQueuesMax || queues_.contains(queue);
+  return *(named ? queues_.try_emplace(queue) : queues_.try_emplace(kOther)).first;
+}
+
+void Interval::Add(const Sample& sample, const std::vector<Backlog>& backlogs) {
+  for (const Sample::Type& type : sample.types) {
+    auto& [name, queue] = Admit(type.queue);
+    auto found = queue.types.find(type.name);
+    if (found == queue.types.end()) {
+      // A queue's first type is always named, however many types the other queues have.
+      const bool has_room = queue.types.empty() || (types_ < kTypesMax && queue.types.size() < kTypesPerQueueMax);
+      const bool named = has_room && !name.empty() && !type.name.empty();
+      found = queue.types.try_emplace(named ? type.name : kOther).first;
+      if (named) ++types_;
+    }
+    found->second.Merge(type.tally);
+  }
+  for (const auto& [queue, count] : sample.enqueued) Admit(queue).second.load.enqueued += count;
+  uint64_t other_available = 0;
+  for (const Backlog& backlog : backlogs) {
+    auto& [name, queue] = Admit(backlog.queue);
+    if (name.empty()) other_available += backlog.available;
+    queue.load.available = std::max(queue.load.available, name.empty() ? other_available : backlog.available);
+    queue.load.oldest_age = std::max(queue.load.oldest_age, backlog.oldest_age);
+  }
+}
+
+std::string Interval::Encode() const {
+  Record record;
+  for (const auto& [queue_name, queue] : queues_) {
+    Record::Queue& stored = *record.add_queues();
+    stored.set_name(queue_name);
+    stored.set_enqueued(queue.load.enqueued);
+    stored.set_available(queue.load.available);
+    stored.set_oldest_age(queue.load.oldest_age);
+    for (const auto& [type_name, tally] : queue.types) {
+      Record::Type& type = *stored.add_types();
+      type.set_name(type_name);
+      type.set_completed(tally.completed);
+      type.set_failed(tally.failed);
+      type.set_dead(tally.dead);
+      type.set_cancelled(tally.cancelled);
+      if (!tally.wait.empty()) EncodeHistogram(tally.wait, type.mutable_wait());
+      if (!tally.run.empty()) EncodeHistogram(tally.run, type.mutable_run());
+    }
+  }
+  return record.SerializeAsString();
+}
+
+std::optional<Interval> Interval::Decode(const std::string& encoded) {
+  google::protobuf::Arena arena;
+  Record& record = *google::protobuf::Arena::CreateMessage<Record>(&arena);
+  if (!record.ParseFromString(encoded)) return std::nullopt;
+  Interval interval;
+  for (const Record::Queue& stored : record.queues()) {
+    Queue& queue = interval.queues_[stored.name()];
+    queue.load = {stored.enqueued(), stored.available(), stored.oldest_age()};
+    for (const Record::Type& type : stored.types()) {
+      Tally& tally = queue.types[type.name()];
+      tally = {type.completed(), type.failed(), type.dead(), type.cancelled(), {}, {}};
+      if (!DecodeHistogram(type.wait(), &tally.wait) || !DecodeHistogram(type.run(), &tally.run)) return std::nullopt;
+      if (!type.name().empty()) ++interval.types_;
+    }
+  }
+  return interval;
+}
+
+}  // namespace penstock::broker::stats

@@ -1,0 +1,65 @@
+#ifndef PENSTOCK_BROKER_API_STATS_RECORDER_H_
+#define PENSTOCK_BROKER_API_STATS_RECORDER_H_
+
+#include <functional>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "broker/api/api_context.h"
+#include "broker/api/stats/history.h"
+#include "common/mutex.h"
+
+namespace penstock::broker::stats {
+
+// Moves samples from the core into a partition's history, and saves that through the commit path, so that replicas and
+// backups have it. Only tasks trigger a save; idle intervals stay in memory until the next one.
+//
+// EnterEngine, Tick and Flush: one thread at a time. The others: any thread. The commit thread only fills an inbox.
+class Recorder {
+ public:
+  // Unless `enabled`, the stored history is only read (inspection mode).
+  Recorder(ApiContext& context, bool enabled) : context_(context), enabled_(enabled) {}
+
+  // Loads the history, which another leader may have extended.
+  void EnterEngine();
+  // Notes the queues' backlogs for the next sample.
+  void Observe(const StatusReply& status);
+  // Call once per second while leading. Does not wait.
+  void Tick(bool may_write);
+  // Saves the latest counts before a shutdown. Waits for up to a second.
+  void Flush();
+
+  // Takes a sample from the core. `done` must not block.
+  void Collect(std::function<void(const absl::Status&)> done, absl::Duration patience);
+  // `end` is partition time, and is capped at the time of the latest sample.
+  History::Excerpt Read(Span window, Time end);
+
+ private:
+  void DrainInboxLocked() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void StartCollect();
+  // Returns false if there is nothing to save.
+  bool StartSave(bool force);
+  void OnDone();
+  // Returns false if a started command is still in flight at `deadline`.
+  bool AwaitIdle(absl::Duration deadline);
+
+  ApiContext& context_;
+  const bool enabled_;
+
+  Mutex mu_;
+  History history_ ABSL_GUARDED_BY(mu_);
+  Time now_ ABSL_GUARDED_BY(mu_) = 0;
+  Time save_due_ ABSL_GUARDED_BY(mu_) = kNever;
+
+  Mutex inbox_mu_ ABSL_ACQUIRED_AFTER(mu_);
+  CondVar done_;
+  int in_flight_ ABSL_GUARDED_BY(inbox_mu_) = 0;
+  std::vector<Backlog> backlogs_ ABSL_GUARDED_BY(inbox_mu_);
+  std::vector<std::pair<Sample, std::vector<Backlog>>> samples_ ABSL_GUARDED_BY(inbox_mu_);
+  std::optional<absl::Status> saved_ ABSL_GUARDED_BY(inbox_mu_);
+};
+
+}  // namespace penstock::broker::stats
+
+#endif  // PENSTOCK_BROKER_API_STATS_RECORDER_H_
