@@ -21,7 +21,7 @@ test('a token signs in, is kept nowhere that a script can read, and signs out', 
   for (const wrong of ['wrong', 'not a tökén']) {
     await tab.fill({ Token: wrong }, tab.page.getByRole('main'));
     await tab.button('Sign in').click();
-    await tab.see(wrong === 'wrong' ? /token/ : 'That is no token', tab.page.getByRole('alert'));
+    await tab.see(wrong === 'wrong' ? /token/ : 'Invalid token', tab.page.getByRole('alert'));
   }
   await tab.isUsable();
   await tab.signIn(token);
@@ -57,12 +57,12 @@ test('what one may not do or read is hidden', async (t) => {
   await tab.open('queues');
   await tab.row('news').waitFor();
   await tab.rows(1);
-  assert.equal(await tab.link('Audit').count(), 0);
+  assert.equal(await tab.link('Audit log').count(), 0);
   await tab.link('Sign in').click();
   await tab.signIn(token);
   await tab.row('mail-eu').waitFor();
   await tab.rows(2);
-  assert.deepEqual([await tab.link('Audit').count(), await tab.link('Backups').count()], [1, 0]);
+  assert.deepEqual([await tab.link('Audit log').count(), await tab.link('Backups').count()], [1, 0]);
 
   const offers = async (address: string, text: string, actions: string[]) => {
     await tab.open(address);
@@ -71,11 +71,45 @@ test('what one may not do or read is hidden', async (t) => {
   };
   await offers('queues/mail-eu', 'Max attempts', ['Pause', 'Drain']);
   await offers('queues/news', 'Max attempts', []);
-  await offers('queues/salaries', 'No such queue', []);
+  await offers('queues/salaries', 'Queue not found', []);
   await offers('tasks?queue=mail-eu', mail!, ['Retry all', 'Cancel all']);
-  await offers(`tasks/${mail}`, 'private words', ['Change', 'Cancel task', 'Delete']);
-  await offers(`tasks/${news}`, 'need the right read-payloads', []);
+  await offers(`tasks/${mail}`, 'private words', ['Edit', 'Cancel task', 'Delete']);
+  await offers(`tasks/${news}`, 'requires the read-payloads permission', []);
   await offers('backups', 'Not allowed', []);
+});
+
+test('a queue administrator manages throttles, and edits a schedule without seeing or losing its payload', async (t) => {
+  const { broker, token, tab } = await guarded(
+    t,
+    '{who: [ann], queues: [mail], rights: [administer]}',
+    '{who: [ann], queues: [news], rights: [read]}',
+  );
+  await broker.paste('penstock schedule create s mail t secret --every 9d; penstock throttle create global --rate 9/s');
+  await broker.enqueueMany(2, (at) => ({ queue: ['mail', 'news'][at], type: 'send', payloadText: 'secret' }));
+  await tab.open('schedules/s');
+  await tab.signIn(token);
+  await tab.see('requires the read-payloads permission', tab.region('Payload'));
+  await tab.button('Edit').click();
+  await tab.fill({ Every: '1 week' });
+  await tab.confirm();
+  const { schedule } = await broker.call('ScheduleService/GetSchedule', { name: 's' });
+  assert.deepEqual([schedule!.times!.interval, atob(schedule!.task!.payload!)], ['604800s', 'secret']);
+
+  await tab.open('throttles');
+  assert.deepEqual(await actionsOf(tab), ['Create throttle']);
+  await tab.button('Create throttle').click();
+  await tab.fill({ Name: 'mine', Queues: 'mail', Rate: '5/s' });
+  await tab.confirm();
+  await tab.button('Delete').waitFor();
+
+  await tab.open('tasks?search=secret');
+  await tab.see('No matching tasks');
+  await tab.open('tasks?search=send');
+  await tab.see('Payload hidden');
+  await tab.page.getByLabel('Select all').check();
+  await tab.button('Delete selected').click();
+  await tab.see('1 task will be deleted');
+  await tab.see('1 other selected task cannot be deleted');
 });
 
 test('a read-only port says so and offers no change', async (t) => {
@@ -90,9 +124,9 @@ test('a read-only port says so and offers no change', async (t) => {
     'queues/q': 'Max attempts',
     'tasks?queue=q': id,
     [`tasks/${id}`]: 'Details',
-    dead: /^expired$/,
+    dead: /^Expired before it started$/,
     workers: 'mailer',
-    'schedules/s': 'Next ticks',
+    'schedules/s': 'Next runs',
     throttles: 'slow',
   };
   for (const [address, text] of Object.entries(pages)) {
@@ -117,28 +151,28 @@ test('a first afternoon: find why mail is late, mend it, redrive what died, see 
 
   await tab.open('');
   await tab.signIn(token);
-  await tab.see('Its type mail.send is paused', tab.region('Health'));
+  await tab.see('The type mail.send is paused', tab.region('Health'));
   await tab.link('mail', tab.region('Health')).click();
-  await tab.see('paused', tab.region('Why tasks wait'));
+  await tab.see('paused', tab.region('Why tasks are waiting'));
   await tab.button('Resume').click();
   await tab.see('20 waiting tasks', tab.dialog);
   await tab.confirm();
 
-  await tab.link('See why').click();
+  await tab.link('View dead tasks').click();
   await tab.button('Redrive', tab.row('connection refused for …')).click();
-  await tab.see('This concerns 7 dead tasks', tab.dialog);
+  await tab.see('7 tasks will be retried', tab.dialog);
   await tab.confirm();
-  await tab.link('See its progress').click();
+  await tab.link(/^Bulk jobs/).click();
   await tab.row('done').getByText('7 changed').waitFor();
   await tab.link('Overview').click();
-  await tab.see(/^All is well$/);
+  await tab.see(/^All systems healthy$/);
   await broker.has('mail', { completedTotal: 27 });
 
-  await tab.link('Audit').click();
+  await tab.link('Audit log').click();
   await tab.row('PauseQueue').getByText('root').waitFor();
-  await tab.fill({ Who: 'ann' }, tab.page.getByRole('search'));
-  await tab.button('Find').click();
+  await tab.fill({ Principal: 'ann' }, tab.page.getByRole('search'));
+  await tab.button('Search').click();
   await tab.row('PauseQueue').waitFor({ state: 'detached' });
   await tab.row('ResumeQueue').getByText('ann').waitFor();
-  await tab.row('StartBulkJob').filter({ hasText: 'connection refused for' }).first().waitFor();
+  await tab.row('StartSelectedBulkJob').filter({ hasText: 'mail' }).first().waitFor();
 });

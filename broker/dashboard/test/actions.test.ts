@@ -53,13 +53,15 @@ bothWays('a queue is paused, resumed, drained, changed, filled, purged and delet
   assert.equal((await queue()).paused, true);
   await act('Resume');
   assert.equal((await queue()).paused, undefined);
-  await act('Pause', { fill: { What: 'one group', Which: awkward, 'For how long': '1h30m' } });
+  await act('Pause', { fill: { Scope: 'one group', Name: awkward, Duration: '1h30m' } });
   assert.equal((await queue()).pauses![0]!.group, awkward);
-  await tab.see(/That ends in 1h \d+m/);
+  await tab.see(/Resumes in 1h \d+m/);
   await act('Resume');
   assert.equal((await queue()).pauses, undefined);
 
-  await act('Enqueue', { fill: { Type: 'greet', Payload: `${awkward}\n`, Priority: '9', Delay: '1h' } });
+  await act('Enqueue', {
+    fill: { Type: 'greet', 'Content type': 'text/plain', Payload: `${awkward}\n`, Priority: '9', Delay: '1h' },
+  });
   const { tasks } = await broker.call('TaskService/ListTasks', { filter: { queue: name, type: 'greet' } });
   const { spec, state } = await broker.task(tasks![0]!.taskId!);
   assert.deepEqual([atob(spec!.payload!), spec!.priority, state], [`${awkward}\n`, 9, 'TASK_STATE_SCHEDULED']);
@@ -67,12 +69,13 @@ bothWays('a queue is paused, resumed, drained, changed, filled, purged and delet
   await broker.paste(`penstock queue update --backoff linear --jitter 0.5 --max-waiting 50 -- ${name}`);
   await tab.see('50 tasks', tab.region('Settings'));
   const before = (await queue()).settings!;
-  await act('Change', {
+  await act('Edit', {
     fill: {
       'Max attempts': '7',
       'Max backoff': '2h',
       'Max waiting': '0',
-      'Dead retention': '7d',
+      'Dead retention': '1 week',
+      'Late threshold': '2 hours',
       'Keep input': 'yes',
       'Dead key policy': 'block',
     },
@@ -81,18 +84,19 @@ bothWays('a queue is paused, resumed, drained, changed, filled, purged and delet
     ...before,
     retryPolicy: { ...before.retryPolicy, maxAttempts: 7, maxBackoff: '7200s' },
     deadRetention: '604800s',
+    lateThreshold: '7200s',
     keepInput: true,
     deadKeyPolicy: 'DEAD_KEY_POLICY_BLOCK',
   };
   delete expected.maxWaiting;
   assert.deepEqual((await queue()).settings, expected);
 
-  await act('Purge', { says: 'This deletes 4 waiting tasks', typed: name });
+  await act('Purge', { says: '4 tasks will be deleted', typed: name });
   await broker.has(name, { available: 0, scheduled: 0 });
   await broker.enqueue({ queue: name, type: 'send' });
   await act('Drain', { says: '1 waiting task' });
   assert.equal((await queue()).draining, true);
-  await act('Delete', { says: 'This deletes 1 waiting or dead task', typed: name });
+  await act('Delete', { says: '1 task will be deleted', typed: name });
   await assert.rejects(queue(), /not_found/);
 });
 
@@ -101,7 +105,7 @@ bothWays(
   async (broker, tab, act) => {
     const id = await broker.enqueue({ queue: 'a', type: 'fail', delay: '9000s', keepInput: true });
     await tab.open(`tasks/${id}`);
-    await act('Change', { fill: { Priority: '0', Queue: 'b' }, says: '1 task' });
+    await act('Edit', { fill: { Priority: '0', Queue: 'b' }, says: '1 task' });
     const changed = await broker.task(id);
     assert.deepEqual([changed.priority, changed.spec!.queue], [0, 'b']);
     await act('Run now');
@@ -119,11 +123,17 @@ bothWays(
     const behind = await broker.enqueue({ queue: 'c', type: 'fine', key: awkward });
     await broker.reaches('dead', dead);
     await tab.open('queues/c');
-    await act('Release', { says: 'This lets 1 task go on' });
+    await act('Release', { says: '1 task will be unblocked' });
     await broker.reaches('completed', behind);
     await tab.open(`tasks/${dead}`);
     await act('Redrive');
     await until('a second attempt', async () => (await broker.task(dead)).attempt === 2);
+    await broker.reaches('dead', dead);
+    await tab.open(`tasks/${dead}`);
+    const payload = '{"id": 9007199254740993, "name": "Zoë"}\n';
+    await act('Edit and retry', { fill: { Payload: payload, 'Content type': 'application/json' } });
+    await until('the edited payload to run', async () => (await broker.task(dead)).attempts![2]?.error);
+    assert.equal(Buffer.from((await broker.task(dead)).spec!.payload!, 'base64').toString(), payload);
   },
 );
 
@@ -147,23 +157,23 @@ bothWays(
     await tab.open(`tasks?${new URLSearchParams({ queue: 'q', where, 'created-after': '1h' })}`);
 
     await act('Retry all', {
-      fill: { 'At most': '4' },
-      says: 'This concerns 4 of 10 scheduled, retryable or dead tasks',
+      fill: { Limit: '4' },
+      says: '4 of 10 tasks will be retried',
     });
     await ended();
     await broker.has('q', { available: 4, scheduled: 26 });
-    await act('Cancel all', { fill: { Reason: awkward }, says: 'This concerns 10 ', typed: 'q' });
+    await act('Cancel all', { fill: { Reason: awkward }, says: '10 tasks will be', typed: 'q' });
     await ended();
     await broker.has('q', { cancelledTotal: 10, scheduled: 20 });
-    await act('Rerun all', { says: 'This concerns 10 ', typed: 'q' });
+    await act('Rerun all', { says: '10 tasks will be', typed: 'q' });
     await ended();
     await broker.has('q', { available: 10 });
-    await act('Delete all', { says: 'This concerns 20 ', typed: 'q' });
+    await act('Delete all', { says: '20 tasks will be', typed: 'q' });
     await ended();
     await broker.has('q', { available: 0, scheduled: 20 });
 
     await tab.open('tasks?queue=q');
-    await act('Retry all', { fill: { Rate: '1/10m' }, says: 'This concerns 20 ' });
+    await act('Retry all', { fill: { Rate: '1/10m' }, says: '20 tasks will be' });
     await tab.open('bulk');
     await tab.rows(5);
     await tab.row('running').getByRole('progressbar').waitFor();
@@ -185,16 +195,14 @@ bothWays('a group of dead tasks is redriven or deleted, and the others stay', as
   await tab.open('dead?queue=q');
   await tab.rows(4);
 
-  await act('Redrive', { row: 'for order …', says: 'This concerns 4 dead tasks' });
+  await act('Redrive', { row: 'for order …', says: '4 tasks will be retried' });
   await broker.has('q', { dead: 7, available: 4 });
-  await act('Delete', { row: 'expired', says: 'This concerns 2 dead tasks', typed: 'q' });
+  await act('Delete', { row: 'expired', says: '2 tasks will be deleted', typed: 'q' });
   await broker.has('q', { dead: 5 });
-  // The filter goes by text, so the dialog warns that it takes the other group, too.
-  await act('Delete', {
-    row: /^timeout(?! of)/,
-    says: /This concerns 5 dead tasks. That is more than the 3 in the list/,
-    typed: 'q',
-  });
+  // The error of the remaining group contains this group's whole message.
+  await act('Delete', { row: /^timeout(?! of)/, says: '3 tasks will be deleted', typed: 'q' });
+  await broker.has('q', { dead: 2 });
+  await act('Delete all', { says: '2 tasks will be deleted', typed: 'q' });
   await broker.has('q', { dead: 0, available: 4 });
   await tab.see('No dead tasks');
 });
@@ -202,29 +210,59 @@ bothWays('a group of dead tasks is redriven or deleted, and the others stay', as
 bothWays('workers, schedules, throttles and backups are steered', async (broker, tab, act) => {
   const exited = event(await broker.worker('mailer', ['mail'], { send: 'true' }), 'exit');
   await tab.open('workers');
-  await act('Drain', { says: 'It has 0 tasks now' });
+  await act('Drain', { says: 'is running 0 tasks' });
   await exited;
 
-  await broker.paste('penstock schedule create s q t --every 100d');
+  await tab.open('schedules');
+  await act('Create schedule', {
+    fill: {
+      Name: 's',
+      Cron: '0 6 29 2 *',
+      'Time zone': 'Asia/Tokyo',
+      Queue: 'q',
+      'Task type': 't',
+      Note: awkward,
+      'End time': '2090-01-01',
+    },
+    says: /Runs with this timing: \d+-02-2/,
+  });
   const schedule = async () => (await broker.call('ScheduleService/GetSchedule', { name: 's' })).schedule!;
+  const created = await schedule();
+  assert.deepEqual(
+    [created.times!.timeZone, created.note, atob(created.task!.payload!)],
+    ['Asia/Tokyo', awkward, '{}'],
+  );
+  await broker.paste('penstock schedule update s --header a=b');
   await tab.open('schedules/s');
-  assert.equal(await tab.region('Next ticks').getByRole('listitem').count(), 5);
+  await act('Edit', {
+    fill: { 'Repeat by': 'interval', Every: '100 days', 'End time': '', Note: '', Payload: '[1]', Overlapping: 'skip' },
+  });
+  const { times, note, overlap, task } = await schedule();
+  assert.deepEqual(
+    [times!.interval, times!.endTime, note, overlap, atob(task!.payload!), task!.headers],
+    ['8640000s', undefined, undefined, 'OVERLAP_SKIP', '[1]', { a: 'b' }],
+  );
+  assert.equal(await tab.region('Next runs').getByRole('listitem').count(), 5);
   await act('Run now', { says: '1 task' });
   await broker.has('q', { available: 1 });
   await act('Pause');
   assert.equal((await schedule()).paused, true);
   await act('Resume');
   assert.equal((await schedule()).paused, undefined);
-  await act('Delete', { says: 'No task is deleted' });
+  await act('Delete', { says: 'No tasks will be deleted' });
   await assert.rejects(schedule(), /not_found/);
 
-  await broker.paste('penstock throttle create t --max-running 2 --rate 10/s --burst 3');
+  await tab.open('throttles');
+  await act('Create throttle', {
+    fill: { Name: 't', Queues: 'a, b', Concurrency: '2', Rate: '10/second', Burst: '3' },
+  });
   const throttle = async () => (await broker.call('ThrottleService/GetThrottle', { name: 't' })).throttle!;
+  assert.deepEqual([(await throttle()).queues, (await throttle()).maxRunning], [['a', 'b'], 2]);
   await tab.open('throttles/t');
-  await act('Change', { fill: { 'Max running': '', Rate: '5/10m' } });
+  await act('Edit', { fill: { 'Concurrency limit': '', Rate: '5/10m' } });
   const { maxRunning, rate } = await throttle();
   assert.deepEqual([maxRunning, rate], [undefined, { tasks: 5, period: '600s', burst: 3 }]);
-  await act('Delete', { says: 'No task is deleted' });
+  await act('Delete', { says: 'No tasks will be deleted' });
   await assert.rejects(throttle(), /not_found/);
 
   const backups = async () => (await broker.call('AdminService/ListBackups', { folder: 'weekly' })).backups;
@@ -243,11 +281,11 @@ test('a link to a result is made by the button and by the line', async (t) => {
   const id = await broker.enqueue({ queue: 'q', type: 't' });
   const tab = await openTab(t, broker.url);
   await tab.open(`tasks/${id}`);
-  await tab.button('Make a link').click();
-  await tab.fill({ 'For how long': '2h' });
+  await tab.button('Share result').click();
+  await tab.fill({ 'Expires after': '2 hours' });
   const printed = await broker.paste((await tab.dialog.locator('code').textContent())!);
-  await tab.button('Make a link', tab.dialog).click();
-  await tab.see('This is the link');
+  await tab.button('Share result', tab.dialog).click();
+  await tab.see('Signed URL created');
   for (const link of [/http\S+/.exec(printed)![0], (await tab.dialog.locator('code').textContent())!]) {
     assert.ok(link.startsWith(broker.url), link);
     assert.equal(await (await fetch(link)).text(), 'the report\n');
@@ -268,15 +306,16 @@ test('a wrong value or a refusal keeps the dialog open, and closing it changes n
     await tab.dialog.waitFor({ state: 'detached' });
   };
   const { settings } = await broker.queue('q');
-  await refused('Pause', { 'For how long': 'soon' }, '"soon" is no duration');
-  await refused('Pause', { What: 'one type' }, 'name it');
-  await refused('Change', { 'Max attempts': '5000' }, /max_?attempts/i);
+  await refused('Pause', { Duration: 'soon' }, 'Invalid duration "soon"');
+  await refused('Pause', { Scope: 'one type', Name: ' ' }, 'Enter the name');
+  await refused('Enqueue', { Type: 't', Payload: '{"a":' }, 'Invalid JSON');
+  await refused('Edit', { 'Max attempts': '5000' }, /max_?attempts/i);
   await tab.button('Purge').click();
-  await tab.see('This deletes 1 waiting task');
+  await tab.see('1 task will be deleted');
   await tab.fill({ 'To confirm': 'other' });
   await tab.page.keyboard.press('Enter');
   await tab.button('Close', tab.dialog).click();
   const after = await broker.queue('q');
   assert.deepEqual([after.settings, after.pauses, after.stats!.available], [settings, undefined, '1']);
-  assert.ok(!tab.calls.some(({ method }) => method === 'PurgeQueue'));
+  assert.ok(!tab.calls.some(({ method }) => method === 'StartSelectedBulkJob'));
 });

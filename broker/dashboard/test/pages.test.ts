@@ -12,9 +12,9 @@ test('an empty broker is well, and its pages tell how to begin', async (t) => {
   const broker = await startBroker(t);
   const tab = await openTab(t, broker.url, narrowAndDark);
   const texts = [
-    'All is well',
+    'All systems healthy',
     'No queues yet',
-    'No task fits',
+    'No matching tasks',
     'No dead tasks',
     'No worker is connected',
     'No schedules',
@@ -32,9 +32,9 @@ test('an empty broker is well, and its pages tell how to begin', async (t) => {
   }
   for (const line of lines.filter((line) => line.startsWith('penstock '))) await broker.paste(line);
   for (const [address, text] of Object.entries({
-    'queues/none': 'No such queue',
-    'tasks/0000000004000': 'No such task',
-    '%/%': 'No such page',
+    'queues/none': 'Queue not found',
+    'tasks/0000000004000': 'Task not found',
+    '%/%': 'Page not found',
   })) {
     await tab.open(address);
     await tab.see(text);
@@ -45,20 +45,20 @@ test('a broker that is busy and in trouble', async (t) => {
   const broker = await startBroker(t, { options: ['--backup.dir', 'backups'] });
   const ids = { ...(await makeBusy(broker)), ...(await makeTrouble(broker)) };
   const shown: Record<string, (string | RegExp)[]> = {
-    '': [/things need attention/, 'No connected worker handles image.resize', 'It is paused', '19 dead tasks'],
-    queues: ['no worker', 'partly paused'],
+    '': [/issues need attention/, 'No connected worker handles image.resize', 'The queue is paused', '19 dead tasks'],
+    queues: ['no worker', 'partially paused'],
     'queues/orders': ['customer-42', 'FIFO key', '1 dead task', 'billing@app2'],
     'queues/reports': ['report-servers', 'group acme'],
     'tasks?queue=mail&state=dead': ['550 no such user user3@example.org'],
     [`tasks/${ids.running}`]: ['62%', 'reading 4,812 orders', '"page": 31', '"customer": "acme"', 'tenant = acme'],
-    [`tasks/${ids.dead}`]: ['It is dead: attempts used up', 'Attempt 3', 'HTTP 502 from the payment gateway'],
-    [`tasks/${ids.retryable}`]: ['Why it is not running', 'paused', 'not due', 'nobody can tell'],
+    [`tasks/${ids.dead}`]: ['Failed after 3 attempts', 'Attempt 3', 'HTTP 502 from the payment gateway'],
+    [`tasks/${ids.retryable}`]: ['Why this task is waiting', 'paused', 'not due', 'unknown'],
     [`tasks/${ids.completed}`]: ['"accepted": true', 'user0@example.org'],
     dead: ['550 no such user …', 'connection to …:587 timed out after 30s'],
     workers: ['reporter@app2', / of 4/],
     schedules: ['30 2 1 7 *', 'every 15m', /^in \d/],
-    'schedules/tax-report': ['Next ticks', /-15 \d\d:00:00/],
-    throttles: ['1 at once per group', 'group acme', '100/s'],
+    'schedules/tax-report': ['Next runs', /-15 \d\d:00:00/],
+    throttles: ['1 concurrent per group', 'group acme', '100/s'],
     'throttles/report-servers': ['group acme', /^full$/],
     bulk: ['cancel in images', /at most [\d,]+ left/],
     backups: ['nightly'],
@@ -73,9 +73,9 @@ test('a broker that is busy and in trouble', async (t) => {
         await tab.isUsable();
       }
       await tab.open('queues/mail');
-      for (const verb of ['Change', 'Purge']) {
+      for (const verb of ['Edit', 'Purge']) {
         await tab.button(verb).click();
-        await tab.see(verb === 'Purge' ? 'This deletes' : 'The same on the command line', tab.dialog);
+        await tab.see(verb === 'Purge' ? 'will be deleted' : 'Equivalent command', tab.dialog);
         await tab.isUsable();
         await tab.button('Close', tab.dialog).click();
       }
@@ -94,7 +94,7 @@ test('a broker that is busy and in trouble', async (t) => {
         .waitFor();
     await tab.open('');
     await press('Tab');
-    await focusIs('Skip the menu');
+    await focusIs('Skip to content');
     await press('g', 'q');
     await tab.page.getByRole('heading', { name: 'Queues', level: 1 }).waitFor();
     await tab.rows(5);
@@ -111,7 +111,7 @@ test('a broker that is busy and in trouble', async (t) => {
     await focusIs('Drain');
     await press('/');
     await tab.page.keyboard.type(`${ids.dead}\n`);
-    await tab.see('It is dead');
+    await tab.see('Failed after 3 attempts');
     await press('?');
     await tab.see('Next row', tab.dialog);
   });
@@ -122,7 +122,7 @@ test('a broker that is busy and in trouble', async (t) => {
       tab.page.evaluate(() => parseInt(getComputedStyle(document.body).backgroundColor.slice(4)) < 128);
     await tab.open('');
     assert.equal(await isDark(), true);
-    await tab.page.getByLabel('Colours').selectOption('light');
+    await tab.page.getByLabel('Theme').selectOption('light');
     await tab.page.reload();
     await tab.see('Overview');
     assert.equal(await isDark(), false);
@@ -147,7 +147,7 @@ test('a task is followed live, from why it waits to its result', async (t) => {
   const id = await broker.enqueue({ queue: 'reports', type: 'make', payloadText: '{"id":9007199254740993}' });
   const tab = await openTab(t, broker.url);
   await tab.open(`tasks/${id}`);
-  await tab.see(/no connected worker/i, tab.region('Why it is not running'));
+  await tab.see(/no connected worker/i, tab.region('Why this task is waiting'));
   await tab.see('"id": 9007199254740993', tab.region('Payload'));
   await tab.button('Text').click();
   await tab.see('{"id":9007199254740993}', tab.region('Payload'));
@@ -165,11 +165,11 @@ test('a task is followed live, from why it waits to its result', async (t) => {
   assert.equal(await tab.page.locator('.time-line rect.good').count(), 1);
   const result = await fetch(new URL((await tab.link('Open').getAttribute('href'))!, broker.url));
   assert.deepEqual([...new Uint8Array(await result.arrayBuffer())], [0, 255]);
-  const [download] = await Promise.all([tab.page.waitForEvent('download'), tab.button('Save').click()]);
+  const [download] = await Promise.all([tab.page.waitForEvent('download'), tab.button('Download').click()]);
   assert.equal(download.suggestedFilename(), `${id}.result`);
 
   await tab.open(`tasks/${await broker.enqueue({ queue: 'reports', type: 'make', delay: '7200s' })}`);
-  await tab.see(/^(2h|1h 5\dm)/, tab.region('Why it is not running').locator('dd'));
+  await tab.see(/^(2h|1h 5\dm)/, tab.region('Why this task is waiting').locator('dd'));
 });
 
 test('the filter bar has the filters of the command line, and the address has the filter', async (t) => {
@@ -202,14 +202,22 @@ test('the filter bar has the filters of the command line, and the address has th
   await bar.getByText('More filters').click();
   const times = { 'Created after': '2h', 'Created before': '2099-01-01 00:00Z' };
   await tab.fill(
-    { Queue: 'mail', Type: 'send', Tag: 't', 'FIFO key': 'k', Group: "o'hara", Where: 'payload.n == 1', ...times },
+    {
+      Queue: 'mail',
+      Type: 'send',
+      Tag: 't',
+      'FIFO key': 'k',
+      Group: "o'hara",
+      'Payload condition': 'payload.n == 1',
+      ...times,
+    },
     bar,
   );
   await bar.getByLabel('scheduled').check();
   await tab.rows(1);
   assert.match(
     tab.page.url(),
-    /#\/tasks\?queue=mail&type=send&tag=t&key=k&group=o%27hara&created-after=2h&.*state=scheduled$/,
+    /#\/tasks\?queue=mail&type=send&created-after=2h&.*tag=t&key=k&group=o%27hara&.*state=scheduled$/,
   );
   await tab.page.reload();
   await tab.row(id).waitFor();
@@ -217,10 +225,10 @@ test('the filter bar has the filters of the command line, and the address has th
   assert.equal(await broker.paste(`${await tab.page.locator('.copyable code').textContent()} -o name`), `${id}\n`);
 
   await tab.fill({ 'Created after': 'yesterday' }, bar);
-  await tab.button('Find').click();
-  await tab.see('"yesterday" is no time');
-  await tab.fill({ 'Created after': '', Where: 'payload.n ==' }, bar);
-  await tab.button('Find').click();
+  await tab.button('Search').click();
+  await tab.see('Invalid time "yesterday"');
+  await tab.fill({ 'Created after': '', 'Payload condition': 'payload.n ==' }, bar);
+  await tab.button('Search').click();
   await tab.see(/where/i, tab.page.locator('.note.bad'));
   await tab.link('Clear').click();
   await tab.rows(8);

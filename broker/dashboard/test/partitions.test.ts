@@ -29,7 +29,7 @@ test('each partition has its backups', async (t) => {
   await tab.fill({ Label: 'by the button' });
   await tab.confirm();
   await tab.see('by the button', mail);
-  await tab.see('No backups in this folder', others);
+  await tab.see('No backups in this directory', others);
 
   await tab.button('Back up now', others).click();
   await tab.fill({ Label: 'by-the-line' });
@@ -46,6 +46,6 @@ test('each partition has its backups', async (t) => {
   await tab.see('Delete backup 1 of partition 1', tab.dialog);
   await tab.fill({ 'To confirm': '1' });
   await tab.confirm();
-  await tab.see('No backups in this folder', mail);
+  await tab.see('No backups in this directory', mail);
   assert.equal(await tab.row('by-the-line').count(), 1);
 });

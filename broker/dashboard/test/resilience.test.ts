@@ -27,23 +27,23 @@ test('behind a proxy with a path prefix, the page says when the broker is away, 
   const tab = await openTab(t, url);
   await tab.open('');
   await tab.row('mail').waitFor();
-  await tab.see(/^All is well$/);
+  await tab.see(/^All systems healthy$/);
 
   up = false;
   await broker.kill();
-  await tab.see(/What you see is stale: it is from .* ago/);
-  await tab.see('Nobody can tell whether all is well');
+  await tab.see(/Showing stale data from .* ago/);
+  await tab.see('Broker status unknown');
   assert.equal(await tab.row('mail').count(), 1);
   await tab.isUsable();
 
   await broker.start('--web.url', url);
   up = true;
-  await tab.see(/^All is well$/);
+  await tab.see(/^All systems healthy$/);
   await tab.page.locator('.banner').waitFor({ state: 'detached' });
 
   // A broker that hangs refuses nothing, and its figures are stale all the same.
   broker.process.kill('SIGSTOP');
-  await tab.see('What you see is stale');
+  await tab.see('Showing stale data from');
   broker.process.kill('SIGCONT');
   await tab.page.locator('.banner').waitFor({ state: 'detached' });
 });
@@ -57,7 +57,7 @@ test("ages are right when the browser's clock is wrong", async (t) => {
   await tab.see('in 2d 2h', tab.row(id));
   await tab.link(id).click();
   await tab.see('+0530');
-  await tab.page.getByLabel('Times').selectOption('utc');
+  await tab.page.getByLabel('Time zone').selectOption('utc');
   await tab.see(`${(await broker.task(id)).runTime!.slice(0, 19).replace('T', ' ')} UTC`);
 });
 
@@ -74,7 +74,7 @@ test('of thousands of rows a hundred are drawn, and all can be reached', async (
   await tab.link('q199').waitFor();
   await tab.button('Dead').click();
   await tab.see('6,000', tab.page.locator('tbody tr').first());
-  await tab.page.getByLabel('Find a queue').fill('q2499');
+  await tab.page.getByLabel('Search queues').fill('q2499');
   await tab.rows(1);
 
   await tab.page.goto(`${broker.url}#/tasks?queue=q2000&state=dead`);
@@ -87,8 +87,8 @@ test('of thousands of rows a hundred are drawn, and all can be reached', async (
   assert.equal(seen.size, 300);
 
   await tab.link(/^Dead tasks/).click();
-  await tab.see('groups of 5,000 of 6,000');
-  await tab.button('Read more').click();
+  await tab.see('Loaded 5,000 of 6,000');
+  await tab.button('Load more').click();
   await tab.see('6,000', tab.row('expired'));
 });
 
@@ -102,7 +102,7 @@ test('open pages ask only for what the broker shares among them, and hidden ones
     '': 'History',
     queues: 'Oldest',
     workers: 'No worker',
-    'queues/q': 'No task that is due',
+    'queues/q': 'No due tasks',
   })) {
     await tab.open(address);
     await tab.see(text);

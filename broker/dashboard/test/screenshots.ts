@@ -15,16 +15,16 @@ const seconds = 60 * Number(process.env.MINUTES ?? 13);
 mkdirSync(folder, { recursive: true });
 
 const broker = new Broker({
-  options: ['--backup.dir', 'backups'],
+  options: ['--backup.dir', 'backups', '--web.environment', 'production', '--web.environment-color', 'purple'],
   rules: ['{who: [ann], queues: ["*"], rights: [all]}'],
 });
 const token = broker.token('ann');
 await broker.start();
 const browser = await launch();
-const page = await browser.newPage({ viewport: { width: 1200, height: 760 } });
+const page = await browser.newPage({ viewport: { width: 1200, height: 820 } });
 
 async function show(address: string, width = 1200, colorScheme: 'light' | 'dark' = 'light'): Promise<void> {
-  await page.setViewportSize({ width, height: 760 });
+  await page.setViewportSize({ width, height: 820 });
   await page.emulateMedia({ colorScheme });
   await page.goto(`${broker.url}#/${address}`);
   await page.reload();
@@ -41,7 +41,7 @@ async function save(page: Page, name: string): Promise<void> {
   }, broker.folder);
   if (all) return void (await page.screenshot({ path: join(folder, `${name}.png`), fullPage: true }));
   const session = await page.context().newCDPSession(page);
-  const { data } = await session.send('Page.captureScreenshot', { format: 'webp', quality: 25 });
+  const { data } = await session.send('Page.captureScreenshot', { format: 'webp', quality: 80 });
   writeFileSync(join(folder, `${name}.webp`), Buffer.from(data, 'base64'));
 }
 
@@ -62,17 +62,24 @@ async function saveAll(scene: string, addresses: Record<string, string>): Promis
   }
 }
 
+const mailTo = (user: string) => ({
+  queue: 'mail',
+  type: 'mail.send',
+  payloadJson: { to: `${user}@example.org`, template: 'welcome' },
+  keepInput: true,
+});
+
 async function work(seconds: number): Promise<void> {
   for (let second = 0; second < seconds; second++) {
     const tasks = Math.round(4 + 2 * Math.sin(second / 50) + Math.random());
-    await broker.enqueueMany(tasks, () => ({ queue: 'mail', type: 'mail.send' }));
+    await broker.enqueueMany(tasks, (at) => mailTo(`user${second + at}`));
     await setTimeout(1000);
   }
 }
 
 const listPages = Object.fromEntries(lists.map((list) => [list || 'overview', list]));
 await show('');
-await save(page, 'sign-in');
+if (all) await save(page, 'sign-in');
 await page.getByLabel('Token').fill(token);
 await page.keyboard.press('Enter');
 await page.getByRole('navigation').waitFor();
@@ -96,33 +103,47 @@ await work(0.7 * seconds);
 
 const trouble = await makeTrouble(broker);
 await work(0.3 * seconds);
+// The newest tasks are in a variety of states.
+await broker.worker('mailer@app2', ['mail'], { 'mail.invoice': 'echo "550 mailbox unavailable" >&2; exit 1' });
+for (const [state, task] of [
+  ['scheduled', { ...mailTo('trial'), delay: '7200s' }],
+  ['available', { queue: 'images', type: 'image.resize', payloadJson: { image: 1240, width: 640 } }],
+  ['dead', { ...mailTo('billing'), type: 'mail.invoice', retryPolicy: { maxAttempts: 2 } }],
+  ['completed', mailTo('sales')],
+  ['running', { queue: 'reports', type: 'report.make', payloadJson: { customer: 'globex', year: 2026 } }],
+] as const)
+  await broker.reaches(state, await broker.enqueue(task));
 const troublePages = {
   ...listPages,
-  tasks: 'tasks?queue=mail&state=dead',
+
   queue: 'queues/orders',
   'task-dead': `tasks/${trouble.dead}`,
 };
 if (all) {
   await saveAll('trouble', troublePages);
-} else {
-  for (const [name, address] of Object.entries({ ...troublePages, ...busyPages })) {
-    await show(address, 1200, name === 'task' ? 'dark' : 'light');
-    await save(page, name);
+  const dialogs = {
+    Delete: 'dead',
+    'Create schedule': 'schedules',
+    'Create throttle': 'throttles',
+    'Edit and retry': troublePages['task-dead'],
+  };
+  for (const [name, address] of Object.entries(dialogs)) {
+    for (const width of [1200, 360]) {
+      await show(address, width);
+      await page.getByRole('button', { name, exact: true }).first().click();
+      await page.getByText('Equivalent command').waitFor();
+      await save(page, `dialog-${width}-${name}`);
+    }
   }
-  await show('', 360, 'dark');
-  await save(page, 'narrow');
-}
-for (const width of all ? [1200, 360] : [1200]) {
-  await show('dead', width);
-  await page.getByRole('button', { name: 'Redrive' }).first().click();
-  await page.getByText('This concerns').waitFor();
-  await save(page, width === 1200 ? 'redrive' : 'redrive-narrow');
-}
-if (all) {
   await show('');
   await broker.kill();
   await page.getByRole('alert').waitFor();
   await save(page, 'away');
+} else {
+  for (const name of ['overview', 'tasks']) {
+    await show(listPages[name]!);
+    await save(page, name);
+  }
 }
 await browser.close();
 await broker.close();

@@ -6,6 +6,7 @@ import type { Task } from '../src/gen/api';
 import { groupDead } from '../src/rules/dead_groups';
 import { fits } from '../src/rules/rights';
 import { troublesOf } from '../src/rules/troubles';
+import { parseAnsi, stripAnsi } from '../src/text/ansi';
 import { command, quote } from '../src/text/command';
 import { indentJson, textOf } from '../src/text/content';
 import { exactSpan, rate, relative, size, span, throttleRate } from '../src/text/format';
@@ -64,15 +65,19 @@ test('figures are written as penstock writes them', () => {
 
 test('values are read as penstock reads them, and wrong ones are refused', () => {
   assert.deepEqual(['250ms', '5 min', '1h30m', '1.5 h', '7d'].map(parseSpan), [0.25, 300, 5400, 5400, 604_800]);
+  assert.deepEqual(['0', '+2 Hours', '1 week 2 days', '.5hr', '10 secs'].map(parseSpan), [0, 7200, 777_600, 1800, 10]);
+  for (const text of ['2026-11-22', '2026-11-22t00z', '2026-11-22 01:00:00,000 +01', '2026-11-22 0:00 GMT'])
+    assert.equal(parseTime(text, 0, true), '2026-11-22T00:00:00.000Z', text);
   assert.equal(parseCount('1,000,000'), 1e6);
   assert.deepEqual(parseRate('5/10m'), { tasks: 5, period: 600 });
-  assert.equal(parseTime('2026-11-22 16:04+0100', 0), '2026-11-22T15:04:00.000Z');
-  assert.equal(parseTime('2h', 7_200_000), '1970-01-01T00:00:00.000Z');
-  for (const text of ['', '5', '-1s', '1h x']) assert.throws(() => parseSpan(text), /no duration/);
-  for (const text of ['1.5', '1,5', '-1']) assert.throws(() => parseCount(text), /no whole number/);
-  for (const text of ['5', '0/s', '5/0s', '5/x']) assert.throws(() => parseRate(text), /no rate/);
-  for (const text of ['2026-11-22 16:04', '2026-13-01 00:00Z', '999999999999d'])
-    assert.throws(() => parseTime(text, 0), /no time/);
+  assert.equal(parseTime('2026-11-22 16:04+0100', 0, true), '2026-11-22T15:04:00.000Z');
+  assert.equal(parseTime('2 hours', 7_200_000, true), '1970-01-01T00:00:00.000Z');
+  for (const text of ['', '5', '-1s', '1h x', '1M', '1,5h', '1.2.3s'])
+    assert.throws(() => parseSpan(text), /Invalid duration/);
+  for (const text of ['1.5', '1,5', '-1']) assert.throws(() => parseCount(text), /Invalid number/);
+  for (const text of ['5', '0/s', '5/0s', '5/x']) assert.throws(() => parseRate(text), /Invalid rate/);
+  for (const text of ['2026-02-30', '2026-13-01 00:00Z', '999999999999d'])
+    assert.throws(() => parseTime(text, 0, true), /Invalid time/);
 });
 
 test('indented JSON keeps its numbers, texts and order', () => {
@@ -90,7 +95,7 @@ test('dead tasks are grouped by what their errors have in common', () => {
   });
   const messages = [
     '550 no user a@x.org',
-    '550 no user b@y.org',
+    '\x1b[1;31m550 no user b@y.org\x1b[0m',
     '551 no user c@x.org',
     'order 123 is "gone"',
     'order 45678 is "gone"',
@@ -98,16 +103,15 @@ test('dead tasks are grouped by what their errors have in common', () => {
     undefined,
   ];
   assert.deepEqual(
-    groupDead(messages.map(dead)).map(({ message, tasks, filter }) => [message, tasks.length, filter?.error]),
+    groupDead(messages.map(dead)).map(({ message, tasks }) => [message, tasks.length]),
     [
-      ['550 no user …', 2, '550 no user'],
-      ['order … is "gone"', 2, 'is "gone"'],
-      ['551 no user c@x.org', 1, '551 no user c@x.org'],
-      ['', 1, 'exit 1'],
-      ['', 1, undefined],
+      ['550 no user …', 2],
+      ['order … is "gone"', 2],
+      ['551 no user c@x.org', 1],
+      ['', 1],
+      ['', 1],
     ],
   );
-  assert.equal(groupDead([dead('é'.repeat(300))])[0]?.filter?.error, 'é'.repeat(128));
 });
 
 test('a queue that is late, full or failing has troubles, and one that works has none', () => {
@@ -119,6 +123,21 @@ test('a queue that is late, full or failing has troubles, and one that works has
     troubles.map(({ kind }) => kind),
     ['full', 'late'],
   );
+});
+
+test('each queue has its own late threshold', () => {
+  const issues = (lateThreshold: string) =>
+    troublesOf({ settings: { lateThreshold }, stats: { oldestAge: '600s' } }).length;
+  assert.deepEqual(['600s', '601s', '0s'].map(issues), [1, 0, 0]);
+});
+
+test('terminal colors are kept and other escape sequences are dropped', () => {
+  assert.deepEqual(parseAnsi('\x1b[1;31ma\x1b[22;48;5;32mb\x1b[mc'), [
+    { text: 'a', color: 'red', bold: true },
+    { text: 'b', color: 'red', bold: false },
+    { text: 'c', color: undefined, bold: false },
+  ]);
+  assert.equal(stripAnsi('\x1b[2K\x1b]8;;file:a\x1b\\link\x1b]8;;\x07\x1b(B [31m\x1b[3'), 'link [31m');
 });
 
 test('a star in a pattern stands for any text', () => {

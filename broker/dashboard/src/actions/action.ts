@@ -1,5 +1,6 @@
 // An action is described as data, and shell/action_dialog.tsx shows them all alike: what will happen, to how many
 // tasks, and the line that does the same.
+import type { Batch } from '../api/bulk_jobs';
 import { Store } from '../state/store';
 
 export type Values = Record<string, string | undefined>;
@@ -13,6 +14,10 @@ export interface Field {
   required?: boolean;
   choices?: string[];
   multiline?: boolean;
+  /** Adds a calendar button. */
+  date?: boolean;
+  /** For a field that depends on other fields. */
+  shown?: (values: Values) => boolean;
 }
 
 export interface Outcome {
@@ -25,6 +30,8 @@ export interface Outcome {
 }
 
 export interface Run {
+  /** The tasks that `Action.count` counted. */
+  batches: Batch[];
   values: Values;
   /** The same for each try of the same values, so that a repeat after a lost answer does nothing twice. */
   requestId: string;
@@ -43,11 +50,15 @@ export interface Action {
   /** What has to be typed first, where `penstock` asks for it as well. */
   typed?: string;
   fields?: Field[];
-  /** How many tasks it concerns, from the broker. Nothing can be confirmed before that is known. */
-  count?: (signal: AbortSignal, report: (soFar: number) => void) => Promise<number>;
+  /** Counts the affected tasks, before which the action cannot be confirmed. Bulk actions return the tasks. */
+  count?: (signal: AbortSignal, report: (soFar: number) => void) => Promise<number | Batch[]>;
+  /** The action is disabled if the count is 0. */
+  needsTasks?: boolean;
+  /** Describes the effect of the values while the user types. */
+  preview?: (values: Values, signal: AbortSignal) => Promise<string>;
   /** Says that number in a sentence. */
   concerns?: (count: number, values: Values) => string;
-  line: (values: Values) => string;
+  line: (values: Values, batches: Batch[]) => string;
   run: (run: Run) => Promise<Outcome>;
 }
 
@@ -58,11 +69,15 @@ export const lastOutcome = new Store<Outcome | undefined>(undefined);
 
 /** The values that differ from what their fields had at first. */
 export function changed(fields: Field[], values: Values): Values {
-  const differing = fields.filter(({ name, initial = '' }) => values[name] && values[name] !== initial);
+  const differing = fields.filter(({ name, initial = '', multiline }) => {
+    // A single-line input drops line breaks and surrounding spaces, which is not an edit.
+    const displayed = multiline ? initial : initial.replace(/[\r\n]/g, '').trim();
+    return ![undefined, initial, displayed].includes(values[name]);
+  });
   return Object.fromEntries(differing.map(({ name }) => [name, values[name]]));
 }
 
 export function requireChange(values: Values): Values {
-  if (Object.keys(values).length === 0) throw new Error('nothing is changed');
+  if (Object.keys(values).length === 0) throw new Error('There are no changes to save');
   return values;
 }

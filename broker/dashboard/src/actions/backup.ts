@@ -18,9 +18,9 @@ const nameOf = ({ partition }: Place, backupId = 0) =>
 export const createBackup = (place: Place): Action => ({
   offered: mayChange('administer'),
   verb: 'Back up now',
-  title: place.partition === undefined ? 'Make a backup' : `Make a backup of partition ${place.partition}`,
-  text: 'The broker copies its data while it works, and reads the copy again. It goes on if this page is closed.',
-  fields: [{ name: 'label', label: 'Label', hint: 'kept with the backup' }],
+  title: place.partition === undefined ? 'Create a backup' : `Create a backup of partition ${place.partition}`,
+  text: 'The broker stays online while it copies and verifies its data. The backup continues if you close this page.',
+  fields: [{ name: 'label', label: 'Label', hint: 'Optional' }],
   line: ({ label }) => command('backup create', [], { ...optionsOf(place), label }),
   async run({ values: { label }, report }) {
     // A browser has six connections for all tabs, so a hidden one gives its own back.
@@ -34,7 +34,7 @@ export const createBackup = (place: Place): Action => ({
         watching.signal,
       )) {
         made = backup;
-        report(progress?.verifying ? 'Reading the copy again' : `Copied ${size(progress?.copiedBytes)}`);
+        report(progress?.verifying ? 'Verifying…' : `Copied ${size(progress?.copiedBytes)}`);
       }
     } catch (error) {
       if (!watching.signal.aborted) throw error;
@@ -42,7 +42,9 @@ export const createBackup = (place: Place): Action => ({
       watching.abort();
     }
     return {
-      text: made ? `Made backup ${nameOf(place, made.backupId)}.` : 'The backup is listed here when it is done.',
+      text: made
+        ? `Created backup ${nameOf(place, made.backupId)}.`
+        : 'The backup will be listed here when it is complete.',
     };
   },
 });
@@ -51,11 +53,11 @@ export const verifyBackup = (place: Place, { backupId = 0, broker }: Backup): Ac
   offered: may('administer'),
   verb: 'Verify',
   title: `Verify backup ${nameOf(place, backupId)}`,
-  text: 'The broker reads all of its files and compares their checksums.',
+  text: 'The broker reads every file in the backup and verifies its checksum.',
   line: () => command('backup verify', [String(backupId)], { ...optionsOf(place), on: broker }),
   async run() {
     await call('AdminService/VerifyBackup', { ...place, backupId, broker });
-    return { text: `Backup ${nameOf(place, backupId)} is whole.` };
+    return { text: `Backup ${nameOf(place, backupId)} is intact.` };
   },
 });
 
@@ -63,10 +65,10 @@ export const deleteBackup = (place: Place, { backupId = 0, broker }: Backup): Ac
   offered: mayChange('administer'),
   verb: 'Delete',
   title: `Delete backup ${nameOf(place, backupId)}`,
-  text: 'It is deleted for good, with the files that no other backup needs.',
+  text: 'The backup is permanently deleted, including files that no other backup needs.',
   danger: true,
   typed: String(backupId),
-  concerns: () => 'No task of the running broker is touched.',
+  concerns: () => 'Tasks in the running broker are not affected.',
   line: () => command('backup delete', [String(backupId)], { ...optionsOf(place), on: broker }),
   async run() {
     await call('AdminService/DeleteBackup', { ...place, backupId, broker });

@@ -1,120 +1,186 @@
-import { call, CallError } from '../api/connect';
-import { num, stateOf, toTaskState, type State } from '../api/values';
-import type { BulkAction, BulkJob, BulkJobSpec, TaskFilter } from '../gen/api';
+// Actions on many tasks: those that the user selected, or those that match a filter when the dialog counts them.
+import { countBatch, isRunning, sizeOf, startBatch, waitForJob, type Batch } from '../api/bulk_jobs';
+import { call } from '../api/connect';
+import { isWaiting, num, stateOf, toTaskState, type State } from '../api/values';
+import type { BulkAction, BulkJob, Queue, Task, TaskFilter } from '../gen/api';
 import { toParams } from '../rules/filter';
 import type { Right } from '../rules/rights';
 import { href } from '../state/route';
-import { mayChange } from '../state/session';
+import { may, mayChange } from '../state/session';
 import { command } from '../text/command';
 import { count, some } from '../text/format';
 import { ifGiven, parseCount, parseRate } from '../text/parse';
-import type { Action } from './action';
+import type { Action, Outcome, Run, Values } from './action';
 
 export const bulkVerbs = ['retry', 'rerun', 'cancel', 'delete'] as const;
 export type BulkVerb = (typeof bulkVerbs)[number];
 
-const kinds: Record<BulkVerb, { action: BulkAction; states: State[]; rights: Right[]; text: string }> = {
+const kinds: Record<
+  BulkVerb,
+  { action: BulkAction; participle: string; states: State[]; rights: Right[]; text: string }
+> = {
   retry: {
     action: 'BULK_ACTION_RETRY',
+    participle: 'retried',
     states: ['scheduled', 'retryable', 'dead'],
     rights: ['operate'],
-    text: 'They are available at once; dead ones with their attempts counted from 0.',
+    text: 'The tasks become available immediately. Dead tasks get a new set of attempts.',
   },
   rerun: {
     action: 'BULK_ACTION_RERUN',
+    participle: 'rerun',
     states: ['completed', 'cancelled', 'dead'],
     rights: ['operate', 'enqueue'],
-    text: 'For each, a new task with the same input is enqueued. Those whose input was not kept are skipped.',
+    text: 'A copy of each task is enqueued. Tasks whose input was not retained are skipped.',
   },
   cancel: {
     action: 'BULK_ACTION_CANCEL',
+    participle: 'cancelled',
     states: ['scheduled', 'available', 'running', 'retryable'],
     rights: ['operate'],
-    text: 'Waiting ones will never run, and the handlers of running ones are asked to stop.',
+    text: 'Waiting tasks will not run, and running tasks are asked to stop.',
   },
   delete: {
     action: 'BULK_ACTION_DELETE',
+    participle: 'deleted',
     states: ['scheduled', 'available', 'retryable', 'cancelled', 'dead'],
     rights: ['administer'],
-    text: 'They are deleted for good, with their payloads, attempts and logs.',
+    text: 'The tasks are permanently deleted, including their payloads, attempts and logs.',
   },
 };
 
-export const isRunning = (job: BulkJob) => job.state === 'BULK_JOB_STATE_RUNNING';
+// Each queue needs its own dry run, and the broker retains a limited number of finished jobs.
+const maxQueuesCounted = 50;
 
-/** Counts by a dry run, which is stopped if the reader leaves first. */
-async function countFitting(spec: BulkJobSpec, signal: AbortSignal, report: (soFar: number) => void) {
-  let { job = {} } = await call('BulkService/StartBulkJob', { spec: { ...spec, dryRun: true } });
-  const { jobId } = job;
-  for (let wait = 20; isRunning(job); wait = Math.min(2 * wait, 500)) {
-    await new Promise((resolve) => setTimeout(resolve, wait));
-    if (signal.aborted) {
-      ({ job = {} } = await call('BulkService/StopBulkJob', { jobId }));
-    } else {
-      ({ job = {} } = await call('BulkService/GetBulkJob', { jobId }));
-      report(num(job.matched));
-    }
+const permitted = (verb: BulkVerb, queue = '') => kinds[verb].rights.every((right) => mayChange(right, queue));
+
+export const bulkCommand = (verb: BulkVerb, batches: Omit<Batch, 'size'>[], values: Values = {}): string =>
+  batches
+    .map(({ filter, taskIds }) => command(`bulk ${verb}`, [], { ...toParams(filter), ...values, id: taskIds }))
+    .join('\n');
+
+async function runBatches(verb: BulkVerb, { batches, values, requestId, report }: Run): Promise<Outcome> {
+  const { action, participle } = kinds[verb];
+  const rate = ifGiven(values.rate, parseRate);
+  const limit = ifGiven(values.limit, parseCount);
+  // The broker would read 0 as "no limit".
+  if (limit === 0) throw new Error('The limit must be at least 1. Leave it empty to include all tasks');
+  const spec = { action, rate: rate && rate.tasks / rate.period, limit: limit?.toString(), reason: values.reason };
+  const expected = Math.min(sizeOf(batches), limit ?? Infinity);
+  let done = 0;
+  for (const [at, batch] of batches.entries()) {
+    const job = await startBatch(batch, spec, `${requestId}-${at}`);
+    if (rate) continue;
+    const progress = ({ changed }: BulkJob) =>
+      report(`${count(done + num(changed))} of ${count(expected)} ${participle}`);
+    done += num((await waitForJob(job, progress)).changed);
   }
-  if (job.state !== 'BULK_JOB_STATE_DONE') throw new CallError('aborted', job.error ?? 'the count was stopped');
-  return num(job.matched);
+  if (rate) return { text: 'Bulk job started.', link: { href: href('bulk'), text: 'View progress' } };
+  const skipped =
+    done < expected ? ` Skipped ${some(expected - done, 'task')} that could no longer be ${participle}.` : '';
+  return { text: `${some(done, 'task')} ${participle}.${skipped}` };
 }
 
-/** Acts on the tasks of `given` whose states allow it. */
-export function bulkAction(verb: BulkVerb, given: TaskFilter): Action {
-  const kind = kinds[verb];
-  const { queue = '' } = given;
-  const named = given.states?.map(stateOf) ?? [];
-  const states = kind.states.filter((state) => named.length === 0 || named.includes(state));
-  const filter = { ...given, states: states.map(toTaskState) };
-  const redrive = verb === 'retry' && states.join() === 'dead';
-  const label = redrive ? 'Redrive' : verb.charAt(0).toUpperCase() + verb.slice(1);
-  const stateWords = new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(states);
+/** `queue` is absent if the tasks can be in several queues. */
+function baseAction(verb: BulkVerb, states: State[], queue: string | undefined): Omit<Action, 'offered'> {
+  const label = verb === 'retry' && states.join() === 'dead' ? 'Redrive' : verb.charAt(0).toUpperCase() + verb.slice(1);
+  const pacing = [
+    { name: 'limit', label: 'Limit', hint: 'All tasks' },
+    { name: 'rate', label: 'Rate', hint: 'Unlimited, or e.g. 100/s' },
+  ];
   return {
-    offered: queue !== '' && states.length > 0 && kind.rights.every((right) => mayChange(right, queue)),
-    verb: `${label} all`,
-    title: `${label} tasks of ${queue}`,
-    text: redrive ? 'They are available again, with their attempts counted from 0.' : kind.text,
+    verb: label,
+    title: `${label} tasks${queue ? ` in ${queue}` : ''}`,
+    text: kinds[verb].text,
     danger: verb === 'cancel' || verb === 'delete',
-    typed: verb === 'retry' ? undefined : queue,
+    typed: verb === 'retry' ? undefined : (queue ?? verb),
     fields: [
-      { name: 'limit', label: 'At most', hint: 'all; try 1 first' },
-      { name: 'rate', label: 'Rate', hint: 'at once; or 100/s' },
-      ...(verb === 'cancel' ? [{ name: 'reason', label: 'Reason', hint: 'kept with the tasks' }] : []),
+      ...(queue ? pacing : []),
+      ...(verb === 'cancel' ? [{ name: 'reason', label: 'Reason', hint: 'Optional' }] : []),
     ],
-    count: (signal, report) => countFitting({ action: kind.action, filter }, signal, report),
-    concerns(fitting, { limit }) {
-      const most = Number(limit?.replaceAll(',', ''));
-      return `This concerns ${most > 0 && most < fitting ? `${count(most)} of ` : ''}${some(fitting, `${stateWords} task`)}.`;
+    needsTasks: true,
+    concerns(total, values) {
+      const limit = Number(values.limit?.replaceAll(',', ''));
+      const part = limit > 0 && limit < total ? `${count(limit)} of ` : '';
+      return `${part}${some(total, 'task')} will be ${kinds[verb].participle}.`;
     },
-    line: (values) => command(`bulk ${verb}`, [], { ...toParams(filter), ...values }),
-    async run({ values, requestId }) {
-      const rate = ifGiven(values.rate, parseRate);
-      const limit = ifGiven(values.limit, parseCount);
-      // To the broker a limit of 0 means all, which is the opposite of what "at most 0" says.
-      if (limit === 0) throw new Error('"At most" begins at 1; leave it empty for all');
-      const spec = {
-        action: kind.action,
-        filter,
-        rate: rate && rate.tasks / rate.period,
-        limit: limit?.toString(),
-        reason: values.reason,
-      };
-      await call('BulkService/StartBulkJob', { spec, requestId });
-      return { text: 'The broker has begun the job.', link: { href: href('bulk'), text: 'See its progress' } };
+    line: (values, batches) => bulkCommand(verb, batches, values),
+    run: (run) => runBatches(verb, run),
+  };
+}
+
+/** Acts on the tasks that match when the dialog opens. A filter without a queue applies to each of `queues`. */
+export function matchingAction(verb: BulkVerb, filter: TaskFilter, queues: Queue[] = []): Action {
+  const named = filter.states?.map(stateOf) ?? [];
+  const states = kinds[verb].states.filter((state) => named.length === 0 || named.includes(state));
+  const canMatch = ({ stats = {} }: Queue) =>
+    states.some((state) => stats[state === 'completed' || state === 'cancelled' ? (`${state}Total` as const) : state]);
+  const names = (filter.queue ? [filter.queue] : queues.filter(canMatch).map(({ name = '' }) => name)).filter(
+    (queue) => permitted(verb, queue) && (!filter.where || may('read-payloads', queue)),
+  );
+  const base = baseAction(verb, states, filter.queue || undefined);
+  const stateNames = new Intl.ListFormat('en-GB').format(states);
+  return {
+    ...base,
+    offered: states.length > 0 && names.length > 0,
+    verb: `${base.verb} all`,
+    text: `${base.text} This applies only to the ${stateNames} tasks counted above, even if more match later.`,
+    async count(signal, report) {
+      if (names.length > maxQueuesCounted) {
+        throw new Error(`the filter covers more than ${maxQueuesCounted} queues. Filter by queue, or select tasks`);
+      }
+      const batches: Batch[] = [];
+      for (const queue of names) {
+        const searchPayloads = filter.searchPayloads && may('read-payloads', queue);
+        const narrowed = { ...filter, queue, searchPayloads, states: states.map(toTaskState) };
+        batches.push(await countBatch(kinds[verb].action, narrowed, signal, (more) => report(sizeOf(batches) + more)));
+      }
+      return batches.filter(({ size }) => size > 0);
     },
+  };
+}
+
+/** Acts on exactly these tasks, as far as their states and the user's permissions allow. */
+export function selectionAction(verb: BulkVerb, tasks: Task[]): Action {
+  const idsByQueue = new Map<string, string[]>();
+  const shown = new Set<State>();
+  for (const { taskId = '', state, spec: { queue = '' } = {} } of tasks) {
+    if (!kinds[verb].states.includes(stateOf(state)) || !permitted(verb, queue)) continue;
+    if (!idsByQueue.has(queue)) idsByQueue.set(queue, []);
+    idsByQueue.get(queue)?.push(taskId);
+    shown.add(stateOf(state));
+  }
+  // Unfinished tasks change state by themselves and stay selected. Dead tasks that someone redrives in the meantime do not.
+  const unfinished = (state: State) => isWaiting(state) || state === 'running';
+  const states = kinds[verb].states.filter((state) =>
+    unfinished(state) ? [...shown].some(unfinished) : shown.has(state),
+  );
+  const batches = [...idsByQueue].map(([queue, taskIds]) => ({
+    filter: { queue, states: states.map(toTaskState) },
+    size: taskIds.length,
+    taskIds,
+  }));
+  const base = baseAction(verb, states, batches.length === 1 ? batches[0]?.filter.queue : undefined);
+  const excluded = tasks.length - sizeOf(batches);
+  const exclusion = ` ${some(excluded, 'other selected task')} cannot be ${kinds[verb].participle} because of task state or your permissions.`;
+  return {
+    ...base,
+    offered: batches.length > 0,
+    text: base.text + (excluded > 0 ? exclusion : ''),
+    count: () => Promise.resolve(batches),
   };
 }
 
 export const stopJob = (job: BulkJob): Action => ({
   offered: isRunning(job) && mayChange('operate', job.spec?.filter?.queue),
   verb: 'Stop',
-  title: `Stop the job ${job.jobId ?? ''}`,
-  text: 'It ends where it is. What it did stays done.',
+  title: `Stop bulk job ${job.jobId ?? ''}`,
+  text: 'Changes that the job has already made are not undone.',
   count: async (signal) => num((await call('BulkService/GetBulkJob', { jobId: job.jobId }, signal)).job?.changed),
-  concerns: (changed) => `It has changed ${some(changed, 'task')} so far.`,
+  concerns: (changed) => `The job has changed ${some(changed, 'task')} so far.`,
   line: () => command('bulk stop', [job.jobId]),
   async run() {
     await call('BulkService/StopBulkJob', { jobId: job.jobId });
-    return { text: 'Stopped the job.' };
+    return { text: 'Bulk job stopped.' };
   },
 });

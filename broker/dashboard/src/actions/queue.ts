@@ -1,15 +1,17 @@
-import { call } from '../api/connect';
+import { asCallError, call } from '../api/connect';
 import { num, toDuration, waitingOf } from '../api/values';
-import type { HeldKey, Queue, QueuePause } from '../gen/api';
+import type { HeldKey, Queue, QueuePause, TaskState } from '../gen/api';
 import { partOf } from '../rules/troubles';
 import { href, taskHref } from '../state/route';
-import { mayChange } from '../state/session';
+import { mayChange, session } from '../state/session';
 import { command } from '../text/command';
 import { some } from '../text/format';
 import { ifGiven, parseCount, parseSpan } from '../text/parse';
 import type { Action, Values } from './action';
+import { bulkCommand, matchingAction } from './bulk';
+import { checkPayload, newPayload, payloadEditor } from './payload';
 
-const statsOf = async (name: string, signal: AbortSignal) =>
+const statsOf = async (name: string, signal?: AbortSignal) =>
   (await call('AdminService/GetQueue', { name }, signal)).queue?.stats;
 
 const countWaiting = (name: string) => async (signal: AbortSignal) => waitingOf(await statsOf(name, signal));
@@ -23,18 +25,18 @@ export function pauseQueue({ name = '', paused }: Queue): Action {
     offered: mayChange('operate', name) && !paused,
     verb: 'Pause',
     title: `Pause ${name}`,
-    text: 'No more tasks are handed out. Running tasks go on, and new ones are accepted.',
+    text: 'The broker stops dispatching tasks. Running tasks continue, and new tasks are still accepted.',
     fields: [
-      { name: 'part', label: 'What', choices: ['the whole queue', ...Object.keys(kinds)], initial: 'the whole queue' },
-      { name: 'which', label: 'Which', hint: 'type, group or key' },
-      { name: 'for', label: 'For how long', hint: 'until it is resumed; or 30m' },
+      { name: 'part', label: 'Scope', choices: ['entire queue', ...Object.keys(kinds)], initial: 'entire queue' },
+      { name: 'which', label: 'Name', required: true, shown: ({ part = '' }) => part in kinds },
+      { name: 'for', label: 'Duration', hint: 'Indefinite, or e.g. 30m' },
     ],
     count: countWaiting(name),
     concerns: queueHas,
     line: (values) => command('queue pause', [name], { ...part(values), for: values.for }),
     async run({ values }) {
       if (!kinds[values.part ?? ''] !== !values.which) {
-        throw new Error('choose a type, group or FIFO key and name it, or leave "Which" empty for the whole queue');
+        throw new Error('Enter the name of the type, group or FIFO key to pause');
       }
       const duration = ifGiven(values.for, (text) => toDuration(parseSpan(text)));
       await call('AdminService/PauseQueue', { name, ...part(values), duration });
@@ -48,14 +50,15 @@ export function pauseQueue({ name = '', paused }: Queue): Action {
 export function resumeQueue({ name = '', paused, draining }: Queue, pause?: QueuePause): Action {
   const { type, group, key } = pause ?? {};
   const part = partOf({ type, group, key });
+  const everywhere = pause?.cooled && !session.value.data?.accessControlled;
   const what = part ? `${part} of ${name}` : name;
   return {
     offered: mayChange('operate', name) && !!(pause ?? paused ?? draining),
     verb: 'Resume',
     title: `Resume ${what}`,
     text: part
-      ? `Its tasks are handed out again${pause?.cooled ? ', in all queues' : ''}. Other pauses stay.`
-      : 'The queue hands out and accepts tasks again. Pauses of single types, groups and keys stay.',
+      ? `These tasks are dispatched again${everywhere ? ' in all queues' : ''}. Other pauses remain in effect.`
+      : 'The queue accepts and dispatches tasks again. Paused types, groups and keys remain paused.',
     count: countWaiting(name),
     concerns: queueHas,
     line: () => command('queue resume', [name], { type, group, key }),
@@ -70,7 +73,7 @@ export const drainQueue = ({ name = '', draining }: Queue): Action => ({
   offered: mayChange('operate', name) && !draining,
   verb: 'Drain',
   title: `Drain ${name}`,
-  text: 'New tasks are refused until the queue is resumed. Those that it has are run.',
+  text: 'New tasks are rejected until the queue is resumed. Existing tasks are still processed.',
   danger: true,
   count: countWaiting(name),
   concerns: queueHas,
@@ -81,48 +84,55 @@ export const drainQueue = ({ name = '', draining }: Queue): Action => ({
   },
 });
 
+const waitingStates: TaskState[] = ['TASK_STATE_SCHEDULED', 'TASK_STATE_AVAILABLE', 'TASK_STATE_RETRYABLE'];
+
 export const purgeQueue = ({ name = '' }: Queue): Action => ({
-  offered: mayChange('administer', name),
+  ...matchingAction('delete', { queue: name, states: waitingStates }),
   verb: 'Purge',
-  title: `Purge ${name}`,
-  text: 'Scheduled, available and retryable tasks are deleted for good. Running, finished and dead ones stay.',
-  danger: true,
-  typed: name,
-  count: countWaiting(name),
-  concerns: (count) => `This deletes ${some(count, 'waiting task')}.`,
-  line: () => command('queue purge', [name]),
-  async run() {
-    const { purged } = await call('AdminService/PurgeQueue', { name });
-    return { text: `Deleted ${some(num(purged), 'task')} of ${name}.` };
-  },
+  title: `Purge queue ${name}`,
+  text: 'The scheduled, available and retryable tasks counted above are permanently deleted. Tasks enqueued after the count are not affected.',
+  fields: [],
 });
 
-export const deleteQueue = ({ name = '' }: Queue): Action => ({
-  offered: mayChange('administer', name),
-  verb: 'Delete',
-  title: `Delete ${name}`,
-  text: 'The queue is deleted for good, with its settings. The broker refuses that while tasks of it run.',
-  danger: true,
-  typed: name,
-  async count(signal) {
-    const stats = await statsOf(name, signal);
-    return waitingOf(stats) + num(stats?.dead);
-  },
-  concerns: (count) => `This deletes ${some(count, 'waiting or dead task')}.`,
-  line: () => command('queue delete', [name], { force: true }),
-  async run() {
-    await call('AdminService/DeleteQueue', { name, force: true });
-    return { text: `Deleted ${name}.`, leaveTo: href('queues') };
-  },
-});
+export function deleteQueue({ name = '' }: Queue): Action {
+  const filter = { queue: name, states: [...waitingStates, 'TASK_STATE_DEAD' as const] };
+  const deleteTasks = matchingAction('delete', filter);
+  return {
+    ...deleteTasks,
+    verb: 'Delete',
+    title: `Delete queue ${name}`,
+    text: 'The waiting and dead tasks counted above are permanently deleted, followed by the queue and its settings. If new tasks arrive first, they and the queue are kept.',
+    fields: [],
+    needsTasks: false,
+    line: () => `${bulkCommand('delete', [{ filter }])} &&\n${command('queue delete', [name])}`,
+    async run(run) {
+      const running = num((await statsOf(name))?.running);
+      if (running > 0) {
+        throw new Error(
+          `The queue has ${some(running, 'running task')}. Pause the queue, and try again when none are running`,
+        );
+      }
+      const { text } = await deleteTasks.run(run);
+      try {
+        await call('AdminService/DeleteQueue', { name });
+      } catch (cause) {
+        if (asCallError(cause).code !== 'failed_precondition') throw cause;
+        throw new Error(`${text} The queue was kept because it still has tasks. Reopen this dialog to count them`, {
+          cause,
+        });
+      }
+      return { text: `Deleted ${name}.`, leaveTo: href('queues') };
+    },
+  };
+}
 
 export const releaseKey = (queue: string, { key = '', state, waiting }: HeldKey): Action => ({
   offered: mayChange('operate', queue) && (state === 'TASK_STATE_DEAD' || state === 'TASK_STATE_RETRYABLE'),
   verb: 'Release',
-  title: `Release the FIFO key ${key}`,
-  text: 'The next task of the key runs although the one before it is not done, so their order is broken.',
+  title: `Release FIFO key ${key}`,
+  text: 'The next task with this key runs before the blocking task has completed, which breaks FIFO order.',
   danger: true,
-  concerns: () => `This lets ${some(num(waiting), 'task')} go on.`,
+  concerns: () => `${some(num(waiting), 'task')} will be unblocked.`,
   line: () => command('key release', [queue, key]),
   async run() {
     await call('AdminService/ReleaseKey', { queue, key });
@@ -134,16 +144,16 @@ export const enqueue = ({ name = '', draining }: Queue): Action => ({
   offered: mayChange('enqueue', name) && !draining,
   verb: 'Enqueue',
   title: `Enqueue a task in ${name}`,
-  text: 'A worker runs it as any other.',
+  text: 'The task is processed like any other task in this queue.',
   fields: [
-    { name: 'type', label: 'Type', hint: 'mail.send', required: true },
-    { name: 'content-type', label: 'Content type', initial: 'application/json' },
-    { name: 'payload', label: 'Payload', multiline: true },
-    { name: 'delay', label: 'Delay', hint: 'none; or 10m' },
-    { name: 'priority', label: 'Priority', hint: '5; 9 is most urgent' },
+    { name: 'type', label: 'Type', hint: 'e.g. mail.send', required: true },
+    ...payloadEditor(newPayload, true).fields,
+    { name: 'delay', label: 'Delay', hint: 'None, or e.g. 10m' },
+    { name: 'priority', label: 'Priority (9 is highest)', hint: '5' },
   ],
   line: ({ type, payload, ...options }) => command('enqueue', [name, type || 'TYPE', payload], options),
   async run({ values, requestId }) {
+    checkPayload(values);
     const task = {
       queue: name,
       type: values.type,
@@ -153,6 +163,6 @@ export const enqueue = ({ name = '', draining }: Queue): Action => ({
       priority: ifGiven(values.priority, parseCount),
     };
     const { result } = await call('TaskService/Enqueue', { requestId, task });
-    return { text: 'Enqueued 1 task.', link: { href: taskHref(result?.taskId), text: 'See the task' } };
+    return { text: 'Enqueued 1 task.', link: { href: taskHref(result?.taskId), text: 'View task' } };
   },
 });

@@ -16,7 +16,11 @@ interface Setting extends Field {
 function settingsOf(now: QueueSettings): Setting[] {
   const shown = (duration: string | undefined) => exactSpan(seconds(duration));
   const read = (text: string) => toDuration(parseSpan(text));
-  const span = (name: string, label: string, path: 'runTimeout' | 'resultRetention' | 'deadRetention'): Setting => ({
+  const span = (
+    name: string,
+    label: string,
+    path: 'runTimeout' | 'resultRetention' | 'deadRetention' | 'lateThreshold',
+  ): Setting => ({
     ...{ name, label, path },
     initial: shown(now[path]),
     write: (text) => ({ [path]: read(text) }),
@@ -42,6 +46,7 @@ function settingsOf(now: QueueSettings): Setting[] {
     backoff('max-backoff', 'Max backoff', 'maxBackoff'),
     span('result-retention', 'Result retention', 'resultRetention'),
     span('dead-retention', 'Dead retention', 'deadRetention'),
+    ...(now.lateThreshold ? [span('late-threshold', 'Late threshold (0: off)', 'lateThreshold')] : []),
     {
       ...{ name: 'max-waiting', label: 'Max waiting (0: no limit)', path: 'maxWaiting' },
       initial: now.maxWaiting ?? '0',
@@ -71,12 +76,12 @@ function settingsOf(now: QueueSettings): Setting[] {
 }
 
 export function changeSettings({ name = '', settings: now = {} }: Queue): Action {
-  const fields = settingsOf(now);
+  const fields = settingsOf(now).map((field) => ({ ...field, required: !!field.initial }));
   return {
     offered: mayChange('administer', name),
-    verb: 'Change',
-    title: `Change the settings of ${name}`,
-    text: 'They hold for tasks that are enqueued, fail or finish from now on.',
+    verb: 'Edit',
+    title: `Edit the settings of ${name}`,
+    text: 'Changes apply to tasks that are enqueued, fail or finish from now on.',
     fields,
     line: (values) => command('queue update', [name], changed(fields, values)),
     async run({ values }) {
@@ -92,7 +97,7 @@ export function changeSettings({ name = '', settings: now = {} }: Queue): Action
       }
       const updateMask = [...new Set(touched.map(({ path }) => `settings.${path}`))].join(',');
       await call('AdminService/UpdateQueue', { queue: { name, settings }, updateMask });
-      return { text: `Changed the settings of ${name}.` };
+      return { text: `Updated the settings of ${name}.` };
     },
   };
 }

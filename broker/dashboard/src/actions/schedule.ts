@@ -9,12 +9,12 @@ export const runSchedule = ({ name = '', task: { queue = '', type = '' } = {} }:
   offered: mayChange('operate', queue),
   verb: 'Run now',
   title: `Run ${name} now`,
-  text: 'Its next tick stays as it is.',
-  concerns: () => `This makes 1 task, of type ${type} in ${queue}.`,
+  text: 'The next scheduled run is not affected.',
+  concerns: () => `1 task of type ${type} will be enqueued in ${queue}.`,
   line: () => command('schedule run', [name]),
   async run() {
     const { taskId } = await call('ScheduleService/RunScheduleNow', { name });
-    return { text: 'Enqueued 1 task.', link: { href: taskHref(taskId), text: 'See the task' } };
+    return { text: 'Enqueued 1 task.', link: { href: taskHref(taskId), text: 'View task' } };
   },
 });
 
@@ -23,8 +23,8 @@ export const pauseOrResumeSchedule = ({ name = '', task, paused }: Schedule): Ac
   verb: paused ? 'Resume' : 'Pause',
   title: `${paused ? 'Resume' : 'Pause'} ${name}`,
   text: paused
-    ? 'It goes on with its next tick. Ticks that came during the pause are not made up for.'
-    : 'No tick makes a task until it is resumed. Tasks that it made stay.',
+    ? 'The schedule continues with its next run. Runs missed during the pause are skipped.'
+    : 'The schedule enqueues no tasks until it is resumed. Existing tasks are not affected.',
   line: () => command(paused ? 'schedule resume' : 'schedule pause', [name]),
   async run() {
     await call(paused ? 'ScheduleService/ResumeSchedule' : 'ScheduleService/PauseSchedule', { name });
@@ -35,10 +35,10 @@ export const pauseOrResumeSchedule = ({ name = '', task, paused }: Schedule): Ac
 export const deleteSchedule = ({ name = '', task }: Schedule): Action => ({
   offered: mayChange('administer', task?.queue),
   verb: 'Delete',
-  title: `Delete ${name}`,
-  text: 'The schedule is deleted for good.',
+  title: `Delete schedule ${name}`,
+  text: 'The schedule is permanently deleted.',
   danger: true,
-  concerns: () => 'No task is deleted: those that it made stay.',
+  concerns: () => 'No tasks will be deleted.',
   line: () => command('schedule delete', [name]),
   async run() {
     await call('ScheduleService/DeleteSchedule', { name });

@@ -1,18 +1,68 @@
 import { call } from '../api/connect';
 import { toDuration } from '../api/values';
-import type { Throttle } from '../gen/api';
+import type { Throttle, ThrottlePer } from '../gen/api';
 import { href } from '../state/route';
-import { mayChange } from '../state/session';
+import { may, mayChange, maySomewhere, session } from '../state/session';
 import { command } from '../text/command';
 import { throttleRate } from '../text/format';
 import { ifGiven, parseCount, parseRate } from '../text/parse';
-import { changed, type Action, type Values } from './action';
+import { changed, requireChange, type Action, type Values } from './action';
 
-export function changeThrottle({ name = '', maxRunning, rate }: Throttle): Action {
-  const fields = [
-    { name: 'max-running', label: 'Max running', hint: 'no limit', initial: maxRunning?.toString() },
-    { name: 'rate', label: 'Rate', hint: 'no limit; or 100/s', initial: rate && throttleRate(rate) },
-  ];
+/** A throttle without queues applies to all of them. */
+const mayManage = (queues = ['*']) => queues.every((queue) => mayChange('administer', queue));
+
+const namesIn = (text = '') => text.split(/[\s,]+/).filter(Boolean);
+
+const limitFields = ({ maxRunning, rate }: Throttle) => [
+  { name: 'max-running', label: 'Concurrency limit', hint: 'Unlimited', initial: maxRunning?.toString() },
+  { name: 'rate', label: 'Rate limit', hint: 'Unlimited, or e.g. 5/s', initial: rate && throttleRate(rate) },
+];
+
+export function createThrottle(): Action {
+  const global = may('administer');
+  return {
+    offered: maySomewhere('administer') && !session.value.data?.readOnly,
+    verb: 'Create throttle',
+    title: 'Create a throttle',
+    text: 'Set a concurrency limit, a rate limit or both. Separate multiple queues or task types with commas.',
+    fields: [
+      { name: 'name', label: 'Name', required: true },
+      { name: 'queue', label: 'Queues', hint: global ? 'All queues' : 'Queues you administer', required: !global },
+      { name: 'type', label: 'Task types', hint: 'All types' },
+      { name: 'group', label: 'Group', hint: 'All groups' },
+      { name: 'key', label: 'FIFO key', hint: 'All keys' },
+      { name: 'per', label: 'Count per', choices: ['all', 'queue', 'type', 'group', 'key'], initial: 'all' },
+      ...limitFields({}),
+      { name: 'burst', label: 'Burst', hint: 'Same as the rate' },
+      { name: 'note', label: 'Note', hint: 'Optional' },
+    ],
+    line: ({ name, queue, type, ...options }) =>
+      command('throttle create', [name || 'NAME'], { queue: namesIn(queue), type: namesIn(type), ...options }),
+    async run({ values }) {
+      const { name = '', group, key, per = 'all', note } = values;
+      const rate = ifGiven(values.rate, parseRate);
+      const burst = ifGiven(values.burst, parseCount);
+      if (burst !== undefined && (!rate || burst === 0))
+        throw new Error('Burst requires a rate limit and must be at least 1');
+      const throttle = {
+        name,
+        note,
+        queues: namesIn(values.queue),
+        types: namesIn(values.type),
+        groups: group ? [group] : [],
+        keys: key ? [key] : [],
+        per: `THROTTLE_PER_${per.toUpperCase()}` as ThrottlePer,
+        maxRunning: ifGiven(values['max-running'], parseCount),
+        rate: rate && { tasks: rate.tasks, period: toDuration(rate.period), burst },
+      };
+      const created = await call('ThrottleService/CreateThrottle', { throttle });
+      return { text: `Created ${name}.`, leaveTo: href('throttles', created.throttle?.name) };
+    },
+  };
+}
+
+export function changeThrottle({ name = '', queues, maxRunning, rate }: Throttle): Action {
+  const fields = limitFields({ maxRunning, rate });
   // A burst that was chosen stays; one that was the default follows the rate.
   const burst = rate?.burst !== rate?.tasks ? rate?.burst : undefined;
   const removed = (values: Values) => ({
@@ -20,10 +70,10 @@ export function changeThrottle({ name = '', maxRunning, rate }: Throttle): Actio
     'no-rate': rate !== undefined && !values.rate,
   });
   return {
-    offered: mayChange('administer'),
-    verb: 'Change',
-    title: `Change ${name}`,
-    text: 'The change holds at once, also for tasks that wait already. Running tasks go on.',
+    offered: mayManage(queues),
+    verb: 'Edit',
+    title: `Edit throttle ${name}`,
+    text: 'The new limits apply immediately, including to waiting tasks. Running tasks continue.',
     fields,
     line(values) {
       const changes = changed(fields, values);
@@ -31,7 +81,7 @@ export function changeThrottle({ name = '', maxRunning, rate }: Throttle): Actio
       return command('throttle update', [name], { ...changes, ...kept, ...removed(values) });
     },
     async run({ values }) {
-      const changes = changed(fields, values);
+      const changes = requireChange(changed(fields, values));
       const newRate = ifGiven(changes.rate, parseRate);
       await call('ThrottleService/UpdateThrottle', {
         name,
@@ -40,18 +90,18 @@ export function changeThrottle({ name = '', maxRunning, rate }: Throttle): Actio
         noMaxRunning: removed(values)['no-max-running'],
         noRate: removed(values)['no-rate'],
       });
-      return { text: `Changed ${name}.` };
+      return { text: `Updated ${name}.` };
     },
   };
 }
 
-export const deleteThrottle = ({ name = '' }: Throttle): Action => ({
-  offered: mayChange('administer'),
+export const deleteThrottle = ({ name = '', queues }: Throttle): Action => ({
+  offered: mayManage(queues),
   verb: 'Delete',
-  title: `Delete ${name}`,
-  text: 'The throttle is deleted for good.',
+  title: `Delete throttle ${name}`,
+  text: 'The throttle is permanently deleted.',
   danger: true,
-  concerns: () => 'No task is deleted. All that it holds back may start at once.',
+  concerns: () => 'No tasks will be deleted. Throttled tasks may all start immediately.',
   line: () => command('throttle delete', [name]),
   async run() {
     await call('ThrottleService/DeleteThrottle', { name });

@@ -9,9 +9,9 @@ export const drainWorker = ({ workerId, name = '', queues = [], running = 0, dra
   offered: !draining && queues.every((queue) => mayChange('operate', queue)),
   verb: 'Drain',
   title: `Drain ${name}`,
-  text: 'The worker takes no more tasks, finishes those that it runs, and exits. Nothing here can start it again.',
+  text: 'The worker stops accepting tasks, finishes its running tasks and exits. It cannot be restarted from the dashboard.',
   danger: true,
-  concerns: () => `It has ${some(running, 'task')} now.`,
+  concerns: () => `The worker is running ${some(running, 'task')}.`,
   line: () => command('worker drain', [workerId]),
   async run() {
     await call('AdminService/DrainWorker', { worker: workerId });

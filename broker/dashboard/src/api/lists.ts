@@ -27,37 +27,31 @@ export interface Part<T, Cursor> {
   next?: Cursor;
 }
 
-/** A search over many queues: those that are left, and the place in the first of them. */
+/** The filters that remain to be searched, and the position within the first. */
 export interface TaskCursor {
-  queues: string[];
+  filters: TaskFilter[];
   token?: string;
 }
 
-// A call looks at up to 5,000 tasks. A search for something rare stops after so many calls and asks whether to go on.
+// Each request scans a bounded number of tasks. After this many, the user decides whether to continue.
 const callsAtOnce = 40;
 
 export async function findTasks(
-  filter: TaskFilter,
   from: TaskCursor,
   wanted: number,
   signal: AbortSignal,
 ): Promise<Part<Task, TaskCursor>> {
   const items: Task[] = [];
-  let { queues, token } = from;
-  for (let calls = 0; queues.length > 0 && items.length < wanted && calls < callsAtOnce; calls++) {
+  let { filters, token } = from;
+  for (let calls = 0; filters.length > 0 && items.length < wanted && calls < callsAtOnce; calls++) {
     const page = await call(
-      'TaskService/ListTasks',
-      {
-        filter: { ...filter, queue: queues[0] },
-        pageSize: Math.min(1000, wanted - items.length),
-        pageToken: token,
-        includeLastError: true,
-      },
+      'TaskService/SearchTasks',
+      { filter: filters[0], pageSize: Math.min(1000, wanted - items.length), pageToken: token },
       signal,
     );
     items.push(...(page.tasks ?? []));
     token = page.nextPageToken;
-    if (!token) queues = queues.slice(1);
+    if (!token) filters = filters.slice(1);
   }
-  return { items, next: queues.length > 0 ? { queues, token } : undefined };
+  return { items, next: filters.length > 0 ? { filters, token } : undefined };
 }

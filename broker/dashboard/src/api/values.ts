@@ -5,7 +5,7 @@ export const num = (value: string | number | undefined): number => Number(value 
 
 export const seconds = (duration: string | undefined): number => parseFloat(duration ?? '0');
 
-export const toDuration = (seconds: number): string => `${Number(seconds.toFixed(3))}s`;
+export const toDuration = (seconds: number): string => `${seconds.toFixed(9).replace(/\.?0+$/, '')}s`;
 
 /** DEAD_REASON_TIMED_OUT without the prefix DEAD_REASON is "timed out". */
 export const enumWords = (value: string | undefined, prefix: string): string =>
@@ -22,6 +22,9 @@ export const isWaiting = (state: State) => state === 'scheduled' || state === 'a
 
 export const waitingOf = (stats: QueueStats | undefined): number =>
   num(stats?.scheduled) + num(stats?.available) + num(stats?.retryable);
+
+export const toBase64 = (text: string): string =>
+  btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(''));
 
 export const bytesOf = (base64: string | undefined): Uint8Array<ArrayBuffer> =>
   Uint8Array.from(atob(base64 ?? ''), (character) => character.charCodeAt(0));

@@ -9,12 +9,13 @@ import { rowsAtOnce, Table, type Column } from '../parts/table';
 import { Ago, useMoment } from '../parts/time';
 import { brokerNow } from '../state/clock';
 import { useLongList } from '../state/long_list';
+import { usesUtc } from '../state/preferences';
 import { href, queueHref, route, type Params } from '../state/route';
 import { ifGiven, parseTime } from '../text/parse';
 
 async function readEntries(params: Params, from: string | undefined, signal: AbortSignal) {
   const { who, queue, text, since, until } = params;
-  const timeOf = (text: string) => parseTime(text, brokerNow());
+  const timeOf = (text: string) => parseTime(text, brokerNow(), usesUtc());
   const filter = { who, queue, text, startTime: ifGiven(since, timeOf), endTime: ifGiven(until, timeOf) };
   const part: Part<AuditEntry, string> = { items: [], next: from };
   do {
@@ -28,7 +29,7 @@ async function readEntries(params: Params, from: string | undefined, signal: Abo
 
 const columns = (write: (milliseconds: number) => string): Column<AuditEntry>[] => [
   {
-    title: 'What',
+    title: 'Event',
     kind: 'text',
     cell: ({ method, queues = [], request }) => (
       <>
@@ -45,7 +46,7 @@ const columns = (write: (milliseconds: number) => string): Column<AuditEntry>[] 
     ),
   },
   {
-    title: 'Who',
+    title: 'Principal',
     cell: ({ who, via, address }) => (
       <>
         {who}
@@ -67,7 +68,7 @@ const columns = (write: (milliseconds: number) => string): Column<AuditEntry>[] 
     ),
   },
   {
-    title: 'When',
+    title: 'Time',
     cell: ({ time }) =>
       time && (
         <>
@@ -83,29 +84,36 @@ export function Audit() {
   const address = href('audit', '', params);
   const list = useLongList<AuditEntry, string>((from, signal) => readEntries(params, from, signal), [address]);
   const write = useMoment();
-  const field = (name: string, label: string, hint: string) => ({ name, label, hint, initial: params[name] });
+  const dates = ['since', 'until'];
+  const field = (name: string, label: string, hint: string) => ({
+    name,
+    label,
+    hint,
+    initial: params[name],
+    date: dates.includes(name),
+  });
   return (
     <>
-      <Heading title="Audit" />
-      <FilterForm>
+      <Heading title="Audit log" />
+      <FilterForm dates={dates}>
         <div class="fields">
-          <Input field={field('who', 'Who', 'anybody')} />
-          <Input field={field('queue', 'Queue', 'mail-*')} />
-          <Input field={field('text', 'Text', 'purge')} />
-          <Input field={field('since', 'Since', '2h')} />
-          <Input field={field('until', 'Until', '1h')} />
+          <Input field={field('who', 'Principal', 'Anyone')} />
+          <Input field={field('queue', 'Queue', 'e.g. mail-*')} />
+          <Input field={field('text', 'Contains', 'e.g. delete')} />
+          <Input field={field('since', 'Since', 'e.g. 2 hours')} />
+          <Input field={field('until', 'Until', 'Now')} />
           <div class="buttons">
-            <button class="main">Find</button>
+            <button class="main">Search</button>
           </div>
         </div>
       </FilterForm>
-      <Card title="Changes" tools={<Refresh of={list} />}>
+      <Card title="Events" tools={<Refresh of={list} />}>
         <Loading of={list}>
           {({ items }) =>
             items.length > 0 ? (
               <Table
                 key={address}
-                label="Audit"
+                label="Audit log"
                 columns={columns(write)}
                 rows={items}
                 id={({ position }) => position}
@@ -113,7 +121,9 @@ export function Audit() {
                 busy={list.busy}
               />
             ) : (
-              <Empty title="No entries">Who changed or destroyed what, and who was refused to, is listed here.</Empty>
+              <Empty title="No entries">
+                The audit log records changes, denied requests, sign-ins, and new tokens and permissions.
+              </Empty>
             )
           }
         </Loading>

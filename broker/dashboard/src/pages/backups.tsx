@@ -20,7 +20,7 @@ const columns = (place: Place): Column<Backup>[] => [
       </>
     ),
   },
-  { title: 'Made', cell: ({ createTime }) => createTime && <When time={createTime} /> },
+  { title: 'Created', cell: ({ createTime }) => createTime && <When time={createTime} /> },
   { title: 'Size', kind: 'number', cell: ({ bytes }) => size(bytes) },
   { title: 'Version', cell: ({ version }) => version },
   {
@@ -42,7 +42,7 @@ function useBackups(place: Place): Loaded<ListBackupsResponse> {
 
 function List({ place, backups }: { place: Place; backups: Loaded<ListBackupsResponse> }) {
   if (backups.error?.code === 'failed_precondition') {
-    return <Empty title="This broker makes no backups">{sentence(backups.error.message)}</Empty>;
+    return <Empty title="Backups are unavailable">{sentence(backups.error.message)}</Empty>;
   }
   return (
     <Loading of={backups}>
@@ -61,8 +61,8 @@ function List({ place, backups }: { place: Place; backups: Loaded<ListBackupsRes
               id={({ broker = '', backupId = 0 }) => `${broker}/${backupId}`}
             />
           ) : (
-            <Empty title="No backups in this folder" line="penstock backup create --keep 7">
-              A lost disk loses what was enqueued after the last backup.
+            <Empty title="No backups in this directory" line="penstock backup create --keep 7">
+              Create backups regularly so that you can recover from disk failure.
             </Empty>
           )}
         </>
@@ -73,8 +73,8 @@ function List({ place, backups }: { place: Place; backups: Loaded<ListBackupsRes
 
 const Folder = ({ folder }: Place) => (
   <input
-    aria-label="Folder"
-    placeholder="Folder: default"
+    aria-label="Directory"
+    placeholder="Directory: default"
     defaultValue={folder}
     onChange={(event) => setParams({ folder: event.currentTarget.value.trim() })}
   />

@@ -1,4 +1,5 @@
-import { isRunning, stopJob } from '../actions/bulk';
+import { stopJob } from '../actions/bulk';
+import { isRunning } from '../api/bulk_jobs';
 import { call } from '../api/connect';
 import { enumWords, num, stateOf } from '../api/values';
 import type { BulkJob, Queue } from '../gen/api';
@@ -31,10 +32,10 @@ function Progress({ job, queues }: { job: BulkJob; queues: Queue[] }) {
   const done = num(job.changed);
   return (
     <>
-      {job.spec?.dryRun ? `${count(job.matched)} fit` : `${count(done)} changed`}
+      {job.spec?.dryRun ? `${count(job.matched)} matched` : `${count(done)} changed`}
       {left !== undefined && <Bar value={done} max={done + left} label="Tasks changed" />}
       <small>
-        {left !== undefined ? `at most ${count(left)} left` : `${count(job.seen)} seen`}
+        {left !== undefined ? `at most ${count(left)} left` : `${count(job.seen)} scanned`}
         {job.skipped && `, ${count(job.skipped)} skipped`}
       </small>
     </>
@@ -70,8 +71,8 @@ const columns = (queues: Queue[]): Column<BulkJob>[] => [
     },
   },
   { title: 'Progress', cell: (job) => <Progress job={job} queues={queues} /> },
-  { title: 'Begun', cell: ({ createTime }) => <Ago time={createTime} /> },
-  { title: 'Ended', cell: ({ endTime }) => endTime && <Ago time={endTime} /> },
+  { title: 'Started', cell: ({ createTime }) => <Ago time={createTime} /> },
+  { title: 'Finished', cell: ({ endTime }) => endTime && <Ago time={endTime} /> },
   { title: 'Actions', kind: 'buttons', cell: (job) => <Actions of={[stopJob(job)]} /> },
 ];
 
@@ -89,10 +90,10 @@ export function Bulk({ status }: { status: Status }) {
     <>
       <Heading title="Bulk jobs">
         <Choice
-          label="Which jobs"
+          label="Job filter"
           options={[
             ['', 'Changes'],
-            ['yes', 'With dry runs'],
+            ['yes', 'Include dry runs'],
           ]}
           value={dry}
           onChoose={(dry) => setParams({ dry })}
@@ -105,7 +106,7 @@ export function Bulk({ status }: { status: Status }) {
               <Table label="Bulk jobs" columns={columns(status.queues)} rows={shown} id={({ jobId }) => jobId} />
             ) : (
               <Empty title="No bulk jobs in the last 24 hours">
-                A job retries, reruns, cancels or deletes all <a href={tasksHref({})}>tasks that fit a filter</a>.
+                A bulk job retries, reruns, cancels or deletes many <a href={tasksHref({})}>tasks</a> at once.
               </Empty>
             )
           }

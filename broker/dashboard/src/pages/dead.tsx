@@ -1,6 +1,6 @@
 import { useMemo } from 'preact/hooks';
-import { bulkAction } from '../actions/bulk';
-import { groupAction } from '../actions/dead_group';
+import type { Action } from '../actions/action';
+import { matchingAction, selectionAction } from '../actions/bulk';
 import { findTasks, type TaskCursor } from '../api/lists';
 import { num } from '../api/values';
 import type { Task, TaskFilter } from '../gen/api';
@@ -9,102 +9,117 @@ import { Loading, Refresh } from '../parts/loading';
 import { Table, type Column } from '../parts/table';
 import { Ago } from '../parts/time';
 import { groupDead, type DeadGroup } from '../rules/dead_groups';
-import { toParams } from '../rules/filter';
 import { useLongList } from '../state/long_list';
-import { go, href, queueHref, route, taskHref, tasksHref } from '../state/route';
+import { go, href, queueHref, route } from '../state/route';
 import type { Status } from '../state/status';
-import { count } from '../text/format';
+import { useSelection } from '../task_list/selection';
+import { TaskTable } from '../task_list/task_table';
+import { count, some } from '../text/format';
 
 const tasksAtOnce = 5000;
-const dead: TaskFilter = { states: ['TASK_STATE_DEAD'] };
+const verbs = ['retry', 'delete'] as const;
+
+const deadIn = (queue: string | undefined): TaskFilter => ({ queue, states: ['TASK_STATE_DEAD'] });
+const titleOf = ({ message, errorType, reasons }: DeadGroup) => message || errorType || reasons.join(', ');
+const groupHref = ({ key }: DeadGroup) => href('dead', '', { queue: route.value.params.queue, group: key });
+
+const groupActions = (group: DeadGroup): Action[] =>
+  verbs.map((verb) => {
+    const action = selectionAction(verb, group.tasks);
+    return {
+      ...action,
+      text: `This applies only to the ${group.type} tasks listed under "${titleOf(group)}". ${action.text}`,
+    };
+  });
 
 const columns: Column<DeadGroup>[] = [
   {
     title: 'Error',
     kind: 'text',
-    cell: ({ message, errorType, reasons, tasks }) => (
-      <>
-        <a class="clipped" href={taskHref(tasks[0]?.taskId)}>
-          {message || errorType || reasons.join(', ')}
-        </a>
-        {(message || errorType) && <small>{[message && errorType, ...reasons].filter(Boolean).join(' · ')}</small>}
-      </>
-    ),
+    cell(group) {
+      const { message, errorType, reasons } = group;
+      return (
+        <>
+          <a class="clipped" href={groupHref(group)}>
+            {titleOf(group)}
+          </a>
+          {(message || errorType) && <small>{[message && errorType, ...reasons].filter(Boolean).join(' · ')}</small>}
+        </>
+      );
+    },
   },
   { title: 'Queue', cell: ({ queue }) => <a href={queueHref(queue)}>{queue}</a> },
   { title: 'Type', cell: ({ type }) => type },
-  {
-    title: 'Tasks',
-    kind: 'number',
-    cell: ({ tasks, queue, type, filter = { ...dead, queue, type } }) => (
-      <Count value={tasks.length} href={tasksHref(toParams(filter))} />
-    ),
-  },
-  { title: 'Last died', cell: ({ lastEnd }) => lastEnd && <Ago time={lastEnd} /> },
-  {
-    title: 'Actions',
-    kind: 'buttons',
-    cell: (group) => <Actions of={[groupAction('retry', group), groupAction('delete', group)]} />,
-  },
+  { title: 'Tasks', kind: 'number', cell: (group) => <Count value={group.tasks.length} href={groupHref(group)} /> },
+  { title: 'Last failure', cell: ({ lastEnd }) => lastEnd && <Ago time={lastEnd} /> },
+  { title: 'Actions', kind: 'buttons', cell: (group) => <Actions of={groupActions(group)} /> },
 ];
 
+function Members({ group }: { group: DeadGroup | undefined }) {
+  const selection = useSelection(group?.tasks);
+  if (!group) return <Empty title="No tasks in this group" />;
+  const actions = groupActions(group).map((action) => ({ ...action, verb: `${action.verb} group` }));
+  return <TaskTable tasks={group.tasks} summary={some(group.tasks.length, 'task')} {...{ selection, actions }} />;
+}
+
 export function Dead({ status }: { status: Status }) {
-  const { queue = '' } = route.value.params;
+  const { queue = '', group: groupKey } = route.value.params;
   const withDead = status.queues.filter(({ name, stats }) => stats?.dead ?? name === queue);
   // The smallest come first, so that one flood does not hide the errors of other queues.
   const chosen = withDead
     .filter(({ name }) => !queue || name === queue)
     .sort((a, b) => num(a.stats?.dead) - num(b.stats?.dead));
   const total = chosen.reduce((sum, { stats }) => sum + num(stats?.dead), 0);
-  const jobs = status.broker.bulkJobsRunning;
   const list = useLongList<Task, TaskCursor>(
-    (from, signal) => findTasks(dead, from ?? { queues: chosen.map(({ name = '' }) => name) }, tasksAtOnce, signal),
-    [queue, total > 0, jobs],
+    (from, signal) => findTasks(from ?? { filters: chosen.map(({ name }) => deadIn(name)) }, tasksAtOnce, signal),
+    [queue, total > 0],
   );
-  const read = list.data?.items.length ?? 0;
+  const loaded = list.data?.items.length ?? 0;
   const groups = useMemo(() => groupDead(list.data?.items ?? []), [list.data]);
+  const group = groups.find(({ key }) => key === groupKey);
+  const outdated = list.data && !list.more && loaded !== total;
   return (
     <>
-      <Heading title="Dead tasks">
-        <select
-          aria-label="Queue"
-          value={queue}
-          onChange={(event) => go(href('dead', '', { queue: event.currentTarget.value }))}
-        >
-          <option value="">All queues</option>
-          {withDead.map(({ name, stats }) => (
-            <option key={name} value={name}>
-              {name} ({count(stats?.dead)})
-            </option>
-          ))}
-        </select>
-        {total > 0 && (
-          <Actions of={[bulkAction('retry', { ...dead, queue }), bulkAction('delete', { ...dead, queue })]} />
-        )}
-      </Heading>
-      <Card title="By error" tools={<Refresh of={list} />}>
-        {list.more ? (
+      {groupKey ? (
+        <Heading title="Error group" above={{ href: href('dead', '', { queue }), text: 'Dead tasks' }} />
+      ) : (
+        <Heading title="Dead tasks">
+          <select
+            aria-label="Queue"
+            value={queue}
+            onChange={(event) => go(href('dead', '', { queue: event.currentTarget.value }))}
+          >
+            <option value="">All queues</option>
+            {withDead.map(({ name, stats }) => (
+              <option key={name} value={name}>
+                {name} ({count(stats?.dead)})
+              </option>
+            ))}
+          </select>
+          {total > 0 && <Actions of={verbs.map((verb) => matchingAction(verb, deadIn(queue), chosen))} />}
+        </Heading>
+      )}
+      <Card
+        title={group ? titleOf(group) : 'Grouped by error'}
+        tools={<Refresh of={list} note={outdated ? `${count(loaded)} loaded, now ${count(total)}` : undefined} />}
+      >
+        {list.more && (
           <Note tone="plain">
-            These are the groups of {count(read)} of {count(total)} dead tasks. An action takes all that fit.{' '}
+            Loaded {count(loaded)} of {count(total)} dead tasks. Actions on a group apply only to loaded tasks.{' '}
             <button type="button" disabled={list.busy} onClick={list.more}>
-              Read more
+              Load more
             </button>
           </Note>
-        ) : (
-          list.data &&
-          read !== total && (
-            <Note tone="plain">
-              By now there are {count(total)}, and the list has {count(read)}.
-            </Note>
-          )
         )}
         <Loading of={list}>
           {() =>
-            groups.length > 0 ? (
+            groupKey ? (
+              <Members key={groupKey} group={group} />
+            ) : groups.length > 0 ? (
               <Table label="Dead tasks by error" columns={columns} rows={groups} id={({ key }) => key} />
             ) : (
               <Empty title="No dead tasks">
-                A task that has used up its attempts, was rejected or has expired is kept here.
+                The dead-letter queue holds tasks that exhausted their retries, were rejected or expired.
               </Empty>
             )
           }

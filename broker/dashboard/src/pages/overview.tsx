@@ -49,23 +49,23 @@ function findingsOf({ broker, queues, workers }: Status): Finding[] {
 
 function Verdict({ of }: { of: Status }) {
   const { error, overdue, time } = status.value;
-  // Without an answer, "All is well" would be a guess.
+  // Without an answer, "All systems healthy" would be a guess.
   if (error ?? overdue) {
     return (
       <section class="verdict plain" aria-label="Health">
-        <h2>Nobody can tell whether all is well</h2>
+        <h2>Broker status unknown</h2>
         <p>
-          The broker last answered <Ago time={time} />.
+          The broker last responded <Ago time={time} />.
         </p>
       </section>
     );
   }
   const findings = findingsOf(of);
   const level = findings[0]?.level ?? 'good';
-  const things = `${some(findings.length, 'thing')} ${findings.length === 1 ? 'needs' : 'need'}`;
+  const things = `${some(findings.length, 'issue')} ${findings.length === 1 ? 'needs' : 'need'}`;
   return (
     <section class={`verdict ${level}`} aria-label="Health">
-      <h2>{{ good: 'All is well', warn: `${things} a look`, bad: `${things} attention` }[level]}</h2>
+      <h2>{level === 'good' ? 'All systems healthy' : `${things} attention`}</h2>
       {findings.length === 0 ? (
         <p>
           {some(of.queues.length, 'queue')}, {some(of.workers.length, 'worker')}. Nothing is late, failing, paused or
@@ -84,7 +84,7 @@ function Verdict({ of }: { of: Status }) {
       {findings.length > findingsShown && (
         <p>
           And {count(findings.length - findingsShown)} more:{' '}
-          <a href={href('queues', '', { troubled: 'yes' })}>see the queues</a>.
+          <a href={href('queues', '', { troubled: 'yes' })}>view queues</a>.
         </p>
       )}
     </section>
@@ -92,7 +92,7 @@ function Verdict({ of }: { of: Status }) {
 }
 
 function rolesOf({ brokers = [] }: Cluster): string {
-  const word = (role = '') => role.replace('ROLE_', '').replace('AWAY', 'IS AWAY').toLowerCase();
+  const word = (role = '') => role.replace('ROLE_', '').replace('AWAY', 'IS DOWN').toLowerCase();
   return brokers
     .map(({ name = '', role, corrupt }) => `${name} ${word(role)}${corrupt ? ' (corrupt)' : ''}`)
     .join(', ');
@@ -114,7 +114,7 @@ function Roles({ cluster }: { cluster: Cluster }) {
 
 function Broker({ broker }: { broker: BrokerStatus }) {
   const watermark = broker.diskWatermarkBytes ? `; enqueues stop below ${size(broker.diskWatermarkBytes)}` : '';
-  const commits = `${duration(broker.commitLatencyP50)}, 99th percentile ${duration(broker.commitLatencyP99)}`;
+  const commits = `p50 ${duration(broker.commitLatencyP50)}, p99 ${duration(broker.commitLatencyP99)}`;
   const { throttlesWaiting, bulkJobsRunning } = broker;
   return (
     <Card title="Broker">
@@ -123,16 +123,16 @@ function Broker({ broker }: { broker: BrokerStatus }) {
           rows={[
             ['Version', broker.version],
             ['Cluster', broker.cluster && <Roles cluster={broker.cluster} />],
-            ['Up for', duration(broker.uptime)],
+            ['Uptime', duration(broker.uptime)],
             ['Memory', broker.memoryBytes && size(broker.memoryBytes)],
-            ['A commit takes', seconds(broker.commitLatencyP50) > 0 && commits],
+            ['Commit latency', seconds(broker.commitLatencyP50) > 0 && commits],
           ]}
         />
         <Facts
           rows={[
             ['Data', broker.dataDir && `${size(broker.dataBytes)} in ${broker.dataDir}`],
             ['Free disk', broker.diskFreeBytes && size(broker.diskFreeBytes) + watermark],
-            ['Holding back', throttlesWaiting && <a href={href('throttles')}>{some(throttlesWaiting, 'throttle')}</a>],
+            ['Throttling', throttlesWaiting && <a href={href('throttles')}>{some(throttlesWaiting, 'throttle')}</a>],
             ['Running', bulkJobsRunning && <a href={href('bulk')}>{some(bulkJobsRunning, 'bulk job')}</a>],
           ]}
         />
@@ -152,7 +152,7 @@ export function Overview({ status }: { status: Status }) {
       <Verdict of={status} />
       <Counts stats={totals} />
       <Charts stats={totals} />
-      <Card title={all ? 'Fullest queues' : 'Queues'} tools={all}>
+      <Card title={all ? 'Largest backlogs' : 'Queues'} tools={all}>
         {queues.length > 0 ? <QueueTable queues={queues.filter((queue) => fullest.has(queue))} /> : <NoQueues />}
       </Card>
       <Broker broker={status.broker} />

@@ -7,17 +7,17 @@ import { Charts, Counts } from '../parts/figures';
 import { QueueBadges } from '../parts/queue_table';
 import { Ago, When } from '../parts/time';
 import { WorkerTable } from '../parts/worker_table';
-import { troublesOf } from '../rules/troubles';
+import { lateSeconds, troublesOf } from '../rules/troubles';
 import { href, tasksHref } from '../state/route';
 import type { Status } from '../state/status';
-import { count, duration, estimate, sentence, size } from '../text/format';
+import { count, duration, estimate, sentence, size, span } from '../text/format';
 import { Lanes } from './queue_lanes';
 
 function Troubles({ queue }: { queue: Queue }) {
   const troubles = troublesOf(queue);
   if (!troubles[0]) return null;
   return (
-    <section class={`verdict ${troubles[0].level}`} aria-label="Troubles">
+    <section class={`verdict ${troubles[0].level}`} aria-label="Issues">
       <ul class="findings">
         {troubles.map(({ level, kind, text, pause }) => (
           <li key={text} class={level}>
@@ -25,13 +25,11 @@ function Troubles({ queue }: { queue: Queue }) {
               {sentence(text)}{' '}
               {pause?.endTime && (
                 <>
-                  That ends <Ago time={pause.endTime} />.
+                  Resumes <Ago time={pause.endTime} />.
                 </>
               )}
-              {kind === 'failing' && (
-                <a href={tasksHref({ queue: queue.name, state: 'retryable' })}>See their errors</a>
-              )}
-              {kind === 'dead' && <a href={href('dead', '', { queue: queue.name })}>See why</a>}
+              {kind === 'failing' && <a href={tasksHref({ queue: queue.name, state: 'retryable' })}>View errors</a>}
+              {kind === 'dead' && <a href={href('dead', '', { queue: queue.name })}>View dead tasks</a>}
             </span>
             {pause && kind !== 'paused' && <Actions of={[resumeQueue(queue, pause)]} />}
           </li>
@@ -60,6 +58,7 @@ function Settings({ queue }: { queue: Queue }) {
           ['Backoff', `${backoff}, from ${duration(retry.initialBackoff)} to ${duration(retry.maxBackoff)}`],
           ['Run timeout', duration(settings.runTimeout)],
           ['Max waiting', limits.length > 0 ? `${limits.join(', ')}; then ${overflow}` : 'no limit'],
+          ['Late threshold', lateSeconds(settings) > 0 ? span(lateSeconds(settings)) : 'off'],
           ['Result retention', duration(settings.resultRetention)],
           ['Cancelled retention', settings.cancelledRetention && duration(settings.cancelledRetention)],
           ['Dead retention', duration(settings.deadRetention)],
@@ -74,17 +73,17 @@ function Settings({ queue }: { queue: Queue }) {
 }
 
 function Totals({ queue: { name, createTime, stats = {} } }: { queue: Queue }) {
-  const drained = stats.drainedIn ? estimate(stats.drainedIn) : 'nobody can tell';
+  const drained = stats.drainedIn ? estimate(stats.drainedIn) : 'unknown';
   return (
-    <Card title="So far" tools={<a href={tasksHref({ queue: name })}>All its tasks</a>}>
+    <Card title="Totals" tools={<a href={tasksHref({ queue: name })}>View tasks</a>}>
       <Facts
         rows={[
-          ['Drained in', num(stats.available) > 0 && drained],
+          ['Time to drain', num(stats.available) > 0 && drained],
           ['Enqueued', count(stats.enqueuedTotal)],
           ['Completed', count(stats.completedTotal)],
           ['Failed attempts', count(stats.failedTotal)],
           ['Cancelled', count(stats.cancelledTotal)],
-          ['Died', count(stats.deadTotal)],
+          ['Dead-lettered', count(stats.deadTotal)],
           ['Created', createTime && <When time={createTime} />],
         ]}
       />
@@ -100,7 +99,7 @@ export function OneQueue({ name, status }: { name: string; status: Status }) {
       <>
         <Heading title={name} above={above} />
         <div class="card">
-          <Empty title="No such queue">It has had no task yet, it was deleted, or you may not read it.</Empty>
+          <Empty title="Queue not found">The queue does not exist, or you do not have permission to read it.</Empty>
         </div>
       </>
     );
@@ -118,7 +117,11 @@ export function OneQueue({ name, status }: { name: string; status: Status }) {
       <Charts queue={name} stats={stats} />
       <Lanes queue={queue} workers={workers.length} waiting={waitingOf(stats) > 0} />
       <Card title="Workers">
-        {workers.length > 0 ? <WorkerTable workers={workers} /> : <p class="muted">No worker takes this queue.</p>}
+        {workers.length > 0 ? (
+          <WorkerTable workers={workers} />
+        ) : (
+          <p class="muted">No worker is subscribed to this queue.</p>
+        )}
       </Card>
       <div class="columns">
         <Settings queue={queue} />

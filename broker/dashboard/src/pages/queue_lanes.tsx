@@ -14,6 +14,7 @@ import { troublesOf } from '../rules/troubles';
 import { useLoad } from '../state/load';
 import { taskHref, tasksHref } from '../state/route';
 import { count, estimate } from '../text/format';
+import { lastErrorOf } from '../text/task';
 
 interface Lane {
   task: Task;
@@ -67,18 +68,18 @@ const laneColumns = (queue: string): Column<Lane>[] => [
     ),
   },
   {
-    title: 'Why',
+    title: 'Reason',
     kind: 'text',
-    cell: ({ task: { lastError }, why }) => (
+    cell: ({ task, why }) => (
       <>
         <Reasons reasons={why.reasons ?? []} queue={queue} />
-        {lastError && <small class="clipped">Last error: {lastError.message ?? lastError.type}</small>}
+        {task.lastError && <small class="clipped">Last error: {lastErrorOf(task)}</small>}
       </>
     ),
   },
-  { title: 'Starts in', cell: ({ why }) => (why.startsIn ? estimate(why.startsIn) : 'nobody can tell') },
+  { title: 'Starts in', cell: ({ why }) => (why.startsIn ? estimate(why.startsIn) : 'unknown') },
   {
-    title: 'For instance',
+    title: 'Example',
     cell: ({ task }) => (
       <a class="id" href={taskHref(task.taskId)}>
         {task.taskId}
@@ -94,7 +95,7 @@ const keyColumns = (queue: string): Column<HeldKey>[] => [
     cell: ({ key, pause }) => (
       <span class="tagged">
         <b>{key}</b>
-        {pause && <Badge tone="warn">{pause.cooled ? 'cooling' : 'paused'}</Badge>}
+        {pause && <Badge tone="warn">{pause.cooled ? 'cooldown' : 'paused'}</Badge>}
       </span>
     ),
   },
@@ -109,9 +110,9 @@ const keyColumns = (queue: string): Column<HeldKey>[] => [
       </span>
     ),
   },
-  { title: 'Runs', cell: ({ runTime }) => runTime && <Ago time={runTime} /> },
+  { title: 'Next attempt', cell: ({ runTime }) => runTime && <Ago time={runTime} /> },
   {
-    title: 'Behind it',
+    title: 'Waiting',
     kind: 'number',
     cell: ({ key, waiting }) => <Count value={waiting} href={tasksHref({ queue, key })} />,
   },
@@ -140,13 +141,18 @@ export function Lanes({ queue, workers, waiting }: { queue: Queue; workers: numb
   const held = loaded.data?.held ?? [];
   return (
     <>
-      <Card title="Why tasks wait" tools={<Refresh of={loaded} />}>
+      <Card title="Why tasks are waiting" tools={<Refresh of={loaded} />}>
         <Loading of={loaded}>
           {({ lanes }) =>
             lanes.length > 0 ? (
-              <Table label="Why tasks wait" columns={laneColumns(name)} rows={lanes} id={({ task }) => task.taskId} />
+              <Table
+                label="Why tasks are waiting"
+                columns={laneColumns(name)}
+                rows={lanes}
+                id={({ task }) => task.taskId}
+              />
             ) : (
-              <p class="muted">No task that is due is held back.</p>
+              <p class="muted">No due tasks are blocked.</p>
             )
           }
         </Loading>
@@ -161,7 +167,7 @@ export function Lanes({ queue, workers, waiting }: { queue: Queue; workers: numb
           />
           {held.length > keysShown && (
             <small>
-              And at least {count(held.length - keysShown)} more, which <code>penstock key list</code> shows.
+              At least {count(held.length - keysShown)} more. Run <code>penstock key list</code> to see all keys.
             </small>
           )}
         </Card>

@@ -11,12 +11,12 @@ export function Queues({ status: { queues } }: { status: Status }) {
   return (
     <>
       <Heading title="Queues">
-        <Search label="Find a queue" />
+        <Search label="Search queues" />
         <Choice
-          label="Which queues"
+          label="Queue filter"
           options={[
             ['', 'All'],
-            ['yes', 'With troubles'],
+            ['yes', 'Needs attention'],
           ]}
           value={troubled}
           onChoose={(troubled) => setParams({ troubled })}
@@ -28,7 +28,7 @@ export function Queues({ status: { queues } }: { status: Status }) {
         ) : shown.length > 0 ? (
           <QueueTable queues={shown} />
         ) : (
-          <Empty title="No queue fits" />
+          <Empty title="No matching queues" />
         )}
       </div>
     </>

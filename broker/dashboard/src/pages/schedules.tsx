@@ -1,4 +1,5 @@
 import { deleteSchedule, pauseOrResumeSchedule, runSchedule } from '../actions/schedule';
+import { createSchedule, editSchedule } from '../actions/schedule_editor';
 import { call } from '../api/connect';
 import { allPages } from '../api/lists';
 import { enumWords } from '../api/values';
@@ -11,6 +12,7 @@ import { Table, type Column } from '../parts/table';
 import { Ago, When } from '../parts/time';
 import { useLoad } from '../state/load';
 import { href, queueHref, taskHref } from '../state/route';
+import { may } from '../state/session';
 import { count, duration, sentence } from '../text/format';
 
 const pollMs = 5000;
@@ -52,9 +54,9 @@ const columns: Column<Schedule>[] = [
       </>
     ),
   },
-  { title: 'Times', cell: (schedule) => <Times schedule={schedule} /> },
+  { title: 'Repeats', cell: (schedule) => <Times schedule={schedule} /> },
   {
-    title: 'Next tick',
+    title: 'Next run',
     order: ({ nextTimes }) => nextTimes?.[0] ?? 'never',
     cell: ({ nextTimes }) => nextTimes && <Ago time={nextTimes[0]} />,
   },
@@ -82,7 +84,8 @@ export function Schedules() {
   return (
     <>
       <Heading title="Schedules">
-        <Search label="Find a schedule" />
+        <Search label="Search schedules" />
+        <Actions main of={[createSchedule()]} />
       </Heading>
       <div class="card">
         <Loading of={schedules}>
@@ -92,12 +95,12 @@ export function Schedules() {
                 title="No schedules"
                 line="penstock schedule create nightly reports report.make --cron '30 2 * * *'"
               >
-                A schedule makes a task at each of its ticks.
+                A schedule enqueues a task on a cron expression or at a fixed interval.
               </Empty>
             ) : shown.length > 0 ? (
               <Table label="Schedules" columns={columns} rows={shown} id={({ name }) => name} />
             ) : (
-              <Empty title="No schedule fits" />
+              <Empty title="No matching schedules" />
             )
           }
         </Loading>
@@ -112,8 +115,8 @@ function Details({ schedule }: { schedule: Schedule }) {
     <Card title="Details">
       <Facts
         rows={[
-          ['Times', <Times schedule={schedule} />],
-          ['Begins', times.startTime && <When time={times.startTime} />],
+          ['Repeats', <Times schedule={schedule} />],
+          ['Starts', times.startTime && <When time={times.startTime} />],
           ['Ends', times.endTime && <When time={times.endTime} />],
           ['Queue', <a href={queueHref(task.queue)}>{task.queue}</a>],
           ['Type', task.type],
@@ -121,10 +124,10 @@ function Details({ schedule }: { schedule: Schedule }) {
           ['Catch up', enumWords(schedule.catchUp, 'CATCH_UP')],
           ['Overlap', enumWords(schedule.overlap, 'OVERLAP')],
           ['Last task', lastTask(schedule)],
-          ['Tasks made', count(schedule.firedTotal)],
-          ['Ticks skipped', count(schedule.skippedTotal)],
-          ['Ticks missed', count(schedule.missedTotal)],
-          ['Ticks refused', count(schedule.failedTotal)],
+          ['Tasks enqueued', count(schedule.firedTotal)],
+          ['Runs skipped', count(schedule.skippedTotal)],
+          ['Runs missed', count(schedule.missedTotal)],
+          ['Runs rejected', count(schedule.failedTotal)],
         ]}
       />
     </Card>
@@ -147,7 +150,9 @@ export function OneSchedule({ name }: { name: string }) {
         above={{ href: href('schedules'), text: 'Schedules' }}
         badges={data && <Badges schedule={data} />}
       >
-        {data && <Actions of={[runSchedule(data), pauseOrResumeSchedule(data), deleteSchedule(data)]} />}
+        {data && (
+          <Actions of={[runSchedule(data), editSchedule(data), pauseOrResumeSchedule(data), deleteSchedule(data)]} />
+        )}
       </Heading>
       <Loading of={loaded}>
         {(schedule) => (
@@ -155,7 +160,7 @@ export function OneSchedule({ name }: { name: string }) {
             {schedule.error && <Note tone="bad">{sentence(schedule.error)}</Note>}
             <div class="columns">
               <div class="stack">
-                <Card title="Next ticks">
+                <Card title="Next runs">
                   {schedule.nextTimes ? (
                     <ol class="ticks">
                       {schedule.nextTimes.map((time) => (
@@ -165,9 +170,14 @@ export function OneSchedule({ name }: { name: string }) {
                       ))}
                     </ol>
                   ) : (
-                    <p class="muted">None{schedule.paused && ' until it is resumed'}.</p>
+                    <p class="muted">None{schedule.paused && ' until the schedule is resumed'}.</p>
                   )}
                 </Card>
+                {!may('read-payloads', schedule.task?.queue) && (
+                  <Card title="Payload">
+                    <p class="muted">Viewing the payload requires the read-payloads permission.</p>
+                  </Card>
+                )}
                 {schedule.task?.payload && (
                   <Content
                     title="Payload"

@@ -1,6 +1,6 @@
 import { taskActions } from '../actions/task';
 import { call } from '../api/connect';
-import { enumWords, isWaiting, seconds, stateOf } from '../api/values';
+import { isWaiting, seconds, stateOf } from '../api/values';
 import type { ExplainTaskResponse, Task } from '../gen/api';
 import { Actions, Badge, Bar, Card, Copyable, Empty, Facts, Heading, Note, StateBadge } from '../parts/bits';
 import { Content } from '../parts/content';
@@ -10,8 +10,10 @@ import { Ago, When } from '../parts/time';
 import { useLoad, type Turn } from '../state/load';
 import { href, queueHref, taskHref, tasksHref } from '../state/route';
 import { may } from '../state/session';
+import { stripAnsi } from '../text/ansi';
 import { command } from '../text/command';
 import { count, duration, estimate, sentence, some } from '../text/format';
+import { deadHeadline } from '../text/task';
 import { Attempts, Failure } from './task_attempts';
 import { Log } from './task_log';
 
@@ -49,17 +51,17 @@ function Waits({ task, why: { reasons = [], position, startsIn } }: Required<Sto
   const range = `about ${count(position?.expected)} (${count(position?.low)} to ${count(position?.high)})`;
   const expected = reasons.every(({ code }) => ['CODE_NOT_DUE', 'CODE_TURN', 'CODE_WORKERS_BUSY'].includes(code ?? ''));
   return (
-    <section class={`verdict ${expected ? 'plain' : 'warn'}`} aria-label="Why it is not running">
-      <h2>Why it is not running</h2>
+    <section class={`verdict ${expected ? 'plain' : 'warn'}`} aria-label="Why this task is waiting">
+      <h2>Why this task is waiting</h2>
       {reasons.length > 0 ? (
         <Reasons reasons={reasons} queue={task.spec?.queue ?? ''} />
       ) : (
-        <p>It is handed out next.</p>
+        <p>This task is next in line.</p>
       )}
       <Facts
         rows={[
-          ['Starts in', startsIn ? estimate(startsIn) : 'nobody can tell'],
-          ['Tasks before it', position && (exact ? count(position.expected) : range)],
+          ['Starts in', startsIn ? estimate(startsIn) : 'unknown'],
+          ['Tasks ahead', position && (exact ? count(position.expected) : range)],
         ]}
       />
     </section>
@@ -70,14 +72,14 @@ function Runs({ task: { worker, progress, cancelRequested, stuck, waitingReason,
   return (
     <section class={`verdict ${stuck ? 'bad' : 'busy'}`} aria-label="Progress">
       <h2>
-        {waitingReason ? 'Prefetched, and waiting to start on' : 'It runs on'}{' '}
+        {waitingReason ? 'Prefetched and waiting to start on' : 'Running on'}{' '}
         <a href={href('workers', '', { find: worker })}>{worker}</a>
       </h2>
       {progress && (
         <>
-          <Bar value={progress.percent ?? 0} max={100} label="Percent done" />
+          <Bar value={progress.percent ?? 0} max={100} label="Percent complete" />
           <p>
-            <b>{Math.round(progress.percent ?? 0)}%</b> {progress.text}{' '}
+            <b>{Math.round(progress.percent ?? 0)}%</b> {stripAnsi(progress.text ?? '')}{' '}
             <span class="muted">
               {seconds(progress.remaining) >= 1 && `about ${duration(progress.remaining)} left, `}reported{' '}
               <Ago time={progress.updateTime} />
@@ -85,9 +87,9 @@ function Runs({ task: { worker, progress, cancelRequested, stuck, waitingReason,
           </p>
         </>
       )}
-      {!!lostRuns && <p>Consecutive runs that were lost with their worker: {lostRuns}.</p>}
-      {cancelRequested && <p>Its handler was asked to stop, and has not ended yet.</p>}
-      {stuck && <p>It is stuck: the attempt was given up, but its handler still holds a slot.</p>}
+      {!!lostRuns && <p>Consecutive attempts lost to worker failures: {lostRuns}.</p>}
+      {cancelRequested && <p>Cancellation was requested, but the handler has not stopped yet.</p>}
+      {stuck && <p>The task is stuck: the attempt was abandoned, but its handler still occupies a slot.</p>}
     </section>
   );
 }
@@ -95,8 +97,8 @@ function Runs({ task: { worker, progress, cancelRequested, stuck, waitingReason,
 function Dead({ task }: { task: Task }) {
   const error = task.attempts?.at(-1)?.error;
   return (
-    <section class="verdict bad" aria-label="Why it is dead">
-      <h2>It is dead: {enumWords(task.deadReason, 'DEAD_REASON')}</h2>
+    <section class="verdict bad" aria-label="Failure">
+      <h2>{deadHeadline(task)}</h2>
       {error && <Failure error={{ ...error, detail: undefined }} />}
     </section>
   );
@@ -133,9 +135,9 @@ function Details({ task }: { task: Task }) {
           ['Created', when(task.createTime)],
           ['Due', !task.endTime && when(task.runTime)],
           ['Expires', when(spec.expireTime)],
-          ['Ended', when(task.endTime)],
-          ['Forgotten', when(task.forgetTime)],
-          ['Changed', task.revision && some(task.revision, 'time')],
+          ['Finished', when(task.endTime)],
+          ['Retained until', when(task.forgetTime)],
+          ['Edited', task.revision && some(task.revision, 'time')],
           ['Schedule', schedule && <a href={href('schedules', schedule)}>{schedule}</a>],
           ['Rerun of', rerunOf && <a href={taskHref(rerunOf)}>{rerunOf}</a>],
           ['Headers', pairs(headers)],
@@ -154,7 +156,7 @@ function Contents({ task }: { task: Task }) {
       <p class="muted">{text}</p>
     </Card>
   );
-  if (task.withheld) return without('Payload, headers, checkpoint and result need the right read-payloads.');
+  if (task.withheld) return without('Viewing the payload and result requires the read-payloads permission.');
   const open = (
     <a href={`tasks/${encodeURIComponent(taskId)}/result`} target="_blank" rel="noreferrer">
       Open
@@ -172,7 +174,7 @@ function Contents({ task }: { task: Task }) {
         />
       )}
       {(state === 'completed' || state === 'cancelled') && !task.inputKept ? (
-        without('It was not kept when the task ended. The setting "Keep input" of a queue changes that.')
+        without('The payload was not retained. Enable "Keep input" in the queue settings to retain payloads.')
       ) : (
         <Content title="Payload" base64={spec.payload} contentType={spec.contentType} fileName={`${taskId}.payload`} />
       )}
@@ -197,7 +199,9 @@ export function OneTask({ id }: { id: string }) {
       </Heading>
       {story.error?.code === 'not_found' ? (
         <div class="card">
-          <Empty title="No such task">It was deleted, or it is finished and past its retention.</Empty>
+          <Empty title="Task not found">
+            The task may have been deleted, or its retention period may have expired.
+          </Empty>
         </div>
       ) : (
         <Loading of={story}>
@@ -206,7 +210,7 @@ export function OneTask({ id }: { id: string }) {
               {why && <Waits task={task} why={why} />}
               {task.state === 'TASK_STATE_RUNNING' && <Runs task={task} />}
               {task.state === 'TASK_STATE_DEAD' && <Dead task={task} />}
-              {task.cancelReason && <Note tone="plain">{sentence(`Reason for cancelling: ${task.cancelReason}`)}</Note>}
+              {task.cancelReason && <Note tone="plain">{sentence(`Cancellation reason: ${task.cancelReason}`)}</Note>}
               <div class="columns uneven">
                 <div class="stack">
                   <Attempts task={task} />

@@ -2,9 +2,11 @@
 import { useState } from 'preact/hooks';
 import { enumWords } from '../api/values';
 import type { Attempt, Task, TaskError } from '../gen/api';
+import { Ansi } from '../parts/ansi';
 import { Badge, Card, type Tone } from '../parts/bits';
 import { Ago } from '../parts/time';
 import { useNow } from '../state/clock';
+import { stripAnsi } from '../text/ansi';
 import { count, span } from '../text/format';
 
 const attemptsShown = 5;
@@ -16,12 +18,14 @@ const timeOf = (time: string | undefined, otherwise: number) => (time ? Date.par
 export const Failure = ({ error: { type, message, detail } }: { error: TaskError }) => (
   <>
     <p class="failure">
-      {type && <b>{type}</b>} {message}
+      {type && <b>{stripAnsi(type)}</b>} {stripAnsi(message ?? '')}
     </p>
     {detail && (
       <details>
-        <summary>Detail</summary>
-        <pre tabIndex={0}>{detail}</pre>
+        <summary>Error details</summary>
+        <pre tabIndex={0}>
+          <Ansi text={detail} />
+        </pre>
       </details>
     )}
   </>
@@ -33,7 +37,7 @@ function TimeLine({ task: { attempts = [], createTime, endTime } }: { task: Task
   const place = (time: number) => Math.min(994, Math.max(0, (1000 * (time - start)) / Math.max(end - start, 1)));
   return (
     <div class="time-line">
-      <svg viewBox="0 0 1000 20" preserveAspectRatio="none" role="img" aria-label="Attempts on a time line">
+      <svg viewBox="0 0 1000 20" preserveAspectRatio="none" role="img" aria-label="Timeline of attempts">
         <rect class="track" y="9" width="1000" height="2" />
         {attempts.map((attempt, at) => {
           const last = timeOf(attempt.endTime, end);
@@ -54,7 +58,7 @@ function TimeLine({ task: { attempts = [], createTime, endTime } }: { task: Task
       <span class="scale ends">
         <span>enqueued</span>
         <span>
-          {endTime ? 'ended' : 'now'}, after {span((end - start) / 1000)}
+          {endTime ? 'finished' : 'now'}, after {span((end - start) / 1000)}
         </span>
       </span>
     </div>
@@ -72,7 +76,7 @@ function OneAttempt({ attempt }: { attempt: Attempt }) {
         <span class="muted">
           <Ago time={startTime ?? endTime} />
           {worker && ` on ${worker}`}
-          {startTime && endTime && `, for ${span((Date.parse(endTime) - Date.parse(startTime)) / 1000)}`}
+          {startTime && endTime && `, took ${span((Date.parse(endTime) - Date.parse(startTime)) / 1000)}`}
         </span>
       </span>
       {error && <Failure error={error} />}

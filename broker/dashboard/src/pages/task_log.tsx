@@ -1,6 +1,7 @@
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { call } from '../api/connect';
 import type { ListTaskLogLinesResponse, Task } from '../gen/api';
+import { Ansi } from '../parts/ansi';
 import { Badge, Card } from '../parts/bits';
 import { Loading } from '../parts/loading';
 import { useLoader } from '../state/load';
@@ -39,7 +40,7 @@ export function Log({ task: { taskId, state, attempt } }: { task: Task }) {
         {({ lines = [], truncated }) => (
           <>
             {lines.length === 0 ? (
-              <p class="muted">Its handler has logged nothing.</p>
+              <p class="muted">No log output.</p>
             ) : (
               <pre
                 ref={box}
@@ -53,12 +54,12 @@ export function Log({ task: { taskId, state, attempt } }: { task: Task }) {
                     <span class="muted">
                       {time && moment(Date.parse(time), utc).slice(11)} #{attempt}
                     </span>
-                    {`  ${text ?? ''}\n`}
+                    <Ansi text={`  ${text ?? ''}\n`} />
                   </span>
                 ))}
               </pre>
             )}
-            {truncated && <small>Further lines were dropped: a task keeps 64 KiB.</small>}
+            {truncated && <small>The log was truncated at the limit of 64 KiB per task.</small>}
           </>
         )}
       </Loading>

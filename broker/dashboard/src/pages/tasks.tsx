@@ -1,175 +1,128 @@
-import { useMemo } from 'preact/hooks';
-import { bulkAction, bulkVerbs } from '../actions/bulk';
-import { allQueues, findTasks, type TaskCursor } from '../api/lists';
-import { enumWords, states, stateOf } from '../api/values';
-import type { Task, TaskFilter } from '../gen/api';
-import { Actions, Card, Copyable, Empty, Heading, Note, StateBadge } from '../parts/bits';
-import { Input } from '../parts/field';
-import { FilterForm } from '../parts/filter_form';
+import { useLayoutEffect, useReducer, useRef } from 'preact/hooks';
+import { openAction } from '../actions/action';
+import { bulkVerbs, matchingAction } from '../actions/bulk';
+import { findTasks, type TaskCursor } from '../api/lists';
+import { states } from '../api/values';
+import type { Task } from '../gen/api';
+import { Card, Copyable, Empty, Heading } from '../parts/bits';
 import { Loading, Refresh } from '../parts/loading';
-import { rowsAtOnce, Table, type Column } from '../parts/table';
-import { Ago } from '../parts/time';
+import { rowsAtOnce } from '../parts/table';
 import { filterNames, statesOf, toFilter } from '../rules/filter';
-import { brokerNow } from '../state/clock';
 import { useLongList } from '../state/long_list';
-import { queueHref, route, taskHref, tasksHref, type Params } from '../state/route';
-import { mayChange, maySomewhere, session } from '../state/session';
+import { usesUtc } from '../state/preferences';
+import { route, setParams, tasksHref, type Params } from '../state/route';
 import type { Status } from '../state/status';
+import { useCounts, type Counts } from '../task_list/counts';
+import { FilterBar } from '../task_list/filter_bar';
+import { useSelection } from '../task_list/selection';
+import { TaskTable } from '../task_list/task_table';
 import { command } from '../text/command';
-import { sentence } from '../text/format';
+import { some } from '../text/format';
+import { withZone } from '../text/zone';
 
-function FilterBar({ params, status }: { params: Params; status: Status }) {
-  const field = (name: string, label: string, hint?: string) => ({ name, label, hint, initial: params[name] });
-  const types = [...new Set(status.workers.flatMap((worker) => worker.types ?? []))].sort();
-  const rare = ['tag', 'key', 'group', 'created-after', 'created-before', 'where'];
-  return (
-    <FilterForm>
-      <div class="fields">
-        <Input field={field('queue', 'Queue', 'all')} offers={status.queues.map(({ name = '' }) => name)} />
-        <Input field={field('type', 'Type', 'all')} offers={types} />
-        <Input field={field('error', 'Error has', 'timeout')} />
-      </div>
-      <details open={rare.some((name) => params[name])}>
-        <summary>More filters</summary>
-        <div class="fields">
-          <Input field={field('tag', 'Tag')} />
-          <Input field={field('key', 'FIFO key')} />
-          <Input field={field('group', 'Group')} />
-          <Input field={field('created-after', 'Created after', '2h')} />
-          <Input field={field('created-before', 'Created before', '2026-11-22 15:04Z')} />
-          {maySomewhere('read-payloads') && <Input wide field={field('where', 'Where', 'payload.customer == 42')} />}
-        </div>
-      </details>
-      <div class="filter-end">
-        <div class="chips" role="group" aria-label="States">
-          {states.map((state) => (
-            <label key={state}>
-              <input
-                type="checkbox"
-                name="state"
-                value={state}
-                defaultChecked={statesOf(params).includes(state)}
-                onChange={(event) => event.currentTarget.form?.requestSubmit()}
-              />
-              {state}
-            </label>
-          ))}
-        </div>
-        <div class="buttons">
-          {Object.values(params).some(Boolean) && <a href={tasksHref({})}>Clear</a>}
-          <button class="main">Find</button>
-        </div>
-      </div>
-    </FilterForm>
-  );
+interface Props {
+  params: Params;
+  status: Status;
+  counts: Counts;
+  live: boolean;
 }
 
-function detailOf({ lastError, deadReason, worker, cancelReason, progress }: Task): string | undefined {
-  if (worker) return `on ${worker}${progress ? `, ${Math.round(progress.percent ?? 0)}%` : ''}`;
-  return cancelReason ?? lastError?.message ?? lastError?.type ?? enumWords(deadReason, 'DEAD_REASON');
+function totalOf(params: Params, counts: Counts): string {
+  const counted = (params.state ? statesOf(params) : states).map(counts.of);
+  if (counted.includes(undefined)) return counts.error ? 'Count unavailable' : 'Counting…';
+  const total = counted.reduce((sum, one) => sum + (one?.value ?? 0), 0);
+  return (counted.some((one) => one?.partial) ? 'At least ' : '') + some(total, 'task');
 }
 
-const columns: Column<Task>[] = [
-  {
-    title: 'Task',
-    cell: ({ taskId }) => (
-      <a class="id" href={taskHref(taskId)}>
-        {taskId}
-      </a>
-    ),
-  },
-  { title: 'State', cell: ({ state }) => <StateBadge state={stateOf(state)} /> },
-  { title: 'Queue', cell: ({ spec }) => <a href={queueHref(spec?.queue)}>{spec?.queue}</a> },
-  {
-    title: 'Type',
-    kind: 'text',
-    cell: (task) => (
-      <>
-        {task.spec?.type}
-        {detailOf(task) && <small class="clipped">{detailOf(task)}</small>}
-      </>
-    ),
-  },
-  {
-    title: 'Attempts',
-    kind: 'number',
-    cell: ({ attempt, maxAttempts }) => attempt && `${attempt}${maxAttempts ? ` of ${maxAttempts}` : ''}`,
-  },
-  { title: 'Created', cell: ({ createTime }) => <Ago time={createTime} /> },
-  {
-    title: 'Due or ended',
-    cell: ({ endTime, runTime }) =>
-      (endTime ?? runTime) && (
-        <>
-          <span class="muted">{endTime ? 'ended' : 'due'}</span> <Ago time={endTime ?? runTime} />
-        </>
-      ),
-  },
-];
+const listCommand = (params: Params) =>
+  command('task list', [], {
+    newest: true,
+    ...params,
+    'created-after': withZone(params['created-after'], usesUtc()),
+    'created-before': withZone(params['created-before'], usesUtc()),
+  });
 
-function Found({ filter, line }: { filter: TaskFilter; line: string }) {
+function Results({ params, status, counts, live }: Props) {
+  const touch = useRef(false);
+  const area = useRef<HTMLDivElement>(null);
+  const [, redraw] = useReducer<number, unknown>((renders) => renders + 1, 0);
+  // This reads the DOM, so that it is also accurate for a response that arrives just after the pointer.
+  const pauseReason = (): string | undefined => {
+    const has = (selector: string) => area.current?.querySelector(selector);
+    if (has('.toolbar.active')) return 'tasks selected';
+    if (openAction.value) return 'dialog open';
+    // On a touch screen, :hover sticks to the element that was tapped last.
+    if (touch.current ? has('table:active') : has('.task-table:hover')) return 'pointer on list';
+    return has('table :focus-visible') ? 'row focused' : undefined;
+  };
   const list = useLongList<Task, TaskCursor>(
-    async (from, signal) => {
-      const queues =
-        from?.queues ?? (filter.queue ? [filter.queue] : (await allQueues(signal)).map(({ name = '' }) => name));
-      return findTasks(filter, { ...from, queues }, rowsAtOnce, signal);
-    },
-    [filter],
+    (from, signal) => findTasks(from ?? { filters: [toFilter(params)] }, rowsAtOnce, signal),
+    [],
+    live ? { paused: () => !!pauseReason() } : undefined,
   );
-  const any = !!list.data?.items.length;
-  const couldAct = maySomewhere('operate') && !session.value.data?.readOnly;
+  const selection = useSelection(list.data?.items);
+  useLayoutEffect(() => redraw(undefined), [selection.tasks.length]);
+  const paused = list.extended ? 'older tasks loaded' : pauseReason();
   return (
-    <Card title="Tasks that fit" tools={<Refresh of={list} />}>
-      {any && filter.queue && mayChange('operate', filter.queue) && (
-        <div class="buttons bar">
-          <Actions of={bulkVerbs.map((verb) => bulkAction(verb, filter))} />
-        </div>
-      )}
-      {any && !filter.queue && couldAct && <small class="bar">Name a queue to act on all tasks that fit.</small>}
-      <Loading of={list}>
-        {({ items }) =>
-          any ? (
-            <Table
-              label="Tasks"
-              {...{ columns, more: list.more, busy: list.busy }}
-              rows={items}
-              id={(task) => `${task.taskId ?? ''}${task.state ?? ''}`}
-            />
-          ) : list.more ? (
-            <Empty title="No task fits so far">
-              <button type="button" disabled={list.busy} onClick={list.more}>
-                Search on
-              </button>
-            </Empty>
-          ) : (
-            <Empty title="No task fits" />
-          )
-        }
-      </Loading>
-      <Copyable text={line} />
+    <Card
+      title="Matching tasks"
+      tools={
+        <>
+          <Refresh of={list} note={live ? (paused ? `Paused: ${paused}` : 'Updating live') : undefined} />
+          <button
+            type="button"
+            class="live"
+            aria-pressed={live}
+            onClick={() => setParams({ live: live ? undefined : 'yes' })}
+          >
+            Live
+          </button>
+        </>
+      }
+    >
+      <div
+        ref={area}
+        onPointerOver={({ pointerType }) => (touch.current = pointerType === 'touch')}
+        onPointerEnter={redraw}
+        onPointerLeave={redraw}
+      >
+        <Loading of={list}>
+          {({ items, next }) =>
+            items.length > 0 ? (
+              <TaskTable
+                tasks={items}
+                selection={selection}
+                summary={`${next ? totalOf(params, counts) : some(items.length, 'task')}, newest first`}
+                actions={bulkVerbs.map((verb) => matchingAction(verb, toFilter(params), status.queues))}
+                more={list.more}
+                busy={list.busy}
+              />
+            ) : next ? (
+              <Empty title="No matching tasks so far">
+                <button type="button" disabled={list.busy} onClick={list.more}>
+                  Continue searching
+                </button>
+              </Empty>
+            ) : (
+              <Empty title="No matching tasks" />
+            )
+          }
+        </Loading>
+      </div>
+      <Copyable text={listCommand(params)} />
     </Card>
   );
 }
 
 export function Tasks({ status }: { status: Status }) {
   const params = Object.fromEntries(filterNames.map((name) => [name, route.value.params[name]]));
-  const address = tasksHref(params);
-  const filter = useMemo(() => {
-    try {
-      return toFilter(params, brokerNow());
-    } catch (error) {
-      return error as Error;
-    }
-  }, [address]);
+  const live = route.value.params.live === 'yes';
+  const counts = useCounts(params, status, live);
   return (
     <>
       <Heading title="Tasks" />
-      <FilterBar params={params} status={status} />
-      {filter instanceof Error ? (
-        <Note tone="bad">{sentence(filter.message)}</Note>
-      ) : (
-        <Found key={address} filter={filter} line={command('task list', [], params)} />
-      )}
+      <FilterBar {...{ params, status, counts }} />
+      <Results key={tasksHref(params)} {...{ params, status, counts, live }} />
     </>
   );
 }

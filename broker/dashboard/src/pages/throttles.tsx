@@ -1,4 +1,4 @@
-import { changeThrottle, deleteThrottle } from '../actions/throttle';
+import { changeThrottle, createThrottle, deleteThrottle } from '../actions/throttle';
 import { call } from '../api/connect';
 import { allPages } from '../api/lists';
 import { enumWords, num } from '../api/values';
@@ -28,7 +28,7 @@ function countsOf({ queues, types, groups, keys }: Throttle): string {
 
 function limitOf(throttle: Throttle): string {
   const { maxRunning, rate } = throttle;
-  const limits = [maxRunning && `${count(maxRunning)} at once`, rate && throttleRate(rate)].filter(Boolean);
+  const limits = [maxRunning && `${count(maxRunning)} concurrent`, rate && throttleRate(rate)].filter(Boolean);
   return limits.join(', ') + (perOf(throttle) === 'all' ? '' : ` per ${perOf(throttle)}`);
 }
 
@@ -52,7 +52,7 @@ const columns: Column<Throttle>[] = [
       <>
         <span class="tagged">
           <a href={href('throttles', throttle.name)}>{throttle.name}</a>
-          {throttle.waitingMeters && <Badge tone="warn">holds back</Badge>}
+          {throttle.waitingMeters && <Badge tone="warn">throttling</Badge>}
         </span>
         <small class="clipped">{countsOf(throttle)}</small>
       </>
@@ -61,18 +61,18 @@ const columns: Column<Throttle>[] = [
   { title: 'Limit', cell: limitOf },
   { title: 'Running', kind: 'number', cell: ({ running, maxRunning }) => maxRunning && count(running) },
   {
-    title: 'Who waits',
+    title: 'Throttled tasks',
     kind: 'text',
     cell(throttle) {
       const shown = waitingMeters(throttle).slice(0, scopesShown);
       const others = num(throttle.waitingMeters) - shown.length;
-      if (!throttle.waitingMeters) return <span class="muted">nobody</span>;
+      if (!throttle.waitingMeters) return <span class="muted">none</span>;
       return (
         <span class="tagged">
           {shown.map((meter, at) => (
             <Waiters key={at} throttle={throttle} meter={meter} />
           ))}
-          {others > 0 && (shown.length > 0 ? `and ${count(others)} more` : some(others, 'meter'))}
+          {others > 0 && (shown.length > 0 ? `and ${count(others)} more` : some(others, 'scope'))}
         </span>
       );
     },
@@ -97,19 +97,20 @@ export function Throttles() {
   return (
     <>
       <Heading title="Throttles">
-        <Search label="Find a throttle" />
+        <Search label="Search throttles" />
+        <Actions main of={[createThrottle()]} />
       </Heading>
       <div class="card">
         <Loading of={throttles}>
           {(all) =>
             all.length === 0 ? (
               <Empty title="No throttles" line="penstock throttle create mail-api --queue mail --rate 100/s">
-                A throttle limits how many tasks run at once, or start in a time.
+                A throttle sets a rate limit or a concurrency limit for tasks.
               </Empty>
             ) : shown.length > 0 ? (
               <Table label="Throttles" columns={columns} rows={shown} id={({ name }) => name} />
             ) : (
-              <Empty title="No throttle fits" />
+              <Empty title="No matching throttles" />
             )
           }
         </Loading>
@@ -118,10 +119,10 @@ export function Throttles() {
   );
 }
 
-const meterWords: Record<string, string> = { full: 'full', rate: 'rate used up', cooled: 'cooling' };
+const meterWords: Record<string, string> = { full: 'full', rate: 'rate limited', cooled: 'cooldown' };
 
 const meterColumns = (throttle: Throttle): Column<ThrottleMeter>[] => [
-  { title: 'Tasks of', kind: 'text', cell: (meter) => <Waiters throttle={throttle} meter={meter} /> },
+  { title: 'Scope', kind: 'text', cell: (meter) => <Waiters throttle={throttle} meter={meter} /> },
   {
     title: 'State',
     cell({ state }) {
@@ -129,9 +130,9 @@ const meterColumns = (throttle: Throttle): Column<ThrottleMeter>[] => [
       return <Badge tone={closed ? 'warn' : 'good'}>{closed ?? 'open'}</Badge>;
     },
   },
-  { title: 'Opens', cell: ({ openTime }) => openTime && <Ago time={openTime} /> },
+  { title: 'Reopens', cell: ({ openTime }) => openTime && <Ago time={openTime} /> },
   { title: 'Running', kind: 'number', cell: ({ running }) => throttle.maxRunning && count(running) },
-  { title: 'May start', kind: 'number', cell: ({ available }) => throttle.rate && count(available) },
+  { title: 'Tokens left', kind: 'number', cell: ({ available }) => throttle.rate && count(available) },
   { title: 'Waiting lanes', kind: 'number', cell: ({ waiting }) => count(waiting) },
 ];
 
@@ -145,7 +146,7 @@ export function OneThrottle({ name }: { name: string }) {
   );
   const { data } = loaded;
   const meters = data?.meters?.toSorted((a, b) => num(b.waiting) - num(a.waiting)) ?? [];
-  const badge = data?.waitingMeters && <Badge tone="warn">holds back</Badge>;
+  const badge = data?.waitingMeters && <Badge tone="warn">throttling</Badge>;
   return (
     <>
       <Heading title={name} above={{ href: href('throttles'), text: 'Throttles' }} badges={badge}>
@@ -157,26 +158,26 @@ export function OneThrottle({ name }: { name: string }) {
             <Card title="Details">
               <Facts
                 rows={[
-                  ['Counts', countsOf(throttle)],
+                  ['Applies to', countsOf(throttle)],
                   ['Limit', limitOf(throttle)],
                   ['Burst', throttle.rate?.burst && count(throttle.rate.burst)],
                   ['Note', throttle.note],
-                  ['Changed', throttle.updateTime && <Ago time={throttle.updateTime} />],
+                  ['Updated', throttle.updateTime && <Ago time={throttle.updateTime} />],
                 ]}
               />
             </Card>
-            <Card title="Meters">
+            <Card title="Current usage">
               {meters.length > 0 ? (
                 <Table
-                  label="Meters"
+                  label="Current usage"
                   columns={meterColumns(throttle)}
                   rows={meters}
                   id={(meter) => meters.indexOf(meter)}
                 />
               ) : (
-                <p class="muted">It counts nothing at the moment.</p>
+                <p class="muted">No tasks currently count toward this throttle.</p>
               )}
-              {throttle.moreMeters && <small>There are more meters than these.</small>}
+              {throttle.moreMeters && <small>Only the first {meters.length} scopes are shown.</small>}
             </Card>
           </>
         )}

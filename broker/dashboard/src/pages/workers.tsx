@@ -8,17 +8,17 @@ export function Workers({ status: { workers } }: { status: Status }) {
   return (
     <>
       <Heading title="Workers">
-        <Search label="Find a worker" />
+        <Search label="Search workers" />
       </Heading>
       <div class="card">
         {workers.length === 0 ? (
           <Empty title="No worker is connected" line="penstock-worker --config worker.yaml">
-            Tasks wait until a worker takes their queue and handles their type.
+            Tasks wait until a worker subscribes to their queue and handles their type.
           </Empty>
         ) : shown.length > 0 ? (
           <WorkerTable workers={shown} />
         ) : (
-          <Empty title="No worker fits" />
+          <Empty title="No matching workers" />
         )}
       </div>
     </>

@@ -1,9 +1,11 @@
 // Small things that every page is made of.
 import type { ComponentChildren } from 'preact';
-import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect } from 'preact/hooks';
 import { openAction, type Action } from '../actions/action';
 import type { State } from '../api/values';
+import { environment } from '../state/environment';
 import { count } from '../text/format';
+import { CopyButton } from './copy_button';
 
 export type Tone = 'good' | 'warn' | 'bad' | 'busy' | 'plain';
 
@@ -13,7 +15,12 @@ interface Parent {
 
 export const Badge = ({ tone, children }: Parent & { tone: Tone }) => <span class={`badge ${tone}`}>{children}</span>;
 
-const stateTones: Partial<Record<State, Tone>> = { running: 'busy', retryable: 'warn', completed: 'good', dead: 'bad' };
+export const stateTones: Partial<Record<State, Tone>> = {
+  running: 'busy',
+  retryable: 'warn',
+  completed: 'good',
+  dead: 'bad',
+};
 
 export const StateBadge = ({ state }: { state: State }) => <Badge tone={stateTones[state] ?? 'plain'}>{state}</Badge>;
 
@@ -27,7 +34,7 @@ interface HeadingProps extends Parent {
 /** The page's title, with its actions as children. */
 export function Heading({ title, above, badges, children }: HeadingProps) {
   useLayoutEffect(() => {
-    document.title = `${title} · Penstock`;
+    document.title = [environment.name, title, 'Penstock'].filter(Boolean).join(' · ');
   }, [title]);
   return (
     <div class="heading">
@@ -99,27 +106,10 @@ export const Bar = ({ value, max, label }: { value: number; max: number; label: 
 
 /** A line to paste elsewhere. */
 export function Copyable({ text }: { text: string }) {
-  const code = useRef<HTMLElement>(null);
-  const [note, setNote] = useState('');
-  useEffect(() => setNote(''), [text]);
-  const copy = async () => {
-    try {
-      await navigator.clipboard.writeText(text);
-      setNote('Copied');
-    } catch {
-      // A page that came without TLS from another machine has no clipboard.
-      if (code.current) getSelection()?.selectAllChildren(code.current);
-      setNote('Selected');
-    }
-  };
   return (
     <div class="copyable">
-      <code ref={code} tabIndex={text.length > 150 ? 0 : undefined}>
-        {text}
-      </code>
-      <button type="button" onClick={() => void copy()} aria-live="polite">
-        {note || 'Copy'}
-      </button>
+      <code tabIndex={text.length > 150 ? 0 : undefined}>{text}</code>
+      <CopyButton text={text} />
     </div>
   );
 }

@@ -5,6 +5,7 @@ import { bytesOf } from '../api/values';
 import { hexDump, indentJson, textOf } from '../text/content';
 import { size } from '../text/format';
 import { Card, Choice } from './bits';
+import { CopyButton } from './copy_button';
 
 const charactersShown = 100_000;
 const hexBytesShown = 4096;
@@ -27,11 +28,15 @@ interface Props {
 
 export function Content({ title, base64, contentType, fileName, tools }: Props) {
   const [chosen, choose] = useState('');
-  const { bytes, forms } = useMemo(() => {
+  const { bytes, original, forms } = useMemo(() => {
     const bytes = bytesOf(base64);
     const text = textOf(bytes);
     const all = { JSON: text && indentJson(text), Text: text, Hex: hexDump(bytes.subarray(0, hexBytesShown)) };
-    return { bytes, forms: Object.entries(all).filter((entry): entry is [string, string] => !!entry[1]) };
+    return {
+      bytes,
+      original: text,
+      forms: Object.entries(all).filter((entry): entry is [string, string] => !!entry[1]),
+    };
   }, [base64]);
   const [form, text] = forms.find(([name]) => name === chosen) ?? forms[0] ?? [];
   if (form === undefined) {
@@ -51,14 +56,15 @@ export function Content({ title, base64, contentType, fileName, tools }: Props) 
           {tools}
           {forms.length > 1 && (
             <Choice
-              label={`${title} as`}
+              label={`${title} format`}
               options={forms.map(([name]) => [name, name])}
               value={form}
               onChoose={choose}
             />
           )}
+          <CopyButton text={original ?? base64 ?? ''} label={original ? 'Copy' : 'Copy as Base64'} />
           <button type="button" onClick={() => save(bytes, fileName)}>
-            Save
+            Download
           </button>
         </>
       }
@@ -67,9 +73,7 @@ export function Content({ title, base64, contentType, fileName, tools }: Props) 
         {whole.slice(0, charactersShown)}
       </pre>
       <small>
-        {[size(bytes.length), contentType, cut && 'only the beginning is shown; Save has all']
-          .filter(Boolean)
-          .join(' · ')}
+        {[size(bytes.length), contentType, cut && 'truncated; download to see everything'].filter(Boolean).join(' · ')}
       </small>
     </Card>
   );

@@ -1,5 +1,6 @@
 import { useId } from 'preact/hooks';
 import type { Field } from '../actions/action';
+import { DatePicker } from './date_picker';
 
 interface Props {
   field: Field;
@@ -14,7 +15,8 @@ function preselect(option: HTMLOptionElement | null): void {
 }
 
 /** A field of a form that keeps its own value, which `valuesOf` reads. */
-export function Input({ field: { name, label, hint, initial, required, choices, multiline }, offers, wide }: Props) {
+export function Input({ field, offers, wide }: Props) {
+  const { name, label, hint, initial, required, choices, multiline, date } = field;
   const id = useId();
   const common = { id, name, required, placeholder: hint, spellcheck: false };
   return (
@@ -29,7 +31,11 @@ export function Input({ field: { name, label, hint, initial, required, choices, 
           ))}
         </select>
       ) : multiline ? (
-        <textarea {...common} rows={4} defaultValue={initial} />
+        <textarea
+          {...common}
+          rows={Math.min(14, Math.max(4, initial?.split('\n').length ?? 0, Math.ceil((initial?.length ?? 0) / 60)))}
+          defaultValue={initial}
+        />
       ) : (
         <input
           {...common}
@@ -39,6 +45,7 @@ export function Input({ field: { name, label, hint, initial, required, choices, 
           defaultValue={initial ?? ''}
         />
       )}
+      {date && <DatePicker target={id} />}{' '}
       {offers && (
         <datalist id={`${id}-offers`}>
           {offers.slice(0, 200).map((offer) => (

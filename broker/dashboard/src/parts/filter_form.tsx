@@ -1,11 +1,21 @@
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { reloadAll } from '../state/load';
-import { go, href, route } from '../state/route';
+import { usesUtc } from '../state/preferences';
+import { go, href, route, type Params } from '../state/route';
+import { withZone } from '../text/zone';
 import { valuesOf } from './field';
 
+interface Props {
+  /** The names of the fields that accept a local date. */
+  dates: string[];
+  /** Parameters that are not part of the filter. */
+  keep?: Params;
+  children: ComponentChildren;
+}
+
 /** A form whose values become the parameters of this page's address. */
-export function FilterForm({ children }: { children: ComponentChildren }) {
+export function FilterForm({ dates, keep, children }: Props) {
   const form = useRef<HTMLFormElement>(null);
   const { page, params } = route.value;
   const address = href(page, '', params);
@@ -19,7 +29,9 @@ export function FilterForm({ children }: { children: ComponentChildren }) {
       aria-label="Filter"
       onSubmit={(event) => {
         event.preventDefault();
-        const next = href(page, '', valuesOf(event.currentTarget));
+        const values: Params = valuesOf(event.currentTarget);
+        for (const name of dates) values[name] = withZone(values[name], usesUtc());
+        const next = href(page, '', { ...values, ...keep });
         if (next === address) reloadAll();
         else go(next);
       }}

@@ -17,7 +17,7 @@ export function Loading<T>({ of, children }: { of: Loaded<T>; children: (data: T
     <>
       {(error ?? overdue) && !toldAbove && (
         <Note tone="warn">
-          {error ? sentence(error.message) : 'The answer takes long.'} This was read <Ago time={time} />.
+          {error ? sentence(error.message) : 'The broker is responding slowly.'} Last updated <Ago time={time} />.
         </Note>
       )}
       {children(data)}
@@ -26,11 +26,15 @@ export function Loading<T>({ of, children }: { of: Loaded<T>; children: (data: T
 }
 
 /** For what is not polled: how old it is, and a button to read it again. */
-export const Refresh = ({ of }: { of: Loaded<unknown> }) => (
+export const Refresh = ({ of, note }: { of: Loaded<unknown>; note?: string }) => (
   <>
     {of.time !== undefined && (
       <span class="muted">
-        as of <Ago time={of.time} />
+        {note ?? (
+          <>
+            Updated <Ago time={of.time} />
+          </>
+        )}
       </span>
     )}
     <button type="button" onClick={reloadAll}>

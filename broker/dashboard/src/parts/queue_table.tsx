@@ -74,6 +74,6 @@ export const QueueTable = ({ queues }: { queues: Queue[] }) => (
 
 export const NoQueues = () => (
   <Empty title="No queues yet" line={`penstock enqueue mail mail.send '{"to": "ann"}'`}>
-    A queue appears with its first task.
+    A queue is created when its first task is enqueued.
   </Empty>
 );

@@ -7,14 +7,14 @@ function remedy({ code, throttle }: WaitReason, queue: string): [href: string, t
   switch (code) {
     case 'CODE_QUEUE_PAUSED':
     case 'CODE_COOLING':
-      return [queueHref(queue), 'See the queue'];
+      return [queueHref(queue), 'View queue'];
     case 'CODE_THROTTLED':
-      return [href('throttles', throttle), 'See the throttle'];
+      return [href('throttles', throttle), 'View throttle'];
     case 'CODE_NO_WORKER':
     case 'CODE_NO_WORKER_WITH_LABELS':
     case 'CODE_WORKERS_DRAINING':
     case 'CODE_WORKERS_BUSY':
-      return [href('workers'), 'See the workers'];
+      return [href('workers'), 'View workers'];
     default:
       return undefined;
   }
@@ -34,7 +34,7 @@ export const Reasons = ({ reasons, queue }: { reasons: WaitReason[]; queue: stri
           )}
           {reason.taskIds && (
             <small>
-              In its way:
+              Blocked by:
               {reason.taskIds.slice(0, 3).map((id) => (
                 <a key={id} class="id spaced" href={taskHref(id)}>
                   {id}

@@ -8,7 +8,9 @@ export interface Column<T> {
   title: string;
   cell: (row: T) => ComponentChildren;
   /** number: at the right. text: takes the room that is left. buttons: has no visible title. */
-  kind?: 'number' | 'text' | 'buttons';
+  kind?: 'number' | 'text' | 'buttons' | 'select';
+  /** Replaces the title. Receives the rows of the current page. */
+  header?: (rows: T[]) => ComponentChildren;
   /** Lets the reader sort by it: numbers from the largest, texts from A. */
   order?: (row: T) => number | string;
 }
@@ -61,8 +63,16 @@ export function Table<T>({ label, columns, rows, id, more, busy }: Props<T>) {
         <thead>
           <tr>
             {columns.map((column) => (
-              <th key={column.title} scope="col" class={column.kind} aria-sort={direction(column)}>
-                {column.order ? (
+              <th
+                key={column.title}
+                scope="col"
+                class={column.kind}
+                data-title={column.title}
+                aria-sort={direction(column)}
+              >
+                {column.header ? (
+                  column.header(shown)
+                ) : column.order ? (
                   <button type="button" onClick={() => sortBy(column)}>
                     {column.title}
                   </button>
@@ -89,13 +99,13 @@ export function Table<T>({ label, columns, rows, id, more, busy }: Props<T>) {
         <div class="pager">
           <span class="muted" role="status">
             {count(first + 1)} to {count(first + shown.length)} of {count(rows.length)}
-            {more && ' so far'}
+            {more && ' loaded'}
           </span>
           <button type="button" disabled={page === 0} onClick={() => turnTo(page - 1)}>
             Previous
           </button>
           <button type="button" disabled={page === lastPage && (!more || busy)} onClick={() => turnTo(page + 1)}>
-            {more && shown.length < rowsAtOnce ? 'Search on' : 'Next'}
+            {more && shown.length < rowsAtOnce ? 'Continue searching' : 'Next'}
           </button>
         </div>
       )}

@@ -25,7 +25,7 @@ function Name({ worker }: { worker: Worker }) {
     <>
       <span class="tagged">
         <b>{name}</b>
-        {!connected && <Badge tone="bad">away</Badge>}
+        {!connected && <Badge tone="bad">disconnected</Badge>}
         {draining && <Badge tone="warn">draining</Badge>}
         {stuckTaskIds.length > 0 && <Badge tone="bad">stuck</Badge>}
       </span>
@@ -47,7 +47,7 @@ function Name({ worker }: { worker: Worker }) {
 const columns: Column<Worker>[] = [
   { title: 'Worker', kind: 'text', order: ({ name = '' }) => name, cell: (worker) => <Name worker={worker} /> },
   {
-    title: 'Takes',
+    title: 'Queues and types',
     kind: 'text',
     cell: ({ queues = [], types = [] }) => (
       <>

@@ -1,6 +1,7 @@
 // Groups dead tasks whose errors differ only in ids, numbers and addresses.
-import { enumWords } from '../api/values';
-import type { Task, TaskFilter } from '../gen/api';
+import type { Task } from '../gen/api';
+import { stripAnsi } from '../text/ansi';
+import { deadReasonOf } from '../text/task';
 
 export interface DeadGroup {
   key: string;
@@ -12,27 +13,24 @@ export interface DeadGroup {
   reasons: string[];
   tasks: Task[];
   lastEnd: string;
-  /** Names these tasks, and maybe others whose errors have the same text. Absent if there is no text to go by. */
-  filter?: TaskFilter;
 }
 
 // Quoted text, or a word with a digit or an @ in it. The second alternative begins at a word's start only.
 const variable = /("[^"]*"|(?<!\w)'[^']*'|(?<![\w@.+/-])[\w.+/-]*[\d@][\w@.+/-]*)/;
 // In "550 no such user" and "HTTP 503", the number is the kind of error.
 const beforeStatusCode = /(^|\b(http|smtp|status|code|error)\W{0,3})$/i;
-const filterBytes = 256;
 
 /** Fixed and variable pieces of a message, by turns. */
-const piecesOf = (task: Task) => (task.lastError?.message?.trim().split('\n')[0] ?? '').split(variable);
+const piecesOf = (task: Task) =>
+  (
+    stripAnsi(task.lastError?.message ?? '')
+      .trim()
+      .split('\n')[0] ?? ''
+  ).split(variable);
 
 function shapeOf(pieces: string[]): string[] {
   const isStatusCode = (at: number) => /^\d{3}$/.test(pieces[at] ?? '') && beforeStatusCode.test(pieces[at - 1] ?? '');
   return pieces.map((piece, at) => (at % 2 === 0 || isStatusCode(at) ? piece : ''));
-}
-
-function cut(text: string): string {
-  const { read } = new TextEncoder().encodeInto(text, new Uint8Array(filterBytes));
-  return text.slice(0, read);
 }
 
 function describe(key: string, tasks: Task[]): DeadGroup {
@@ -42,14 +40,12 @@ function describe(key: string, tasks: Task[]): DeadGroup {
   first.forEach((piece, at) => {
     runs.push(others.every((pieces) => pieces[at] === piece) ? (runs.pop() ?? '') + piece : '');
   });
-  const longest = runs.reduce((best, run) => (run.trim().length > best.length ? run.trim() : best), '');
-  const error = cut(longest || errorType);
   return {
-    ...{ key, queue, type, errorType, tasks },
+    ...{ key, queue, type, tasks },
+    errorType: stripAnsi(errorType),
     message: runs.join('…'),
-    reasons: [...new Set(tasks.map((task) => enumWords(task.deadReason, 'DEAD_REASON')))],
+    reasons: [...new Set(tasks.map(deadReasonOf))],
     lastEnd: tasks.reduce((last, { endTime = '' }) => (endTime > last ? endTime : last), ''),
-    filter: error ? { queue, type, error, states: ['TASK_STATE_DEAD'] } : undefined,
   };
 }
 

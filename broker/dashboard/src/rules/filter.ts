@@ -1,10 +1,14 @@
 // A filter as the address and the command line have it: the parameters are the options of `penstock task list`.
 import { states, stateOf, toTaskState, type State } from '../api/values';
 import type { TaskFilter } from '../gen/api';
+import { brokerNow } from '../state/clock';
+import { usesUtc } from '../state/preferences';
 import type { Params } from '../state/route';
+import { may, maySomewhere } from '../state/session';
 import { ifGiven, parseTime } from '../text/parse';
 
 export const filterNames = [
+  'search',
   'queue',
   'state',
   'type',
@@ -22,16 +26,18 @@ export function statesOf(params: Params): State[] {
   return states.filter((state) => named.includes(state));
 }
 
-/** Throws if a state or a time is wrong. A time such as "2h" counts back from `now`. */
-export function toFilter(params: Params, now: number): TaskFilter {
-  const { queue, type, error, tag, key, group, where } = params;
+/** Throws if a state or a time is wrong. A time such as "2h" counts back from now. */
+export function toFilter(params: Params): TaskFilter {
+  const { queue, type, error, tag, key, group, where, search: text } = params;
+  const readsPayloads = queue ? may('read-payloads', queue) : maySomewhere('read-payloads');
   const unknown = params.state?.split(',').find((name) => name && !states.some((state) => state === name));
-  if (unknown) throw new Error(`"${unknown}" is no state of a task`);
+  if (unknown) throw new Error(`Invalid state "${unknown}". Use one of: ${states.join(', ')}`);
   return {
-    ...{ queue, type, error, tag, key, group, where },
+    ...{ queue, type, error, tag, key, group, where, text },
+    searchPayloads: !!text && readsPayloads,
     states: statesOf(params).map(toTaskState),
-    startCreateTime: ifGiven(params['created-after'], (text) => parseTime(text, now)),
-    endCreateTime: ifGiven(params['created-before'], (text) => parseTime(text, now)),
+    startCreateTime: ifGiven(params['created-after'], (time) => parseTime(time, brokerNow(), usesUtc())),
+    endCreateTime: ifGiven(params['created-before'], (time) => parseTime(time, brokerNow(), usesUtc())),
   };
 }
 
@@ -39,5 +45,5 @@ export function toParams(filter: TaskFilter): Params {
   const { queue, type, error, tag, key, group, where } = filter;
   const state = filter.states?.map(stateOf).join(',');
   const times = { 'created-after': filter.startCreateTime, 'created-before': filter.endCreateTime };
-  return { queue, state, type, error, tag, key, group, ...times, where };
+  return { queue, state, type, error, tag, key, group, ...times, where, search: filter.text };
 }

@@ -1,6 +1,6 @@
 // What an operator should look at, as far as the broker's status tells.
 import { num, seconds, waitingOf } from '../api/values';
-import type { Queue, QueuePause, Worker } from '../gen/api';
+import type { Queue, QueuePause, QueueSettings, Worker } from '../gen/api';
 import { count, duration, size, some } from '../text/format';
 
 /** bad: work is not done until somebody acts. warn: worth a look. */
@@ -12,8 +12,8 @@ export interface Trouble {
     | 'no worker'
     | 'full'
     | 'paused'
-    | 'partly paused'
-    | 'cooling'
+    | 'partially paused'
+    | 'cooldown'
     | 'draining'
     | 'late'
     | 'failing'
@@ -23,8 +23,8 @@ export interface Trouble {
   pause?: QueuePause;
 }
 
-/** A queue is late when a task has been available for so long. */
-const lateSeconds = 60;
+/** A queue is late once a task has been available this long; 0 means never. Older brokers omit the setting. */
+export const lateSeconds = ({ lateThreshold = '60s' }: QueueSettings): number => seconds(lateThreshold);
 /** Some retries are normal. A queue is failing from so many on, if they are more than it finishes in a minute. */
 const failingTasks = 10;
 
@@ -35,11 +35,16 @@ export function partOf({ type, group, key }: QueuePause): string | undefined {
 function pauseTrouble(pause: QueuePause): Trouble {
   const part = partOf(pause);
   if (pause.cooled) {
-    return { level: 'warn', kind: 'cooling', text: `A handler asked to leave ${part ?? 'the queue'} alone`, pause };
+    return {
+      level: 'warn',
+      kind: 'cooldown',
+      text: `A handler requested a cooldown for ${part ?? 'the queue'}`,
+      pause,
+    };
   }
   return part
-    ? { level: 'warn', kind: 'partly paused', text: `Its ${part} is paused`, pause }
-    : { level: 'warn', kind: 'paused', text: 'It is paused, and hands out no tasks', pause };
+    ? { level: 'warn', kind: 'partially paused', text: `The ${part} is paused`, pause }
+    : { level: 'warn', kind: 'paused', text: 'The queue is paused', pause };
 }
 
 /** The worst comes first. */
@@ -48,21 +53,25 @@ export function troublesOf({ stats = {}, settings = {}, pauses = [], paused, dra
   for (const type of stats.unhandledTypes ?? []) {
     troubles.push({ level: 'bad', kind: 'no worker', text: `No connected worker handles ${type}` });
   }
-  const overflow = settings.overflowPolicy === 'OVERFLOW_POLICY_DROP_OLDEST' ? 'drop the oldest' : 'are refused';
+  const overflow = settings.overflowPolicy === 'OVERFLOW_POLICY_DROP_OLDEST' ? 'replace the oldest' : 'are rejected';
   const full = (limit: string) =>
-    troubles.push({ level: 'bad', kind: 'full', text: `It is full at ${limit}: new tasks ${overflow}` });
+    troubles.push({ level: 'bad', kind: 'full', text: `The queue is full at ${limit}: new tasks ${overflow}` });
   const { maxWaiting, maxWaitingBytes } = settings;
   if (maxWaiting && waitingOf(stats) >= num(maxWaiting)) full(some(num(maxWaiting), 'waiting task'));
   else if (maxWaitingBytes && num(stats.waitingBytes) >= num(maxWaitingBytes)) full(size(maxWaitingBytes));
   if (paused && pauses.every((pause) => pause.cooled ?? partOf(pause))) troubles.push(pauseTrouble({}));
   troubles.push(...pauses.map(pauseTrouble));
-  if (draining) troubles.push({ level: 'warn', kind: 'draining', text: 'It is draining, and takes no new tasks' });
-  if (seconds(stats.oldestAge) >= lateSeconds) {
-    const text = `${count(stats.available)} available, and the oldest has waited for ${duration(stats.oldestAge)}`;
+  if (draining) troubles.push({ level: 'warn', kind: 'draining', text: 'The queue is draining and rejects new tasks' });
+  if (lateSeconds(settings) > 0 && seconds(stats.oldestAge) >= lateSeconds(settings)) {
+    const text = `${some(num(stats.available), 'task')} available; the oldest has waited ${duration(stats.oldestAge)}`;
     troubles.push({ level: 'warn', kind: 'late', text });
   }
   if (num(stats.retryable) >= Math.max(failingTasks, 60 * (stats.finishRate ?? 0))) {
-    troubles.push({ level: 'warn', kind: 'failing', text: `${count(stats.retryable)} tasks wait for another attempt` });
+    troubles.push({
+      level: 'warn',
+      kind: 'failing',
+      text: `${count(stats.retryable)} tasks are waiting to be retried`,
+    });
   }
   if (stats.suspects) {
     const text = `${some(num(stats.suspects), 'task')} suspected of crashing workers`;
@@ -73,7 +82,7 @@ export function troublesOf({ stats = {}, settings = {}, pauses = [], paused, dra
 }
 
 export function workerTrouble({ connected, stuckTaskIds = [], silence }: Worker): string | undefined {
-  if (!connected) return `It lost its connection, and was last heard ${duration(silence)} ago`;
+  if (!connected) return `Disconnected; last seen ${duration(silence)} ago`;
   if (stuckTaskIds.length > 0) return `${some(stuckTaskIds.length, 'slot')} held by handlers that ignore their timeout`;
   return undefined;
 }

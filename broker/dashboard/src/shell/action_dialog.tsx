@@ -1,5 +1,6 @@
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { lastOutcome, openAction, type Action, type Outcome, type Values } from '../actions/action';
+import { sizeOf, type Batch } from '../api/bulk_jobs';
 import { asCallError } from '../api/connect';
 import { Copyable, Note } from '../parts/bits';
 import { Input, valuesOf } from '../parts/field';
@@ -16,6 +17,7 @@ const newRequestId = () => [...crypto.getRandomValues(new Uint32Array(4))].map((
 
 interface Counted {
   value: number;
+  batches?: Batch[];
   done: boolean;
   failure?: string;
 }
@@ -27,7 +29,12 @@ function useCount(action: Action): Counted {
     action
       .count?.(counting.signal, (value) => setCounted({ value, done: false }))
       .then(
-        (value) => setCounted({ value, done: true }),
+        (result) =>
+          setCounted(
+            typeof result === 'number'
+              ? { value: result, done: true }
+              : { value: sizeOf(result), batches: result, done: true },
+          ),
         (error: unknown) => setCounted({ value: 0, done: false, failure: asCallError(error).message }),
       );
     return () => counting.abort();
@@ -35,24 +42,49 @@ function useCount(action: Action): Counted {
   return counted;
 }
 
+const previewDelayMs = 250;
+
+function Preview({ describe, values }: { describe: NonNullable<Action['preview']>; values: Values }) {
+  const [text, setText] = useState('');
+  useLayoutEffect(() => {
+    const request = new AbortController();
+    const update = async () => {
+      const described = await describe(values, request.signal).catch((error: unknown) =>
+        sentence(asCallError(error).message),
+      );
+      if (!request.signal.aborted) setText(described);
+    };
+    const timer = setTimeout(() => void update(), previewDelayMs);
+    return () => {
+      clearTimeout(timer);
+      request.abort();
+    };
+  }, [values]);
+  return <small class="preview">{text}</small>;
+}
+
 function Asking({ action, onDone }: { action: Action; onDone: (outcome: Outcome) => void }) {
   const { fields = [], typed, danger } = action;
-  const [values, setValues] = useState<Values>(Object.fromEntries(fields.map(({ name, initial }) => [name, initial])));
+  const initialValues = Object.fromEntries(fields.map(({ name, initial }) => [name, initial]));
+  const [values, setValues] = useState<Values>(initialValues);
   const [confirmation, setConfirmation] = useState('');
   const [progress, setProgress] = useState<string>();
   const [failure, setFailure] = useState<string>();
   const counted = useCount(action);
   const requestId = useMemo(newRequestId, [JSON.stringify(values)]);
-  const ready = counted.done && progress === undefined && confirmation === (typed ?? '');
+  const { batches = [] } = counted;
+  const line = action.line(values, batches);
+  const applicable = counted.done && (counted.value > 0 || !action.needsTasks);
+  const ready = applicable && progress === undefined && confirmation === (typed ?? '');
 
   const run = async () => {
     setFailure(undefined);
     setProgress('Working…');
     try {
-      onDone(await action.run({ values, requestId, report: setProgress }));
+      onDone(await action.run({ batches, values, requestId, report: setProgress }));
     } catch (thrown) {
       const error = asCallError(thrown);
-      const text = sentence(error.message) + (error.away ? ' It may have been done all the same.' : '');
+      const text = sentence(error.message) + (error.away ? ' The action may still have been applied.' : '');
       setFailure(text);
       setProgress(undefined);
       if (openAction.value !== action) lastOutcome.set({ text: `${action.title} failed. ${text}` });
@@ -65,7 +97,11 @@ function Asking({ action, onDone }: { action: Action; onDone: (outcome: Outcome)
       onInput={(event) => {
         const { confirmation = '', ...given } = valuesOf(event.currentTarget);
         setConfirmation(confirmation);
-        setValues(given);
+        const hidden = fields.filter(({ shown }) => shown?.(given) === false).map(({ name }) => name);
+        setValues({
+          ...initialValues,
+          ...Object.fromEntries(Object.entries(given).filter(([name]) => !hidden.includes(name))),
+        });
       }}
       onSubmit={(event) => {
         event.preventDefault();
@@ -73,27 +109,35 @@ function Asking({ action, onDone }: { action: Action; onDone: (outcome: Outcome)
       }}
     >
       {counted.failure ? (
-        <Note tone="bad">{sentence(`The tasks cannot be counted: ${counted.failure}`)}</Note>
+        <Note tone="bad">{sentence(`Could not count the tasks: ${counted.failure}`)}</Note>
       ) : (
         action.concerns && (
           <p class={`note concerns ${danger ? 'bad' : 'busy'}`} role="status">
-            {counted.done ? action.concerns(counted.value, values) : `Counting… ${count(counted.value)} so far`}
+            {counted.done ? action.concerns(counted.value, values) : `Counting… ${count(counted.value)} so far`}{' '}
+            {batches.length > 0 && (
+              <small>{batches.map(({ filter, size }) => `${count(size)} in ${filter.queue ?? ''}`).join(', ')}</small>
+            )}
           </p>
         )
       )}
       <p>{action.text}</p>
       {(fields.length > 0 || typed) && (
         <div class="fields">
-          {fields.map((field) => (
-            <Input key={field.name} field={field} />
-          ))}
+          {fields
+            .filter(({ shown }) => shown?.(values) ?? true)
+            .map((field) => (
+              <Input key={field.name} field={field} />
+            ))}
           {typed && <Input wide field={{ name: 'confirmation', label: `To confirm, type ${typed}` }} />}
         </div>
       )}
-      <div>
-        <small>The same on the command line</small>
-        <Copyable text={action.line(values)} />
-      </div>
+      {action.preview && <Preview describe={action.preview} values={values} />}{' '}
+      {line && (
+        <div>
+          <small>Equivalent command</small>
+          <Copyable text={line} />
+        </div>
+      )}
       {failure && (
         <p class="note bad" role="alert">
           {failure}
@@ -108,7 +152,7 @@ function Asking({ action, onDone }: { action: Action; onDone: (outcome: Outcome)
           Close
         </button>
         <button class={danger ? 'main danger' : 'main'} disabled={!ready}>
-          {action.verb}
+          {action.verb.replace(/^Edit/, 'Save')}
         </button>
       </div>
     </form>

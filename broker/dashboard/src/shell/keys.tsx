@@ -18,14 +18,16 @@ const shortcuts: Record<string, [text: string, act: () => void]> = {
   '/': ['Go to a task or queue', () => document.getElementById('jump')?.focus()],
   j: ['Next row', () => stepRow(1)],
   k: ['Previous row', () => stepRow(-1)],
+  x: ['Select the row', () => document.activeElement?.closest('tr')?.querySelector('input')?.click()],
   r: ['Refresh', reloadAll],
-  '?': ['These keys', () => keysShown.set(true)],
+  '?': ['Show shortcuts', () => keysShown.set(true)],
 };
 
 function listen(): () => void {
   let previous = '';
   const onKey = (event: KeyboardEvent) => {
-    const typing = event.target instanceof Element && event.target.closest('input, textarea, select, dialog');
+    const typing =
+      event.target instanceof Element && event.target.closest('input:not([type=checkbox]), textarea, select, dialog');
     if (typing || event.ctrlKey || event.metaKey || event.altKey) return;
     const page = previous === 'g' ? offeredPages().find(({ key }) => key === event.key) : undefined;
     previous = event.key;
@@ -47,7 +49,7 @@ export function Keys() {
     ...offeredPages().map(({ key, title }) => ({ keys: ['g', key], text: title })),
   ];
   return (
-    <Modal title="Keys" onClose={close}>
+    <Modal title="Shortcuts" onClose={close}>
       <div class="stack">
         <dl class="keys">
           {rows.map(({ keys, text }) => (

@@ -1,9 +1,10 @@
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { lastOutcome } from '../actions/action';
 import { asCallError } from '../api/connect';
+import { EnvironmentBadge } from '../parts/environment';
 import { theme, zone } from '../state/preferences';
 import { go, href, queueHref, route, taskHref } from '../state/route';
-import { session, signOut } from '../state/session';
+import { canSignOut, session, signOut } from '../state/session';
 import { status } from '../state/status';
 import { useStore, type Store } from '../state/store';
 import { sentence, shortCount } from '../text/format';
@@ -21,7 +22,7 @@ const Jump = () => (
     id="jump"
     type="search"
     aria-label="Go to a task or queue"
-    placeholder="Task id or queue"
+    placeholder="Task ID or queue"
     autocomplete="off"
     autocapitalize="off"
     spellcheck={false}
@@ -69,9 +70,11 @@ function Caller() {
       {name === 'anonymous' ? (
         <a href={href('sign-in')}>Sign in</a>
       ) : (
-        <button type="button" title={expireTime && `The token ends at ${expireTime}`} onClick={leave}>
-          Sign out
-        </button>
+        canSignOut() && (
+          <button type="button" title={expireTime && `The token expires at ${expireTime}`} onClick={leave}>
+            Sign out
+          </button>
+        )
       )}
     </div>
   );
@@ -94,6 +97,7 @@ export function Menu() {
           Menu
         </button>
       </div>
+      <EnvironmentBadge />
       <Jump />
       <nav aria-label="Pages">
         {offeredPages().map(({ path, title, icon, figure }) => {
@@ -115,10 +119,10 @@ export function Menu() {
       </nav>
       <div class="menu-end">
         <Caller />
-        <Preference label="Colours" store={theme} options={{ system: 'System', light: 'Light', dark: 'Dark' }} />
-        <Preference label="Times" store={zone} options={{ local: 'Local', utc: 'UTC' }} />
+        <Preference label="Theme" store={theme} options={{ system: 'System', light: 'Light', dark: 'Dark' }} />
+        <Preference label="Time zone" store={zone} options={{ local: 'Local', utc: 'UTC' }} />
         <button type="button" onClick={() => keysShown.set(true)}>
-          Keys <kbd>?</kbd>
+          Shortcuts <kbd>?</kbd>
         </button>
       </div>
     </header>

@@ -1,5 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
+import { EnvironmentBadge } from '../parts/environment';
 
 interface Props {
   title: string;
@@ -17,7 +18,9 @@ export function Modal({ title, onClose, children }: Props) {
   }, []);
   return (
     <dialog ref={dialog} aria-labelledby="dialog-title" onCancel={onClose}>
-      <h2 id="dialog-title">{title}</h2>
+      <h2 id="dialog-title">
+        {title} <EnvironmentBadge />
+      </h2>
       {children}
     </dialog>
   );

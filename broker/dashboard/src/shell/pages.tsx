@@ -72,7 +72,7 @@ export const pages: Page[] = [
     offered: () => may('administer'),
   },
   {
-    ...{ path: 'audit', title: 'Audit', key: 'a', icon: 'M12 3l8 3v6c0 4-3 8-8 9-5-1-8-5-8-9V6zM9 12l2 2 4-4' },
+    ...{ path: 'audit', title: 'Audit log', key: 'a', icon: 'M12 3l8 3v6c0 4-3 8-8 9-5-1-8-5-8-9V6zM9 12l2 2 4-4' },
     draw: () => <Audit />,
     offered: () => maySomewhere('operate'),
   },

@@ -17,6 +17,7 @@ function preference(name: string, initial: string): Store<string> {
 export const theme = preference('theme', 'system');
 /** "local" or "utc". */
 export const zone = preference('zone', 'local');
+export const usesUtc = (): boolean => zone.value === 'utc';
 
 const applyTheme = () => (document.documentElement.dataset.theme = theme.value);
 theme.subscribe(applyTheme);

@@ -1,7 +1,11 @@
 // Writes `penstock` lines that can be pasted into a shell.
 
-/** An option without a value is `true`. One that is empty, false or undefined is left out. */
-export type Options = Record<string, string | boolean | undefined>;
+/** An option without a value is `true`. One that is empty, false or undefined is left out. An array repeats it. */
+export type Options = Record<string, string | string[] | boolean | undefined>;
+
+/** For updates, where an empty value clears a field. */
+export const keepingEmpty = (values: Record<string, string | undefined>): Options =>
+  Object.fromEntries(Object.entries(values).map(([name, value]) => [name, value === '' ? [''] : value]));
 
 // A terminal acts on control characters as they are pasted, and invisible ones could disguise a line.
 const unseen = /[\p{Cc}\p{Cf}\u2028\u2029]/u;
@@ -17,8 +21,9 @@ export function quote(word: string): string {
 
 export function command(name: string, operands: (string | undefined)[] = [], options: Options = {}): string {
   const flags = Object.entries(options).flatMap(([option, value]) => {
-    if (typeof value !== 'string') return value ? [`--${option}`] : [];
-    return value === '' ? [] : [`--${option}${value.startsWith('-') ? '=' : ' '}${quote(value)}`];
+    if (!value) return [];
+    if (value === true) return [`--${option}`];
+    return [value].flat().map((one) => `--${option}${one.startsWith('-') ? '=' : ' '}${quote(one)}`);
   });
   const given = operands.filter((operand): operand is string => !!operand);
   const words = given.map(quote);

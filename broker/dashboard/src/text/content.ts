@@ -1,10 +1,10 @@
 // Makes payloads, results and checkpoints readable.
 
-/** The bytes as text, unless they are not UTF-8 or look binary. */
-export function textOf(bytes: Uint8Array): string | undefined {
+/** The bytes as text, unless they are not UTF-8 or look binary. `truncated` bytes may end within a character. */
+export function textOf(bytes: Uint8Array, truncated = false): string | undefined {
   if (bytes.some((byte) => byte < 9 || (byte > 13 && byte < 27))) return undefined;
   try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes, { stream: truncated });
   } catch {
     return undefined;
   }

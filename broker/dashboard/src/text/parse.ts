@@ -1,45 +1,85 @@
-// Reads what people type, in the forms that `penstock` takes. A wrong value throws an error that says what is right.
+// Parses user input in the formats that `penstock` accepts (common/units.cc and common/written_values.cc).
+const units: [names: string[], seconds: number][] = [
+  [['ns'], 1e-9],
+  [['us', 'usec'], 1e-6],
+  [['ms', 'msec'], 1e-3],
+  [['s', 'sec', 'second'], 1],
+  [['m', 'min', 'minute'], 60],
+  [['h', 'hr', 'hour'], 3600],
+  [['d', 'day'], 86_400],
+  [['w', 'week'], 604_800],
+];
+const maxSpanSeconds = 40_000 * 86_400;
+const spanPart = /(\d+(?:\.\d*)?|\.\d+)\s*([a-z]+)\s*/giy;
 
-const unitSeconds: Record<string, number> = { ms: 0.001, s: 1, m: 60, min: 60, h: 3600, d: 86_400 };
-const spanPart = /(\d+(?:\.\d+)?)\s*(ms|min|s|m|h|d)\s*/g;
+function unitSeconds(name: string): number {
+  // "M" means months in other tools.
+  if (name === 'M') return NaN;
+  const singular = name.toLowerCase().replace(/(?<=..)s$/, '');
+  return units.find(([names]) => names.includes(singular))?.[1] ?? NaN;
+}
 
-const isSpan = (text: string) => text !== '' && text.replace(spanPart, '') === '';
-
-/** In seconds. */
-export function parseSpan(text: string): number {
-  if (!isSpan(text.trim())) throw new Error(`"${text}" is no duration: write it as 90s, 5m, 1h30m or 7d`);
+function tryParseSpan(text: string): number | undefined {
+  if (text.trim() === '0') return 0;
+  const parts = text.trim().replace(/^\+/, '');
+  if (parts === '' || parts.replace(spanPart, '') !== '') return undefined;
   let total = 0;
-  for (const [, value, unit = ''] of text.matchAll(spanPart)) total += Number(value) * (unitSeconds[unit] ?? 0);
-  return total;
+  for (const [, value, unit = ''] of parts.matchAll(spanPart)) total += Number(value) * unitSeconds(unit);
+  return total <= maxSpanSeconds ? total : undefined;
+}
+
+/** Returns seconds. */
+export function parseSpan(text: string): number {
+  const span = tryParseSpan(text);
+  if (span === undefined) throw new Error(`Invalid duration "${text}". Use a value such as 90s, 1h30m or 2 days`);
+  return span;
 }
 
 export function parseCount(text: string): number {
-  if (!/^(\d{1,15}|\d{1,3}(,\d{3}){1,4})$/.test(text.trim())) throw new Error(`"${text}" is no whole number`);
+  if (!/^\+?(\d{1,15}|\d{1,3}(,\d{3}){1,4})$/.test(text.trim())) {
+    throw new Error(`Invalid number "${text}". Use a non-negative integer`);
+  }
   return Number(text.replaceAll(',', ''));
 }
 
 export function parseRate(text: string): { tasks: number; period: number } {
-  const [, tasks = '0', given = ''] = /^\s*(\d+)\s*\/\s*(.+)$/.exec(text) ?? [];
-  const period = /^\d/.test(given) ? given : `1${given}`;
-  if (Number(tasks) === 0 || !isSpan(period) || parseSpan(period) === 0) {
-    throw new Error(`"${text}" is no rate: write it as 100/s or 5/10m`);
-  }
-  return { tasks: Number(tasks), period: parseSpan(period) };
+  const [, count = '0', unit = ''] = /^\s*(\+?[\d,]+)\s*\/\s*(.+)$/.exec(text) ?? [];
+  const tasks = parseCount(count);
+  const period = tryParseSpan(unit) ?? tryParseSpan(`1${unit}`);
+  if (!tasks || !period) throw new Error(`Invalid rate "${text}". Use a value such as 100/s or 5/10m`);
+  return { tasks, period };
 }
 
-/** A time with its zone, or how long before `now`. Returns RFC 3339. */
-export function parseTime(text: string, now: number): string {
-  const [, day, time, zone = ''] =
-    /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|UTC|[+-]\d\d:?\d\d)$/.exec(text.trim()) ?? [];
-  const date = isSpan(text.trim())
-    ? new Date(now - parseSpan(text) * 1000)
-    : new Date(day && time ? `${day}T${time}${zone.replace('UTC', 'Z').replace(/(\d\d)(\d\d)$/, '$1:$2')}` : NaN);
-  if (Number.isNaN(date.getTime())) {
-    throw new Error(`"${text}" is no time: write how long ago, as 2h, or a time with its zone, as 2026-11-22 15:04Z`);
-  }
+const dateFormat =
+  /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d?)(?::(\d\d?)(?::(\d\d?)(?:[.,](\d+))?)?)?\s*(Z|UTC|GMT|([+-]\d\d)(?::?(\d\d))?)?)?$/i;
+
+/** A date without a time zone is in UTC if `utc` is set, and in the browser's time zone otherwise. */
+export function tryParseDate(text: string, utc: boolean): { date: Date; hasZone: boolean } | undefined {
+  const [, day, hour = '0', minute = '0', second = '0', fraction = '0', zone, zoneHours, zoneMinutes = '00'] =
+    dateFormat.exec(text.trim()) ?? [];
+  // Date would turn February 30 into March 2.
+  if (!day || new Date(day).getUTCDate() !== Number(day.slice(8))) return undefined;
+  const clock = [hour, minute, second].map((part) => part.padStart(2, '0')).join(':');
+  const offset = zoneHours ? `${zoneHours}:${zoneMinutes}` : zone || utc ? 'Z' : '';
+  const date = new Date(`${day}T${clock}.${fraction}${offset}`);
+  return Number.isNaN(date.getTime()) ? undefined : { date, hasZone: !!zone };
+}
+
+/** Returns RFC 3339. */
+export function parseDate(text: string, utc: boolean): string {
+  const parsed = tryParseDate(text, utc);
+  if (!parsed) throw new Error(`Invalid time "${text}". Use a date such as 2026-11-22 15:04`);
+  return parsed.date.toISOString();
+}
+
+/** Accepts a date, or an age relative to `now`. Returns RFC 3339. */
+export function parseTime(text: string, now: number, utc: boolean): string {
+  const age = tryParseSpan(text);
+  const date = age === undefined ? tryParseDate(text, utc)?.date : new Date(now - age * 1000);
+  if (!date) throw new Error(`Invalid time "${text}". Use an age such as 2h, or a date such as 2026-11-22 15:04`);
   return date.toISOString();
 }
 
-/** What `parse` makes of a field, unless it is empty. */
+/** Parses a field unless it is empty. */
 export const ifGiven = <T>(text: string | undefined, parse: (text: string) => T): T | undefined =>
   text ? parse(text) : undefined;

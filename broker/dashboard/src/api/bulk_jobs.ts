@@ -1,0 +1,63 @@
+// Bulk jobs on a fixed set of tasks. The dashboard never changes tasks by filter alone, because a filter can match
+// tasks that the user has neither seen nor counted.
+import type { BulkAction, BulkJob, BulkJobSpec, TaskFilter } from '../gen/api';
+import { asCallError, call, CallError } from './connect';
+import { num } from './values';
+
+/** Tasks of one queue, identified by their IDs or by the dry run that counted them. */
+export interface Batch {
+  filter: TaskFilter;
+  size: number;
+  taskIds?: string[];
+  dryRunJobId?: string;
+}
+
+export const sizeOf = (batches: Batch[]): number => batches.reduce((sum, { size }) => sum + size, 0);
+
+export const isRunning = (job: BulkJob): boolean => job.state === 'BULK_JOB_STATE_RUNNING';
+
+/** Throws if the job fails or is stopped. Aborting `signal` stops the job. */
+export async function waitForJob(
+  started: BulkJob,
+  report: (job: BulkJob) => void,
+  signal?: AbortSignal,
+): Promise<BulkJob> {
+  let job = started;
+  for (let wait = 20; isRunning(job); wait = Math.min(2 * wait, 500)) {
+    await new Promise((resolve) => setTimeout(resolve, wait));
+    const method = signal?.aborted ? 'BulkService/StopBulkJob' : 'BulkService/GetBulkJob';
+    ({ job = {} } = await call(method, { jobId: job.jobId }));
+    report(job);
+  }
+  if (job.state !== 'BULK_JOB_STATE_DONE') throw new CallError('aborted', job.error ?? 'the bulk job was stopped');
+  return job;
+}
+
+export async function countBatch(
+  action: BulkAction,
+  filter: TaskFilter,
+  signal: AbortSignal,
+  report: (matched: number) => void,
+): Promise<Batch> {
+  signal.throwIfAborted();
+  const spec = { action, filter, dryRun: true, keepSelection: true };
+  const { job = {} } = await call('BulkService/StartBulkJob', { spec });
+  const { matched } = await waitForJob(job, ({ matched }) => report(num(matched)), signal);
+  return { filter, size: num(matched), dryRunJobId: job.jobId };
+}
+
+export async function startBatch(
+  { filter, taskIds, dryRunJobId }: Batch,
+  spec: BulkJobSpec,
+  requestId: string,
+): Promise<BulkJob> {
+  try {
+    const request = { spec: { ...spec, filter }, requestId, taskIds, dryRunJobId };
+    return (await call('BulkService/StartSelectedBulkJob', request)).job ?? {};
+  } catch (thrown) {
+    const { code, message } = asCallError(thrown);
+    if ((code === 'not_found' || code === 'failed_precondition') && dryRunJobId)
+      throw new CallError(code, `${message}. Reopen this dialog to count again`);
+    throw thrown;
+  }
+}

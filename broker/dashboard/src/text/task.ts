@@ -1,0 +1,23 @@
+// Short descriptions of what happened to a task.
+import type { DeadReason, Task } from '../gen/api';
+import { stripAnsi } from './ansi';
+import { some } from './format';
+
+const deadReasons: Record<DeadReason, string> = {
+  DEAD_REASON_UNSPECIFIED: '',
+  DEAD_REASON_ATTEMPTS_USED_UP: 'Retries exhausted',
+  DEAD_REASON_REJECTED: 'Rejected by the handler',
+  DEAD_REASON_EXPIRED: 'Expired before it started',
+  DEAD_REASON_DROPPED: 'Dropped from a full queue',
+  DEAD_REASON_TIMED_OUT: 'Life timeout exceeded',
+  DEAD_REASON_QUARANTINED: 'Quarantined after crashing workers',
+};
+
+export const deadReasonOf = (task: Task): string => deadReasons[task.deadReason ?? 'DEAD_REASON_UNSPECIFIED'];
+
+export const deadHeadline = (task: Task): string =>
+  task.deadReason === 'DEAD_REASON_ATTEMPTS_USED_UP'
+    ? `Failed after ${some(task.attempt ?? 0, 'attempt')}`
+    : deadReasonOf(task);
+
+export const lastErrorOf = ({ lastError }: Task): string => stripAnsi(lastError?.message ?? lastError?.type ?? '');
