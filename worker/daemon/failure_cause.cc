@@ -28,6 +28,7 @@ struct TracePatterns {
   LinePattern php{R"((?:\[[^\]]+\] )?(?:PHP )?(?:Fatal|Parse) error: +(?:Uncaught )?(.+))"};
   LinePattern php_rethrown{R"(Next ([\w\\]+: .+))"};
   LinePattern ruby{R"(\S.*?(?::\d+:in [`'].*?'|\.rb): (.*) \(([A-Z][\w:]*)\)$)"};
+  LinePattern ruby_syntax{R"(\S+\.rb:\d+: syntax error)"};
   LinePattern rust_before_1_73{R"(thread '.*' panicked at '(.*?)(?:', \S+:\d+:\d+)?$)"};
   LinePattern rust{R"(thread '.*' (?:\(\d+\) )?panicked at .*:$)"};
   LinePattern cpp{R"(terminate called after throwing an instance of '(.+)')"};
@@ -45,6 +46,7 @@ struct TracePatterns {
   LinePattern python_group_member{R"( {4,}\| ([\w.]+(?:: .*)?)$)"};
   LinePattern exception{
       R"re((?:Exception in thread ".*?" )?((?:[\w.$\\]*(?:Error|Exception)|fatal error)(?: \[\w+\])?(?::.*)?)$)re"};
+  LinePattern mentions_exception{R"(.*(?:Error|Exception): |[a-z]+(?:\.\w+)+: )"};
   LinePattern frame{
       R"(\s+at (?:.*\)|.*:\d+|.*:line \d+)(?: ~?\[.*\]| \{)?$|\s+from \S.*:\d+|\t.* called at |#0 |[sS]tack (?:back)?trace:$)"};
   LinePattern nested_cause{R"((?:Caused by:|\s+\[cause\]:| --->) (.+))"};
@@ -54,7 +56,8 @@ struct TracePatterns {
 
   // Output around a trace.
   LinePattern log_record{R"(\W?\d+[-/:]\d\d[-/:]\d\d|\{"|(?i:\W?(?:debug|info|warn|warning|error|fatal|critical)\b))"};
-  LinePattern error_record{R"([\d\W TZ]*(?i:error|fatal|critical)[\]: ]|\S+: (?:line )?\d+: )"};
+  LinePattern error_record{
+      R"([\d\W TZ]*(?i:error|fatal|critical)[\]: ]|\S+: (?:line )?\d+: |[a-z][\w.-]*: (?:.+: [A-Z]|\(\d+\) ))"};
   LinePattern wrapper_noise{
       R"(exit status \d+$|npm (?:ERR!|error|notice)|error Command failed with |info Visit https://yarnpkg|.{0,4}ELIFECYCLE|)"
       R"(g?make(?:\[\d+\])?: (?:\*\*\* \[|Leaving )|\++ |\S+: (?:-c: )?line \d+: `|Try '.* --help' |Bun v\d|)"
@@ -159,7 +162,7 @@ class CauseFinder {
       Set(Source::kCrash, "panic: " + text);
     } else if (is_.rust(line)) {
       expect_ = Expect::kRustMessage;
-    } else if (is_.runtime_abort(line)) {
+    } else if (is_.runtime_abort(line) || is_.ruby_syntax(line)) {
       Set(Source::kCrash, line);
     } else if (is_.go_stack(line)) {
       if (!crashed) Set(Source::kCrash, exception_.empty() ? message_ : exception_);
@@ -199,6 +202,8 @@ class CauseFinder {
     } else if (source_ == Source::kTopLevelPython && exception_age_ <= kMessageLinesMax && !is_.log_record(line)) {
       continuation_ = line;
       return;
+    } else if (is_.mentions_exception(line)) {
+      exception_.clear();  // Stack frames that follow belong to this line.
     }
     Set(Source::kText, line);
   }
