@@ -1,37 +1,55 @@
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "client/cli/bulk_run.h"
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
+#include "client/cli/selection.h"
 #include "client/cli/task_filter_options.h"
 #include "client/proto_time.h"
+#include "common/input.h"
+#include "common/task_id.h"
 #include "common/units.h"
 #include "fmt/format.h"
 
 namespace penstock::cli {
 namespace {
 
-struct BulkArguments {
+struct BulkArguments : BulkRunOptions {
   v1::BulkJobSpec spec;  // but for its filter
   TaskFilterOptions filter;
   bool wait = false;
-  bool detach = false;
-  bool yes = false;
+  std::optional<std::string> ids_file;
 };
 
 std::string ActionWord(v1::BulkAction action) { return Word(v1::BulkAction_Name(action), "BULK_ACTION_"); }
+
+absl::Status ReadIds(CommandContext& context, const std::string& file, std::vector<std::string>* ids) {
+  constexpr size_t kFileBytesMax = 4 << 20;
+  const absl::StatusOr<std::string> text =
+      file == "-" ? ReadAll(context.console.in, kFileBytesMax) : ReadFile(file, kFileBytesMax);
+  if (!text.ok())
+    return absl::InvalidArgumentError(
+        fmt::format("--ids-from: cannot read {}: {}", file, std::string(text.status().message())));
+  for (const absl::string_view id :
+       absl::StrSplit(absl::StripPrefix(*text, "\xef\xbb\xbf"), absl::ByAnyChar(" \t\r\n"), absl::SkipEmpty())) {
+    if (!TaskId::Parse(std::string(id))) {
+      return absl::InvalidArgumentError(
+          fmt::format("--ids-from: invalid task ID '{}'; expected UTF-8 text with one ID per line",
+                      Printable(std::string(id.substr(0, 40)))));
+    }
+    ids->emplace_back(id);
+  }
+  // Without ids the job would take every task.
+  return ids->empty() ? absl::InvalidArgumentError("--ids-from: the file contains no task IDs") : absl::OkStatus();
+}
 
 absl::StatusOr<int> RunBulk(CommandContext& context, const BulkArguments& arguments) {
   if (arguments.wait && arguments.detach) return absl::InvalidArgumentError("use either --wait or --detach, not both");
   v1::BulkJobSpec spec = arguments.spec;
   *spec.mutable_filter() = MakeFilter(arguments.filter, context.Now());
-  // A retry can be undone by a cancel; these cannot.
-  if (!spec.dry_run() && spec.action() != v1::BULK_ACTION_RETRY) {
-    const std::string most = spec.limit() > 0 ? fmt::format("at most {} ", spec.limit()) : "";
-    RETURN_IF_ERROR(context.Confirm(arguments.yes,
-                                    fmt::format("This will {} {}tasks in queue {}: {}.", ActionWord(spec.action()),
-                                                most, spec.filter().queue(), Describe(spec.filter())),
-                                    spec.filter().queue()));
-  }
-  return RunBulkJob(context, spec, arguments.detach);
+  BulkRunOptions options = arguments;
+  if (arguments.ids_file) RETURN_IF_ERROR(ReadIds(context, *arguments.ids_file, &options.ids));
+  return ConfirmAndRunBulkJob(context, spec, options);
 }
 
 void AddBulkAction(const CommandGroup& group, v1::BulkAction action, const std::string& help,
@@ -42,6 +60,11 @@ void AddBulkAction(const CommandGroup& group, v1::BulkAction action, const std::
   AddStateOption(command, &arguments.filter, states);
   AddTaskFilterOptions(command, &arguments.filter);
   command.get_option("--queue")->required();
+  AddTexts(
+      command, "--id", [ids = &arguments.ids](const std::string& id) { ids->push_back(id); }, "TASK",
+      "Only this task; may be repeated");
+  AddText(command, "--ids-from", &arguments.ids_file, "FILE",
+          "Only the tasks whose IDs are in FILE, one per line; - is standard input");
   AddRate(
       command, "--rate", [spec](const Rate& rate) { spec->set_rate(rate.PerSecond()); },
       "Limit the processing rate, for example 100/s [as fast as other work allows]");

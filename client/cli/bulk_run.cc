@@ -7,7 +7,6 @@
 #include "client/cli/exit_code.h"
 #include "client/cli/output.h"
 #include "common/clock.h"
-#include "common/random.h"
 #include "common/status.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -62,24 +61,29 @@ absl::StatusOr<v1::BulkJob> WaitUntilEnded(CommandContext& context, v1::BulkJob 
   return job;
 }
 
+absl::Status FailureOf(const v1::BulkJob& job) {
+  return absl::UnknownError(job.error().empty()
+                                ? fmt::format("bulk job {} was {}", job.job_id(), BulkStateWord(job.state()))
+                                : fmt::format("bulk job {} failed: {}", job.job_id(), job.error()));
+}
+
 absl::StatusOr<int> WaitAndReport(CommandContext& context, v1::BulkJob begun) {
   ASSIGN_OR_RETURN(const v1::BulkJob job, WaitUntilEnded(context, std::move(begun)));
   RETURN_IF_ERROR(PrintMessage(context, job, job.job_id(), [&] { return BulkLine(job); }));
   if (job.state() == v1::BULK_JOB_STATE_DONE) return kExitOk;
-  context.Error(absl::UnknownError(job.error().empty()
-                                       ? fmt::format("bulk job {} was {}", job.job_id(), BulkStateWord(job.state()))
-                                       : fmt::format("bulk job {} failed: {}", job.job_id(), job.error())));
+  context.Error(FailureOf(job));
   return kExitFailed;
 }
 
 }  // namespace
 
-absl::StatusOr<int> RunBulkJob(CommandContext& context, const v1::BulkJobSpec& spec, bool detach) {
-  v1::StartBulkJobRequest request;
-  *request.mutable_spec() = spec;
-  request.set_request_id(RandomHexId());
-  ASSIGN_OR_RETURN(const v1::StartBulkJobResponse response, Call(context, &BulkStub::StartBulkJob, request));
-  const v1::BulkJob& job = response.job();
+absl::StatusOr<v1::BulkJob> WaitUntilDone(CommandContext& context, const v1::BulkJob& started) {
+  ASSIGN_OR_RETURN(v1::BulkJob job, WaitUntilEnded(context, started));
+  if (job.state() != v1::BULK_JOB_STATE_DONE) return FailureOf(job);
+  return job;
+}
+
+absl::StatusOr<int> ReportBulkJob(CommandContext& context, const v1::BulkJob& job, bool detach) {
   if (!detach) return WaitAndReport(context, job);
   RETURN_IF_ERROR(PrintMessage(context, job, job.job_id(), [&] {
     return fmt::format("{} started; check its progress with penstock bulk get {}\n", job.job_id(), job.job_id());

@@ -9,12 +9,15 @@
 
 namespace penstock::cli {
 
-// Starts a job. With `detach` prints its id and returns; otherwise shows on a terminal how far it is until it has
+// With `detach` prints the job's id and returns; otherwise shows on a terminal how far it is until it has
 // ended, then prints it. The job is the broker's: it goes on if this command is interrupted.
-absl::StatusOr<int> RunBulkJob(CommandContext& context, const v1::BulkJobSpec& spec, bool detach);
+absl::StatusOr<int> ReportBulkJob(CommandContext& context, const v1::BulkJob& job, bool detach);
 
 // The same for one that was started before.
 absl::StatusOr<int> WaitForBulkJob(CommandContext& context, const std::string& id);
+
+// Waits without printing the job. It is an error if the job fails or is stopped.
+absl::StatusOr<v1::BulkJob> WaitUntilDone(CommandContext& context, const v1::BulkJob& started);
 
 // "333 cancelled, 2 skipped; 335 tasks fitted, 1,000 seen".
 std::string BulkCounts(const v1::BulkJob& job);

@@ -56,6 +56,8 @@ class CommandContext {
   // Says something that is not data, on standard error.
   void Note(std::string_view text);
   void Error(const absl::Status& status);
+  // Whether Confirm will wait for the user.
+  bool Prompts(bool yes) const { return !yes && console.in_is_terminal && console.err_is_terminal; }
   // OK if `yes` is set or the operator types `name`. Says first what is going to happen.
   absl::Status Confirm(bool yes, std::string_view what, std::string_view name);
   // Asks the broker to do `one` for each of `names`; errors are printed as they come. 0, or what all failures have in

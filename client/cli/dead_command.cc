@@ -1,9 +1,9 @@
 #include <algorithm>
 
-#include "client/cli/bulk_run.h"
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
 #include "client/cli/permissions.h"
+#include "client/cli/selection.h"
 #include "client/cli/task_filter_options.h"
 #include "client/cli/task_view.h"
 #include "common/units.h"
@@ -102,7 +102,7 @@ absl::Status Repeat(CommandContext& context, const Choice& choice, uint64_t dead
 absl::StatusOr<int> RedriveQueue(CommandContext& context, const Choice& choice) {
   RETURN_IF_ERROR(CheckQueueChoice(choice));
   if (NeedsJob(choice)) {
-    return RunBulkJob(context, MakeJob(context, choice, v1::BULK_ACTION_RETRY), /*detach=*/false);
+    return ConfirmAndRunBulkJob(context, MakeJob(context, choice, v1::BULK_ACTION_RETRY), {});
   }
   ASSIGN_OR_RETURN(const uint64_t dead, CountDead(context, choice));
   RETURN_IF_ERROR(Repeat(context, choice, dead, &AdminStub::RedriveDeadTasks, &v1::RedriveDeadTasksResponse::redriven,
@@ -125,19 +125,33 @@ absl::StatusOr<int> Redrive(CommandContext& context, const Choice& choice) {
   });
 }
 
+absl::StatusOr<int> PromptAndPurgeDead(CommandContext& context, const Choice& choice, const v1::TaskFilter& filter) {
+  ASSIGN_OR_RETURN(const uint64_t purged, PromptAndDelete(context, filter, choice.limit));
+  ASSIGN_OR_RETURN(const uint64_t remaining, CountDead(context, choice));
+  v1::PurgeDeadTasksResponse response;
+  response.set_purged(purged);
+  response.set_remaining(remaining);
+  response.set_exhausted(choice.all || remaining == 0 || purged < choice.limit);
+  RETURN_IF_ERROR(PrintMessage(context, response, choice.queue(), [&] {
+    return fmt::format("queue {}: {} deleted, {} left\n", choice.queue(), CountOf(purged, "dead task"),
+                       FormatCount(remaining));
+  }));
+  return kExitOk;
+}
+
 absl::StatusOr<int> PurgeDead(CommandContext& context, const Choice& choice) {
   RETURN_IF_ERROR(CheckQueueChoice(choice));
+  const v1::BulkJobSpec job = MakeJob(context, choice, v1::BULK_ACTION_DELETE);
+  if (NeedsJob(choice)) return ConfirmAndRunBulkJob(context, job, {.yes = choice.yes});
+  if (context.Prompts(choice.yes)) return PromptAndPurgeDead(context, choice, job.filter());
   ASSIGN_OR_RETURN(const uint64_t dead, CountDead(context, choice));
   const std::string& type = choice.filter.filter.type();
   const std::string most = choice.limit > 0 ? fmt::format("at most {} of ", FormatCount(choice.limit)) : "";
-  std::string which = type.empty() ? "" : fmt::format(", limited to type {}", type);
-  const v1::BulkJobSpec job = MakeJob(context, choice, v1::BULK_ACTION_DELETE);
-  if (NeedsJob(choice)) which = fmt::format(", limited to tasks that are {}", Describe(job.filter()));
+  const std::string which = type.empty() ? "" : fmt::format(", limited to type {}", type);
   RETURN_IF_ERROR(context.Confirm(
       choice.yes,
       fmt::format("This will delete {}{} in queue {}{}.", most, CountOf(dead, "dead task"), choice.queue(), which),
       choice.queue()));
-  if (NeedsJob(choice)) return RunBulkJob(context, job, /*detach=*/false);
   RETURN_IF_ERROR(Repeat(context, choice, dead, &AdminStub::PurgeDeadTasks, &v1::PurgeDeadTasksResponse::purged,
                          &v1::PurgeDeadTasksResponse::set_purged, "deleted"));
   return kExitOk;

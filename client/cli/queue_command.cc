@@ -7,6 +7,7 @@
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
 #include "client/cli/estimate_text.h"
+#include "client/cli/selection.h"
 #include "client/cli/status_screen.h"
 #include "client/cli/task_fields.h"
 #include "client/proto_time.h"
@@ -264,12 +265,27 @@ struct RemoveArguments {
   bool force = false;
 };
 
+v1::TaskFilter WaitingIn(const std::string& queue) {
+  v1::TaskFilter filter;
+  filter.set_queue(queue);
+  for (const v1::TaskState state : {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RETRYABLE}) {
+    filter.add_states(state);
+  }
+  return filter;
+}
+
 absl::Status PurgeQueue(CommandContext& context, const RemoveArguments& arguments) {
   const std::string& name = arguments.queue;
-  ASSIGN_OR_RETURN(const v1::Queue queue, GetQueue(context, name));
-  RETURN_IF_ERROR(context.Confirm(
-      arguments.yes, fmt::format("This will delete {} in queue {}.", WaitingTasks(queue.stats()), name), name));
-  ASSIGN_OR_RETURN(const v1::PurgeQueueResponse response, Call(context, &AdminStub::PurgeQueue, name));
+  v1::PurgeQueueResponse response;
+  if (context.Prompts(arguments.yes)) {
+    ASSIGN_OR_RETURN(const uint64_t deleted, PromptAndDelete(context, WaitingIn(name), /*limit=*/0));
+    response.set_purged(deleted);
+  } else {
+    ASSIGN_OR_RETURN(const v1::Queue queue, GetQueue(context, name));
+    RETURN_IF_ERROR(context.Confirm(
+        arguments.yes, fmt::format("This will delete {} in queue {}.", WaitingTasks(queue.stats()), name), name));
+    ASSIGN_OR_RETURN(response, Call(context, &AdminStub::PurgeQueue, name));
+  }
   return PrintMessage(context, response, name,
                       [&] { return fmt::format("queue {}: {} deleted\n", name, CountOf(response.purged(), "task")); });
 }
@@ -284,10 +300,19 @@ absl::Status DeleteQueue(CommandContext& context, const RemoveArguments& argumen
     return absl::FailedPreconditionError(
         fmt::format("queue {} still has {}; use --force to delete the queue and its tasks", name, tasks));
   }
-  RETURN_IF_ERROR(context.Confirm(arguments.yes, fmt::format("This will delete queue {} with {}.", name, tasks), name));
+  const bool prompts = context.Prompts(arguments.yes);
+  // The broker does not delete a queue with running tasks, so then the other tasks stay, too.
+  if (prompts && !empty && stats.running() == 0) {
+    v1::TaskFilter filter = WaitingIn(name);
+    filter.add_states(v1::TASK_STATE_DEAD);
+    RETURN_IF_ERROR(PromptAndDelete(context, filter, /*limit=*/0, "the queue and ").status());
+  } else {
+    RETURN_IF_ERROR(
+        context.Confirm(arguments.yes, fmt::format("This will delete queue {} with {}.", name, tasks), name));
+  }
   v1::DeleteQueueRequest request;
   request.set_name(name);
-  request.set_force(arguments.force);
+  request.set_force(arguments.force && !prompts);
   ASSIGN_OR_RETURN(const v1::DeleteQueueResponse response, Call(context, &AdminStub::DeleteQueue, request));
   return PrintMessage(context, response, name, [&] { return fmt::format("queue {} deleted\n", name); });
 }

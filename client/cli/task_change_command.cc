@@ -106,6 +106,7 @@ void AddTaskChangeCommands(const CommandGroup& group) {
   };
   AddWords(update, "--clear", "headers|tags|worker-labels|retry-policy|expire-at", clear,
            "Remove this field or reset it to the queue's default (repeatable)");
+  AddField(update, &updated.request, "--retry", "retry", "Update a dead task and run it again");
   AddField(update, &updated.request, "--revision NUMBER", "revision",
            "Update only if the task is still at this revision");
 

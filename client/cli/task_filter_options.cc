@@ -34,6 +34,14 @@ void AddTaskFilterOptions(CLI::App& command, TaskFilterOptions* out) {
             "Match tasks enqueued at or after this time; a duration such as 2h means that long ago");
   AddMoment(command, "--created-before", &out->created_before, "Match tasks enqueued before this time");
   add("--error TEXT", "error", "Match tasks whose last error type or message contains this text");
+  add("--search TEXT", "text", "Only tasks with this text in their ID, type, tags, key, group, payload or last error");
+  command.get_option("--search")->check([](const std::string& text) {
+    return text.empty() ? "must not be empty" : "";
+  });
+  command
+      .add_flag("--skip-payloads", out->skip_payloads,
+                "Do not search payloads, which needs the read-payloads permission")
+      ->needs("--search");
   add("--where CONDITION", "where",
       "Match tasks whose JSON payload satisfies this condition, for example 'payload.customer == 42' "
       "(docs/operations/bulk.md)");
@@ -41,6 +49,7 @@ void AddTaskFilterOptions(CLI::App& command, TaskFilterOptions* out) {
 
 v1::TaskFilter MakeFilter(const TaskFilterOptions& options, absl::Time now) {
   v1::TaskFilter filter = options.filter;
+  filter.set_search_payloads(!filter.text().empty() && !options.skip_payloads);
   if (options.created_after) SetProto(options.created_after->At(now), filter.mutable_start_create_time());
   if (options.created_before) SetProto(options.created_before->At(now), filter.mutable_end_create_time());
   return filter;
@@ -62,6 +71,7 @@ std::string Describe(const v1::TaskFilter& filter) {
   add_time("created since", filter.has_start_create_time(), filter.start_create_time());
   add_time("created before", filter.has_end_create_time(), filter.end_create_time());
   add("with error", filter.error());
+  add("containing", filter.text());
   add("where", filter.where());
   return parts.empty() ? "all" : absl::StrJoin(parts, ", ");
 }

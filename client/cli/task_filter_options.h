@@ -17,6 +17,7 @@ struct TaskFilterOptions {
   v1::TaskFilter filter;  // but for these times
   std::optional<Moment> created_after;
   std::optional<Moment> created_before;
+  bool skip_payloads = false;
 };
 
 // --state, several times or several with commas, of these states.

@@ -6,7 +6,9 @@
 #include "client/cli/commands.h"
 #include "client/cli/task_filter_options.h"
 #include "client/cli/task_view.h"
+#include "client/proto_time.h"
 #include "common/status_details.h"
+#include "common/units.h"
 
 namespace penstock::cli {
 namespace {
@@ -14,6 +16,7 @@ namespace {
 struct ListArguments {
   TaskFilterOptions filter;  // without a queue: all queues
   PageOptions page;
+  bool newest = false;
   std::string things = "tasks";  // what there is none of, if so
 };
 
@@ -48,7 +51,25 @@ absl::StatusOr<std::vector<std::string>> QueuesOf(CommandContext& context, const
   return queues;
 }
 
+absl::Status ListNewest(CommandContext& context, const ListArguments& arguments) {
+  v1::SearchTasksRequest request;
+  *request.mutable_filter() = MakeFilter(arguments.filter, context.Now());
+  ListPrinter list(context, arguments.things);
+  const auto add = [&](const v1::Task& task) {
+    Row row = TaskRow(task, context.Now());
+    row.push_back({{.title = "RUN TIME", .right = true, .optional = 1},
+                   task.has_run_duration() ? penstock::FormatDuration(FromProto(task.run_duration())) : "-"});
+    row.push_back({{.title = "PAYLOAD", .shrink_to = 16}, Printable(task.payload_preview())});
+    list.Add(task, row);
+  };
+  ASSIGN_OR_RETURN(const std::string token, WalkPages(context, arguments.page, &TaskStub::SearchTasks, request,
+                                                      &v1::SearchTasksResponse::tasks, add));
+  list.Finish(token);
+  return absl::OkStatus();
+}
+
 absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) {
+  if (arguments.newest || !arguments.filter.filter.text().empty()) return ListNewest(context, arguments);
   v1::ListTasksRequest request;
   *request.mutable_filter() = MakeFilter(arguments.filter, context.Now());  // the same for all pages
   const bool one_queue = !request.filter().queue().empty();
@@ -102,6 +123,7 @@ void AddTaskListCommand(const CommandGroup& group) {
                  {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RUNNING, v1::TASK_STATE_RETRYABLE,
                   v1::TASK_STATE_COMPLETED, v1::TASK_STATE_CANCELLED, v1::TASK_STATE_DEAD});
   AddTaskFilterOptions(list, &arguments.filter);
+  list.add_flag("--newest", arguments.newest, "List the newest tasks first, with run time and payload preview");
   AddPageOptions(list, &arguments.page);
 }
 
@@ -111,6 +133,7 @@ void AddDeadListCommand(const CommandGroup& group) {
   arguments.things = "dead tasks";
   arguments.filter.filter.add_states(v1::TASK_STATE_DEAD);
   AddTaskFilterOptions(list, &arguments.filter);
+  list.add_flag("--newest", arguments.newest, "List the newest tasks first, with run time and payload preview");
   AddPageOptions(list, &arguments.page);
 }
 

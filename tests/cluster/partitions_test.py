@@ -96,6 +96,26 @@ class PartitionCase(ClusterCase):
 
 
 class Running(PartitionCase):
+    def test_search_merges_partitions_and_a_selection_survives_a_failover(self):
+        cluster = self.begin(*PATIENT, *MAIL)
+        first, second = self.leaders()
+        (neither,) = self.others(first, second)
+        tasks = [self.enqueue(neither, queue) for queue in ["a", "sms", "sms", "a", "a", "a", "sms"] * 2]
+        request, found = {"pageSize": 3, "pageToken": ""}, []
+        while request["pageToken"] is not None:
+            with self.post(neither, "SearchTasks", json.dumps(request).encode(), "application/json") as response:
+                page = json.load(response)
+            found += [task["taskId"] for task in page.get("tasks", [])]
+            request["pageToken"] = page.get("nextPageToken")
+        self.assertEqual(found, tasks[::-1])
+
+        chosen = [task for task in tasks if task.startswith(OF_1)][1:]
+        options = ["--rate", "2/s", "--detach", "--yes", *(f"--id={task}" for task in chosen)]
+        (job,) = self.names("bulk", "delete", "--queue", "sms", *options, at=neither)
+        cluster.end(second)
+        until("the job is done", lambda: cluster.penstock("bulk", "wait", job, at=neither).returncode == 0)
+        self.assertEqual(self.names("task", "list", "--newest"), [task for task in found if task not in chosen])
+
     def test_any_broker_answers_for_all_partitions(self):
         cluster = self.begin(*PATIENT, "--backup.dir", "backups", "--web.read-only", *MAIL)
         first, second = self.leaders()

@@ -42,7 +42,6 @@ Served Measure(const std::function<std::string()>& ask, const std::function<bool
     }
   } while (!enough(served));
   std::sort(times.begin(), times.end());
-  served.p99 = times[times.size() * 99 / 100];
   served.longest = times.back();
   return served;
 }

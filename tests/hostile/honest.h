@@ -18,7 +18,6 @@ struct Served {
   int well = 0;
   int failed = 0;
   absl::Duration time;
-  absl::Duration p99;
   absl::Duration longest;
   std::string failure;  // the last one
 

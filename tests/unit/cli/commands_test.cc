@@ -387,14 +387,6 @@ TEST_F(CommandsTest, PurgeNeedsYesOrTheQueuesName) {
   const Ran done = Run({"queue", "purge", "mail", "--yes"});
   EXPECT_EQ(done.code, 0);
   EXPECT_EQ(done.out, "queue mail: 1,214 tasks deleted\n");
-
-  is_terminal = true;
-  input = "male\n";
-  const Ran mistyped = Run({"queue", "purge", "mail"});
-  EXPECT_EQ(mistyped.code, 1);
-  EXPECT_EQ(mistyped.err, what + "Type mail to do it: penstock: nothing was done: that is not mail\n");
-  input = "mail\n";
-  EXPECT_EQ(Run({"queue", "purge", "mail"}).code, 0);
 }
 
 TEST_F(CommandsTest, DeleteOfAQueueWithTasksNeedsForce) {

@@ -1,0 +1,90 @@
+#include "client/cli/selection.h"
+
+#include "client/cli/bulk_run.h"
+#include "client/cli/calls.h"
+#include "client/cli/output.h"
+#include "client/cli/task_filter_options.h"
+#include "common/random.h"
+#include "common/status.h"
+#include "fmt/format.h"
+
+namespace penstock::cli {
+namespace {
+
+// Starts the job on the given tasks, on those of a dry run, or else on all that match.
+absl::StatusOr<v1::BulkJob> StartJob(CommandContext& context, const v1::BulkJobSpec& spec,
+                                     const std::vector<std::string>& ids, const std::string& dry_run = "") {
+  if (ids.empty() && dry_run.empty()) {
+    v1::StartBulkJobRequest request;
+    *request.mutable_spec() = spec;
+    request.set_request_id(RandomHexId());
+    ASSIGN_OR_RETURN(const v1::StartBulkJobResponse response, Call(context, &BulkStub::StartBulkJob, request));
+    return response.job();
+  }
+  v1::StartSelectedBulkJobRequest request;
+  *request.mutable_spec() = spec;
+  request.set_request_id(RandomHexId());
+  request.mutable_task_ids()->Assign(ids.begin(), ids.end());
+  request.set_dry_run_job_id(dry_run);
+  const auto response = Call(context, &BulkStub::StartSelectedBulkJob, request);
+  if (absl::IsUnimplemented(response.status())) {
+    return absl::UnimplementedError(
+        "nothing was changed: the broker is too old to act on selected tasks; upgrade it, or use --yes without --id "
+        "and --search");
+  }
+  RETURN_IF_ERROR(response.status());
+  return response->job();
+}
+
+absl::StatusOr<v1::BulkJob> CountTasks(CommandContext& context, v1::BulkJobSpec spec,
+                                       const std::vector<std::string>& ids) {
+  spec.set_dry_run(true);
+  spec.set_keep_selection(true);
+  spec.clear_rate();
+  ASSIGN_OR_RETURN(const v1::BulkJob started, StartJob(context, spec, ids));
+  return WaitUntilDone(context, started);
+}
+
+absl::Status ConfirmJob(CommandContext& context, bool yes, const v1::BulkJobSpec& spec, std::string_view tasks) {
+  const std::string& queue = spec.filter().queue();
+  const std::string action = Word(v1::BulkAction_Name(spec.action()), "BULK_ACTION_");
+  return context.Confirm(
+      yes, fmt::format("This will {} {} in queue {}: {}.", action, tasks, queue, Describe(spec.filter())), queue);
+}
+
+}  // namespace
+
+absl::StatusOr<int> ConfirmAndRunBulkJob(CommandContext& context, const v1::BulkJobSpec& spec,
+                                         const BulkRunOptions& options) {
+  // A retry can be undone by a cancel; the other actions cannot.
+  const bool confirms = !spec.dry_run() && spec.action() != v1::BULK_ACTION_RETRY;
+  const bool selects =
+      !options.ids.empty() || !spec.filter().text().empty() || (confirms && context.Prompts(options.yes));
+  std::string tasks = spec.limit() > 0 ? fmt::format("at most {} tasks", spec.limit()) : "tasks";
+  v1::BulkJob counted;
+  if (selects && !spec.dry_run()) {
+    ASSIGN_OR_RETURN(counted, CountTasks(context, spec, options.ids));
+    tasks = CountOf(counted.matched(), "task");
+    if (counted.skipped() > 0)
+      context.Note(fmt::format("Skipping {}: not found or not matching.", CountOf(counted.skipped(), "given task")));
+  }
+  if (confirms) RETURN_IF_ERROR(ConfirmJob(context, options.yes, spec, tasks));
+  ASSIGN_OR_RETURN(const v1::BulkJob job, spec.dry_run() ? StartJob(context, spec, options.ids)
+                                                         : StartJob(context, spec, {}, counted.job_id()));
+  return ReportBulkJob(context, job, options.detach);
+}
+
+absl::StatusOr<uint64_t> PromptAndDelete(CommandContext& context, const v1::TaskFilter& filter, uint64_t limit,
+                                         std::string_view also) {
+  v1::BulkJobSpec spec;
+  spec.set_action(v1::BULK_ACTION_DELETE);
+  *spec.mutable_filter() = filter;
+  spec.set_limit(limit);
+  ASSIGN_OR_RETURN(const v1::BulkJob counted, CountTasks(context, spec, {}));
+  RETURN_IF_ERROR(ConfirmJob(context, /*yes=*/false, spec, std::string(also) + CountOf(counted.matched(), "task")));
+  ASSIGN_OR_RETURN(const v1::BulkJob started, StartJob(context, spec, {}, counted.job_id()));
+  ASSIGN_OR_RETURN(const v1::BulkJob job, WaitUntilDone(context, started));
+  return job.changed();
+}
+
+}  // namespace penstock::cli
