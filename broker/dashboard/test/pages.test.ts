@@ -130,14 +130,14 @@ test('a broker that is busy and in trouble', async (t) => {
 
   await t.test('charts have a past when the page opens', async (t) => {
     await until(
-      'two points',
-      async () => (await broker.call('AdminService/GetQueueHistory', { queue: 'images' })).points?.[1],
+      'the backlog in the history',
+      async () => (await broker.call('StatsService/GetStats', { queue: 'images', window: '900s', includePoints: true })).points?.slice(0, -1).some(({ available }) => Number(available) >= 1000),
     );
     const tab = await openTab(t, broker.url);
     for (const address of ['', 'queues/images']) {
       await tab.open(address);
       const chart = tab.page.getByRole('img', { name: /^Available tasks/ });
-      assert.match((await chart.getAttribute('aria-label'))!, /at most 1,\d\d\d in ([2-9]|\d\d+) points/);
+      assert.match((await chart.getAttribute('aria-label'))!, /peak of 1,\d\d\d in the last 15m/);
     }
   });
 });

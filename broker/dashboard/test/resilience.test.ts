@@ -112,7 +112,7 @@ test('open pages ask only for what the broker shares among them, and hidden ones
       return statusCalls().length >= 10;
     });
     assert.ok(statusCalls().every(({ request }) => request.maxAge === '1s'));
-    const others = tab.calls.filter(({ method }) => !['GetStatus', 'GetQueueHistory', 'GetCaller'].includes(method));
+    const others = tab.calls.filter(({ method }) => !['GetStatus', 'GetStats', 'GetCaller'].includes(method));
     assert.deepEqual(others, []);
   }
 

@@ -1,110 +1,139 @@
 import { useState } from 'preact/hooks';
-import { num } from '../api/values';
-import type { QueuePoint } from '../gen/api';
-import { pointSeconds } from '../state/history';
+import { seconds } from '../api/values';
+import type { StatsPoint } from '../gen/api';
+import { scaleFor } from '../rules/scale';
+import { ranges, type History } from '../state/history';
 import { zone } from '../state/preferences';
 import { useStore } from '../state/store';
 import { moment } from '../text/format';
 
 export interface Series {
+  /** Says what `summary` is, such as "average". */
   name: string;
-  field: 'available' | 'oldestSeconds' | 'enqueueRate' | 'finishRate' | 'failRate';
-  colour: 'first' | 'second' | 'third';
-  /** What it is now, if that is known more exactly than from the last point. */
-  now?: number;
+  color: 'first' | 'second' | 'third';
+  /** Undefined leaves a gap. `length` is the number of seconds that the point covers. */
+  value: (point: StatsPoint, length: number) => number | undefined;
+  /** Shown while the pointer is not on the chart. */
+  summary: number | undefined;
 }
 
 interface Props {
   title: string;
   series: Series[];
-  points: QueuePoint[];
-  /** How many seconds the chart is wide. */
-  range: number;
-  write: (value: number) => string;
-  /** Round numbers for the top of the scale, ascending. Beyond them it goes by 1, 2 and 5. */
-  tops?: number[];
+  history: History;
+  format: (value: number) => string;
+  /** See scaleFor. */
+  tops: number[];
 }
 
-function topFor(largest: number, tops: number[]): number {
-  const power = 10 ** Math.floor(Math.log10(Math.max(largest, 1)));
-  return [...tops, power, 2 * power, 5 * power].find((top) => top >= largest) ?? 10 * power;
+interface Column {
+  point: StatsPoint;
+  time: number;
+  length: number;
+  /** The right edge of its step, from 0 to `width`. */
+  x: number;
+  followsGap: boolean;
 }
 
-/** Stretches without a gap. A gap is a time in which the broker was away. */
-function stretchesOf(points: QueuePoint[]): QueuePoint[][] {
-  const stretches: QueuePoint[][] = [];
-  points.forEach((point, at) => {
-    if (at === 0 || num(point.number) - num(points[at - 1]?.number) > 2) stretches.push([]);
-    stretches.at(-1)?.push(point);
+const width = 1000;
+/** A step that has only just begun would end every rate in a spike or a cliff. */
+const shortestSeconds = 5;
+
+function columnsOf({ points = [], range, startTime = '', endTime = '', step }: History): Column[] {
+  const [start, end, stepMs] = [Date.parse(startTime), Date.parse(endTime), seconds(step) * 1000];
+  const columns = points.map((point, at) => {
+    const time = Date.parse(point.time ?? '');
+    const until = Math.min(time + stepMs, end);
+    return {
+      point,
+      time,
+      length: Math.max(1, (until - Math.max(time, start)) / 1000),
+      x: Math.max(0, width * (1 - (end - until) / 1000 / ranges[range].length)),
+      followsGap: time - Date.parse(points[at - 1]?.time ?? '') > 1.5 * stepMs,
+    };
   });
-  return stretches;
+  return columns.filter(({ length }, at) => at < 2 || length >= shortestSeconds);
 }
 
-export function Chart({ title, series, points: all, range, write, tops = [] }: Props) {
+function Line({ of, columns, height }: { of: Series; columns: Column[]; height: (value: number) => number }) {
+  const segments: string[][] = [[]];
+  for (const { point, length, x, followsGap } of columns) {
+    const value = of.value(point, length);
+    if (followsGap || value === undefined) segments.push([]);
+    if (value !== undefined) segments.at(-1)?.push(`${x.toFixed(1)} ${(100 - 100 * height(value)).toFixed(1)}`);
+  }
+  const lines = segments.filter(({ length }) => length > 1);
+  const dots = segments.filter(({ length }) => length === 1).flat();
+  return (
+    <g class={of.color}>
+      <path class="area" d={lines.map((line) => `M${line.join('L')}V100H${parseFloat(line[0] ?? '')}Z`).join('')} />
+      <path class="line" d={lines.map((line) => `M${line.join('L')}`).join('')} />
+      <path class="dots" d={dots.map((dot) => `M${dot}h0`).join('')} />
+    </g>
+  );
+}
+
+export function Chart({ title, series, history, format, tops }: Props) {
   const [pointer, setPointer] = useState<number>();
   const utc = useStore(zone) === 'utc';
-  const last = all.at(-1);
-  const width = range / pointSeconds;
-  const x = (point: QueuePoint) => width - (num(last?.number) - num(point.number));
-  const points = all.filter((point) => x(point) >= 0);
-  const largest = Math.max(0, ...series.flatMap(({ field }) => points.map((point) => point[field] ?? 0)));
-  const top = topFor(largest, tops);
-  const pointed = pointer === undefined ? undefined : points.find((point) => x(point) >= pointer * width - 0.5);
-  const clock = (milliseconds: number, end = 16) => moment(milliseconds, utc).slice(11, end);
-  const end = Date.parse(last?.time ?? '');
+  const range = ranges[history.range].length;
+  const step = seconds(history.step);
+  const columns = columnsOf(history);
+  const values = series.flatMap(({ value }) => columns.map(({ point, length }) => value(point, length) ?? 0));
+  const { top, logarithmic, height } = scaleFor(values, tops);
 
-  const paths = ({ field }: Series) => {
-    let [line, area] = ['', ''];
-    for (const stretch of stretchesOf(points)) {
-      const steps = stretch.map((point) => `${x(point)} ${(100 - (100 * (point[field] ?? 0)) / top).toFixed(1)}`);
-      line += `M${steps.join('L')}h0`;
-      area += `M${steps.join('L')}V100H${x(stretch[0] ?? {})}Z`;
-    }
-    return (
-      <>
-        {series.length === 1 && <path class="area" d={area} />}
-        <path class="line" d={line} />
-      </>
-    );
+  const distance = ({ x }: Column) => Math.abs(x - (pointer ?? Infinity));
+  const [pointed] = columns
+    .filter((column) => distance(column) <= (width * step) / range)
+    .toSorted((a, b) => distance(a) - distance(b));
+  const track = ({ clientX, currentTarget }: PointerEvent) => {
+    const box = (currentTarget as Element).getBoundingClientRect();
+    setPointer((width * (clientX - box.left)) / box.width);
+  };
+  const reading = ({ value, summary }: Series) => {
+    const shown = pointed ? value(pointed.point, pointed.length) : summary;
+    return shown === undefined ? '–' : format(shown);
+  };
+  const tick = (part: number) => {
+    const text = moment(Date.parse(history.endTime ?? '') - part * range * 1000, utc);
+    return range > 86_400 ? text.slice(5, 10) : text.slice(11, 16);
   };
 
   return (
     <figure class="chart">
       <figcaption>
-        <span class="muted">
-          {title}
-          {pointed && ` at ${clock(Date.parse(pointed.time ?? ''), 19)}`}
-        </span>
+        <span class="muted">{title}</span>
         <span class="readings">
-          {series.map(({ name, field, colour, now }) => (
-            <span key={name} class={series.length > 1 ? `key ${colour}` : undefined}>
-              <b>{write((pointed ? pointed[field] : (now ?? last?.[field])) ?? 0)}</b> {series.length > 1 && name}
+          {series.map((one) => (
+            <span key={one.name} class={series.length > 1 ? `key ${one.color}` : undefined}>
+              <b>{reading(one)}</b> {(series.length > 1 || !pointed) && one.name}
             </span>
           ))}
         </span>
       </figcaption>
-      <span class="scale">{write(top)}</span>
+      <span class="scale">
+        {format(top)}
+        {logarithmic && ' (log scale)'}
+      </span>
       <svg
         viewBox={`0 0 ${width} 100`}
         preserveAspectRatio="none"
         role="img"
-        aria-label={`${title}: at most ${write(largest)} in ${points.length} points`}
-        onPointerMove={({ clientX, currentTarget }) => {
-          const box = currentTarget.getBoundingClientRect();
-          setPointer((clientX - box.left) / box.width);
-        }}
+        aria-label={`${title}: peak of ${format(Math.max(0, ...values))} in the last ${history.range}`}
+        onPointerDown={track}
+        onPointerMove={track}
         onPointerLeave={() => setPointer(undefined)}
       >
         <path class="grid" d={`M0 0H${width}M0 50H${width}M0 100H${width}`} />
         {series.toReversed().map((one) => (
-          <g key={one.name} class={one.colour}>
-            {paths(one)}
-          </g>
+          <Line key={one.name} of={one} {...{ columns, height }} />
         ))}
-        {pointed && <path class="cursor" d={`M${x(pointed)} 0V100`} />}
+        {pointed && <path class="cursor" d={`M${pointed.x} 0V100`} />}
       </svg>
       <span class="scale ends">
-        {last ? [1, 0.5, 0].map((part) => <span key={part}>{clock(end - part * range * 1000)}</span>) : 'No points yet'}
+        {pointed
+          ? moment(pointed.time, utc).slice(0, step < 60 ? 19 : 16)
+          : [1, 0.5, 0].map((part) => <span key={part}>{tick(part)}</span>)}
       </span>
     </figure>
   );

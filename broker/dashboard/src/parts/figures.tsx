@@ -1,12 +1,11 @@
-// The counts and charts of one queue, or of all.
+// The tiles and charts of one queue or task type, or of all of them.
 import { num, seconds } from '../api/values';
-import type { QueueStats } from '../gen/api';
-import { pointSeconds, useHistory } from '../state/history';
-import { href, route, setParams, tasksHref } from '../state/route';
-import { status } from '../state/status';
-import { count, rate, shortCount, span } from '../text/format';
-import { Card, Choice } from './bits';
-import { Chart } from './chart';
+import type { QueueStats, TaskStats } from '../gen/api';
+import { coveredSeconds, ranges, selectedRange, useHistory, type History } from '../state/history';
+import { href, setParams, tasksHref } from '../state/route';
+import { count, latency, percent, rate, shortCount, span } from '../text/format';
+import { Card, Choice, Note } from './bits';
+import { Chart, type Series } from './chart';
 import { Loading } from './loading';
 
 interface Props {
@@ -14,65 +13,123 @@ interface Props {
   stats: QueueStats;
 }
 
+const tileCount = (value: string | undefined) => (num(value) < 1e7 ? count(value) : shortCount(num(value)));
+
 export const Counts = ({ queue, stats }: Props) => (
   <div class="counts">
-    {(['available', 'running', 'scheduled', 'retryable', 'dead'] as const).map((state) => (
-      <a
-        key={state}
-        href={state === 'dead' ? href('dead', '', { queue }) : tasksHref({ queue, state })}
-        class={state === 'dead' && stats.dead ? 'alarm' : undefined}
-      >
-        <b>{num(stats[state]) < 1e8 ? count(stats[state]) : shortCount(num(stats[state]))}</b> {state}
+    {(['available', 'running', 'scheduled', 'retryable'] as const).map((state) => (
+      <a key={state} href={tasksHref({ queue, state })}>
+        <b>{tileCount(stats[state])}</b> {state}
       </a>
     ))}
+    <a href={tasksHref({ queue, state: 'completed' })} title="Includes tasks that are no longer retained">
+      <b>{tileCount(stats.completedTotal)}</b> completed
+    </a>
+    <a href={href('dead', '', { queue })} class={stats.dead ? 'alarm' : undefined}>
+      <b>{tileCount(stats.dead)}</b> dead
+    </a>
   </div>
 );
 
-const ranges: Record<string, number> = { '15m': 900, '1h': 3600, '3h': 10_800 };
+/** Undefined if no attempt ended. */
+export const failureRate = (stats: TaskStats = {}): number | undefined =>
+  num(stats.completed) + num(stats.failed) > 0 ? (stats.failureRate ?? 0) : undefined;
+
+export const percentile = (time: 'waitTime' | 'runTime', name: 'p50' | 'p95') => (stats?: TaskStats) =>
+  stats?.[time] && seconds(stats[time][name]);
+
 const ageTops = [10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 43_200, 86_400, 259_200, 604_800];
+const timeTops = [0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, ...ageTops];
+const rateTops = [1, 5, 20, 60, 120, 300, 600, 1200, 1800].map((perHour) => perHour / 3600);
+
+export const RangeChoice = ({ history }: { history?: History }) => (
+  <Choice
+    label="Time range"
+    options={Object.keys(ranges).map((name) => [name, name])}
+    value={selectedRange() ?? history?.range ?? ''}
+    onChoose={(range) => setParams({ range })}
+  />
+);
+
+function QueueCharts({ history, stats }: { history: History; stats: QueueStats }) {
+  const enqueued = (history.points ?? []).reduce((sum, point) => sum + num(point.enqueued), 0);
+  return (
+    <>
+      <Chart
+        title="Available tasks"
+        {...{ history, format: shortCount, tops: [10] }}
+        series={[{ name: 'now', color: 'first', value: (point) => num(point.available), summary: num(stats.available) }]}
+      />
+      <Chart
+        title="Oldest available task"
+        {...{ history, format: span, tops: ageTops }}
+        series={[{ name: 'now', color: 'first', value: (point) => seconds(point.oldestAge), summary: seconds(stats.oldestAge) }]}
+      />
+      <Chart
+        title="Enqueued"
+        {...{ history, format: rate, tops: rateTops }}
+        series={[{ name: 'average', color: 'first', value: (point, length) => num(point.enqueued) / length, summary: enqueued / coveredSeconds(history) }]}
+      />
+    </>
+  );
+}
+
+/** Each rate has its own chart, so that a burst in one cannot flatten the others. `stats` adds the queue charts. */
+export function HistoryCharts({ history, stats }: { history: History; stats?: QueueStats }) {
+  const series = (name: string, color: Series['color'], read: (stats?: TaskStats) => number | undefined): Series => ({
+    name,
+    color,
+    value: (point) => read(point.stats),
+    summary: read(history.total),
+  });
+  const times = (time: 'waitTime' | 'runTime') => [
+    series('p50', 'first', percentile(time, 'p50')),
+    series('p95', 'second', percentile(time, 'p95')),
+  ];
+  return (
+    <>
+      {history.incomplete && (
+        <Note tone="warn">
+          The counts may be too low: too many queues or task types were active at once, or a stored record is corrupt.
+        </Note>
+      )}
+      <div class="charts">
+        {stats && <QueueCharts {...{ history, stats }} />}
+        <Chart
+          title="Throughput"
+          {...{ history, format: rate, tops: rateTops }}
+          series={[series('average', 'first', (tasks) => tasks?.throughput ?? 0)]}
+        />
+        <Chart title="Wait time" {...{ history, format: latency, tops: timeTops }} series={times('waitTime')} />
+        <Chart title="Run time" {...{ history, format: latency, tops: timeTops }} series={times('runTime')} />
+        <Chart
+          title="Failure rate"
+          {...{ history, format: percent, tops: [0.01, 0.05, 0.1, 0.2, 0.5] }}
+          series={[series('of attempts', 'third', failureRate)]}
+        />
+        {stats && (
+          <Chart
+            title="Dead-lettered"
+            {...{ history, format: shortCount, tops: [10] }}
+            series={[series('in total', 'third', (tasks) => num(tasks?.dead))]}
+          />
+        )}
+      </div>
+    </>
+  );
+}
 
 export function Charts({ queue, stats }: Props) {
-  const history = useHistory(queue, status.value.data?.broker.epoch);
-  const { range: asked = '' } = route.value.params;
-  const young = (history.data?.length ?? 0) * pointSeconds < 900;
-  const chosen = Object.hasOwn(ranges, asked) ? asked : young ? '15m' : '1h';
-  const range = ranges[chosen] ?? 0;
-  const options = Object.keys(ranges).map((name): [string, string] => [name, name]);
+  const loaded = useHistory({ queue, groupBy: 'STATS_GROUPING_QUEUE', limit: 1 });
+  const tools = (
+    <>
+      <a href={href('types', '', { queue, range: selectedRange() })}>By task type</a>
+      <RangeChoice history={loaded.data} />
+    </>
+  );
   return (
-    <Card
-      title="History"
-      tools={<Choice label="Range" options={options} value={chosen} onChoose={(range) => setParams({ range })} />}
-    >
-      <Loading of={history}>
-        {(points) => (
-          <div class="charts">
-            <Chart
-              {...{ points, range }}
-              title="Available tasks"
-              series={[{ name: 'available', field: 'available', colour: 'first', now: num(stats.available) }]}
-              write={shortCount}
-              tops={[10]}
-            />
-            <Chart
-              {...{ points, range }}
-              title="Oldest available task"
-              series={[{ name: 'oldest', field: 'oldestSeconds', colour: 'first', now: seconds(stats.oldestAge) }]}
-              write={span}
-              tops={ageTops}
-            />
-            <Chart
-              {...{ points, range }}
-              title="Rates"
-              series={[
-                { name: 'enqueued', field: 'enqueueRate', colour: 'first', now: stats.enqueueRate ?? 0 },
-                { name: 'finished', field: 'finishRate', colour: 'second', now: stats.finishRate ?? 0 },
-                { name: 'failed', field: 'failRate', colour: 'third' },
-              ]}
-              write={rate}
-            />
-          </div>
-        )}
-      </Loading>
+    <Card title="History" tools={tools}>
+      <Loading of={loaded}>{(history) => <HistoryCharts {...{ history, stats }} />}</Loading>
     </Card>
   );
 }

@@ -12,6 +12,7 @@ import { OneSchedule, Schedules } from '../pages/schedules';
 import { OneTask } from '../pages/task';
 import { Tasks } from '../pages/tasks';
 import { OneThrottle, Throttles } from '../pages/throttles';
+import { TaskTypes } from '../pages/types';
 import { Workers } from '../pages/workers';
 import { may, maySomewhere } from '../state/session';
 import type { Status } from '../state/status';
@@ -42,6 +43,10 @@ export const pages: Page[] = [
   {
     ...{ path: 'tasks', title: 'Tasks', key: 't', icon: 'M9 6h12M9 12h12M9 18h12M4 6h.1M4 12h.1M4 18h.1' },
     draw: (status, id) => (id ? <OneTask id={id} /> : <Tasks status={status} />),
+  },
+  {
+    ...{ path: 'types', title: 'Task types', key: 'y', icon: 'M5 20V10M12 20V4M19 20v-7' },
+    draw: (status, type) => <TaskTypes {...{ status, type }} />,
   },
   {
     ...{ path: 'dead', title: 'Dead tasks', key: 'd', icon: 'M8 3h8l5 5v8l-5 5H8l-5-5V8zM9 9l6 6M15 9l-6 6' },

@@ -1,23 +1,48 @@
-// The past of a queue, or of all, for charts.
+// Statistics for the time range in the URL.
 import { call } from '../api/connect';
-import type { QueuePoint } from '../gen/api';
-import { useLoad } from './load';
+import type { GetStatsRequest, GetStatsResponse } from '../gen/api';
+import { useLoad, type Loaded } from './load';
+import { route } from './route';
 
-export const pointSeconds = 10;
-// Three hours, as much as the broker keeps: a page that stays open does not grow.
-const pointsKept = (3 * 3600) / pointSeconds;
+/** In seconds. Longer ranges change more slowly and cost the broker more, so they are refreshed less often. */
+export const ranges = {
+  '15m': { length: 900, refresh: 5 },
+  '1h': { length: 3600, refresh: 10 },
+  '3h': { length: 10_800, refresh: 20 },
+  '24h': { length: 86_400, refresh: 30 },
+  '7d': { length: 604_800, refresh: 60 },
+};
+export type Range = keyof typeof ranges;
 
-/** `epoch` is the broker's; after a restart its points may be numbered anew. */
-export function useHistory(queue: string | undefined, epoch: string | undefined) {
-  return useLoad<QueuePoint[]>(
+export interface History extends GetStatsResponse {
+  range: Range;
+}
+
+export function selectedRange(): Range | undefined {
+  const { range = '' } = route.value.params;
+  return Object.hasOwn(ranges, range) ? (range as Range) : undefined;
+}
+
+/** The seconds that a response covers, which are fewer than requested while the broker is new. */
+export const coveredSeconds = ({ startTime = '', endTime = '' }: GetStatsResponse): number =>
+  Math.max(1, (Date.parse(endTime) - Date.parse(startTime)) / 1000);
+
+/** Without a selected range, it shows an hour, or 15 minutes if that is all there is. */
+export function useHistory(request: GetStatsRequest): Loaded<History> {
+  const selected = selectedRange();
+  return useLoad<History>(
     {
-      async load({ signal, before = [] }) {
-        const afterNumber = before.at(-1)?.number;
-        const { points = [] } = await call('AdminService/GetQueueHistory', { queue, afterNumber }, signal);
-        return points.length === 0 ? before : [...before, ...points].slice(-pointsKept);
+      async load({ signal, before }) {
+        const read = async (range: Range): Promise<History> => {
+          const window = `${ranges[range].length}s`;
+          return { range, ...(await call('StatsService/GetStats', { ...request, window, includePoints: true }, signal)) };
+        };
+        const history = await read(selected ?? before?.range ?? '1h');
+        const best = selected ?? (coveredSeconds(history) < ranges['15m'].length ? '15m' : '1h');
+        return history.range === best ? history : read(best);
       },
-      every: (pointSeconds * 1000) / 2,
+      every: ({ range }) => ranges[range].refresh * 1000,
     },
-    [queue, epoch],
+    [JSON.stringify(request), selected],
   );
 }

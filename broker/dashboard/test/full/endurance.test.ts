@@ -9,7 +9,7 @@ import { openTab, startBroker } from '../support/browser';
 // An open page asks for the status every 2 s, and the history has a point every 10 s.
 const weekOfPolls = 302_400;
 const weekOfPoints = 60_480;
-// The page gets all points of a week, in fewer and larger answers than it would: drawing each would take an hour.
+// The page moves through a week in fewer polls than it would: drawing each would take an hour.
 const polls = process.env.PENSTOCK_LONG ? 10_080 : 504;
 
 test("a week's updates leave the page as large as it was", async (t) => {
@@ -22,22 +22,19 @@ test("a week's updates leave the page as large as it was", async (t) => {
   // No broker makes a week's points in minutes, so its answers are made in the page, from a real one. Queues come and go.
   const play = await tab.page.evaluateHandle(
     ({ status, pointsEach }) => {
-      let [poll, number] = [0, 0];
+      let poll = 0;
       const real = fetch;
-      const answer = (body: unknown) => Promise.resolve({ ok: true, json: () => Promise.resolve(body) } as Response);
+      const answer = (body: unknown) => Promise.resolve({ ok: true, headers: new Headers(), json: () => Promise.resolve(body) } as Response);
       window.fetch = (url, init) => {
         if (String(url).endsWith('GetStatus')) {
           const queues = status.queues!.map((queue, at) => ({ ...queue, name: `q${Math.floor(poll / 4) + at}` }));
           return answer({ ...status, queues, totals: { available: String(poll) } });
         }
         if (String(url).endsWith('GetCaller')) return answer({ rules: [{ queues: ['*'], rights: ['read'] }] });
-        if (!String(url).endsWith('GetQueueHistory')) return real(url, init);
-        const points = [];
-        while (number < poll * pointsEach) {
-          const time = new Date(++number * 10_000).toISOString();
-          points.push({ number: String(1e10 + number), time, available: number % 500, enqueueRate: number % 7 });
-        }
-        return answer({ points });
+        if (!String(url).endsWith('GetStats')) return real(url, init);
+        const time = (at: number) => new Date((poll * pointsEach + at) * 10_000).toISOString();
+        const points = Array.from({ length: 90 }, (_, at) => ({ time: time(at), available: at, enqueued: at % 7 }));
+        return answer({ startTime: time(0), endTime: time(90), step: '10s', points });
       };
       const figure = document.querySelector('.counts b')!;
       const { port1, port2 } = new MessageChannel();
@@ -67,16 +64,16 @@ test("a week's updates leave the page as large as it was", async (t) => {
   assert.ok(week.nodes < day.nodes + 1000 && week.jsEventListeners < day.jsEventListeners + 200);
   assert.ok(week.bytes < day.bytes + 3e6);
   await tab.button('3h').click();
-  await tab.page.getByRole('img', { name: /^Available tasks: .* in 1080 points/ }).waitFor();
+  await tab.page.getByRole('img', { name: /^Available tasks: peak of 89 in the last 3h/ }).waitFor();
 });
 
 test("a week's polls leave the broker as large as it was", async (t) => {
   const broker = await startBroker(t);
   await broker.enqueueMany(5, (at) => ({ queue: `q${at}`, type: 't' }));
   const call = async (poll: number) => {
-    const [method, body] = poll % 7 < 2 ? ['GetQueueHistory', '{}'] : ['GetStatus', '{"maxAge": "1s"}'];
+    const [method, body] = poll % 7 < 2 ? ['StatsService/GetStats', '{"includePoints": true}'] : ['AdminService/GetStatus', '{"maxAge": "1s"}'];
     const headers = { 'Content-Type': 'application/json' };
-    const asked = request(`${broker.url}penstock.v1.AdminService/${method}`, { method: 'POST', headers }).end(body);
+    const asked = request(`${broker.url}penstock.v1.${method}`, { method: 'POST', headers }).end(body);
     const [answer] = (await once(asked, 'response')) as [IncomingMessage];
     assert.equal(answer.statusCode, 200);
     await once(answer.resume(), 'end');
