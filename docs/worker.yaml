@@ -1,11 +1,11 @@
-# The worker of the examples in docs/: penstock-worker --config docs/worker.yaml
+# The worker for the examples in docs/: penstock-worker --config docs/worker.yaml
 queues: [texts, mail, reports]
 handlers:
-  - type: text.upper        # the payload in capital letters
+  - type: text.upper        # converts the payload to uppercase
     command: [tr, a-z, A-Z]
   - type: mail.send         # succeeds
     command: [sh, -c, 'cat > /dev/null; echo sent']
-  - type: mail.bounce       # fails always
+  - type: mail.bounce       # always fails
     command: [sh, -c, 'cat > /dev/null; echo "550 no such user" >&2; exit 1']
   - type: report.make       # takes a second
     command: [sh, -c, 'sleep 1; cat']

@@ -3,7 +3,7 @@
 
 Every row of tests/promises.md names a test, and each that it names exists: `program`: `Suite.Test`, where a name of a test
 may have * in it and go without its suite; a program alone; a scenario script; a file; "rule" or "rules" and names of the
-checker's. In all documents, paths in backquotes and links lead to something, also to headings."""
+checker's. In all documents, paths in backquotes and links lead to something, also to headings. The index lists every page."""
 import fnmatch
 import pathlib
 import re
@@ -104,6 +104,10 @@ def main():
                 wrong.append(f"{name}: link to {link}")
             elif heading and heading not in headings_of(target):
                 wrong.append(f"{name}: link to {link}#{heading}")
+
+    index = (root / "docs/README.md").read_text()
+    pages = (page.relative_to(root / "docs") for page in sorted(root.glob("docs/*/*.md")))
+    wrong += [f"docs/README.md: an entry for {page}" for page in pages if f"]({page})" not in index]
 
     for what in wrong:
         print("not there: " + what)

@@ -1,15 +1,16 @@
 #!/usr/bin/env python3
-"""pages.py SOURCE_FOLDER BIN_FOLDER [PAGE...]: what the documentation tells its readers to type works, and prints what it shows.
+"""pages.py SOURCE_FOLDER BIN_FOLDER [PAGE...]: runs the examples in the manual and compares their output.
 
-Each page in docs/ has a shell of its own in an empty folder. The shell types the first block of the tutorial, which starts a broker
-and a worker, and then the page's blocks in their order. The ports of the manual are replaced by free ones. A command that fails
-fails the page.
+Each page in docs/ runs in its own shell in an empty directory, after the block in docs/README.md that starts a broker and a worker.
+The manual's ports are replaced with free ones. Any failing command fails the page.
 
-    a block marked `sh`              is typed; a line that ends in `# prints TEXT` has to print just that
-    a block marked `console`         has commands after `$ `, and below each what it prints, if that is shown
-    a block marked `console`, no $   shows a part of what the block before it printed
+    an `sh` block                       is run; a line that ends in `# prints TEXT` must print exactly that
+    a `console` block                   has commands after `$ `, each optionally followed by its output
+    a `console` block without `$ `      shows part of the previous block's output
+    code with a file name comment       is saved under that name, if the comment is its first line
 
-`...` stands for any output. Ids, times and the machine's name may differ (VARYING). NOT_TYPED and OPTIONAL_PROGRAMS name what is left out."""
+`...` matches any output. Ids, times and host names may differ (VARYING). NOT_TYPED and OPTIONAL_PROGRAMS list the commands that are omitted.
+readme.py runs the LIBRARY_PAGES, which need a language's toolchain."""
 import concurrent.futures
 import contextlib
 import dataclasses
@@ -25,9 +26,11 @@ import tempfile
 
 # Only ends a page that hangs.
 SECONDS = 120
+INSTALL_SECONDS = 280
 # The pages mostly wait.
 PAGES_AT_ONCE = 3
 PORTS = ("7420", "7421", "7423", "7430", "7520")
+LIBRARY_PAGES = ("tutorial.md", "handlers.md")
 
 # For a page, how the commands begin that are left out, and why.
 NOT_TYPED = {
@@ -38,7 +41,7 @@ NOT_TYPED = {
     "partitions.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_partitions does it"},
     "performance.md": {"cmake ": "a build", ("tests/bench/", "tests/cluster/"): "measurements of many minutes"},
     "reliability.md": {"deploy/test": "starts other tests"},
-    "tutorial.md": {("cp -r client/examples/greetings", "cmake ", "greetings/build/", "kill $!"): "a build; install_consumer_test does it"},
+    "cpp.md": {("cp -r client/examples/greetings", "cmake ", "greetings/build/", "kill $!"): "a build; install_consumer_test does it"},
 }
 # A command with one of these programs is left out where that is missing, and the test says so: a fresh Debian has none of them.
 OPTIONAL_PROGRAMS = ("grpcurl", "jq", "curl")
@@ -52,7 +55,7 @@ VARYING = {
     r"(?<=penstock-worker@)\S+": "MACHINE",
 }
 
-# The tutorial starts its programs without addresses, and its reader needs a moment before the next command.
+# The manual starts its programs with their default addresses.
 BEFORE_START = """
 export PENSTOCK_ENDPOINT=127.0.0.1:7420 PENSTOCK_BROKER=127.0.0.1:7420
 export PENSTOCK_GRPC__ADDRESS=127.0.0.1:7420 PENSTOCK_HTTP__ADDRESS=127.0.0.1:7421 PENSTOCK_WEB__ADDRESS=127.0.0.1:7423
@@ -69,11 +72,14 @@ class Step:
     shown: str = ""
 
 
-def steps_of(page: pathlib.Path) -> list[list[Step]]:
-    """Those of each block."""
+def steps_of(markdown: str) -> list[list[Step]]:
+    """The steps of each block."""
     blocks: list[list[Step]] = []
-    for kind, text in re.findall(r"^```(sh|console)\n(.*?)^```", page.read_text(encoding="utf-8"), re.M | re.S):
-        if kind == "sh":
+    for kind, text in re.findall(r"^```(\w+)\n(.*?)^```", markdown, re.M | re.S):
+        if kind not in ("sh", "console"):
+            if name := re.match(r"(?:#|//) (\w+\.\w+)\n", text):
+                blocks.append([Step(f"cat > {name[1]} <<'END_OF_FILE'\n{text}END_OF_FILE\n")])
+        elif kind == "sh":
             parts = re.split(r"^(.*# prints .*\n)", text, flags=re.M)
             blocks.append([Step(part, part.partition("# prints ")[2]) for part in parts if part])
         elif text.startswith("$ "):
@@ -116,18 +122,20 @@ def reserve_port(stack: contextlib.ExitStack) -> str:
     return str(holder.getsockname()[1])
 
 
-def run_shell(script: str, work: pathlib.Path) -> str:
+def run_shell(script: str, work: pathlib.Path, installs: bool) -> str:
     """What went wrong; empty: nothing. Ends all that the script has started."""
-    environment = {name: value for name, value in os.environ.items() if not re.fullmatch(r"PENSTOCK_.*|.*_proxy", name, re.I)}
+    hidden = r"PENSTOCK_.*" if installs else r"PENSTOCK_.*|.*_proxy"  # Package managers may need the proxy.
+    environment = {name: value for name, value in os.environ.items() if not re.fullmatch(hidden, name, re.I)}
+    seconds = INSTALL_SECONDS if installs else SECONDS
     environment.update(TMPDIR=str(work.parent), LC_ALL="C.UTF-8")
     log = work.parent / "log"
     with log.open("wb") as output:
         shell = subprocess.Popen(["bash", "-eo", "pipefail", "-c", "set -v\n" + script], cwd=work, start_new_session=True,
                                  env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
     try:
-        problem = f"ends with {shell.returncode}" if shell.wait(SECONDS) != 0 else ""
+        problem = f"ends with {shell.returncode}" if shell.wait(seconds) != 0 else ""
     except subprocess.TimeoutExpired:
-        problem = f"takes longer than {SECONDS} s"
+        problem = f"takes longer than {seconds} s"
     finally:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(shell.pid, signal.SIGKILL)
@@ -137,11 +145,17 @@ def run_shell(script: str, work: pathlib.Path) -> str:
 
 def run(page: pathlib.Path, source: pathlib.Path, bin_folder: pathlib.Path) -> list[str]:
     """What went wrong."""
-    start = steps_of(source / "docs/guides/tutorial.md")[0]
-    steps = without_left_out(page, [step for block in steps_of(page) if block != start for step in block])
+    start = steps_of((source / "docs/README.md").read_text(encoding="utf-8"))[0]
+    blocks = steps_of(page.read_text(encoding="utf-8"))
+    steps = without_left_out(page, [step for block in blocks if block != start for step in block])
     if not steps:
         return []
-    steps = [Step(BEFORE_START), *start, Step(AFTER_START), *steps]
+    return run_steps(page.name, [*start, Step(AFTER_START), *steps], source, bin_folder)
+
+
+def run_steps(title: str, steps: list[Step], source: pathlib.Path, bin_folder: pathlib.Path, installs: bool = False) -> list[str]:
+    """Runs the steps in one shell and returns the failures. Set `installs` if they download packages."""
+    steps = [Step(BEFORE_START), *steps]
     with contextlib.ExitStack() as stack:
         folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="penstock docs ", ignore_cleanup_errors=True)))
         work = folder / "work"
@@ -151,16 +165,17 @@ def run(page: pathlib.Path, source: pathlib.Path, bin_folder: pathlib.Path) -> l
             (work / name).symlink_to(source / name)
         ports = {port: reserve_port(stack) for port in PORTS}
         script = "".join(f"{{ {step.typed}}} > ../{number}.out\n" if step.shown else step.typed for number, step in enumerate(steps))
-        if problem := run_shell(re.sub(rf"(?<=:)({'|'.join(PORTS)})\b", lambda port: ports[port[0]], script), work):
-            return [f"{page.name} {problem}"]
+        if problem := run_shell(re.sub(rf"(?<=:)({'|'.join(PORTS)})\b", lambda port: ports[port[0]], script), work, installs):
+            return [f"{title} {problem}"]
         printed = {number: (folder / f"{number}.out").read_text(errors="replace") for number, step in enumerate(steps) if step.shown}
-    return [f"{page.name}:\n{steps[number].typed}-- prints:\n{text}\n-- and the page shows:\n{steps[number].shown}"
+    return [f"{title}:\n{steps[number].typed}-- prints:\n{text}\n-- and the page shows:\n{steps[number].shown}"
             for number, text in printed.items() if not fits(steps[number].shown, text)]
 
 
 def main() -> int:
     source, bin_folder = (pathlib.Path(argument).resolve() for argument in sys.argv[1:3])
-    pages = [pathlib.Path(name) for name in sys.argv[3:]] or sorted((source / "docs").rglob("*.md"))
+    manual = sorted(page for page in (source / "docs").rglob("*.md") if page.name not in LIBRARY_PAGES)
+    pages = [pathlib.Path(name) for name in sys.argv[3:]] or manual
     with concurrent.futures.ThreadPoolExecutor(PAGES_AT_ONCE) as pool:
         problems = [problem for found in pool.map(lambda page: run(page, source, bin_folder), pages) for problem in found]
     print("\n".join(problems) or "what the pages tell to type works")

@@ -21,9 +21,6 @@ endif()
 
 penstock_check(units_test
   COMMAND Python3::Interpreter ${here}/units_test.py ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}/bin ${CMAKE_COMMAND} BUILDS programs)
-penstock_check(quick_start_test
-  COMMAND Python3::Interpreter ${PROJECT_SOURCE_DIR}/tests/docs/readme.py ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}/bin "Any program"
-  BUILDS programs)
 penstock_check(build_folder_test COMMAND ${here}/build_folder_test.sh ${PROJECT_SOURCE_DIR})
 penstock_check(man_page_test COMMAND ${here}/man_page_test.sh ${PROJECT_SOURCE_DIR})
 

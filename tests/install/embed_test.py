@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""embed_test.py BUILD_FOLDER FOLDER COMPILER: other projects build Penstock with themselves, as README.md says, and get its libraries alone. Of Penstock
+"""embed_test.py BUILD_FOLDER FOLDER COMPILER: other projects build Penstock with themselves, as docs/guides/cpp.md says, and get its libraries alone. Of Penstock
 only a part is compiled once more; the other libraries are taken from BUILD_FOLDER. Works in FOLDER."""
 import os
 import pathlib
@@ -20,8 +20,8 @@ run("git", "add", "--all", env=git, cwd=SOURCE)
 run("git", "-c", "user.name=test", "-c", "user.email=test@localhost", "commit", "--quiet", "--message=test", env=git)
 
 # What the README says, between two looks at what the project knows.
-links = "".join(re.findall(r"^target_link_libraries.*\n", block("README.md", "cmake", "find_package(Penstock"), re.M))
-fetch = block("README.md", "cmake", "FetchContent").replace("/path/to/penstock", f"file://{folder}/penstock")
+links = "".join(re.findall(r"^target_link_libraries.*\n", block("docs/guides/cpp.md", "cmake", "find_package(Penstock"), re.M))
+fetch = block("docs/guides/cpp.md", "cmake", "FetchContent").replace("/path/to/penstock", f"file://{folder}/penstock")
 mail = Project(folder / "mail", compiler)
 shutil.copytree(SOURCE / "tests/install/mail", mail.folder)
 (mail.folder / "build").mkdir()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""install_test.py BUILD_FOLDER FOLDER: installs as README.md says, to the letter; only that what is installed was built by BUILD_FOLDER. What was
+"""install_test.py BUILD_FOLDER FOLDER: installs as deploy/README.md says, to the letter; only that what is installed was built by BUILD_FOLDER. What was
 installed is as it should be, and is left in "FOLDER/pre fix" for the tests that use it."""
 import pathlib
 import re
@@ -35,7 +35,7 @@ def owner_of(library):
 build, folder = pathlib.Path(sys.argv[1]), pathlib.Path(sys.argv[2])
 shutil.rmtree(folder, ignore_errors=True)
 prefix = folder / "first place"
-reader(folder, build, block("README.md", "sh", "cmake --install").replace("/usr/local", f"'{prefix}'"))
+reader(folder, build, block("deploy/README.md", "sh", "cmake --install").replace("/usr/local", f"'{prefix}'"))
 
 says(run("cmake", "-S", SOURCE, "-B", folder / "missing", "-DCMAKE_DISABLE_FIND_PACKAGE_RocksDB=ON", "-DCMAKE_DISABLE_FIND_PACKAGE_EXPAT=ON", fails=True),
      "On Debian: apt install librocksdb-dev libexpat1-dev")

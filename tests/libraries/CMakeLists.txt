@@ -5,7 +5,7 @@ function(penstock_package_check area directory)
     PROPERTIES RESOURCE_LOCK ${area})
 endfunction()
 
-# Also the README's example, which packages the library in the same directory.
+# Also the tutorial, which packages the library in the same directory.
 function(penstock_library_check language)
   string(TOLOWER ${language} area)
   penstock_package_check(${area} client/${area} python-grpc openssl etcd nginx postgresql ${ARGN})

@@ -4,7 +4,7 @@ penstock_program(hello_worker
 penstock_program(fenced_store
   SOURCES fenced_store.cc
   DEPENDS penstock_worker PkgConfig::PENSTOCK_SQLITE)
-# What docs/guides/handlers.md shows.
+# What docs/guides/cpp.md shows.
 penstock_program(handlers_example
   SOURCES handlers.cc
   DEPENDS penstock_worker)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""handlers_doc_test.py SOURCE_FOLDER: the C++ snippets of docs/guides/handlers.md stand in an example that is compiled."""
+"""handlers_doc_test.py SOURCE_FOLDER: the handler snippets in docs/guides/cpp.md come from compiled examples."""
 import pathlib
 import re
 import sys
@@ -12,12 +12,12 @@ def lines_of(text):
 
 def main():
     root = pathlib.Path(sys.argv[1])
-    document = (root / "docs/guides/handlers.md").read_text()
+    document = (root / "docs/guides/cpp.md").read_text().partition("\n## Handlers\n")[2]
     compiled = ["\n".join(lines_of(path.read_text())) for path in sorted((root / "worker/examples").glob("*.cc"))]
     compiled += ["\n".join(lines_of(path.read_text())) for path in sorted((root / "worker/examples").glob("*.h"))]
     snippets = re.findall(r"```cpp\n(.*?)```", document, re.S)
     if len(snippets) < 8:
-        sys.exit(f"docs/guides/handlers.md has {len(snippets)} snippets in C++; where are the others?")
+        sys.exit(f"docs/guides/cpp.md has {len(snippets)} snippets in C++; where are the others?")
     missing = [snippet for snippet in snippets if not any("\n".join(lines_of(snippet)) in text for text in compiled)]
     for snippet in missing:
         print("not in worker/examples:\n" + snippet)
