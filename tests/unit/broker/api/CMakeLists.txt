@@ -20,3 +20,8 @@ penstock_test(api_tasks_test
           ${PROJECT_SOURCE_DIR}/tests/fuzz/where_fuzz.cc
   DEPENDS penstock_api penstock_fake_door penstock_storage penstock_records
   LABELS quick)
+
+penstock_test(api_stats_test
+  SOURCES stats_test.cc
+  DEPENDS penstock_api penstock_fake_door penstock_storage penstock_records
+  LABELS quick)
