@@ -78,11 +78,11 @@ why_apt_failed() {
   if grep -qE 'Temporary failure resolving|Could not (resolve|connect)|Unable to connect|Connection timed out|Network is unreachable' "$1"; then
     echo 'no network'
   elif grep -qiE 'No space left on device|enough free space' "$1"; then
-    echo 'no room on the disk'
+    echo 'not enough disk space'
   elif grep -qE 'Could not get lock' "$1"; then
     echo 'another program is installing packages'
   elif grep -qE 'a password is required|not in the sudoers' "$1"; then
-    echo 'sudo asks for a password and there is no terminal to type it'
+    echo 'sudo requires a password, but there is no terminal'
   else
     local line
     line=$(grep -E '^E: ' "$1" | tail -n 1) || true
@@ -95,18 +95,18 @@ ensure_packages() {
   local log=$1
   shift
   command -v dpkg-query >/dev/null ||
-    fail "cannot check packages: this is no Debian. Build by hand instead: cmake --workflow --preset dev."
+    fail "cannot check packages: this system is not Debian. Build manually instead: cmake --workflow --preset dev."
   local missing
   mapfile -t missing < <(missing_packages "$@")
   if ((${#missing[@]} == 0)); then
     note "all $# are installed"
     return
   fi
-  local again="Packages missing: ${missing[*]}. Install them and call again."
+  local again="Packages missing: ${missing[*]}. Install them and try again."
   if ((EUID != 0)) && ! command -v sudo >/dev/null; then
     fail "cannot install packages: you are not root and there is no sudo. $again"
   fi
-  note "installing ${#missing[@]} packages and what they need: ${missing[*]}"
+  note "installing ${#missing[@]} packages and their dependencies: ${missing[*]}"
   mkdir -p "${log%/*}"
   local apt=(env DEBIAN_FRONTEND=noninteractive apt-get -q -o DPkg::Lock::Timeout=120)
   local install=("${apt[@]}" install -y --no-install-recommends "${missing[@]}")
