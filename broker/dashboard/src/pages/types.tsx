@@ -13,7 +13,11 @@ import { compareText, count, latency, percent, rate } from '../text/format';
 
 const maxRows = 1000;
 
-const figure = (title: string, read: (stats?: TaskStats) => number | undefined, format: (value: number) => string): Column<StatsRow> => ({
+const figure = (
+  title: string,
+  read: (stats?: TaskStats) => number | undefined,
+  format: (value: number) => string,
+): Column<StatsRow> => ({
   title,
   kind: 'number',
   order: ({ stats }) => read(stats) ?? -1,
@@ -28,7 +32,8 @@ const columns: Column<StatsRow>[] = [
     title: 'Type',
     kind: 'text',
     order: ({ type = '' }) => type,
-    cell: ({ type, queue }) => (type ? <a href={href('types', type, { queue, range: selectedRange() })}>{type}</a> : '(other)'),
+    cell: ({ type, queue }) =>
+      type ? <a href={href('types', type, { queue, range: selectedRange() })}>{type}</a> : '(other)',
   },
   {
     title: 'Queue',
@@ -49,7 +54,14 @@ const columns: Column<StatsRow>[] = [
 function TypeTable({ history: { rows = [], other, range } }: { history: History }) {
   const shown = [...found(rows, ({ type, queue }) => [type, queue]), ...(other ? [{ stats: other }] : [])];
   if (shown.length > 0) {
-    return <Table<StatsRow> label="Task types" {...{ columns }} rows={shown} id={({ queue = '', type = '' }) => `${queue} ${type}`} />;
+    return (
+      <Table<StatsRow>
+        label="Task types"
+        {...{ columns }}
+        rows={shown}
+        id={({ queue = '', type = '' }) => `${queue} ${type}`}
+      />
+    );
   }
   return <Empty title={rows.length > 0 ? 'No matching task types' : `No tasks ran in the last ${range}`} />;
 }
@@ -65,7 +77,12 @@ export function TaskTypes({ status, type }: { status: Status; type: string }) {
     <>
       <Heading title={type || list.text} above={type ? list : undefined}>
         {type && <a href={tasksHref({ queue, type })}>View tasks</a>}
-        <select class="queue-choice" aria-label="Queue" value={queue} onChange={(event) => setParams({ queue: event.currentTarget.value })}>
+        <select
+          class="queue-choice"
+          aria-label="Queue"
+          value={queue}
+          onChange={(event) => setParams({ queue: event.currentTarget.value })}
+        >
           {queues.map((name) => (
             <option key={name} value={name}>
               {name || 'All queues'}

@@ -58,17 +58,33 @@ function QueueCharts({ history, stats }: { history: History; stats: QueueStats }
       <Chart
         title="Available tasks"
         {...{ history, format: shortCount, tops: [10] }}
-        series={[{ name: 'now', color: 'first', value: (point) => num(point.available), summary: num(stats.available) }]}
+        series={[
+          { name: 'now', color: 'first', value: (point) => num(point.available), summary: num(stats.available) },
+        ]}
       />
       <Chart
         title="Oldest available task"
         {...{ history, format: span, tops: ageTops }}
-        series={[{ name: 'now', color: 'first', value: (point) => seconds(point.oldestAge), summary: seconds(stats.oldestAge) }]}
+        series={[
+          {
+            name: 'now',
+            color: 'first',
+            value: (point) => seconds(point.oldestAge),
+            summary: seconds(stats.oldestAge),
+          },
+        ]}
       />
       <Chart
         title="Enqueued"
         {...{ history, format: rate, tops: rateTops }}
-        series={[{ name: 'average', color: 'first', value: (point, length) => num(point.enqueued) / length, summary: enqueued / coveredSeconds(history) }]}
+        series={[
+          {
+            name: 'average',
+            color: 'first',
+            value: (point, length) => num(point.enqueued) / length,
+            summary: enqueued / coveredSeconds(history),
+          },
+        ]}
       />
     </>
   );

@@ -35,7 +35,10 @@ export function useHistory(request: GetStatsRequest): Loaded<History> {
       async load({ signal, before }) {
         const read = async (range: Range): Promise<History> => {
           const window = `${ranges[range].length}s`;
-          return { range, ...(await call('StatsService/GetStats', { ...request, window, includePoints: true }, signal)) };
+          return {
+            range,
+            ...(await call('StatsService/GetStats', { ...request, window, includePoints: true }, signal)),
+          };
         };
         const history = await read(selected ?? before?.range ?? '1h');
         const best = selected ?? (coveredSeconds(history) < ranges['15m'].length ? '15m' : '1h');

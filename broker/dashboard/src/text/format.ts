@@ -20,7 +20,10 @@ const rateUnits = Object.entries({ s: 1, min: 60, h: 3600 });
 
 /** Uses the shortest unit with at least one task, so that a low rate does not read as zero. */
 export function rate(perSecond = 0): string {
-  const [unit, length] = rateUnits.find(([, length]) => perSecond === 0 || perSecond * length >= 0.95) ?? ['day', 86_400];
+  const [unit, length] = rateUnits.find(([, length]) => perSecond === 0 || perSecond * length >= 0.95) ?? [
+    'day',
+    86_400,
+  ];
   const value = perSecond * length;
   return `${value < 10 ? Number(value.toFixed(1)) : shortCount(value)}/${unit}`;
 }
@@ -29,7 +32,8 @@ export const percent = (fraction: number): string =>
   fraction > 0 && fraction < 0.001 ? '<0.1%' : `${Number((100 * fraction).toFixed(1))}%`;
 
 /** Like `span`, down to microseconds. */
-export const latency = (total: number): string => (total > 0 && total < 0.001 ? `${Math.round(total * 1e6)}µs` : span(total));
+export const latency = (total: number): string =>
+  total > 0 && total < 0.001 ? `${Math.round(total * 1e6)}µs` : span(total);
 
 export function size(bytes: string | number | undefined): string {
   let value = Number(bytes ?? 0);

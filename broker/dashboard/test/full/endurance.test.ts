@@ -24,7 +24,8 @@ test("a week's updates leave the page as large as it was", async (t) => {
     ({ status, pointsEach }) => {
       let poll = 0;
       const real = fetch;
-      const answer = (body: unknown) => Promise.resolve({ ok: true, headers: new Headers(), json: () => Promise.resolve(body) } as Response);
+      const answer = (body: unknown) =>
+        Promise.resolve({ ok: true, headers: new Headers(), json: () => Promise.resolve(body) } as Response);
       window.fetch = (url, init) => {
         if (String(url).endsWith('GetStatus')) {
           const queues = status.queues!.map((queue, at) => ({ ...queue, name: `q${Math.floor(poll / 4) + at}` }));
@@ -71,7 +72,10 @@ test("a week's polls leave the broker as large as it was", async (t) => {
   const broker = await startBroker(t);
   await broker.enqueueMany(5, (at) => ({ queue: `q${at}`, type: 't' }));
   const call = async (poll: number) => {
-    const [method, body] = poll % 7 < 2 ? ['StatsService/GetStats', '{"includePoints": true}'] : ['AdminService/GetStatus', '{"maxAge": "1s"}'];
+    const [method, body] =
+      poll % 7 < 2
+        ? ['StatsService/GetStats', '{"includePoints": true}']
+        : ['AdminService/GetStatus', '{"maxAge": "1s"}'];
     const headers = { 'Content-Type': 'application/json' };
     const asked = request(`${broker.url}penstock.v1.${method}`, { method: 'POST', headers }).end(body);
     const [answer] = (await once(asked, 'response')) as [IncomingMessage];
