@@ -35,7 +35,8 @@ int main(int argc, char** argv) {
   std::vector<penstock::ProgramFlag> flags = penstock::broker::DeclareDevFlags(&dev);
   for (penstock::ProgramFlag& flag : penstock::broker::DeclareOfflineFlags(&offline)) flags.push_back(std::move(flag));
   const penstock::ProgramText program = {
-      "penstock-broker", penstock::kVersion,
+      "penstock-broker",
+      penstock::kVersion,
       "Run the Penstock broker, which stores tasks durably and dispatches them to workers.",
       "  penstock-broker                                   listen on 127.0.0.1:7420, data in ./penstock-data\n"
       "  penstock-broker --data-dir /var/lib/penstock      use another data directory\n"
@@ -45,7 +46,8 @@ int main(int argc, char** argv) {
       "  penstock-broker --data-dir /var/lib/penstock --repair --to /var/lib/penstock-saved\n"
       "  penstock-broker --data-dir /backup/copy --paused-fork     inspect the data read-only\n"
       "  penstock-broker --dev                             for tests: in memory, on a free port",
-      std::move(flags)};
+      std::move(flags),
+      [&options] { return options.Warnings(); }};
   if (auto code = penstock::LoadOptions(
           program, argc, argv, penstock::ReadEnvironment(), [&] { return options.Validate(); }, &set, std::cout,
           std::cerr)) {

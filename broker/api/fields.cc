@@ -59,6 +59,17 @@ absl::Status CheckName(const FieldPath& field, std::string_view name, size_t siz
   return problem.empty() ? absl::OkStatus() : BadField(field, problem);
 }
 
+absl::Status CheckQualifiedName(const FieldPath& field, std::string_view name, size_t size_max) {
+  const std::string_view queue = name.substr(name.find('@') + 1);
+  return CheckNewQualifiedName(field, name, ProblemOfName(queue, size_max).empty() ? queue : "", size_max);
+}
+
+absl::Status CheckNewQualifiedName(const FieldPath& field, std::string_view name, std::string_view queue,
+                                   size_t size_max) {
+  if (!queue.empty() && name.ends_with(fmt::format("@{}", queue))) name.remove_suffix(queue.size() + 1);
+  return CheckName(field, name, size_max);
+}
+
 absl::Status CheckLabels(const FieldPath& field, const google::protobuf::Map<std::string, std::string>& labels,
                          size_t count_max, size_t size_max) {
   RETURN_IF_ERROR(CheckCount(field, labels.size(), count_max));

@@ -48,6 +48,11 @@ absl::Status BadField(const FieldPath& field, std::string_view problem);
 
 // 1 to `size_max` characters of A-Z a-z 0-9 . _ : - /.
 absl::Status CheckName(const FieldPath& field, std::string_view name, size_t size_max);
+// The name of a schedule or throttle: NAME or NAME@QUEUE (access/team_names.h).
+absl::Status CheckQualifiedName(const FieldPath& field, std::string_view name, size_t size_max);
+// The name of a new one, which may only be qualified with its own queue.
+absl::Status CheckNewQualifiedName(const FieldPath& field, std::string_view name, std::string_view queue,
+                                   size_t size_max);
 // At most `count_max` labels; keys and values are names.
 absl::Status CheckLabels(const FieldPath& field, const google::protobuf::Map<std::string, std::string>& labels,
                          size_t count_max, size_t size_max);

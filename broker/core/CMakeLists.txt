@@ -57,5 +57,9 @@ penstock_library(penstock_core
     tasks/timers.cc
     tasks/waiting_bytes.cc
     tasks/watchers.cc
+  UNIT
+    dispatch/cooldowns.cc
+    tenancy/producers.cc
+    tenancy/shared_limit.cc
   DEPENDS penstock_storage penstock_records penstock_status_details absl::btree absl::flat_hash_map absl::flat_hash_set
           absl::node_hash_map absl::span)

@@ -203,6 +203,7 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
     return answers;
   }
   parts_->enqueuer.CloseBlock();
+  parts_->enqueuer.FlushProducers();
   parts_->more_work = !parts_->AnswerLists();
   if (!parts_->schedules.Tick()) parts_->more_work = true;
   if (!parts_->sessions.Tick()) parts_->more_work = true;

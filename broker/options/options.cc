@@ -7,6 +7,7 @@
 #include "broker/cluster/etcd/password.h"
 #include "broker/http/listen_address.h"
 #include "common/access/access_file.h"
+#include "common/clock.h"
 #include "common/config/render.h"
 #include "common/config/value_text.h"
 #include "common/names.h"
@@ -261,6 +262,14 @@ class Validator {
 };
 
 }  // namespace
+
+std::vector<std::string> BrokerOptions::Warnings() const {
+  if (access_file.empty()) return {};
+  const absl::StatusOr<std::string> text = ReadAccessFile(access_file);
+  const absl::StatusOr<AccessPolicy> policy = text.ok() ? ParseAccessFile(*text, access_file) : text.status();
+  if (!policy.ok()) return {std::string(policy.status().message())};
+  return AccessWarnings(*policy, access_file, HasProxyUsers(), WallNow());
+}
 
 ConfigErrors BrokerOptions::Validate() const { return Validator(*this).Run(); }
 

@@ -70,6 +70,9 @@ struct BrokerOptions {
 
   // Every contradiction between values, and every file that is named but cannot be read. Empty if all is well.
   ConfigErrors Validate() const;
+  // Likely mistakes in the access file.
+  std::vector<std::string> Warnings() const;
+  bool HasProxyUsers() const { return !web.user_header.empty(); }
 
   bool UsesTls() const { return !tls.certificate_file.empty(); }
   bool ServesReflection() const;

@@ -1,5 +1,6 @@
 penstock_library(penstock_server
   SOURCES
+    access_refusals.cc
     access_watch.cc
     broker_metrics.cc
     certificate_watch.cc

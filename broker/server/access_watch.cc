@@ -1,10 +1,13 @@
 #include "broker/server/access_watch.h"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <map>
 #include <vector>
 
 #include "common/access/access_file.h"
+#include "common/clock.h"
 #include "common/grpc/certificates.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -13,26 +16,82 @@
 
 namespace penstock::broker {
 
-absl::StatusOr<std::shared_ptr<const AccessPolicy>> AccessWatch::Read() {
-  ASSIGN_OR_RETURN(std::string text, ReadAccessFile(file_));
-  if (text == text_in_force_) return std::shared_ptr<const AccessPolicy>();
-  ASSIGN_OR_RETURN(AccessPolicy policy, ParseAccessFile(text, file_));
-  text_in_force_ = std::move(text);
-  LogFor("access").info("access file loaded file={} rules={} tokens={}", file_, policy.rules().size(),
-                        policy.tokens().size());
-  return std::make_shared<const AccessPolicy>(std::move(policy));
+AccessWatch::FileVersion AccessWatch::ReadVersion() const {
+  struct stat file = {};
+  if (stat(file_.c_str(), &file) != 0) return {};  // reading it reports the error
+  return {static_cast<int64_t>(file.st_ino), file.st_size, file.st_ctim.tv_sec, file.st_ctim.tv_nsec};
 }
 
-std::shared_ptr<const AccessPolicy> AccessWatch::Look() {
-  const absl::StatusOr<std::shared_ptr<const AccessPolicy>> policy = Read();
-  const std::string wrong(policy.status().message());
-  bool is_new = false;
+absl::Status AccessWatch::Load() {
+  MutexLock lock(load_mu_);
+  return LoadLocked();
+}
+
+void AccessWatch::Poll() {
+  MutexLock lock(load_mu_);
+  ReloadLocked();
+}
+
+void AccessWatch::Refresh() {
+  MutexLock lock(load_mu_);
+  if (ReadVersion() != version_) ReloadLocked();
+}
+
+absl::Status AccessWatch::LoadLocked() {
+  constexpr size_t kRevokedKept = 256;
+  version_ = ReadVersion();
+  ASSIGN_OR_RETURN(std::string text, ReadAccessFile(file_));
+  if (text == text_in_force_) return absl::OkStatus();
+  ASSIGN_OR_RETURN(AccessPolicy parsed, ParseAccessFile(text, file_));
+  text_in_force_ = std::move(text);
+  const auto loaded = std::make_shared<const AccessPolicy>(std::move(parsed));
+  LogFor("access").info("loaded file={} rules={} tokens={}", file_, loaded->rules().size(), loaded->tokens().size());
   {
     MutexLock lock(mu_);
-    is_new = std::exchange(problem_, wrong) != wrong;
+    const std::shared_ptr<const AccessPolicy> before = std::exchange(policy_, loaded);
+    // The warnings about the first version are printed with those about the configuration.
+    if (before == nullptr) return absl::OkStatus();
+    for (const KnownToken& token : before->tokens()) {
+      if (loaded->FindToken(token.hash) == nullptr) revoked_.push_back(token);
+      if (revoked_.size() > kRevokedKept) revoked_.pop_front();
+    }
   }
-  if (is_new && !policy.ok()) LogFor("access").error("the last valid access file remains in effect: {}", wrong);
-  return policy.value_or(nullptr);
+  on_change_(loaded);
+  for (const std::string& warning : AccessWarnings(*loaded, file_, has_proxy_users_, WallNow()))
+    LogFor("access").warn("{}", warning);
+  return absl::OkStatus();
+}
+
+void AccessWatch::ReloadLocked() {
+  const std::string error(LoadLocked().message());
+  {
+    MutexLock lock(mu_);
+    if (std::exchange(problem_, error) == error || error.empty()) return;
+  }
+  LogFor("access").error("invalid access file; the last valid version stays in effect: {}", error);
+}
+
+AccessRefusals::Key AccessWatch::Classify(const Credentials& credentials) const {
+  MutexLock lock(mu_);
+  if (const auto grant = policy_->Admit(credentials, WallNow()); grant.ok()) return {grant->name, "permission_denied"};
+  if (credentials.token_hash.empty()) return {"", credentials.proxy_user.empty() ? "no_token" : "invalid_proxy_user"};
+  if (const KnownToken* token = policy_->FindToken(credentials.token_hash)) return {token->who, "expired_token"};
+  for (const KnownToken& token : revoked_) {
+    if (token.hash == credentials.token_hash) return {token.who, "revoked_token"};
+  }
+  return {"", "unknown_token"};
+}
+
+void AccessWatch::OnRefusal(const Caller& caller, std::string_view method, const absl::Status& status) {
+  AccessRefusals::Key key = Classify(caller.credentials);
+  // This is how the dashboard learns that it has to show the sign-in page.
+  if (caller.dashboard && key.reason == "no_token") return;
+  refusals_.Add(std::move(key), caller.address, method, ToStd(status.message()), ElapsedNow());
+}
+
+std::shared_ptr<const AccessPolicy> AccessWatch::policy() const {
+  MutexLock lock(mu_);
+  return policy_;
 }
 
 std::string AccessWatch::problem() const {
@@ -45,11 +104,7 @@ std::string AccessWatch::problem() const {
 
 std::string AccessWatch::NoticeOf(const AccessPolicy& policy, absl::Time now) {
   constexpr absl::Duration kSoon = absl::Hours(7 * 24);
-  std::map<std::string_view, absl::Time> last_ends;
-  for (const KnownToken& token : policy.tokens()) {
-    absl::Time& last = last_ends.try_emplace(token.who, token.ends).first->second;
-    last = std::max(last, token.ends);
-  }
+  std::map<std::string, absl::Time> last_ends = LastExpiries(policy);
   std::erase_if(last_ends, [&](const auto& one) { return one.second <= now || one.second > now + kSoon; });
   if (last_ends.empty()) return "";
   const auto first = std::min_element(last_ends.begin(), last_ends.end(),

@@ -1,38 +1,65 @@
 #ifndef PENSTOCK_BROKER_SERVER_ACCESS_WATCH_H_
 #define PENSTOCK_BROKER_SERVER_ACCESS_WATCH_H_
 
+#include <array>
+#include <deque>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 
-#include "absl/status/statusor.h"
+#include "broker/api/access/gate.h"
+#include "broker/server/access_refusals.h"
 #include "common/access/policy.h"
 #include "common/mutex.h"
 
 namespace penstock::broker {
 
-// Reads the access file, and again when it has changed. A file that is wrong changes nothing: the last good one stays
-// in force, and the status says so.
-class AccessWatch {
+// Loads the access file, and reloads it when it changes. If the file is invalid, the last valid version stays in effect
+// and the status reports the problem. Any thread.
+class AccessWatch final : public GateKeeper {
  public:
-  explicit AccessWatch(std::string file) : file_(std::move(file)) {}
+  using OnChange = std::function<void(const std::shared_ptr<const AccessPolicy>&)>;
 
-  // By one thread at a time. Null: it is as it was. InvalidArgument says what is wrong with it.
-  absl::StatusOr<std::shared_ptr<const AccessPolicy>> Read();
-  // The same for a broker that runs: what is wrong is logged once, and kept for the status. Null: nothing changes.
-  std::shared_ptr<const AccessPolicy> Look();
+  // `on_change` gets each policy after the first, in order. For `has_proxy_users` see AccessWarnings.
+  AccessWatch(std::string file, bool has_proxy_users, OnChange on_change)
+      : file_(std::move(file)), has_proxy_users_(has_proxy_users), on_change_(std::move(on_change)) {}
 
-  // Any thread. Empty: the file is in force.
+  // Call it first. InvalidArgument says what is wrong with the file.
+  absl::Status Load();
+  // Compares the file's content, which also finds the changes that Refresh cannot see in its metadata.
+  void Poll();
+  void Refresh() override;
+  void OnRefusal(const Caller& caller, std::string_view method, const absl::Status& status) override;
+
+  std::shared_ptr<const AccessPolicy> policy() const;
+  const AccessRefusals& refusals() const { return refusals_; }
+  // Empty: the file is in effect.
   std::string problem() const;
-  // Any thread. Names tokens that end soon, and have no successor; empty: there are none.
+  // Names tokens that expire soon and have no successor; empty: there are none.
   static std::string NoticeOf(const AccessPolicy& policy, absl::Time now);
 
  private:
+  using FileVersion = std::array<int64_t, 4>;
+
+  FileVersion ReadVersion() const;
+  absl::Status LoadLocked() ABSL_EXCLUSIVE_LOCKS_REQUIRED(load_mu_);
+  void ReloadLocked() ABSL_EXCLUSIVE_LOCKS_REQUIRED(load_mu_);
+  AccessRefusals::Key Classify(const Credentials& credentials) const;
+
   const std::string file_;
-  std::optional<std::string> text_in_force_;
+  const bool has_proxy_users_;
+  const OnChange on_change_;
+  AccessRefusals refusals_;
+
+  Mutex load_mu_;  // held while on_change_ runs, so that Refresh returns only when the gates are up to date
+  std::optional<std::string> text_in_force_ ABSL_GUARDED_BY(load_mu_);
+  FileVersion version_ ABSL_GUARDED_BY(load_mu_) = {};
 
   mutable Mutex mu_;
+  std::shared_ptr<const AccessPolicy> policy_ ABSL_GUARDED_BY(mu_);
+  std::deque<KnownToken> revoked_ ABSL_GUARDED_BY(mu_);  // the most recent ones, to name their owners
   std::string problem_ ABSL_GUARDED_BY(mu_);
 };
 

@@ -303,6 +303,17 @@ std::vector<MetricFamily> OfPartition(const MetricsSnapshot& snapshot, QueueSeri
   return out.Take();
 }
 
+void AddAccess(const AccessFigures& access, Families* out) {
+  out->Set("penstock_access_file_valid", "1 if the access file is in effect, 0 if its latest version is invalid.",
+           access.file_valid);
+  out->Start("penstock_access_denied_total", "Calls rejected by access control.");
+  for (const auto& [key, total] : access.refusals)
+    out->Add({{"principal", key.principal}, {"reason", key.reason}}, total);
+  out->Start("penstock_access_token_left_seconds",
+             "Time until the principal's last token expires; negative after that.");
+  for (const auto& [who, left] : access.token_left) out->Add({{"principal", who}}, absl::ToDoubleSeconds(left));
+}
+
 std::vector<MetricFamily> OfProcess(const MetricsSnapshot& snapshot) {
   const v1::BrokerStatus& broker = snapshot.broker;
   Families out;
@@ -315,6 +326,7 @@ std::vector<MetricFamily> OfProcess(const MetricsSnapshot& snapshot) {
     out.Set("penstock_tls_certificate_left_seconds", "Until the broker's certificate expires; negative: it has.",
             absl::ToDoubleSeconds(*snapshot.certificate_left));
   }
+  if (snapshot.access) AddAccess(*snapshot.access, &out);
   if (snapshot.probe) AddProbe(*snapshot.probe, &out);
   AddProcess(snapshot.process, &out);
   return out.Take();

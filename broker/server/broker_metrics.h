@@ -18,6 +18,7 @@
 #include "broker/core/effects.h"
 #include "broker/engine/commit_pipeline.h"
 #include "broker/rpc/guard/listener.h"
+#include "broker/server/access_refusals.h"
 #include "broker/server/cluster_keeper.h"
 #include "broker/server/process_usage.h"
 #include "broker/server/queue_series.h"
@@ -26,6 +27,12 @@
 #include "prometheus/metric_family.h"
 
 namespace penstock::broker {
+
+struct AccessFigures {
+  bool file_valid = true;
+  std::map<AccessRefusals::Key, uint64_t> refusals;
+  std::map<std::string, absl::Duration> token_left;  // of each principal's last token
+};
 
 // What the broker's parts count, at about one moment.
 struct MetricsSnapshot {
@@ -48,6 +55,7 @@ struct MetricsSnapshot {
   std::optional<SelfProbeFigures> probe;
   std::optional<BackupFigures> backup;
   std::optional<ScrubFigures> scrub;
+  std::optional<AccessFigures> access;
 };
 
 // Makes metrics of snapshots, each newer than the one before. From one thread.

@@ -46,6 +46,7 @@ ApiOptions MakeApiOptions(const BrokerOptions& options, uint8_t partition) {
   api.limits.placement = options.cluster.placement();
   api.limits.partition = partition;
   api.reads_waiting = options.reads;
+  api.bulk.tenant_of = options.core.tenant_of;
   api.bulk.running_max = options.bulk_jobs;
   if (partition != 0) api.bulk.id_suffix = fmt::format("p{}", partition);
   api.audit = options.audit;

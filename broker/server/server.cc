@@ -25,6 +25,7 @@
 #include "broker/storage/applied.h"
 #include "broker/storage/disk/rocksdb_store.h"
 #include "broker/storage/disk/storage_files.h"
+#include "common/access/access_file.h"
 #include "common/clock.h"
 #include "common/config/loader.h"
 #include "common/logging.h"
@@ -93,7 +94,13 @@ absl::Status CheckNoneLeftOut(const BrokerOptions& options) {
 }  // namespace
 
 struct Server::Parts final : public PartitionKeeper::Host {
-  explicit Parts(const BrokerOptions& broker_options) : options(broker_options) {}
+  explicit Parts(const BrokerOptions& broker_options) : options(WithTenants(broker_options)) {}
+
+  BrokerOptions WithTenants(BrokerOptions given) const {
+    if (given.access_file.empty()) return given;
+    given.core.tenant_of = [this](std::string_view queue) { return std::string(access->policy()->TenantOf(queue)); };
+    return given;
+  }
 
   PartitionKeeper& AddPartition() {
     return *partitions.emplace_back(
@@ -112,7 +119,11 @@ struct Server::Parts final : public PartitionKeeper::Host {
 
   v1::BrokerStatus ReadProcess() const override;
   std::vector<std::string> Problems() const override;
-  health::LocalState ClusterState() const override { return cluster_watch->state(); }
+  health::LocalState ClusterState() const override {
+    health::LocalState state = cluster_watch->state();
+    if (access != nullptr) state.notice = access->refusals().Notice(ElapsedNow());
+    return state;
+  }
   // What grpc.health.v1 says.
   void TellHealth() override;
   // Ends Wait with this status, or that of an earlier call.
@@ -167,10 +178,17 @@ absl::Status Server::Parts::Start() {
   start_elapsed = ElapsedNow();
   std::shared_ptr<const AccessPolicy> policy;
   if (!options.access_file.empty()) {
-    access = std::make_unique<AccessWatch>(options.access_file);
-    ASSIGN_OR_RETURN(policy, access->Read());
+    access = std::make_unique<AccessWatch>(options.access_file, options.HasProxyUsers(), [this](const auto& reloaded) {
+      for (const auto& partition : partitions) partition->api()->gate.SetPolicy(reloaded);
+      front().policy_audit.Update();
+    });
+    RETURN_IF_ERROR(access->Load());
+    policy = access->policy();
   }
-  for (const auto& partition : partitions) RETURN_IF_ERROR(partition->Prepare(policy));
+  for (const auto& partition : partitions) {
+    RETURN_IF_ERROR(partition->Prepare(policy));
+    partition->api()->gate.set_keeper(access.get());
+  }
   ASSIGN_OR_RETURN(web, WebEdge::Open(options, WebConnections(options)));
   if (web != nullptr) web_url = web->url();
   const GrpcServerOptions grpc_options = MakeGrpcOptions(options, web != nullptr ? WebConnections(options) : 0);
@@ -291,11 +309,8 @@ void Server::Parts::Watch() {
       if (watch != nullptr) watch->Look(SystemClock().Read());
     }
     if (access != nullptr) {
-      const std::shared_ptr<const AccessPolicy> changed_policy = access->Look();
-      for (const auto& partition : partitions) {
-        if (changed_policy != nullptr) partition->api()->gate.SetPolicy(changed_policy);
-        partition->api()->CheckOpenCalls(WallNow());
-      }
+      access->Poll();
+      for (const auto& partition : partitions) partition->api()->CheckOpenCalls(WallNow());
       if (router != nullptr) {
         router->calls.RevokeUnless([this](const Pass& pass) { return front().gate.StillHolds(pass, WallNow()); });
       }
@@ -345,7 +360,10 @@ v1::BrokerStatus Server::Parts::ReadProcess() const {
   for (const CertificateWatch* watch : {certificate.get(), cluster_certificate.get()}) {
     if (watch != nullptr) tell(watch->figures().notice);
   }
-  if (access != nullptr) tell(AccessWatch::NoticeOf(*front().gate.policy(), WallNow()));
+  if (access != nullptr) {
+    tell(AccessWatch::NoticeOf(*front().gate.policy(), WallNow()));
+    tell(access->refusals().Notice(ElapsedNow()));
+  }
   return figures;
 }
 
@@ -428,6 +446,11 @@ std::string Server::Parts::MetricsText() {
   first.connections = rpc->connections();
   first.process = ReadProcessUsage();
   if (certificate != nullptr) first.certificate_left = certificate->figures().until - WallNow();
+  if (access != nullptr) {
+    first.access = {access->problem().empty(), access->refusals().Totals(), {}};
+    for (const auto& [who, expiry] : LastExpiries(*access->policy()))
+      first.access->token_left[who] = expiry - WallNow();
+  }
   if (probe != nullptr) first.probe = probe->figures();
   return metrics.Text(snapshots);
 }

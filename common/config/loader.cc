@@ -182,6 +182,9 @@ std::optional<int> LoadOptions(const ProgramText& program, int argc, const char*
     if (flag->count() > 0) options->ReadFlag(option->about().path, flag->results(), &errors);
   }
   if (readable && validate) AddContradictions(validate(), *options, &errors);
+  if (errors.empty() && program.warnings != nullptr) {
+    for (std::string& warning : program.warnings()) warnings.push_back(std::move(warning));
+  }
 
   for (const std::string& warning : warnings) err << program.name << ": warning: " << warning << "\n";
   for (const ConfigError& error : errors.errors()) err << program.name << ": " << error.ToString() << "\n";

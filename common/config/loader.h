@@ -43,6 +43,8 @@ struct ProgramText {
   std::string what;      // one sentence
   std::string examples;  // command lines, for --help
   std::vector<ProgramFlag> flags = {};
+  // Finds likely mistakes in a valid configuration. May be null.
+  std::function<std::vector<std::string>()> warnings = nullptr;
 };
 
 // Finds contradictions between options, naming each that has to do with one. Where single values could not be read,

@@ -30,7 +30,6 @@ class NameResolution {
   }
 
   google::protobuf::Message& request() { return *request_; }
-  uint8_t PartitionOf(const std::string& queue) const { return api_.context.limits.placement.Of(queue); }
 
   template <class Queues>
   bool Allows(Right right, const Queues& queues) const {
@@ -187,53 +186,40 @@ std::vector<Method> WithNames(std::vector<Method> methods) {
 
 // --- workers ---
 
-// A worker has one session in each partition that it serves, and draining any of them drains the whole worker.
-bool IsSameWorker(const NameResolution& call, const v1::Worker& a, const v1::Worker& b) {
-  if (&a == &b) return true;
-  return a.pid() != 0 && a.pid() == b.pid() && a.host() == b.host() && a.name() == b.name() && !a.queues().empty() &&
-         !b.queues().empty() && call.PartitionOf(a.queues(0)) != call.PartitionOf(b.queues(0));
-}
-
-void ChooseWorker(NameResolution& call, const std::vector<v1::Worker>& sessions) {
+void ChooseWorker(NameResolution& call, const std::vector<v1::Worker>& workers) {
   auto& request = static_cast<v1::DrainWorkerRequest&>(call.request());
-  const bool by_id = std::any_of(sessions.begin(), sessions.end(),
-                                 [&](const v1::Worker& one) { return one.worker_id() == request.worker(); });
-  const v1::Worker* own = nullptr;
-  const v1::Worker* foreign = nullptr;
-  bool ambiguous = false;
-  for (const v1::Worker& session : sessions) {
-    if ((by_id ? session.worker_id() : session.name()) != request.worker()) continue;
-    const auto denied = std::find_if(sessions.begin(), sessions.end(), [&](const v1::Worker& other) {
-      return IsSameWorker(call, session, other) && !call.Allows(Right::kOperate, other.queues());
-    });
-    if (denied != sessions.end()) {
-      foreign = &*denied;
+  std::vector<std::string> own;
+  bool has_foreign = false;
+  for (const v1::Worker& worker : workers) {
+    if (worker.worker_id() == request.worker()) return call.Proceed();
+    if (worker.name() != request.worker()) continue;
+    if (call.Allows(Right::kOperate, worker.queues())) {
+      own.push_back(worker.worker_id());
     } else {
-      ambiguous |= own != nullptr && !IsSameWorker(call, *own, session);
-      own = &session;
+      has_foreign = true;
     }
   }
-  if (foreign == nullptr) return call.Proceed();
-  if (ambiguous) {
-    return call.Fail(absl::FailedPreconditionError(
-        fmt::format("several workers are named {}; specify a worker ID", request.worker())));
+  if (!has_foreign || own.empty()) return call.Proceed();
+  if (own.size() > 1) {
+    return call.Fail(absl::FailedPreconditionError(fmt::format("{} workers are named {}; use one of the IDs {}",
+                                                               own.size(), request.worker(), fmt::join(own, ", "))));
   }
-  // The guard denies, and audits, the foreign one.
-  request.set_worker((own != nullptr ? own : foreign)->worker_id());
+  request.set_worker(own.front());
   call.Proceed();
 }
 
 void CollectWorkers(const std::shared_ptr<NameResolution>& call, const std::string& page_token,
-                    const std::shared_ptr<std::vector<v1::Worker>>& sessions) {
+                    const std::shared_ptr<std::vector<v1::Worker>>& workers) {
   v1::ListWorkersRequest list;
   list.set_page_token(page_token);
-  call->Look<v1::ListWorkersResponse>(
-      list, [call, sessions](const absl::Status& status, const v1::ListWorkersResponse& page) {
-        if (!status.ok()) return call->Fail(status);
-        sessions->insert(sessions->end(), page.workers().begin(), page.workers().end());
-        if (page.next_page_token().empty()) return ChooseWorker(*call, *sessions);
-        CollectWorkers(call, page.next_page_token(), sessions);
-      });
+  call->Look<v1::ListWorkersResponse>(list,
+                                      [call, workers](const absl::Status& status, const v1::ListWorkersResponse& page) {
+                                        // DrainWorker itself reports a partition that is down.
+                                        if (!status.ok()) return call->Proceed();
+                                        workers->insert(workers->end(), page.workers().begin(), page.workers().end());
+                                        if (page.next_page_token().empty()) return ChooseWorker(*call, *workers);
+                                        CollectWorkers(call, page.next_page_token(), workers);
+                                      });
 }
 
 }  // namespace

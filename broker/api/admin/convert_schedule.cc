@@ -142,7 +142,7 @@ absl::StatusOr<Sized<ScheduleCommand>> ToCommand(const v1::CreateScheduleRequest
                                                  Time now) {
   const FieldPath at("schedule");
   const v1::Schedule& schedule = request.schedule();
-  RETURN_IF_ERROR(CheckName(FieldPath(at, "name"), schedule.name(), limits.name));
+  RETURN_IF_ERROR(CheckNewQualifiedName(FieldPath(at, "name"), schedule.name(), schedule.task().queue(), limits.name));
   ScheduleChange change;
   ASSIGN_OR_RETURN(CheckedTimes checked, ToTimes(FieldPath(at, "times"), schedule.times(), limits, now));
   change.times = std::move(checked.times);
@@ -155,7 +155,7 @@ absl::StatusOr<Sized<ScheduleCommand>> ToCommand(const v1::CreateScheduleRequest
 
 absl::StatusOr<Sized<ScheduleCommand>> ToCommand(const v1::UpdateScheduleRequest& request, const ApiLimits& limits,
                                                  Time now) {
-  RETURN_IF_ERROR(CheckName(FieldPath("name"), request.name(), limits.name));
+  RETURN_IF_ERROR(CheckQualifiedName(FieldPath("name"), request.name(), limits.name));
   ScheduleChange change;
   if (request.has_times()) {
     ASSIGN_OR_RETURN(CheckedTimes checked, ToTimes(FieldPath("times"), request.times(), limits, now));

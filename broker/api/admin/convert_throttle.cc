@@ -85,7 +85,8 @@ ThrottleCommand Finish(ThrottleVerb verb, const std::string& name, ThrottleChang
 absl::StatusOr<ThrottleCommand> ToCommand(const v1::CreateThrottleRequest& request, const ApiLimits& limits) {
   const FieldPath at("throttle");
   const v1::Throttle& throttle = request.throttle();
-  RETURN_IF_ERROR(CheckName(FieldPath(at, "name"), throttle.name(), limits.name));
+  const std::string first_queue = throttle.queues().empty() ? "" : throttle.queues(0);
+  RETURN_IF_ERROR(CheckNewQualifiedName(FieldPath(at, "name"), throttle.name(), first_queue, limits.name));
   ThrottleChange change;
   RETURN_IF_ERROR(ReadCommon(&at, throttle, limits, &change));
   if (limits.placement.divided() && !change.queues) return NoThrottleForAll(FieldPath(at, "queues"));
@@ -94,7 +95,7 @@ absl::StatusOr<ThrottleCommand> ToCommand(const v1::CreateThrottleRequest& reque
 }
 
 absl::StatusOr<ThrottleCommand> ToCommand(const v1::UpdateThrottleRequest& request, const ApiLimits& limits) {
-  RETURN_IF_ERROR(CheckName(FieldPath("name"), request.name(), limits.name));
+  RETURN_IF_ERROR(CheckQualifiedName(FieldPath("name"), request.name(), limits.name));
   if (request.no_max_running() && request.has_max_running()) {
     return BadField(FieldPath("max_running"), "cannot be combined with no_max_running");
   }

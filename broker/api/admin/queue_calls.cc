@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/numbers.h"
+#include "broker/api/access/team_names.h"
 #include "broker/api/access/withhold.h"
 #include "broker/api/admin/convert_queue.h"
 #include "broker/api/calls.h"
@@ -101,7 +102,8 @@ void FindQueuesOfWorker(Api& api, const std::string& id, absl::Duration, FoundQu
     if (!status.ok()) return done(status.status());
     QueueNames queues;
     for (const WorkerView& worker : (*status)->workers) {
-      if (worker.name != id && fmt::format("w{}", worker.number.value()) != id) continue;
+      if (fmt::format("w{}", worker.number.value()) == id) return done(worker.queues);
+      if (worker.name != id) continue;
       queues.insert(queues.end(), worker.queues.begin(), worker.queues.end());
     }
     if (queues.empty()) return done(absl::NotFoundError("worker not found"));
@@ -155,8 +157,8 @@ std::vector<Method> QueueMethods() {
                                                               scope::Of<kClaimQueueName>(), route::ByQueue()),
       Shared(ByCore<v1::ListWorkersRequest, v1::ListWorkersResponse, StatusReply>(
           kAsks, Right::kRead, scope::AnyQueue<FilterWorkers>(), route::FanOut<MergeWorkers>(), ShowWorkers)),
-      ByCore<v1::DrainWorkerRequest, v1::DrainWorkerResponse>(kChanges, Right::kOperate, scope::Of<ClaimDrainWorker>(),
-                                                              route::FanOut<MergeEmpty>()),
+      WithWorkerName(ByCore<v1::DrainWorkerRequest, v1::DrainWorkerResponse>(
+          kChanges, Right::kOperate, scope::Of<ClaimDrainWorker>(), route::FanOut<MergeEmpty>())),
       ByCore<v1::RedriveDeadTasksRequest, v1::RedriveDeadTasksResponse, DeadTasksReply>(
           kChanges, Right::kOperate, scope::Queue(), route::ByQueue(), ShowDeadTasks),
       ByCore<v1::PurgeDeadTasksRequest, v1::PurgeDeadTasksResponse, DeadTasksReply>(

@@ -1,6 +1,7 @@
 // ScheduleService.
 
 #include "absl/types/span.h"
+#include "broker/api/access/team_names.h"
 #include "broker/api/access/withhold.h"
 #include "broker/api/admin/convert_schedule.h"
 #include "broker/api/calls.h"
@@ -87,7 +88,7 @@ absl::Status MergeSchedules(const v1::ListSchedulesRequest& request, const PartA
 }  // namespace
 
 std::vector<Method> ScheduleMethods() {
-  return {
+  return WithScheduleNames({
       ByCore<v1::CreateScheduleRequest, v1::CreateScheduleResponse, ScheduleReply>(
           kChanges, Right::kAdminister, scope::Of<ClaimCreateSchedule>(), route::CreateByName<LookUpNewSchedule>(),
           ShowSchedule),
@@ -109,7 +110,7 @@ std::vector<Method> ScheduleMethods() {
           [](auto&, auto& reply, auto* out) { out->set_task_id(reply.task.ToString()); }),
       Unary<v1::PreviewScheduleRequest, v1::PreviewScheduleResponse>(kAsks, Right::kRead, scope::AnyQueueUnfiltered(),
                                                                      route::AnyPartition(), PreviewSchedule),
-  };
+  });
 }
 
 }  // namespace penstock::broker

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/api/access/team_names.h"
 #include "broker/api/access/withhold.h"
 #include "broker/api/admin/convert_throttle.h"
 #include "broker/api/calls.h"
@@ -51,11 +52,13 @@ NameLookup LookUpThrottle(const std::string& name) {
   return {std::move(request)};
 }
 
+QueueNames QueuesOfThrottle(const v1::Throttle& throttle) {
+  const auto& queues = throttle.queues();
+  return queues.empty() ? QueueNames{std::string(kAllQueues)} : QueueNames(queues.begin(), queues.end());
+}
+
 void FindQueuesOfThrottle(Api& api, const std::string& id, absl::Duration max_age, FoundQueues done) {
-  const auto queues_of = [](const v1::GetThrottleResponse& found) {
-    const auto& queues = found.throttle().queues();
-    return queues.empty() ? QueueNames{std::string(kAllQueues)} : QueueNames(queues.begin(), queues.end());
-  };
+  const auto queues_of = [](const v1::GetThrottleResponse& found) { return QueuesOfThrottle(found.throttle()); };
   FindQueuesBy<v1::GetThrottleResponse>(api, *LookUpThrottle(id).request, max_age, queues_of, std::move(done));
 }
 
@@ -73,6 +76,16 @@ NameLookup LookUpNewThrottle(const v1::CreateThrottleRequest& request) {
   return kLookUpThrottleWithQueues(request.throttle());
 }
 
+void ClaimCreateThrottle(const v1::CreateThrottleRequest& request, Claim* claim) {
+  claim->queues = QueuesOfThrottle(request.throttle());
+}
+
+void ClaimUpdateThrottle(const v1::UpdateThrottleRequest& request, Claim* claim) {
+  claim->subject = {&kThrottleResource, request.name()};
+  claim->queues.assign(request.queues().begin(), request.queues().end());
+  if (request.all_queues()) claim->queues.emplace_back(kAllQueues);
+}
+
 void FilterThrottles(const Grant& grant, v1::ListThrottlesResponse* response) {
   const auto may_read = [&](std::string_view queue) { return grant.Allows(Right::kRead, queue); };
   KeepItems(response->mutable_throttles(), [&](const v1::Throttle& one) {
@@ -87,20 +100,21 @@ absl::Status MergeThrottles(const v1::ListThrottlesRequest& request, const PartA
 
 }  // namespace
 
-// A throttle can delay any queue, so changing one needs the permission for the whole broker.
 std::vector<Method> ThrottleMethods() {
-  return {
+  return WithThrottleNames({
       Unary<v1::CreateThrottleRequest, v1::CreateThrottleResponse>(
-          kChanges, Right::kAdminister, scope::Broker(), route::CreateByName<LookUpNewThrottle>(), AnswerThrottle),
+          kChanges, Right::kAdminister, scope::Of<ClaimCreateThrottle>(), route::CreateByName<LookUpNewThrottle>(),
+          AnswerThrottle),
       Unary<v1::UpdateThrottleRequest, v1::UpdateThrottleResponse>(
-          kChanges, Right::kAdminister, scope::Broker(), route::ByName<kLookUpThrottleWithQueues>(), AnswerThrottle),
+          kChanges, Right::kAdminister, scope::Of<ClaimUpdateThrottle>(), route::ByName<kLookUpThrottleWithQueues>(),
+          AnswerThrottle),
       Shared(Unary<v1::GetThrottleRequest, v1::GetThrottleResponse>(
           kAsks, Right::kRead, scope::Named<kThrottleResource>(), route::ByName<kLookUpThrottle>(), AnswerThrottle)),
       Shared(ByCore<v1::ListThrottlesRequest, v1::ListThrottlesResponse, ThrottlesReply>(
           kAsks, Right::kRead, scope::AnyQueue<FilterThrottles>(), route::FanOut<MergeThrottles>(), ShowThrottles)),
-      ByCore<v1::DeleteThrottleRequest, v1::DeleteThrottleResponse>(kChanges, Right::kAdminister, scope::Broker(),
-                                                                    route::DeleteByName<kLookUpThrottle>()),
-  };
+      ByCore<v1::DeleteThrottleRequest, v1::DeleteThrottleResponse>(
+          kChanges, Right::kAdminister, scope::Named<kThrottleResource>(), route::DeleteByName<kLookUpThrottle>()),
+  });
 }
 
 }  // namespace penstock::broker

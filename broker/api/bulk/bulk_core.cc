@@ -74,6 +74,9 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
   };
   const auto same =
       order.request.empty() ? jobs_.end() : std::find_if(jobs_.begin(), jobs_.end(), [&](const auto& entry) {
+        // With an access file, each queue has its own request IDs.
+        if (options_.tenant_of != nullptr && entry.second->view.spec().filter().queue() != order.spec.filter().queue())
+          return false;
         const RequestId& request = entry.second->request;
         return request.high == order.request.high && request.low == order.request.low;
       });
@@ -87,7 +90,7 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
     same->second->starting.push_back(std::move(done));
     return;
   }
-  if (running() >= options_.running_max) {
+  if (!HasRoomFor(order.spec.filter().queue())) {
     return refuse(LimitReached(
         "limits.bulk_jobs",
         fmt::format("{} bulk jobs are already running; wait for one to finish, stop one, or raise limits.bulk_jobs",
@@ -400,6 +403,15 @@ void BulkCore::Forget(const Now& now, BulkEffects* effects) {
     effects->posts.push_back({PutRecordsCommand{{}, ApiRecord::kBulkJob, {{id, ""}}}, kSmallCommandBytes,
                               [](const Now&, const Reply&, BulkEffects*) { return false; }});
   }
+}
+
+bool BulkCore::HasRoomFor(const std::string& queue) const {
+  const TenantOf& tenant_of = options_.tenant_of;
+  const auto own = std::count_if(jobs_.begin(), jobs_.end(), [&](const auto& entry) {
+    return !entry.second->over() &&
+           (tenant_of == nullptr || tenant_of(entry.second->view.spec().filter().queue()) == tenant_of(queue));
+  });
+  return IsWithinShare(options_.running_max, running(), own);
 }
 
 size_t BulkCore::running() const {

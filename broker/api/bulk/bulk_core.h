@@ -19,6 +19,7 @@
 #include "broker/api/tasks/task_walk.h"
 #include "broker/core/command.h"
 #include "broker/core/effects.h"
+#include "broker/model/tenancy.h"
 #include "broker/storage/store.h"
 #include "common/clock.h"
 #include "penstock/v1/bulk_service.pb.h"
@@ -100,6 +101,7 @@ class BulkCore {
     size_t running_max = 16;     // limits.bulk_jobs
     std::string id_suffix = {};  // keeps the jobs of partitions apart
     bool runs = true;            // false: shows the jobs of a broker that is not running (a paused fork)
+    TenantOf tenant_of = nullptr;
   };
   using Done = BulkJob::Done;
   using Job = std::shared_ptr<BulkJob>;
@@ -158,6 +160,8 @@ class BulkCore {
   // Another error ends the job.
   static void WaitOrFail(const Job& job, const absl::Status& status);
   size_t running() const;
+  // Whether limits.bulk_jobs allows another job in the queue.
+  bool HasRoomFor(const std::string& queue) const;
   absl::StatusOr<Job> Find(const std::string& id) const;
   // The tasks that the order's dry run has counted.
   absl::StatusOr<std::shared_ptr<const TaskSelection>> CountedFor(const BulkOrder& order) const;

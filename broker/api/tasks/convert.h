@@ -104,9 +104,10 @@ template <class Command, class Request>
 absl::StatusOr<Command> ToNamePage(const Request& request, std::string_view method, const ApiLimits& limits) {
   Command command;
   ASSIGN_OR_RETURN(command.limit, ToPageSize(request.page_size(), limits));
+  std::string_view name = request.page_token();
+  if (name.ends_with('@')) name.remove_suffix(1);  // starts at the qualified forms of a name
   // There may be longer names than new ones can be.
-  if (!request.page_token().empty() &&
-      !CheckName(FieldPath("page_token"), request.page_token(), ApiLimits().name).ok()) {
+  if (!request.page_token().empty() && !CheckQualifiedName(FieldPath("page_token"), name, ApiLimits().name).ok()) {
     return BadField(FieldPath("page_token"),
                     "is invalid; use the next_page_token that " + std::string(method) + " returned");
   }
@@ -116,7 +117,7 @@ absl::StatusOr<Command> ToNamePage(const Request& request, std::string_view meth
 // Of a request that names something, and no more.
 template <class Command, class Verb, class Request>
 absl::StatusOr<Command> ToNamedCommand(Verb verb, const Request& request, const ApiLimits& limits) {
-  RETURN_IF_ERROR(CheckName(FieldPath("name"), request.name(), limits.name));
+  RETURN_IF_ERROR(CheckQualifiedName(FieldPath("name"), request.name(), limits.name));
   Command command;
   command.verb = verb;
   command.name = request.name();

@@ -5,6 +5,7 @@
 #include <variant>
 
 #include "absl/strings/match.h"
+#include "broker/api/access/producer_check.h"
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
 #include "common/status.h"
@@ -67,12 +68,15 @@ absl::StatusOr<Sized<EnqueueCommand>> ToRerun(v1::Task task, ApiLimits limits) {
 }
 
 void Rerun(std::shared_ptr<TaskSource> source, const ApiLimits& limits, TaskId task, RequestId request,
-           std::function<void(absl::StatusOr<TaskId>)> done) {
-  ReadTaskNow(source, task, {.payload = true}, [source, &limits, request, done](absl::StatusOr<v1::Task> found) {
+           std::function<void(absl::StatusOr<TaskId>)> done, std::shared_ptr<const std::string> principal,
+           bool is_producer) {
+  ReadTaskNow(source, task, {.payload = true}, [=, &limits](absl::StatusOr<v1::Task> found) {
     if (!found.ok()) return done(found.status());
     auto sized = ToRerun(*std::move(found), limits);
     if (!sized.ok()) return done(sized.status());
     sized->command.request_id = request;
+    sized->command.principal = principal;
+    sized->command.is_producer = is_producer;
     source->Ask(std::move(sized->command), sized->bytes, [done](const Reply& reply) { done(TaskOf(reply)); });
   });
 }
@@ -89,10 +93,17 @@ void RerunTask(Api& api, const v1::RerunTaskRequest& request, v1::RerunTaskRespo
   if (!task.ok()) return call.End(task.status());
   const auto id = CallId(request.request_id(), limits);
   if (!id.ok()) return call.End(id.status());
-  Rerun(TaskSourceOf(api.context), limits, *task, *id, [response, &call](const absl::StatusOr<TaskId>& made) {
+  const auto respond = [response, &call](const absl::StatusOr<TaskId>& made) {
     if (made.ok()) response->set_task_id(made->ToString());
     call.End(made.status());
-  });
+  };
+  // Rerunning another producer's task must not reveal its result.
+  const std::shared_ptr<const std::string> principal = PrincipalOf(call.pass());
+  IsProducerOf(api.context, request.task_id(), principal == nullptr ? "" : *principal,
+               [=, &api](const absl::StatusOr<bool>& own) {
+                 if (!own.ok()) return respond(own.status());
+                 Rerun(TaskSourceOf(api.context), api.context.limits, *task, *id, respond, principal, *own);
+               });
 }
 
 }  // namespace penstock::broker

@@ -87,6 +87,11 @@ void ClaimGetTask(const v1::GetTaskRequest& request, Claim* claim) {
   if (request.include_payload()) claim->rights.push_back(Right::kReadPayloads);
 }
 
+void ClaimWaitTask(const v1::WaitTaskRequest& request, Claim* claim) {
+  claim->subject = {&kTaskResource, request.task_id()};
+  claim->or_producer = true;
+}
+
 void ClaimUpdateTask(const v1::UpdateTaskRequest& request, Claim* claim) {
   claim->subject = {&kTaskResource, request.task_id()};
   const v1::TaskSpec& spec = request.spec();
@@ -125,7 +130,7 @@ std::vector<Method> TaskMethods() {
       Shared(Unary<v1::ListTasksRequest, v1::ListTasksResponse>(kAsks, Right::kRead, scope::Of<ClaimListTasks>(),
                                                                 route::ByQueue(), ListTasks)),
       search::SearchTasksMethod(),
-      LongPoll(Unary<v1::WaitTaskRequest, v1::WaitTaskResponse>(kAsks, Right::kReadPayloads, scope::Task(),
+      LongPoll(Unary<v1::WaitTaskRequest, v1::WaitTaskResponse>(kAsks, Right::kReadPayloads, scope::Of<ClaimWaitTask>(),
                                                                 route::ByTask(), WaitTask)),
       Stream<v1::WatchTaskRequest, v1::WatchTaskResponse>(kAsks, Right::kRead, scope::Task(), route::ByTask(),
                                                           WatchTask),

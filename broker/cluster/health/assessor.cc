@@ -138,7 +138,9 @@ void Assessor::AddLeadersAssessment(Span now, v1::Cluster* cluster) {
 }
 
 void Assessor::FillReport(wire::FromFollower::Report* report) const {
-  report->set_settings(*local_().settings);
+  const LocalState local = local_();
+  report->set_settings(*local.settings);
+  if (!local.notice.empty()) report->add_notices(local.notice);
   for (const std::string& problem : etcd_problems_) report->add_etcd_problems(problem);
 }
 

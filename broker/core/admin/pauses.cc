@@ -44,9 +44,12 @@ absl::Status Pauses::Pause(QueueState* queue, const QueuePart& part, Time until)
 
 void Pauses::Resume(QueueState* queue, const QueuePart& part) {
   End(queue, part);
-  const uint64_t name = NameHash(part.name);
-  const auto cooled = Meters::CoolKey(part.scope, {queue->id, context_.state.FindBaseType(part.name), name, name});
+  const TaskPlace place = Meters::PlaceOf(context_.state, queue->id, part);
+  const auto cooled = Meters::CoolKey(part.scope, place);
   if (!cooled) return;
+  meters_.Resume(*Meters::QueueCoolKey(part.scope, place));
+  // With an access file, a cooldown of all queues can only be left over from before it, or from an older version.
+  if (context_.options.isolates_queues() && meters_.CooledUntil(*cooled) == 0) return;
   meters_.Resume(*cooled);
   context_.tell_cooling(*cooled, 0);
 }

@@ -100,6 +100,7 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
       break;
     case QueueVerb::kGet:
       reply->queue = View(queue);
+      dispatcher_.cooldowns().DescribeShared(*queue, &reply->queue);
       return absl::OkStatus();
     case QueueVerb::kUpdate: {
       RETURN_IF_ERROR(CheckSettings(command.settings, queue->settings));
@@ -185,7 +186,7 @@ std::optional<PauseView> QueueAdmin::PauseOf(const QueueState& queue, uint64_t k
   const Meters& meters = dispatcher_.meters();
   const QueuePart part{CoolScope::kKey, ""};
   if (const Time until = meters.PausedUntil(Meters::PauseKey(queue.id, part.scope, key))) return {{part, until, false}};
-  if (const Time until = meters.CooledUntil({kCooledKey, key})) return {{part, until, true}};
+  if (const Time until = meters.CooledUntil(part.scope, {queue.id, TypeId(), 0, key})) return {{part, until, true}};
   return std::nullopt;
 }
 

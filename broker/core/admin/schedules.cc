@@ -132,7 +132,10 @@ absl::Status Schedules::Change(const ScheduleCommand& command, ScheduleReply* re
 
 absl::StatusOr<Schedules::Schedule*> Schedules::Create(const ScheduleCommand& command) {
   const ScheduleChange& change = *command.change;
-  if (schedules_.size() >= context_.options.max_schedules) {
+  const auto usage = [this](tenancy::SharedLimit::Count count) {
+    for (const auto& [name, other] : schedules_) count(other->view.definition->task.queue, 1);
+  };
+  if (!count_limit_.Admits(change.task ? change.task->queue : "", schedules_.size(), 1, usage)) {
     return LimitReached(
         "limits.schedules",
         fmt::format("the limit of {} schedules has been reached; delete some, or raise limits.schedules",
@@ -153,7 +156,13 @@ absl::Status Schedules::Update(const ScheduleChange& change, Schedule* schedule)
   auto definition = std::make_shared<ScheduleDefinition>(*view.definition);
   if (change.task) {
     const size_t others = bytes_ - definition->task.bytes();
-    if (others + change.task->bytes() > context_.options.max_schedule_bytes) {
+    const auto usage = [&](tenancy::SharedLimit::Count count) {
+      for (const auto& [name, other] : schedules_) {
+        const ScheduledTask& task = other->view.definition->task;
+        if (other.get() != schedule) count(task.queue, task.bytes());
+      }
+    };
+    if (!byte_limit_.Admits(change.task->queue, others, change.task->bytes(), usage)) {
       return LimitReached(
           "limits.schedule_bytes",
           fmt::format(

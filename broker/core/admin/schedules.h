@@ -16,6 +16,7 @@
 #include "broker/core/state/core_context.h"
 #include "broker/core/tasks/enqueuer.h"
 #include "broker/core/tasks/lifecycle.h"
+#include "broker/core/tenancy/shared_limit.h"
 #include "broker/model/schedule.h"
 #include "common/ticks.h"
 
@@ -89,6 +90,8 @@ class Schedules {
   // Those that have a next tick, by its time and their name.
   absl::btree_set<std::pair<Time, std::string_view>> due_;
   size_t bytes_ = 0;  // of all tasks held
+  tenancy::SharedLimit count_limit_{context_, context_.options.max_schedules};
+  tenancy::SharedLimit byte_limit_{context_, context_.options.max_schedule_bytes};
 };
 
 }  // namespace penstock::broker

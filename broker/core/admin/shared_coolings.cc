@@ -21,6 +21,8 @@ void SharedCoolings::Apply(const FollowCoolingsCommand& command) {
 
 void SharedCoolings::Apply(const CoolCommand& command) {
   for (const Cooling& cooling : command.coolings) {
+    // The leader of another partition may run an older version, which shares cooldowns despite the access file.
+    if (context_.options.isolates_queues() && cooling.left != 0) continue;
     const std::optional<MeterKey> key = MeterOf(cooling);
     if (!key) continue;
     cooling.left == 0 ? meters_.Resume(*key) : meters_.Cool(*key, context_.now.wall + cooling.left);

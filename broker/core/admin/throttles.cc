@@ -58,7 +58,11 @@ absl::Status Throttles::Change(const ThrottleCommand& command, ThrottleReply* re
     if (found != throttles_.end()) {
       return absl::AlreadyExistsError(fmt::format("throttle {} already exists", command.name));
     }
-    if (throttles_.size() >= context_.options.max_throttles) {
+    const auto usage = [this](tenancy::SharedLimit::Count count) {
+      for (const auto& [name, other] : throttles_) count(tenancy::FirstQueue(other.view.definition.queues), 1);
+    };
+    const auto& queues = command.change->queues;
+    if (!count_limit_.Admits(queues ? tenancy::FirstQueue(*queues) : "", throttles_.size(), 1, usage)) {
       return LimitReached(
           "limits.throttles",
           fmt::format("the limit of {} throttles has been reached; delete some, or raise limits.throttles",

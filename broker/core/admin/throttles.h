@@ -10,6 +10,7 @@
 #include "broker/core/dispatch/throttle_rules.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/tasks/lifecycle.h"
+#include "broker/core/tenancy/shared_limit.h"
 #include "broker/model/throttle.h"
 
 namespace penstock::broker {
@@ -48,6 +49,7 @@ class Throttles {
   ThrottleRules rules_;
   Meters meters_;
   absl::btree_map<std::string, Throttle, std::less<>> throttles_;
+  tenancy::SharedLimit count_limit_{context_, context_.options.max_throttles};
 };
 
 }  // namespace penstock::broker

@@ -410,14 +410,6 @@ void Dispatcher::Settle(const Lease& lease) {
   ready_.Settle(lease.queue, lease.group, lease.charged, used);
 }
 
-void Dispatcher::HandlerCools(const Lease& lease, CoolScope scope, Time until) {
-  if (until <= context_.now.wall) return;
-  const auto key = Meters::CoolKey(scope, Meters::PlaceOf(context_.state, lease));
-  if (!key) return;
-  meters_.Cool(*key, until);
-  context_.tell_cooling(*key, until);
-}
-
 // --- views ---
 
 void Dispatcher::CountWorkers() {
@@ -479,20 +471,6 @@ Dispatcher::WorkersFor Dispatcher::FindWorkers(const QueueState& queue, TypeId t
   return found;
 }
 
-void Dispatcher::AddCooled(const QueueState& queue, const std::vector<TypeId>& types, QueueView* view) const {
-  if (!meters_.any()) return;
-  std::vector<PauseView>& pauses = view->pauses;
-  if (const Time until = meters_.CooledUntil({kCooledQueue, queue.id.value()}); until != 0) {
-    pauses.push_back({QueuePart(), until, true});
-  }
-  absl::btree_set<TypeId> asked;  // types with labels are cooled with the plain one
-  for (TypeId type : types) {
-    const TypeId base = context_.state.BaseType(type);
-    const Time until = asked.insert(base).second ? meters_.CooledUntil({kCooledType, base.value()}) : 0;
-    if (until != 0) pauses.push_back({{CoolScope::kType, std::string(context_.state.TypeName(base))}, until, true});
-  }
-}
-
 Time Dispatcher::OldestSince(QueueState* queue) {
   for (int looked = 0;; ++looked) {
     std::pair<Time, LaneId> oldest = ready_.Oldest(queue->id);
@@ -519,7 +497,7 @@ void Dispatcher::Describe(QueueState* of, QueueView* view) {
   for (const auto& [type, lanes] : held_back_.TypesOf(queue.id)) waiting_types.push_back(type);
   std::sort(waiting_types.begin(), waiting_types.end());
   waiting_types.erase(std::unique(waiting_types.begin(), waiting_types.end()), waiting_types.end());
-  AddCooled(queue, waiting_types, view);
+  cooldowns_.Describe(queue, waiting_types, view);
   for (TypeId type : waiting_types) {
     if (view->unhandled_types.size() == kUnhandledShown) break;
     const WorkersFor workers = FindWorkers(queue, type);

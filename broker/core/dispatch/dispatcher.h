@@ -7,6 +7,7 @@
 
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
+#include "broker/core/dispatch/cooldowns.h"
 #include "broker/core/dispatch/deliverer.h"
 #include "broker/core/dispatch/lane_order.h"
 #include "broker/core/dispatch/meters.h"
@@ -85,6 +86,7 @@ class Dispatcher : public SessionObserver {
   Deliverer& deliverer() { return deliverer_; }
   const quarantine::Reservations& reservations() const { return reservations_; }
   Meters& meters() { return meters_; }
+  const Cooldowns& cooldowns() const { return cooldowns_; }
   const ReadyIndex& ready() const { return ready_; }
   const Sessions& sessions() const { return *sessions_; }
   // Counts Subscription::workers anew, if anything has changed since it did so last.
@@ -109,7 +111,9 @@ class Dispatcher : public SessionObserver {
     if (lease.charged > 0) ready_.Learn(lease.type, run_duration);
     context_.state.AddRun(context_.state.BaseType(lease.type), run_duration);
   }
-  void HandlerCools(const Lease& lease, CoolScope scope, Time until) override;
+  void HandlerCools(const Lease& lease, CoolScope scope, Time until, SessionMessage* message) override {
+    cooldowns_.Start(lease, scope, until, message);
+  }
 
   // Stops handing out, for a shutdown.
   void Stop() { stopped_ = true; }
@@ -139,8 +143,6 @@ class Dispatcher : public SessionObserver {
   Lane* FirstOpen(const Subscription& subscription, int urgency, ReadyIndex::Choose choose);
   // Lets some of those look again that wait for a throttle. False: nobody.
   bool Unpark();
-  // The queue, and those of its ready types, that handlers asked to leave alone.
-  void AddCooled(const QueueState& queue, const std::vector<TypeId>& types, QueueView* view) const;
   void Enlist(Session* session);
   void Delist(Session* session);
 
@@ -164,6 +166,7 @@ class Dispatcher : public SessionObserver {
   uint32_t next_subscription_ = 1;
   bool stopped_ = false;
   bool workers_counted_ = false;
+  Cooldowns cooldowns_{context_, lifecycle_, meters_};
 };
 
 }  // namespace penstock::broker

@@ -88,6 +88,8 @@ bool Meters::ForEachLeftAlone(const TaskPlace& place, Visit visit) {
   if (cooled_until_ > context_.now.wall) {
     for (CoolScope scope : {CoolScope::kQueue, CoolScope::kType, CoolScope::kGroup, CoolScope::kKey}) {
       if (const auto key = CoolKey(scope, place)) visit_alone(*key);
+      if (scope == CoolScope::kQueue) continue;
+      if (const auto key = QueueCoolKey(scope, place)) visit_alone(*key);
     }
   }
   return more;
@@ -111,7 +113,8 @@ Time Meters::LeftAloneUntil(const TaskPlace& place) {
 MeterVerdict Meters::Judge(const ThrottleRule& rule, const MeterKey& key, uint16_t cost) {
   MeterVerdict verdict;
   verdict.key = key;
-  verdict.whole_class = key.throttle == kCooledQueue || key.throttle == kCooledType || key.throttle == kPausedType ||
+  verdict.whole_class = key.throttle == kCooledQueue || key.throttle == kCooledType ||
+                        key.throttle == kCooledQueueType || key.throttle == kPausedType ||
                         (key.throttle.value() >= kThrottleIdsBegin && !rule.is_apart());
   const Time now = context_.now.wall;
   const Meter* meter = Find(key);
@@ -269,6 +272,11 @@ TaskPlace Meters::PlaceOf(CoreState& state, const Lease& lease) {
   return place;
 }
 
+TaskPlace Meters::PlaceOf(CoreState& state, QueueId queue, const QueuePart& part) {
+  const uint64_t name = NameHash(part.name);
+  return {queue, part.scope == CoolScope::kType ? state.FindBaseType(part.name) : TypeId(), name, name};
+}
+
 bool Meters::Take(const TaskPlace& place, uint16_t cost) {
   bool counted = false;
   const Time now = context_.now.wall;
@@ -361,6 +369,20 @@ std::optional<MeterKey> Meters::CoolKey(CoolScope scope, const TaskPlace& place)
   return key.scope == 0 ? std::nullopt : std::optional(key);
 }
 
+std::optional<MeterKey> Meters::QueueCoolKey(CoolScope scope, const TaskPlace& place) {
+  const std::optional<MeterKey> shared = CoolKey(scope, place);
+  if (!shared || scope == CoolScope::kQueue) return shared;
+  const ThrottleId what = scope == CoolScope::kType    ? kCooledQueueType
+                          : scope == CoolScope::kGroup ? kCooledQueueGroup
+                                                       : kCooledQueueKey;
+  return MeterKey{what, PauseKey(place.queue, scope, shared->scope).scope};
+}
+
+Time Meters::CooledUntil(CoolScope scope, const TaskPlace& place) const {
+  const std::optional<MeterKey> shared = CoolKey(scope, place);
+  return shared ? std::max(CooledUntil(*shared), CooledUntil(*QueueCoolKey(scope, place))) : 0;
+}
+
 MeterKey Meters::PauseKey(QueueId queue, CoolScope scope, uint64_t name) {
   const ThrottleId what = scope == CoolScope::kType    ? kPausedType
                           : scope == CoolScope::kGroup ? kPausedGroup
@@ -424,7 +446,8 @@ std::string Meters::CooledName(const MeterKey& key) {
   if (key.throttle == kCooledType) {
     return fmt::format("type {}", context_.state.TypeName(TypeId(static_cast<uint32_t>(key.scope))));
   }
-  return key.throttle == kCooledGroup ? "its group" : "its key";
+  if (key.throttle == kCooledQueueType) return "its type";
+  return key.throttle == kCooledGroup || key.throttle == kCooledQueueGroup ? "its group" : "its key";
 }
 
 Time Meters::CooledUntil(ThrottlePer per, uint64_t scope) {
@@ -530,7 +553,9 @@ std::vector<ThrottleLoad> Meters::Loads() const {
 
 uint64_t Meters::CooledWaiting() const {
   uint64_t waiting = 0;
-  for (ThrottleId id : {kCooledQueue, kCooledType, kCooledGroup, kCooledKey}) waiting += LoadOf(id).waiting;
+  for (ThrottleId id :
+       {kCooledQueue, kCooledType, kCooledGroup, kCooledKey, kCooledQueueType, kCooledQueueGroup, kCooledQueueKey})
+    waiting += LoadOf(id).waiting;
   return waiting;
 }
 

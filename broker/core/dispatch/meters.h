@@ -84,6 +84,8 @@ class Meters {
   bool Take(const TaskPlace& place, uint16_t cost);
   void GiveBack(const TaskPlace& place, uint16_t cost);
   static TaskPlace PlaceOf(CoreState& state, const Lease& lease);
+  // Valid only for the scope of the part.
+  static TaskPlace PlaceOf(CoreState& state, QueueId queue, const QueuePart& part);
 
   // Nothing of the meter is handed out before then.
   void Cool(const MeterKey& key, Time until);
@@ -98,6 +100,10 @@ class Meters {
   Time LeftAloneUntil(const TaskPlace& place);
   // What is cooled of a place, in all queues. nullopt: it has no such thing.
   static std::optional<MeterKey> CoolKey(CoolScope scope, const TaskPlace& place);
+  // The meter of a cooldown that applies only to the queue of the place.
+  static std::optional<MeterKey> QueueCoolKey(CoolScope scope, const TaskPlace& place);
+  // The later end of the two; 0: neither is cooled.
+  Time CooledUntil(CoolScope scope, const TaskPlace& place) const;
   // What is paused of a queue: a type, group or key, by the NameHash of its name.
   static MeterKey PauseKey(QueueId queue, CoolScope scope, uint64_t name);
 

@@ -115,7 +115,10 @@ void Sessions::Open(const OpenSessionCommand& command) {
     }
     return Resume(found->second, command);
   }
-  if (sessions_.size() >= context_.options.max_sessions) {
+  const auto usage = [this](tenancy::SharedLimit::Count count) {
+    for (const auto& [number, other] : sessions_) count(tenancy::FirstQueue(other->queues), 1);
+  };
+  if (!count_limit_.Admits(tenancy::FirstQueue(command.queues), sessions_.size(), 1, usage)) {
     return refuse(LimitReached("limits.sessions",
                                fmt::format("the limit of {} worker sessions has been reached", sessions_.size()),
                                absl::Seconds(5)));
@@ -248,7 +251,7 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& outcome, Sessio
   }
   if (!progress_.empty()) ForgetProgress(outcome.task);
   if (outcome.cool != CoolScope::kNone) {
-    observer_.HandlerCools(*lease, outcome.cool, context_.now.wall + outcome.delay.value_or(0));
+    observer_.HandlerCools(*lease, outcome.cool, context_.now.wall + outcome.delay.value_or(0), &message);
   }
   switch (outcome.kind) {
     case OutcomeKind::kCompleted:

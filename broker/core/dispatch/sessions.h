@@ -14,6 +14,7 @@
 #include "broker/core/tasks/enqueuer.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/tasks/watchers.h"
+#include "broker/core/tenancy/shared_limit.h"
 
 namespace penstock::broker {
 
@@ -66,7 +67,7 @@ class SessionObserver {
   // A task ran for so long.
   virtual void TaskRan(const Lease& lease, Span run_duration) = 0;
   // The handler of a running task wants what shares this with it left alone until then.
-  virtual void HandlerCools(const Lease& lease, CoolScope scope, Time until) = 0;
+  virtual void HandlerCools(const Lease& lease, CoolScope scope, Time until, SessionMessage* message) = 0;
 };
 
 // Who is connected, and what becomes of the tasks of those who are not. docs/reference/task-lifecycle.md
@@ -149,6 +150,7 @@ class Sessions {
   absl::btree_set<std::pair<Span, SessionNumber>> deadlines_;
   absl::flat_hash_map<TaskId, Progress> progress_;
   Span unanswered_redelivery_ = 0;  // elapsed time; see MayBeDown
+  tenancy::SharedLimit count_limit_{context_, context_.options.max_sessions};
 };
 
 }  // namespace penstock::broker

@@ -518,6 +518,9 @@ class Audit {
       ++report_.request_ids;
       Read<records::RequestRecord>(key, value, "request id");
     });
+    Each(Family::kIndex, 'P', [&](std::string_view key, std::string_view value) {
+      Read<records::ProducersRecord>(key, value, "the producers of a block");
+    });
     Each(Family::kIndex, 'X', [&](std::string_view key, std::string_view value) {
       Decoder decoder(Open(key, value, "expiry list"));
       while (decoder.ok() && !decoder.done()) decoder.Bytes();
@@ -595,6 +598,9 @@ class Audit {
     });
     Each(Family::kMeta, 'h', [&](std::string_view key, std::string_view value) {
       Read<records::StatsRecord>(key, value, "a statistics record");
+    });
+    Each(Family::kMeta, 'r', [&](std::string_view key, std::string_view value) {
+      Read<records::AccessRecord>(key, value, "the audited permissions");
     });
     Each(Family::kMeta, 'g', [&](std::string_view key, std::string_view value) {
       Read<records::SigningKeyRecord>(key, value, "the signing key");

@@ -77,11 +77,12 @@ class Rebuilder {
     RETURN_IF_ERROR(ForEachBlock([this](const auto& block, bool compacted) { return RebuildBlock(block, compacted); }));
     RETURN_IF_ERROR(SaveWithoutBlock());
     RETURN_IF_ERROR(SaveKeys());
+    RETURN_IF_ERROR(SaveProducers());
     RETURN_IF_ERROR(SaveSchedules());
     // These hold as they are. Throttles: their buckets are full again, for what started before is not known. Bulk jobs
     // that ran go on: what they look at next is found by its place, which is still where it was. How the clocks stood.
     // Statistics, the audit, and the key that signs links.
-    for (const char kind : {'l', 'b', 'w', 'u', 'g', 'h'}) {
+    for (const char kind : {'l', 'b', 'w', 'u', 'g', 'r', 'h'}) {
       RETURN_IF_ERROR(EachOf(Family::kMeta, kind, [this](std::string_view key, std::string_view value) {
         new_.commit.Put(Family::kMeta, key, value);
         return absl::OkStatus();
@@ -572,6 +573,21 @@ class Rebuilder {
   }
 
   void ForgetLater(Time until, const std::string& key) { new_.forgotten[BucketOf(until)].push_back(key); }
+
+  // The records of deleted blocks stay until the last retained result is gone.
+  absl::Status SaveProducers() {
+    return EachOf(Family::kIndex, 'P', [&](std::string_view key, std::string_view value) {
+      new_.commit.Put(Family::kIndex, key, value);
+      const BlockId block(Decoder(key.substr(2)).Big64());
+      if (blocks_.contains(block)) return absl::OkStatus();
+      uint32_t last = 0;
+      if (const auto history = history_.find(block); history != history_.end()) {
+        for (const HistoryAddress& address : history->second.addresses) last = std::max(last, address.bucket);
+      }
+      new_.forgotten[last].emplace_back(key);
+      return absl::OkStatus();
+    });
+  }
 
   absl::Status SaveKeys() {
     RETURN_IF_ERROR(EachOf(Family::kIndex, 'U', [&](std::string_view key, std::string_view value) -> absl::Status {

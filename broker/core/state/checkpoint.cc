@@ -26,6 +26,7 @@ absl::StatusOr<std::vector<FreshRun>> NoSegment(LaneId /*lane*/, uint64_t /*segm
 absl::Status RestoreType(std::string_view key, std::string_view value, CoreState* state) {
   ASSIGN_OR_RETURN(const records::TypeRecord record, OpenRecord<records::TypeRecord>(key, value));
   state->AddType(TypeId(Decoder(key.substr(2)).Big32()), record.name(), LabelText(record.labels()));
+  ++state->types_by_queue()[record.queue()];
   return absl::OkStatus();
 }
 

@@ -36,6 +36,11 @@ records::QueueRecord MakeQueueRecord(const QueueState& queue) {
     pause->set_name(part.name);
     if (until != kNever) pause->set_until(until);
   }
+  for (const QueuePart& part : queue.cooldowns) {
+    records::QueueRecord::Pause* cooldown = record.add_cooldowns();
+    cooldown->set_scope(static_cast<uint32_t>(part.scope));
+    cooldown->set_name(part.name);
+  }
   record.set_draining(queue.draining);
   record.set_create_time(queue.create_time);
   return record;
@@ -74,6 +79,9 @@ void ReadQueueRecord(const records::QueueRecord& record, QueueState* queue) {
   if (record.paused()) queue->pauses[QueuePart()] = kNever;
   for (const records::QueueRecord::Pause& pause : record.pauses()) {
     queue->pauses[{static_cast<CoolScope>(pause.scope()), pause.name()}] = pause.has_until() ? pause.until() : kNever;
+  }
+  for (const records::QueueRecord::Pause& cooldown : record.cooldowns()) {
+    queue->cooldowns.push_back({static_cast<CoolScope>(cooldown.scope()), cooldown.name()});
   }
   queue->draining = record.draining();
   queue->create_time = record.create_time();

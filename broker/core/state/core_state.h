@@ -244,6 +244,8 @@ class CoreState {
   TypeId FindBaseType(std::string_view name) const;
   void AddType(TypeId id, std::string name, std::string labels);
   size_t type_count() const { return type_names_.size(); }
+  // The number of types by TypeRecord.queue.
+  std::map<std::string, uint64_t>& types_by_queue() { return types_by_queue_; }
   struct TypeTexts {
     std::string name;
     std::string labels;
@@ -460,6 +462,7 @@ class CoreState {
   std::vector<PurgedLane> purged_lanes_;
   YoungKeys young_;
   Changes changes_;
+  std::map<std::string, uint64_t> types_by_queue_;
 };
 
 // Everything that a recovery restores, as text, a line for each queue, lane, block and lease; for tests and diagnoses.

@@ -40,7 +40,10 @@ absl::Status CheckTakesTasks(const QueueState& queue) {
 
 absl::StatusOr<QueueState*> Admission::QueueFor(std::string_view name) {
   if (QueueState* queue = context_.state.FindQueue(name)) return queue;
-  if (context_.state.queues().size() >= context_.options.max_queues) {
+  const auto usage = [this](tenancy::SharedLimit::Count count) {
+    for (const auto& [other, state] : context_.state.queues()) count(other, 1);
+  };
+  if (!queue_limit_.Admits(name, context_.state.queues().size(), 1, usage)) {
     return LimitReached("limits.queues",
                         fmt::format("the limit of {} queues has been reached; delete some, or raise limits.queues",
                                     context_.options.max_queues));
@@ -54,10 +57,13 @@ absl::StatusOr<QueueState*> Admission::QueueFor(std::string_view name) {
   return queue;
 }
 
-absl::StatusOr<TypeId> Admission::TypeFor(std::string_view name, std::string_view labels) {
+absl::StatusOr<TypeId> Admission::TypeFor(std::string_view name, std::string_view labels, std::string_view queue) {
   TypeId type = context_.state.FindType(name, labels);
   if (!type.empty()) return type;
-  if (context_.state.type_count() >= context_.options.max_types) {
+  const auto usage = [this](tenancy::SharedLimit::Count count) {
+    for (const auto& [first_queue, types] : context_.state.types_by_queue()) count(first_queue, types);
+  };
+  if (!type_limit_.Admits(queue, context_.state.type_count(), 1, usage)) {
     return LimitReached(
         "limits.types",
         fmt::format("the limit of {} task types has been reached (each set of worker labels counts separately); raise "
@@ -68,6 +74,8 @@ absl::StatusOr<TypeId> Admission::TypeFor(std::string_view name, std::string_vie
   context_.state.AddType(type, std::string(name), std::string(labels));
   records::TypeRecord record;
   record.set_name(std::string(name));
+  if (context_.options.isolates_queues()) record.set_queue(std::string(queue));
+  ++context_.state.types_by_queue()[record.queue()];
   SetLabels(labels, record.mutable_labels());
   context_.Put(Family::kMeta, context_.keys.Type(type), record);
   return type;
@@ -77,7 +85,7 @@ absl::StatusOr<Place> Admission::FindPlace(const NewTask& task) {
   if (last_.queue == nullptr || task.queue != last_queue_ || task.type != last_type_ || task.labels != last_labels_) {
     last_.queue = nullptr;
     ASSIGN_OR_RETURN(QueueState * queue, QueueFor(task.queue));
-    ASSIGN_OR_RETURN(last_.type, TypeFor(task.type, task.labels));
+    ASSIGN_OR_RETURN(last_.type, TypeFor(task.type, task.labels, task.queue));
     last_.queue = queue;
     last_queue_ = task.queue;
     last_type_ = task.type;
@@ -149,7 +157,7 @@ std::optional<TaskId> Admission::HolderOf(const Candidate& candidate) const {
 
 // --- lanes ---
 
-absl::Status Admission::CheckLanes() const {
+absl::Status Admission::CheckLanes() {
   const size_t there = context_.state.lane_count();
   if (there + candidates_.size() <= context_.options.max_lanes) return absl::OkStatus();
   absl::flat_hash_set<LaneKey> added;
@@ -157,7 +165,15 @@ absl::Status Admission::CheckLanes() const {
     const bool is_duplicate = candidate.holder && candidate.keeps_holder;
     if (!is_duplicate && context_.state.FindLane(candidate.place.lane) == nullptr) added.insert(candidate.place.lane);
   }
-  if (added.empty() || there + added.size() <= context_.options.max_lanes) return absl::OkStatus();
+  const auto usage = [this](tenancy::SharedLimit::Count count) {
+    for (const auto& [name, queue] : context_.state.queues()) count(name, queue->lanes.size());
+  };
+  absl::btree_map<std::string_view, size_t> by_queue;
+  for (const LaneKey& lane : added) ++by_queue[context_.state.FindQueue(lane.queue)->name];
+  const auto admits = [&](const auto& entry) {
+    return lane_limit_.Admits(entry.first, there + added.size() - entry.second, entry.second, usage);
+  };
+  if (std::all_of(by_queue.begin(), by_queue.end(), admits)) return absl::OkStatus();
   return LimitReached(
       "limits.lanes",
       fmt::format("there are {} lanes, and {} more would exceed limits.lanes ({}); each FIFO key with tasks uses one, "

@@ -13,6 +13,7 @@
 #include "broker/core/state/core_context.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/tasks/open_block.h"
+#include "broker/core/tenancy/shared_limit.h"
 
 namespace penstock::broker {
 
@@ -49,7 +50,7 @@ class Admission {
   // The queue, made if need be. ResourceExhausted: too many queues.
   absl::StatusOr<QueueState*> QueueFor(std::string_view name);
   // The same for a type.
-  absl::StatusOr<TypeId> TypeFor(std::string_view name, std::string_view labels);
+  absl::StatusOr<TypeId> TypeFor(std::string_view name, std::string_view labels, std::string_view queue);
   // The queue is going away.
   void Forget(std::string_view queue) {
     if (queue == last_queue_) last_.queue = nullptr;
@@ -76,7 +77,7 @@ class Admission {
   absl::Status LookAtKey(const NewTask& task, TaskId ending, Candidate* candidate);
   // NotFound: the unique key is free, or will be once `ending` is over.
   absl::StatusOr<records::UniqueRecord> FindRecord(const std::string& unique_key, TaskId ending) const;
-  absl::Status CheckLanes() const;
+  absl::Status CheckLanes();
   absl::Status CheckRoom(TaskId ending);
   Need* NeedOf(const QueueState* queue);
   // Duplicates need no room, and tasks in the place of others only what they are larger.
@@ -100,6 +101,10 @@ class Admission {
   std::string last_queue_;
   std::string last_type_;
   std::string last_labels_;
+
+  tenancy::SharedLimit queue_limit_{context_, context_.options.max_queues};
+  tenancy::SharedLimit type_limit_{context_, context_.options.max_types};
+  tenancy::SharedLimit lane_limit_{context_, context_.options.max_lanes};
 };
 
 }  // namespace penstock::broker

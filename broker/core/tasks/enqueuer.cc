@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/name_hash.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/units.h"
@@ -65,10 +66,24 @@ absl::Status Enqueuer::CheckDelays(const std::vector<NewTask>& tasks, std::strin
   return absl::OkStatus();
 }
 
+std::string Enqueuer::RequestKeyOfPrincipal(const EnqueueCommand& command) {
+  const RequestId& id = command.request_id;
+  const Time now = context_.now.wall;
+  if (unscoped_requests_end_ == 0) unscoped_requests_end_ = now + context_.options.request_window;
+  // The first attempt may have reached an older version of the broker, or one without an access file.
+  if (now < unscoped_requests_end_) {
+    std::string unscoped = context_.keys.Request(id.high, id.low);
+    const auto record = GetRecord<records::RequestRecord>(context_.commit, Family::kIndex, unscoped);
+    if (record.ok() && record->until() > now && record->content_hash() == command.content_hash) return unscoped;
+  }
+  return context_.keys.Request(id.high, id.low ^ NameHash(*command.principal));
+}
+
 void Enqueuer::Enqueue(const EnqueueCommand& command) {
   std::string request_key;
   if (!command.request_id.empty()) {
-    request_key = context_.keys.Request(command.request_id.high, command.request_id.low);
+    request_key = command.principal != nullptr ? RequestKeyOfPrincipal(command)
+                                               : context_.keys.Request(command.request_id.high, command.request_id.low);
     auto record = GetRecord<records::RequestRecord>(context_.commit, Family::kIndex, request_key);
     if (record.ok() && record->until() > context_.now.wall) {
       if (record->content_hash() != 0 && record->content_hash() != command.content_hash) {
@@ -101,6 +116,7 @@ void Enqueuer::Enqueue(const EnqueueCommand& command) {
   }
   EnqueueReply reply;
   reply.results = Add(command.tasks);
+  if (command.principal != nullptr && command.is_producer) producers_.Add(*command.principal, reply.results);
   if (!request_key.empty()) {
     records::RequestRecord record;
     record.set_until(context_.now.wall + context_.options.request_window);

@@ -10,6 +10,7 @@
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/tasks/open_block.h"
 #include "broker/core/tasks/timers.h"
+#include "broker/core/tenancy/producers.h"
 
 namespace penstock::broker {
 
@@ -32,15 +33,19 @@ class Enqueuer {
 
   // Called before anything else looks at lanes.
   void CloseBlock() { block_.Close(); }
+  // After the last command of a batch.
+  void FlushProducers() { producers_.Flush(); }
   // The queue, made if need be. ResourceExhausted: too many queues.
   absl::StatusOr<QueueState*> QueueFor(std::string_view name) { return admission_.QueueFor(name); }
-  absl::StatusOr<TypeId> TypeFor(std::string_view name) { return admission_.TypeFor(name, ""); }
+  absl::StatusOr<TypeId> TypeFor(std::string_view name) { return admission_.TypeFor(name, "", ""); }
   // The queue is going away.
   void Forget(std::string_view queue) { admission_.Forget(queue); }
 
  private:
   // None expires before its delay is over. `field` names them in the request; empty: there is one, "task".
   absl::Status CheckDelays(const std::vector<NewTask>& tasks, std::string_view field) const;
+  // The key of the request ID of a command that has a principal.
+  std::string RequestKeyOfPrincipal(const EnqueueCommand& command);
   EnqueueResult Add(const NewTask& task, const Admission::Candidate& candidate);
   // The task that has the unique key becomes what the new one is, if no worker has had it.
   bool Replace(TaskId holder, const NewTask& task, const Place& place);
@@ -50,6 +55,8 @@ class Enqueuer {
   Lifecycle& lifecycle_;
   OpenBlock block_;
   Admission admission_;
+  tenancy::Producers producers_{context_};
+  Time unscoped_requests_end_ = 0;  // see RequestKeyOfPrincipal; 0: not set yet
 };
 
 }  // namespace penstock::broker

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "broker/core/state/state_codec.h"
+#include "broker/core/tenancy/producers.h"
 #include "fmt/format.h"
 
 namespace penstock::broker {
@@ -41,6 +42,7 @@ Time Janitor::FirstTime(char kind) {
 void Janitor::Restore() {
   next_retention_ = FirstTime('R');
   next_expiry_ = FirstTime('E');
+  tenancy::RestoreProducers(context_);
 }
 
 Time Janitor::next_due() const {
@@ -126,6 +128,9 @@ bool Janitor::ForgetBuckets() {
       if (kind == 'U') {
         auto record = GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex, target);
         if (!record.ok() || record->until() == 0 || record->until() > context_.now.wall) continue;
+      } else if (kind == 'P') {
+        tenancy::ExpireProducers(context_, target);
+        continue;
       } else if (kind == 'Q') {
         auto record = GetRecord<records::RequestRecord>(context_.commit, Family::kIndex, target);
         if (!record.ok() || record->until() > context_.now.wall) continue;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/tenancy/producers.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
@@ -342,6 +343,7 @@ void Lifecycle::FreeSlot(TaskId task, const Ending& ending, BlockState* block) {
     context_.PutBody(Family::kIndex, key, block->finishes.body());
     context_.forgotten[last].push_back(key);
   }
+  if (context_.has_producers) tenancy::RetireProducers(context_, *block);
   context_.blocks.Remove(block->id);
   context_.state.RemoveBlock(block);
 }
