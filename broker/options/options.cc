@@ -263,6 +263,8 @@ class Validator {
 
 }  // namespace
 
+bool BrokerOptions::HasProxyUsers() const { return false; }
+
 std::vector<std::string> BrokerOptions::Warnings() const {
   if (access_file.empty()) return {};
   const absl::StatusOr<std::string> text = ReadAccessFile(access_file);

@@ -72,7 +72,7 @@ struct BrokerOptions {
   ConfigErrors Validate() const;
   // Likely mistakes in the access file.
   std::vector<std::string> Warnings() const;
-  bool HasProxyUsers() const { return !web.user_header.empty(); }
+  bool HasProxyUsers() const;
 
   bool UsesTls() const { return !tls.certificate_file.empty(); }
   bool ServesReflection() const;

@@ -1,6 +1,6 @@
 # The program is thin, so that tests can run its commands in their own process.
 penstock_library(penstock_cli
-  SOURCES access_command.cc app.cc arguments.cc audit_command.cc backup_command.cc bench/bench_command.cc bulk_command.cc bulk_run.cc selection.cc
+  SOURCES access_command.cc token_command.cc app.cc arguments.cc audit_command.cc backup_command.cc bench/bench_command.cc bulk_command.cc bulk_run.cc selection.cc
           character_width.cc cluster_choice.cc cluster_command.cc cluster_text.cc completion.cc connection.cc console.cc context.cc
           dead_command.cc enqueue_command.cc estimate_text.cc help.cc json_payload.cc permissions.cc
   UNIT    key_command.cc live_terminal.cc output.cc queue_command.cc queue_watch.cc schedule_command.cc status_command.cc

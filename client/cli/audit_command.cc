@@ -34,7 +34,8 @@ std::string AuditOutcome(const v1::AuditEntry& entry) {
 Row AuditRow(const v1::AuditEntry& entry) {
   return {{{.title = "WHEN"}, AuditTime(entry)},
           {{.title = "WHO", .shrink_to = 12}, {entry.who(), Style::kBold}},
-          {{.title = "FROM", .optional = 1}, fmt::format("{} ({})", entry.address(), entry.via())},
+          {{.title = "FROM", .optional = 1},
+           entry.address().empty() ? entry.via() : fmt::format("{} ({})", entry.address(), entry.via())},
           {{.title = "WHAT"}, entry.method()},
           {{.title = "QUEUES", .shrink_to = 12},
            entry.queues().empty() ? "-" : fmt::format("{}", fmt::join(entry.queues(), ", "))},
@@ -64,7 +65,7 @@ absl::Status FollowAudit(CommandContext& context, const v1::AuditFilter& filter,
   ASSIGN_OR_RETURN(Connection * broker, context.Broker());
   for (bool away = false;; absl::SleepFor(kFollowPause)) {
     const auto take = [&](const v1::FollowAuditResponse& response) {
-      if (std::exchange(away, false)) context.Note("-- the broker is back");
+      if (std::exchange(away, false)) context.Note("-- reconnected");
       for (const v1::AuditEntry& entry : response.entries()) {
         request.set_after_position(entry.position());
         PrintEvent(context, entry, std::to_string(entry.position()), [&] {
@@ -78,7 +79,7 @@ absl::Status FollowAudit(CommandContext& context, const v1::AuditFilter& filter,
     const absl::Status status = broker->Read(&AccessStub::FollowAudit, v1::FollowAuditRequest(request), deadline, take);
     if (ElapsedNow() >= deadline) return absl::OkStatus();
     if (ExitCodeOf(status) != kExitUnavailable) return status;
-    if (!std::exchange(away, true)) context.Note("-- the broker is away");
+    if (!std::exchange(away, true)) context.Note("-- the broker is unavailable; reconnecting");
   }
 }
 
@@ -100,21 +101,20 @@ absl::Status ShowAudit(CommandContext& context, const AuditArguments& arguments)
 }  // namespace
 
 void AddAuditCommand(const CommandGroup& root) {
-  auto [audit, asked] = root.Add("audit", "Who changed or destroyed what, when and from where; newest first",
+  auto [audit, asked] = root.Add("audit", "Search the audit log, newest entries first",
                                  "penstock audit --queue 'mail-*' --since 2h\n"
                                  "penstock audit --who ann --text purge\n"
                                  "penstock audit --follow --after 0 -o jsonl",
                                  ShowAudit);
-  AddField(audit, &asked.filter, "--who WHO", "who", "Only what this principal did");
-  AddField(audit, &asked.filter, "--queue QUEUE", "queue", "Only what concerned this queue, or a pattern with *");
-  AddField(audit, &asked.filter, "--text TEXT", "text", "Only entries with this text, such as a method or a task's id");
-  AddMoment(audit, "--since", &asked.since, "Only from then on: a time, or how long ago");
-  AddMoment(audit, "--until", &asked.until, "Only before then");
+  AddField(audit, &asked.filter, "--who WHO", "who", "Show only actions by this principal");
+  AddField(audit, &asked.filter, "--queue QUEUE", "queue", "Show only entries for this queue, or a pattern with *");
+  AddField(audit, &asked.filter, "--text TEXT", "text",
+           "Show only entries that contain this text, such as a method or task ID");
+  AddMoment(audit, "--since", &asked.since, "Show only entries since this time, or this long ago");
+  AddMoment(audit, "--until", &asked.until, "Show only entries before this time, or this long ago");
   AddPageOptions(audit, &asked.page);
-  CLI::Option* follow = audit.add_flag("-f,--follow", asked.follow, "Print new entries as they come, oldest first");
-  audit
-      .add_option("--after", asked.after,
-                  "With --follow: begin behind the entry with this position; 0: with the oldest")
+  CLI::Option* follow = audit.add_flag("-f,--follow", asked.follow, "Print new entries as they arrive, oldest first");
+  audit.add_option("--after", asked.after, "With --follow, start after this position; 0 starts with the oldest entry")
       ->type_name("N")
       ->needs(follow);
 }

@@ -30,6 +30,7 @@ void AddEnqueueCommand(const CommandGroup& root);
 void AddBackupCommands(const CommandGroup& root);
 void AddClusterCommands(const CommandGroup& root);
 void AddAccessCommands(const CommandGroup& root);
+void AddTokenCommands(const CommandGroup& group);
 void AddAuditCommand(const CommandGroup& root);
 void AddTlsCommands(const CommandGroup& root);
 void AddLimitsCommand(const CommandGroup& root);
