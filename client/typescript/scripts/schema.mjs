@@ -24,13 +24,14 @@ export function schemaText(api, camel) {
   }
 
   function describeField(field, from) {
-    if (field.map && field.keyType !== 'string') throw new Error(`${from}.${field.name}: map keys must be strings`);
+    if (field.map && field.keyType === 'bool') throw new Error(`${from}.${field.name}: bool keys are not supported`);
     return {
       id: field.id,
       name: field.name,
       jsonName: field.options?.json_name ?? camel(field.name),
       type: addType(field.type, from),
       container: field.map ? 'map' : field.repeated ? 'list' : undefined,
+      keyType: field.map ? addType(field.keyType, from) : undefined,
       oneof: field.partOf?.name,
     };
   }

@@ -12,7 +12,7 @@ const out = join(root, 'build/test');
 const bin = process.env.PENSTOCK_BIN ?? join(root, '../../build/dev/bin');
 const broker = join(bin, 'penstock-broker');
 if (!existsSync(broker)) {
-  console.error(`there is no ${broker}: build Penstock, or say in PENSTOCK_BIN where its programs are`);
+  console.error(`${broker} is missing: build Penstock, or set PENSTOCK_BIN`);
   process.exit(2);
 }
 

@@ -351,15 +351,16 @@ export class Reader {
     return { seconds, nanos };
   }
 
-  entry<T>(record: Record<string, T>, read: () => T, zero: T): void {
-    let key = '';
+  entry<T>(record: Record<string, T>, read: () => T, zero: T, readKey = (r: Reader): string => r.string()): void {
+    let key: string | undefined;
     let value = zero;
     for (const end = this.uint32() + this.pos; this.pos < end;) {
       const tag = this.uint32();
-      if (tag === 10) key = this.string();
+      if (tag >>> 3 === 1) key = readKey(this);
       else if (tag >>> 3 === 2) value = read();
       else this.skip(tag & 7);
     }
+    key ??= readKey(new Reader(Buffer.alloc(8))); // an omitted key has its type's default value
     // Not by assignment, for a key may be called __proto__.
     Object.defineProperty(record, key, { value, enumerable: true, writable: true, configurable: true });
   }

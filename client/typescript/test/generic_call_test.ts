@@ -44,10 +44,10 @@ for (const [type, codec] of Object.entries(scalars)) {
 
 test('every field of every message survives a round trip', () => {
   for (const [name, fields] of Object.entries(schema.messages)) {
-    for (const { jsonName, type, container } of fields) {
+    for (const { jsonName, type, container, keyType } of fields) {
       const value = values[type]?.valid[0] ?? Object.keys(schema.enums[type] ?? {}).at(-1) ?? {};
       const message = {
-        [jsonName]: container === 'map' ? { ['__proto__']: value } : container ? [value, value] : value,
+        [jsonName]: container === 'map' ? { [keyType === 'string' ? '__proto__' : '7']: value } : container ? [value, value] : value,
       };
       const w = new Writer();
       encodeMessage(w, name, message, '');

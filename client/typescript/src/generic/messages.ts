@@ -48,12 +48,12 @@ export function encodeMessage(w: Writer, type: string, message: unknown, path: s
   }
 }
 
-function encodeField(w: Writer, { id, type, container }: Field, value: unknown, path: string): void {
+function encodeField(w: Writer, { id, type, container, keyType }: Field, value: unknown, path: string): void {
   if (container === 'map') {
     for (const [key, item] of entriesOf(value, path)) {
       w.tag((id << 3) | lengthDelimited);
       const start = w.begin();
-      encodeValue(w, 1, 'string', key, path);
+      encodeValue(w, 1, keyType!, key, path);
       encodeValue(w, 2, type, item, `${path}.${key}`);
       w.end(start);
     }
@@ -83,10 +83,12 @@ export function decodeMessage(r: Reader, type: string, end: number): JsonObject 
   return message;
 }
 
-function decodeField(r: Reader, { jsonName, type, container }: Field, wireType: number, message: JsonObject): void {
+function decodeField(r: Reader, field: Field, wireType: number, message: JsonObject): void {
+  const { jsonName, type, container, keyType } = field;
   const codec = codecOf(type);
   if (container === 'map') {
-    r.entry((message[jsonName] ??= {}) as JsonObject, () => codec.read(r), codec.read(new Reader(zeros)));
+    const readKey = (from: Reader): string => String(codecOf(keyType!).read(from) as string | number);
+    r.entry((message[jsonName] ??= {}) as JsonObject, () => codec.read(r), codec.read(new Reader(zeros)), readKey);
   } else if (container === 'list') {
     const list = (message[jsonName] ??= []) as JsonValue[];
     const packed = wireType !== codec.wireType;

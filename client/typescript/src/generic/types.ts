@@ -21,6 +21,7 @@ export interface Field {
   /** The name of a scalar, enum or message; for a map, that of its values. */
   type: string;
   container?: 'list' | 'map';
+  keyType?: string;
   oneof?: string;
 }
 
