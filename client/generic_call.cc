@@ -2,9 +2,9 @@
 
 #include <memory>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
+#include "common/json/reader.h"
 #include "common/status_details.h"
 #include "common/text.h"
 #include "fmt/format.h"
@@ -53,13 +53,13 @@ std::unique_ptr<google::protobuf::Message> NewMessage(const google::protobuf::De
 }
 
 absl::Status ParseJsonRequest(const std::string& json, google::protobuf::Message* request) {
-  const absl::string_view trimmed = absl::StripAsciiWhitespace(json);
-  if (trimmed.empty()) return absl::OkStatus();
-  if (trimmed.front() != '{') return InvalidField("request", "expected a JSON object");
-  const auto status = google::protobuf::util::JsonStringToMessage(json, request);
-  if (status.ok()) return absl::OkStatus();
-  return InvalidField("request", fmt::format("invalid {}: {}", request->GetDescriptor()->name(),
-                                             ToStd(absl::StripAsciiWhitespace(status.message().as_string()))));
+  const absl::Status status = api_json::ReadMessage(json, request);
+  if (status.ok()) return status;
+  // Generic calls also accept Protobuf's extensions of the JSON syntax, such as unquoted names.
+  if (api_json::Trim(json).starts_with('{') && google::protobuf::util::JsonStringToMessage(json, request).ok()) {
+    return absl::OkStatus();
+  }
+  return InvalidField("request", ToStd(status.message()));
 }
 
 }  // namespace

@@ -12,6 +12,7 @@ penstock_library(penstock_status_details
   DEPENDS penstock_common penstock_messages)
 
 add_subdirectory(grpc)
+add_subdirectory(json)
 if(NOT missing_for_broker)
   add_subdirectory(config)
   add_subdirectory(access)

@@ -3,17 +3,21 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "common/json/reader.h"
+#include "common/json/syntax.h"
 #include "common/names.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
-#include "google/protobuf/util/json_util.h"
 #include "nlohmann/json.hpp"
 
 namespace penstock {
 namespace {
 
+constexpr const char* kPayloadNames[] = {"payload", "text",        "payloadText", "payload_text",
+                                         "json",    "payloadJson", "payload_json"};
 constexpr std::string_view kSpace = " \t\r\n";
 constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
 
@@ -57,44 +61,55 @@ std::string_view TakeValue(std::string_view* text) {
 // `object` is valid JSON and has the name.
 std::string_view MemberAsWritten(std::string_view object, std::string_view name) {
   std::string_view found;
-  while (true) {
-    object.remove_prefix(1);  // '{' or ','
-    SkipSpace(&object);
-    const std::string_view key = TakeValue(&object);
-    SkipSpace(&object);
-    object.remove_prefix(1);  // ':'
-    SkipSpace(&object);
-    const std::string_view value = TakeValue(&object);
-    if (nlohmann::json::parse(key).get_ref<const std::string&>() == name) found = value;
-    SkipSpace(&object);
-    if (object.starts_with('}')) return found;
+  for (std::string_view rest = api_json::Contents(api_json::Trim(object)); !rest.empty();) {
+    const std::string key = api_json::Unquote(api_json::TakeValue(&rest));
+    const std::string_view value = api_json::TakeValue(&rest);
+    if (key == name) found = value;
   }
+  return found;
+}
+
+bool IsJsonPayload(std::string_view name) { return name.ends_with("json") || name.ends_with("Json"); }
+
+// Returns the name of the member that has the payload, if any, and removes those that are null beside it.
+absl::StatusOr<std::string> SelectPayload(nlohmann::json* task) {
+  std::vector<std::string> names;
+  for (const char* name : kPayloadNames) {
+    if (task->contains(name)) names.emplace_back(name);
+  }
+  std::string selected;
+  for (const std::string& name : names) {
+    if ((*task)[name].is_null() && (names.size() > 1 || !IsJsonPayload(name))) {
+      task->erase(name);
+    } else if (!std::exchange(selected, name).empty()) {
+      return absl::InvalidArgumentError("set only one of text, json and payload (Base64)");
+    }
+  }
+  return selected;
 }
 
 }  // namespace
 
 absl::StatusOr<v1::TaskSpec> ParseTaskJson(std::string_view text) {
   SkipSpace(&text);
+  RETURN_IF_ERROR(api_json::CheckSyntax(text));
   nlohmann::json task = nlohmann::json::parse(text, nullptr, false);
   if (!task.is_object()) {
-    return absl::InvalidArgumentError(R"(is no JSON object; write {"queue": ..., "type": ..., "text": ...})");
+    return absl::InvalidArgumentError(R"(expected a JSON object such as {"queue": ..., "type": ..., "text": ...})");
   }
-  const auto given = task.contains("payload") + task.contains("text") + task.contains("json");
-  if (given > 1) return absl::InvalidArgumentError("set one of text, json and payload (Base64)");
+  ASSIGN_OR_RETURN(const std::string name, SelectPayload(&task));
   std::string payload, content_type;
-  if (const auto found = task.find("text"); found != task.end()) {
-    if (!found->is_string()) return InvalidField("text", "must be a string");
-    payload = found->get<std::string>();
-    task.erase(found);
-  } else if (const auto json = task.find("json"); json != task.end()) {
-    payload = MemberAsWritten(text, "json");
+  if (name == "text") {
+    if (!task[name].is_string()) return InvalidField("text", "must be a string; use json for other values");
+    payload = task[name].get<std::string>();
+    task.erase(name);
+  } else if (IsJsonPayload(name)) {
+    payload = MemberAsWritten(text, name);
     content_type = "application/json";
-    task.erase(json);
+    task.erase(name);
   }
   v1::TaskSpec spec;
-  if (const auto status = google::protobuf::util::JsonStringToMessage(task.dump(), &spec); !status.ok()) {
-    return absl::InvalidArgumentError(std::string(status.message()));
-  }
+  RETURN_IF_ERROR(api_json::ReadMessage(task.dump(), &spec));
   if (!payload.empty()) spec.set_payload(std::move(payload));
   if (spec.content_type().empty()) spec.set_content_type(content_type);
   if (const std::string problem = ProblemOfName(spec.queue()); !problem.empty()) return InvalidField("queue", problem);
@@ -105,9 +120,13 @@ absl::StatusOr<v1::TaskSpec> ParseTaskJson(std::string_view text) {
 absl::StatusOr<v1::TaskSpec> ParseTaskOptions(std::string_view options, const std::string& queue,
                                               const std::string& type) {
   nlohmann::json task = options.empty() ? nlohmann::json::object() : nlohmann::json::parse(options, nullptr, false);
-  if (!task.is_object()) return absl::InvalidArgumentError(R"(the options are no JSON object; write {"delay": "30s"})");
-  for (const char* name : {"queue", "type", "payload", "text", "json"}) {
-    if (task.contains(name)) return InvalidField(name, "is given apart from the options");
+  if (!task.is_object())
+    return absl::InvalidArgumentError(R"(invalid options: expected a JSON object such as {"delay": "30s"})");
+  for (const auto& item : task.items()) {
+    const std::string& name = item.key();
+    if (name == "queue" || name == "type" || std::count(std::begin(kPayloadNames), std::end(kPayloadNames), name) > 0) {
+      return InvalidField(name, "is a separate argument; remove it from the options");
+    }
   }
   if (const std::string problem = ProblemOfName(queue); !problem.empty()) return InvalidField("queue", problem);
   if (const std::string problem = ProblemOfName(type); !problem.empty()) return InvalidField("type", problem);

@@ -11,8 +11,8 @@
 
 namespace penstock {
 
-// A task to enqueue, as a JSON object: a TaskSpec (proto/penstock/v1/task.proto) as Protobuf writes it in JSON, whose
-// payload may be given as it is instead of in Base64:
+// A task to enqueue, as a JSON object: a TaskSpec (proto/penstock/v1/task.proto) as common/json/reader.h reads it,
+// whose payload may be given as it is instead of in Base64:
 //
 //   {"queue": "mail", "type": "mail.send", "text": "hello", "delay": "30s"}
 //   {"queue": "mail", "type": "mail.send", "json": {"to": "ann"}, "unique_key": {"key": "ann"}}

@@ -1,0 +1,3 @@
+penstock_library(penstock_api_json
+  SOURCES reader.cc rewrite.cc syntax.cc values.cc
+  DEPENDS penstock_status_details)

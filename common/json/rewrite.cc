@@ -1,0 +1,98 @@
+#include "common/json/rewrite.h"
+
+#include <algorithm>
+
+#include "common/json/syntax.h"
+#include "common/status.h"
+#include "common/status_details.h"
+#include "common/text.h"
+#include "fmt/format.h"
+
+namespace penstock::api_json {
+namespace {
+
+using google::protobuf::Descriptor;
+using google::protobuf::FieldDescriptor;
+
+absl::Status WithParent(std::string_view parent, const absl::Status& error) {
+  const std::string field = FieldOf(error);
+  const std::string_view message = ToStd(error.message());
+  if (field.empty()) return InvalidField(parent, message);
+  return InvalidField(fmt::format("{}.{}", parent, field), message.substr(field.size() + 2));
+}
+
+// No API message contains its own type, so the recursion is bounded.
+absl::Status RewriteMember(std::string_view value, Edit edit, Member* member) {
+  const Descriptor& type = *member->field->message_type();
+  if (!value.starts_with('[')) {
+    const absl::Status status = Rewrite(type, value, edit, &member->value);
+    return status.ok() ? status : WithParent(member->name, status);
+  }
+  member->value += '[';
+  size_t index = 0;
+  for (std::string_view items = Contents(value); !items.empty(); ++index) {
+    const absl::Status status = Rewrite(type, TakeValue(&items), edit, &member->value);
+    if (!status.ok()) return WithParent(fmt::format("{}[{}]", member->name, index), status);
+    if (!items.empty()) member->value += ',';
+  }
+  member->value += ']';
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+absl::Status Rewrite(const Descriptor& type, std::string_view value, Edit edit, std::string* out) {
+  if (!value.starts_with('{') || !IsApiMessage(&type)) {
+    *out += value;
+    return absl::OkStatus();
+  }
+  std::vector<Member> members;
+  for (std::string_view rest = Contents(value); !rest.empty();) {
+    Member& member = members.emplace_back(Member{Unquote(TakeValue(&rest)), "", nullptr});
+    member.field = FindField(type, member.name);
+    if (member.field != nullptr && !member.field->is_map() && IsApiMessage(member.field->message_type())) {
+      RETURN_IF_ERROR(RewriteMember(TakeValue(&rest), edit, &member));
+    } else {
+      member.value = TakeValue(&rest);
+    }
+    // Bounds the work of edits, and leaves room for mistakes that have a better message.
+    if (members.size() > 2 * static_cast<size_t>(type.field_count()) + 8) {
+      return absl::InvalidArgumentError(
+          fmt::format("too many fields; {} has only {}", type.name(), type.field_count()));
+    }
+  }
+  RETURN_IF_ERROR(edit(type, &members));
+  *out += '{';
+  for (const Member& member : members) {
+    if (&member != members.data()) *out += ',';
+    *out += Quote(member.name);
+    *out += ':';
+    *out += member.value;
+  }
+  *out += '}';
+  return absl::OkStatus();
+}
+
+bool IsApiMessage(const Descriptor* type) { return type != nullptr && type->full_name().starts_with("penstock."); }
+
+bool IsBytes(const FieldDescriptor* field) {
+  return field != nullptr && field->type() == FieldDescriptor::TYPE_BYTES && !field->is_repeated();
+}
+
+const FieldDescriptor* FindField(const Descriptor& type, const std::string& name) {
+  const FieldDescriptor* field = type.FindFieldByCamelcaseName(name);
+  return field != nullptr ? field : type.FindFieldByName(name);
+}
+
+const FieldDescriptor* FindContentTypeField(const FieldDescriptor& bytes) {
+  return bytes.containing_type()->FindFieldByName(bytes.name() == "payload" ? "content_type"
+                                                                            : bytes.name() + "_content_type");
+}
+
+const Member* FindMember(const std::vector<Member>& members, const FieldDescriptor* field) {
+  const auto found =
+      std::find_if(members.begin(), members.end(), [field](const Member& member) { return member.field == field; });
+  return field == nullptr || found == members.end() ? nullptr : &*found;
+}
+
+}  // namespace penstock::api_json
