@@ -23,6 +23,8 @@ penstock_library(penstock_api
     access/signing_key.cc
     access/team_names.cc
     access/withhold.cc
+    sign_out/revocation.cc
+    sign_out/revocation_list.cc
   UNIT
     admin/backup_calls.cc
     admin/cluster_calls.cc

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "broker/api/router.h"
+#include "broker/api/sign_out/revocation.h"
 #include "broker/api/stats/recorder.h"
 
 namespace penstock::broker {
@@ -55,7 +56,10 @@ void Api::EnterEngine() {
   audit.EnterEngine();
   recorder->EnterEngine();
   policy_audit.EnterEngine();
-  if (const std::unique_ptr<StoreReader> store = context.door.Snapshot()) signing_key.Read(*store);
+  if (const std::unique_ptr<StoreReader> store = context.door.Snapshot()) {
+    sign_out::Load(*this, *store);
+    signing_key.Read(*store);
+  }
   // The other brokers need the key before a link or a cookie comes. Whoever makes one learns of a failure.
   if (cluster != nullptr) signing_key.Keep([](const absl::Status&) {});
   if (router != nullptr) router->EnterEngine(context.partition);

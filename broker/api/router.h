@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <vector>
 
 #include "broker/api/methods.h"
 #include "common/placement.h"
@@ -23,6 +24,9 @@ class Router {
                     std::shared_ptr<OutStream> stream) = 0;
   // As AuditLog::Add. Partition 0 keeps the audit of all.
   virtual void Audit(v1::AuditEntry entry, std::function<void()> done) = 0;
+  // Runs sign_out::StoreAsLeader on the partition's leader.
+  virtual void RevokeCookies(uint8_t partition, const std::vector<sign_out::CookieId>& cookies,
+                             std::function<void(const absl::Status&)> done) = 0;
   // An engine has begun to run the partition on this broker.
   virtual void EnterEngine(uint8_t partition) = 0;
 

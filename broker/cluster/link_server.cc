@@ -52,8 +52,8 @@ uint32_t PartitionOfCall(const grpc::ServerContextBase& context) {
   return is_number ? partition : UINT32_MAX;
 }
 
-using LinkService = wire::Link::WithCallbackMethod_Follow<
-    wire::Link::WithCallbackMethod_AddAuditEntry<wire::Link::WithCallbackMethod_AddCoolings<wire::Link::Service>>>;
+using LinkService = wire::Link::WithCallbackMethod_Follow<wire::Link::WithCallbackMethod_AddAuditEntry<
+    wire::Link::WithCallbackMethod_AddCoolings<wire::Link::WithCallbackMethod_AddRevocations<wire::Link::Service>>>>;
 
 class GrpcLinkServer final : public LinkServer, private LinkService {
  public:
@@ -161,6 +161,11 @@ class GrpcLinkServer final : public LinkServer, private LinkService {
   grpc::ServerUnaryReactor* AddCoolings(grpc::CallbackServerContext* context, const wire::Coolings* coolings,
                                         wire::Added*) override {
     return Add(context, passed_on_.add_coolings, *coolings);
+  }
+
+  grpc::ServerUnaryReactor* AddRevocations(grpc::CallbackServerContext* context, const wire::Revocations* revocations,
+                                           wire::Added*) override {
+    return Add(context, passed_on_.add_revocations, *revocations);
   }
 
   template <class Request>

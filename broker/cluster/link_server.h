@@ -32,6 +32,7 @@ class LinkServer {
     ApiServices api;
     Add<wire::AuditEntry> add_audit_entry;
     Add<wire::Coolings> add_coolings;
+    Add<wire::Revocations> add_revocations;
   };
 
   // With a certificate, callers have to show one too. Unavailable: the address cannot be listened on.

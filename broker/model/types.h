@@ -73,7 +73,14 @@ enum class DeadReason : uint8_t {
 };
 
 // Records that the API keeps for itself, by the letter of their keys.
-enum class ApiRecord : char { kBulkJob = 'b', kAuditEntry = 'u', kSigningKey = 'g', kAccess = 'r', kStats = 'h' };
+enum class ApiRecord : char {
+  kBulkJob = 'b',
+  kAuditEntry = 'u',
+  kSigningKey = 'g',
+  kAccess = 'r',
+  kStats = 'h',
+  kSignOut = 'o'
+};
 
 }  // namespace penstock::broker
 

@@ -42,26 +42,45 @@ void DeclareServing(BrokerOptions* o, OptionSet* set) {
              "Set it for remote probes and scrapers. Metrics reveal queue names and counts, but no payloads."},
             &o->http.allow_remote);
 
-  set->Section("web",
-               "The dashboard, the API as JSON over HTTP, and results as web resources; with TLS if gRPC has it.");
-  set->Text({"web.address",
-             "Address of the web port, as host:port; empty: none. auto: 127.0.0.1:7423 if gRPC has port 7420 and "
-             "nothing else listens there, otherwise none.",
-             "A non-loopback address requires TLS or insecure_allow_plaintext."},
-            &o->web.address);
-  set->Text({"web.url", "Where people reach the web port, and what links begin with; empty: at its address.",
-             "Set it behind a proxy, with the path under which that serves it."},
+  set->Section("web", "The dashboard, the HTTP API and result downloads. The port uses TLS if gRPC does.");
+  set->Text(
+      {"web.address",
+       "Listen address of the web port, as host:port. Empty disables it. auto uses 127.0.0.1:7423 if that is free "
+       "and gRPC uses port 7420, and otherwise disables it.",
+       "A non-loopback address requires TLS or insecure_allow_plaintext."},
+      &o->web.address);
+  set->Text({"web.url", "Public URL of the web port, also used in signed URLs. Empty uses the Host of each request.",
+             "Set it behind a reverse proxy, including the path prefix."},
             &o->web.url);
-  set->List({"web.hosts", "Names under which the port answers, beside addresses, localhost and the name in web.url.",
-             "Other names are refused, because any web page could point one at the broker."},
+  set->List({"web.hosts",
+             "Host names to accept besides IP addresses, localhost and the host in web.url; *.example.com and * are "
+             "wildcards.",
+             "To prevent DNS rebinding, requests for other names need a valid token."},
             &o->web.hosts);
-  set->List({"web.origins", "Origins of other pages that may call the API, such as https://app.example.com.",
-             "Name only pages that you trust with all that their readers may do."},
-            &o->web.origins);
-  set->Bool({"web.read_only", "Refuse every change on the web port.", "For a dashboard that is only to be looked at."},
+  set->List(
+      {"web.origins", "Origins of web applications that may call the API (CORS), such as https://app.example.com.",
+       "List only applications that you trust with the permissions of their users."},
+      &o->web.origins);
+  set->List({"web.trusted_proxies",
+             "IP addresses or CIDR ranges of reverse proxies whose X-Forwarded-For, X-Forwarded-Proto and "
+             "web.user_header are trusted.",
+             "Set it to record client addresses in the audit log."},
+            &o->web.trusted_proxies);
+  set->Text(
+      {"web.user_header", "Header in which a trusted proxy sends the authenticated user, such as X-Forwarded-User.",
+       "Set it for single sign-on. The proxy must overwrite this header in every request."},
+      &o->web.user_header);
+  set->Text({"web.environment", "Environment name that the dashboard shows, also before sign-in.",
+             "Set it to tell production from staging."},
+            &o->web.environment);
+  set->Text({"web.environment_color",
+             "Color of the environment name: red, orange, yellow, green, blue, purple, gray or \"#rrggbb\".",
+             "Use a warning color for production."},
+            &o->web.environment_color);
+  set->Bool({"web.read_only", "Reject all changes on the web port.", "Enable it for a view-only dashboard."},
             &o->web.read_only);
-  set->Text({"web.dashboard_dir", "Folder with the dashboard's files; empty: those built in.",
-             "For work on the dashboard, and for a broker that was built without it."},
+  set->Text({"web.dashboard_dir", "Directory with the dashboard's files. Empty uses the built-in files.",
+             "Set it to develop the dashboard, or if the broker was built without it."},
             &o->web.dashboard_dir);
 
   set->Section("access", "Access control: authentication and permissions.");

@@ -3,15 +3,18 @@
 #include <algorithm>
 #include <fstream>
 
+#include "absl/strings/ascii.h"
 #include "broker/cluster/addresses.h"
 #include "broker/cluster/etcd/password.h"
 #include "broker/http/listen_address.h"
+#include "broker/web/trusted_proxies.h"
 #include "common/access/access_file.h"
 #include "common/clock.h"
 #include "common/config/render.h"
 #include "common/config/value_text.h"
 #include "common/names.h"
 #include "common/text.h"
+#include "common/utf8.h"
 #include "fmt/format.h"
 #include "penstock/v1/admin_service.pb.h"
 
@@ -91,26 +94,45 @@ class Validator {
     for (const std::string& origin : web.origins) {
       const absl::StatusOr<WebUrl> url = ParseWebUrl(origin);
       if (!url.ok() || !url->prefix.empty())
-        Add("web.origins", "'{}' is no origin; valid is https://example.com", origin);
+        Add("web.origins", "invalid origin '{}'; expected a URL without a path, such as https://example.com", origin);
     }
     for (const std::string& host : web.hosts) {
-      if (host.find_first_of("/*") != std::string::npos)
-        Add("web.hosts", "'{}' is no name; valid is example.com", host);
+      const size_t name_start = host.starts_with("*.") ? 2 : 0;
+      if (host != "*" && (host == "*." || host.find_first_of("/*", name_start) != std::string::npos))
+        Add("web.hosts", "invalid host '{}'; expected example.com, *.example.com or *", host);
+    }
+    for (const std::string& proxy : web.trusted_proxies) {
+      if (!web::Subnet::Parse(proxy))
+        Add("web.trusted_proxies", "invalid address '{}'; expected an IP address or a range such as 10.0.0.0/8", proxy);
+    }
+    if (!web.user_header.empty() && (web.trusted_proxies.empty() || options_.access_file.empty())) {
+      Add("web.user_header", "requires web.trusted_proxies and access.file");
+    }
+    const auto is_name_character = [](unsigned char c) { return absl::ascii_isalnum(c) || c == '-' || c == '_'; };
+    if (!std::all_of(web.user_header.begin(), web.user_header.end(), is_name_character)) {
+      Add("web.user_header", "invalid header name '{}'; expected a name such as X-Forwarded-User", web.user_header);
+    }
+    if (web.environment.size() > 64 || !IsUtf8(web.environment))
+      Add("web.environment", "must be at most 64 bytes of UTF-8");
+    if (!ParseEnvironmentColor(web.environment_color)) {
+      Add("web.environment_color",
+          "invalid color '{}'; expected red, orange, yellow, green, blue, purple, gray or \"#rrggbb\"",
+          web.environment_color);
     }
     if (!web.dashboard_dir.empty()) Readable("web.dashboard_dir", web.dashboard_dir + "/index.html");
     if (web.address.empty() || web.address == kAutoWebAddress) return;
     const absl::StatusOr<ListenAddress> address = ParseListenAddress(web.address);
     if (!address.ok()) {
-      return Add("web.address", "{}; or auto, or nothing (\"\") for no web port", ToStd(address.status().message()));
+      return Add("web.address", "{}; or use auto, or \"\" to disable the web port", ToStd(address.status().message()));
     }
     if (!address->IsLoopback() && !options_.UsesTls() && !options_.insecure_allow_plaintext) {
       Add("web.address",
-          "{} can be reached from other machines, and TLS is not set up. Set tls.cert and tls.key, or listen on "
+          "{} can be reached from other machines, but TLS is not configured. Set tls.cert and tls.key, listen on "
           "127.0.0.1, or, if the network is trusted, pass --insecure-allow-plaintext",
           web.address);
     }
     if (address->port != 0 && (web.address == options_.grpc.address || web.address == options_.http.address)) {
-      Add("web.address", "{} is grpc.address or http.address too; choose another port", web.address);
+      Add("web.address", "{} is already used by grpc.address or http.address; choose another port", web.address);
     }
   }
 

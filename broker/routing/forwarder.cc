@@ -35,6 +35,7 @@ std::string EncodeCaller(const Caller& caller) {
   out.set_read_only(caller.read_only);
   out.set_max_age_micros(ToMicros(caller.max_age));
   out.set_vouched(caller.vouched);
+  out.set_cookie_expiry(caller.credentials.cookie_expiry);
   out.set_dashboard(caller.dashboard);
   if (caller.credentials.token_hash.empty() && !caller.credentials.proxy_user.empty()) {
     out.set_proxy_user(caller.credentials.proxy_user);
@@ -76,7 +77,8 @@ Caller CallerPassedOn(const grpc::CallbackServerContext& context, const Api&) {
           .via = in.via_web() ? "web" : "grpc",
           .credentials = {in.proxy_user().empty() ? in.token_hash() : "",
                           {in.certificate_names().begin(), in.certificate_names().end()},
-                          in.proxy_user()},
+                          in.proxy_user(),
+                          in.cookie_expiry()},
           .read_only = in.read_only(),
           .max_age = ToDuration(in.max_age_micros()),
           .vouched = in.vouched(),
@@ -293,6 +295,10 @@ void Forwarder::AddAuditEntry(const std::string& address, wire::AuditEntry entry
 
 void Forwarder::AddCoolings(const std::string& address, wire::Coolings coolings, Done done) {
   Add(address, "penstock.internal.v1.Link.AddCoolings", std::move(coolings), std::move(done));
+}
+
+void Forwarder::AddRevocations(const std::string& address, wire::Revocations revocations, Done done) {
+  Add(address, "penstock.internal.v1.Link.AddRevocations", std::move(revocations), std::move(done));
 }
 
 }  // namespace penstock::broker

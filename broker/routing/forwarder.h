@@ -43,6 +43,7 @@ class Forwarder {
                        std::shared_ptr<const Pass> pass, StreamTransport& client, MapStatus map_status);
   void AddAuditEntry(const std::string& address, wire::AuditEntry entry, Done done);
   void AddCoolings(const std::string& address, wire::Coolings coolings, Done done);
+  void AddRevocations(const std::string& address, wire::Revocations revocations, Done done);
 
   // Cancels the partition's calls to brokers other than `leader`, which may never respond.
   void CancelStale(uint8_t partition, const std::string& leader);

@@ -7,6 +7,7 @@
 #include "broker/api/access/claims.h"
 #include "broker/api/access/guard.h"
 #include "broker/api/own_call.h"
+#include "broker/api/sign_out/revocation.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -307,6 +308,31 @@ void PartitionRouter::TakeCoolings(const wire::Coolings& passed, const Forwarder
   const auto partition = static_cast<uint8_t>(std::min<uint32_t>(passed.partition(), UINT8_MAX));
   const absl::StatusOr<Api*> api = ApiFor({passed.cluster(), partition});
   api.ok() ? CoolingSpreader::Take(**api, passed, done) : done(api.status());
+}
+
+// --- sign-outs ---
+
+void PartitionRouter::RevokeCookies(uint8_t partition, const std::vector<sign_out::CookieId>& cookies,
+                                    Forwarder::Done done) {
+  const ClusterDoor::Leader leader = api(partition).cluster->leader();
+  if (leader.address.empty()) return sign_out::StoreAsLeader(api(partition), cookies, std::move(done));
+  wire::Revocations passed;
+  passed.set_cluster(leader.cluster);
+  passed.set_partition(partition);
+  for (const sign_out::CookieId& cookie : cookies) {
+    wire::Revocations::Cookie& added = *passed.add_cookies();
+    added.set_token_hash(cookie.token_hash);
+    added.set_expiry(cookie.expiry);
+  }
+  forwarder_.AddRevocations(leader.address, std::move(passed), std::move(done));
+}
+
+void PartitionRouter::TakeRevocations(const wire::Revocations& passed, const Forwarder::Done& done) {
+  const absl::StatusOr<Api*> target = ApiFor({passed.cluster(), passed.partition()});
+  if (!target.ok()) return done(target.status());
+  std::vector<sign_out::CookieId> cookies;
+  for (const auto& cookie : passed.cookies()) cookies.push_back({cookie.token_hash(), cookie.expiry()});
+  sign_out::StoreAsLeader(**target, cookies, done);
 }
 
 }  // namespace penstock::broker

@@ -30,6 +30,7 @@ class PartitionRouter final : public Router, public StreamForwarder {
   void Open(const Method& method, std::shared_ptr<const google::protobuf::Message> request, Caller caller,
             std::shared_ptr<OutStream> stream) override;
   void Audit(v1::AuditEntry entry, std::function<void()> done) override;
+  void RevokeCookies(uint8_t partition, const std::vector<sign_out::CookieId>& cookies, Forwarder::Done done) override;
   void EnterEngine(uint8_t partition) override {
     if (is_partitioned()) coolings_.Follow(partition);
   }
@@ -49,6 +50,7 @@ class PartitionRouter final : public Router, public StreamForwarder {
 
   // What another broker has passed on.
   void TakeAuditEntry(const wire::AuditEntry& passed, const Forwarder::Done& done);
+  void TakeRevocations(const wire::Revocations& passed, const Forwarder::Done& done);
   void TakeCoolings(const wire::Coolings& passed, const Forwarder::Done& done);
   CoolingSpreader& coolings() { return coolings_; }
 

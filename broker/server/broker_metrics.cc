@@ -314,6 +314,16 @@ void AddAccess(const AccessFigures& access, Families* out) {
   for (const auto& [who, left] : access.token_left) out->Add({{"principal", who}}, absl::ToDoubleSeconds(left));
 }
 
+void AddWebPort(const web::Metrics& metrics, Families* out) {
+  out->Start("penstock_web_requests_total", "Requests to the web port, by route and HTTP status code.");
+  for (const auto& [key, count] : metrics.responses) {
+    out->Add({{"route", std::string(key.first)}, {"code", std::to_string(key.second)}}, count);
+  }
+  out->Set("penstock_web_connections", "Open connections on the web port.", metrics.connections);
+  out->Set("penstock_web_connections_rejected_total", "Connections that the web port rejected because of a limit.",
+           metrics.connections_rejected);
+}
+
 std::vector<MetricFamily> OfProcess(const MetricsSnapshot& snapshot) {
   const v1::BrokerStatus& broker = snapshot.broker;
   Families out;
@@ -327,6 +337,7 @@ std::vector<MetricFamily> OfProcess(const MetricsSnapshot& snapshot) {
             absl::ToDoubleSeconds(*snapshot.certificate_left));
   }
   if (snapshot.access) AddAccess(*snapshot.access, &out);
+  if (snapshot.web_port) AddWebPort(*snapshot.web_port, &out);
   if (snapshot.probe) AddProbe(*snapshot.probe, &out);
   AddProcess(snapshot.process, &out);
   return out.Take();

@@ -24,6 +24,7 @@
 #include "broker/server/queue_series.h"
 #include "broker/server/scrubber.h"
 #include "broker/server/self_probe.h"
+#include "broker/web/web_metrics.h"
 #include "prometheus/metric_family.h"
 
 namespace penstock::broker {
@@ -56,6 +57,7 @@ struct MetricsSnapshot {
   std::optional<BackupFigures> backup;
   std::optional<ScrubFigures> scrub;
   std::optional<AccessFigures> access;
+  std::optional<web::Metrics> web_port;
 };
 
 // Makes metrics of snapshots, each newer than the one before. From one thread.

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "broker/api/fields.h"
+#include "broker/api/sign_out/revocation.h"
 #include "broker/api/stats/recorder.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/storage/disk/rocksdb_store.h"
@@ -260,6 +261,7 @@ void PartitionKeeper::LookAtIntegrity() {
 
 void PartitionKeeper::LookAtStore() {
   if (partition_.integrity().health() != StoreHealth::kIntact && api_->signing_key.stored()) return;
+  sign_out::Load(*api_, *partition_.store());
   api_->signing_key.Read(*partition_.store());
   // What cannot be read, the scrubber reports.
   const absl::StatusOr<ClockNote> clock = ReadClockNote(*partition_.store(), partition_.number());

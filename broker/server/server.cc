@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "broker/api/fields.h"
+#include "broker/api/sign_out/revocation.h"
 #include "broker/backup/peer_service.h"
 #include "broker/cluster/addresses.h"
 #include "broker/cluster/store_contents.h"
@@ -203,7 +204,7 @@ absl::Status Server::Parts::Start() {
   if (link != nullptr) cluster_watch = std::make_unique<ClusterWatch>(options, web != nullptr, policy);
   TellHealth();
   for (const auto& partition : partitions) RETURN_IF_ERROR(partition->Start(link.get(), rpc->port()));
-  if (web != nullptr) web->Serve(front());
+  if (web != nullptr) web->Serve(front(), [this] { return GetHealth(); });
   if (!options.http.address.empty()) {
     HttpOptions http_options = options.http;
     http_options.web_url = web_url;
@@ -242,7 +243,8 @@ absl::Status Server::Parts::StartLink() {
   LinkServer::PassedOn passed_on = {
       MakeApiServices(front(), CallerPassedOn, router.get()),
       [this](const auto& entry, const auto& done) { router->TakeAuditEntry(entry, done); },
-      [this](const auto& coolings, const auto& done) { router->TakeCoolings(coolings, done); }};
+      [this](const auto& coolings, const auto& done) { router->TakeCoolings(coolings, done); },
+      [this](const auto& revocations, const auto& done) { router->TakeRevocations(revocations, done); }};
   std::vector<backup::ClusterBackups*> backups;
   backups.reserve(partitions.size());
   for (const auto& partition : partitions) backups.push_back(partition->cluster_backups());
@@ -315,6 +317,7 @@ void Server::Parts::Watch() {
         router->calls.RevokeUnless([this](const Pass& pass) { return front().gate.StillHolds(pass, WallNow()); });
       }
     }
+    for (const auto& partition : partitions) sign_out::Maintain(*partition->api());
     if (cluster_watch != nullptr) cluster_watch->Update(front().gate.policy());
     if (partitions.size() > 1) {
       router->coolings().Retry();
@@ -444,6 +447,7 @@ std::string Server::Parts::MetricsText() {
   for (const auto& partition : partitions) snapshots.push_back(partition->ReadMetrics());
   MetricsSnapshot& first = snapshots.front();
   first.connections = rpc->connections();
+  if (web != nullptr) first.web_port = web->metrics();
   first.process = ReadProcessUsage();
   if (certificate != nullptr) first.certificate_left = certificate->figures().until - WallNow();
   if (access != nullptr) {

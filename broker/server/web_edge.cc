@@ -51,8 +51,9 @@ absl::StatusOr<std::unique_ptr<WebEdge>> WebEdge::Open(const BrokerOptions& opti
   return edge;
 }
 
-void WebEdge::Serve(Api& api) {
-  site_ = std::make_unique<WebSite>(api, options_.web, url_, options_.grpc.receive_message_bytes_max);
+void WebEdge::Serve(Api& api, std::function<Health()> health) {
+  site_ =
+      std::make_unique<WebSite>(api, options_.web, url_, options_.grpc.receive_message_bytes_max, std::move(health));
   server_->Serve([this](const std::shared_ptr<Exchange>& exchange) { site_->Handle(exchange); });
 }
 

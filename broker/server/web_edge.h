@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_BROKER_SERVER_WEB_EDGE_H_
 #define PENSTOCK_BROKER_SERVER_WEB_EDGE_H_
 
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -20,9 +21,10 @@ class WebEdge {
 
   int port() const { return server_->port(); }
   std::string url() const { return url_.ToString(); }
+  web::Metrics metrics() const { return server_->metrics(); }
 
   // `api` is used until Stop has returned.
-  void Serve(Api& api);
+  void Serve(Api& api, std::function<Health()> health);
   void Stop(absl::Duration grace) { server_->Stop(grace); }
 
  private:

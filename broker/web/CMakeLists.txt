@@ -1,7 +1,8 @@
 # HTTP and the Connect protocol, for any methods.
 penstock_library(penstock_web_server
-  SOURCES connect.cc connect_error.cc event_loop.cc gzip.cc json_codec.cc web_connection.cc web_options.cc web_server.cc web_tls.cc
-  DEPENDS penstock_common penstock_messages
+  SOURCES connect.cc connect_error.cc event_loop.cc gzip.cc json_codec.cc query_fields.cc trusted_proxies.cc
+          web_connection.cc web_options.cc web_server.cc web_tls.cc
+  DEPENDS penstock_api_json penstock_common penstock_messages
   PRIVATE_DEPENDS penstock_rpc PkgConfig::PENSTOCK_GNUTLS PkgConfig::PENSTOCK_MICROHTTPD PkgConfig::PENSTOCK_ZLIB)
 
 penstock_embed(ApiDescriptorFiles ${CMAKE_CURRENT_BINARY_DIR}/api_descriptors.cc ${PROJECT_BINARY_DIR}/proto/api.descriptors
@@ -9,7 +10,8 @@ penstock_embed(ApiDescriptorFiles ${CMAKE_CURRENT_BINARY_DIR}/api_descriptors.cc
 
 # What the broker serves with them.
 penstock_library(penstock_web
-  SOURCES connect_api.cc dashboard.cc openapi.cc origin_guard.cc resources.cc results.cc sign_in.cc web_site.cc
+  SOURCES callers.cc connect_api.cc dashboard.cc header_fields.cc openapi.cc origin_guard.cc resources.cc results.cc routes.cc
+          session_cookies.cc sign_in.cc web_site.cc
   UNIT    ${CMAKE_CURRENT_BINARY_DIR}/api_descriptors.cc
   DEPENDS penstock_api penstock_web_server
   PRIVATE_DEPENDS penstock_dashboard penstock_storage penstock_records PkgConfig::PENSTOCK_XXHASH)

@@ -10,6 +10,7 @@
 #include "broker/web/json_codec.h"
 #include "common/clock.h"
 #include "common/coding.h"
+#include "common/json/reader.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/text.h"
@@ -37,11 +38,16 @@ std::string Envelope(uint8_t flags, std::string_view message) {
   return bytes.append(message);
 }
 
+bool HasSideEffects(const ConnectMethod& method) {
+  return method.descriptor->options().idempotency_level() != google::protobuf::MethodOptions::NO_SIDE_EFFECTS;
+}
+
 std::string TypePrefix(bool streams) { return streams ? "application/connect+" : "application/"; }
 
 // "json" or "proto", if the request is in order.
 std::string CodecOf(const HttpRequest& request, bool streams) {
-  if (request.method == "GET") return request.query.contains("encoding") ? request.query.at("encoding") : "json";
+  if (request.method == "GET")
+    return request.query.contains("encoding") ? std::string(QueryValue(request, "encoding")) : "json";
   const std::string_view header = request.Header("content-type");
   const std::string type =
       absl::AsciiStrToLower(absl::StripAsciiWhitespace(ToAbsl(header.substr(0, header.find(';')))));
@@ -63,30 +69,33 @@ struct WireMessage {
 };
 
 absl::StatusOr<WireMessage> WireMessageOf(const HttpRequest& request, bool streams) {
-  const bool get = request.method == "GET";
+  const bool get = request.method == "GET" && request.body.empty();
+  if (!get && request.query.contains("message")) {
+    return InvalidField("message", "this query parameter requires GET without a body; send the request in one place");
+  }
   const std::string packing =
       absl::AsciiStrToLower(ToAbsl(get ? QueryValue(request, "compression")
                                        : request.Header(streams ? "connect-content-encoding" : "content-encoding")));
   if (!packing.empty() && packing != "identity" && packing != "gzip") {
-    return absl::UnimplementedError("this compression is not supported; valid are gzip and identity");
+    return absl::UnimplementedError("unsupported compression; use gzip or identity");
   }
   WireMessage message = {std::string(get ? QueryValue(request, "message") : request.body), packing == "gzip"};
   if (get && QueryValue(request, "base64") == "1" &&
       !absl::WebSafeBase64Unescape(ToAbsl(QueryValue(request, "message")), &message.bytes)) {
-    return absl::InvalidArgumentError("the parameter message is not base64 for URLs");
+    return absl::InvalidArgumentError("the query parameter 'message' is not valid URL-safe Base64");
   }
   if (!streams) return message;
-  if (request.body.empty()) return absl::UnimplementedError("this method takes one request, and none came");
+  if (request.body.empty()) return absl::UnimplementedError("expected one request message, got none");
   Decoder envelope(request.body);
   const uint8_t flags = envelope.Byte();
   const size_t size = kEnvelopeBytes + envelope.Big32();
   if (request.body.size() < size || flags > kCompressedFlag) {
     return absl::InvalidArgumentError(
-        "the request of a stream needs an envelope: a zero byte and its length in four bytes, the highest first");
+        "invalid stream envelope; prefix the message with a zero byte and its length as a big-endian uint32");
   }
-  if (request.body.size() > size) return absl::UnimplementedError("this method takes one request, and more came");
+  if (request.body.size() > size) return absl::UnimplementedError("expected one request message, got several");
   if (flags == kCompressedFlag && !message.packed) {
-    return absl::InternalError("the request is compressed, and Connect-Content-Encoding does not say how");
+    return absl::InternalError("the request is compressed, but Connect-Content-Encoding is not set");
   }
   message.bytes.erase(0, kEnvelopeBytes);
   message.packed = flags == kCompressedFlag;
@@ -115,7 +124,7 @@ void ConnectCall::Go(absl::Duration timeout) {
   deadline_ = ElapsedNow() + timeout;
   exchange_->After(timeout, [self = shared_from_this()] {
     if (self->ended_) return;
-    self->FinishNow(absl::DeadlineExceededError("the call's deadline has passed; what it asked for may still happen"));
+    self->FinishNow(absl::DeadlineExceededError("deadline exceeded; the operation may still complete"));
     self->Leave();
   });
 }
@@ -198,6 +207,7 @@ void ConnectCall::FinishNow(const ConnectStatus& status) {
 
 void ConnectHandler::Add(ConnectMethod method) {
   const std::string path = fmt::format("/{}/{}", method.descriptor->service()->full_name(), method.descriptor->name());
+  query_fields_.AddType(*method.request->GetDescriptor());
   methods_[path] = std::move(method);
 }
 
@@ -210,10 +220,13 @@ absl::Status ConnectHandler::ReadRequest(const ConnectMethod& method, ConnectCal
   };
   if (http.body_state == HttpRequest::Body::kTooLarge) return too_large();
   if (http.body_state == HttpRequest::Body::kNoRoom) {
-    return LimitReached("limits.memory", "too many large requests are on their way", absl::Seconds(1));
+    return LimitReached("limits.memory", "too many large requests are in flight; retry later", absl::Seconds(1));
   }
   if (const std::string_view version = http.Header("connect-protocol-version"); !version.empty() && version != "1") {
     return absl::InvalidArgumentError("Connect-Protocol-Version must be 1");
+  }
+  if (const std::string_view form = QueryValue(http, "bytes"); !form.empty() && form != "plain" && form != "base64") {
+    return InvalidField("bytes", "invalid query parameter; expected plain or base64");
   }
   ASSIGN_OR_RETURN(WireMessage wire, WireMessageOf(http, call->streams_));
   const size_t bytes_max = call->json_ ? BodyBytesFor(message_bytes_max_) : message_bytes_max_;
@@ -225,39 +238,44 @@ absl::Status ConnectHandler::ReadRequest(const ConnectMethod& method, ConnectCal
   if (wire.bytes.size() > bytes_max) return too_large();
   const std::shared_ptr<google::protobuf::Message> request(method.request->New());
   if (call->json_) {
-    RETURN_IF_ERROR(ReadJson(wire.bytes, request.get()));
+    RETURN_IF_ERROR(api_json::ReadMessage(wire.bytes, request.get()));
     if (request->ByteSizeLong() > message_bytes_max_) return too_large();
   } else if (!request->ParseFromString(wire.bytes)) {
     return absl::InvalidArgumentError(
-        "the request is not a message of this method, or one of its texts is not UTF-8: it cannot be read");
+        "cannot parse the request; check the message type, and that all strings are valid UTF-8");
   }
+  const std::string_view json = call->json_ ? wire.bytes : std::string_view();
+  RETURN_IF_ERROR(query_fields_.Apply(http, json, HasSideEffects(method), request.get()));
+  if (method.apply_headers != nullptr) RETURN_IF_ERROR(method.apply_headers(http, request.get()));
   call->request_ = request;
   return absl::OkStatus();
 }
 
 void ConnectHandler::Handle(std::string_view path, const std::shared_ptr<Exchange>& exchange) const {
   const auto found = methods_.find(path);
-  if (found == methods_.end()) return AnswerError(*exchange, absl::UnimplementedError("there is no such method"), 404);
+  if (found == methods_.end())
+    return AnswerError(*exchange, absl::UnimplementedError("unknown method; see /openapi.json"), 404);
   const ConnectMethod& method = found->second;
   const HttpRequest& http = exchange->request;
   const bool streams = method.descriptor->server_streaming();
   if (method.descriptor->client_streaming()) {
-    return AnswerError(*exchange,
-                       absl::UnimplementedError("a stream of requests needs gRPC; this port speaks HTTP/1.1"));
+    return AnswerError(*exchange, absl::UnimplementedError(
+                                      "bidirectional streams are not supported over HTTP/1.1; use the gRPC port"));
   }
-  const bool may_get =
-      !streams && method.descriptor->options().idempotency_level() == google::protobuf::MethodOptions::NO_SIDE_EFFECTS;
+  const bool may_get = !streams && !HasSideEffects(method);
   if (http.method != "POST" && (http.method != "GET" || !may_get)) {
     exchange->SetHeader("Allow", may_get ? "GET, POST" : "POST");
-    return exchange->AnswerText(405, may_get ? "405: this method takes GET and POST" : "405: this method takes POST");
+    return exchange->AnswerText(
+        405, may_get ? "405: method not allowed; use GET or POST" : "405: method not allowed; use POST");
   }
   const std::string codec = CodecOf(http, streams);
   if (codec != "json" && codec != "proto") {
     const std::string valid = fmt::format("{0}json, {0}proto", TypePrefix(streams));
     exchange->SetHeader("Accept-Post", valid);
-    if (http.method == "GET") return exchange->AnswerText(415, "415: the parameter encoding must be json or proto");
-    return exchange->AnswerText(415, fmt::format("415: Content-Type must be one of {}{}", valid,
-                                                 streams ? "" : "; curl says the first with --json"));
+    if (http.method == "GET")
+      return exchange->AnswerText(415, "415: the query parameter 'encoding' must be json or proto");
+    return exchange->AnswerText(
+        415, fmt::format("415: Content-Type must be one of {}{}", valid, streams ? "" : "; with curl, use --json"));
   }
   const auto call = std::make_shared<ConnectCall>();
   call->exchange_ = exchange;

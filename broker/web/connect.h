@@ -16,6 +16,7 @@
 #include "absl/time/time.h"
 #include "broker/web/connect_error.h"
 #include "broker/web/exchange.h"
+#include "broker/web/query_fields.h"
 #include "google/protobuf/descriptor.h"
 #include "google/protobuf/message.h"
 
@@ -78,6 +79,8 @@ struct ConnectMethod {
   const google::protobuf::Message* request = nullptr;  // to make requests of
   // On the server's thread. Never called for a method whose requests are a stream.
   std::function<void(const std::shared_ptr<ConnectCall>& call)> serve = nullptr;
+  // Optional. Completes the request from HTTP headers before `serve`.
+  std::function<absl::Status(const HttpRequest& http, google::protobuf::Message* request)> apply_headers = nullptr;
 };
 
 // Of the web server's thread.
@@ -91,6 +94,8 @@ class ConnectHandler {
   // What WebServerOptions must allow, so that such a request fits as JSON, too.
   static size_t BodyBytesFor(size_t message_bytes_max) { return 2 * message_bytes_max; }
 
+  size_t message_bytes_max() const { return message_bytes_max_; }
+
   void Add(ConnectMethod method);
   // `path`: "/package.Service/Method". Answers, now or later, also if there is no such method.
   void Handle(std::string_view path, const std::shared_ptr<Exchange>& exchange) const;
@@ -101,6 +106,7 @@ class ConnectHandler {
   const size_t message_bytes_max_;
   const Admit admit_;
   std::map<std::string, ConnectMethod, std::less<>> methods_;
+  web::QueryFields query_fields_;
 };
 
 }  // namespace penstock::broker

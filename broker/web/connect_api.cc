@@ -8,6 +8,9 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/strip.h"
 #include "broker/api/access/guard.h"
+#include "broker/api/tasks/result_links.h"
+#include "broker/web/header_fields.h"
+#include "common/status.h"
 #include "common/text.h"
 
 namespace penstock::broker {
@@ -15,16 +18,36 @@ namespace {
 
 using google::protobuf::Message;
 
+bool HasWebUrl(const Method& method) {
+  const auto* type = method.response->GetDescriptor();
+  return type == v1::CreateResultLinkResponse::descriptor() || type == v1::GetStatusResponse::descriptor();
+}
+
+// Applied here rather than in the handler, which may run on another broker.
+void ReplaceWebUrl(const std::string& url, Message* response) {
+  if (auto* link = google::protobuf::DynamicCastToGenerated<v1::CreateResultLinkResponse>(response)) {
+    const size_t path = link->url().rfind(kLinksPath);
+    if (path != std::string::npos) link->mutable_url()->replace(0, path, url);
+  } else if (auto* status = google::protobuf::DynamicCastToGenerated<v1::GetStatusResponse>(response)) {
+    status->mutable_broker()->set_web_url(url);
+  }
+}
+
 // Owns itself until its end.
 class UnaryOverConnect final : public Call {
  public:
-  UnaryOverConnect(std::shared_ptr<ConnectCall> call, Caller caller, const Method& method)
-      : call_(std::move(call)), caller_(std::move(caller)), response_(method.response->New()) {}
+  UnaryOverConnect(std::shared_ptr<ConnectCall> call, Caller caller, const Method& method, std::string web_url)
+      : call_(std::move(call)),
+        caller_(std::move(caller)),
+        response_(method.response->New()),
+        web_url_(std::move(web_url)) {}
 
   Message* response() const { return response_.get(); }
 
   Caller caller() const override { return caller_; }
-  bool has_conditions() const override { return caller_.read_only || caller_.max_age > absl::ZeroDuration(); }
+  bool has_conditions() const override {
+    return caller_.read_only || caller_.dashboard || caller_.max_age > absl::ZeroDuration();
+  }
   absl::Duration Patience() const override { return call_->Patience(); }
   bool IsGone() const override { return call_->IsGone(); }
   void WakeAfter(absl::Duration time, std::function<void()> wake) override {
@@ -33,6 +56,7 @@ class UnaryOverConnect final : public Call {
   }
   void End(const absl::Status& status) override {
     const std::unique_ptr<UnaryOverConnect> self(this);
+    if (status.ok() && !web_url_.empty()) ReplaceWebUrl(web_url_, response_.get());
     status.ok() ? call_->Answer(response_) : call_->Finish(status);
   }
 
@@ -40,6 +64,7 @@ class UnaryOverConnect final : public Call {
   const std::shared_ptr<ConnectCall> call_;
   const Caller caller_;
   const std::shared_ptr<Message> response_;
+  const std::string web_url_;  // empty: the response keeps the configured URL
 };
 
 class StreamOverConnect final : public OutStream {
@@ -63,10 +88,13 @@ absl::Duration MaxAgeOf(const HttpRequest& request) {
   return std::min(absl::Seconds(seconds), SharedAnswers::kAgeMax);
 }
 
-void ServeOverConnect(const Method& method, Api& api, Caller caller, const std::shared_ptr<ConnectCall>& call) {
+void ServeOverConnect(const Method& method, Api& api, const web::Callers& callers,
+                      const std::shared_ptr<ConnectCall>& call) {
+  Caller caller = callers.Identify(call->http());
   if (method.run != nullptr) {
     caller.max_age = MaxAgeOf(call->http());
-    auto* const unary = new UnaryOverConnect(call, std::move(caller), method);
+    auto* const unary = new UnaryOverConnect(call, std::move(caller), method,
+                                             HasWebUrl(method) ? callers.RequestedUrl(call->http()) : "");
     return Run(method, api, *call->request(), unary->response(), *unary);
   }
   const auto stream = std::make_shared<StreamOverConnect>(call);
@@ -78,12 +106,18 @@ void ServeOverConnect(const Method& method, Api& api, Caller caller, const std::
 
 }  // namespace
 
-void AddApiMethods(Api& api, const SignIn& sign_in, ConnectHandler* handler) {
+void AddApiMethods(Api& api, const web::Callers& callers, ConnectHandler* handler) {
+  const web::TraceLimits limits = {api.context.limits.headers, handler->message_bytes_max()};
   for (const Method& method : Methods()) {
+    const auto serve = [&method, &api, &callers](const std::shared_ptr<ConnectCall>& call) {
+      ServeOverConnect(method, api, callers, call);
+    };
+    const auto apply_headers = [&method, limits](const HttpRequest& http, Message* request) -> absl::Status {
+      RETURN_IF_ERROR(web::ApplyIdempotencyKey(http, method.changes, request));
+      return web::ApplyTraceContext(http, limits, request);
+    };
     handler->Add({google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(std::string(method.name)),
-                  method.request, [&method, &api, &sign_in](const std::shared_ptr<ConnectCall>& call) {
-                    ServeOverConnect(method, api, sign_in.CallerOf(call->http()), call);
-                  }});
+                  method.request, serve, apply_headers});
   }
 }
 

@@ -1,11 +1,13 @@
 #include "broker/web/connect_error.h"
 
 #include <iterator>
+#include <memory>
 
 #include "absl/strings/escaping.h"
 #include "broker/web/json_codec.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
+#include "penstock/internal/v1/error_details.pb.h"
 
 namespace penstock::broker {
 namespace {
@@ -39,7 +41,26 @@ const ConnectCode& ConnectCodeOf(absl::StatusCode code) {
   return kConnectCodes[number < std::size(kConnectCodes) ? number : static_cast<size_t>(absl::StatusCode::kUnknown)];
 }
 
+// The optional `debug` member of a detail, with its leading comma. Empty for an unknown type.
+std::string DebugMember(std::string_view type, const std::string& value) {
+  std::unique_ptr<google::protobuf::Message> detail;
+  if (type == "google.rpc.BadRequest") detail = std::make_unique<internal::v1::BadRequest>();
+  if (type == "google.rpc.ErrorInfo") detail = std::make_unique<internal::v1::ErrorInfo>();
+  if (type == "google.rpc.RetryInfo") detail = std::make_unique<internal::v1::RetryInfo>();
+  if (detail == nullptr || !detail->ParseFromString(value)) return "";
+  const absl::StatusOr<std::string> json = WriteJson(*detail, /*plain_bytes=*/false);
+  return json.ok() ? R"(,"debug":)" + *json : "";
+}
+
 }  // namespace
+
+absl::Status WithErrorReason(absl::Status status, const char* reason) {
+  internal::v1::ErrorInfo info;
+  info.set_reason(reason);
+  info.set_domain(std::string(kErrorDomain));
+  status.SetPayload("type.googleapis.com/google.rpc.ErrorInfo", absl::Cord(info.SerializeAsString()));
+  return status;
+}
 
 ConnectStatus::ConnectStatus(const absl::Status& status)
     : code(status.code()), message(status.message()), retry_after(RetryAfterOf(status)) {
@@ -55,7 +76,8 @@ std::string ConnectStatus::Json() const {
   for (const auto& [type, value] : details) {
     std::string base64 = absl::Base64Escape(value);
     base64.erase(base64.find_last_not_of('=') + 1);
-    shown.push_back(fmt::format(R"({{"type":{},"value":"{}"}})", JsonString(type.substr(type.rfind('/') + 1)), base64));
+    const std::string name = type.substr(type.rfind('/') + 1);
+    shown.push_back(fmt::format(R"({{"type":{},"value":"{}"{}}})", JsonString(name), base64, DebugMember(name, value)));
   }
   return fmt::format(R"({{"code":"{}","message":{}{}}})", ConnectCodeOf(code).name, JsonString(message),
                      shown.empty() ? "" : fmt::format(R"(,"details":[{}])", fmt::join(shown, ",")));
@@ -63,7 +85,11 @@ std::string ConnectStatus::Json() const {
 
 void AnswerError(Exchange& exchange, const ConnectStatus& error, int http_status) {
   exchange.SetHeader("Content-Type", "application/json");
-  if (error.code == absl::StatusCode::kUnauthenticated) exchange.SetHeader("WWW-Authenticate", "Bearer");
+  if (error.code == absl::StatusCode::kUnauthenticated) {
+    // On a 401, browsers discard the password of a proxy with basic authentication, and proxies start a new login.
+    if (exchange.request.IsFromDashboard()) http_status = 403;
+    exchange.SetHeader("WWW-Authenticate", "Bearer");
+  }
   if (error.retry_after) {
     exchange.SetHeader("Retry-After",
                        std::to_string(absl::ToInt64Seconds(absl::Ceil(*error.retry_after, absl::Seconds(1)))));

@@ -26,6 +26,9 @@ struct ConnectStatus {
   std::optional<absl::Duration> retry_after;
 };
 
+// Adds an ErrorInfo detail.
+absl::Status WithErrorReason(absl::Status status, const char* reason);
+
 // As the whole answer. `http_status` 0: that of its code.
 void AnswerError(Exchange& exchange, const ConnectStatus& error, int http_status = 0);
 

@@ -2,9 +2,11 @@
 
 #include <utility>
 
+#include "absl/strings/str_replace.h"
 #include "broker/web/gzip.h"
 #include "broker/web/resources.h"
 #include "common/input.h"
+#include "fmt/format.h"
 
 namespace penstock::broker {
 namespace {
@@ -23,13 +25,27 @@ const char* ContentTypeOfFile(std::string_view name) {
   return name.ends_with(".svg") ? "image/svg+xml" : nullptr;
 }
 
+// Read by src/state/environment.ts.
+std::string EnvironmentTags(const WebOptions& options) {
+  return fmt::format(
+      R"(<meta name="penstock-environment" content="{}" /><meta name="penstock-environment-color" content="{}" />)",
+      absl::StrReplaceAll(options.environment, {{"&", "&amp;"}, {"\"", "&quot;"}, {"<", "&lt;"}, {">", "&gt;"}}),
+      ParseEnvironmentColor(options.environment_color).value());
+}
+
 }  // namespace
+
+Dashboard::Dashboard(const WebOptions& options)
+    : folder_(options.dashboard_dir), environment_tags_(EnvironmentTags(options)) {}
+
+bool Dashboard::IsFileName(std::string_view name) { return name.empty() || ContentTypeOfFile(name) != nullptr; }
 
 bool Dashboard::Serve(std::string_view name, Exchange& exchange) {
   const std::string file(name.empty() ? "index.html" : name);
   const char* const type = ContentTypeOfFile(file);
   if (type == nullptr) return false;
   std::string bytes;
+  const bool is_page = file == "index.html";
   bool packed = false;
   if (!folder_.empty()) {
     absl::StatusOr<std::string> read = ReadFile(folder_ + "/" + file, kDashboardFileMax);
@@ -38,17 +54,19 @@ bool Dashboard::Serve(std::string_view name, Exchange& exchange) {
   } else if (const auto found = built_in_.find(file); found != built_in_.end()) {
     std::string& kept = packed_[file];
     if (kept.empty()) kept = Gzip(found->second, GzipEffort::kSmall);
-    packed = !kept.empty() && AcceptsGzip(exchange.request.Header("accept-encoding"));
+    packed = !is_page && !kept.empty() && AcceptsGzip(exchange.request.Header("accept-encoding"));
     bytes = packed ? kept : found->second;
   } else if (name.empty()) {
-    exchange.AnswerText(200,
-                        "This broker was built without its dashboard, because Node.js or its registry was missing. "
-                        "JSON over HTTP works all the same: see openapi.json.");
+    exchange.AnswerText(
+        200,
+        "This broker was built without its dashboard, because Node.js or the npm registry was unavailable. "
+        "The HTTP API is available; see openapi.json.");
     return true;
   } else {
     return false;
   }
   if (!IsRead(exchange)) return true;
+  if (is_page) absl::StrReplaceAll({{"</head>", environment_tags_ + "</head>"}}, &bytes);
   if (packed) exchange.SetHeader("Content-Encoding", "gzip");
   exchange.SetHeader("Content-Type", type);
   exchange.SetHeader("Content-Security-Policy", kPagePolicy);

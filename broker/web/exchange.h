@@ -17,7 +17,7 @@ using HttpHeaders = std::vector<std::pair<std::string, std::string>>;
 struct HttpRequest {
   std::string method;
   std::string path;  // decoded
-  std::map<std::string, std::string> query;
+  std::multimap<std::string, std::string> query;
   HttpHeaders headers;  // their names in small letters
   std::string body;
   // Why the body was not kept.
@@ -33,6 +33,16 @@ struct HttpRequest {
     }
     return {};
   }
+  // All headers of that name, joined by `separator`.
+  std::string JoinedHeader(std::string_view name, std::string_view separator = ", ") const {
+    std::string joined;
+    for (const auto& [key, value] : headers) {
+      if (key == name) joined.append(joined.empty() ? "" : separator).append(value);
+    }
+    return joined;
+  }
+  // A hint that any client can send. It must never grant access.
+  bool IsFromDashboard() const { return Header("penstock-client") == "dashboard"; }
 };
 
 // One request and its answer. But for Post it is used by the web server's thread alone, which must never wait. What is
@@ -66,6 +76,7 @@ class Exchange {
 
   HttpRequest request;  // but for its body, constant once the server has handed it over
   HttpHeaders headers;
+  std::string_view route = "other";  // a string literal: the label in metrics
 };
 
 }  // namespace penstock::broker

@@ -50,7 +50,8 @@ std::string Gzip(std::string_view bytes, GzipEffort effort) {
 
 absl::StatusOr<std::string> Gunzip(std::string_view packed, size_t bytes_max) {
   z_stream stream = StreamOf(packed);
-  if (inflateInit2(&stream, kGzipWindow) != Z_OK) return absl::UnavailableError("there is no memory to unpack it");
+  if (inflateInit2(&stream, kGzipWindow) != Z_OK)
+    return absl::UnavailableError("not enough memory to decompress the request");
   const std::unique_ptr<z_stream, int (*)(z_stream*)> end(&stream, inflateEnd);
   std::string bytes;
   while (true) {
@@ -59,7 +60,7 @@ absl::StatusOr<std::string> Gunzip(std::string_view packed, size_t bytes_max) {
     stream.avail_out = sizeof(part);
     const int code = inflate(&stream, Z_NO_FLUSH);
     if (code != Z_OK && code != Z_STREAM_END)
-      return absl::InvalidArgumentError("the request is no gzip, or is cut off");
+      return absl::InvalidArgumentError("the request body is invalid or truncated gzip data");
     bytes.append(part, sizeof(part) - stream.avail_out);
     if (bytes.size() > bytes_max) return absl::OutOfRangeError("the request is too large");
     if (code == Z_STREAM_END && stream.avail_in == 0) return bytes;

@@ -22,20 +22,23 @@ using google::protobuf::FieldDescriptor;
 
 constexpr char kOpenApiFrame[] = R"({
   "openapi": "3.0.3",
-  "info": {"title": "Penstock", "description": "Unary calls of the Connect protocol. Streams are not described here."},
+  "info": {"title": "Penstock", "description": "Unary calls of the Connect protocol. Streams are not described here. The schemas show the canonical forms that responses use. Requests also accept short enum names, and the durations, times and sizes of the CLI."},
   "servers": [{"url": "."}],
-  "security": [{}, {"token": []}],
+  "security": [{}, {"token": []}, {"tokenHeader": []}],
   "components": {
-    "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
+    "securitySchemes": {"token": {"type": "http", "scheme": "bearer"},
+                        "tokenHeader": {"type": "apiKey", "in": "header", "name": "Penstock-Token"}},
     "schemas": {"Error": {"type": "object", "properties": {
-      "code": {"type": "string", "description": "A status code of gRPC in small letters, such as not_found."},
+      "code": {"type": "string", "description": "A lowercase gRPC status code, such as not_found."},
       "message": {"type": "string"},
       "details": {"type": "array", "items": {"type": "object", "properties": {
-        "type": {"type": "string"}, "value": {"type": "string", "format": "byte"}}}}}}}},
+        "type": {"type": "string"}, "value": {"type": "string", "format": "byte"},
+        "debug": {"type": "object", "description": "The value, decoded as JSON."}}}}}}}},
   "paths": {"/tasks/{taskId}/result": {"get": {
-    "operationId": "GetResult", "tags": ["TaskService"], "description": "A task's result, as it is.",
+    "operationId": "GetResult", "tags": ["TaskService"], "description": "Download the result of a task.",
     "parameters": [
       {"name": "taskId", "in": "path", "required": true, "schema": {"type": "string"}},
+      {"name": "wait", "in": "query", "schema": {"type": "string"}, "example": "30s"},
       {"name": "Prefer", "in": "header", "schema": {"type": "string"}, "example": "wait=30"}],
     "responses": {
       "200": {"description": "The result.", "content": {"*/*": {"schema": {"type": "string", "format": "binary"}}}},
@@ -76,9 +79,15 @@ class OpenApiWriter {
     operation["operationId"] = rpc.name();
     operation["tags"].push_back(rpc.service()->name());
     operation["description"] = CommentOf(rpc);
+    const auto add_header = [&operation](const char* name, const char* description) {
+      operation["parameters"].push_back(Schema::object(
+          {{"name", name}, {"in", "header"}, {"description", description}, {"schema", Typed("string")}}));
+    };
+    if (rpc.input_type()->FindFieldByName("request_id") != nullptr) add_header("Idempotency-Key", "Sets requestId.");
+    if (rpc.name().starts_with("Enqueue")) add_header("traceparent", "Copied to the headers of each task.");
     operation["requestBody"]["required"] = true;
     operation["requestBody"]["content"]["application/json"]["schema"] = Of(*rpc.input_type());
-    operation["responses"]["200"]["description"] = "The answer. Fields that have their default are left out.";
+    operation["responses"]["200"]["description"] = "The response. Fields with default values are omitted.";
     operation["responses"]["200"]["content"]["application/json"]["schema"] = Of(*rpc.output_type());
     operation["responses"]["default"]["description"] = "An error.";
     operation["responses"]["default"]["content"]["application/json"]["schema"] = Reference("Error");
@@ -93,7 +102,7 @@ class OpenApiWriter {
     if (type.full_name() == "google.protobuf.FieldMask") return Typed("string");
     if (type.full_name() == "google.protobuf.Duration") {
       Schema duration = Typed("string");
-      duration["pattern"] = R"(^-?[0-9]+(\.[0-9]+)?s$)";
+      duration["example"] = "90s";
       return duration;
     }
     if (document_["components"]["schemas"].contains(type.name())) return Reference(type.name());
@@ -108,7 +117,8 @@ class OpenApiWriter {
       property["description"] = CommentOf(field);
       schema["properties"][field.json_name()] = std::move(property);
       if (field.type() != FieldDescriptor::TYPE_BYTES) continue;
-      const std::string instead = fmt::format("In place of {}; in answers only with ?bytes=plain.", field.json_name());
+      const std::string instead =
+          fmt::format("Alternative to {}. Responses have it only with ?bytes=plain.", field.json_name());
       schema["properties"][field.json_name() + "Json"]["description"] = instead;
       (schema["properties"][field.json_name() + "Text"] = Typed("string"))["description"] = instead;
     }

@@ -2,8 +2,13 @@
 
 #include <arpa/inet.h>
 
+#include <algorithm>
+
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
+#include "broker/web/connect_error.h"
+#include "common/names.h"
+#include "common/status.h"
 #include "common/text.h"
 #include "fmt/format.h"
 
@@ -21,7 +26,7 @@ std::string Quoted(std::string_view text) { return "'" + absl::CHexEscape(ToAbsl
 
 }  // namespace
 
-OriginGuard::OriginGuard(const WebOptions& options, const WebUrl& url) : origin_(url.origin), hosts_({url.host}) {
+OriginGuard::OriginGuard(const WebOptions& options, const WebUrl& url) : url_(url), hosts_({url.host}) {
   for (const std::string& host : options.hosts) hosts_.insert(HostOfAuthority(host));
   for (const std::string& origin : options.origins) invited_.insert(ParseWebUrl(origin)->origin);
 }
@@ -29,9 +34,37 @@ OriginGuard::OriginGuard(const WebOptions& options, const WebUrl& url) : origin_
 absl::Status OriginGuard::CheckHost(const HttpRequest& request) const {
   const std::string host = HostOfAuthority(request.Header("host"));
   // No browser leaves the header out.
-  if (request.Header("host").empty() || IsAddressOrLocal(host) || hosts_.contains(host)) return absl::OkStatus();
-  return absl::PermissionDeniedError(
-      fmt::format("{} is no name of this broker; if it shall be, put it into the option web.hosts", Quoted(host)));
+  if (request.Header("host").empty() || IsAddressOrLocal(host)) return absl::OkStatus();
+  const auto matches = [&host](const std::string& pattern) { return FitsPattern(pattern, host); };
+  if (std::any_of(hosts_.begin(), hosts_.end(), matches)) return absl::OkStatus();
+  const std::string message = fmt::format("host {} is not allowed; add it to web.hosts", Quoted(host));
+  return WithErrorReason(absl::PermissionDeniedError(message), "HOST_NOT_ALLOWED");
+}
+
+bool OriginGuard::IsOwnOrigin(const HttpRequest& request) const {
+  const std::string_view origin = request.Header("origin");
+  const size_t scheme_end = origin.find("://");
+  return origin == url_.origin ||
+         (scheme_end != std::string_view::npos &&
+          absl::EqualsIgnoreCase(ToAbsl(origin.substr(scheme_end + 3)), ToAbsl(request.Header("host"))));
+}
+
+bool OriginGuard::IsInvited(const HttpRequest& request) const {
+  return invited_.contains(std::string(request.Header("origin")));
+}
+
+bool OriginGuard::IsCrossOrigin(const HttpRequest& request) const {
+  return !request.Header("origin").empty() && !IsOwnOrigin(request) &&
+         request.Header("sec-fetch-site") != "same-origin";
+}
+
+absl::Status OriginGuard::CheckScheme(const HttpRequest& request) const {
+  constexpr std::string_view kHttp = "http://";
+  const std::string_view origin = request.Header("origin");
+  if (!url_.origin.starts_with("https:") || !origin.starts_with(kHttp)) return absl::OkStatus();
+  if (HostOfAuthority(origin.substr(kHttp.size())) != url_.host) return absl::OkStatus();
+  return absl::PermissionDeniedError(fmt::format(
+      "this page was loaded over HTTP, but web.url uses HTTPS; open {} or change web.url", url_.ToString()));
 }
 
 absl::Status OriginGuard::CheckOrigin(const HttpRequest& request, bool navigable) const {
@@ -41,16 +74,15 @@ absl::Status OriginGuard::CheckOrigin(const HttpRequest& request, bool navigable
     const std::string_view site = request.Header("sec-fetch-site");
     const bool visit = navigable && request.Header("sec-fetch-mode") == "navigate";
     if (visit || (site != "cross-site" && site != "same-site")) return absl::OkStatus();
-    return absl::PermissionDeniedError("requests from pages of other sites are refused");
+    return absl::PermissionDeniedError("cross-site requests are not allowed");
   }
-  const size_t scheme_end = origin.find("://");
-  const bool own = scheme_end != std::string_view::npos &&
-                   absl::EqualsIgnoreCase(ToAbsl(origin.substr(scheme_end + 3)), ToAbsl(request.Header("host")));
-  if (own || origin == origin_ || IsInvited(request)) return absl::OkStatus();
-  return absl::PermissionDeniedError(
-      fmt::format("requests from pages of {} are refused; behind a proxy set the option web.url, for a page of your "
-                  "own web.origins",
-                  Quoted(origin)));
+  if (IsOwnOrigin(request) || IsInvited(request)) return absl::OkStatus();
+  RETURN_IF_ERROR(CheckScheme(request));
+  const std::string message = fmt::format(
+      "origin {} is not allowed; set web.url if it is your reverse proxy, or add it to web.origins if it is your own "
+      "application",
+      Quoted(origin));
+  return WithErrorReason(absl::PermissionDeniedError(message), "ORIGIN_NOT_ALLOWED");
 }
 
 }  // namespace penstock::broker

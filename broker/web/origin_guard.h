@@ -22,11 +22,17 @@ class OriginGuard {
   // `navigable`: a link on another site may lead there.
   absl::Status CheckOrigin(const HttpRequest& request, bool navigable) const;
   // Whether it comes from another origin, which web.origins lets in.
-  bool IsInvited(const HttpRequest& request) const { return invited_.contains(std::string(request.Header("origin"))); }
+  bool IsInvited(const HttpRequest& request) const;
+  // Whether a script of another origin than the dashboard sent it.
+  bool IsCrossOrigin(const HttpRequest& request) const;
+  // Rejects a page that was loaded over HTTP from the host of an HTTPS web.url.
+  absl::Status CheckScheme(const HttpRequest& request) const;
 
  private:
-  const std::string origin_;
-  std::set<std::string> hosts_;
+  bool IsOwnOrigin(const HttpRequest& request) const;
+
+  const WebUrl url_;
+  std::set<std::string> hosts_;  // patterns
   std::set<std::string> invited_;
 };
 

@@ -73,7 +73,7 @@ void AnswerResource(Exchange& exchange, std::string bytes) {
 bool IsRead(Exchange& exchange) {
   if (exchange.request.method == "GET" || exchange.request.method == "HEAD") return true;
   exchange.SetHeader("Allow", "GET, HEAD");
-  exchange.AnswerText(405, "405: valid are GET and HEAD");
+  exchange.AnswerText(405, "405: method not allowed; use GET or HEAD");
   return false;
 }
 

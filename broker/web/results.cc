@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
 #include "broker/api/access/guard.h"
 #include "broker/api/fields.h"
@@ -14,7 +13,9 @@
 #include "broker/api/tasks/result_links.h"
 #include "broker/web/connect_error.h"
 #include "broker/web/resources.h"
+#include "common/status_details.h"
 #include "common/text.h"
+#include "common/units.h"
 #include "common/utf8.h"
 #include "fmt/format.h"
 #include "google/protobuf/util/time_util.h"
@@ -28,19 +29,32 @@ using google::protobuf::util::TimeUtil;
 constexpr absl::Duration kFreshMax = absl::Hours(1);
 // Caches count in whole seconds, and from when the answer has reached them.
 constexpr absl::Duration kCacheMargin = absl::Seconds(2);
-constexpr uint32_t kPreferredWaitMax = 3'600;
+constexpr absl::Duration kResultWaitMax = absl::Hours(1);
 
-// Of "Prefer: respond-async, wait=30", in seconds.
-uint32_t PreferredWait(const HttpRequest& request) {
-  const std::string header = absl::AsciiStrToLower(ToAbsl(request.Header("prefer")));
+// Seconds, or a duration with a unit.
+std::optional<absl::Duration> ParseWait(std::string_view text) {
+  absl::StatusOr<absl::Duration> wait = ParseDuration(text);
+  if (!wait.ok()) wait = ParseDuration(fmt::format("{}s", text));
+  if (!wait.ok()) return std::nullopt;
+  return std::min(*wait, kResultWaitMax);
+}
+
+// From ?wait=30, ?timeout=30 (the field of WaitTask) or "Prefer: respond-async, wait=30".
+absl::StatusOr<absl::Duration> RequestedWait(const HttpRequest& request) {
+  std::optional<absl::Duration> wait;
+  for (const auto& [name, value] : request.query) {
+    if (name != "wait" && name != "timeout") continue;
+    if (wait) return InvalidField(name, "the URL has more than one wait time; give one value");
+    wait = ParseWait(value);
+    if (!wait) return InvalidField(name, "expected seconds or a duration, such as 30 or 2m");
+  }
+  // RFC 7240 requires ignoring a preference that is not understood.
+  const std::string header = absl::AsciiStrToLower(request.JoinedHeader("prefer"));
   for (const absl::string_view item : absl::StrSplit(header, absl::ByAnyChar(",;"))) {
     const std::pair<absl::string_view, absl::string_view> parts = absl::StrSplit(item, '=');
-    uint32_t seconds = 0;
-    if (absl::StripAsciiWhitespace(parts.first) == "wait" && absl::SimpleAtoi(parts.second, &seconds)) {
-      return std::min(seconds, kPreferredWaitMax);
-    }
+    if (!wait && absl::StripAsciiWhitespace(parts.first) == "wait") wait = ParseWait(ToStd(parts.second));
   }
-  return 0;
+  return wait.value_or(absl::ZeroDuration());
 }
 
 // A handler has said it, so it may be anything.
@@ -59,7 +73,7 @@ std::string ContentTypeOfResult(const v1::Task& task) {
   return lacks_charset && !ascii && IsUtf8(bytes) ? type + "; charset=utf-8" : type;
 }
 
-void AnswerLinkEnded(Exchange& exchange) { exchange.AnswerText(410, "This link has ended."); }
+void AnswerLinkEnded(Exchange& exchange) { exchange.AnswerText(410, "This link has expired."); }
 
 // A WaitTask on behalf of an HTTP request. Owns itself until its end.
 class ResultCall final : public Call, public std::enable_shared_from_this<ResultCall> {
@@ -68,10 +82,12 @@ class ResultCall final : public Call, public std::enable_shared_from_this<Result
       : api_(api), caller_(std::move(caller)), link_(link), exchange_(std::move(exchange)) {}
 
   void Start(std::string_view task_id) {
+    const absl::StatusOr<absl::Duration> wait = RequestedWait(exchange_->request);
+    if (!wait.ok()) return AnswerError(*exchange_, wait.status());
     self_ = shared_from_this();
     request_.set_task_id(std::string(task_id));
-    wait_ = PreferredWait(exchange_->request);
-    SetDuration(wait_ * kSecond, request_.mutable_timeout());
+    wait_ = absl::ToInt64Seconds(*wait);
+    SetDuration(ToMicros(*wait), request_.mutable_timeout());
     Run(MethodFor(request_), api_, request_, &response_, *this);
   }
 
@@ -107,9 +123,10 @@ class ResultCall final : public Call, public std::enable_shared_from_this<Result
     };
     if (link_ && time.now >= link_->end) return AnswerLinkEnded(*exchange_);
     if (link_ && status.ok() && stored(task.create_time()) > link_->made) status = absl::NotFoundError("");
-    if (status.ok() && task.withheld()) status = absl::PermissionDeniedError("this needs the right read-payloads");
-    if (absl::IsNotFound(status)) return Refuse(status, "This result is not kept any more.");
-    if (!status.ok()) return Refuse(status, "This result cannot be read now; try again later.");
+    if (status.ok() && task.withheld())
+      status = absl::PermissionDeniedError("reading this result requires the read-payloads permission");
+    if (absl::IsNotFound(status)) return Refuse(status, "This result is no longer available.");
+    if (!status.ok()) return Refuse(status, "This result is temporarily unavailable. Try again later.");
     const std::string state = absl::AsciiStrToLower(v1::TaskState_Name(task.state()).substr(std::size("TASK_STATE")));
     if (wait_ > 0) exchange_->SetHeader("Preference-Applied", fmt::format("wait={}", wait_));
     if (!response_.finished()) {
@@ -118,8 +135,8 @@ class ResultCall final : public Call, public std::enable_shared_from_this<Result
       return exchange_->AnswerText(202, link_ ? "This result is not ready yet." : "the task is " + state);
     }
     if (task.state() != v1::TASK_STATE_COMPLETED) {
-      return Refuse(absl::FailedPreconditionError(fmt::format("the task is {}, and has no result", state)),
-                    "This result could not be made.", 409);
+      return Refuse(absl::FailedPreconditionError(fmt::format("the task is {} and has no result", state)),
+                    "The task did not complete, so there is no result.", 409);
     }
     Time end = task.has_forget_time() ? stored(task.forget_time()) : time.now;
     if (link_) end = std::min(end, link_->end);
@@ -136,7 +153,7 @@ class ResultCall final : public Call, public std::enable_shared_from_this<Result
   std::shared_ptr<ResultCall> self_;
   v1::WaitTaskRequest request_;
   v1::WaitTaskResponse response_;
-  uint32_t wait_ = 0;
+  int64_t wait_ = 0;  // seconds
   std::atomic<bool> gone_ = false;
 };
 
@@ -186,8 +203,9 @@ void ServeLink(Api& front, std::string_view link, const std::shared_ptr<Exchange
   const bool can_verify = HasAllSigningKeys(front);
   Api& api = SignerOf(front, link);
   const std::optional<ResultLink> read = ReadResultLink(api.signing_key, link);
-  if (!read && !can_verify) return exchange->AnswerText(503, "This result cannot be read now; try again later.");
-  if (!read) return exchange->AnswerText(404, "This is no link of this broker. Has a part of it been cut off?");
+  if (!read && !can_verify)
+    return exchange->AnswerText(503, "This result is temporarily unavailable. Try again later.");
+  if (!read) return exchange->AnswerText(404, "This link is invalid. Check that it was copied in full.");
   if (api.context.ReadingNow().now >= read->end) return AnswerLinkEnded(*exchange);
   Caller caller = {.address = exchange->request.address, .via = "web", .vouched = true};
   std::make_shared<ResultCall>(api, std::move(caller), read, exchange)->Start(read->task.ToString());

@@ -1,95 +1,109 @@
 #include "broker/web/sign_in.h"
 
-#include <algorithm>
-#include <optional>
+#include <string>
 #include <utility>
+#include <vector>
 
-#include "absl/strings/ascii.h"
-#include "absl/strings/str_split.h"
+#include "broker/api/access/guard.h"
+#include "broker/api/sign_out/revocation.h"
 #include "broker/web/connect_error.h"
-#include "common/coding.h"
+#include "broker/web/session_cookies.h"
+#include "common/logging.h"
+#include "common/status.h"
 #include "common/status_details.h"
 #include "common/text.h"
 #include "fmt/format.h"
+#include "nlohmann/json.hpp"
 
 namespace penstock::broker {
 namespace {
 
-constexpr std::string_view kCookiePurpose = "sign-in";
-constexpr absl::Duration kSignedInFor = absl::Hours(12);
-constexpr size_t kCookieEndBytes = 8;
+constexpr size_t kSignInBodyBytesMax = 4 << 10;
+
+// Only a token can start a session. A cookie must not renew itself.
+Credentials ReadSignInToken(const HttpRequest& request) {
+  Credentials credentials;
+  const auto body = nlohmann::json::parse(request.body.substr(0, kSignInBodyBytesMax), nullptr, false);
+  if (body.is_object() && body.contains("token") && body["token"].is_string()) {
+    credentials.token_hash = HashOfToken(body["token"].get<std::string>());
+  } else if (const std::string_view token = request.Header("penstock-token"); !token.empty()) {
+    credentials.token_hash = HashOfToken(token);
+  } else {
+    credentials.SetAuthorization(request.Header("authorization"));
+  }
+  return credentials;
+}
+
+void AnswerSignOut(Exchange& exchange, const absl::Status& stored) {
+  if (stored.ok()) return exchange.Answer(204, "");
+  LogFor("web").warn("cannot store a sign-out; retrying error=\"{}\"", ToStd(stored.message()));
+  const absl::Status error = absl::UnavailableError(
+      "you are signed out, but the broker could not store the sign-out yet and keeps retrying. If the session cookie "
+      "may have been copied, revoke your token");
+  AnswerError(exchange, WithErrorReason(error, "REVOCATION_PENDING"));
+}
 
 }  // namespace
 
-SignIn::SignIn(Api& api, const WebOptions& options, const WebUrl& url)
-    : api_(api),
-      secure_(url.origin.starts_with("https:")),
-      read_only_(options.read_only),
-      url_hash_(api.cluster != nullptr && options.url.empty() ? "" : HashOfToken(url.ToString())) {}
-
-std::string SignIn::CookieName() const {
-  const std::string hash = url_hash_.empty() ? HashOfToken(api_.signing_key.Seal("cookie name", "")) : url_hash_;
-  return "penstock_" + hash.substr(0, 8);
-}
-
-Caller SignIn::CallerOf(const HttpRequest& request) const {
-  Caller caller = {.address = request.address, .via = "web", .read_only = read_only_};
-  if (!api_.gate.controlled()) return caller;
-  caller.credentials.certificate_names = request.certificate_names;
-  // A proxy with a login of its own passes that on as "Basic", which is nothing to the broker.
-  const std::string_view authorization = request.Header("authorization");
-  if (!authorization.empty() && !authorization.starts_with("Basic ")) {
-    caller.credentials.SetAuthorization(authorization);
-    return caller;
-  }
-  const std::string cookie_name = CookieName();
-  for (const absl::string_view cookie : absl::StrSplit(ToAbsl(request.Header("cookie")), ';')) {
-    const std::pair<absl::string_view, absl::string_view> parts =
-        absl::StrSplit(absl::StripAsciiWhitespace(cookie), absl::MaxSplits('=', 1));
-    if (parts.first != cookie_name) continue;
-    const std::optional<std::string> text = api_.signing_key.Unseal(kCookiePurpose, ToStd(parts.second));
-    if (text && static_cast<Time>(Decoder(*text).Big64()) > ToMicros(WallNow())) {
-      caller.credentials.token_hash = text->substr(kCookieEndBytes);
-    }
-  }
-  return caller;
-}
-
-// Without a path it counts for the folder of the URL that set it, whichever prefix a proxy has put before that.
-std::string SignIn::Cookie(const std::string& value, absl::Duration life) const {
-  return fmt::format("{}={}; Max-Age={}; HttpOnly; SameSite=Strict{}", CookieName(), value, absl::ToInt64Seconds(life),
-                     secure_ ? "; Secure" : "");
-}
-
 void SignIn::Handle(const std::shared_ptr<Exchange>& exchange) const {
   const HttpRequest& request = exchange->request;
-  if (request.method == "DELETE") {
-    exchange->SetHeader("Set-Cookie", Cookie("", absl::ZeroDuration()));
-    return exchange->Answer(204, "");
+  if (request.method == "POST") {
+    exchange->route = "sign_in";
+    if (const absl::Status status = CreateSession(exchange); !status.ok()) AnswerError(*exchange, status);
+  } else if (request.method == "DELETE") {
+    exchange->route = "sign_out";
+    DeleteSession(exchange);
+  } else if (request.method == "GET") {
+    exchange->SetHeader("Content-Type", "application/json");
+    exchange->Answer(200, fmt::format("{{\"signedIn\":{}}}\n", !web::ReadSessionCookies(api_, request).empty()));
+  } else {
+    exchange->SetHeader("Allow", "GET, POST, DELETE");
+    AnswerError(*exchange, absl::UnimplementedError("use POST to sign in and DELETE to sign out"), 405);
   }
-  if (request.method != "POST") {
-    exchange->SetHeader("Allow", "POST, DELETE");
-    return AnswerError(*exchange, absl::UnimplementedError("POST signs in, DELETE signs out"), 405);
+}
+
+absl::Status SignIn::CreateSession(const std::shared_ptr<Exchange>& exchange) const {
+  if (!api_.gate.controlled()) return absl::FailedPreconditionError("no token is required: access.file is not set");
+  RETURN_IF_ERROR(origins_.CheckScheme(exchange->request));
+  Caller caller = callers_.Identify(exchange->request);
+  caller.credentials = ReadSignInToken(exchange->request);
+  const absl::StatusOr<std::shared_ptr<const Pass>> admitted = api_.gate.Admit(caller.credentials, WallNow());
+  if (!admitted.ok()) {
+    api_.gate.CountRefusal(caller, "SignIn", admitted.status());
+    return admitted.status();
   }
-  if (!api_.gate.controlled()) {
-    return AnswerError(*exchange, absl::FailedPreconditionError("this broker has no access file, and needs no token"));
-  }
-  Credentials credentials;
-  credentials.SetAuthorization(request.Header("authorization"));
-  const absl::Time now = WallNow();
-  const absl::StatusOr<std::shared_ptr<const Pass>> pass = api_.gate.Admit(credentials, now);
-  if (!pass.ok()) return AnswerError(*exchange, pass.status());
-  const absl::Time end = std::min(now + kSignedInFor, (*pass)->grant.ends);
-  std::string text;
-  PutBig64(&text, static_cast<uint64_t>(ToMicros(end)));
-  text += credentials.token_hash;
-  // If the key cannot be stored, the cookie holds until the next restart: a full disk must not keep operators out.
-  api_.signing_key.Keep([this, exchange, text, life = end - now](const absl::Status& stored) {
-    exchange->Post([this, exchange, text, life, stored] {
+  // If the key cannot be stored, the cookie is valid until the next restart: a full disk must not lock operators out.
+  api_.signing_key.Keep([this, exchange, caller, pass = *admitted](const absl::Status& stored) {
+    exchange->Post([this, exchange, caller, pass, stored] {
       // A follower has not received the cluster's key yet, so no other broker would accept its cookie.
       if (!LeaderOf(stored).value_or("").empty()) return AnswerError(*exchange, stored);
-      exchange->SetHeader("Set-Cookie", Cookie(api_.signing_key.Seal(kCookiePurpose, text), life));
-      exchange->Answer(204, "");
+      const HttpRequest& request = exchange->request;
+      exchange->SetHeader("Set-Cookie", web::NewSessionCookie(api_, request, *pass, callers_.UsesHttps(request)));
+      AuditEvent(api_, "SignIn", pass->grant.name, caller,
+                 [exchange] { exchange->Post([exchange] { exchange->Answer(204, ""); }); });
+    });
+  });
+  return absl::OkStatus();
+}
+
+void SignIn::DeleteSession(const std::shared_ptr<Exchange>& exchange) const {
+  const HttpRequest& request = exchange->request;
+  // Without the cluster's key, a new follower cannot tell which cookie to revoke.
+  if (api_.cluster != nullptr && !api_.signing_key.stored() && !api_.cluster->Refusal().ok()) {
+    return AnswerError(*exchange, absl::UnavailableError("the broker is still joining its cluster; try again"));
+  }
+  exchange->SetHeader("Set-Cookie", web::ExpiredSessionCookie(api_, request, callers_.UsesHttps(request)));
+  const std::vector<Credentials> sessions = web::ReadSessionCookies(api_, request);
+  if (sessions.empty() || !api_.gate.controlled()) return exchange->Answer(204, "");
+  const Caller caller = callers_.Identify(request);
+  const absl::StatusOr<std::shared_ptr<const Pass>> pass = api_.gate.Admit(sessions.front(), WallNow());
+  const std::string who = pass.ok() ? (*pass)->grant.name : std::string(kAnonymous);
+  std::vector<sign_out::CookieId> cookies;
+  for (const Credentials& session : sessions) cookies.push_back({session.token_hash, session.cookie_expiry});
+  sign_out::Revoke(api_, cookies, [this, exchange, caller, who](const absl::Status& stored) {
+    exchange->Post([this, exchange, caller, who, stored] {
+      AuditEvent(api_, "SignOut", who, caller,
+                 [exchange, stored] { exchange->Post([exchange, stored] { AnswerSignOut(*exchange, stored); }); });
     });
   });
 }

@@ -68,7 +68,7 @@ class WebConnection::Current final : public Exchange {
     if (!connection->Hold(out.size())) {
       status = MHD_HTTP_SERVICE_UNAVAILABLE;
       headers = {{"Content-Type", "text/plain; charset=utf-8"}, {"Cache-Control", "no-store"}, {"Retry-After", "1"}};
-      out = "too many large answers are on their way; try again\n";
+      out = "too many large responses are in flight; retry later\n";
     }
     connection->Allow(connection->port_.options.idle_time_max);
     connection->Resume();
@@ -183,8 +183,9 @@ bool WebConnection::OnHead(std::string_view method, std::string_view path) {
   ForEachValue(connection_, MHD_HEADER_KIND, [&request](const std::string& name, std::string value) {
     request.headers.emplace_back(absl::AsciiStrToLower(name), std::move(value));
   });
-  ForEachValue(connection_, MHD_GET_ARGUMENT_KIND,
-               [&request](const std::string& name, std::string value) { request.query[name] = std::move(value); });
+  ForEachValue(connection_, MHD_GET_ARGUMENT_KIND, [&request](const std::string& name, std::string value) {
+    request.query.emplace(name, std::move(value));
+  });
   sockaddr_storage address{};
   socklen_t size = sizeof(address);
   getpeername(fd_, reinterpret_cast<sockaddr*>(&address), &size);
@@ -235,6 +236,10 @@ bool WebConnection::OnWhole() {
 }
 
 bool WebConnection::SendAnswer() {
+  {
+    MutexLock lock(port_.metrics_mu);
+    ++port_.metrics.responses[{current_->route, current_->status}];
+  }
   MHD_Response* response = nullptr;
   if (current_->stage == Current::Stage::kAnswered) {
     auto* const body = new std::string(std::move(current_->out));

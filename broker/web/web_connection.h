@@ -22,6 +22,9 @@ struct WebPort {
   WebServer::Handler handler = nullptr;
   size_t buffer_bytes = 0;
   size_t exchanges = 0;  // under way
+
+  mutable Mutex metrics_mu = {};
+  web::Metrics metrics ABSL_GUARDED_BY(metrics_mu) = {};
 };
 
 // One connection, and the exchange that is under way on it. The library calls it on the server's thread; false ends the

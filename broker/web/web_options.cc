@@ -1,6 +1,7 @@
 #include "broker/web/web_options.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "absl/strings/ascii.h"
 #include "common/text.h"
@@ -15,6 +16,21 @@ std::string HostOfAuthority(std::string_view authority) {
   return host;
 }
 
+std::optional<std::string> ParseEnvironmentColor(std::string_view text) {
+  constexpr std::pair<std::string_view, const char*> kColors[] = {
+      {"red", "#cf222e"},  {"orange", "#f0883e"}, {"yellow", "#eac54f"}, {"green", "#1a7f37"},
+      {"blue", "#0969da"}, {"purple", "#8250df"}, {"gray", "#57606a"},   {"grey", "#57606a"}};
+  std::string color = absl::AsciiStrToLower(ToAbsl(text));
+  for (const auto& [name, hex] : kColors) {
+    if (color == name) return hex;
+  }
+  if (!color.starts_with('#') || color.find_first_not_of("0123456789abcdef", 1) != std::string::npos)
+    return std::nullopt;
+  if (color.size() == 4) return fmt::format("#{0}{0}{1}{1}{2}{2}", color[1], color[2], color[3]);
+  if (color.size() != 7) return std::nullopt;
+  return color;
+}
+
 absl::StatusOr<WebUrl> ParseWebUrl(std::string_view text) {
   const size_t scheme_end = text.find("://");
   const std::string scheme = absl::AsciiStrToLower(ToAbsl(text.substr(0, scheme_end)));
@@ -27,7 +43,7 @@ absl::StatusOr<WebUrl> ParseWebUrl(std::string_view text) {
   });
   if ((scheme != "http" && scheme != "https") || url.host.empty() || !plain) {
     return absl::InvalidArgumentError(
-        fmt::format("'{}' is no URL; valid are https://example.com and http://example.com:8080/penstock/", text));
+        fmt::format("invalid URL '{}'; expected a URL such as https://example.com/penstock/", text));
   }
   const std::string_view own_port = scheme == "http" ? ":80" : ":443";
   if (authority.ends_with(own_port)) authority.resize(authority.size() - own_port.size());

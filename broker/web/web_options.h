@@ -2,6 +2,7 @@
 #define PENSTOCK_BROKER_WEB_WEB_OPTIONS_H_
 
 #include <cstddef>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -20,6 +21,10 @@ struct WebOptions {
   std::string url;                                     // empty: that of the address
   std::vector<std::string> hosts;
   std::vector<std::string> origins;
+  std::vector<std::string> trusted_proxies = {};
+  std::string user_header = {};  // empty: no single sign-on
+  std::string environment = {};
+  std::string environment_color = "gray";
   bool read_only = false;
   std::string dashboard_dir;  // empty: the built-in files
   size_t connections_max = 1'000;
@@ -36,6 +41,9 @@ struct WebUrl {
 
 // InvalidArgument says what would be valid.
 absl::StatusOr<WebUrl> ParseWebUrl(std::string_view text);
+
+// Converts a value of web.environment_color to "#rrggbb". Absent: it is invalid.
+std::optional<std::string> ParseEnvironmentColor(std::string_view text);
 
 // Of "host:port", as in a header Host: in small letters, without a last dot; IPv6 keeps its brackets.
 std::string HostOfAuthority(std::string_view authority);

@@ -63,12 +63,21 @@ class WebServerImpl final : public WebServer {
                                static_cast<unsigned int>(absl::ToInt64Seconds(options.idle_time_max)) + 1,
                                MHD_OPTION_STRICT_FOR_CLIENT, 1, MHD_OPTION_NOTIFY_CONNECTION, Connected, this,
                                MHD_OPTION_NOTIFY_COMPLETED, Completed, this, MHD_OPTION_ARRAY, more, MHD_OPTION_END);
-    if (daemon_ == nullptr || !port_.loop->ok()) return absl::UnavailableError("no file descriptor is left");
+    if (daemon_ == nullptr || !port_.loop->ok()) return absl::UnavailableError("out of file descriptors");
     port_.loop->Watch(MHD_get_daemon_info(daemon_, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd, EPOLLIN, [] {});
     return absl::OkStatus();
   }
 
   int port() const override { return listener_->port(); }
+
+  web::Metrics metrics() const override {
+    const ListenerFigures connections = listener_->figures();
+    MutexLock lock(port_.metrics_mu);
+    web::Metrics result = port_.metrics;
+    result.connections = connections.open;
+    for (const auto& [reason, count] : connections.refused) result.connections_rejected += count;
+    return result;
+  }
 
   void Serve(Handler handler) override {
     port_.handler = std::move(handler);

@@ -14,6 +14,7 @@
 #include "absl/time/time.h"
 #include "broker/rpc/guard/tls_files.h"
 #include "broker/web/exchange.h"
+#include "broker/web/web_metrics.h"
 
 namespace penstock::broker {
 
@@ -43,6 +44,8 @@ class WebServer {
   virtual ~WebServer() = default;
 
   virtual int port() const = 0;
+  // Any thread.
+  virtual web::Metrics metrics() const = 0;
   // `handler` gets each request on the server's thread.
   virtual void Serve(Handler handler) = 0;
   // Takes no more connections, lets the answers under way end for up to `grace`, and cuts off the rest. Safe twice.

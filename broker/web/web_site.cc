@@ -1,6 +1,7 @@
 #include "broker/web/web_site.h"
 
-#include "broker/api/tasks/result_links.h"
+#include <utility>
+
 #include "broker/web/connect_api.h"
 #include "broker/web/openapi.h"
 #include "broker/web/resources.h"
@@ -9,7 +10,7 @@
 namespace penstock::broker {
 namespace {
 
-constexpr std::string_view kMethodsPath = "/penstock.v1.";
+using web::Endpoint;
 
 // Pages of such an origin bring a token of their own: the cookie is not for them.
 void Invite(Exchange& exchange) {
@@ -21,66 +22,106 @@ void Invite(Exchange& exchange) {
   exchange.SetHeader("Access-Control-Max-Age", "7200");
 }
 
+void RejectRequest(Exchange& exchange, std::string_view route, const absl::Status& status) {
+  exchange.route = route;
+  const bool for_browser = exchange.request.Header("accept").starts_with("text/html");
+  for_browser ? exchange.AnswerText(403, "403: " + std::string(status.message())) : AnswerError(exchange, status);
+}
+
 }  // namespace
 
-WebSite::WebSite(Api& api, const WebOptions& options, const WebUrl& url, size_t message_bytes_max)
+WebSite::WebSite(Api& api, const WebOptions& options, const WebUrl& url, size_t message_bytes_max,
+                 std::function<Health()> health)
     : api_(api),
       prefix_(url.prefix),
       origins_(options, url),
-      sign_in_(api, options, url),
-      connect_(message_bytes_max,
-               [this](const HttpRequest& request) {
-                 return api_.gate.Admit(sign_in_.CallerOf(request).credentials, WallNow()).status();
-               }),
-      dashboard_(options.dashboard_dir) {
-  AddApiMethods(api, sign_in_, &connect_);
+      callers_(api, origins_, options, url),
+      sign_in_(api, origins_, callers_),
+      connect_(message_bytes_max, [this](const HttpRequest& request) { return Authenticate(request); }),
+      dashboard_(options),
+      health_(std::move(health)) {
+  AddApiMethods(api, callers_, &connect_);
+}
+
+absl::Status WebSite::Authenticate(const HttpRequest& request) const {
+  if (!api_.gate.controlled()) return absl::OkStatus();
+  const Caller caller = callers_.Identify(request);
+  absl::Status status = api_.gate.Admit(caller.credentials, WallNow()).status();
+  // The sign-in page polls without credentials, which is not worth an operator's attention.
+  const bool signed_out =
+      request.IsFromDashboard() && caller.credentials.token_hash.empty() && caller.credentials.proxy_user.empty();
+  if (!status.ok() && !signed_out)
+    api_.gate.CountRefusal(caller, request.path.substr(request.path.rfind('/') + 1), status);
+  return status;
+}
+
+// DNS rebinding cannot supply a token, a cookie or a signed link. With an access file, an unknown Host may therefore
+// use these, and load the sign-in page. It never gets the permissions of anonymous, a certificate or a proxy's user.
+absl::Status WebSite::CheckHost(const HttpRequest& request, Endpoint endpoint) const {
+  absl::Status status = origins_.CheckHost(request);
+  if (status.ok() || !api_.gate.controlled()) return status;
+  const bool needs_token = (endpoint == Endpoint::kApi || endpoint == Endpoint::kResult) && request.method != "OPTIONS";
+  // A request with a token is authenticated by that token alone.
+  return needs_token && callers_.Identify(request).credentials.token_hash.empty() ? status : absl::OkStatus();
 }
 
 void WebSite::Handle(const std::shared_ptr<Exchange>& exchange) {
   const HttpRequest& request = exchange->request;
   exchange->headers = {
       {"Cache-Control", "no-store"}, {"X-Content-Type-Options", "nosniff"}, {"Referrer-Policy", "same-origin"}};
-  if (const absl::Status known = origins_.CheckHost(request); !known.ok()) return AnswerError(*exchange, known);
-  std::string_view path = request.path;
-  if (!prefix_.empty() && path == prefix_) {
+  const web::RouteMatch match = web::MatchRoute(request.path, prefix_);
+  exchange->route = match.label;
+  if (match.endpoint == Endpoint::kProbe) return ServeProbe(match.argument, *exchange);
+  if (const absl::Status status = CheckHost(request, match.endpoint); !status.ok()) {
+    return RejectRequest(*exchange, "host_rejected", status);
+  }
+  if (!prefix_.empty() && request.path == prefix_ && match.endpoint == Endpoint::kOther) {
     // The page names its files from its own folder.
     exchange->SetHeader("Location", prefix_ + "/");
     return exchange->Answer(307, "");
   }
-  if (path.starts_with(prefix_ + "/")) path.remove_prefix(prefix_.size());
   // A link is for everybody, in whichever page or mail it stands.
-  if (path.starts_with('/') && path.substr(1).starts_with(kLinksPath)) {
+  if (match.endpoint == Endpoint::kLink) {
     exchange->SetHeader("Access-Control-Allow-Origin", "*");
-    return ServeLink(api_, path.substr(1 + kLinksPath.size()), exchange);
+    return ServeLink(api_, match.argument, exchange);
   }
   exchange->SetHeader("Cross-Origin-Resource-Policy", "same-origin");
   exchange->SetHeader("X-Frame-Options", "DENY");
-  const absl::Status allowed = origins_.CheckOrigin(request, /*navigable=*/!path.starts_with(kMethodsPath));
-  if (!allowed.ok()) return AnswerError(*exchange, allowed);
+  // The dashboard's files load from any origin, so that the page can explain why its calls are rejected.
+  if (match.endpoint != Endpoint::kDashboard) {
+    const absl::Status status = origins_.CheckOrigin(request, /*navigable=*/match.endpoint != Endpoint::kApi);
+    if (!status.ok()) return RejectRequest(*exchange, "origin_rejected", status);
+  }
   if (origins_.IsInvited(request)) Invite(*exchange);
   if (request.method == "OPTIONS") return exchange->Answer(204, "");
-  Route(path, exchange);
+  Serve(match, exchange);
 }
 
-void WebSite::Route(std::string_view path, const std::shared_ptr<Exchange>& exchange) {
-  constexpr std::string_view kTasks = "/tasks/";
-  constexpr std::string_view kResult = "/result";
-  if (path.starts_with(kMethodsPath)) return connect_.Handle(path, exchange);
-  if (path == "/session") return sign_in_.Handle(exchange);
-  if (path.starts_with(kTasks) && path.substr(kTasks.size()).ends_with(kResult)) {
-    const std::string_view id = path.substr(kTasks.size(), path.size() - kTasks.size() - kResult.size());
-    return ServeResult(api_, id, sign_in_.CallerOf(exchange->request), exchange);
+// Probes need no token and may use any Host, so the response gives no reason. HAProxy probes with OPTIONS.
+void WebSite::ServeProbe(std::string_view name, Exchange& exchange) const {
+  if (exchange.request.method != "OPTIONS" && !IsRead(exchange)) return;
+  const Health health = health_();
+  const bool ok = health.live && (name == "readyz" ? health.ready : health.not_serving.empty());
+  const std::string state = name == "readyz" ? "ready" : "serving";
+  exchange.AnswerText(ok ? 200 : 503, ok ? state : "not " + state);
+}
+
+void WebSite::Serve(const web::RouteMatch& match, const std::shared_ptr<Exchange>& exchange) {
+  if (match.endpoint == Endpoint::kApi) return connect_.Handle(match.argument, exchange);
+  if (match.endpoint == Endpoint::kSession) return sign_in_.Handle(exchange);
+  if (match.endpoint == Endpoint::kResult) {
+    return ServeResult(api_, match.argument, callers_.Identify(exchange->request), exchange);
   }
-  if (path == "/openapi.json") {
+  if (match.endpoint == Endpoint::kOpenApi) {
     if (!IsRead(*exchange)) return;
     if (openapi_.empty()) openapi_ = OpenApiDocument();
     exchange->SetHeader("Content-Type", "application/json");
     return AnswerResource(*exchange, openapi_);
   }
-  if (path.starts_with('/') && dashboard_.Serve(path.substr(1), *exchange)) return;
+  if (match.endpoint == Endpoint::kDashboard && dashboard_.Serve(match.argument, *exchange)) return;
   exchange->AnswerText(404,
-                       "404: the dashboard is at /, the API's description at /openapi.json; metrics and probes have a "
-                       "port of their own (http.address)");
+                       "404: not found. The dashboard is at / and the API description at /openapi.json. To serve them "
+                       "under a path prefix, set web.url. Metrics are on a separate port (http.address).");
 }
 
 }  // namespace penstock::broker

@@ -2,13 +2,17 @@
 #define PENSTOCK_BROKER_WEB_WEB_SITE_H_
 
 #include <cstddef>
+#include <functional>
 #include <memory>
 #include <string>
 
 #include "broker/api/api.h"
+#include "broker/http/http_server.h"
+#include "broker/web/callers.h"
 #include "broker/web/connect.h"
 #include "broker/web/dashboard.h"
 #include "broker/web/origin_guard.h"
+#include "broker/web/routes.h"
 #include "broker/web/sign_in.h"
 #include "broker/web/web_options.h"
 
@@ -19,23 +23,30 @@ namespace penstock::broker {
 //   /openapi.json                 its description
 //   /tasks/ID/result, /links/...  results
 //   /session                      sign-in and sign-out of browsers
+//   /readyz, /servingz            health checks for load balancers
 //   / and its files               the dashboard
 // Each also below the path of the port's URL. Of the web server's thread; `api` outlives that.
 class WebSite {
  public:
-  WebSite(Api& api, const WebOptions& options, const WebUrl& url, size_t message_bytes_max);
+  WebSite(Api& api, const WebOptions& options, const WebUrl& url, size_t message_bytes_max,
+          std::function<Health()> health);
 
   void Handle(const std::shared_ptr<Exchange>& exchange);
 
  private:
-  void Route(std::string_view path, const std::shared_ptr<Exchange>& exchange);
+  absl::Status CheckHost(const HttpRequest& request, web::Endpoint endpoint) const;
+  absl::Status Authenticate(const HttpRequest& request) const;
+  void ServeProbe(std::string_view name, Exchange& exchange) const;
+  void Serve(const web::RouteMatch& match, const std::shared_ptr<Exchange>& exchange);
 
   Api& api_;
   const std::string prefix_;
   const OriginGuard origins_;
+  const web::Callers callers_;
   const SignIn sign_in_;
   ConnectHandler connect_;
   Dashboard dashboard_;
+  const std::function<Health()> health_;
   std::string openapi_;  // once it was asked for
 };
 

@@ -18,7 +18,7 @@ namespace {
 constexpr char kPriorities[] = "NORMAL:-VERS-TLS1.0:-VERS-TLS1.1";
 
 absl::Status TlsError(std::string_view files, int code) {
-  return absl::InvalidArgumentError(fmt::format("{} cannot be used: {}", files, gnutls_strerror(code)));
+  return absl::InvalidArgumentError(fmt::format("cannot load {}: {}", files, gnutls_strerror(code)));
 }
 
 }  // namespace
@@ -48,7 +48,8 @@ absl::Status WebTls::Read() {
 std::shared_ptr<const void> WebTls::SetUp(void* session) {
   if (ElapsedNow() - read_at_ >= options_.refresh_interval) {
     const absl::Status status = Read();
-    if (!status.ok() && !complained_) LogFor("web").error("the last certificate stays: {}", ToStd(status.message()));
+    if (!status.ok() && !complained_)
+      LogFor("web").error("keeping the previous certificate: {}", ToStd(status.message()));
     complained_ = !status.ok();
   }
   auto* const tls = static_cast<gnutls_session_t>(session);

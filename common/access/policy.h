@@ -84,6 +84,7 @@ struct Credentials {
   std::string token_hash;                      // empty: no token
   std::vector<std::string> certificate_names;  // of a certificate that the transport has verified
   std::string proxy_user = {};                 // authenticated by a trusted proxy; empty: none
+  int64_t cookie_expiry = 0;                   // identifies the session cookie that carried the token; 0: none
 
   // Takes the value of a header `authorization`. What is no bearer token counts as an unknown one.
   void SetAuthorization(std::string_view value);

@@ -28,6 +28,7 @@ void Gate::CountRefusal(const Caller& caller, std::string_view method, const abs
 
 absl::StatusOr<std::shared_ptr<const Pass>> Gate::Admit(const Credentials& credentials, absl::Time now) const {
   if (!controlled_) return std::shared_ptr<const Pass>();
+  if (IsSignedOut(credentials)) return absl::UnauthenticatedError("this session was signed out; sign in again");
   auto pass = std::make_shared<Pass>();
   pass->checked_by = policy_number_.load();
   absl::StatusOr<Grant> grant = policy()->Admit(credentials, now);
@@ -41,7 +42,7 @@ absl::StatusOr<std::shared_ptr<const Pass>> Gate::Admit(const Credentials& crede
 }
 
 bool Gate::StillHolds(const Pass& pass, absl::Time now) const {
-  if (now >= pass.grant.ends) return false;
+  if (now >= pass.grant.ends || IsSignedOut(pass.credentials)) return false;
   const uint64_t number = policy_number_;
   if (pass.checked_by == number) return true;
   const absl::StatusOr<Grant> grant = policy()->Admit(pass.credentials, now);

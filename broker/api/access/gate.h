@@ -10,6 +10,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "broker/api/sign_out/revocation_list.h"
 #include "common/access/policy.h"
 #include "common/mutex.h"
 
@@ -84,8 +85,14 @@ class Gate {
   // Whether the caller would be let in with the same rights now.
   bool StillHolds(const Pass& pass, absl::Time now) const;
 
+  sign_out::RevocationList& revocations() { return revocations_; }
+  bool IsSignedOut(const Credentials& credentials) const {
+    return credentials.cookie_expiry != 0 && revocations_.Contains({credentials.token_hash, credentials.cookie_expiry});
+  }
+
  private:
   const bool controlled_;
+  sign_out::RevocationList revocations_;
   GateKeeper* keeper_ = nullptr;
   mutable Mutex mu_;
   std::shared_ptr<const AccessPolicy> policy_ ABSL_GUARDED_BY(mu_);

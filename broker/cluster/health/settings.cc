@@ -40,6 +40,8 @@ constexpr std::string_view kTuning[] = {"backup.rate",
                                         "shutdown_grace",
                                         "storage",
                                         "web.dashboard_dir",
+                                        "web.environment",
+                                        "web.environment_color",
                                         "web.url"};
 
 bool IsAmong(std::string_view word, std::span<const std::string_view> words) {

@@ -602,6 +602,8 @@ class Audit {
     Each(Family::kMeta, 'r', [&](std::string_view key, std::string_view value) {
       Read<records::AccessRecord>(key, value, "the audited permissions");
     });
+    Each(Family::kMeta, 'o',
+         [&](std::string_view key, std::string_view value) { Read<records::SignOutRecord>(key, value, "a sign-out"); });
     Each(Family::kMeta, 'g', [&](std::string_view key, std::string_view value) {
       Read<records::SigningKeyRecord>(key, value, "the signing key");
     });

@@ -81,8 +81,8 @@ class Rebuilder {
     RETURN_IF_ERROR(SaveSchedules());
     // These hold as they are. Throttles: their buckets are full again, for what started before is not known. Bulk jobs
     // that ran go on: what they look at next is found by its place, which is still where it was. How the clocks stood.
-    // Statistics, the audit, and the key that signs links.
-    for (const char kind : {'l', 'b', 'w', 'u', 'g', 'r', 'h'}) {
+    // Statistics, the audit, sign-outs, and the key that signs links.
+    for (const char kind : {'l', 'b', 'w', 'u', 'g', 'o', 'r', 'h'}) {
       RETURN_IF_ERROR(EachOf(Family::kMeta, kind, [this](std::string_view key, std::string_view value) {
         new_.commit.Put(Family::kMeta, key, value);
         return absl::OkStatus();

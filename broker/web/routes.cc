@@ -1,0 +1,33 @@
+#include "broker/web/routes.h"
+
+#include "absl/strings/strip.h"
+#include "broker/api/tasks/result_links.h"
+#include "broker/web/dashboard.h"
+#include "common/text.h"
+
+namespace penstock::broker::web {
+namespace {
+
+RouteMatch MatchUnprefixed(std::string_view path) {
+  if (path.starts_with("/penstock.v1.")) return {Endpoint::kApi, "api", path};
+  if (!path.starts_with('/')) return {};
+  path.remove_prefix(1);
+  if (path == "session") return {Endpoint::kSession, "dashboard"};
+  if (path == "openapi.json") return {Endpoint::kOpenApi, "openapi"};
+  if (path == "readyz" || path == "servingz") return {Endpoint::kProbe, "probe", path};
+  if (path.starts_with(kLinksPath)) return {Endpoint::kLink, "link", path.substr(kLinksPath.size())};
+  if (absl::string_view id = ToAbsl(path); absl::ConsumePrefix(&id, "tasks/") && absl::ConsumeSuffix(&id, "/result")) {
+    return {Endpoint::kResult, "result", ToStd(id)};
+  }
+  if (Dashboard::IsFileName(path)) return {Endpoint::kDashboard, "dashboard", path};
+  return {};
+}
+
+}  // namespace
+
+RouteMatch MatchRoute(std::string_view path, std::string_view prefix) {
+  const RouteMatch match = path.starts_with(prefix) ? MatchUnprefixed(path.substr(prefix.size())) : RouteMatch();
+  return match.endpoint != Endpoint::kOther ? match : MatchUnprefixed(path);
+}
+
+}  // namespace penstock::broker::web

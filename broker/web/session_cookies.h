@@ -1,0 +1,25 @@
+#ifndef PENSTOCK_BROKER_WEB_SESSION_COOKIES_H_
+#define PENSTOCK_BROKER_WEB_SESSION_COOKIES_H_
+
+// The dashboard's session cookie. It holds a token's hash and an expiry time, signed by the broker. It is valid only
+// on the web port, and only while the token is.
+
+#include <string>
+#include <vector>
+
+#include "broker/api/api.h"
+#include "broker/web/exchange.h"
+
+namespace penstock::broker::web {
+
+// The request's cookies that this broker signed and that are neither expired nor revoked. The one that was issued for
+// the request's Host comes first.
+std::vector<Credentials> ReadSessionCookies(const Api& api, const HttpRequest& request);
+
+// Values for Set-Cookie.
+std::string NewSessionCookie(const Api& api, const HttpRequest& request, const Pass& pass, bool secure);
+std::string ExpiredSessionCookie(const Api& api, const HttpRequest& request, bool secure);
+
+}  // namespace penstock::broker::web
+
+#endif  // PENSTOCK_BROKER_WEB_SESSION_COOKIES_H_
