@@ -50,12 +50,12 @@ class Connect(SharedBroker):
             (good.encode("utf-16"), "UTF-16"),
             ('{"task": {"queue": "ä"}}'.encode("latin-1"), "not UTF-8"),
             ("{'task': 1}", "line 1, column 2"),
-            ("[]", "must be an object"),
-            (json.dumps({"task": {"tags": [""] * 260_000}}), "divide it"),
+            ("[]", "expected a JSON object"),
+            (json.dumps({"task": {"tags": [""] * 260_000}}), "split the request"),
             ('{"task": {"queu": "a"}}', "queu"),
             ('{"task": {"payload": "eA==", "payloadText": "x"}}', "only one of"),
             ('{"task": {"payloadText": 1}}', "must be a string"),
-            ('{"task": ' + "[" * 100_000 + "]" * 100_000 + "}", "EnqueueRequest"),
+            ('{"task": ' + "[" * 100_000 + "]" * 100_000 + "}", "TaskSpec"),
         ]:
             with self.subTest(cause):
                 status, error = self.post(body)
@@ -265,7 +265,7 @@ class Results(SharedBroker):
         self.b.finish(self.queue, {"failed": {"reject": True, "error": {"message": "a secret"}}})
         self.assertEqual(self.get(task).status, 409)
         linked = self.b.http("GET", self.link(task))
-        self.assertEqual((linked.status, linked.body), (409, b"This result could not be made.\n"))
+        self.assertEqual((linked.status, linked.body), (409, b"The task did not complete, so there is no result.\n"))
         self.assertEqual(self.get("0000zzzzzzzzz").status, 404)
         self.assertEqual(self.get("nonsense").status, 400)
 
