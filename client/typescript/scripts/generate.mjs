@@ -102,7 +102,9 @@ class Generator {
   }
 
   fields(type) {
-    return type.node.fieldsArray.map((field) => {
+    // Only generic calls support maps with integer keys.
+    const supported = type.node.fieldsArray.filter((field) => !field.map || field.keyType === 'string');
+    return supported.map((field) => {
       const name = camel(field.name);
       const value = this.value(field.type, type.path, name);
       const map = field instanceof protobuf.MapField;
