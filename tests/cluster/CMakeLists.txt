@@ -22,6 +22,7 @@ penstock_check(cluster_run_book COMMAND ${here}/run_book_test.py FILTER unittest
 penstock_check(cluster_recovery COMMAND ${here}/recovery_test.py DEFAULT Corruption Rollback Leaving
   FULL CorruptionInDepth RollbackInDepth FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_forwarding COMMAND ${here}/forwarding_test.py DEFAULT Quick FILTER unittest TIMEOUT 900 ${options})
+penstock_check(cluster_sessions COMMAND ${here}/sessions_test.py DEFAULT Sessions FILTER unittest ${options})
 penstock_check(cluster_quarantine COMMAND ${here}/quarantine_test.py FILTER unittest ${options})
 penstock_check(cluster_dns COMMAND ${here}/dns_test.py FULL_ONLY REQUIRES ip ${options})
 penstock_check(cluster_partitions COMMAND ${here}/partitions_test.py FILTER unittest TIMEOUT 900 ${options})

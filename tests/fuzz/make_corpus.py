@@ -178,6 +178,13 @@ def write_requests(classes):
         "access": "rules:\n  - {who: [ann], queues: ['a-*'], rights: [read]}\ntokens:\n"
                   f"- who: ann\n  sha256: {'a' * 64}\n  ends: 2030-01-01\n",
         "range": "bytes=10-20",
+        "values": '{"tasks": [{"delay": "1h 30m", "payload": null, "payloadText": "a", "retryPolicy": {"backoff": "fixed"}}]}',
+        "time": '{"spec": {"runTime": "2030-03-01 10:00+0100", "priority": "x"}, "revision": "1,000"}',
+        "escapes": '"\\u00e4\\ud83d\\ude00\\n\\/"',
+        "numbers": '[-0.5e+3, 10, {"a": [true, null]}, {}]',
+        "query": 'queue=q&state=dead&task.delay=5m&tag=a&idempotency-key="k"&traceparent=00&baggage=b',
+        "forwarded": "192.0.2.1:80, [2001:db8::1]:80, 10.0.0.2",
+        "subnet": "fd00::/8",
         "url": "https://example.com:443/a/",
     }.items():
         write("web", name, text.encode())

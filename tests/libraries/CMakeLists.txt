@@ -17,7 +17,7 @@ endfunction()
 penstock_library_check(Python python-venv)
 penstock_library_check(TypeScript node>=20 npm)
 penstock_library_check(Go go>=1.25)
-penstock_package_check(dashboard broker/dashboard node>=20 npm chromium etcd)
+penstock_package_check(dashboard broker/dashboard node>=20 npm chromium etcd nginx)
 
 # All libraries together, in network namespaces. These tests build the drivers in the libraries' directories.
 set(options AREA failover BUILDS programs FILTER unittest REQUIRES python-venv node>=20 npm go>=1.25 ip COST 30 TIMEOUT 1200)

@@ -62,7 +62,7 @@ TEST(WebPartsTest, OptionsThatAreWrongAreNamed) {
   BrokerOptions options;
   options.web = {.address = "0.0.0.0:7423",
                  .url = "example.com/x",
-                 .hosts = {"*.a"},
+                 .hosts = {"a*"},
                  .origins = {"https://a/b"},
                  .dashboard_dir = "/none"};
   const std::string errors = options.Validate().ToString();

@@ -116,11 +116,11 @@ TEST_F(CommandTest, TasksOfAFailedCommandAreNothing) {
 TEST_F(CommandTest, WrongTaskFailsTheAttemptAndNamesItsLine) {
   const std::string good = R"(echo '{"queue":"q","type":"t"}' >> $PENSTOCK_ENQUEUE_FILE;)";
   const std::pair<std::string, std::string> cases[] = {
-      {"nonsense", "line 2: is no JSON object"},
+      {"nonsense", "line 2: invalid JSON"},
       {R"({"queue":"q","type":"a b"})", "line 2: type: may hold"},
       {R"({"type":"t"})", "line 2: queue: "},
       {R"({"queue":"q","type":"t","priorty":3})", "priorty"},
-      {R"({"queue":"q","type":"t","text":"a","json":1})", "line 2: set one of"},
+      {R"({"queue":"q","type":"t","text":"a","json":1})", "line 2: set only one of"},
       {R"({"queue":"q","type":"t","text":1})", "line 2: text: must be a string"},
   };
   for (const auto& [line, problem] : cases) {
