@@ -154,7 +154,8 @@ absl::Status CheckMembers(const Descriptor& type, std::vector<Member>* members) 
     const auto* oneof = member.field->containing_oneof();
     if (oneof == nullptr) continue;
     if (const Member* other = std::exchange(oneofs[static_cast<size_t>(oneof->index())], &member)) {
-      return InvalidField(member.name, fmt::format("conflicts with {}; set only one of them", other->name));
+      return InvalidField(member.name, fmt::format("conflicts with {}; set only one field of the oneof '{}'",
+                                                   other->name, oneof->name()));
     }
   }
   return absl::OkStatus();

@@ -46,7 +46,7 @@
     - {do: call, method: TaskService.Enqueue, request: {task: {priority: high}}, fails: {code: INVALID_ARGUMENT, message: !has priority}}
     - {do: call, method: TaskService.Enqueue, request: {task: {priority: 1.5}}, fails: {code: INVALID_ARGUMENT, message: !has priority}}
     - {do: call, method: TaskService.Enqueue, request: {task: {queue: 5}}, fails: {code: INVALID_ARGUMENT, message: !has queue}}
-    - {do: call, method: TaskService.Enqueue, request: {task: {delay: 5m}}, fails: {code: INVALID_ARGUMENT, message: !has delay}}
+    - {do: call, method: TaskService.Enqueue, request: {task: {delay: soon}}, fails: {code: INVALID_ARGUMENT, message: !has delay}}
     - {do: call, method: TaskService.Enqueue, request: {task: []}, fails: {code: INVALID_ARGUMENT, message: !has task}}
     - {do: call, method: TaskService.ListTasks, request: {filter: {states: [ASLEEP]}}, fails: {code: INVALID_ARGUMENT, message: !has ASLEEP}}
 
