@@ -273,6 +273,57 @@ class Running(PartitionCase):
         entry = json.loads(self.ok("audit", "--who", "ann", "-o", "jsonl", at=neither))
         self.assertEqual((entry["method"], entry["outcome"]), ("CancelTask", "permission_denied"))
 
+    def test_teams_are_isolated_across_partitions_and_a_failover(self) -> None:
+        cluster = self.make("--access.file", "access.yaml", *MAIL)
+        access = cluster.folder / "access.yaml"
+        access.write_text(
+            "rules:\n"
+            "  - {who: [root], queues: ['*'], rights: [all]}\n"
+            "  - {who: [mail], queues: [mail.a], rights: [all]}\n"
+            "  - {who: [billing], queues: [bills], rights: [all]}\n"
+            "  - {who: [shop], queues: [bills], rights: [enqueue]}\n"
+        )
+
+        def become(who: str) -> list[str]:
+            token = cluster.folder / who
+            if not token.exists():
+                token.write_text(self.ok("access", "token", "create", who, "--file", str(access)))
+            cluster.client_options = lambda: ["--token-file", str(token)]
+            return cluster.client_options()
+
+        def audited(method: str) -> list[dict]:
+            return [entry for entry in self.json("audit")["items"] if entry["method"] == method]
+
+        become("root")
+        cluster.start()
+        cluster.begin()
+        first, second = self.leaders()
+        follower = self.others(first, second)[0]
+        for team, queue in [("mail", "mail.a"), ("billing", "bills")]:
+            self.start_worker(queue, options=become(team))
+            self.ok("throttle", "create", "api", "--queue", queue, "--max-running", "5", at=follower)
+            self.assertEqual(self.json("throttle", "get", "api", at=follower)["queues"], [queue])
+            # Billing's task runs, and starts its own cooldown, only if mail's cooldown stays in its queue.
+            self.ok("enqueue", queue, "cools", at=follower)
+            (cooldown,) = until("the cooldown is audited", lambda: audited("Cooldown"))
+            self.assertEqual(cooldown["who"], team)
+        foreign = self.enqueue(follower, "bills")
+        become("shop")
+        own = self.ok("enqueue", "bills", "t", "receipt", "-o", "name", at=follower).strip()
+        self.ok("task", "wait", own, at=follower)
+        (cluster.folder / "stranger").write_text("pst_unknown")
+        become("stranger")
+        self.refused(4, "unknown access token", "queue", "list", at=follower)
+        become("root")
+        until("the status shows it", lambda: "unknown token" in json.dumps(self.status(first)))
+
+        cluster.end(first)
+        until("a new leader serves", lambda: cluster.penstock("queue", "list").returncode == 0)
+        self.assertEqual([json.loads(entry["request"])["who"] for entry in audited("AddToken")], ["shop", "billing", "mail"])
+        become("shop")
+        self.assertEqual(self.ok("task", "result", own), "receipt")
+        self.refused(4, "shop lacks", "task", "result", foreign)
+
     def test_leaders_spread_and_one_partition_goes_on_without_the_other(self):
         cluster = self.begin(*PATIENT, *MAIL, brokers=2)
         loads = [SteadyLoad(cluster, queue_name=queue) for queue in ("steady", "sms")]

@@ -86,9 +86,9 @@ NEEDS = {
     "CreateSchedule": ("administer", "its", {"schedule": NAMED | {"times": TIMES, "task": SPEC}}),
     "UpdateSchedule": ("administer", "its", NAMED | {"note": "n"}),
     "DeleteSchedule": ("administer", "its", NAMED),
-    "CreateThrottle": ("administer", "all", {"throttle": NAMED | {"queues": ["mail-a"], "maxRunning": 1}}),
-    "UpdateThrottle": ("administer", "all", NAMED | {"note": "n"}),
-    "DeleteThrottle": ("administer", "all", NAMED),
+    "CreateThrottle": ("administer", "its", {"throttle": NAMED | {"queues": ["mail-a"], "maxRunning": 1}}),
+    "UpdateThrottle": ("administer", "its", NAMED | {"note": "n"}),
+    "DeleteThrottle": ("administer", "its", NAMED),
     "CreateBackup": ("administer", "all", {}),
     "ListBackups": ("administer", "all", {}),
     "VerifyBackup": ("administer", "all", {"backupId": 1}),
@@ -153,7 +153,7 @@ class EveryMethod(SharedBroker):
                     for token in [f"no.{right}", *denied]:
                         code, said = self.answer(call, method, request, token)
                         self.assertEqual(code, "permission_denied", token)
-                        self.assertIn(f"the right {right} ", said)
+                        self.assertIn(f"the {right} permission ", said)
                         if "mail-a" not in json.dumps(request):
                             self.assertNotIn("mail-", said)
                     if scope == "any":
@@ -184,7 +184,7 @@ class EveryMethod(SharedBroker):
         ]:
             with self.subTest(method=method, request=request):
                 self.assertIn(
-                    f"the right {right} ", self.refused("permission_denied", self.b.web, method, request, token)
+                    f"the {right} permission ", self.refused("permission_denied", self.b.web, method, request, token)
                 )
         self.b.web("StartBulkJob", bulk("DELETE", dryRun=True), "read.its")
 
@@ -286,7 +286,7 @@ class TheFile(Case):
 
         b.replace_access("rules:\n  - {who: ann, queues: q, rights: al}\n")
         until(lambda: "access file is invalid" in json.dumps(b.web("GetStatus", {}, "bob")))
-        until(lambda: any("access.yaml:2: 'al' is no right" in line for line in b.log))
+        until(lambda: any("access.yaml:2: unknown permission 'al'" in line for line in b.log))
 
         b.write_access([ROOT, ann])
         for stream in cut:
@@ -303,14 +303,14 @@ class TheFile(Case):
         until(lambda: EveryMethod.answer(b.web, "GetCaller", {}, None)[0] == "ok")
         b.enqueue("open")
         self.refused("permission_denied", b.enqueue, "q")
-        self.assertIn("ended on 2020-01-01", self.refused("unauthenticated", b.enqueue, "open", "ann"))
+        self.assertIn("expired on 2020-01-01", self.refused("unauthenticated", b.enqueue, "open", "ann"))
 
     def test_check_config_reads_it(self):
         b = self.broker(access=[ROOT], dev=True)
         (b.folder / "wrong.yaml").write_text("rules:\r\n  - who: [ann]\r\n    queue: [a]\r\n    rights: [read]\r\n")
         for name, code, said in [
             ("access.yaml", 0, ""),
-            ("wrong.yaml", 78, "wrong.yaml:3: 'queue' is no key"),
+            ("wrong.yaml", 78, "wrong.yaml:3: unknown key 'queue'"),
             ("none", 78, "No such file"),
         ]:
             run = subprocess.run(

@@ -59,9 +59,9 @@ class Commands(Case):
         self.assertIn("--token-file", self.cli("status", code=4))
         (self.folder / "ann.token").write_bytes((ann + "\r\n").encode("utf-16"))
         self.environment["PENSTOCK_TOKEN_FILE"] = "ann.token"
-        self.assertRegex(self.cli("access", "whoami"), r"(?s)ann, until .*mail-\*")
+        self.assertRegex(self.cli("access", "whoami"), r"(?s)ann, token expires on .*mail-\*")
         task = self.cli("enqueue", "mail-out", "t", "-o", "name").strip()
-        self.assertIn("ann lacks the right enqueue for the queue 'bills'", self.cli("enqueue", "bills", "t", code=4))
+        self.assertIn("ann lacks the enqueue permission for queue 'bills'", self.cli("enqueue", "bills", "t", code=4))
         broker.finish("mail-out", {"completed": {"result": b64("report")}}, ann)
         link = json.loads(self.cli("task", "link", task, "--for", "1h", "-o", "json"))["url"]
         self.assertEqual(broker.http("GET", urlsplit(link).path).body, b"report")
@@ -72,7 +72,7 @@ class Commands(Case):
                 self.cli("access", "check", "ann", "purge", "mail-*", *where, **as_root), r"(?s)yes.*3 +ann +mail-\*"
             )
             self.assertIn(
-                "no rule gives ann the right administer",
+                "no rule grants ann the administer permission",
                 self.cli("access", "check", "ann", "purge", "m*", *where, code=1, **as_root),
             )
             self.cli("access", "check", "ann", "backup", "mail-a", *where, code=1, **as_root)

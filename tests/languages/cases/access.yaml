@@ -65,6 +65,25 @@
     - {answer: after}
     - {call: AdminService.GetQueue, with: {name: $queue}, ok: {queue: {stats: {enqueued_total: 41}}}}
 
+- rule: a producer may wait for its own task, but not for that of another producer
+  access:
+    rules:
+      - {who: [ann, bob], queues: [$queue], rights: [enqueue]}
+      - {who: [wim], queues: [$queue], rights: [work]}
+    tokens: {ann: {who: ann}, bob: {who: bob}, wim: {who: wim}}
+  given:
+    - {do: open, token: $ann}
+    - {do: open, client: other, token: $bob}
+    - {do: enqueue, task: {}, ok: {task_id: !as task}}
+    - {do: wait, task_id: $task, later: waiting}
+  when:
+    - {do: work, token: $wim}
+    - {event: run, run: !as run}
+    - {do: end, run: $run, outcome: done, result: bye}
+  then:
+    - {answer: waiting, ok: {state: completed, result: bye}}
+    - {do: wait, client: other, task_id: $task, fails: PERMISSION_DENIED}
+
 - rule: a task says that its payload and result are withheld
   access:
     rules:

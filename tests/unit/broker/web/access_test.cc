@@ -45,16 +45,16 @@ TEST(AccessTest, WhatIsWrongInAFileIsNamedWithItsLine) {
   const std::string hash(64, 'a');
   for (const auto& [text, cause] : std::vector<std::pair<std::string, std::string>>{
            {"", "is empty"},
-           {"rule: []", "f:1: 'rule' is no key"},
+           {"rule: []", "f:1: unknown key 'rule'"},
            {"rules:\n  who: ann", "f:2: rules must be a list"},
-           {"rules:\n- {who: ann, rights: read}", "f:2: a rule needs 'queues'"},
+           {"rules:\n- {who: ann, rights: read}", "f:2: a rule requires the key 'queues'"},
            {"rules:\n- {who: ann, rights: read, queues: []}", "one or more"},
-           {"rules:\n- {who: ann, rights: read, queues: 'a?'}", "fits no queue"},
-           {"rules:\n- {who: '*', rights: read, queues: a}", "no name of a principal"},
+           {"rules:\n- {who: ann, rights: read, queues: 'a?'}", "invalid queue pattern"},
+           {"rules:\n- {who: '*', rights: read, queues: a}", "invalid principal name"},
            {"tokens:\n- {who: anonymous, sha256: " + hash + ", ends: 2030-01-01}", "choose another name"},
            {"tokens:\n- {who: ann, sha256: pst_secret, ends: 2030-01-01}", "not the token"},
-           {"tokens:\n- {who: ann, sha256: " + hash + ", ends: infinite-future}", "is no time"},
-           {"tokens:\n- {who: ann, sha256: " + hash + ", ends: 31.12.2030}", "is no time"}}) {
+           {"tokens:\n- {who: ann, sha256: " + hash + ", ends: infinite-future}", "invalid time"},
+           {"tokens:\n- {who: ann, sha256: " + hash + ", ends: 31.12.2030}", "invalid time"}}) {
     const std::string message(ParseAccessFile(text, "f").status().message());
     EXPECT_THAT(message, HasSubstr(cause)) << text;
     EXPECT_THAT(message, ::testing::Not(HasSubstr("pst_secret")));
