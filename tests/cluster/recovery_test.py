@@ -276,7 +276,7 @@ class Rollback(RollbackCase):
             self.refused(6, "--accept-loss", "cluster", *command, at="bc")
         self.cluster.start("a")
         self.await_halt()
-        self.assertIn("a leads", self.ok("cluster", "rebuild"))
+        self.assertIn("a is the leader", self.ok("cluster", "rebuild"))
         self.cluster.await_well()
         self.has(task)
 
@@ -286,7 +286,7 @@ class RollbackInDepth(RollbackCase):
         task = self.let_c_lead()
         self.cluster.start("a")
         self.await_halt()
-        self.assertIn("a leads", self.ok("cluster", "rebuild"))
+        self.assertIn("a is the leader", self.ok("cluster", "rebuild"))
         self.cluster.await_well()
         self.lead("c")
         self.has(task)

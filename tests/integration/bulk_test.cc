@@ -335,13 +335,13 @@ TEST_F(BulkTest, AreSteeredByTheCommandLine) {
   Enqueue(30);
   Ran ran = Cli({"bulk", "cancel", "--queue", "mail", "--where", "payload.customer == 2", "--dry-run"});
   EXPECT_EQ(ran.code, 0) << ran.err;
-  EXPECT_THAT(ran.out, HasSubstr(" done: 10 tasks fitted, 30 seen\n"));
+  EXPECT_THAT(ran.out, HasSubstr(" done: 10 tasks matched, 30 scanned\n"));
   ran = Cli({"bulk", "cancel", "--queue", "mail", "--where", "payload.customer == 2"});
   EXPECT_EQ(ran.code, 2);
-  EXPECT_THAT(ran.err, HasSubstr("say --yes"));
+  EXPECT_THAT(ran.err, HasSubstr("add --yes"));
   ran = Cli({"bulk", "cancel", "--queue", "mail", "--where", "payload.customer == 2", "--yes"});
   EXPECT_EQ(ran.code, 0) << ran.err;
-  EXPECT_THAT(ran.out, HasSubstr(" done: 10 cancelled, 0 skipped; 10 tasks fitted, 30 seen\n"));
+  EXPECT_THAT(ran.out, HasSubstr(" done: 10 cancelled, 0 skipped; 10 tasks matched, 30 scanned\n"));
   ran = Cli({"bulk", "cancel", "--queue", "mail", "--rate", "1/10m", "--detach", "--yes", "-o", "name"});
   EXPECT_EQ(ran.code, 0) << ran.err;
   const std::string id = ran.out.substr(0, ran.out.size() - 1);

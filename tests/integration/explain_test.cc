@@ -104,7 +104,7 @@ TEST_F(ExplainTest, ATaskGoesToTheWorkerThatHasItsLabelsAndSaysSoUntilThen) {
   EXPECT_EQ(explained.code, 0) << explained.err;
   EXPECT_THAT(explained.out, HasSubstr("no worker that handles type image.resize in queue images has the labels "
                                        "gpu=yes, zone=eu: 1 is connected, without zone=eu"));
-  EXPECT_THAT(explained.out, HasSubstr("starts    nobody can tell"));
+  EXPECT_THAT(explained.out, HasSubstr("starts     unknown"));
   EXPECT_THAT(Cli({"task", "get", task.ToString()}).out, HasSubstr("without zone=eu"));
   EXPECT_THAT(Cli({"queue", "get", "images"}).out, HasSubstr("image.resize (no worker has zone=eu)"));
 
@@ -145,7 +145,7 @@ TEST_F(ExplainTest, PositionAndStartAreEstimated) {
   EXPECT_FALSE(explanation->starts_in.has_value());  // paused
   EXPECT_THAT(Codes(last),
               ElementsAre(WaitReason::Code::kQueuePaused, WaitReason::Code::kNoWorker, WaitReason::Code::kTurn));
-  EXPECT_THAT(Cli({"explain", last.ToString()}).out, HasSubstr("before    19 of its queue"));
+  EXPECT_THAT(Cli({"explain", last.ToString()}).out, HasSubstr("ahead      19 in its queue"));
   EXPECT_THAT(Cli({"explain", last.ToString(), "-o", "json"}).out, HasSubstr("CODE_QUEUE_PAUSED"));
 }
 

@@ -244,11 +244,11 @@ TEST_F(RetriesTest, WhatAHandlerSavedIsHandedToTheNextAttempt) {
   EXPECT_EQ(delivery.attempt(), 2);
   EXPECT_EQ(delivery.checkpoint(), "row 200");
   EXPECT_EQ(Cli({"task", "checkpoint", task.ToString()}).out, "row 200");
-  EXPECT_THAT(Cli({"task", "get", "--payload", task.ToString()}).out, HasSubstr("saved     7 B: row 200"));
+  EXPECT_THAT(Cli({"task", "get", "--payload", task.ToString()}).out, HasSubstr("checkpoint 7 B: row 200"));
   worker.Say(BareWorker::Complete(delivery));
   const Ran none = Cli({"task", "checkpoint", task.ToString()});
   EXPECT_EQ(none.code, 6);
-  EXPECT_THAT(none.err, HasSubstr("is completed: what its handler saved is no longer kept"));
+  EXPECT_THAT(none.err, HasSubstr("is completed: its checkpoint is no longer retained"));
 }
 
 TEST_F(RetriesTest, WhatIsLeftOfARunIsToldAndRunsDown) {
@@ -261,7 +261,7 @@ TEST_F(RetriesTest, WhatIsLeftOfARunIsToldAndRunsDown) {
   EXPECT_EQ(Get(task).remaining, std::optional(absl::Seconds(30)));
   broker_->Advance(absl::Seconds(20));
   EXPECT_EQ(Get(task).remaining, std::optional(absl::Seconds(10)));
-  EXPECT_THAT(Cli({"task", "get", task.ToString()}).out, HasSubstr("progress  25%, 10s left, told "));
+  EXPECT_THAT(Cli({"task", "get", task.ToString()}).out, HasSubstr("progress   25%, 10s left, reported "));
 }
 
 TEST_F(RetriesTest, AQueueIsLeftAloneWhenAHandlerAsksForIt) {
@@ -285,15 +285,15 @@ TEST_F(RetriesTest, QueuesSayHowTheirTasksWaitAndForHowLongTheyKeepTheCancelled)
   Ran ran = Cli(
       {"queue", "create", "mail", "--backoff", "linear", "--initial-backoff", "10s", "--cancelled-retention", "1h"});
   EXPECT_EQ(ran.code, 0) << ran.err;
-  EXPECT_THAT(ran.out, HasSubstr("waits of 10s x the attempts so far up to 1h"));
+  EXPECT_THAT(ran.out, HasSubstr("backoff 10s x the attempt number up to 1h"));
   EXPECT_THAT(ran.out, HasSubstr("completed 1d, cancelled 1h, dead 30d"));
   ran = Cli({"queue", "update", "mail", "--multiplier", "3"});
   EXPECT_EQ(ran.code, 2);
   EXPECT_THAT(ran.err, HasSubstr("queue.settings.retry_policy.multiplier"));
   ran = Cli({"queue", "update", "mail", "--backoff", "fixed"});
-  EXPECT_THAT(ran.out, HasSubstr("waits of 10s up to 1h"));
+  EXPECT_THAT(ran.out, HasSubstr("backoff 10s up to 1h"));
   ran = Cli({"queue", "update", "mail", "--backoff", "exponential", "--multiplier", "3"});
-  EXPECT_THAT(ran.out, HasSubstr("waits of 10s x 3 up to 1h")) << ran.err;
+  EXPECT_THAT(ran.out, HasSubstr("backoff 10s x 3 up to 1h")) << ran.err;
   const TaskId task = Enqueue();
   ASSERT_TRUE(client_->CancelTask(task).ok());
   broker_->Advance(absl::Minutes(59));

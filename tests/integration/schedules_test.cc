@@ -155,7 +155,7 @@ TEST_F(SchedulesTest, AreSteeredByTheCommandLine) {
   Ran ran = Cli({"schedule", "create", "nightly", "reports", "report.generate", "{}", "--cron", "30 2 * * *", "--zone",
                  "Europe/Berlin", "--overlap", "skip", "--note", "for the morning", "--max-attempts", "3"});
   EXPECT_EQ(ran.code, 0) << ran.err;
-  EXPECT_THAT(ran.out, HasSubstr("times       30 2 * * * Europe/Berlin\n"));
+  EXPECT_THAT(ran.out, HasSubstr("timing      30 2 * * * Europe/Berlin\n"));
   EXPECT_THAT(ran.out, HasSubstr("next        "));
   EXPECT_THAT(ran.out, HasSubstr(" 02:30:00 CE"));
   EXPECT_THAT(ran.out, HasSubstr("overlap     skip"));
@@ -212,11 +212,11 @@ TEST_F(SchedulesTest, AreSteeredByTheCommandLine) {
 
   ran = Cli({"schedule", "update", "nightly", "--payload", "new", "--every", "1h"});
   EXPECT_EQ(ran.code, 0) << ran.err;
-  EXPECT_THAT(ran.out, HasSubstr("times       every 1h\n"));
+  EXPECT_THAT(ran.out, HasSubstr("timing      every 1h\n"));
   EXPECT_THAT(ran.out, HasSubstr("payload 3 B"));
   EXPECT_EQ(Get("nightly").task.payload, "new");
   EXPECT_EQ(Get("nightly").task.type, "report.generate");
-  EXPECT_THAT(Cli({"schedule", "update", "nightly"}).err, HasSubstr("nothing to change"));
+  EXPECT_THAT(Cli({"schedule", "update", "nightly"}).err, HasSubstr("nothing to update"));
   EXPECT_THAT(Cli({"schedule", "show", "nightly", "-o", "json"}).out, HasSubstr("\"interval\": \"3600s\""));
 
   ran = Cli({"schedule", "preview", "--cron", "0 9 * * MON-FRI", "--zone", "America/New_York", "--count", "2",
@@ -226,7 +226,7 @@ TEST_F(SchedulesTest, AreSteeredByTheCommandLine) {
   ran = Cli({"schedule", "preview", "--cron", "0 0 30 2 *"});
   EXPECT_NE(ran.code, 0);
   EXPECT_THAT(ran.err, HasSubstr("never fires"));
-  EXPECT_THAT(Cli({"schedule", "preview"}).err, HasSubstr("--cron or --every"));
+  EXPECT_THAT(Cli({"schedule", "preview"}).err, HasSubstr("--cron and --every"));
 
   EXPECT_EQ(Cli({"schedule", "delete", "poll"}).out, "schedule poll deleted\n");
   EXPECT_THAT(Cli({"schedule", "list"}).out, Not(HasSubstr("poll")));

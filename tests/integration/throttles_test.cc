@@ -188,8 +188,8 @@ TEST_F(ThrottlesTest, AreSteeredByTheCommandLine) {
   Ran ran = Cli({"throttle", "create", "mail-api", "--type", "mail.send", "--max-running", "10", "--rate", "100/s",
                  "--note", "the provider's limit"});
   EXPECT_EQ(ran.code, 0) << ran.err;
-  EXPECT_THAT(ran.out, HasSubstr("max running 10, 0 run\n"));
-  EXPECT_THAT(ran.out, HasSubstr("rate        100/1s, 100 at once\n"));
+  EXPECT_THAT(ran.out, HasSubstr("max running 10, 0 running\n"));
+  EXPECT_THAT(ran.out, HasSubstr("rate        100/1s, burst 100\n"));
   ran = Cli({"throttle", "create", "polite", "--per", "key", "--rate", "1/10s"});
   EXPECT_EQ(ran.code, 0) << ran.err;
   EXPECT_EQ(Cli({"throttle", "list", "-o", "name"}).out, "mail-api\npolite\n");
@@ -202,9 +202,9 @@ TEST_F(ThrottlesTest, AreSteeredByTheCommandLine) {
   EXPECT_THAT(ran.out, Not(HasSubstr("rate  ")));
   EXPECT_THAT(Cli({"throttle", "update", "mail-api", "--no-max-running"}).err, HasSubstr("max_running"));
   EXPECT_THAT(Cli({"throttle", "update", "mail-api", "--max-running", "0"}).err, HasSubstr("--max-running"));
-  EXPECT_THAT(Cli({"throttle", "update", "mail-api"}).err, HasSubstr("nothing to change"));
-  EXPECT_THAT(Cli({"throttle", "update", "mail-api", "--burst", "3"}).err, HasSubstr("--burst goes with --rate"));
-  EXPECT_THAT(Cli({"throttle", "create", "x", "--rate", "fast"}).err, HasSubstr("is not TASKS/PERIOD"));
+  EXPECT_THAT(Cli({"throttle", "update", "mail-api"}).err, HasSubstr("nothing to update"));
+  EXPECT_THAT(Cli({"throttle", "update", "mail-api", "--burst", "3"}).err, HasSubstr("--burst requires --rate"));
+  EXPECT_THAT(Cli({"throttle", "create", "x", "--rate", "fast"}).err, HasSubstr("expected TASKS/PERIOD"));
   EXPECT_THAT(Cli({"throttle", "create", "x"}).err,
               HasSubstr("throttle.max_running: must be at least 1 unless a rate is set"));
   EXPECT_THAT(Cli({"throttle", "create", "x", "--rate", "1/s", "--max-running", "0"}).err, HasSubstr("--max-running"));

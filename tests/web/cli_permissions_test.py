@@ -176,7 +176,7 @@ class LeastPermission(CliCase):
             work.say({"credit": 1})
             task = next(frame["deliveries"][0] for frame in work if "deliveries" in frame)
             lease = {"taskId": task["taskId"], "fencingToken": task["fencingToken"]}
-            work.say({"frameNumber": 1, "logs": [lease | {"lines": [{"text": "connecting"}]}], "checkpoints": [lease | {"data": b64(SECRET)}]})
+            work.say({"frameNumber": 1, "logReports": [lease | {"lines": [{"text": "connecting"}]}], "progressReports": [lease | {"checkpoint": b64(SECRET)}]})
             work.say({"frameNumber": 2, "outcomes": [lease | outcome], "goodbye": True})
             list(work)
 

@@ -165,7 +165,7 @@ TEST_F(TopTest, ABrokerThatDoesNotAnswerIsSaidAboveTheLastScreen) {
   OnTerminal top(Command({"top", "--color=never", "--every=100ms"}));
   ASSERT_TRUE(top.WaitFor("reporter@host8"));
   broker.Fail("GetStatus", absl::UnavailableError("stopping"));
-  ASSERT_TRUE(top.WaitFor("NO ANSWER  the broker at"));
+  ASSERT_TRUE(top.WaitFor("NO RESPONSE  the broker at"));
   ASSERT_TRUE(top.WaitFor("reporter@host8"));
   broker.Fail("GetStatus", absl::OkStatus());
   ASSERT_TRUE(top.WaitFor("\x1b[Hhealthy"));
@@ -177,8 +177,8 @@ TEST_F(TopTest, NeedsATerminal) {
   const Ran ran = Run({"top"});
   EXPECT_EQ(ran.code, 2);
   EXPECT_EQ(ran.err,
-            "penstock: this needs a terminal; without one: penstock status, or again and again: penstock status "
-            "--watch\n");
+            "penstock: this command requires a terminal; use penstock status or penstock status "
+            "--watch instead\n");
 }
 
 TEST_F(TopTest, StatusIsWatchedUntilItIsInterrupted) {
