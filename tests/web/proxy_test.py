@@ -122,7 +122,12 @@ class Addresses(SharedBroker):
 
     def test_wildcard_hosts_without_an_access_file(self) -> None:
         broker = self.broker("--web.hosts", "*.svc.Local", dev=True)
-        for host, status in [("a.b.svc.local:80", 200), ("svc.local", 403), ("xsvc.local", 403), ("a.svc.local.x", 403)]:
+        for host, status in [
+            ("a.b.svc.local:80", 200),
+            ("svc.local", 403),
+            ("xsvc.local", 403),
+            ("a.svc.local.x", 403),
+        ]:
             for path in ("/", path_of("GetStatus")):
                 self.assertEqual(broker.http("GET", path, headers={"Host": host}, token="x").status, status, host)
 

@@ -13,7 +13,10 @@ const passwords = 'ann:{PLAIN}secret\n';
 test('a token signs in behind a proxy that needs Authorization and replaces it', async (t) => {
   const nginx = await prepareNginx(t);
   const name = 'prod "<b>" & co';
-  const broker = await startBroker(t, { rules, options: ['--web.environment', name, '--web.environment-color', 'red'] });
+  const broker = await startBroker(t, {
+    rules,
+    options: ['--web.environment', name, '--web.environment-color', 'red'],
+  });
   writeFileSync(join(nginx.directory, 'htpasswd'), passwords);
   await nginx.start(`location /tasks/ {
     auth_basic ops; auth_basic_user_file htpasswd; proxy_pass ${broker.url};
@@ -40,7 +43,9 @@ test('single sign-on works as documented, and an expired proxy session is report
   const manual = readFileSync('../../docs/operations/reverse-proxy.md', 'utf8');
   const [location] = /location [^}]*auth_basic[^}]*\}/.exec(manual)!;
   const expiries = { redirect: '302 http://127.0.0.1:1/login', denied: `401 '{"code":401}'`, form: '200 "<form>"' };
-  const switches = Object.entries(expiries).map(([file, how]) => `if (-f ${nginx.directory}/${file}) { return ${how}; }`);
+  const switches = Object.entries(expiries).map(
+    ([file, how]) => `if (-f ${nginx.directory}/${file}) { return ${how}; }`,
+  );
   await nginx.start(`default_type text/html; ${switches.join(' ')}
     ${location.replace('127.0.0.1:7423', new URL(broker.url).host).replace('/etc/nginx/', '')}`);
   const tab = await openTab(t, url, { httpCredentials, extraHTTPHeaders: { 'X-Forwarded-User': 'root' } });

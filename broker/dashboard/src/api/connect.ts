@@ -54,10 +54,12 @@ const rejectedByProxy = () =>
 export const baseUrl = (): string => new URL('.', location.origin + location.pathname).href;
 
 /** Never sets Authorization: that header belongs to the proxy, if there is one. */
-export async function send(path: string, init: RequestInit & { headers?: Record<string, string> }): Promise<Response> {
+export async function send(path: string, init: RequestInit): Promise<Response> {
+  const headers = new Headers(init.headers);
+  headers.set('Penstock-Client', 'dashboard');
   const response = await fetch(baseUrl() + path, {
     ...init,
-    headers: { ...init.headers, 'Penstock-Client': 'dashboard' },
+    headers,
     // A redirect to a login page on another site would be indistinguishable from a network error.
     redirect: 'manual',
   }).catch(() => {

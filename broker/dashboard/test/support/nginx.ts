@@ -20,7 +20,10 @@ export async function prepareNginx(t: TestContext): Promise<Nginx> {
   const socket = join(directory, 'socket');
   const relay = createServer((client) => {
     const upstream = connect(socket).on('error', () => client.destroy());
-    client.on('error', () => upstream.destroy()).pipe(upstream).pipe(client);
+    client
+      .on('error', () => upstream.destroy())
+      .pipe(upstream)
+      .pipe(client);
   });
   await once(relay.listen(0, '127.0.0.1'), 'listening');
   t.after(() => {
