@@ -285,7 +285,7 @@ class Validator {
 
 }  // namespace
 
-bool BrokerOptions::HasProxyUsers() const { return false; }
+bool BrokerOptions::HasProxyUsers() const { return !web.user_header.empty(); }
 
 std::vector<std::string> BrokerOptions::Warnings() const {
   if (access_file.empty()) return {};

@@ -61,7 +61,7 @@ std::string AccessRefusals::Notice(absl::Duration now) const {
   }
   std::sort(callers.begin(), callers.end());
   if (by_age.size() > callers.size()) callers.push_back(fmt::format("and {} more", by_age.size() - callers.size()));
-  return fmt::format("access was denied in the last {} minutes to {}", kRefusalNoticeMinutes, fmt::join(callers, ", "));
+  return fmt::format("{} in the last {} minutes to {}", kNoticePrefix, kRefusalNoticeMinutes, fmt::join(callers, ", "));
 }
 
 }  // namespace penstock::broker

@@ -15,6 +15,8 @@ namespace penstock::broker {
 // Counts and logs the calls that access control rejects. Callers cannot make it grow or log without bound. Any thread.
 class AccessRefusals {
  public:
+  static constexpr std::string_view kNoticePrefix = "access was denied";
+
   struct Key {
     std::string principal;  // empty: unknown
     std::string reason;

@@ -84,6 +84,8 @@ AccessRefusals::Key AccessWatch::Classify(const Credentials& credentials) const 
 
 void AccessWatch::OnRefusal(const Caller& caller, std::string_view method, const absl::Status& status) {
   AccessRefusals::Key key = Classify(caller.credentials);
+  // The token is valid, but its cookie is not.
+  if (absl::IsUnauthenticated(status) && key.reason == "permission_denied") key.reason = "signed_out";
   // This is how the dashboard learns that it has to show the sign-in page.
   if (caller.dashboard && key.reason == "no_token") return;
   refusals_.Add(std::move(key), caller.address, method, ToStd(status.message()), ElapsedNow());

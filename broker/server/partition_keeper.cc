@@ -378,6 +378,10 @@ v1::BrokerStatus PartitionKeeper::Read() const {
   if (const auto view = cluster_ != nullptr ? cluster_->figures().view : nullptr) {
     *figures.mutable_cluster() = view->cluster;
     figures.mutable_problems()->MergeFrom(view->cluster.problems());
+    // Followers reject invalid tokens without asking the leader.
+    for (const std::string& notice : view->cluster.notices()) {
+      if (notice.find(AccessRefusals::kNoticePrefix) != std::string::npos) figures.add_notices(notice);
+    }
   }
   const auto tell = [](std::string text, auto* to) {
     if (!text.empty()) to->Add(std::move(text));

@@ -112,11 +112,23 @@ absl::Status PrintPart(CommandContext& context, const PartArguments& arguments, 
   return PrintBytes(context, bytes, what, content_type, arguments.file);
 }
 
+// Unlike GetTask, WaitTask also returns the result to the task's producer.
+absl::StatusOr<v1::Task> GetWithResult(CommandContext& context, const std::string& id) {
+  absl::StatusOr<v1::Task> task = GetTask(context, id, false);
+  if (task.ok() ? !task->withheld() : !absl::IsPermissionDenied(task.status())) return task;
+  v1::WaitTaskRequest request;
+  request.set_task_id(id);
+  SetProto(absl::Milliseconds(1), request.mutable_timeout());
+  absl::StatusOr<v1::WaitTaskResponse> own = Call(context, &TaskStub::WaitTask, request);
+  if (own.ok()) return std::move(*own->mutable_task());
+  return task.ok() && absl::IsPermissionDenied(own.status()) ? task : own.status();
+}
+
 absl::StatusOr<int> PrintResult(CommandContext& context, const PartArguments& arguments) {
   ASSIGN_OR_RETURN(
       const v1::Task task,
       arguments.wait ? WaitUntilFinished(context, arguments.id, context.WaitDeadline(), kLookEvery, CheckResultReadable)
-                     : GetTask(context, arguments.id, false));
+                     : GetWithResult(context, arguments.id));
   switch (task.state()) {
     case v1::TASK_STATE_COMPLETED:
       RETURN_IF_ERROR(CheckResultReadable(task));

@@ -319,7 +319,9 @@ class Running(PartitionCase):
 
         cluster.end(first)
         until("a new leader serves", lambda: cluster.penstock("queue", "list").returncode == 0)
-        self.assertEqual([json.loads(entry["request"])["who"] for entry in audited("AddToken")], ["shop", "billing", "mail"])
+        self.assertEqual(
+            [json.loads(entry["request"])["who"] for entry in audited("AddToken")], ["shop", "billing", "mail"]
+        )
         become("shop")
         self.assertEqual(self.ok("task", "result", own), "receipt")
         self.refused(4, "shop lacks", "task", "result", foreign)
@@ -353,7 +355,10 @@ class Running(PartitionCase):
         # A cooling outlasts both that and the end of the leader that was to pass it on.
         worker = self.start_worker("a")
         self.ok("enqueue", "a", "cools", at=first)
-        until("it is told", lambda: "cooldowns have not reached partition 1" in cluster.penstock("status", at=first).stdout)
+        until(
+            "it is told",
+            lambda: "cooldowns have not reached partition 1" in cluster.penstock("status", at=first).stdout,
+        )
         worker.kill()
         cluster.end(first)
         (cluster.data(first) / "partitions/1").rename(cluster.folder / "empty")
@@ -372,7 +377,8 @@ class Changing(PartitionCase):
 
         def begin_anew():
             until(
-                "all see it", lambda: all("bootstrapped with" in str(cluster.partitions(name)[0]) for name in cluster.brokers)
+                "all see it",
+                lambda: all("bootstrapped with" in str(cluster.partitions(name)[0]) for name in cluster.brokers),
             )
             return cluster.penstock("cluster", "begin", "--anew")
 

@@ -36,7 +36,9 @@ class Tokens(Case):
         self.file = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="penstock_web_"))) / "access.yaml"
 
     def run_program(self, program: str, *arguments: str, code: int = 0) -> subprocess.CompletedProcess[str]:
-        run = subprocess.run([BIN / program, *arguments], env={}, capture_output=True, text=True, timeout=LIMIT, check=False)
+        run = subprocess.run(
+            [BIN / program, *arguments], env={}, capture_output=True, text=True, timeout=LIMIT, check=False
+        )
         self.assertEqual(run.returncode, code, run.stderr)
         return run
 
@@ -75,7 +77,9 @@ class Tokens(Case):
 
     def test_check_config_warns_about_names_that_do_not_match(self) -> None:
         def warnings(*options: str) -> str:
-            return self.run_program("penstock-broker", "--access.file", str(self.file), "--check-config", *options).stderr
+            return self.run_program(
+                "penstock-broker", "--access.file", str(self.file), "--check-config", *options
+            ).stderr
 
         self.file.write_text("rules:\n- {who: [Ann, bob, 'cert:x', anonymous], queues: q, rights: all}\n")
         self.token("create", "ann")
@@ -122,7 +126,7 @@ class Trail(Case):
             b = self.broker(access=access, dev=True)
             b.enqueue("q", "root")
             request = {"task": {"queue": "q", "type": "t", "payloadText": "secret"}}
-            task = b.web("Enqueue", request, "root", headers={"Penstock-Client": "dashboard", "Sec-Fetch-Site": "same-origin"})
+            task = b.web("Enqueue", request, "root", headers={"Penstock-Client": "dashboard"})
             self.assertEqual(trail(b), [f"Enqueue q task_id={task['result']['taskId']}"])
             self.assertNotIn("payload", json.dumps(b.web("ListAuditEntries", {}, "root")))
 

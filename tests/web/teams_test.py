@@ -127,7 +127,9 @@ class Names(Case):
                     self.refused("already_exists", b.web, f"Create{kind}", new("nightly", team + "-2"), team)
                     b.grpc(f"Update{kind}", name | {"note": team}, team)
                 listed = b.web(f"List{kind}s", {}, "root")[f"{kind.lower()}s"]
-                self.assertEqual({one["name"]: one["note"] for one in listed}, {"nightly": "mail", "nightly@billing": "billing"})
+                self.assertEqual(
+                    {one["name"]: one["note"] for one in listed}, {"nightly": "mail", "nightly@billing": "billing"}
+                )
                 self.refused("invalid_argument", b.web, f"Create{kind}", new("weekly@billing", "mail"), "mail")
                 self.refused("permission_denied", b.web, f"Delete{kind}", {"name": "nightly@billing"}, "mail")
                 for team in TEAMS:
@@ -165,7 +167,9 @@ class Names(Case):
 class Limits(Case):
     def test_a_team_that_exhausts_a_limit_leaves_half_of_it_to_the_next(self) -> None:
         def lanes(b: Broker, team: str, name: str) -> None:
-            b.grpc("EnqueueMany", {"tasks": [{"queue": team, "type": "t", "key": f"{name}/{i}"} for i in range(250)]}, team)
+            b.grpc(
+                "EnqueueMany", {"tasks": [{"queue": team, "type": "t", "key": f"{name}/{i}"} for i in range(250)]}, team
+            )
 
         # Each function uses a quarter of its limit.
         uses: dict[str, Callable[[Broker, str, str], object]] = {
@@ -173,7 +177,9 @@ class Limits(Case):
             "types=4": lambda b, team, name: b.enqueue(name, team, type=name),
             "lanes=1000": lanes,
             "schedules=4": lambda b, team, name: b.web("CreateSchedule", schedule(name, name), team),
-            "schedule-bytes=64KiB": lambda b, team, name: b.web("CreateSchedule", schedule(name, name, "x" * 16_000), team),
+            "schedule-bytes=64KiB": lambda b, team, name: b.web(
+                "CreateSchedule", schedule(name, name, "x" * 16_000), team
+            ),
             "throttles=4": lambda b, team, name: b.web("CreateThrottle", throttle(name, name), team),
             "sessions=4": lambda b, team, name: self.enterContext(b.worker(name, token=team)),
             "bulk-jobs=4": lambda b, team, _: start_slow_job(b, team),
@@ -193,7 +199,9 @@ class Limits(Case):
 class OwnTasks(Case):
     @staticmethod
     def readers(b: Broker, task: str) -> list[str | None]:
-        return [who for who in ("shop", "blog", None) if b.http("GET", f"/tasks/{task}/result", token=who).status != 403]
+        return [
+            who for who in ("shop", "blog", None) if b.http("GET", f"/tasks/{task}/result", token=who).status != 403
+        ]
 
     def test_a_result_belongs_to_its_producer_for_as_long_as_it_is_retained(self) -> None:
         b = self.broker(access=ACCESS, dev=True)
@@ -212,7 +220,12 @@ class OwnTasks(Case):
         b.stop(signal.SIGKILL)
         data, repaired = b.folder / "data", b.folder / "repaired"
         for arguments in (["--verify"], ["--repair", "--to", repaired]):
-            subprocess.run([BIN / "penstock-broker", "--data-dir", data, *arguments], capture_output=True, timeout=LIMIT, check=True)
+            subprocess.run(
+                [BIN / "penstock-broker", "--data-dir", data, *arguments],
+                capture_output=True,
+                timeout=LIMIT,
+                check=True,
+            )
         b.options[b.options.index(str(data))] = str(repaired)
         b.start()
         self.assertEqual(self.readers(b, task), ["shop"])

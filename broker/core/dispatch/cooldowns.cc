@@ -74,7 +74,7 @@ void Cooldowns::Describe(const QueueState& queue, const std::vector<TypeId>& wai
 }
 
 void Cooldowns::DescribeShared(const QueueState& queue, QueueView* view) const {
-  if (context_.options.isolates_queues() || meters_.CooledWaiting() == 0) return;
+  if (context_.options.isolates_queues() || !meters_.any()) return;
   absl::flat_hash_set<uint64_t> groups;
   int lanes_left = kLanesSearchedForGroups;
   for (auto lane = queue.lanes.begin(); lane != queue.lanes.end() && lanes_left-- > 0; ++lane) {
