@@ -11,6 +11,7 @@ FOLDERS = ("broker", "client", "common", "worker")
 EXAMPLES = ("client/examples/", "worker/examples/")
 
 ALLOWED = {
+    "broker/rpc/guard/stall_detector.cc": "reads a thread's CPU time",
     "common/clock.cc": "the two clocks",
     "common/grpc/grpc_time.cc": "gRPC counts deadlines on a clock of its own",
     "common/mutex.h": "a condition's clock is told to pthread, and everything includes this file",

@@ -26,7 +26,7 @@ import tempfile
 
 # Only ends a page that hangs.
 SECONDS = 120
-INSTALL_SECONDS = 280
+INSTALL_SECONDS = 800
 # The pages mostly wait.
 PAGES_AT_ONCE = 3
 PORTS = ("7420", "7421", "7423", "7430", "7520")

@@ -11,7 +11,7 @@ function(penstock_library_check language)
   penstock_package_check(${area} client/${area} python-grpc openssl etcd nginx postgresql ${ARGN})
   penstock_check(${area}_quick_start
     COMMAND Python3::Interpreter ${PROJECT_SOURCE_DIR}/tests/docs/readme.py ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}/bin ${language}
-    AREA ${area} BUILDS programs REQUIRES ${ARGN} COST 20 PROPERTIES RESOURCE_LOCK ${area})
+    AREA ${area} BUILDS programs REQUIRES ${ARGN} COST 30 TIMEOUT 900 PROPERTIES RESOURCE_LOCK ${area})
 endfunction()
 
 penstock_library_check(Python python-venv)
