@@ -137,6 +137,12 @@ class Names(Case):
                     b.web(f"Delete{kind}", name, team)
                     self.refused("not_found", b.web, f"Delete{kind}", name, team)
 
+    def test_an_operator_of_both_teams_acts_on_the_exact_name(self) -> None:
+        b = self.broker(access=[*ACCESS, {"who": ["billing"], "queues": ["*"], "rights": ["operate"]}], dev=True)
+        names = [b.web("CreateSchedule", schedule("nightly", team), team)["schedule"]["name"] for team in TEAMS]
+        for team, name in zip(TEAMS, names, strict=True):
+            self.assertEqual(b.web("PauseSchedule", {"name": name}, "billing")["schedule"]["task"]["queue"], team)
+
     def test_workers(self) -> None:
         b = self.broker(access=ACCESS, dev=True)
         self.enterContext(b.worker("mail", token="mail", name="app"))

@@ -30,6 +30,7 @@ class NameResolution {
   }
 
   google::protobuf::Message& request() { return *request_; }
+  Right right() const { return method_.right; }
 
   template <class Queues>
   bool Allows(Right right, const Queues& queues) const {
@@ -120,7 +121,9 @@ class NameSearch : public std::enable_shared_from_this<NameSearch<Kind>> {
           if (!status.ok() && !absl::IsNotFound(status)) return call_->Fail(status);
           taken_ = status.ok();
           if (taken_) Consider(name_, Kind::Queues(Kind::Item(found)));
-          rank_ == kOwn ? call_->Proceed() : ListAfter(name_ + '@');
+          // An operator who picks NAME from a list must not act on NAME@QUEUE instead.
+          const bool exact = rank_ == kOwn || (rank_ == kOperable && call_->right() != Right::kAdminister);
+          exact ? call_->Proceed() : ListAfter(name_ + '@');
         });
   }
 
