@@ -17,7 +17,7 @@ using ::testing::IsEmpty;
 // A core with one worker, which takes whatever may run.
 class Side {
  public:
-  Side() {
+  explicit Side(const CoreOptions& options = {}) : driver(options) {
     driver.set_check_every(1);
     Begin();
   }
@@ -100,6 +100,18 @@ TEST_P(SharedCoolingsTest, HoldsInTheOtherPartitionForItsTimeAndAcrossItsRestart
   EXPECT_EQ(there_.delivered.size(), 1u);
   there_.Wait(1);
   EXPECT_EQ(there_.delivered.size(), 2u);
+}
+
+TEST_P(SharedCoolingsTest, IsNeitherAcceptedNorSentWithAnAccessFile) {
+  CoreOptions options;
+  options.tenant_of = [](std::string_view queue) { return std::string(queue); };
+  Side isolated(options);
+  here_.Cool(GetParam());
+  here_.TellTo(&isolated);
+  isolated.Enqueue("t", "x");
+  ASSERT_EQ(isolated.delivered.size(), 1u);
+  isolated.Cool(GetParam());
+  EXPECT_THAT(isolated.told, IsEmpty());
 }
 
 TEST_P(SharedCoolingsTest, NewLeaderTellsWhatIsLeftOfIt) {
