@@ -17,6 +17,7 @@ import dataclasses
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import signal
 import socket
@@ -164,7 +165,8 @@ def run_steps(title: str, steps: list[Step], source: pathlib.Path, bin_folder: p
         for name in ("client", "docs", "proto"):
             (work / name).symlink_to(source / name)
         ports = {port: reserve_port(stack) for port in PORTS}
-        script = "".join(f"{{ {step.typed}}} > ../{number}.out\n" if step.shown else step.typed for number, step in enumerate(steps))
+        outputs = shlex.quote(str(folder))
+        script = "".join(f"{{ {step.typed}}} > {outputs}/{number}.out\n" if step.shown else step.typed for number, step in enumerate(steps))
         if problem := run_shell(re.sub(rf"(?<=:)({'|'.join(PORTS)})\b", lambda port: ports[port[0]], script), work, installs):
             return [f"{title} {problem}"]
         printed = {number: (folder / f"{number}.out").read_text(errors="replace") for number, step in enumerate(steps) if step.shown}
