@@ -85,36 +85,35 @@ void AddQueues(const std::vector<QueueView>& queues, Time now, Families* out) {
           {{"completed", &QueueCounters::completed_total},
            {"cancelled", &QueueCounters::cancelled_total},
            {"dead", &QueueCounters::dead_total}});
-  family("penstock_attempts_failed_total", "Attempts that failed.",
+  family("penstock_attempts_failed_total", "Failed attempts, including lost ones.",
          [](auto& queue) { return queue.counters.failed_total; });
-  family("penstock_attempts_lost_total",
-         "Attempts that ended because their worker was gone, since start; failed ones, too.",
+  family("penstock_attempts_lost_total", "Attempts lost because the worker disconnected or its lease expired.",
          [](auto& queue) { return queue.times.attempts_lost; });
-  family("penstock_tasks_refused_total", "Tasks that were refused because their queue was full, since start.",
+  family("penstock_tasks_refused_total", "Tasks rejected because the queue was full.",
          [](auto& queue) { return queue.times.refused; });
-  family("penstock_tasks_dropped_total",
-         "Tasks that a full queue gave up for new ones, since start; they are dead ones, too.",
+  family("penstock_tasks_dropped_total", "Tasks dropped from a full queue to make room. They also count as dead.",
          [](auto& queue) { return queue.times.dropped; });
-  family("penstock_tasks_quarantined_total", "Tasks that died because they repeatedly crashed workers, since start.",
+  family("penstock_tasks_quarantined_total",
+         "Tasks quarantined for repeatedly crashing workers. They also count as dead.",
          [](auto& queue) { return queue.times.quarantined; });
-  family("penstock_queue_suspects", "Tasks that are suspected of crashing workers.",
-         [](auto& queue) { return queue.suspects; });
-  divided("penstock_queue_tasks", "Tasks that a queue has, by state.", "state",
+  family("penstock_queue_suspects", "Tasks suspected of crashing workers.", [](auto& queue) { return queue.suspects; });
+  divided("penstock_queue_tasks", "Queue depth: tasks in the queue, by state.", "state",
           {{"scheduled", &QueueCounters::scheduled},
            {"available", &QueueCounters::available},
            {"running", &QueueCounters::running},
            {"retryable", &QueueCounters::retryable},
            {"dead", &QueueCounters::dead}});
-  family("penstock_queue_oldest_age_seconds", "Age of the task that has been available for longest.",
+  family("penstock_queue_oldest_age_seconds", "Age of the oldest available task.",
          [now](auto& queue) { return static_cast<double>(std::max<Span>(now - queue.oldest_available, 0)) / 1e6; });
-  family("penstock_queue_unhandled_types", "Types with waiting tasks that no connected worker handles.",
+  family("penstock_queue_unhandled_types", "Task types that have waiting tasks but no connected worker, up to 10.",
          [](auto& queue) { return queue.unhandled_types.size(); });
-  times("penstock_task_wait_seconds", "From available to started.", &QueueTimes::wait);
-  times("penstock_task_run_seconds", "Run time of attempts, as workers measured it.", &QueueTimes::run);
+  times("penstock_task_wait_seconds", "Histogram of the time from becoming available to starting.", &QueueTimes::wait);
+  times("penstock_task_run_seconds", "Histogram of the run time of attempts, as measured by workers.",
+        &QueueTimes::run);
 }
 
 void AddThrottles(const StatusReply& status, Families* out) {
-  out->Start("penstock_throttle_waiting", "Queues, types, groups or keys that a throttle keeps waiting now.");
+  out->Start("penstock_throttle_waiting", "Queues, types, groups or keys currently held back by a throttle.");
   std::map<std::string, uint64_t> throttles;
   for (const ThrottleLoad& throttle : status.throttles) throttles[throttle.name] = throttle.waiting;
   size_t left = BrokerMetrics::kThrottlesMax;
@@ -128,18 +127,17 @@ void AddThrottles(const StatusReply& status, Families* out) {
     out->Add({{"throttle", name}}, waiting);
   }
   if (other) out->Add({{"throttle", kOther}}, *other);
-  out->Set("penstock_cooled_waiting",
-           "Queues, types, groups and keys that handlers asked to leave alone, and that have tasks waiting now.",
+  out->Set("penstock_cooled_waiting", "Queues, types, groups and keys that are in a cooldown and have waiting tasks.",
            status.cooled_waiting);
 }
 
 void AddBulk(const BulkJobs::Figures& bulk, Families* out) {
-  out->Set("penstock_bulk_jobs_running", "Bulk jobs that run now.", bulk.running);
-  out->Start("penstock_bulk_jobs_ended_total", "Bulk jobs that ended since start, by outcome.");
+  out->Set("penstock_bulk_jobs_running", "Bulk jobs currently running.", bulk.running);
+  out->Start("penstock_bulk_jobs_ended_total", "Bulk jobs ended, by outcome.");
   out->Add({{"outcome", "done"}}, bulk.done);
   out->Add({{"outcome", "failed"}}, bulk.failed);
   out->Add({{"outcome", "stopped"}}, bulk.stopped);
-  out->Start("penstock_bulk_tasks_total", "Tasks that bulk jobs changed, or could not change any more, since start.");
+  out->Start("penstock_bulk_tasks_total", "Tasks changed or skipped by bulk jobs.");
   // All that there may be, so that a first one is a change from 0.
   for (const auto& [action, word] :
        {std::pair(v1::BULK_ACTION_CANCEL, "cancel"), std::pair(v1::BULK_ACTION_DELETE, "delete"),
@@ -153,89 +151,88 @@ void AddBulk(const BulkJobs::Figures& bulk, Families* out) {
 
 void AddBackup(const BackupFigures& backup, absl::Duration now, Families* out) {
   if (backup.last_success != -absl::InfiniteDuration()) {
-    out->Set("penstock_backup_age_seconds", "Since the last backup that succeeded.",
+    out->Set("penstock_backup_age_seconds", "Time since the last successful backup.",
              absl::ToDoubleSeconds(now - backup.last_success));
-    out->Set("penstock_backup_bytes", "Size of that backup.", backup.last_bytes);
+    out->Set("penstock_backup_bytes", "Size of the last successful backup.", backup.last_bytes);
   }
-  out->Set("penstock_backup_duration_seconds", "How long the last backup since start took.",
+  out->Set("penstock_backup_duration_seconds", "Duration of the last backup since the broker started.",
            absl::ToDoubleSeconds(backup.last_duration));
-  out->Start("penstock_backups_total", "Backups since start, by outcome.");
+  out->Start("penstock_backups_total", "Backups attempted, by outcome.");
   out->Add({{"outcome", "succeeded"}}, backup.succeeded);
   out->Add({{"outcome", "failed"}}, backup.failed);
-  out->Set("penstock_backup_failed", "1 if the last backup failed, or none can be made.",
+  out->Set("penstock_backup_failed", "1 if the last backup failed or backups cannot be created.",
            !backup.failure.empty() || !backup.obstacle.empty());
-  out->Set("penstock_backup_running", "1 while a backup is being made.", backup.running);
+  out->Set("penstock_backup_running", "1 while a backup is running.", backup.running);
 }
 
 void AddScrub(const ScrubFigures& scrub, absl::Duration now, Families* out) {
   if (scrub.scrubs > 0) {
-    out->Set("penstock_scrub_age_seconds", "Since the last reading of all stored files ended.",
+    out->Set("penstock_scrub_age_seconds", "Time since the last scrub finished.",
              absl::ToDoubleSeconds(now - scrub.last_end));
-    out->Set("penstock_scrub_duration_seconds", "How long that took.", absl::ToDoubleSeconds(scrub.last_duration));
-    out->Set("penstock_scrub_bytes", "What it read.", scrub.last_bytes);
-    out->Set("penstock_scrub_damaged_files", "Stored files that it found damaged.", scrub.damage.size());
+    out->Set("penstock_scrub_duration_seconds", "Duration of the last scrub.",
+             absl::ToDoubleSeconds(scrub.last_duration));
+    out->Set("penstock_scrub_bytes", "Bytes read by the last scrub.", scrub.last_bytes);
+    out->Set("penstock_scrub_damaged_files", "Corrupt files found by the last scrub.", scrub.damage.size());
   }
-  out->Set("penstock_scrubs_total", "Readings of all stored files since start.", scrub.scrubs);
-  out->Set("penstock_scrub_running", "1 while all stored files are being read.", scrub.running);
+  out->Set("penstock_scrubs_total", "Scrubs (checks of all stored files) finished.", scrub.scrubs);
+  out->Set("penstock_scrub_running", "1 while a scrub is running.", scrub.running);
 }
 
 void AddConnections(const ListenerFigures& connections, Families* out) {
-  out->Set("penstock_connections", "gRPC connections that are open.", connections.open);
-  out->Set("penstock_connections_accepted_total", "gRPC connections accepted since start.", connections.accepted);
-  out->Start("penstock_connections_refused_total", "gRPC connections closed at once, by the limit that was reached.");
+  out->Set("penstock_connections", "Open gRPC connections.", connections.open);
+  out->Set("penstock_connections_accepted_total", "gRPC connections accepted.", connections.accepted);
+  out->Start("penstock_connections_refused_total", "gRPC connections rejected, by the limit that was reached.");
   for (const auto& [reason, count] : connections.refused) out->Add({{"reason", reason}}, count);
-  out->Set("penstock_connections_shut_total",
-           "gRPC connections closed since start because their clients began and reset too many calls.",
+  out->Set("penstock_connections_shut_total", "gRPC connections closed because the client reset too many calls.",
            connections.shut);
 }
 
 void AddProbe(const SelfProbeFigures& probe, Families* out) {
-  out->Set("penstock_self_probe_failing", "1 while the broker does not answer on its own port.",
+  out->Set("penstock_self_probe_failing", "1 while the broker does not respond on its own port.",
            !probe.failure.empty());
-  out->Start("penstock_self_probes_total", "How often the broker asked itself for an answer since start, by outcome.");
+  out->Start("penstock_self_probes_total", "Health checks of the broker's own port, by outcome.");
   out->Add({{"outcome", "succeeded"}}, probe.probes - probe.failed);
   out->Add({{"outcome", "failed"}}, probe.failed);
 }
 
 void AddClusterHealth(const v1::Cluster& cluster, Families* out) {
-  out->Set("penstock_cluster_notices", "Notices that penstock cluster status shows.", cluster.notices_size());
-  out->Start("penstock_cluster_corrupt", "1 for a broker whose store is known to be corrupt.");
+  out->Set("penstock_cluster_notices", "Notices reported by penstock cluster status.", cluster.notices_size());
+  out->Start("penstock_cluster_corrupt", "1 if the broker's store is known to be corrupt.");
   for (const v1::ClusterBroker& broker : cluster.brokers()) {
     if (cluster.has_lead_time() || broker.name() == cluster.seen_by())
       out->Add({{"broker", broker.name()}}, broker.corrupt());
   }
-  out->Start("penstock_cluster_setting_differs", "On the leader: 1 for a setting in which brokers differ.");
+  out->Start("penstock_cluster_setting_differs", "1 for each setting that differs between brokers. Leader only.");
   for (const v1::SettingDifference& one : cluster.differences()) out->Add({{"setting", one.setting()}}, 1);
   const auto labels_of = [](const v1::EtcdMember& member) {
     return Labels{{"address", member.address()}, {"id", member.id()}};
   };
-  out->Start("penstock_cluster_etcd_member_healthy", "1 for an etcd member that this broker can use.");
+  out->Start("penstock_cluster_etcd_member_healthy", "1 if this broker can use the etcd member.");
   for (const v1::EtcdMember& member : cluster.etcd_members()) out->Add(labels_of(member), member.healthy());
-  out->Start("penstock_cluster_etcd_database_bytes", "Database size of an etcd member.");
+  out->Start("penstock_cluster_etcd_database_bytes", "Database size of the etcd member.");
   for (const v1::EtcdMember& member : cluster.etcd_members()) {
     if (member.database_bytes() > 0) out->Add(labels_of(member), member.database_bytes());
   }
-  out->Start("penstock_cluster_etcd_alarms", "Active alarms of an etcd member.");
+  out->Start("penstock_cluster_etcd_alarms", "Active alarms of the etcd member.");
   for (const v1::EtcdMember& member : cluster.etcd_members()) out->Add(labels_of(member), member.alarms_size());
 }
 
 void AddCluster(const ClusterKeeper::Figures& figures, Families* out) {
   using Broker = v1::ClusterBroker;
   const Broker::Role role = figures.view == nullptr ? Broker::ROLE_WAITS : figures.view->role;
-  out->Start("penstock_cluster_role", "1 for what this broker does in its cluster.");
+  out->Start("penstock_cluster_role", "1 for this broker's current role.");
   for (const auto& [one, word] : {std::pair(Broker::ROLE_LEADS, "leads"), std::pair(Broker::ROLE_FOLLOWS, "follows"),
                                   std::pair(Broker::ROLE_COPIES, "copies"), std::pair(Broker::ROLE_WAITS, "waits")}) {
     out->Add({{"role", word}}, one == role);
   }
-  out->Set("penstock_cluster_takeovers_total", "How often this broker began to lead since start.", figures.takeovers);
-  out->Set("penstock_cluster_repairs_total", "How often this broker replaced its corrupt store since start.",
-           figures.repairs);
-  out->Set("penstock_cluster_problems", "Problems that penstock cluster status names.",
+  out->Set("penstock_cluster_takeovers_total", "Times this broker became the leader.", figures.takeovers);
+  out->Set("penstock_cluster_repairs_total", "Times this broker replaced its corrupt store.", figures.repairs);
+  out->Set("penstock_cluster_problems", "Problems reported by penstock cluster status.",
            figures.view == nullptr ? 1 : figures.view->cluster.problems_size());
   if (figures.view == nullptr) return;
   const v1::Cluster& cluster = figures.view->cluster;
-  out->Set("penstock_cluster_epoch", "Grows with every change of the leader.", cluster.epoch());
-  out->Set("penstock_cluster_copies", "On how many disks a commit is before it counts.", cluster.copies());
+  out->Set("penstock_cluster_epoch", "Increases with each leader change.", cluster.epoch());
+  out->Set("penstock_cluster_copies", "Replicas that must sync a write before it is acknowledged.", cluster.copies());
   AddClusterHealth(cluster, out);
   const auto of_followers = [&](std::string name, std::string help, auto value) {
     out->Start(std::move(name), std::move(help));
@@ -243,60 +240,60 @@ void AddCluster(const ClusterKeeper::Figures& figures, Families* out) {
       if (role == Broker::ROLE_LEADS && broker.role() != role) out->Add({{"broker", broker.name()}}, value(broker));
     }
   };
-  of_followers("penstock_cluster_away", "On the leader: 1 for a broker that it does not hear from.",
+  of_followers("penstock_cluster_away", "1 if the follower is unreachable. Leader only.",
                [](const Broker& broker) { return broker.role() == Broker::ROLE_AWAY; });
-  of_followers("penstock_cluster_behind_commits", "On the leader: commits that a broker has not confirmed.",
+  of_followers("penstock_cluster_behind_commits",
+               "Replication lag: commits that the follower has not acknowledged. Leader only.",
                [](const Broker& broker) { return broker.behind_commits(); });
-  of_followers("penstock_cluster_behind_seconds", "On the leader: for how long a broker has lacked the oldest of them.",
-               [](const Broker& broker) {
+  of_followers("penstock_cluster_behind_seconds",
+               "Replication lag: age of the oldest unacknowledged commit. Leader only.", [](const Broker& broker) {
                  return static_cast<double>(broker.behind().seconds()) + broker.behind().nanos() / 1e9;
                });
   const EtcdFigures& etcd = figures.view->etcd;
-  out->Start("penstock_cluster_record_seconds", "What etcd took to answer.");
+  out->Start("penstock_cluster_record_seconds", "Histogram of etcd request latency.");
   out->AddTimes({}, kEtcdLatencyBounds, etcd.latency_counts, etcd.latency_micros_sum);
-  out->Set("penstock_cluster_record_retries_total", "Requests that a member of etcd failed or left unanswered.",
+  out->Set("penstock_cluster_record_retries_total", "Requests to an etcd member that failed or timed out.",
            etcd.retries);
 }
 
 void AddProcess(const ProcessUsage& process, Families* out) {
-  out->Set("process_cpu_seconds_total", "User and system time since the process began.",
-           absl::ToDoubleSeconds(process.cpu));
-  out->Set("process_resident_memory_bytes", "Resident memory.", process.resident_bytes);
-  out->Set("process_written_bytes_total", "Bytes written to disks since the process began: log, table files, all.",
+  out->Set("process_cpu_seconds_total", "User and system CPU time.", absl::ToDoubleSeconds(process.cpu));
+  out->Set("process_resident_memory_bytes", "Resident memory size.", process.resident_bytes);
+  out->Set("process_written_bytes_total", "Bytes written to disk, including logs and table files.",
            process.written_bytes);
   out->Set("process_open_fds", "Open file descriptors.", process.open_fds);
-  out->Set("process_max_fds", "File descriptors that the process may open.", process.max_fds);
+  out->Set("process_max_fds", "Maximum number of open file descriptors.", process.max_fds);
 }
 
 std::vector<MetricFamily> OfPartition(const MetricsSnapshot& snapshot, QueueSeries& series) {
   const v1::BrokerStatus& broker = snapshot.broker;
   const StatusReply& status = *snapshot.status;
   Families out;
-  out.Set("penstock_epoch", "Grows with every start of the data folder.", snapshot.epoch);
-  out.Set("penstock_queues", "Queues that exist.", status.queues.size());
+  out.Set("penstock_epoch", "Increases each time the data directory is opened.", snapshot.epoch);
+  out.Set("penstock_queues", "Number of queues.", status.queues.size());
   AddQueues(series.Take(status.queues), snapshot.wall, &out);
   AddThrottles(status, &out);
   AddBulk(snapshot.bulk, &out);
-  out.Start("penstock_rejects_total", "Calls that were refused, by reason.");
+  out.Start("penstock_rejects_total", "Commands rejected before processing, by reason.");
   for (const auto& [reason, count] : snapshot.rejects) out.Add({{"reason", reason}}, count);
-  out.Set("penstock_commits_total", "Commits since start.", snapshot.commits.commits);
-  out.Set("penstock_syncs_total", "Commits that waited for fsync, since start.", snapshot.commits.syncs);
-  out.Start("penstock_commit_seconds", "Write and fsync of a commit.");
+  out.Set("penstock_commits_total", "Commits written.", snapshot.commits.commits);
+  out.Set("penstock_syncs_total", "Commits that waited for fsync.", snapshot.commits.syncs);
+  out.Start("penstock_commit_seconds", "Histogram of commit latency, including fsync.");
   out.AddTimes({}, kCommitLatencyBounds, snapshot.commits.latency_counts, snapshot.commits.latency_micros_sum);
-  out.Set("penstock_commit_bytes_total", "Written by commits, since start.", snapshot.commits.bytes);
-  out.Set("penstock_mailbox_bytes", "Commands waiting in the mailbox.", broker.mailbox_bytes());
-  out.Set("penstock_lanes", "FIFO keys, and types with their priorities and groups, that have tasks.",
+  out.Set("penstock_commit_bytes_total", "Bytes written by commits.", snapshot.commits.bytes);
+  out.Set("penstock_mailbox_bytes", "Size of the commands waiting to be processed.", broker.mailbox_bytes());
+  out.Set("penstock_lanes", "Lanes with tasks: one per FIFO key, or per queue, type, priority and group.",
           status.lane_count);
-  out.Set("penstock_sessions", "Workers connected, or within their grace.", status.workers.size());
-  out.Set("penstock_disk_free_bytes", "Free on the data folder's disk.", broker.disk_free_bytes());
-  out.Set("penstock_disk_watermark_bytes", "Enqueues are refused while less is free.", broker.disk_watermark_bytes());
-  out.Set("penstock_disk_ballast_bytes", "Kept in reserve for a full disk; 0: given up, or there is none.",
-          snapshot.ballast_bytes);
-  out.Set("penstock_data_bytes", "Size of the data folder.", broker.data_bytes());
-  out.Set("penstock_enqueues_refused", "1 while enqueues are refused: the disk is below its watermark, or full.",
+  out.Set("penstock_sessions", "Workers that are connected or within their grace period.", status.workers.size());
+  out.Set("penstock_disk_free_bytes", "Free space on the disk of the data directory.", broker.disk_free_bytes());
+  out.Set("penstock_disk_watermark_bytes", "Free space below which enqueues are rejected.",
+          broker.disk_watermark_bytes());
+  out.Set("penstock_disk_ballast_bytes",
+          "Space reserved for recovering from a full disk. 0 if released or not allocated.", snapshot.ballast_bytes);
+  out.Set("penstock_data_bytes", "Size of the data directory, excluding the ballast file.", broker.data_bytes());
+  out.Set("penstock_enqueues_refused", "1 while enqueues are rejected for lack of disk space.",
           broker.enqueues_refused());
-  out.Set("penstock_clock_set_total", "How often the machine's clock was set while the broker ran.",
-          snapshot.clock_set);
+  out.Set("penstock_clock_set_total", "System clock changes detected by the broker.", snapshot.clock_set);
   if (snapshot.cluster) AddCluster(*snapshot.cluster, &out);
   if (snapshot.backup) AddBackup(*snapshot.backup, snapshot.elapsed, &out);
   if (snapshot.scrub) AddScrub(*snapshot.scrub, snapshot.elapsed, &out);
@@ -327,13 +324,14 @@ void AddWebPort(const web::Metrics& metrics, Families* out) {
 std::vector<MetricFamily> OfProcess(const MetricsSnapshot& snapshot) {
   const v1::BrokerStatus& broker = snapshot.broker;
   Families out;
-  out.Start("penstock_build_info", "Always 1; the version stands in the label.");
+  out.Start("penstock_build_info", "Always 1. The label holds the broker version.");
   out.Add({{"version", broker.version()}}, 1);
-  out.Set("penstock_uptime_seconds", "Since the broker started.",
+  out.Set("penstock_uptime_seconds", "Time since the broker started.",
           static_cast<double>(broker.uptime().seconds()) + broker.uptime().nanos() / 1e9);
   AddConnections(snapshot.connections, &out);
   if (snapshot.certificate_left) {
-    out.Set("penstock_tls_certificate_left_seconds", "Until the broker's certificate expires; negative: it has.",
+    out.Set("penstock_tls_certificate_left_seconds",
+            "Time until the first certificate in the broker's chain expires. Negative after expiry.",
             absl::ToDoubleSeconds(*snapshot.certificate_left));
   }
   if (snapshot.access) AddAccess(*snapshot.access, &out);
