@@ -46,8 +46,8 @@ CLI::Option* AddPairs(CLI::App& app, const std::string& name, const Sink<std::pa
         std::string problem = "'" + text + "' is invalid; expected KEY=VALUE";
         if (colon != 0 && colon != std::string::npos && text.find('=') == std::string::npos) {
           // As HTTP has it.
-          problem += "; expected " + text.substr(0, colon) + "=" +
-                     std::string(absl::StripAsciiWhitespace(text.substr(colon + 1)));
+          problem +=
+              "; use " + text.substr(0, colon) + "=" + std::string(absl::StripAsciiWhitespace(text.substr(colon + 1)));
         }
         return problem;
       });

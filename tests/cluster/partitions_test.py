@@ -390,7 +390,7 @@ class Changing(PartitionCase):
         self.has(blocking)
         self.ok("queue", "delete", "sms", "--force", "--yes")
         self.restart(*MAIL)
-        self.assertIn("partition 1 begun", begin_anew().stdout)
+        self.assertIn("partition 1 bootstrapped", begin_anew().stdout)
         self.assertEqual(self.enqueue(queue="sms")[:2], OF_1)
         self.has(kept)
         cluster.await_well()

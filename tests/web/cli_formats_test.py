@@ -125,6 +125,9 @@ class YamlOutput(CliCase):
         self.assert_same("task", "get", self.b.enqueue(self.queue, retryPolicy={"jitter": 1e-05, "multiplier": 1.5}))
         self.assert_same("schedule", "list")
 
+    def test_stats(self) -> None:
+        self.assertEqual(yaml.safe_load(self.cli("stats", "-o", "yaml")[0]).keys(), self.cli_json("stats").keys())
+
 
 if __name__ == "__main__":
     main()

@@ -50,7 +50,7 @@ access check read read mail
 status => mail
 top => mail
 stats
-stats --queue mail
+stats --queue mail --history
 limits
 enqueue mail t --delay 1h
 enqueue mail t --delay 1h --stdin-lines
@@ -59,6 +59,8 @@ explain {waiting}
 task get {dead} => mailbox full
 read-payloads> task get {dead} --payload => private-text
 task list => {waiting}
+task list --newest -o json => {waiting}
+task list --search mailbox --skip-payloads => {dead}
 task list --queue mail --error full => {dead}
 task wait {done} => completed
 task tail {done} => connecting
@@ -109,7 +111,7 @@ schedule delete nightly
 throttle create smtp --queue mail --rate 5/s
 throttle list => smtp
 throttle get smtp
-throttle update smtp --burst 2
+throttle update smtp --rate 2/s
 throttle delete smtp
 worker list => mailer
 worker drain mailer
@@ -176,7 +178,13 @@ class LeastPermission(CliCase):
             work.say({"credit": 1})
             task = next(frame["deliveries"][0] for frame in work if "deliveries" in frame)
             lease = {"taskId": task["taskId"], "fencingToken": task["fencingToken"]}
-            work.say({"frameNumber": 1, "logReports": [lease | {"lines": [{"text": "connecting"}]}], "progressReports": [lease | {"checkpoint": b64(SECRET)}]})
+            work.say(
+                {
+                    "frameNumber": 1,
+                    "logReports": [lease | {"lines": [{"text": "connecting"}]}],
+                    "progressReports": [lease | {"checkpoint": b64(SECRET)}],
+                }
+            )
             work.say({"frameNumber": 2, "outcomes": [lease | outcome], "goodbye": True})
             list(work)
 
@@ -198,7 +206,9 @@ class LeastPermission(CliCase):
     def first_screen_of_top(self, token: str) -> str:
         ours, theirs = pty.openpty()
         self.addCleanup(os.close, ours)
-        with subprocess.Popen([BIN / "penstock", "top"], stdin=theirs, stdout=theirs, env=self.environment(token)) as top:
+        with subprocess.Popen(
+            [BIN / "penstock", "top"], stdin=theirs, stdout=theirs, env=self.environment(token)
+        ) as top:
             os.close(theirs)
             screen = b""
             while b"quit" not in screen:

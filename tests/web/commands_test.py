@@ -110,7 +110,7 @@ class Commands(Case):
 
     def test_a_certificate_has_the_names_and_the_life_that_were_asked_for(self):
         self.cli("tls", "init", "tls", "--name", "queue.example", "--name", "192.0.2.7", "--for", "2d")
-        self.assertIn("leave the port out", self.cli("tls", "init", "other", "--name", "queue.example:7420", code=2))
+        self.assertIn("without a port", self.cli("tls", "init", "other", "--name", "queue.example:7420", code=2))
         broker = self.start("--tls.cert", f"{self.folder}/tls/broker.pem", "--tls.key", f"{self.folder}/tls/broker.key")
         context = ssl.create_default_context(cafile=self.folder / "tls/ca.pem")
 
@@ -127,7 +127,7 @@ class Commands(Case):
     def test_certificates_name_their_callers_and_are_renewed_without_a_restart(self):
         for name in ("old", "new"):
             self.cli("tls", "init", name, "--client", "billing", "--client", "stranger")
-        self.assertIn("no key is overwritten", self.cli("tls", "init", "old", code=6))
+        self.assertIn("no keys are overwritten", self.cli("tls", "init", "old", code=6))
         self.assertEqual((self.folder / "old/ca.key").stat().st_mode & 0o777, 0o600)
         tls = self.folder / "tls"
         tls.symlink_to("old")

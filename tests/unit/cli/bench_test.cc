@@ -72,11 +72,11 @@ BenchResult Example(Scenario scenario) {
 
 TEST(BenchResultTest, TextHasRatesLatenciesAndCpuAMillionTasks) {
   const std::string text = RenderText(Example(Scenario::kEnqueue));
-  EXPECT_THAT(text, HasSubstr("enqueue: 200,000 tasks of 256 B, 1 producer, 1 task a call, 4,096 in flight"));
+  EXPECT_THAT(text, HasSubstr("enqueue: 200,000 tasks of 256 B, 1 producer, 1 task per request, 4,096 in flight"));
   EXPECT_THAT(text, HasSubstr("400,000/s in 500ms"));
   EXPECT_THAT(text, HasSubstr("p50 3.00 ms  p99 3.00 ms  p99.9 3.00 ms  max 3.00 ms"));
-  EXPECT_THAT(text, HasSubstr("3.00 CPU seconds a million tasks, 50 MiB of memory"));
-  EXPECT_THAT(text, HasSubstr("300 commits, 200 fsyncs, 73.2 MiB written, 1.50 times the payloads"));
+  EXPECT_THAT(text, HasSubstr("3.00 CPU seconds per million tasks, 50 MiB of memory"));
+  EXPECT_THAT(text, HasSubstr("300 commits, 200 fsyncs, 73.2 MiB written, 1.50 times the payload size"));
   EXPECT_THAT(text, Not(HasSubstr("handler start")));
   EXPECT_THAT(RenderText(Example(Scenario::kLatency)), HasSubstr("handler start p50 4.00 ms"));
 }
@@ -87,7 +87,7 @@ TEST(BenchResultTest, IdleTellsWhatAWorkerCosts) {
   result.memory_before = 40 << 20;
   result.elapsed = absl::Seconds(60);
   EXPECT_THAT(RenderText(result), HasSubstr("idle: 100 workers for 1m\n"));
-  EXPECT_THAT(RenderText(result), HasSubstr("1.00 % of a core, 50 MiB of memory, 102 KiB for each worker"));
+  EXPECT_THAT(RenderText(result), HasSubstr("1.00 % of a core, 50 MiB of memory, 102 KiB per worker"));
   const auto json = nlohmann::json::parse(RenderJson(result));
   EXPECT_DOUBLE_EQ(json["broker"]["cores"], 0.01);
   EXPECT_EQ(json["broker"]["memory_bytes_per_worker"], (10 << 20) / 100);
@@ -96,7 +96,7 @@ TEST(BenchResultTest, IdleTellsWhatAWorkerCosts) {
 TEST(BenchResultTest, CallersTakeThePlaceOfWhatIsInFlight) {
   BenchResult result = Example(Scenario::kEnqueue);
   result.options.callers = 64;
-  EXPECT_THAT(RenderText(result), HasSubstr("1 task a call, 64 blocking callers"));
+  EXPECT_THAT(RenderText(result), HasSubstr("1 task per request, 64 blocking callers"));
   const auto json = nlohmann::json::parse(RenderJson(result));
   EXPECT_EQ(json["callers"], 64);
   EXPECT_FALSE(json.contains("in_flight"));

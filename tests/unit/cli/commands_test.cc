@@ -80,10 +80,11 @@ TEST_F(CommandsTest, StatusSaysWhatHoldsTasksBack) {
   broker.status.mutable_queues(0)->mutable_settings()->set_max_waiting(1'214);
   const Ran ran = Run({"status"});
   EXPECT_EQ(ran.code, 0);
-  EXPECT_THAT(ran.out, HasSubstr("  held     tasks wait for 2 throttles: penstock throttle list\n"
-                                 "  cooled   1 queue, type, group or key with tasks that wait, left alone for a while "
-                                 "since a handler asked for it\n"
-                                 "  bulk     3 jobs under way: penstock bulk list\n"));
+  EXPECT_THAT(
+      ran.out,
+      HasSubstr(
+          "  throttle tasks are waiting for 2 throttles: penstock throttle list\n  cooldown 1 queue, type, group or "
+          "key with waiting tasks, paused at a handler's request\n  bulk     3 jobs running: penstock bulk list\n"));
   EXPECT_THAT(ran.out, HasSubstr("  paused, full\n"));
 }
 
@@ -142,7 +143,7 @@ TEST_F(CommandsTest, EmptyListsAreValidInEveryFormat) {
 TEST_F(CommandsTest, ListsEndAtTheLimitWithATokenThatGoesOn) {
   const Ran first = Run({"queue", "list", "--limit", "1"});
   EXPECT_THAT(first.out, AllOf(HasSubstr("mail"), Not(HasSubstr("reports"))));
-  EXPECT_EQ(first.err, "there are more queues: --page-token 1 goes on, --limit 0 shows all\n");
+  EXPECT_EQ(first.err, "there are more queues; use --page-token 1 for the next page, or --limit 0 to show all\n");
   EXPECT_EQ(Run({"queue", "list", "--limit", "1", "--page-token", "1", "-o", "name"}).out, "reports\n");
 }
 
@@ -159,7 +160,7 @@ TEST_F(CommandsTest, TaskListsLookIntoOneQueueOrAll) {
             std::string(kScheduled) + "\n");
   EXPECT_EQ(Run({"dead", "list", "-o", "name"}).out, std::string(kDead) + "\n");
   const Ran cut = Run({"task", "list", "--limit", "2"});
-  EXPECT_EQ(cut.err, "there are more tasks: --limit 0 shows all, --queue those of one queue\n");
+  EXPECT_EQ(cut.err, "there are more tasks; use --limit 0 to show all, or --queue to page through one queue\n");
 }
 
 TEST_F(CommandsTest, AQueueIsShownWithItsSettings) { ExpectGolden("queue_get.txt", Run({"queue", "get", "mail"}).out); }
@@ -193,8 +194,8 @@ TEST_F(CommandsTest, ExplainNamesEveryReasonAndWhenItStarts) {
   EXPECT_THAT(Run({"explain", kScheduled, "-o", "json"}).out,
               AllOf(HasSubstr("CODE_QUEUE_PAUSED"), HasSubstr("\"throttle\": \"gpu\""), HasSubstr("starts_in")));
   EXPECT_THAT(Run({"task", "get", kScheduled}).out,
-              AllOf(HasSubstr("waits     queue mail is paused\n"), HasSubstr("before    about 1,234 of its queue"),
-                    HasSubstr("starts    about 1m 15s")));
+              AllOf(HasSubstr("waiting    queue mail is paused\n"), HasSubstr("ahead      about 1,234 in its queue"),
+                    HasSubstr("starts     about 1m 15s")));
   const Ran unknown = Run({"explain", "0000000009999"});
   EXPECT_EQ(unknown.code, 3);
   EXPECT_THAT(unknown.err, HasSubstr("task 0000000009999 not found"));
@@ -207,14 +208,14 @@ TEST_F(CommandsTest, ExplainSaysWhenNothingKeepsATaskOrNobodyCanTell) {
   explain.mutable_starts_in()->mutable_expected();
   broker.explains[kScheduled] = explain;
   const Ran next = Run({"explain", kScheduled});
-  EXPECT_THAT(next.out, HasSubstr("waits     nothing keeps it: it is handed out next"));
-  EXPECT_THAT(next.out, HasSubstr("before    none"));
-  EXPECT_THAT(next.out, HasSubstr("starts    at once"));
+  EXPECT_THAT(next.out, HasSubstr("waiting    not blocked; it will be dispatched next"));
+  EXPECT_THAT(next.out, HasSubstr("ahead      none"));
+  EXPECT_THAT(next.out, HasSubstr("starts     immediately"));
   broker.explains[kScheduled].clear_starts_in();
-  EXPECT_THAT(Run({"explain", kScheduled}).out, HasSubstr("starts    nobody can tell"));
+  EXPECT_THAT(Run({"explain", kScheduled}).out, HasSubstr("starts     unknown"));
   // One that runs waits for nothing.
   broker.explains[kRunning].set_state(v1::TASK_STATE_RUNNING);
-  EXPECT_THAT(Run({"explain", kRunning}).out, AllOf(HasSubstr("state     running"), Not(HasSubstr("starts"))));
+  EXPECT_THAT(Run({"explain", kRunning}).out, AllOf(HasSubstr("state      running"), Not(HasSubstr("starts"))));
 }
 
 TEST_F(CommandsTest, AQueueIsWatched) {
@@ -229,7 +230,7 @@ TEST_F(CommandsTest, AQueueIsWatched) {
   const Ran ran = Run({"queue", "watch", "mail", "--state", "dead"});
   EXPECT_EQ(ran.code, 0) << ran.err;
   EXPECT_THAT(ran.out, HasSubstr(std::string(kDead) + "  mail.send  attempt 3  dead      (rejected)"));
-  EXPECT_THAT(ran.err, HasSubstr("1,234 more finished while this was too slow"));
+  EXPECT_THAT(ran.err, HasSubstr("1,234 more finished but were not shown"));
   EXPECT_THAT(broker.Calls(), Contains("SubscribeTasks queue: \"mail\" states: TASK_STATE_DEAD"));
   EXPECT_EQ(Run({"queue", "watch", "mail", "-o", "name"}).out, std::string(kDead) + "\n");
   broker.Fail("SubscribeTasks", absl::NotFoundError("queue mail not found"));
@@ -245,8 +246,8 @@ TEST_F(CommandsTest, ATaskIsShownWithItsWholeStory) {
 
 TEST_F(CommandsTest, WhatATaskMayCountsWithTheQueuesSettings) {
   const Ran ran = Run({"task", "get", kRunning});
-  EXPECT_THAT(ran.out, AllOf(HasSubstr("\nattempts  1 of 20\n"), HasSubstr("\npriority  5\n"),
-                             HasSubstr("\ntimeout   30m an attempt\n")));
+  EXPECT_THAT(ran.out, AllOf(HasSubstr("\nattempts   1 of 20\n"), HasSubstr("\npriority   5\n"),
+                             HasSubstr("\ntimeout    30m per attempt\n")));
 }
 
 TEST_F(CommandsTest, PlainOptionsAreShownIfTheTaskHasThem) {
@@ -259,8 +260,8 @@ TEST_F(CommandsTest, PlainOptionsAreShownIfTheTaskHasThem) {
     }
     return Run({"task", "get", kRunning}).out;
   };
-  EXPECT_THAT(shown_with(3, true), HasSubstr("\nkey       ann\ngroup     shop\ncost      3\nkeep      yes\n"));
-  EXPECT_THAT(shown_with(1, false), HasSubstr("\ngroup     shop\nkeep      no\n"));
+  EXPECT_THAT(shown_with(3, true), HasSubstr("\nkey        ann\ngroup      shop\ncost       3\nkeep       yes\n"));
+  EXPECT_THAT(shown_with(1, false), HasSubstr("\ngroup      shop\nkeep       no\n"));
 }
 
 TEST_F(CommandsTest, SeveralTasksAreSeveralDocumentsOfYaml) {
@@ -268,9 +269,8 @@ TEST_F(CommandsTest, SeveralTasksAreSeveralDocumentsOfYaml) {
   EXPECT_THAT(ran.out, StartsWith("task_id: \"0000000004000\"\n"));
   EXPECT_THAT(ran.out, HasSubstr("\n---\ntask_id: \"0000000004003\"\n"));
   EXPECT_EQ(Run({"task", "tail", kCompleted, "-o", "yaml"}).out,
-            "attempt: 1\ntext: \"reading 30 suites\"\ntime: \"2027-01-15T07:44:20Z\"\n"
-            "---\n"
-            "attempt: 1\ntext: \"\\x1b[31mred\\x1b[0m\"\ntime: \"2027-01-15T07:44:21Z\"\n");
+            "attempt: 1\ntext: \"reading 30 suites\"\ntime: \"2027-01-15T07:44:20Z\"\n---\nattempt: 1\ntext: "
+            "\"\\u001b[31mred\\u001b[0m\"\ntime: \"2027-01-15T07:44:21Z\"\n");
 }
 
 TEST_F(CommandsTest, PausingSeveralQueuesExitsWith7WhenSomeFail) {
@@ -310,11 +310,10 @@ TEST_F(CommandsTest, WhatIsPausedOrCooledIsTold) {
   cooled.set_cooled(true);
   cooled.mutable_end_time()->set_seconds(absl::ToUnixSeconds(clock.Read().wall) + 5);
   const Ran ran = Run({"queue", "get", queue.name()});
-  EXPECT_THAT(ran.out, HasSubstr("state       partly paused, cooled\n"
-                                 "paused      type mail.send until it is resumed\n"
-                                 "paused      key ann for another 30s\n"
-                                 "cooled      the whole queue for another 5s\n"));
-  EXPECT_THAT(Run({"queue", "list"}).out, HasSubstr("  partly paused, cooled\n"));
+  EXPECT_THAT(ran.out,
+              HasSubstr("state       partly paused, in cooldown\npaused      type mail.send until resumed\npaused      "
+                        "key ann for another 30s\ncooldown    the entire queue for another 5s\n"));
+  EXPECT_THAT(Run({"queue", "list"}).out, HasSubstr("  partly paused, in cooldown\n"));
 }
 
 TEST_F(CommandsTest, KeysAreListedAndReleased) {
@@ -334,7 +333,7 @@ TEST_F(CommandsTest, KeysAreListedAndReleased) {
   const Ran ran = Run({"key", "list", "orders"});
   EXPECT_EQ(ran.code, 0) << ran.err;
   ExpectGolden("key_list.txt", ran.out);
-  EXPECT_EQ(Run({"key", "release", "orders", "customer 7"}).out, "key customer 7 is free: its next task runs\n");
+  EXPECT_EQ(Run({"key", "release", "orders", "customer 7"}).out, "key customer 7 released; its next task can run\n");
   const Ran again = Run({"key", "release", "orders", "customer 7"});
   EXPECT_EQ(again.code, 3);
   EXPECT_EQ(again.err, "penstock: no task holds this key\n");
@@ -351,7 +350,7 @@ TEST_F(CommandsTest, QueuesSayWhenTheyAreDrained) {
   v1::Queue& queue = *broker.status.mutable_queues(1);
   queue.mutable_settings()->clear_durability();
   *queue.mutable_stats()->mutable_drained_in() = estimate;
-  EXPECT_THAT(Run({"status"}).out, HasSubstr("drained in about 1m 35s (1m 1s to 2m 10s)\n"));
+  EXPECT_THAT(Run({"status"}).out, HasSubstr("empty in about 1m 35s (1m 1s to 2m 10s)\n"));
 }
 
 TEST_F(CommandsTest, SettingsAreSentAsGiven) {
@@ -373,15 +372,15 @@ TEST_F(CommandsTest, AnUpdateKeepsTheRestOfTheRetryPolicy) {
           "}"));
   const Ran nothing = Run({"queue", "update", "mail"});
   EXPECT_EQ(nothing.code, 2);
-  EXPECT_THAT(nothing.err, HasSubstr("nothing to change"));
+  EXPECT_THAT(nothing.err, HasSubstr("nothing to update"));
 }
 
 TEST_F(CommandsTest, PurgeNeedsYesOrTheQueuesName) {
   const std::string what =
-      "This deletes 1,214 waiting tasks (1,204 available, 10 scheduled, 0 retryable) of queue mail.\n";
+      "This will delete 1,214 waiting tasks (1,204 available, 10 scheduled, 0 retryable) in queue mail.\n";
   const Ran refused = Run({"queue", "purge", "mail"});
   EXPECT_EQ(refused.code, 2);
-  EXPECT_EQ(refused.err, what + "penstock: nothing was done: say --yes to do it\n");
+  EXPECT_EQ(refused.err, what + "penstock: nothing was changed; add --yes to confirm\n");
   EXPECT_THAT(Calls(), Not(Contains(StartsWith("PurgeQueue"))));
 
   const Ran done = Run({"queue", "purge", "mail", "--yes"});
@@ -392,7 +391,7 @@ TEST_F(CommandsTest, PurgeNeedsYesOrTheQueuesName) {
 TEST_F(CommandsTest, DeleteOfAQueueWithTasksNeedsForce) {
   const Ran refused = Run({"queue", "delete", "mail", "--yes"});
   EXPECT_EQ(refused.code, 6);
-  EXPECT_THAT(refused.err, HasSubstr("--force deletes them too"));
+  EXPECT_THAT(refused.err, HasSubstr("use --force"));
   EXPECT_EQ(Run({"queue", "delete", "mail", "--force", "--yes"}).out, "queue mail deleted\n");
   EXPECT_THAT(Calls(), Contains("DeleteQueue name: \"mail\" force: true"));
 }
@@ -420,7 +419,7 @@ TEST_F(CommandsTest, DeadTasksArePurgedAfterYes) {
   broker.dead_tasks = 2;
   EXPECT_EQ(Run({"dead", "purge", "--queue", "reports", "--limit", "1"}).code, 2);
   const Ran ran = Run({"dead", "purge", "--queue", "reports", "--limit", "1", "--yes"});
-  EXPECT_EQ(ran.err, "This deletes at most 1 of 2 dead tasks of queue reports.\n");
+  EXPECT_EQ(ran.err, "This will delete at most 1 of 2 dead tasks in queue reports.\n");
   EXPECT_EQ(ran.out, "queue reports: 1 dead task deleted, 1 left\n");
 }
 
@@ -459,8 +458,8 @@ TEST_F(CommandsTest, TaskListsTakeWholeFilters) {
                        "start_create_time { seconds: 1799992800 } end_create_time { seconds: 1799998200 } "
                        "error: \"no answer\" where: \"payload.a == 1\" } page_size: 100"));
   EXPECT_THAT(Run({"task", "list", "--state", "scheduled,ded"}).err,
-              HasSubstr("'ded' is not one of scheduled|available|"));
-  EXPECT_THAT(Run({"task", "list", "--created-after", "soon"}).err, HasSubstr("neither a time nor how long ago"));
+              HasSubstr("'ded' is invalid; expected one of scheduled|available|"));
+  EXPECT_THAT(Run({"task", "list", "--created-after", "soon"}).err, HasSubstr("invalid time 'soon'"));
 }
 
 TEST_F(CommandsTest, BulkJobsAreStartedAwaitedAndReported) {
@@ -476,18 +475,18 @@ TEST_F(CommandsTest, BulkJobsAreStartedAwaitedAndReported) {
   const Ran ran = Run({"bulk", "cancel", "--queue", "mail", "--where", "payload.a == 1", "--rate", "30/m", "--limit",
                        "500", "--reason", "left", "--yes"});
   EXPECT_EQ(ran.code, 0) << ran.err;
-  EXPECT_EQ(ran.err, "This cancels at most 500 tasks of queue mail: where payload.a == 1.\n");
-  EXPECT_EQ(ran.out, "b1 done: 333 cancelled, 2 skipped; 335 tasks fitted, 1,000 seen\n");
+  EXPECT_EQ(ran.err, "This will cancel at most 500 tasks in queue mail: where payload.a == 1.\n");
+  EXPECT_EQ(ran.out, "b1 done: 333 cancelled, 2 skipped; 335 tasks matched, 1,000 scanned\n");
   EXPECT_THAT(Calls(), ElementsAre("StartBulkJob spec { action: BULK_ACTION_CANCEL filter { queue: \"mail\" where: "
                                    "\"payload.a == 1\" } rate: 0.5 limit: 500 reason: \"left\" }",
                                    "GetBulkJob job_id: \"b1\""));
   const Ran detached = Run({"bulk", "retry", "--queue", "mail", "--state", "dead", "--detach"});
   EXPECT_EQ(detached.code, 0);
-  EXPECT_EQ(detached.out, "b1 started; penstock bulk get b1 shows how far it is\n");
+  EXPECT_EQ(detached.out, "b1 started; check its progress with penstock bulk get b1\n");
   EXPECT_EQ(Run({"bulk", "retry", "--queue", "mail", "--detach", "--wait"}).code, 2);
   EXPECT_EQ(Run({"bulk", "delete"}).code, 2) << "a queue is required";
   job.mutable_spec()->set_dry_run(true);
-  EXPECT_EQ(Run({"bulk", "delete", "--queue", "mail", "--dry-run"}).out, "b1 done: 335 tasks fitted, 1,000 seen\n");
+  EXPECT_EQ(Run({"bulk", "delete", "--queue", "mail", "--dry-run"}).out, "b1 done: 335 tasks matched, 1,000 scanned\n");
   job.set_state(v1::BULK_JOB_STATE_FAILED);
   job.set_error("queue mail not found");
   const Ran failed = Run({"bulk", "wait", "b1"});
@@ -520,7 +519,7 @@ TEST_F(CommandsTest, BulkJobsAreListedShownAndStopped) {
   ExpectGolden("bulk_get.txt", Run({"bulk", "get", "b00063f4e1a2b3c"}).out);
   EXPECT_EQ(Run({"bulk", "list", "-o", "name"}).out, "b00063f4e1a2b3d\nb00063f4e1a2b3c\n");
   EXPECT_EQ(Run({"bulk", "stop", "b00063f4e1a2b3c"}).out,
-            "b00063f4e1a2b3c stopped: 1,199 retried, 1 skipped; 1,200 tasks fitted, 12,000 seen\n");
+            "b00063f4e1a2b3c stopped: 1,199 retried, 1 skipped; 1,200 tasks matched, 12,000 scanned\n");
   EXPECT_EQ(Run({"bulk", "get", "b0"}).code, 3);
 }
 
@@ -534,7 +533,7 @@ TEST_F(CommandsTest, DeadTasksByFilterOrAtARateAreABulkJob) {
                                 "TASK_STATE_DEAD } rate: 10 }"));
   const Ran purged = Run({"dead", "purge", "--queue", "reports", "--error", "gone", "--limit", "3", "--yes"});
   EXPECT_EQ(purged.code, 0) << purged.err;
-  EXPECT_THAT(purged.err, HasSubstr("those that are dead, with error gone"));
+  EXPECT_THAT(purged.err, HasSubstr("in queue reports: dead, with error gone"));
   EXPECT_THAT(Calls(), Contains("StartBulkJob spec { action: BULK_ACTION_DELETE filter { queue: \"reports\" states: "
                                 "TASK_STATE_DEAD error: \"gone\" } limit: 3 }"));
 }
@@ -550,7 +549,7 @@ TEST_F(CommandsTest, WaitExitsAsTheTasksEnded) {
   EXPECT_EQ(Run({"task", "wait", kCompleted, kDead}).code, 7);
   const Ran late = Run({"task", "wait", kRunning, "--timeout", "10ms"});
   EXPECT_EQ(late.code, 5);
-  EXPECT_THAT(late.err, HasSubstr("task 0000000004002 is not finished after 10ms: it is running"));
+  EXPECT_THAT(late.err, HasSubstr("task 0000000004002 did not finish within 10ms and is still running"));
 }
 
 TEST_F(CommandsTest, WaitGoesOnWhileTheBrokerRestarts) {
@@ -572,7 +571,7 @@ TEST_F(CommandsTest, WaitGoesOnWhileTheBrokerRestarts) {
   ended = true;
   restart.join();
   EXPECT_EQ(late.code, 5);
-  EXPECT_THAT(late.err, HasSubstr("task 0000000004002 is not finished after 3s: it is running"));
+  EXPECT_THAT(late.err, HasSubstr("task 0000000004002 did not finish within 3s and is still running"));
   // One that was never reached is told at once.
   broker.Fail("WaitTask", absl::UnavailableError("the broker is stopping"));
   EXPECT_THAT(Run({"task", "wait", kRunning}).err, HasSubstr("is not available: the broker is stopping"));
@@ -597,17 +596,18 @@ TEST_F(CommandsTest, BinaryPayloadsAreKeptFromTerminals) {
   const Ran refused = Run({"task", "payload", kDead});
   EXPECT_EQ(refused.code, 2);
   EXPECT_EQ(refused.err,
-            "penstock: the payload (11 B of application/x-protobuf) is no text for a terminal: use --out FILE\n");
+            "penstock: the payload (11 B of application/x-protobuf) is binary and cannot be shown on a terminal; use "
+            "--out FILE\n");
   EXPECT_EQ(Run({"task", "payload", kRunning}).out, "{\"files\": []}\n");
 }
 
 TEST_F(CommandsTest, TailPrintsLogLinesAndSaysTheStateElsewhere) {
   const Ran ran = Run({"task", "tail", kCompleted});
   EXPECT_EQ(ran.code, 0);
-  EXPECT_EQ(ran.out, "07:44:20.000  reading 30 suites\n07:44:21.000  \x1b[31mred\x1b[0m\n");
+  EXPECT_EQ(ran.out, "07:44:20.000  reading 30 suites\n07:44:21.000  red\n");
   EXPECT_EQ(ran.err, "-- task 0000000004000 completed\n");
   is_terminal = true;
-  EXPECT_THAT(Run({"task", "tail", kCompleted}).out, HasSubstr("\\x1b[31mred"));
+  EXPECT_THAT(Run({"task", "tail", kCompleted}).out, HasSubstr("  red\n"));
   const Ran running = Run({"task", "tail", kRunning, "--timeout", "10ms"});
   EXPECT_EQ(running.code, 5);
   EXPECT_THAT(
@@ -618,7 +618,7 @@ TEST_F(CommandsTest, TailPrintsLogLinesAndSaysTheStateElsewhere) {
 TEST_F(CommandsTest, CancelSaysWhatBecameOfEachTask) {
   const Ran ran = Run({"task", "cancel", kScheduled, kRunning, kDead, "--reason", "wrong"});
   EXPECT_EQ(ran.code, 7);
-  EXPECT_EQ(ran.out, "task 0000000004003 cancelled\ntask 0000000004002 is running and was asked to stop\n");
+  EXPECT_EQ(ran.out, "task 0000000004003 cancelled\ntask 0000000004002 is running; cancellation requested\n");
   EXPECT_EQ(ran.err, "penstock: 0000000004001: the task is finished\n");
 }
 
@@ -704,7 +704,7 @@ TEST_F(CommandsTest, AnUpdateOfATaskSendsWhatWasGivenAndNoMore) {
            "x",       "--start-within", "5m",       "--life-timeout", "2h", "--priority", "9",     "--worker-label",
            "gpu=yes", "--group",        "",         "--cost",         "3",  "--revision", "0"});
   EXPECT_EQ(ran.code, 0) << ran.err;
-  EXPECT_EQ(ran.out, "task 0000000004003 changed (revision 1), runs in 1h (2027-01-15T09:00:00.000Z)\n");
+  EXPECT_EQ(ran.out, "task 0000000004003 updated (revision 1), runs in 1h (2027-01-15T09:00:00.000Z)\n");
   EXPECT_EQ(
       Calls().back(),
       "UpdateTask task_id: \"0000000004003\" spec { payload: \"{}\" headers { key: \"a\" value: \"b=c\" } priority: 9 "
@@ -750,12 +750,12 @@ TEST_F(CommandsTest, AnUpdateOfATaskKeepsTheRestOfItsRetryPolicy) {
 
 TEST_F(CommandsTest, WrongUpdatesOfTasksSayWhatWouldBeRight) {
   const std::vector<std::pair<std::vector<std::string>, std::string>> cases = {
-      {{}, "penstock: change: must set at least one field\n"},
+      {{}, "penstock: nothing to update; specify a field, for example --priority 9\n"},
       {{"--clear", "priority"},
-       "penstock: --clear: 'priority' is not one of headers|tags|worker-labels|retry-policy|expire-at\n"},
+       "penstock: --clear: 'priority' is invalid; expected one of headers|tags|worker-labels|retry-policy|expire-at\n"},
       {{"--start-within", "1m", "--expire-at", "2027-01-16T08:00:00Z"},
-       "penstock: say --start-within or --expire-at, not both\n"},
-      {{"--header", "x"}, "penstock: --header: 'x' is not KEY=VALUE\n"},
+       "penstock: use either --start-within or --expire-at, not both\n"},
+      {{"--header", "x"}, "penstock: --header: 'x' is invalid; expected KEY=VALUE\n"},
       {{"--backoff", "fixed", "--multiplier", "2"},
        "penstock: backoff_multiplier: applies only to exponential backoff; omit it\n"},
   };
@@ -783,7 +783,7 @@ TEST_F(CommandsTest, EnqueueTakesOneWayToExpire) {
     const Ran ran =
         Run({"enqueue", "q", "t", "--start-within", "1m", other, other[9] == 'i' ? "1h" : "2027-01-16T08:00:00Z"});
     EXPECT_EQ(ran.code, 2);
-    EXPECT_THAT(ran.err, HasSubstr("say --start-within or when it expires, not both"));
+    EXPECT_THAT(ran.err, HasSubstr("--start-within cannot be used with --expire-at or --expire-in"));
   }
   EXPECT_EQ(Run({"enqueue", "q", "t", "--backoff", "linear", "--multiplier", "3"}).code, 2);
   EXPECT_EQ(Run({"enqueue", "q", "t", "--backoff", "slowly"}).code, 2);
@@ -800,7 +800,7 @@ TEST_F(CommandsTest, CheckpointsArePrinted) {
   EXPECT_EQ(Run({"task", "checkpoint", kRunning}).out, "suite 12");
   const Ran none = Run({"task", "checkpoint", kScheduled});
   EXPECT_EQ(none.code, 3);
-  EXPECT_EQ(none.err, "penstock: the handler of task 0000000004003 has saved nothing\n");
+  EXPECT_EQ(none.err, "penstock: task 0000000004003 has no checkpoint\n");
   EXPECT_EQ(Run({"task", "checkpoint", kCompleted}).code, 6);
 }
 
@@ -908,7 +908,7 @@ TEST_F(CommandsTest, LinesGoInAllAtOnceOrNotAtAll) {
   const Ran ran = with({"--request-id", "r", "--priority", "7"});
   EXPECT_EQ(ran.code, 0);
   EXPECT_EQ(ran.out, "");
-  EXPECT_EQ(ran.err, "enqueued 2 tasks at once\n");
+  EXPECT_EQ(ran.err, "enqueued 2 tasks atomically\n");
   EXPECT_THAT(Calls(), ElementsAre("EnqueueMany request_id: \"r\" tasks { queue: \"q\" type: \"t\" payload: \"one\" "
                                    "priority: 7 } tasks { queue: \"q\" type: \"t\" payload: \"two\" priority: 7 }"));
   EXPECT_EQ(with({"-o", "name"}).out, "0000000000g00\n0000000000g01\n");
@@ -919,13 +919,13 @@ TEST_F(CommandsTest, LinesGoInAllAtOnceOrNotAtAll) {
   EXPECT_EQ(refused.err, "penstock: line 3: tasks[1].payload: is bad\n");
   input.clear();
   const size_t calls = Calls().size();
-  EXPECT_EQ(with({}).err, "enqueued 0 tasks at once\n");
+  EXPECT_EQ(with({}).err, "enqueued 0 tasks atomically\n");
   for (int i = 0; i < 10'001; ++i) input += "x\n";
   const Ran more = with({});
   EXPECT_EQ(more.code, 2);
-  EXPECT_EQ(more.err,
-            "penstock: --all-or-none takes at most 10,000 lines of 64 MiB together, and there are more; nothing was "
-            "enqueued\n");
+  EXPECT_EQ(
+      more.err,
+      "penstock: the input exceeds the --all-or-none limit of 10,000 lines or 64 MiB in total; nothing was enqueued\n");
   EXPECT_EQ(Calls().size(), calls) << "nobody was asked";
 }
 

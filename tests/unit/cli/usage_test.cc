@@ -97,6 +97,7 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
   const std::set<std::string> no_data = {
       "completion",  // prints a script
       "top",         // is a screen
+      "stats",       // needs a real broker; tested in cli_formats
       "bench enqueue",
       "bench drain",
       "bench both",  // load a real broker; their output is tested in bench_test
@@ -244,40 +245,42 @@ TEST_F(UsageTest, MistakesExitWith2AndSayWhatWasMeant) {
       {{"queue", "frobnicate"}, "penstock: unknown command 'frobnicate'\n"},
       {{"status", "--outptu", "json"}, "penstock: unknown option '--outptu'; did you mean --output?\n"},
       {{"status", "extra"}, "penstock: unknown argument 'extra'\n"},
-      {{"status", "-o", "xml"}, "penstock: --output: 'xml' is not one of table|json|jsonl|yaml|name\n"},
+      {{"status", "-o", "xml"}, "penstock: --output: 'xml' is invalid; expected one of table|json|jsonl|yaml|name\n"},
       {{"status", "--timeout", "5x"},
        "penstock: --timeout: invalid duration '5x'; expected a value such as 250ms, 30s, 5m, 1h30m or 7d\n"},
-      {{"status", "--timeout", "0s"}, "penstock: --timeout: must be at least 1ms, is 0s\n"},
-      {{"status", "--watch=0s"}, "penstock: --watch: must be at least 10ms, is 0s\n"},
-      {{"top", "--every", "10ms"}, "penstock: --every: must be at least 100ms, is 10ms\n"},
+      {{"status", "--timeout", "0s"}, "penstock: --timeout: must be at least 1ms, got 0s\n"},
+      {{"status", "--watch=0s"}, "penstock: --watch: must be at least 10ms, got 0s\n"},
+      {{"top", "--every", "10ms"}, "penstock: --every: must be at least 100ms, got 10ms\n"},
       {{"enqueue", "q", "t", "--file", "/"}, "penstock: --file: cannot read /: Is a directory\n"},
       {{"enqueue", "q", "t", "--file", "/no/such"},
        "penstock: --file: cannot read /no/such: No such file or directory\n"},
       {{"enqueue", "q"}, "penstock: TYPE is required\n"},
-      {{"enqueue", "q", "t", "--priority", "10"}, "penstock: --priority: '10' is not a number from 0 to 9\n"},
-      {{"enqueue", "q", "t", "--header", "x"}, "penstock: --header: 'x' is not KEY=VALUE\n"},
+      {{"enqueue", "q", "t", "--priority", "10"},
+       "penstock: --priority: invalid value '10'; expected a number from 0 to 9\n"},
+      {{"enqueue", "q", "t", "--header", "x"}, "penstock: --header: 'x' is invalid; expected KEY=VALUE\n"},
       {{"enqueue", "q", "t", "--header", "X-Trace: 1"},
-       "penstock: --header: 'X-Trace: 1' is not KEY=VALUE; write X-Trace=1\n"},
+       "penstock: --header: 'X-Trace: 1' is invalid; expected KEY=VALUE; use X-Trace=1\n"},
       {{"enqueue", "q", "t", "--run-at", "2026-11-22 15:04"},
        "penstock: --run-at: '2026-11-22 15:04' has no time zone; use 2026-11-22T15:04Z for UTC"},
       {{"queue", "create", "q", "--max-waiting-bytes", "much"},
        "penstock: --max-waiting-bytes: invalid size 'much'; expected"},
       {{"enqueue", "q", "t", "--run-at", "noon"}, "penstock: --run-at: invalid time 'noon'; expected a value such as"},
       {{"enqueue", "q", "t", "--delay", "1h", "--expire-in", "10s"},
-       "penstock: --expire-in must be more than --delay: the task could only die\n"},
-      {{"enqueue", "q", "t", "x", "--stdin-lines"}, "penstock: say one of PAYLOAD, --file and --stdin-lines\n"},
-      {{"enqueue", "q", "t", "x", "--all-or-none"}, "penstock: --all-or-none goes with --stdin-lines\n"},
+       "penstock: --expire-in must be longer than --delay, or the task would expire before it is due\n"},
+      {{"enqueue", "q", "t", "x", "--stdin-lines"}, "penstock: use only one of PAYLOAD, --file and --stdin-lines\n"},
+      {{"enqueue", "q", "t", "x", "--all-or-none"}, "penstock: --all-or-none requires --stdin-lines\n"},
       {{"enqueue", "q", "t", "--stdin-lines", "--request-id", "r"},
-       "penstock: --request-id is for one call: with --stdin-lines it needs --all-or-none\n"},
+       "penstock: --request-id with --stdin-lines requires --all-or-none\n"},
       {{"enqueue", "q!", "t"}, "penstock: queue: may contain only A-Z a-z 0-9 . _ : - /, got 'q!'\n"},
-      {{"status", "-o", "name"}, "penstock: this has no name: use another --output than name\n"},
-      {{"bench", "enqueue", "-o", "name"}, "penstock: this has no name: use another --output than name\n"},
-      {{"status", "--tls-cert", "x"}, "penstock: --tls-cert and --tls-key go together\n"},
+      {{"status", "-o", "name"}, "penstock: this command does not support --output name; choose another format\n"},
+      {{"bench", "enqueue", "-o", "name"},
+       "penstock: this command does not support --output name; choose another format\n"},
+      {{"status", "--tls-cert", "x"}, "penstock: --tls-cert and --tls-key must be used together\n"},
       {{"status", "--tls-ca", "/no/such/file"},
        "penstock: --tls-ca: cannot read /no/such/file: No such file or directory\n"},
-      {{"queue", "list", "--limit", "-1"}, "penstock: --limit: '-1' is not a number from 0 on\n"},
+      {{"queue", "list", "--limit", "-1"}, "penstock: --limit: invalid value '-1'; expected a number from 0 up\n"},
       {{"task", "list", "--page-token", "x"},
-       "penstock: --page-token: a token is a queue's, so --queue is needed with it\n"},
+       "penstock: --page-token requires --queue, because each token belongs to one queue\n"},
   };
   for (const auto& c : cases) {
     const Ran ran = Run(c.arguments);
@@ -347,7 +350,7 @@ TEST_F(UsageTest, ValuesAreTakenAsTheyArePrinted) {
 TEST_F(UsageTest, AStepThatNotEveryCronTakesIsExplained) {
   const Ran ran = Run({"schedule", "preview", "--cron", "5/20 * * * *"});
   EXPECT_EQ(ran.code, 0);
-  EXPECT_EQ(ran.err, "minute 5/20 means 5-59/20, as in Quartz; Vixie's cron passes over such a step\n");
+  EXPECT_EQ(ran.err, "minute 5/20 means 5-59/20, as in Quartz; Vixie cron ignores such a step\n");
   EXPECT_EQ(Run({"schedule", "preview", "--cron", "5-59/20 * * * *"}).err, "");
 }
 
@@ -372,19 +375,19 @@ TEST_F(UsageTest, ExitCodesFollowTheStatusOfTheBroker) {
       {InvalidField("queue.name", "is empty"), 2, "penstock: queue.name: is empty\n"},
       {absl::NotFoundError("no such queue"), 3, "penstock: no such queue\n"},
       {absl::UnauthenticatedError("who are you"), 4,
-       "penstock: who are you; give yours by --token-file, PENSTOCK_TOKEN_FILE or PENSTOCK_TOKEN\n"},
+       "penstock: who are you; provide a token with --token-file, PENSTOCK_TOKEN_FILE or PENSTOCK_TOKEN\n"},
       {absl::PermissionDeniedError("not you"), 4, "penstock: not you\n"},
       {absl::UnavailableError("stopping"), 5,
        "penstock: the broker at localhost:7420 is not available: stopping; try again\n"},
       // Nobody but a broker that stops cancels.
       {absl::CancelledError("CANCELLED"), 5,
-       "penstock: the broker at localhost:7420 is not available: the broker cancelled the call, as one that stops "
-       "does: "
-       "CANCELLED; try again\n"},
+       "penstock: the broker at localhost:7420 is not available: the broker cancelled the call and may be shutting "
+       "down: CANCELLED; try again\n"},
       {absl::FailedPreconditionError("it has tasks"), 6, "penstock: it has tasks\n"},
       {absl::AlreadyExistsError("it exists"), 6, "penstock: it exists\n"},
       {absl::UnimplementedError("what"), 1,
-       "penstock: localhost:7420 does not offer this; is it a Penstock broker of this version? (what)\n"},
+       "penstock: localhost:7420 does not support this request; check that it is an up-to-date Penstock broker "
+       "(what)\n"},
   };
   for (const auto& c : cases) {
     broker.Fail("GetQueue", c.status);
@@ -402,7 +405,7 @@ TEST_F(UsageTest, AMessageOverTheBrokersLimitIsARefusedArgument) {
   const Ran ran = Run({"enqueue", "q", "t", "--file", folder / "payload"});
   EXPECT_EQ(ran.code, 2);
   EXPECT_EQ(ran.err,
-            "penstock: the request has 4.77 MiB, more than the broker takes in one message: 4 MiB (limit "
+            "penstock: the request is 4.77 MiB, which exceeds the broker's maximum message size of 4 MiB (limit "
             "limits.message; see penstock limits)\n");
 }
 
@@ -411,14 +414,12 @@ TEST_F(UsageTest, ABrokerThatIsNotThereIsNamedWithWhatToDo) {
   const Ran ran = RunAt("127.0.0.1:1", {"status"});
   EXPECT_EQ(ran.code, 5);
   EXPECT_EQ(ran.err,
-            "penstock: cannot reach the broker at localhost:7420: connection refused; is penstock-broker running "
-            "there? Another address: "
-            "--endpoint or PENSTOCK_ENDPOINT\n");
+            "penstock: cannot reach the broker at localhost:7420: connection refused; check that penstock-broker is "
+            "running, or set another address with --endpoint or PENSTOCK_ENDPOINT\n");
   input = "one\ntwo\n";
   const Ran lines = RunAt("127.0.0.1:1", {"enqueue", "q", "t", "--stdin-lines", "--timeout", "300ms"});
   EXPECT_EQ(lines.code, 5);
-  EXPECT_THAT(lines.err,
-              StartsWith("penstock: line 1 and what follows it: cannot reach the broker at localhost:7420: "));
+  EXPECT_THAT(lines.err, StartsWith("penstock: line 1 and later lines: cannot reach the broker at localhost:7420: "));
   EXPECT_THAT(lines.err, HasSubstr("\nenqueued 0 tasks"));
 }
 
@@ -467,11 +468,11 @@ class CompletionTest : public CliFixture {
 };
 
 // Command lines that fish and zsh are asked about in the same way.
-constexpr char kLines[] = R"sh('penstock stat' 'penstock enqueue ' 'penstock enqueue --wait --priority 5 mail mail:' \
+constexpr char kLines[] = R"sh('penstock statu' 'penstock enqueue ' 'penstock enqueue --wait --priority 5 mail mail:' \
     'penstock enqueue --file - mail r' 'penstock enqueue mail mail:send ' 'penstock queue pause mail r' \
     'penstock -e host:1 queue get ' 'penstock task list --state run')sh";
 constexpr char kOffers[] =
-    "penstock stat => status\n"
+    "penstock statu => status\n"
     "penstock enqueue  => mail mail:bulk reports\n"
     "penstock enqueue --wait --priority 5 mail mail: => mail:bounce mail:send\n"
     "penstock enqueue --file - mail r => report.make\n"

@@ -155,7 +155,7 @@ TEST_F(CommandTest, CommandSaysWhenItIsRunAgainAndWhatCools) {
   EXPECT_LT(outcome.delay(), absl::ZeroDuration()) << "none";
   EXPECT_THAT(recorder_->log,
               ElementsAre("penstock-retry-after: soon", HasSubstr("ignored"), "penstock-retry-after: 1s world",
-                          HasSubstr("'world' is not one of queue, type, group, key")));
+                          HasSubstr("invalid scope 'world'; expected queue, type, group or key")));
 }
 
 TEST_F(CommandTest, NothingIsLeftInTheTemporaryFolder) {
@@ -227,7 +227,7 @@ TEST_F(CommandTest, CpuTimeThatIsUsedUpIsNamed) {
   const Outcome outcome = Run(options);
   EXPECT_EQ(outcome.kind(), Outcome::Kind::kRetry);
   EXPECT_EQ(outcome.error().type, "signal XCPU");
-  EXPECT_EQ(outcome.error().message, "/bin/sh used more than its cpu_seconds_max of 1 s of CPU time");
+  EXPECT_EQ(outcome.error().message, "/bin/sh exceeded its CPU time limit of 1 s (cpu_seconds_max)");
   EXPECT_EQ(outcome.error().detail, "begun\n");
 }
 
@@ -246,7 +246,7 @@ TEST_F(CommandTest, MissingDirectoryIsNamed) {
   options.directory = "/nonexistent/folder";
   const Outcome outcome = Run(options);
   EXPECT_EQ(outcome.kind(), Outcome::Kind::kRetry);
-  EXPECT_THAT(outcome.error().message, StartsWith("cannot enter the directory /nonexistent/folder: No such file"));
+  EXPECT_THAT(outcome.error().message, StartsWith("cannot change to the directory /nonexistent/folder: No such file"));
 }
 
 TEST_F(CommandTest, MemoryAndCpuTimeAreLimited) {
@@ -263,7 +263,7 @@ TEST_F(CommandTest, TooLargeResultIsRejected) {
   options.result_max = 1'000;
   Outcome outcome = Run(options);
   EXPECT_EQ(outcome.kind(), Outcome::Kind::kReject);
-  EXPECT_THAT(outcome.error().message, StartsWith("the result has more than 1000 bytes"));
+  EXPECT_THAT(outcome.error().message, StartsWith("the result exceeds 1000 bytes"));
 }
 
 TEST_F(CommandTest, OpenFilesAreLimitedAndNoneAreInherited) {

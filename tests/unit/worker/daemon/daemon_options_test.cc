@@ -136,11 +136,11 @@ TEST(DaemonOptionsTest, ProgramsHaveToBeThereAndExecutable) {
   EXPECT_EQ(CheckOf("  - type: t\n    command: [./sh]\n    directory: /bin\n"), "");
   EXPECT_THAT(CheckOf("  - type: t\n    command: [/no/such/program]\n"),
               HasSubstr("worker.yaml:3: handlers[0]: cannot run /no/such/program: No such file"));
-  EXPECT_THAT(CheckOf("  - type: t\n    command: [no-such-program]\n"), HasSubstr("none of the folders of PATH"));
-  EXPECT_THAT(CheckOf("  - type: t\n    command: [/bin]\n"), HasSubstr("cannot run /bin: it is no file"));
+  EXPECT_THAT(CheckOf("  - type: t\n    command: [no-such-program]\n"), HasSubstr("not found in PATH"));
+  EXPECT_THAT(CheckOf("  - type: t\n    command: [/bin]\n"), HasSubstr("cannot run /bin: not a regular file"));
   EXPECT_THAT(CheckOf("  - type: t\n    command: [./sh]\n    directory: /etc\n"), HasSubstr("cannot run /etc/./sh"));
   EXPECT_THAT(CheckOf("  - type: t\n    command: [sh]\n    directory: /no/such\n"),
-              HasSubstr("directory: /no/such is no folder"));
+              HasSubstr("directory: /no/such is not a directory"));
   EXPECT_THAT(CheckOf("  - type: t\n    command: [" + SourcePath("README.md") + "]\n"),
               HasSubstr("make it executable (chmod +x)"));
 }
@@ -153,9 +153,9 @@ TEST(DaemonOptionsTest, ScriptsNeedTheirInterpreter) {
     return CheckOf("  - type: t\n    command: [run]\n    environment:\n      PATH: " + folder.path() + "\n");
   };
   EXPECT_EQ(check("#! /bin/sh -e\n"), "");
-  EXPECT_THAT(check("#!/bin/sh\r\n"), HasSubstr("its lines end as on Windows (CR LF); save it with LF"));
+  EXPECT_THAT(check("#!/bin/sh\r\n"), HasSubstr("Windows line endings (CRLF); convert them to LF"));
   EXPECT_THAT(check("#!/usr/bin/env python3\r\n"), HasSubstr("(CR LF)"));
-  EXPECT_THAT(check("#!/no/such/shell -e\n"), HasSubstr("its first line names /no/such/shell: No such file"));
+  EXPECT_THAT(check("#!/no/such/shell -e\n"), HasSubstr("bad interpreter /no/such/shell: No such file"));
 }
 
 TEST(DaemonOptionsTest, ACommandThatIsALineIsToldAsAList) {
@@ -168,7 +168,7 @@ TEST(DaemonOptionsTest, ACommandThatIsALineIsToldAsAList) {
   for (const auto& [line, list] : cases) {
     EXPECT_THAT(
         CheckOf(std::string("  - type: t\n    command: ") + line + "\n"),
-        HasSubstr(std::string("handlers[0]: command: a list of the program and its arguments is wanted: ") + list));
+        HasSubstr(std::string("handlers[0]: command: expected a list of the program and its arguments: ") + list));
   }
   // A blank in a path makes no line.
   const testing::TempFolder folder;
@@ -185,7 +185,8 @@ TEST(DaemonOptionsTest, ACommandThatIsALineIsToldAsAList) {
 TEST(DaemonOptionsTest, PluginsHaveToLoadAndToBeSome) {
   EXPECT_THAT(CheckOf("  - plugin: /no/such.so\n"), HasSubstr("handlers[0]: cannot load the plug-in /no/such.so"));
   EXPECT_THAT(CheckOf("  - plugin: " + SourcePath("README.md") + "\n"), HasSubstr("cannot load the plug-in"));
-  EXPECT_THAT(CheckOf("  - plugin: libm.so.6\n"), HasSubstr("is no plug-in: it defines no penstock_plugin_init"));
+  EXPECT_THAT(CheckOf("  - plugin: libm.so.6\n"),
+              HasSubstr("is not a plug-in: it does not define penstock_plugin_init"));
   EXPECT_EQ(CheckOf("  - plugin: " + LambdaPluginPath() + "\n"), "");
 }
 
@@ -195,23 +196,23 @@ TEST(DaemonOptionsTest, MistakesNameTheirLine) {
     const char* problem;
   };
   const Case cases[] = {
-      {"queues: [q]\n", "handlers: name at least one"},
+      {"queues: [q]\n", "handlers: configure at least one"},
       {"queues: [q]\nhandlers: x\n", "worker.yaml:2"},
       {"queues: [q]\nhandlers:\n  - type: t\n", "worker.yaml:3: handlers[0]: set either plugin or command"},
-      {"queues: [q]\nhandlers:\n  - command: [x]\n", "needs the type"},
+      {"queues: [q]\nhandlers:\n  - command: [x]\n", "requires a type"},
       {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n  - type: t\n    command: [y]\n",
-       "worker.yaml:5: handlers[1]: type t has a handler already"},
+       "worker.yaml:5: handlers[1]: type t already has a handler"},
       {"queues: [q]\nhandlers:\n  - type: t\n    comand: [x]\n", "comand"},
-      {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    reject_exit_codes: [0]\n", "no exit code"},
+      {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    reject_exit_codes: [0]\n", "invalid exit code"},
       {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    memory_max: 512\n",
-       "worker.yaml:3: handlers[0]: memory_max: no program starts in 512 bytes; write for instance 512MiB"},
-      {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    memory_max: 1000kB\n", "write for instance 512MiB"},
+       "worker.yaml:3: handlers[0]: memory_max: 512 bytes is too small"},
+      {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    memory_max: 1000kB\n", "a size such as 512MiB"},
       {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    open_files_max: 3\n", "fewer than 4 open files"},
       {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    environment: [A=b]\n", "write NAME: value lines"},
       {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    environment:\n      A=B: c\n",
-       "worker.yaml:6: handlers[0]: environment: 'A=B' is no name of a variable"},
+       "worker.yaml:6: handlers[0]: environment: 'A=B' is not a valid variable name"},
       {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    environment:\n      A: [b]\n",
-       "'A' must have one value"},
+       "'A' must be a single value"},
       {"handlers:\n  - plugin: /p.so\n", "queues: name at least one queue"},
   };
   for (const Case& test : cases) {
