@@ -37,7 +37,7 @@ def rule(principal: str) -> dict[str, list[str]]:
 PRINCIPALS = documented_principals()
 ROOT = "global.all"
 
-# These run in order. A line is "[principal> ]command[ => expected output]"; the default principal is the documented one.
+# Run in order. A line is "[principal> ]command[ => expected output]"; the default principal is the documented one.
 SCRIPT = """
 version
 completion bash

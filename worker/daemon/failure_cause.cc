@@ -47,8 +47,8 @@ struct TracePatterns {
   LinePattern exception{
       R"re((?:Exception in thread ".*?" )?((?:[\w.$\\]*(?:Error|Exception)|fatal error)(?: \[\w+\])?(?::.*)?)$)re"};
   LinePattern mentions_exception{R"(.*(?:Error|Exception): |[a-z]+(?:\.\w+)+: )"};
-  LinePattern frame{
-      R"(\s+at (?:.*\)|.*:\d+|.*:line \d+)(?: ~?\[.*\]| \{)?$|\s+from \S.*:\d+|\t.* called at |#0 |[sS]tack (?:back)?trace:$)"};
+  LinePattern frame{R"(\s+at (?:.*\)|.*:\d+|.*:line \d+)(?: ~?\[.*\]| \{)?$|\s+from \S.*:\d+|\t.* called at |)"
+                    R"(#0 |[sS]tack (?:back)?trace:$)"};
   LinePattern nested_cause{R"((?:Caused by:|\s+\[cause\]:| --->) (.+))"};
   LinePattern listed_cause{R"( {4}(?:\d+: )?(\S.*))"};
   LinePattern trace_body{
@@ -59,7 +59,8 @@ struct TracePatterns {
   LinePattern error_record{
       R"([\d\W TZ]*(?i:error|fatal|critical)[\]: ]|\S+: (?:line )?\d+: |[a-z][\w.-]*: (?:.+: [A-Z]|\(\d+\) ))"};
   LinePattern wrapper_noise{
-      R"(exit status \d+$|npm (?:ERR!|error|notice)|error Command failed with |info Visit https://yarnpkg|.{0,4}ELIFECYCLE|)"
+      R"(exit status \d+$|npm (?:ERR!|error|notice)|error Command failed with |info Visit https://yarnpkg|)"
+      R"(.{0,4}ELIFECYCLE|)"
       R"(g?make(?:\[\d+\])?: (?:\*\*\* \[|Leaving )|\++ |\S+: (?:-c: )?line \d+: `|Try '.* --help' |Bun v\d|)"
       R"((?:\S+: line \d+: +\d+ )?Aborted(?:$|  | \(core)|\(Use `node --trace-|note: run with `RUST_BACKTRACE)"};
 };

@@ -107,6 +107,8 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
       // These need an access file or write keys; web_commands tests their output.
       "access token",
       "access token create",
+      "access token list",
+      "access token revoke",
       "access check",
       "access whoami",
       "audit",

@@ -117,7 +117,7 @@ TEST_F(CommandTest, WrongTaskFailsTheAttemptAndNamesItsLine) {
   const std::string good = R"(echo '{"queue":"q","type":"t"}' >> $PENSTOCK_ENQUEUE_FILE;)";
   const std::pair<std::string, std::string> cases[] = {
       {"nonsense", "line 2: invalid JSON"},
-      {R"({"queue":"q","type":"a b"})", "line 2: type: may hold"},
+      {R"({"queue":"q","type":"a b"})", "line 2: type: may contain"},
       {R"({"type":"t"})", "line 2: queue: "},
       {R"({"queue":"q","type":"t","priorty":3})", "priorty"},
       {R"({"queue":"q","type":"t","text":"a","json":1})", "line 2: set only one of"},

@@ -106,7 +106,7 @@ TEST(DaemonOptionsTest, NamesThatTheBrokerWouldRefuseAreNamed) {
               HasSubstr("type may contain only A-Z a-z 0-9 . _ : - /, got 'a b'"));
   DaemonOptions other;
   EXPECT_THAT(Problems("queues: [\"q q\"]\nhandlers:\n  - type: t\n    command: [/bin/cat]\n", &other),
-              HasSubstr("queues: a name may hold"));
+              HasSubstr("queues: a name may contain"));
 }
 
 TEST(DaemonOptionsTest, LabelsAreRead) {
@@ -120,7 +120,7 @@ TEST(DaemonOptionsTest, LabelsAreRead) {
   EXPECT_THAT(Problems("queues: [q]\nlabels:\n  gpu: [a]\nhandlers:\n  - plugin: /p.so\n", &value),
               HasSubstr("labels: gpu must have a value"));
   EXPECT_THAT(Problems("queues: [q]\nlabels:\n  \"g u\": a\nhandlers:\n  - plugin: /p.so\n", &name),
-              HasSubstr("labels: a key may hold"));
+              HasSubstr("labels: a key may contain"));
 }
 
 // What CheckHandlers says of one handler.
@@ -213,7 +213,7 @@ TEST(DaemonOptionsTest, MistakesNameTheirLine) {
        "worker.yaml:6: handlers[0]: environment: 'A=B' is not a valid variable name"},
       {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    environment:\n      A: [b]\n",
        "'A' must be a single value"},
-      {"handlers:\n  - plugin: /p.so\n", "queues: name at least one queue"},
+      {"handlers:\n  - plugin: /p.so\n", "queues: must list at least one queue"},
   };
   for (const Case& test : cases) {
     DaemonOptions options;
