@@ -48,7 +48,13 @@ export function checkIsTask(task: NewTask): void {
 /** The spec of a task that is given as one object. */
 export function specOf(task: NewTask, codecs: Codecs | undefined): TaskSpecInit {
   checkIsTask(task);
-  return toSpec(task.queue, task.type, task.payload, task, codecs, shapes.newTask);
+  return toSpec(task.queue, task.type, task.payload, mayHaveOptions(task) ? task : undefined, codecs, shapes.newTask);
+}
+
+/** Most tasks of a large batch have none, and skip checking and copying them. */
+function mayHaveOptions(task: NewTask): boolean {
+  for (const key in task) if (key !== 'queue' && key !== 'type' && key !== 'payload') return true;
+  return Object.getPrototypeOf(task) !== Object.prototype;
 }
 
 /** Throws what the first enqueue of a defined task would throw. */

@@ -1,7 +1,7 @@
 # A worker that was accepted once survives a rejection. access.yaml covers workers that were never accepted.
 
 - rule: a rejected worker and producer recover when a typo in the access file is fixed
-  broker: {sessions.grace: 10m}
+  broker: {sessions.grace: 25s}
   access: &valid
     rules: [{who: [ann], queues: [$queue], rights: [all]}]
     tokens: {ann: {who: ann}}
@@ -70,7 +70,7 @@
 - rule: a worker that is rejected by a proxy with $each backs off and recovers
   each: [HTTP 401, HTTP 403, HTTP 404]
   slow: {except: [HTTP 403]}
-  broker: {sessions.grace: 10m}
+  broker: {sessions.grace: 25s}
   given:
     - proxy: {w: forward}
     - {do: work}
