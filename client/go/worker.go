@@ -93,7 +93,7 @@ type Worker struct {
 	hooks     int   // failure hooks that are running
 	stuck     int   // handlers, as last logged
 	stopping  bool
-	forced bool // Stop skips its waits
+	forced    bool               // Stop skips its waits
 	startup   *startup           // nil unless OnStart is running
 	closing   context.CancelFunc // ends the connection
 	calling   bool               // a goroutine was called to work and has not come yet

@@ -300,11 +300,11 @@ func TestWhatIsWrongWithAWorkerIsSaidAtItsStart(t *testing.T) {
 	twice := handled(penstock.WorkerOptions{Queues: []string{"mail"}})
 	penstock.Handle(twice, "x", echo)
 	for text, worker := range map[string]*penstock.Worker{
-		"at least one queue": handled(penstock.WorkerOptions{}),
-		"has no handler":          penstock.NewWorker(penstock.WorkerOptions{Queues: []string{"mail"}}),
-		"x has two handlers":      twice,
-		`is "two words"`:          handled(penstock.WorkerOptions{Queues: []string{"two words"}}),
-		"must be 1 to 10,000":     handled(penstock.WorkerOptions{Queues: []string{"mail"}, Concurrency: -1}),
+		"at least one queue":  handled(penstock.WorkerOptions{}),
+		"has no handler":      penstock.NewWorker(penstock.WorkerOptions{Queues: []string{"mail"}}),
+		"x has two handlers":  twice,
+		`is "two words"`:      handled(penstock.WorkerOptions{Queues: []string{"two words"}}),
+		"must be 1 to 10,000": handled(penstock.WorkerOptions{Queues: []string{"mail"}, Concurrency: -1}),
 	} {
 		if err := worker.Run(t.Context()); err == nil || !strings.Contains(err.Error(), text) {
 			t.Errorf("%s: got %v", text, err)

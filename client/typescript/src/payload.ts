@@ -69,6 +69,7 @@ export function decodeValue(
 /** Validates the option `codecs`. A misplaced codec would silently fall back to JSON. */
 export function checkCodecs(codecs: Codecs | undefined): void {
   if (codecs === undefined) return;
-  if (!isRecord(codecs)) throw invalidField('codecs', `must be an object with task types as keys, got ${shown(codecs)}`);
+  if (!isRecord(codecs))
+    throw invalidField('codecs', `must be an object with task types as keys, got ${shown(codecs)}`);
   for (const [type, pair] of Object.entries(codecs)) checkOptions(pair, ['payload', 'result'], `codecs.${type}`);
 }

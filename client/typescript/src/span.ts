@@ -21,7 +21,10 @@ export function toMillis(span: Span, field: string): number {
     for (const [, amount, unit] of span.matchAll(/([\d.]+)([a-z]+)/g)) millis += Number(amount) * units[unit!]!;
     return millis;
   }
-  throw invalidField(field, `must be a number of milliseconds or a string such as '30s' or '1h30m', got ${shown(span)}`);
+  throw invalidField(
+    field,
+    `must be a number of milliseconds or a string such as '30s' or '1h30m', got ${shown(span)}`,
+  );
 }
 
 /** The milliseconds of a delay. A negative delay means now. */

@@ -209,7 +209,10 @@ export class Writer {
   time(value: Moment, field: string): void {
     const millis = types.isDate(value) ? value.getTime() : typeof value === 'string' ? Date.parse(value) : NaN;
     if (Number.isNaN(millis)) {
-      throw invalidField(field, `must be a valid Date, or a string such as '2030-01-31T12:00:00Z', got ${shown(value)}`);
+      throw invalidField(
+        field,
+        `must be a valid Date, or a string such as '2030-01-31T12:00:00Z', got ${shown(value)}`,
+      );
     }
     const seconds = Math.floor(millis / 1000);
     // A text may be more exact than a Date.

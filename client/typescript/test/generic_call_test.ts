@@ -47,7 +47,12 @@ test('every field of every message survives a round trip', () => {
     for (const { jsonName, type, container, keyType } of fields) {
       const value = values[type]?.valid[0] ?? Object.keys(schema.enums[type] ?? {}).at(-1) ?? {};
       const message = {
-        [jsonName]: container === 'map' ? { [keyType === 'string' ? '__proto__' : '7']: value } : container ? [value, value] : value,
+        [jsonName]:
+          container === 'map'
+            ? { [keyType === 'string' ? '__proto__' : '7']: value }
+            : container
+              ? [value, value]
+              : value,
       };
       const w = new Writer();
       encodeMessage(w, name, message, '');

@@ -136,7 +136,10 @@ test('a value of the wrong type is an error that names its field', () => {
     [{ headers: { a: 1 } }, 'headers: must be a string, got 1'],
     [{ keepInput: 'no' }, "keepInput: must be true or false, got 'no'"],
     [{ delay: NaN }, "delay: must be a number of milliseconds or a string such as '30s' or '1h30m', got NaN"],
-    [{ runTime: new Date('x') }, "runTime: must be a valid Date, or a string such as '2030-01-31T12:00:00Z', got a Date"],
+    [
+      { runTime: new Date('x') },
+      "runTime: must be a valid Date, or a string such as '2030-01-31T12:00:00Z', got a Date",
+    ],
     [{ retryPolicy: { backoff: 'random' } }, "backoff: must be one of exponential, linear, fixed, got 'random'"],
     [{ payload: { a: 1 } }, 'payload: must be a Uint8Array, got an object'],
   ];

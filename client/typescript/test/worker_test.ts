@@ -192,7 +192,10 @@ test('a worker that never found its broker stops at once', async (t) => {
 test('a worker that the broker refuses says why', async (t) => {
   const { worker } = makeWorker(t, { labels: { gpu: 'two words' } });
   worker.handle('a', () => undefined);
-  await assert.rejects(worker.run(), { code: 'INVALID_ARGUMENT', message: /the broker rejected this worker: .*labels/ });
+  await assert.rejects(worker.run(), {
+    code: 'INVALID_ARGUMENT',
+    message: /the broker rejected this worker: .*labels/,
+  });
 });
 
 test('a worker in the background says that it is refused', async (t) => {

@@ -13,7 +13,15 @@ from penstock._client import Client
 from penstock._new_task import NewTask
 from penstock._options import check_name
 from penstock._status import is_refused_for_now
-from penstock.errors import Cancelled, DeadlineExceeded, Error, InvalidArgument, PermissionDenied, Unauthenticated, Unavailable
+from penstock.errors import (
+    Cancelled,
+    DeadlineExceeded,
+    Error,
+    InvalidArgument,
+    PermissionDenied,
+    Unauthenticated,
+    Unavailable,
+)
 
 if TYPE_CHECKING:
     from penstock._handlers import Handler

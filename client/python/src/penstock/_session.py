@@ -471,7 +471,8 @@ class Session:
             if not self._wait_until(_FLUSH, lambda: not core.unconfirmed or self.refused is not None):
                 # It may have taken them all the same.
                 _log.warning(
-                    "the broker did not confirm the last outcomes; their tasks may run again outcomes=%d", core.unconfirmed
+                    "the broker did not confirm the last outcomes; their tasks may run again outcomes=%d",
+                    core.unconfirmed,
                 )
             self._closing = True
             self._stop_connecting.set()

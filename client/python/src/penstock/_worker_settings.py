@@ -68,7 +68,9 @@ class Settings:
 
     def session_options(self, handlers: Collection[BoundHandler], queues: list[str]) -> SessionOptions:
         if not queues:
-            raise InvalidArgument("queues: the worker has no queues; use Worker(queues=[...]) or --queues", field="queues")
+            raise InvalidArgument(
+                "queues: the worker has no queues; use Worker(queues=[...]) or --queues", field="queues"
+            )
         for queue in queues:
             check_name(queue, "queues")
         script = Path(sys.argv[0])

@@ -72,7 +72,9 @@ export class Stream {
       if (this.trailers !== null) return this.finish(this.trailers);
       const reset = stream.rstCode;
       const busy = reset === constants.NGHTTP2_ENHANCE_YOUR_CALM;
-      const why = busy ? 'the broker is temporarily out of memory for requests' : 'the connection to the broker was lost';
+      const why = busy
+        ? 'the broker is temporarily out of memory for requests'
+        : 'the connection to the broker was lost';
       this.finish(new PenstockError('UNAVAILABLE', why));
     });
   }

@@ -265,7 +265,10 @@ class Session {
   private onRefusal(refusal: Refusal, cancels: Cancel[]): void {
     if (refusal.reason === 'stale_lease') this.core.onStale(refusal.taskId, refusal.fencingToken, cancels);
     if (refusal.reason === 'invalid') {
-      this.tell({ kind: 'notice', text: `the broker rejected a report for task ${refusal.taskId}: ${refusal.message}` });
+      this.tell({
+        kind: 'notice',
+        text: `the broker rejected a report for task ${refusal.taskId}: ${refusal.message}`,
+      });
     }
   }
 

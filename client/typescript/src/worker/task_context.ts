@@ -134,7 +134,10 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   /** Keeps something for the next attempt, should there be one: a text, or bytes. */
   saveCheckpoint(checkpoint: string | Uint8Array): void {
     if (typeof checkpoint !== 'string' && !(Array.isArray(checkpoint) || 'byteLength' in Object(checkpoint))) {
-      throw invalidField('checkpoint', `must be a string or a Uint8Array, got ${shown(checkpoint)}; use JSON.stringify`);
+      throw invalidField(
+        'checkpoint',
+        `must be a string or a Uint8Array, got ${shown(checkpoint)}; use JSON.stringify`,
+      );
     }
     const bytes = typeof checkpoint === 'string' ? Buffer.from(checkpoint) : new Uint8Array(checkpoint);
     const max = this.#links.limits.checkpoint;

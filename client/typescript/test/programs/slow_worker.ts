@@ -8,4 +8,7 @@ worker.handle('slow.wait', async (payload: number | string) => {
   await new Promise((resolve) => setTimeout(resolve, payload));
   return 'waited';
 });
-void worker.run().then(() => console.log('ended'), (error: PenstockError) => console.log(error.code));
+void worker.run().then(
+  () => console.log('ended'),
+  (error: PenstockError) => console.log(error.code),
+);
