@@ -28,13 +28,20 @@ absl::Status AccessWatch::Load() {
 }
 
 void AccessWatch::Poll() {
-  MutexLock lock(load_mu_);
-  ReloadLocked();
+  {
+    MutexLock lock(load_mu_);
+    ReloadLocked();
+  }
+  recheck_();
 }
 
 void AccessWatch::Refresh() {
-  MutexLock lock(load_mu_);
-  if (ReadVersion() != version_) ReloadLocked();
+  {
+    MutexLock lock(load_mu_);
+    if (ReadVersion() == version_) return;
+    ReloadLocked();
+  }
+  recheck_();
 }
 
 absl::Status AccessWatch::LoadLocked() {

@@ -22,9 +22,13 @@ class AccessWatch final : public GateKeeper {
  public:
   using OnChange = std::function<void(const std::shared_ptr<const AccessPolicy>&)>;
 
-  // `on_change` gets each policy after the first, in order. For `has_proxy_users` see AccessWarnings.
-  AccessWatch(std::string file, bool has_proxy_users, OnChange on_change)
-      : file_(std::move(file)), has_proxy_users_(has_proxy_users), on_change_(std::move(on_change)) {}
+  // `on_change` gets each policy after the first, in order. `recheck` closes the calls that are no longer allowed; it
+  // runs without a lock after each reload. For `has_proxy_users` see AccessWarnings.
+  AccessWatch(std::string file, bool has_proxy_users, OnChange on_change, std::function<void()> recheck)
+      : file_(std::move(file)),
+        has_proxy_users_(has_proxy_users),
+        on_change_(std::move(on_change)),
+        recheck_(std::move(recheck)) {}
 
   // Call it first. InvalidArgument says what is wrong with the file.
   absl::Status Load();
@@ -51,6 +55,7 @@ class AccessWatch final : public GateKeeper {
   const std::string file_;
   const bool has_proxy_users_;
   const OnChange on_change_;
+  const std::function<void()> recheck_;
   AccessRefusals refusals_;
 
   Mutex load_mu_;  // held while on_change_ runs, so that Refresh returns only when the gates are up to date

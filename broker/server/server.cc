@@ -116,6 +116,7 @@ struct Server::Parts final : public PartitionKeeper::Host {
   void Stop();
 
   void Watch();
+  void CheckOpenCalls();
   void Balance();
 
   v1::BrokerStatus ReadProcess() const override;
@@ -179,10 +180,12 @@ absl::Status Server::Parts::Start() {
   start_elapsed = ElapsedNow();
   std::shared_ptr<const AccessPolicy> policy;
   if (!options.access_file.empty()) {
-    access = std::make_unique<AccessWatch>(options.access_file, options.HasProxyUsers(), [this](const auto& reloaded) {
+    const auto apply = [this](const auto& reloaded) {
       for (const auto& partition : partitions) partition->api()->gate.SetPolicy(reloaded);
       front().policy_audit.Update();
-    });
+    };
+    access = std::make_unique<AccessWatch>(options.access_file, options.HasProxyUsers(), apply,
+                                           [this] { CheckOpenCalls(); });
     RETURN_IF_ERROR(access->Load());
     policy = access->policy();
   }
@@ -310,19 +313,20 @@ void Server::Parts::Watch() {
     for (CertificateWatch* watch : {certificate.get(), cluster_certificate.get()}) {
       if (watch != nullptr) watch->Look(SystemClock().Read());
     }
-    if (access != nullptr) {
-      access->Poll();
-      for (const auto& partition : partitions) partition->api()->CheckOpenCalls(WallNow());
-      if (router != nullptr) {
-        router->calls.RevokeUnless([this](const Pass& pass) { return front().gate.StillHolds(pass, WallNow()); });
-      }
-    }
+    if (access != nullptr) access->Poll();
     for (const auto& partition : partitions) sign_out::Maintain(*partition->api());
     if (cluster_watch != nullptr) cluster_watch->Update(front().gate.policy());
     if (partitions.size() > 1) {
       router->coolings().Retry();
       Balance();
     }
+  }
+}
+
+void Server::Parts::CheckOpenCalls() {
+  for (const auto& partition : partitions) partition->api()->CheckOpenCalls(WallNow());
+  if (router != nullptr) {
+    router->calls.RevokeUnless([this](const Pass& pass) { return front().gate.StillHolds(pass, WallNow()); });
   }
 }
 
