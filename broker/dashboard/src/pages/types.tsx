@@ -44,7 +44,6 @@ const columns: Column<StatsRow>[] = [
   figure('Completed', (stats) => num(stats?.completed), count),
   figure('Throughput', (stats) => stats?.throughput ?? 0, rate),
   figure('Failure rate', failureRate, percent),
-  figure('Dead', (stats) => num(stats?.dead), count),
   figure('Wait p50', percentile('waitTime', 'p50'), latency),
   figure('Wait p95', percentile('waitTime', 'p95'), latency),
   figure('Run p50', percentile('runTime', 'p50'), latency),

@@ -13,7 +13,7 @@ interface Props {
   stats: QueueStats;
 }
 
-const tileCount = (value: string | undefined) => (num(value) < 1e7 ? count(value) : shortCount(num(value)));
+const tileCount = (value: string | undefined) => (num(value) < 1e6 ? count(value) : shortCount(num(value)));
 
 export const Counts = ({ queue, stats }: Props) => (
   <div class="counts">
