@@ -148,7 +148,7 @@ absl::Status CheckMember(const Member& member) {
 absl::Status CheckMembers(const Descriptor& type, std::vector<Member>* members) {
   std::vector<const Member*> oneofs(static_cast<size_t>(type.oneof_decl_count()));
   for (const Member& member : *members) {
-    if (member.field == nullptr) return UnknownField(type, member.name);
+    if (member.field == nullptr) return UnknownField(type, member.name.empty() ? Quote("") : member.name);
     if (member.value == "null") continue;
     RETURN_IF_ERROR(CheckMember(member));
     const auto* oneof = member.field->containing_oneof();

@@ -77,10 +77,11 @@ std::optional<std::string> CanonicalNumber(const FieldDescriptor& field, const s
 // The Expect functions return what was expected, or an empty string if the value matches.
 
 template <class Integer>
-std::string ExpectInteger(const FieldDescriptor& field, const std::string& text) {
+std::string ExpectInteger(const FieldDescriptor& field, bool quoted, const std::string& text) {
   using Limits = std::numeric_limits<Integer>;
   double number = 0;
-  if (!absl::SimpleAtod(text, &number) || number != std::floor(number)) {
+  const bool malformed = quoted && text.find_first_not_of("-0123456789") != std::string::npos;
+  if (malformed || !absl::SimpleAtod(text, &number) || number != std::floor(number)) {
     return IsSize(field) ? R"(a size such as 4096 or "64KiB")" : "an integer";
   }
   if (number >= static_cast<double>(Limits::min()) && number <= static_cast<double>(Limits::max())) return "";
@@ -96,9 +97,15 @@ std::string ExpectEnum(const EnumDescriptor& type, const std::string& text) {
   return fmt::format("one of {}", fmt::join(names, ", "));
 }
 
-std::string ExpectBytes(const FieldDescriptor& field, bool quoted, const std::string& text) {
+// As strict as Protobuf: encoding the bytes again must yield the same text, apart from padding.
+bool IsBase64(const std::string& text) {
   std::string bytes;
-  if (quoted && (absl::Base64Unescape(text, &bytes) || absl::WebSafeBase64Unescape(text, &bytes))) return "";
+  if (!absl::Base64Unescape(text, &bytes) && !absl::WebSafeBase64Unescape(text, &bytes)) return false;
+  return absl::WebSafeBase64Escape(bytes) == absl::StrReplaceAll(text, {{"+", "-"}, {"/", "_"}, {"=", ""}});
+}
+
+std::string ExpectBytes(const FieldDescriptor& field, bool quoted, const std::string& text) {
+  if (quoted && IsBase64(text)) return "";
   return fmt::format("a Base64 string (use {0}Json for a JSON value or {0}Text for text)", field.json_name());
 }
 
@@ -130,13 +137,13 @@ std::string Expect(const FieldDescriptor& field, std::string_view value) {
     case FieldDescriptor::CPPTYPE_BOOL:
       return text == "true" || text == "false" ? "" : "true or false";
     case FieldDescriptor::CPPTYPE_INT32:
-      return ExpectInteger<int32_t>(field, text);
+      return ExpectInteger<int32_t>(field, quoted, text);
     case FieldDescriptor::CPPTYPE_UINT32:
-      return ExpectInteger<uint32_t>(field, text);
+      return ExpectInteger<uint32_t>(field, quoted, text);
     case FieldDescriptor::CPPTYPE_INT64:
-      return ExpectInteger<int64_t>(field, text);
+      return ExpectInteger<int64_t>(field, quoted, text);
     case FieldDescriptor::CPPTYPE_UINT64:
-      return ExpectInteger<uint64_t>(field, text);
+      return ExpectInteger<uint64_t>(field, quoted, text);
     default:
       double number = 0;
       return absl::SimpleAtod(text, &number) && std::isfinite(number) ? "" : "a number";
