@@ -84,7 +84,7 @@ std::string ConfigErrors::ToString() const {
 std::string_view Option::type_name() const {
   // In the order of OptionType.
   constexpr std::string_view kNames[] = {"true|false", "integer", "number", "size",   "duration",
-                                         "text",       "word",    "list",   "section"};
+                                         "string",     "choice",  "list",   "section"};
   return kNames[static_cast<size_t>(type_)];
 }
 
