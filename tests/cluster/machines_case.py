@@ -1,4 +1,5 @@
-"""Runs the commands of docs/operations/cluster-machines.md against test hosts. With PENSTOCK_KEEP set, the logs are kept."""
+"""Runs the commands of docs/operations/cluster-machines.md against test hosts. With PENSTOCK_KEEP set, the
+logs are kept."""
 
 import itertools
 import json

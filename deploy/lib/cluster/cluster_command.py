@@ -19,7 +19,8 @@ EXAMPLES = """examples:
   deploy/cluster configure a=10.0.0.1 b=10.0.0.2 c=10.0.0.3
   deploy/cluster replace c           then: deploy/cluster install
 
-See docs/operations/cluster.md and docs/operations/cluster-machines.md. Exit codes: 0 success, 1 failure, 2 usage error."""
+See docs/operations/cluster.md and docs/operations/cluster-machines.md.
+Exit codes: 0 success, 1 failure, 2 usage error."""
 
 
 def find_programs(given: Path | None) -> Path:
@@ -141,7 +142,9 @@ def main() -> int:
         command.add_argument("--dir", type=Path, default=Path("penstock-cluster"), help="default: %(default)s")
         command.set_defaults(run=run)
     local["start"].add_argument("names", nargs="*", metavar="NAME")
-    local["start"].add_argument("--port", type=int, default=7420, help="first of 30 ports; 0: any; default: %(default)s")
+    local["start"].add_argument(
+        "--port", type=int, default=7420, help="first of 30 ports; 0: any; default: %(default)s"
+    )
     local["start"].add_argument("--bin", type=Path, help="the directory of the binaries; default: the build")
     local["start"].add_argument(
         "--partition", action="append", default=[], metavar="QUEUES", help="add a partition, such as 'mail.* sms'"

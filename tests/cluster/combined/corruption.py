@@ -1,4 +1,5 @@
-"""Corrupts a data directory in place, so the broker may be running. docs/internals/storage-format.md describes the keys."""
+"""Corrupts a data directory in place, so the broker may be running. docs/internals/storage-format.md
+describes the keys."""
 
 import os
 import re
