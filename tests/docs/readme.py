@@ -18,7 +18,7 @@ def blocks_for(page: Path, language: str) -> list[list[Step]]:
     if f"<summary><b>{language}</b>" not in text:
         raise LookupError(f"{page} has no section for {language}")
     other_language = rf"<details[^>]*><summary><b>(?!{re.escape(language)}</b>).*?</details>"
-    return steps_of(re.sub(other_language, "", text, flags=re.S))
+    return steps_of(re.sub(other_language, "", text, flags=re.DOTALL))
 
 
 def main() -> int:
