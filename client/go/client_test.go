@@ -70,7 +70,7 @@ func TestPayloadsTravelAsWhatTheyAre(t *testing.T) {
 	if got := must(penstock.Result[*wrapperspb.StringValue](t.Context(), client, id))(t); got.Value != "x" {
 		t.Errorf("got %v", got)
 	}
-	if _, err := penstock.Result[welcome](t.Context(), client, id); err == nil || !strings.Contains(err.Error(), "it is application/x-protobuf") {
+	if _, err := penstock.Result[welcome](t.Context(), client, id); err == nil || !strings.Contains(err.Error(), "content type application/x-protobuf") {
 		t.Errorf("Protobuf read as JSON: %v", err)
 	}
 }
@@ -88,7 +88,7 @@ func TestErrorsNameWhatIsWrong(t *testing.T) {
 		field, text string
 	}{
 		{enqueue("two words", nil), penstock.ErrInvalid, "queue", "two words"},
-		{enqueue("mail", nil, penstock.Priority(77)), penstock.ErrInvalid, "priority", "is 77"},
+		{enqueue("mail", nil, penstock.Priority(77)), penstock.ErrInvalid, "priority", "got 77"},
 		{enqueue("mail", nil, penstock.Tags("\xff")), penstock.ErrInvalid, "tags", "UTF-8"},
 		{enqueue("mail", math.NaN()), penstock.ErrInvalid, "payload", "NaN"},
 		{enqueue("mail", make([]byte, 1<<20+1)), penstock.ErrInvalid, "payload", "limits.payload"},

@@ -20,7 +20,7 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		message proto.Message
 		without string
 	}{
-		{TaskInfo{}, &pb.Task{}, ""},
+		{TaskInfo{}, &pb.Task{}, "payload_preview payload_size run_duration"}, // for SearchTasks, an operator call
 		{ResultLink{}, &pb.CreateResultLinkResponse{}, ""},
 		{TaskSpec{}, &pb.TaskSpec{}, ""},
 		{RetryPolicy{}, &pb.RetryPolicy{}, ""},
@@ -31,7 +31,7 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		{Enqueued{}, &pb.EnqueueResult{}, ""},
 		{LogLine{}, &pb.LogLine{}, ""},
 		{TaskLog{}, &pb.ListTaskLogLinesResponse{}, ""},
-		{TaskFilter{}, &pb.TaskFilter{}, ""},
+		{TaskFilter{}, &pb.TaskFilter{}, "text search_payloads"}, // operators search through Call
 		{TaskPage{}, &pb.ListTasksResponse{}, ""},
 		{TimeEstimate{}, &pb.TimeEstimate{}, ""},
 		{QueuePosition{}, &pb.QueuePosition{}, ""},
@@ -52,7 +52,7 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		{ThrottleMeter{}, &pb.ThrottleMeter{}, ""},
 		// Empty lists and zeros say these.
 		{ThrottleChange{}, &pb.UpdateThrottleRequest{}, "name all_queues all_types all_groups all_keys no_max_running no_rate"},
-		{BulkSpec{}, &pb.BulkJobSpec{}, ""},
+		{BulkSpec{}, &pb.BulkJobSpec{}, "keep_selection"}, // only operator calls use a selection
 		{BulkJob{}, &pb.BulkJob{}, ""},
 	} {
 		var has []string

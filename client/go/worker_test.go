@@ -303,7 +303,7 @@ func TestWhatIsWrongWithAWorkerIsSaidAtItsStart(t *testing.T) {
 		"at least one queue":  handled(penstock.WorkerOptions{}),
 		"has no handler":      penstock.NewWorker(penstock.WorkerOptions{Queues: []string{"mail"}}),
 		"x has two handlers":  twice,
-		`is "two words"`:      handled(penstock.WorkerOptions{Queues: []string{"two words"}}),
+		`got "two words"`:     handled(penstock.WorkerOptions{Queues: []string{"two words"}}),
 		"must be 1 to 10,000": handled(penstock.WorkerOptions{Queues: []string{"mail"}, Concurrency: -1}),
 	} {
 		if err := worker.Run(t.Context()); err == nil || !strings.Contains(err.Error(), text) {
@@ -361,7 +361,7 @@ func TestSignals(t *testing.T) {
 		signals int
 		code    int
 		state   penstock.State
-	}{{1, 0, penstock.Completed}, {2, 128 + int(syscall.SIGTERM), penstock.Available}} {
+	}{{1, 0, penstock.Completed}, {2, 1, penstock.Available}} {
 		command := exec.Command(os.Args[0], "-test.run=^TestSignals$")
 		command.Env = append(os.Environ(), "PENSTOCK_TEST_WORKER="+broker.Endpoint)
 		command.Stderr = t.Output()

@@ -203,7 +203,7 @@ def test_a_second_signal_returns_control_to_the_application(penstock_broker: Tes
 @pytest.mark.parametrize(
     ("name", "problem"),
     [
-        ("post:worker", "there is no module 'post' in"),
+        ("post:worker", "cannot find module 'post' in"),
         ("mail:workers", "mail has no 'workers'"),
         ("mail:handler", "mail:handler is no penstock.Worker but Task"),
         ("broken", "cannot import broken: ModuleNotFoundError: No module named 'nothing' ("),

@@ -163,9 +163,9 @@ test('a server that is no broker is called so', async () => {
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const endpoint = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   await using hasty = new Client({ endpoint, failFast: true });
-  await assert.rejects(hasty.get('a'), { code: 'UNAVAILABLE', message: /is it no broker\?/ });
+  await assert.rejects(hasty.get('a'), { code: 'UNAVAILABLE', message: /check that it is a broker/ });
   await using secure = new Client({ endpoint: broker.endpoint, tls: {}, failFast: true });
-  await assert.rejects(secure.get('a'), { code: 'UNAVAILABLE', message: /it speaks no TLS/ });
+  await assert.rejects(secure.get('a'), { code: 'UNAVAILABLE', message: /does not use TLS/ });
   server.close();
 });
 

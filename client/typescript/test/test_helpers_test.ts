@@ -15,7 +15,7 @@ test("enqueues of the application's client are recorded as a handler would get t
   await client.enqueue(welcome.with(payload, { delay: '1m' }));
   const task = queue.assertEnqueued(welcome, payload);
   assert.deepEqual([task.payload.at, task.delay, task.group], ['1970-01-01T00:00:00.000Z', 60_000, 'acme']);
-  assert.throws(() => queue.assertEnqueued(welcome, { to: 'bea' }), /'bea'.*enqueued were:.*'ada'/s);
+  assert.throws(() => queue.assertEnqueued(welcome, { to: 'bea' }), /'bea'.*enqueued tasks:.*'ada'/s);
   await assert.rejects(client.enqueueMany([audit.with(), { queue: 'two words', type: 'a' }]), { field: 'queue' });
   assert.deepEqual(queue.enqueued(audit), []);
   assert.throws(() => new TestQueue({ client }), /another TestQueue/);

@@ -54,11 +54,11 @@ test('client and worker show their certificate, and check that of the broker', a
 test('what is wrong with the certificates is told', async () => {
   const failFast = true;
   await using plain = new Client({ endpoint: broker.endpoint, failFast });
-  await assert.rejects(plain.get('a'), { code: 'UNAVAILABLE', message: /does it ask for TLS/ });
+  await assert.rejects(plain.get('a'), { code: 'UNAVAILABLE', message: /whether it requires TLS/ });
   await using stranger = new Client({ endpoint: broker.endpoint, tls: {}, failFast });
   await assert.rejects(stranger.get('a'), {
     code: 'UNAVAILABLE',
-    message: /its certificate is refused: .*\(the option tls\.ca, or PENSTOCK_TLS_CA\)/,
+    message: /certificate verification failed: .*\(check tls\.ca or PENSTOCK_TLS_CA\)/,
   });
 });
 

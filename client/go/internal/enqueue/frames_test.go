@@ -229,8 +229,8 @@ func TestFailFastFailsWhatIsUnderWayAndAsksForTheBrokerAfterAPause(t *testing.T)
 	s := play(t, rpc.Options{FailFast: true})
 	call := s.call(1, 10)
 	s.end(status.Error(codes.Unavailable, "connection refused"))
-	s.expect("the first", said(call), "Unavailable: the broker at broker:1 does not answer: connection refused")
-	s.expect("the next", said(s.call(1, 10)), "Unavailable: the broker at broker:1 does not answer: connection refused")
+	s.expect("the first", said(call), "Unavailable: the broker at broker:1 is not responding: connection refused")
+	s.expect("the next", said(s.call(1, 10)), "Unavailable: the broker at broker:1 is not responding: connection refused")
 	s.now = time.Second
 	s.expect("after the pause one tries", said(s.call(1, 10)), "")
 	if said(s.call(1, 10)) == "" {
@@ -262,7 +262,7 @@ func TestACallWhoseTimeIsUpSaysWhatMayHaveBecomeOfIt(t *testing.T) {
 	s.end(status.Error(codes.Unavailable, "connection refused"))
 	s.now = time.Minute
 	s.frames.onTime(s.now)
-	s.expect("never sent", said(call), "DeadlineExceeded: the broker at broker:1 does not answer: connection refused; nothing was enqueued")
+	s.expect("never sent", said(call), "DeadlineExceeded: the broker at broker:1 is not responding: connection refused; nothing was enqueued")
 	if !s.frames.idle() {
 		t.Error("the frame is still to be sent")
 	}
