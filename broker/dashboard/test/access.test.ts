@@ -174,5 +174,6 @@ test('a first afternoon: find why mail is late, mend it, redrive what died, see 
   await tab.button('Search').click();
   await tab.row('PauseQueue').waitFor({ state: 'detached' });
   await tab.row('ResumeQueue').getByText('ann').waitFor();
+  await tab.row('SignIn').waitFor();
   await tab.row('StartSelectedBulkJob').filter({ hasText: 'mail' }).first().waitFor();
 });

@@ -17,10 +17,15 @@ test('tasks that arrive after the count are not affected', async (t) => {
     ['queues/', 'Purge', 'scheduled'],
     ['queues/', 'Delete', 'scheduled'],
   ] as const;
+  await broker.worker(
+    'w',
+    cases.map((_, at) => `q${at}`),
+    { t: 'echo failed >&2; exit 1' },
+  );
   for (const [at, [page, verb, state]] of cases.entries()) {
     await t.test(`${verb} on ${page}`, async () => {
       const queue = `q${at}`;
-      const task = () => ({ queue, type: 't', ...(state === 'dead' ? { startWithin: '0.001s' } : { delay: '9000s' }) });
+      const task = () => ({ queue, type: 't', ...(state === 'dead' ? once : { delay: '9000s' }) });
       await broker.reaches(state, ...(await broker.enqueueMany(3, task)));
       await tab.open(page + queue);
       await tab.page.reload();
@@ -28,6 +33,7 @@ test('tasks that arrive after the count are not affected', async (t) => {
       await tab.see(/\b3 .*tasks/, tab.dialog.locator('.concerns'));
       const late = await broker.enqueue(task());
       await broker.reaches(state, late);
+      await broker.call('AdminService/PauseQueue', { name: queue });
       if (!verb.startsWith('Re')) await tab.fill({ 'To confirm': queue });
       await tab.dialog.locator('button.main').click();
       const outcome = await tab.page.locator('.toast, dialog [role=alert]').textContent();
@@ -44,6 +50,22 @@ test('tasks that arrive after the count are not affected', async (t) => {
       );
     });
   }
+});
+
+test('deleting a queue counts its finished tasks, and keeps a result that arrives after the count', async (t) => {
+  const broker = await startBroker(t);
+  await broker.worker('w', ['q'], { t: 'true' });
+  await broker.reaches('completed', await broker.enqueue({ queue: 'q', type: 't' }));
+  const tab = await openTab(t, broker.url);
+  await tab.open('queues/q');
+  await tab.button('Delete').click();
+  await tab.see('1 finished task will be deleted');
+  const late = await broker.enqueue({ queue: 'q', type: 't' });
+  await broker.reaches('completed', late);
+  await tab.fill({ 'To confirm': 'q' });
+  await tab.button('Delete', tab.dialog).click();
+  await tab.see('The queue was kept', tab.dialog.getByRole('alert'));
+  await broker.reaches('completed', late);
 });
 
 test('a group lists its own tasks, and a task that was redriven in the meantime is not deleted', async (t) => {

@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { bin, environment } from './support/broker';
 import { openTab } from './support/browser';
 
-test('each partition has its backups', async (t) => {
+test('the task list spans all partitions, and each partition has its own backups', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'penstock-dashboard-'));
   const env = { ...environment, PENSTOCK_BACKUP__DIR: join(folder, 'backups'), PENSTOCK_DISK__WATERMARK: '0' };
   const cluster = (...words: string[]) =>
@@ -23,6 +23,22 @@ test('each partition has its backups', async (t) => {
 
   await tab.open('');
   await tab.see(/Partition 1 \(mail\.\*\): .*leads/);
+  const ids = ['mail.eu', 'other', 'mail.eu'].map((queue) =>
+    execFileSync(join(bin, 'penstock'), ['--broker', endpoints!, 'enqueue', queue, 't'], {
+      env: environment,
+      encoding: 'utf8',
+      stdio: 'pipe',
+    }).trim(),
+  );
+  await tab.open('tasks');
+  await tab.see('available 3');
+  assert.deepEqual(await tab.page.locator('tbody .id').allTextContents(), ids.toReversed());
+  await tab.button('Delete all').click();
+  await tab.see('2 in mail.eu, 1 in other');
+  await tab.fill({ 'To confirm': 'delete' });
+  await tab.confirm();
+  await tab.see('No matching tasks');
+
   await tab.open('backups');
   const [others, mail] = [tab.region('Partition 0: all other queues'), tab.region('Partition 1: mail.*')];
   await tab.button('Back up now', mail).click();

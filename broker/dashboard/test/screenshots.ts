@@ -77,7 +77,7 @@ async function work(seconds: number): Promise<void> {
   }
 }
 
-const listPages = Object.fromEntries(lists.map((list) => [list || 'overview', list]));
+const listPages = Object.fromEntries([...lists, 'types'].map((list) => [list || 'overview', list]));
 await show('');
 if (all) await save(page, 'sign-in');
 await page.getByLabel('Token').fill(token);
@@ -99,6 +99,7 @@ if (all)
     'task-completed': `tasks/${busy.completed}`,
     ...busyPages,
   });
+await page.goto('about:blank');
 await work(0.7 * seconds);
 
 const trouble = await makeTrouble(broker);
@@ -141,7 +142,7 @@ if (all) {
   await save(page, 'away');
 } else {
   for (const name of ['overview', 'tasks']) {
-    await show(listPages[name]!);
+    await show(listPages[name]!, 1360);
     await save(page, name);
   }
 }

@@ -25,7 +25,8 @@ test('tasks are listed newest first with previews, and are found by text and loc
   await tab.see('available 2', bar);
 
   await bar.getByText('More filters').click();
-  await tab.fill({ Search: 'needle', 'Created after': '2020-03-01 10:00' }, bar);
+  await tab.fill({ Search: 'needle' }, bar);
+  await bar.locator('[type=datetime-local]').first().fill('2020-03-01T10:00');
   await tab.button('Search').click();
   await tab.rows(1);
   for (const text of ['available 0', 'dead 1']) await tab.see(text, bar);
@@ -36,14 +37,19 @@ test('tasks are listed newest first with previews, and are found by text and loc
   await tab.link(dead).click();
   assert.equal(await tab.region('Log').locator('[data-ansi=red]').textContent(), 'boom');
   await tab.button('Copy', tab.region('Payload')).click();
-  await tab.see('Copied');
-  assert.equal(await tab.page.evaluate(() => navigator.clipboard.readText()), payload);
+  const clipboard = () => tab.page.evaluate(() => navigator.clipboard.readText());
+  await until('the payload to be copied', async () => (await clipboard()) === payload);
+
+  // Without the Clipboard API, as over plain HTTP.
+  await tab.page.evaluate(() => void Object.defineProperty(navigator.clipboard, 'writeText', { value: undefined }));
+  await tab.button('Copy', tab.region('Details')).click();
+  await until('the command to be copied', async () => (await clipboard()).endsWith(dead));
 });
 
 test('actions apply to a selection, or to all matching tasks, across queues and pages', async (t) => {
   const broker = await startBroker(t);
   await broker.enqueueMany(2, (at) => ({ queue: 'ab'[at], type: 't' }));
-  await broker.enqueueMany(120, (at) => ({ queue: 'ab'[at % 2], type: 't', payloadText: 'spam' }));
+  await broker.enqueueMany(120, (at) => ({ queue: 'ab'[at % 2], type: 't', payloadText: 'spam', keepInput: true }));
   const tab = await openTab(t, broker.url);
   await tab.open('tasks?search=spam');
   await tab.see('120 tasks, newest first');

@@ -3,7 +3,7 @@ import { countBatch, isRunning, sizeOf, startBatch, waitForJob, type Batch } fro
 import { call } from '../api/connect';
 import { isWaiting, num, stateOf, toTaskState, type State } from '../api/values';
 import type { BulkAction, BulkJob, Queue, Task, TaskFilter } from '../gen/api';
-import { toParams } from '../rules/filter';
+import { searchOptions, toParams } from '../rules/filter';
 import type { Right } from '../rules/rights';
 import { href } from '../state/route';
 import { may, mayChange } from '../state/session';
@@ -56,7 +56,9 @@ const permitted = (verb: BulkVerb, queue = '') => kinds[verb].rights.every((righ
 
 export const bulkCommand = (verb: BulkVerb, batches: Omit<Batch, 'size'>[], values: Values = {}): string =>
   batches
-    .map(({ filter, taskIds }) => command(`bulk ${verb}`, [], { ...toParams(filter), ...values, id: taskIds }))
+    .map(({ filter, taskIds }) =>
+      command(`bulk ${verb}`, [], { ...toParams(filter), ...searchOptions(filter), ...values, id: taskIds }),
+    )
     .join('\n');
 
 async function runBatches(verb: BulkVerb, { batches, values, requestId, report }: Run): Promise<Outcome> {
@@ -65,11 +67,16 @@ async function runBatches(verb: BulkVerb, { batches, values, requestId, report }
   const limit = ifGiven(values.limit, parseCount);
   // The broker would read 0 as "no limit".
   if (limit === 0) throw new Error('The limit must be at least 1. Leave it empty to include all tasks');
-  const spec = { action, rate: rate && rate.tasks / rate.period, limit: limit?.toString(), reason: values.reason };
+  const spec = { action, rate: rate && rate.tasks / rate.period, reason: values.reason };
   const expected = Math.min(sizeOf(batches), limit ?? Infinity);
   let done = 0;
   for (const [at, batch] of batches.entries()) {
-    const job = await startBatch(batch, spec, `${requestId}-${at}`);
+    // The limit also tells the bulk jobs page how many tasks remain.
+    const job = await startBatch(
+      batch,
+      { ...spec, limit: String(Math.min(batch.size, expected)) },
+      `${requestId}-${at}`,
+    );
     if (rate) continue;
     const progress = ({ changed }: BulkJob) =>
       report(`${count(done + num(changed))} of ${count(expected)} ${participle}`);
@@ -86,7 +93,7 @@ function baseAction(verb: BulkVerb, states: State[], queue: string | undefined):
   const label = verb === 'retry' && states.join() === 'dead' ? 'Redrive' : verb.charAt(0).toUpperCase() + verb.slice(1);
   const pacing = [
     { name: 'limit', label: 'Limit', hint: 'All tasks' },
-    { name: 'rate', label: 'Rate', hint: 'Unlimited, or e.g. 100/s' },
+    { name: 'rate', label: 'Rate', hint: 'Unlimited, or e.g. 5/s' },
   ];
   return {
     verb: label,
@@ -110,7 +117,11 @@ function baseAction(verb: BulkVerb, states: State[], queue: string | undefined):
 }
 
 /** Acts on the tasks that match when the dialog opens. A filter without a queue applies to each of `queues`. */
-export function matchingAction(verb: BulkVerb, filter: TaskFilter, queues: Queue[] = []): Action {
+export function matchingAction(
+  verb: BulkVerb,
+  filter: TaskFilter,
+  queues: Queue[] = [],
+): Action & Required<Pick<Action, 'count'>> {
   const named = filter.states?.map(stateOf) ?? [];
   const states = kinds[verb].states.filter((state) => named.length === 0 || named.includes(state));
   const canMatch = ({ stats = {} }: Queue) =>
@@ -124,6 +135,7 @@ export function matchingAction(verb: BulkVerb, filter: TaskFilter, queues: Queue
     ...base,
     offered: states.length > 0 && names.length > 0,
     verb: `${base.verb} all`,
+    typed: base.typed ?? (filter.queue ? undefined : base.verb.toLowerCase()),
     text: `${base.text} This applies only to the ${stateNames} tasks counted above, even if more match later.`,
     async count(signal, report) {
       if (names.length > maxQueuesCounted) {

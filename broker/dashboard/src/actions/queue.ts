@@ -1,6 +1,7 @@
 import { asCallError, call } from '../api/connect';
+import { countTasks } from '../api/lists';
 import { num, toDuration, waitingOf } from '../api/values';
-import type { HeldKey, Queue, QueuePause, TaskState } from '../gen/api';
+import type { HeldKey, Queue, QueuePause, QueueStats, TaskFilter, TaskState } from '../gen/api';
 import { partOf } from '../rules/troubles';
 import { href, taskHref } from '../state/route';
 import { mayChange, session } from '../state/session';
@@ -29,7 +30,7 @@ export function pauseQueue({ name = '', paused }: Queue): Action {
     fields: [
       { name: 'part', label: 'Scope', choices: ['entire queue', ...Object.keys(kinds)], initial: 'entire queue' },
       { name: 'which', label: 'Name', required: true, shown: ({ part = '' }) => part in kinds },
-      { name: 'for', label: 'Duration', hint: 'Indefinite, or e.g. 30m' },
+      { name: 'for', label: 'Duration', hint: 'Indefinite, or e.g. 1h' },
     ],
     count: countWaiting(name),
     concerns: queueHas,
@@ -97,22 +98,43 @@ export const purgeQueue = ({ name = '' }: Queue): Action => ({
 export function deleteQueue({ name = '' }: Queue): Action {
   const filter = { queue: name, states: [...waitingStates, 'TASK_STATE_DEAD' as const] };
   const deleteTasks = matchingAction('delete', filter);
+  // Completed and cancelled tasks are deleted with the queue, so they are counted too.
+  const finished: TaskFilter = { queue: name, states: ['TASK_STATE_COMPLETED', 'TASK_STATE_CANCELLED'] };
+  const everFinished = (stats: QueueStats = {}) => num(stats.completedTotal) + num(stats.cancelledTotal);
+  let counted = { everFinished: 0, retained: 0 };
+  const checkIdle = async () => {
+    const stats = await statsOf(name);
+    if (stats?.running || everFinished(stats) !== counted.everFinished) {
+      throw new Error(
+        'The queue was kept because tasks are running or have finished since the count. Pause the queue, and reopen this dialog when no tasks are running',
+      );
+    }
+  };
   return {
     ...deleteTasks,
     verb: 'Delete',
     title: `Delete queue ${name}`,
-    text: 'The waiting and dead tasks counted above are permanently deleted, followed by the queue and its settings. If new tasks arrive first, they and the queue are kept.',
+    text: 'The tasks counted above are permanently deleted, followed by the queue and its settings. If new tasks arrive first, they and the queue are kept.',
     fields: [],
     needsTasks: false,
+    async count(signal, report) {
+      const stats = await statsOf(name, signal);
+      const { values } = await countTasks(finished, Infinity, signal);
+      counted = {
+        everFinished: everFinished(stats),
+        retained: num(values.get('completed')) + num(values.get('cancelled')),
+      };
+      return deleteTasks.count(signal, report);
+    },
+    concerns: (total) =>
+      counted.retained > 0
+        ? `${some(total, 'waiting or dead task')} and ${some(counted.retained, 'finished task')} will be deleted.`
+        : `${some(total, 'task')} will be deleted.`,
     line: () => `${bulkCommand('delete', [{ filter }])} &&\n${command('queue delete', [name])}`,
     async run(run) {
-      const running = num((await statsOf(name))?.running);
-      if (running > 0) {
-        throw new Error(
-          `The queue has ${some(running, 'running task')}. Pause the queue, and try again when none are running`,
-        );
-      }
+      await checkIdle();
       const { text } = await deleteTasks.run(run);
+      await checkIdle();
       try {
         await call('AdminService/DeleteQueue', { name });
       } catch (cause) {

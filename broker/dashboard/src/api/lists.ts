@@ -1,6 +1,7 @@
 // Reads lists that come a page at a time.
 import type { Task, TaskFilter } from '../gen/api';
 import { call } from './connect';
+import { num, stateOf, type State } from './values';
 
 /** All items of a list. `page` fetches the page with a token, and returns its items and the next token. */
 export async function allPages<T>(page: (token?: string) => Promise<[T[] | undefined, string | undefined]>) {
@@ -25,6 +26,27 @@ export interface Part<T, Cursor> {
   items: T[];
   /** Where it goes on. Absent at its end. */
   next?: Cursor;
+}
+
+export interface TaskCounts {
+  values: Map<State, number>;
+  /** Counting stopped at the request limit. */
+  partial: boolean;
+  elapsedMs: number;
+}
+
+export async function countTasks(filter: TaskFilter, maxRequests: number, signal: AbortSignal): Promise<TaskCounts> {
+  const start = performance.now();
+  const values = new Map<State, number>();
+  let pageToken: string | undefined;
+  for (let requests = 0; requests === 0 || (pageToken && requests < maxRequests); requests++) {
+    const page = await call('TaskService/SearchTasks', { filter, countOnly: true, pageToken }, signal);
+    for (const { state, count } of page.counts ?? []) {
+      values.set(stateOf(state), num(values.get(stateOf(state))) + num(count));
+    }
+    pageToken = page.nextPageToken;
+  }
+  return { values, partial: !!pageToken, elapsedMs: performance.now() - start };
 }
 
 /** The filters that remain to be searched, and the position within the first. */

@@ -27,21 +27,34 @@ async function readEntries(params: Params, from: string | undefined, signal: Abo
   return part;
 }
 
+const maxInlineRequest = 400;
+
 const columns = (write: (milliseconds: number) => string): Column<AuditEntry>[] => [
   {
     title: 'Event',
     kind: 'text',
-    cell: ({ method, queues = [], request }) => (
+    cell: ({ method, queues = [], request = '' }) => (
       <>
         <span class="tagged">
           <b>{method}</b>
-          {queues.map((queue) => (
-            <a key={queue} href={queueHref(queue)}>
-              {queue}
-            </a>
-          ))}
+          {queues.map((queue) =>
+            queue.includes('*') ? (
+              <code key={queue}>{queue}</code>
+            ) : (
+              <a key={queue} href={queueHref(queue)}>
+                {queue}
+              </a>
+            ),
+          )}
         </span>
-        <small class="request">{request}</small>
+        {request.length > maxInlineRequest ? (
+          <details>
+            <summary>Request</summary>
+            <small class="request">{request}</small>
+          </details>
+        ) : (
+          <small class="request">{request}</small>
+        )}
       </>
     ),
   },

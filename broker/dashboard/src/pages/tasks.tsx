@@ -7,7 +7,7 @@ import type { Task } from '../gen/api';
 import { Card, Copyable, Empty, Heading } from '../parts/bits';
 import { Loading, Refresh } from '../parts/loading';
 import { rowsAtOnce } from '../parts/table';
-import { filterNames, statesOf, toFilter } from '../rules/filter';
+import { filterNames, searchOptions, statesOf, toFilter } from '../rules/filter';
 import { useLongList } from '../state/long_list';
 import { usesUtc } from '../state/preferences';
 import { route, setParams, tasksHref, type Params } from '../state/route';
@@ -38,6 +38,7 @@ const listCommand = (params: Params) =>
   command('task list', [], {
     newest: true,
     ...params,
+    ...searchOptions(toFilter({ queue: params.queue, search: params.search })),
     'created-after': withZone(params['created-after'], usesUtc()),
     'created-before': withZone(params['created-before'], usesUtc()),
   });

@@ -41,6 +41,9 @@ export function toFilter(params: Params): TaskFilter {
   };
 }
 
+/** `--search` includes payloads unless this option is given. */
+export const searchOptions = ({ text, searchPayloads }: TaskFilter) => ({ 'skip-payloads': !!text && !searchPayloads });
+
 export function toParams(filter: TaskFilter): Params {
   const { queue, type, error, tag, key, group, where } = filter;
   const state = filter.states?.map(stateOf).join(',');

@@ -114,7 +114,7 @@ function Asking({ action, onDone }: { action: Action; onDone: (outcome: Outcome)
         action.concerns && (
           <p class={`note concerns ${danger ? 'bad' : 'busy'}`} role="status">
             {counted.done ? action.concerns(counted.value, values) : `Counting… ${count(counted.value)} so far`}{' '}
-            {batches.length > 0 && (
+            {batches.some(({ filter }) => !action.title.endsWith(` ${filter.queue ?? ''}`)) && (
               <small>{batches.map(({ filter, size }) => `${count(size)} in ${filter.queue ?? ''}`).join(', ')}</small>
             )}
           </p>

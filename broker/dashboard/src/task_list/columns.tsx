@@ -17,7 +17,7 @@ function Preview({ task }: { task: Task }) {
   if (text) {
     const preview = text + (truncated ? '…' : '');
     return (
-      <code class="one-line" title={preview}>
+      <code class="clipped" title={preview}>
         {preview}
       </code>
     );

@@ -1,7 +1,7 @@
 // How many tasks match a filter, by state.
-import { call } from '../api/connect';
-import { num, stateOf, states, type State } from '../api/values';
-import type { QueueStats, TaskFilter } from '../gen/api';
+import { countTasks, type TaskCounts } from '../api/lists';
+import { num, type State } from '../api/values';
+import type { QueueStats } from '../gen/api';
 import { toFilter } from '../rules/filter';
 import { useLoad } from '../state/load';
 import { pollInterval } from '../state/long_list';
@@ -19,26 +19,7 @@ export interface Counts {
   error?: string;
 }
 
-interface Scan {
-  values: Map<State, number>;
-  partial: boolean;
-  elapsedMs: number;
-}
-
 const maxRequests = 20;
-
-async function scan(filter: TaskFilter, signal: AbortSignal): Promise<Scan> {
-  const start = performance.now();
-  const values = new Map(states.map((state) => [state, 0]));
-  let pageToken: string | undefined;
-  for (let requests = 0; requests === 0 || (pageToken && requests < maxRequests); requests++) {
-    const page = await call('TaskService/SearchTasks', { filter, countOnly: true, pageToken }, signal);
-    for (const { state, count } of page.counts ?? [])
-      values.set(stateOf(state), num(values.get(stateOf(state))) + num(count));
-    pageToken = page.nextPageToken;
-  }
-  return { values, partial: !!pageToken, elapsedMs: performance.now() - start };
-}
 
 /** Queue statistics are exact and need no scan, but they only apply if the filter is at most a queue. */
 function statsFor(params: Params, { queues, totals }: Status): QueueStats | undefined {
@@ -49,9 +30,9 @@ function statsFor(params: Params, { queues, totals }: Status): QueueStats | unde
 export function useCounts(params: Params, status: Status, live: boolean): Counts {
   const stats = statsFor(params, status);
   const scanned = { ...params, state: stats && 'completed,cancelled' };
-  const { data, error } = useLoad<Scan>(
+  const { data, error } = useLoad<TaskCounts>(
     {
-      load: ({ signal }) => scan(toFilter(scanned), signal),
+      load: ({ signal }) => countTasks(toFilter(scanned), maxRequests, signal),
       every: ({ elapsedMs }) => (live ? pollInterval(elapsedMs) : undefined),
     },
     // The list reloads when any parameter changes, and the counts must be as recent.
