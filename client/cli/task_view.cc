@@ -191,7 +191,10 @@ Style StyleOf(v1::TaskState state) {
   }
 }
 
-std::string ReasonWord(v1::DeadReason reason) { return Word(v1::DeadReason_Name(reason), "DEAD_REASON_"); }
+std::string ReasonWord(v1::DeadReason reason) {
+  if (reason == v1::DEAD_REASON_ATTEMPTS_USED_UP) return "retries exhausted";
+  return Word(v1::DeadReason_Name(reason), "DEAD_REASON_");
+}
 
 std::string ErrorLine(const v1::TaskError& error) {
   return Printable(StripAnsi(error.type().empty() ? error.message() : error.type() + ": " + error.message()));

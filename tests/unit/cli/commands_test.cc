@@ -543,7 +543,7 @@ TEST_F(CommandsTest, WaitExitsAsTheTasksEnded) {
   const Ran dead = Run({"task", "wait", kDead});
   EXPECT_EQ(dead.code, 1);
   EXPECT_EQ(dead.err,
-            "penstock: task 0000000004001 is dead (attempts used up): the worker was gone; see penstock task get "
+            "penstock: task 0000000004001 is dead (retries exhausted): the worker was gone; see penstock task get "
             "0000000004001\n");
   EXPECT_EQ(Run({"task", "wait", kCancelled}).code, 1);
   EXPECT_EQ(Run({"task", "wait", kCompleted, kDead}).code, 7);

@@ -116,7 +116,7 @@ TEST(DaemonOptionsTest, LabelsAreRead) {
               ::testing::ElementsAre(::testing::Pair("gpu", "yes"), ::testing::Pair("zone", "eu-1")));
   DaemonOptions list, value, name;
   EXPECT_THAT(Problems("queues: [q]\nlabels: [gpu]\nhandlers:\n  - plugin: /p.so\n", &list),
-              HasSubstr("worker.yaml:2: labels: write name: value lines"));
+              HasSubstr("worker.yaml:2: labels: expected a mapping"));
   EXPECT_THAT(Problems("queues: [q]\nlabels:\n  gpu: [a]\nhandlers:\n  - plugin: /p.so\n", &value),
               HasSubstr("labels: gpu must have a value"));
   EXPECT_THAT(Problems("queues: [q]\nlabels:\n  \"g u\": a\nhandlers:\n  - plugin: /p.so\n", &name),
@@ -154,7 +154,7 @@ TEST(DaemonOptionsTest, ScriptsNeedTheirInterpreter) {
   };
   EXPECT_EQ(check("#! /bin/sh -e\n"), "");
   EXPECT_THAT(check("#!/bin/sh\r\n"), HasSubstr("Windows line endings (CRLF); convert them to LF"));
-  EXPECT_THAT(check("#!/usr/bin/env python3\r\n"), HasSubstr("(CR LF)"));
+  EXPECT_THAT(check("#!/usr/bin/env python3\r\n"), HasSubstr("(CRLF)"));
   EXPECT_THAT(check("#!/no/such/shell -e\n"), HasSubstr("bad interpreter /no/such/shell: No such file"));
 }
 
@@ -207,8 +207,10 @@ TEST(DaemonOptionsTest, MistakesNameTheirLine) {
       {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    memory_max: 512\n",
        "worker.yaml:3: handlers[0]: memory_max: 512 bytes is too small"},
       {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    memory_max: 1000kB\n", "a size such as 512MiB"},
-      {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    open_files_max: 3\n", "fewer than 4 open files"},
-      {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    environment: [A=b]\n", "write NAME: value lines"},
+      {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    open_files_max: 3\n",
+       "open_files_max: must be at least 4"},
+      {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    environment: [A=b]\n",
+       "expected a mapping of NAME: value"},
       {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    environment:\n      A=B: c\n",
        "worker.yaml:6: handlers[0]: environment: 'A=B' is not a valid variable name"},
       {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    environment:\n      A: [b]\n",
