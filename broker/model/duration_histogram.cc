@@ -14,10 +14,16 @@ void DurationHistogram::AddSummary(Span min, Span max, double sum) {
   min_ = std::min(min_, min);
   max_ = std::max(max_, max);
   sum_ += sum;
-  const uint32_t first = BucketFor(min_);
-  if (!empty() && first < first_) counts_.insert(counts_.begin(), first_ - first, 0);
-  first_ = first;
-  counts_.resize(BucketFor(max_) - first_ + 1);
+  Cover(BucketFor(min), BucketFor(max));
+}
+
+void DurationHistogram::Cover(uint32_t first, uint32_t last) {
+  if (empty()) first_ = first;
+  if (first < first_) {
+    counts_.insert(counts_.begin(), first_ - first, 0);
+    first_ = first;
+  }
+  if (last - first_ >= counts_.size()) counts_.resize(last - first_ + 1);
 }
 
 void DurationHistogram::Merge(const DurationHistogram& other) {

@@ -26,11 +26,15 @@ class DurationHistogram {
   static Span LowerBound(uint32_t bucket);
   static bool IsRange(Span min, Span max) { return 0 <= min && min <= max && max <= kLongest; }
 
-  // Runs twice per task, so a duration within the known range skips all other checks.
+  // Runs twice per task, so a duration within the known range skips all other checks. Growing with a margin keeps the
+  // rising waits of a backlog from reallocating often.
   void Add(Span duration) {
     if (duration < min_ || duration > max_) [[unlikely]] {
       duration = std::clamp<Span>(duration, 0, kLongest);
-      AddSummary(duration, duration, 0);
+      min_ = std::min(min_, duration);
+      max_ = std::max(max_, duration);
+      const uint32_t bucket = BucketFor(duration);
+      if (bucket - first_ >= counts_.size()) Cover(bucket - std::min(bucket, kMargin), bucket + kMargin);
     }
     ++counts_[BucketFor(duration) - first_];
     sum_ += static_cast<double>(duration);
@@ -60,8 +64,11 @@ class DurationHistogram {
 
  private:
   static constexpr uint32_t kSubBucketBits = 3;
+  static constexpr uint32_t kMargin = 16;
 
-  std::vector<uint64_t> counts_;  // from the bucket of min_, which is first_, to that of max_
+  void Cover(uint32_t first, uint32_t last);
+
+  std::vector<uint64_t> counts_;  // starts at bucket first_
   uint32_t first_ = 0;
   Span min_ = kLongest;
   Span max_ = 0;

@@ -118,6 +118,20 @@ void ClusterKeeper::Resign() {
   if (status.ok()) EndEngine(figures().view->refusal);
 }
 
+bool ClusterKeeper::HasQuorum() const {
+  const std::shared_ptr<const ClusterView> view = figures().view;
+  if (view == nullptr) return false;
+  uint32_t replicas = 1;
+  for (const v1::ClusterBroker& broker : view->cluster.brokers()) {
+    if (broker.role() == v1::ClusterBroker::ROLE_FOLLOWS) ++replicas;
+  }
+  return replicas >= view->cluster.copies();
+}
+
+void ClusterKeeper::AbandonCommit() {
+  if (term_ != nullptr) term_->End("it is shutting down");
+}
+
 void ClusterKeeper::SetShortOfSpace(bool is_short) {
   MutexLock lock(mu_);
   short_of_space_ = is_short;

@@ -43,6 +43,10 @@ class ClusterKeeper final : public ClusterDoor {
   absl::Status Look();
   // Lets a follower lead if one is level, and waits for that.
   void Resign();
+  // Whether enough followers are connected to commit a write.
+  bool HasQuorum() const;
+  // For a shutdown: fails the commit in flight with an unknown outcome, instead of waiting for its timeout.
+  void AbandonCommit();
   // Leaves the cluster until the next Look. REQUIRES: no engine runs.
   void Stop();
 

@@ -170,7 +170,10 @@ void PartitionKeeper::StopWork() {
   if (cluster_ != nullptr) {
     // No leader hands over to a broker that has a warning.
     cluster_->SetWarnings({"it is stopping"});
-    if (MaySaveStats()) api_->recorder->Flush();
+    // The followers may be shutting down at the same time.
+    if (MaySaveStats() && !api_->recorder->Flush(/*even_if_idle=*/false) && !cluster_->HasQuorum()) {
+      cluster_->AbandonCommit();
+    }
     cluster_->Resign();
   }
   if (std::shared_ptr<Engine> engine = partition_.door().Get()) engine->StopDispatch();
@@ -183,7 +186,7 @@ void PartitionKeeper::StopWork() {
 
 void PartitionKeeper::StopEngine() {
   if (api_ != nullptr) api_->StopReads();
-  if (cluster_ == nullptr && MaySaveStats()) api_->recorder->Flush();
+  if (cluster_ == nullptr && MaySaveStats()) api_->recorder->Flush(/*even_if_idle=*/true);
   partition_.StopEngine();
   if (cluster_ != nullptr) cluster_->Stop();
 }
@@ -241,8 +244,10 @@ void PartitionKeeper::LookAtDisk() {
   }
 }
 
-// The space below the disk watermark is reserved for finishing tasks.
-bool PartitionKeeper::MaySaveStats() const { return api_ != nullptr && partition_.leads() && health().ready; }
+// The space below the disk watermark is reserved for finishing tasks. Without a quorum, a write would block reads.
+bool PartitionKeeper::MaySaveStats() const {
+  return api_ != nullptr && partition_.leads() && health().ready && (cluster_ == nullptr || cluster_->HasQuorum());
+}
 
 void PartitionKeeper::LookAtIntegrity() {
   repair::Integrity& integrity = partition_.integrity();

@@ -44,6 +44,15 @@ class Statistics(PartitionCase):
         cluster.end(stopped, how=signal.SIGTERM)
         self.assert_completed(3, self.others(stopped))
 
+    def test_saving_does_not_delay_the_shutdown_of_the_last_broker(self) -> None:
+        cluster = self.begin(*PATIENT)
+        leader = cluster.await_well()
+        self.enqueue()
+        cluster.end(*self.others(leader))
+        cluster.end(leader, how=signal.SIGTERM)
+        self.assertIn("server: stopped", cluster.log(leader))
+        self.assertNotIn("did not respond within", cluster.log(leader))
+
 
 if __name__ == "__main__":
     unittest.main()

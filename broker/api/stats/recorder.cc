@@ -86,16 +86,19 @@ void Recorder::StartCollect() {
   Collect([this](const absl::Status&) { OnDone(); }, absl::InfiniteDuration());
 }
 
-bool Recorder::StartSave(bool force) {
+void Recorder::StartSave(When when) {
   PutRecordsCommand command = {{}, ApiRecord::kStats, {}};
   {
     MutexLock lock(mu_);
     DrainInboxLocked();
-    if (force ? !history_.has_data() : now_ < save_due_) return false;
+    if (!history_.has_data() || (when == When::kDue && now_ < save_due_) ||
+        (when == When::kChanged && save_due_ == kNever)) {
+      return;
+    }
     command.records = history_.BeginSave(kSaveBytes);
     if (!history_.has_unsaved()) save_due_ = kNever;
   }
-  if (command.records.empty()) return false;
+  if (command.records.empty()) return;
   size_t bytes = kSmallCommandBytes;
   for (const PutRecordsCommand::Record& record : command.records) bytes += sizeof record + record.body.size();
   {
@@ -110,7 +113,6 @@ bool Recorder::StartSave(bool force) {
     }
     OnDone();
   });
-  return true;
 }
 
 void Recorder::OnDone() {
@@ -128,7 +130,7 @@ bool Recorder::AwaitIdle(absl::Duration deadline) {
 void Recorder::Tick(bool may_write) {
   if (!AwaitIdle(ElapsedNow())) return;
   if (may_write) {
-    StartSave(/*force=*/false);
+    StartSave(When::kDue);
   } else {
     MutexLock lock(mu_);
     DrainInboxLocked();
@@ -136,11 +138,15 @@ void Recorder::Tick(bool may_write) {
   StartCollect();
 }
 
-void Recorder::Flush() {
+bool Recorder::Flush(bool even_if_idle) {
   const absl::Duration deadline = ElapsedNow() + kFlushTimeout;
   StartCollect();
-  if (AwaitIdle(deadline) && (!StartSave(/*force=*/true) || AwaitIdle(deadline))) return;
+  if (AwaitIdle(deadline)) {
+    StartSave(even_if_idle ? When::kAlways : When::kChanged);
+    if (AwaitIdle(deadline)) return true;
+  }
   LogFor("api").warn("timed out saving the latest statistics");
+  return false;
 }
 
 History::Excerpt Recorder::Read(Span window, Time end) {

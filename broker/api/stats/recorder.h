@@ -27,8 +27,8 @@ class Recorder {
   void Observe(const StatusReply& status);
   // Call once per second while leading. Does not wait.
   void Tick(bool may_write);
-  // Saves the latest counts before a shutdown. Waits for up to a second.
-  void Flush();
+  // Saves the latest counts before a shutdown. Returns false if that takes more than a second.
+  bool Flush(bool even_if_idle);
 
   // Takes a sample from the core. `done` must not block.
   void Collect(std::function<void(const absl::Status&)> done, absl::Duration patience);
@@ -38,8 +38,8 @@ class Recorder {
  private:
   void DrainInboxLocked() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void StartCollect();
-  // Returns false if there is nothing to save.
-  bool StartSave(bool force);
+  enum class When { kDue, kChanged, kAlways };
+  void StartSave(When when);
   void OnDone();
   // Returns false if a started command is still in flight at `deadline`.
   bool AwaitIdle(absl::Duration deadline);

@@ -226,7 +226,7 @@ void Sessions::Start(Lease* lease, Time start_time) {
 
 void Sessions::NoteWait(const Lease& lease, QueueTimes* times, stats::Tally* tally) {
   if (lease.available_time == 0) return;
-  const Span wait = std::max<Span>(lease.start_time - lease.available_time, 0);
+  const Span wait = lease.start_time - lease.available_time;
   times->wait.Add(wait);
   tally->wait.Add(wait);
 }

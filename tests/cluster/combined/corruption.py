@@ -19,6 +19,7 @@ RECORDS = {
     "bulk_job": ("default", rb"b"),
     "audit": ("default", rb"u"),
     "signing_key": ("default", rb"g"),
+    "stats": ("default", rb"h"),
     "session": ("default", rb"s"),
     "clock": ("default", rb"w"),
     "checkpoint": ("default", rb"k"),

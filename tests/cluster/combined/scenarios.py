@@ -21,7 +21,7 @@ COMMON_TARGETS = [
 # The next commit or the next leader replaces these values, which would hide their corruption.
 SHORT_LIVED = [
     f"envelope:{kind}"
-    for kind in ("applied", "clock", "schedule_progress", "checkpoint", "checkpoint_pointer", "delta")
+    for kind in ("applied", "clock", "schedule_progress", "checkpoint", "checkpoint_pointer", "delta", "stats")
 ]
 
 # --- corruption ---

@@ -107,7 +107,7 @@ class StatsRecorderTest : public ::testing::Test {
 
 TEST_F(StatsRecorderTest, SavesWithinTenSecondsAndNeverWhileIdle) {
   Tick(100, kMinute);
-  recorder_.Flush();
+  recorder_.Flush(/*even_if_idle=*/true);
   EXPECT_EQ(saves_, 0);
   Complete();
   Tick(10);
@@ -119,7 +119,7 @@ TEST_F(StatsRecorderTest, SavesWithinTenSecondsAndNeverWhileIdle) {
 TEST_F(StatsRecorderTest, IdleTimeIsZeroAndDowntimeIsAGap) {
   Complete();
   Tick(9, kMinute);
-  recorder_.Flush();
+  recorder_.Flush(/*even_if_idle=*/true);
   clock_.Advance(absl::Minutes(20));
   recorder_.EnterEngine();
   const v1::GetStatsResponse response = Get(kHour);
@@ -144,7 +144,7 @@ TEST_F(StatsRecorderTest, EveryTierCoversItsRetentionWithBoundedStorage) {
       Complete();
       Tick(1, tier.step);
     }
-    recorder_.Flush();
+    recorder_.Flush(/*even_if_idle=*/true);
     recorder_.EnterEngine();
     const v1::GetStatsResponse response = Get(tier.retention);
     ASSERT_EQ(response.points_size(), steps + 1);
@@ -155,7 +155,7 @@ TEST_F(StatsRecorderTest, EveryTierCoversItsRetentionWithBoundedStorage) {
 
 TEST_F(StatsRecorderTest, CorruptRecordsAreSkippedAndReported) {
   Complete();
-  recorder_.Flush();
+  recorder_.Flush(/*even_if_idle=*/true);
   const std::string key = *keys_.begin();
   records::StatsIntervalRecord interval;
   auto* const histogram = interval.add_queues()->add_types()->mutable_run();
@@ -166,7 +166,7 @@ TEST_F(StatsRecorderTest, CorruptRecordsAreSkippedAndReported) {
   malformed.set_interval(interval.SerializeAsString());
   Complete();
   Tick(1, kHour);
-  recorder_.Flush();
+  recorder_.Flush(/*even_if_idle=*/true);
   for (const std::string& value : {std::string("wrong checksum"), SealRecord(key, malformed)}) {
     CommitBatch batch;
     batch.Put(Family::kMeta, key, value);

@@ -382,6 +382,11 @@ TEST(ServerTest, AClockThatIsSetMovesMomentsAndNoSpan) {
   EXPECT_EQ(client->WaitTask(enqueue({}), kLong).value().create_time, clock.Read().wall);
   EXPECT_EQ(client->WaitTask(moment, kLong).value().state, TaskState::kCompleted);
   EXPECT_THAT(StatusOf(*server).notices(), ElementsAre(HasSubstr("was set 3h ahead")));
+  // Statistics keep their age, and their timestamps follow the clock.
+  const std::string statistics = client->Call("StatsService.GetStats", R"({"window": "60s"})").value();
+  EXPECT_THAT(statistics,
+              HasSubstr(absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", right + absl::Hours(3), absl::UTCTimeZone())));
+  EXPECT_THAT(statistics, ::testing::ContainsRegex(R"("completed": ?"[3-9]")"));
   EXPECT_EQ(state(span), TaskState::kScheduled);
   clock.Pass(absl::Hours(2));
   server->LookAtClock();
