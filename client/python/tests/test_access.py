@@ -83,7 +83,7 @@ def test_a_token_in_the_wrong_place_is_not_shown(monkeypatch: pytest.MonkeyPatch
         Worker(token=f"Bearer {ANN}")
     assert ANN not in str(raised.value)
     monkeypatch.setenv("PENSTOCK_TOKEN_FILE", ANN)
-    with pytest.raises(errors.InvalidArgument, match="PENSTOCK_TOKEN_FILE: must name a file") as raised:
+    with pytest.raises(errors.InvalidArgument, match="PENSTOCK_TOKEN_FILE: expected a file path") as raised:
         Client()
     assert ANN not in "".join(traceback.format_exception(raised.value))
 

@@ -78,7 +78,7 @@ def test_all_or_none_of_many_are_stored(penstock_broker: TestBroker) -> None:
     ("options", "message"),
     [
         ({"dealy": 3}, "a task has no option 'dealy'; did you mean 'delay'"),
-        ({"run_time": datetime.datetime(2026, 1, 1)}, "run_time: needs a time zone"),
+        ({"run_time": datetime.datetime(2026, 1, 1)}, "run_time: must have a time zone"),
         ({"tags": "new"}, r"tags: must be a list, not one str: \['new'\]"),
         ({"backoff": "none"}, "backoff: must be one of exponential, linear, fixed, got 'none'"),
         ({"delay": "1h"}, "delay: must be seconds or a timedelta, got '1h'"),

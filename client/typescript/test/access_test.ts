@@ -85,7 +85,7 @@ test('a file that holds no token is named, and its content is not', () => {
 test('a token in the wrong place is not shown', () => {
   assertRefused(() => new Worker({ queues: ['mail'], token: `Bearer ${tokens.ann}` }), 'token: must be', tokens.ann);
   process.env['PENSTOCK_TOKEN_FILE'] = tokens.ann;
-  assertRefused(() => new Client(), 'PENSTOCK_TOKEN_FILE: must name a file', tokens.ann);
+  assertRefused(() => new Client(), 'PENSTOCK_TOKEN_FILE: expected a file path', tokens.ann);
 });
 
 test('a file is read again after a second, and the last token outlives it', () => {

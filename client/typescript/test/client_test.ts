@@ -158,15 +158,15 @@ test('without a broker calls wait until their timeout, or fail at once', async (
   await assert.rejects(hasty.get('002zj60000000'), { code: 'UNAVAILABLE', message: why });
 });
 
-test('a server that is no broker is called so', async () => {
+test('a server that is no broker is called so', async (t) => {
   const server = createServer((socket) => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n'));
+  t.after(() => server.close());
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const endpoint = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   await using hasty = new Client({ endpoint, failFast: true });
   await assert.rejects(hasty.get('a'), { code: 'UNAVAILABLE', message: /check that it is a broker/ });
   await using secure = new Client({ endpoint: broker.endpoint, tls: {}, failFast: true });
   await assert.rejects(secure.get('a'), { code: 'UNAVAILABLE', message: /does not use TLS/ });
-  server.close();
 });
 
 test('close fails what is under way, and what comes later', async (t) => {

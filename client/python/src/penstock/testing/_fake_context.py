@@ -8,7 +8,7 @@ from typing import Any, Unpack
 from penstock import _payload
 from penstock._context import Context
 from penstock._names import suggest_names
-from penstock._new_task import NewTask, new_task
+from penstock._new_task import NewTask, explain_queue_option, new_task
 from penstock._options import EnqueueOptions, fill_spec
 from penstock._outcome import Limits
 from penstock._proto import worker_service_pb2 as worker_pb
@@ -75,6 +75,7 @@ class FakeContext(Context):
         Limits().check_checkpoint(_payload.encode(value, "checkpoint")[0])
         self.saved.append(value)
 
+    @explain_queue_option
     def enqueue(
         self, queue: str | NewTask[Any], type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
     ) -> None:
