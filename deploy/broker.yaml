@@ -1,416 +1,444 @@
-# The options of penstock-broker, each at its default: delete what you do not change.
-# Start with: penstock-broker --config FILE. Check with: penstock-broker --config FILE
+# All penstock-broker options, with their defaults. Delete the ones that you do not change.
+# Start with: penstock-broker --config FILE. Validate with: penstock-broker --config FILE
 # --check-config.
-# A flag (--limits.payload) wins over the environment (PENSTOCK_LIMITS__PAYLOAD), that over this
-# file.
+# Flags (--limits.payload) override environment variables (PENSTOCK_LIMITS__PAYLOAD), which override
+# this file.
 # Durations: 250ms, 30s, 5m, 1h30m, 7d. Sizes: 4096, 64 KiB, 1 MiB, 1 GB.
 
-# Folder that keeps the tasks; made if it does not exist, used by one broker at a time. Put it on a
-# disk with fast fsync, and not on a network share. The systemd unit sets /var/lib/penstock.
+# Directory that stores the tasks. It is created if missing, and only one broker can use it at a
+# time. Use a local disk with fast fsync, not a network share. The systemd unit sets
+# /var/lib/penstock.
 data_dir: ./penstock-data
 
-# Listen on addresses that other machines reach, without TLS. Only for a network in which everybody
+# Allow listening on non-loopback addresses without TLS. Use this only if everyone on the network
 # may read, change and run every task.
 insecure_allow_plaintext: false
 
-# How long calls in progress may take to end after SIGTERM; what is left is cut off. Raise it if
-# clients wait for answers over slow links; keep it below the service manager's stop timeout.
+# Graceful shutdown timeout: how long in-flight calls may continue after SIGTERM before they are
+# cancelled. Raise it for clients on slow links; keep it below the service manager's stop timeout.
 # Valid: 0s to 10m.
 shutdown_grace: 10s
 
-# The API for services, workers and operators.
+# The gRPC API for producers, workers and operators.
 grpc:
-  # Address of the API, as host:port; port 0 takes any that is free. Another than a loopback address
-  # needs TLS, or insecure_allow_plaintext.
+  # Listen address of the API, as host:port; port 0 selects a free port. A non-loopback address
+  # requires TLS or insecure_allow_plaintext.
   address: 127.0.0.1:7420
 
-  # Whether gRPC tools may ask for the API's description; auto: only on a loopback address. Turn it
-  # on for debugging with ordinary gRPC tools from elsewhere, off to show strangers nothing.
+  # Enable gRPC server reflection; auto: only on a loopback address. Turn it on to debug remotely
+  # with tools such as grpcurl, or off to hide the API schema.
   # Valid: auto, on, off.
   reflection: auto
 
-# Metrics for Prometheus (/metrics) and health for probes (/healthz, /readyz), unencrypted.
+# Prometheus metrics (/metrics) and health checks (/healthz, /readyz), served without TLS.
 http:
-  # Address of the HTTP server, as host:port; empty: none. Another than a loopback address, for a
-  # scraper elsewhere, needs http.allow_remote.
+  # Listen address of the HTTP server, as host:port; empty: disabled. A non-loopback address, for
+  # example for a remote scraper, requires http.allow_remote.
   address: 127.0.0.1:7421
 
   # Allow an http.address that other machines can reach. Other ports still require TLS. Set it for
   # remote probes and scrapers. Metrics reveal queue names and counts, but no payloads.
   allow_remote: false
 
-# The dashboard, the API as JSON over HTTP, and results as web resources; with TLS if gRPC has it.
+# The dashboard, the HTTP API and result downloads. The port uses TLS if gRPC does.
 web:
-  # Address of the web port, as host:port; empty: none. auto: 127.0.0.1:7423 if gRPC has port 7420
-  # and nothing else listens there, otherwise none. Another than a loopback address needs TLS, or
-  # insecure_allow_plaintext.
+  # Listen address of the web port, as host:port. Empty disables it. auto uses 127.0.0.1:7423 if
+  # that is free and gRPC uses port 7420, and otherwise disables it. A non-loopback address requires
+  # TLS or insecure_allow_plaintext.
   address: auto
 
-  # Where people reach the web port, and what links begin with; empty: at its address. Set it behind
-  # a proxy, with the path under which that serves it.
+  # Public URL of the web port, also used in signed URLs. Empty uses the Host of each request. Set
+  # it behind a reverse proxy, including the path prefix.
   url: ""
 
-  # Names under which the port answers, beside addresses, localhost and the name in web.url. Other
-  # names are refused, because any web page could point one at the broker.
+  # Host names to accept besides IP addresses, localhost and the host in web.url; *.example.com and
+  # * are wildcards. To prevent DNS rebinding, requests for other names need a valid token.
   hosts: []
 
-  # Origins of other pages that may call the API, such as https://app.example.com. Name only pages
-  # that you trust with all that their readers may do.
+  # Origins of web applications that may call the API (CORS), such as https://app.example.com. List
+  # only applications that you trust with the permissions of their users.
   origins: []
 
-  # Refuse every change on the web port. For a dashboard that is only to be looked at.
+  # IP addresses or CIDR ranges of reverse proxies whose X-Forwarded-For, X-Forwarded-Proto and
+  # web.user_header are trusted. Set it to record client addresses in the audit log.
+  trusted_proxies: []
+
+  # Header in which a trusted proxy sends the authenticated user, such as X-Forwarded-User. Set it
+  # for single sign-on. The proxy must overwrite this header in every request.
+  user_header: ""
+
+  # Environment name that the dashboard shows, also before sign-in. Set it to tell production from
+  # staging.
+  environment: ""
+
+  # Color of the environment name: red, orange, yellow, green, blue, purple, gray or "#rrggbb". Use
+  # a warning color for production.
+  environment_color: gray
+
+  # Reject all changes on the web port. Enable it for a view-only dashboard.
   read_only: false
 
-  # Folder with the dashboard's files; empty: those built in. For work on the dashboard, and for a
-  # broker that was built without it.
+  # Directory with the dashboard's files. Empty uses the built-in files. Set it to develop the
+  # dashboard, or if the broker was built without it.
   dashboard_dir: ""
 
-# Who may do what.
+# Access control: authentication and permissions.
 access:
-  # Rules and hashes of tokens, read again when they change; empty: everybody may do everything. Set
-  # it before others than you can reach the broker.
+  # File with access rules and token hashes, reloaded when it changes; empty: no access control. Set
+  # it before anyone else can reach the broker.
   file: ""
 
-# Who changed or destroyed what: penstock audit.
+# The audit log records who changed or deleted what. Read it with penstock audit.
 audit:
-  # How long entries are kept; 0: none are made, and those that are there are deleted. An audited
-  # call waits for one more commit.
+  # How long audit log entries are retained; 0 disables the audit log and deletes existing entries.
+  # An audited call waits for one additional commit.
   # Valid: 0s to 3650d.
   retention: 90d
 
-  # Entries that are kept at most; the oldest go first. Each takes about 200 bytes of disk. Raise it
-  # if services cancel or change many tasks.
+  # Maximum number of audit log entries; the oldest are deleted first. Each uses about 200 bytes of
+  # disk space. Raise it if producers cancel or update many tasks.
   # Valid: 100 to 1000000000.
   entries: 1000000
 
-# Encryption of the API. Files are PEM.
+# TLS encryption for the API. All files are in PEM format.
 tls:
-  # The broker's certificate, with its chain. Set it and tls.key to let other machines connect.
+  # The broker's certificate, with its chain. Set this and tls.key to accept connections from other
+  # machines.
   cert: ""
 
-  # The certificate's private key. Needed with tls.cert; readable by the broker's user only.
+  # The certificate's private key. Required with tls.cert. Make it readable only by the broker's
+  # user.
   key: ""
 
-  # The authorities whose certificates clients have to show; empty: none has to. Set it so that only
-  # known machines connect; without it everybody who reaches the port can.
+  # CA certificates for verifying clients (mutual TLS); empty: no client certificate is required.
+  # Set it to accept only known machines; otherwise anyone who can reach the port can connect.
   client_ca: ""
 
-# What the broker says about its work. Payloads are never logged.
+# Logging. Payloads are never logged.
 log:
-  # trace, debug, info, warn, error or off; one component apart as in "info,engine=debug". Raise it
-  # while looking for a fault.
+  # Log level: trace, debug, info, warn, error or off. Override it per component as in
+  # "info,engine=debug". Use debug or trace for troubleshooting.
   level: info
 
-  # text for people, json (one object a line) for collectors. Choose json if a machine reads the
-  # lines.
+  # Log format: text, or json (one object per line). Use json with a log collector.
   # Valid: text, json.
   format: text
 
-  # File to append to; empty: standard error. Leave it empty under systemd and in containers, which
-  # keep standard error.
+  # Append logs to this file; empty: standard error. Leave it empty under systemd and in containers,
+  # which capture standard error.
   file: ""
 
-# How long a silent worker keeps its tasks.
+# Leases (visibility timeouts): how long an unresponsive worker keeps its tasks.
 sessions:
-  # A worker that is not heard of for this long loses its tasks to others, unless it asks for
-  # another time. Shorter: tasks of a dead machine run again sooner. Longer: less renewal, more
-  # tolerance of pauses.
+  # Reassign a worker's tasks after this long without a heartbeat, unless the worker requests a
+  # different lease. A shorter lease recovers tasks from a failed machine sooner. A longer one needs
+  # fewer heartbeats and tolerates longer pauses.
   # Valid: 2s to 12h.
   lease_default: 30s
 
-  # Longest lease that a worker may ask for. Lower it so that no worker can hold tasks for hours
-  # after it died.
+  # Maximum lease that a worker may request. Lower it so that a crashed worker cannot hold tasks for
+  # hours.
   # Valid: 2s to 12h.
   lease_max: 12h
 
-  # A worker whose connection broke may resume its session within this time; then its tasks go to
-  # others. 0 hands them on at once. Raise it on networks that drop connections.
+  # How long a disconnected worker has to resume its session before its tasks are reassigned. 0
+  # reassigns them immediately. Raise it on unreliable networks.
   # Valid: 0s to 1h.
   grace: 3s
 
-  # After a restart, how long running tasks wait for their workers to come back before they run
-  # again. Raise it if workers need longer to reconnect; lower it if a second run does no harm.
+  # How long to wait for workers to reconnect after a broker restart before their tasks are
+  # reassigned. Raise it if workers need longer to reconnect; lower it if running a task twice is
+  # harmless.
   # Valid: 0s to 1h.
   reclaim_window: 30s
 
-# How failed attempts are repeated, for tasks and queues that have no policy of their own.
+# Default retry policy, for tasks and queues that do not set their own.
 retry:
-  # Runs of a task in all, the first included; then it is dead. 20 attempts last about 4 hours at
-  # the backoff below, 8 at most: time to notice and repair.
+  # Maximum attempts per task, including the first, before it moves to the dead-letter queue. With
+  # the default backoff, 20 attempts take about 4 hours (at most 8), which leaves time to fix the
+  # cause.
   # Valid: 1 to 1000.
   max_attempts: 20
 
-  # How the wait grows: exponential (times retry.multiplier from attempt to attempt), linear (by
-  # retry.initial_backoff), or fixed. linear and fixed come back sooner, which suits what is
-  # repaired soon and harms what is overloaded.
+  # Backoff strategy: exponential (multiplies the delay by retry.multiplier), linear (adds
+  # retry.initial_backoff), or fixed. Linear and fixed backoff retry sooner, which suits short
+  # outages but adds load to an overloaded service.
   # Valid: exponential, linear, fixed.
   backoff: exponential
 
-  # Wait before the second attempt, before jitter. Raise it if what fails needs longer to recover.
+  # Delay before the first retry, excluding jitter. Raise it if failing services need longer to
+  # recover.
   # Valid: 1ms to 30d.
   initial_backoff: 1s
 
-  # Growth of the wait from attempt to attempt, with retry.backoff=exponential. Lower it so that
-  # tasks are tried more often during a long outage.
+  # Factor by which the delay grows after each attempt, with retry.backoff=exponential. Lower it to
+  # retry more often during a long outage.
   # Valid: 1 to 100.
   multiplier: 2
 
-  # Longest wait between attempts. Lower it so that tasks come back sooner after a long outage.
+  # Maximum delay between attempts. Lower it so that tasks are retried sooner after a long outage.
   # Valid: 1ms to 365d.
   max_backoff: 1h
 
-  # The part of the wait that is random, from 0 to 1. 1 spreads the attempts of tasks that failed
-  # together; 0 makes waits predictable.
+  # Fraction of the delay that is randomized, from 0 to 1. 1 spreads out the retries of tasks that
+  # failed together; 0 makes delays predictable.
   # Valid: 0 to 1.
   jitter: 1
 
-# Longest run of one attempt, for tasks that set none, of queues that are made from then on; the
-# worker ends it then. Lower it to notice handlers that hang; raise it for long work.
+# Default timeout per attempt, enforced by the worker. It applies to newly created queues, and tasks
+# can override it. Lower it to detect hung handlers sooner; raise it for long-running tasks.
 # Valid: 1ms to 30d.
 run_timeout: 30m
 
-# How long finished tasks are kept, unless the task says otherwise. A queue takes these when it is
-# made.
+# How long finished tasks are retained. Queues copy these defaults when they are created, and tasks
+# can override them.
 retention:
-  # Completed and cancelled tasks and their results. Shorter saves disk; a task with a result that
-  # nobody fetched by then has lost it.
+  # Retention period for completed and cancelled tasks and their results. A shorter period saves
+  # disk space, but results that are not fetched in time are lost.
   # Valid: 0s to 365d.
   completed: 24h
 
-  # Dead tasks, with payload and errors, for redrive. Long enough for somebody to look after them.
+  # Retention period for dead tasks (the dead-letter queue), including their payloads and errors.
+  # Allow enough time to investigate and redrive them.
   # Valid: 0s to 3650d.
   dead: 30d
 
-# Everything has a limit. Reaching one gives RESOURCE_EXHAUSTED (or INVALID_ARGUMENT for a field)
-# and its name.
+# Resource limits. Exceeding one returns RESOURCE_EXHAUSTED (or INVALID_ARGUMENT for a field) with
+# the name of the limit.
 limits:
-  # Largest payload of a task. A queue is no file store: put large data elsewhere and its address
-  # into the task. Raise limits.message with it.
+  # Maximum size of a task's payload. Store large data elsewhere and put a reference in the task. If
+  # you raise it, also raise limits.message.
   # Valid: 1 B to 16 MiB.
   payload: 1 MiB
 
-  # Largest result of a task. Results are kept until their retention ends. Raise limits.message with
-  # it.
+  # Maximum size of a task's result. Results are stored for the retention period. If you raise it,
+  # also raise limits.message.
   # Valid: 1 B to 16 MiB.
   result: 1 MiB
 
-  # Keys and values of a task's headers together. Headers are read by every worker that gets the
-  # task; large ones belong into the payload.
+  # Maximum total size of a task's header keys and values. Every worker that receives the task reads
+  # its headers; put large values in the payload.
   # Valid: 0 B to 1 MiB.
   headers: 8 KiB
 
-  # Longest name of a queue or a type. Lower it if names go into systems that take less; 256 B is
-  # the most that the API promises.
+  # Maximum length of a queue or type name. Lower it if other systems require shorter names; the API
+  # supports at most 256 B.
   # Valid: 8 B to 256 B.
   name: 256 B
 
-  # Longest unique key or header key. Lower it if keys go into systems that take less; 256 B is the
-  # most that the API promises.
+  # Maximum length of a unique key or header key. Lower it if other systems require shorter keys;
+  # the API supports at most 256 B.
   # Valid: 8 B to 256 B.
   key: 256 B
 
-  # Message and detail of an attempt's error; longer text is cut. Every attempt of a dead task keeps
-  # its own.
+  # Maximum size of an attempt's error message and detail; longer text is truncated. A dead task
+  # stores one error per attempt.
   # Valid: 256 B to 1 MiB.
   error_text: 16 KiB
 
-  # One log line of a task; longer lines are cut. Raise it for handlers that write long lines.
+  # Maximum length of a task's log line; longer lines are truncated. Raise it for handlers that
+  # write long lines.
   # Valid: 64 B to 64 KiB.
   log_line: 4 KiB
 
-  # Log lines kept with a task; later ones are dropped, and the task says so. Raise it if handlers'
-  # logs are kept nowhere else.
+  # Maximum log size per task; further lines are dropped, and the log is marked as truncated. Raise
+  # it if handler logs are not stored anywhere else.
   # Valid: 0 B to 16 MiB.
   log_bytes_per_task: 64 KiB
 
-  # What a handler saves for the task's next attempt; more is refused. It is written to disk each
-  # time: save where to go on, and put large data elsewhere.
+  # Maximum size of the checkpoint that a handler saves for the next attempt; larger ones are
+  # rejected. Every checkpoint is written to disk, so save only the position to resume from and
+  # store large data elsewhere.
   # Valid: 1 B to 1 MiB.
   checkpoint: 64 KiB
 
-  # Largest gRPC message that the broker receives. A batch of tasks is one message. At least
-  # limits.payload, its headers and 64 KiB.
+  # Maximum size of an incoming gRPC message. A batch of tasks is one message. It must be at least
+  # limits.payload plus the headers plus 64 KiB.
   # Valid: 128 KiB to 64 MiB.
   message: 4 MiB
 
-  # Tasks of one enqueue call, which are stored all or none. Lower it to keep single commits short.
+  # Maximum number of tasks per enqueue call. The tasks of a call are stored atomically. Lower it to
+  # keep individual commits short.
   # Valid: 1 to 10000.
   tasks_per_call: 10000
 
-  # Tasks that one worker may hold, started or prefetched. Raise it for workers with very many small
-  # tasks; what a dead worker holds runs again.
+  # Maximum number of running and prefetched tasks per worker. Raise it for workers that process
+  # many small tasks. If a worker crashes, all of its tasks are redelivered.
   # Valid: 1 to 10000.
   tasks_per_worker: 1000
 
-  # Queues. They appear on first use, so a slip in a name makes one. Raise it if you use a queue per
-  # customer; each costs memory. Metrics show the 200 busiest.
+  # Maximum number of queues. Queues are created on first use, so a typo in a name creates one.
+  # Raise it if you use one queue per customer; each uses memory. Metrics cover the 200 busiest.
   # Valid: 1 to 1000000.
   queues: 10000
 
-  # Task types over all queues. A type names a handler. If something varies per task, it belongs
-  # into the payload.
+  # Maximum number of task types across all queues. A type identifies a handler. Put data that
+  # varies per task in the payload.
   # Valid: 1 to 1000000.
   types: 10000
 
-  # Lanes over all queues: each FIFO key with tasks has one, and of other tasks each type, priority
-  # and group. Each costs some 250 bytes of memory. Raise it, with limits.memory, for more keys or
-  # groups at a time.
+  # Maximum number of lanes across all queues: one per FIFO key with tasks, and one per type,
+  # priority and group for other tasks. Each uses about 250 bytes of memory. Raise it, along with
+  # limits.memory, to allow more active keys or groups.
   # Valid: 1000 to 100000000.
   lanes: 2000000
 
-  # Schedules. Each costs memory, and a commit at each of its ticks.
+  # Maximum number of schedules. Each uses memory, and one commit every time it fires.
   # Valid: 1 to 1000000.
   schedules: 10000
 
-  # Tasks of all schedules together. They are kept in memory: put large payloads elsewhere and their
-  # address into the task.
+  # Maximum total size of the task templates of all schedules. They are kept in memory, so store
+  # large payloads elsewhere and put a reference in the task.
   # Valid: 64 KiB to 4 GiB.
   schedule_bytes: 64 MiB
 
-  # Throttles. Each is looked at for every task that it counts.
+  # Maximum number of throttles. Each is evaluated for every task that it applies to.
   # Valid: 1 to 100000.
   throttles: 1000
 
-  # Workers connected, or within their grace. Raise it for larger fleets, together with the
-  # service's limit of open files (LimitNOFILE).
+  # Maximum number of workers, including disconnected ones within their grace period. Raise it for
+  # larger fleets, along with the service's open file limit (LimitNOFILE).
   # Valid: 1 to 100000.
   sessions: 4096
 
-  # Calls that wait for a task, watch one, or subscribe to a queue. Each costs memory; raise it if
-  # very many callers wait for results.
+  # Maximum number of concurrent calls that wait for a task, watch a task, or subscribe to a queue.
+  # Each uses memory; raise it if many callers wait for results.
   # Valid: 1 to 10000000.
   watchers: 100000
 
-  # Finished tasks that wait for a subscriber who reads slowly; what comes beyond them is told as
-  # missed. Each takes about 200 bytes, for each subscriber that is slow.
+  # Maximum number of finished tasks buffered for a slow subscriber; any more are reported as
+  # missed. Each uses about 200 bytes per slow subscriber.
   # Valid: 1 to 1000000.
   subscription_events: 10000
 
-  # Reads (get, list) that wait for a thread. Reaching it means that the disk is too slow for the
-  # questions asked.
+  # Maximum number of queued read requests (get, list). Reaching this limit means that the disk is
+  # too slow for the read load.
   # Valid: 1 to 1000000.
   reads: 1000
 
-  # Bulk jobs that run at a time. Each has 256 commands under way, and reads for its next ones.
+  # Maximum number of concurrent bulk jobs. Each keeps 256 commands in flight while it reads the
+  # next tasks.
   # Valid: 1 to 100.
   bulk_jobs: 16
 
-  # gRPC connections at a time; what comes beyond them is closed at once. Fewer if the process may
-  # not open so many files: of those (LimitNOFILE) 640 are left to the rest of the broker.
+  # Maximum number of concurrent gRPC connections; additional ones are closed immediately. The open
+  # file limit (LimitNOFILE) also caps it: the broker reserves 640 file descriptors for other uses.
   # Valid: 16 to 1000000.
   connections: 10000
 
-  # gRPC connections at a time from one address (of IPv6: from one network of 64 bits), this
-  # machine's own included; what comes beyond them is closed at once. A worker or a client has one.
-  # Lower it so that no machine can take many; raise it for clients behind one proxy, or for more
-  # workers on a machine.
+  # Maximum number of concurrent gRPC connections per IP address (per /64 for IPv6), including local
+  # ones; additional ones are closed immediately. Each worker or client uses one. Lower it to keep
+  # one machine from using too many; raise it for clients behind a proxy or for many workers per
+  # machine.
   # Valid: 1 to 1000000.
   connections_per_address: 2000
 
-  # Connections to the web port at a time; what comes beyond them is closed at once. A browser opens
-  # up to six, and each call that waits needs one.
+  # Maximum number of concurrent connections to the web port; additional ones are closed
+  # immediately. A browser opens up to six, and each long-polling call uses one.
   # Valid: 4 to 100000.
   web_connections: 1000
 
-  # Commands received and not yet applied. Larger takes in longer bursts; smaller tells callers
-  # sooner to slow down. As much again may wait in enqueue streams.
+  # Maximum total size of the commands that are received but not yet applied. A larger value absorbs
+  # longer bursts; a smaller one applies backpressure sooner. Enqueue streams may buffer the same
+  # amount again.
   # Valid: 1 MiB to 16 GiB.
   mailbox: 64 MiB
 
-  # Commands received and not yet applied. Each may be a call that waits, and holds more than its
-  # task: lower it where memory is short.
+  # Maximum number of commands that are received but not yet applied. Each may be a pending call,
+  # which uses more memory than its task alone. Lower it if memory is limited.
   # Valid: 100 to 1000000.
   mailbox_commands: 10000
 
-  # Enqueues are refused, with the time to come again, when what waits takes longer than this at the
-  # rate of the last seconds; 2 MiB may always wait. Raise it where callers would rather wait than
-  # come again; lower it to answer sooner under overload.
+  # Reject enqueues with a retry delay when pending commands would take longer than this at the
+  # recent rate; 2 MiB may always be pending. Raise it if callers prefer waiting to retrying; lower
+  # it to fail faster under overload.
   # Valid: 10ms to 1m.
   mailbox_wait: 2s
 
-  # Memory of the whole broker. Half is for messages on their way in or out; limits.mailbox and
-  # storage.block_cache must fit into the other. Set it below what the machine or the container
-  # grants.
+  # Total memory budget of the broker. Half is for in-flight messages; limits.mailbox and
+  # storage.block_cache must fit in the other half. Set it below the memory limit of the machine or
+  # container.
   # Valid: 128 MiB to 1 TiB.
   memory: 1 GiB
 
-# What happens before the disk is full.
+# Protection against running out of disk space.
 disk:
-  # Enqueues are refused while less than this is free; completions go on. auto: 1 GB or 5 % of the
-  # disk, whichever is more. Raise it if others fill the same disk quickly.
+  # Reject enqueues while free space is below this value; tasks can still complete. auto: 1 GB or 5%
+  # of the disk, whichever is larger. Raise it if other programs can fill the same disk quickly.
   # Valid: auto or 0 B to 1024 TiB.
   watermark: auto
 
-  # Space that is kept in reserve, as a file BALLAST in data_dir, and given up when the disk is full
-  # all the same: so that tasks are finished meanwhile. Made when at least that much, and the
-  # watermark, stays free beside it. auto: storage.memtables and 32 MiB. 0: none. Raise it if many
-  # tasks have to be finished before somebody frees space.
+  # Disk space reserved in the file BALLAST in data_dir, and released when the disk fills up so that
+  # tasks can still finish. The file is created only if at least this much, and the watermark,
+  # remains free. auto: storage.memtables plus 32 MiB. 0: disabled. Raise it if many tasks must
+  # finish before an operator can free space.
   # Valid: auto or 0 B to 1 TiB.
   ballast: auto
 
-# Memory of the store, and the care for what is stored.
+# Storage caches and integrity checks.
 storage:
-  # Data read from disk that is kept in memory, memtables included; not the payloads of waiting
-  # tasks, which the system's page cache has. Raise it if many old tasks are read (get, list).
+  # Size of the read cache, including memtables. The payloads of waiting tasks use the operating
+  # system's page cache instead. Raise it if many old tasks are read (get, list).
   # Valid: 8 MiB to 1 TiB.
   block_cache: 128 MiB
 
-  # Data written that is kept in memory until it is written out sorted. Larger means fewer and
-  # larger files, and a longer start after a crash.
+  # Size of the in-memory write buffers, which are flushed to sorted files. A larger value produces
+  # fewer, larger files but slows down crash recovery.
   # Valid: 4 MiB to 64 GiB.
   memtables: 96 MiB
 
-  # How often all stored files are read and their checksums compared (a scrub), the first time 10
-  # minutes after the start; 0: only when asked (signal USR1). A disk that loses data does so
-  # without a word: the sooner it is known, the newer the backup that is still whole.
+  # How often to verify the checksums of all stored files (a scrub), starting 10 minutes after
+  # startup; 0: only on SIGUSR1. Disks can corrupt data silently. The sooner corruption is detected,
+  # the more recent the last intact backup is.
   # Valid: 0s to 365d.
   scrub_interval: 24h
 
-  # Bytes a second that a scrub reads; 0: as fast as the disk is. Lower it if commits become slow
-  # meanwhile; raise it if a scrub takes longer than its interval.
+  # Maximum bytes per second that a scrub reads; 0: unlimited. Lower it if commits slow down during
+  # a scrub; raise it if a scrub takes longer than its interval.
   # Valid: 0 B to 1 TiB.
   scrub_rate: 16 MiB
 
-# Backups of the running broker: penstock backup create.
+# Online backups. Create one with penstock backup create.
 backup:
-  # Folder of this machine that backups may be written to, each set in a folder of its own; empty:
-  # none. Put it on another disk than data_dir, or have its content copied elsewhere.
+  # Local directory for backups, with one subdirectory per backup set; empty: backups are disabled.
+  # Use a different disk from data_dir, or copy its contents elsewhere.
   dir: ""
 
-  # Bytes a second that a backup copies and reads again; 0: as fast as the disks are. Lower it if
-  # commits become slow during a backup.
+  # Maximum bytes per second for copying and verifying a backup; 0: unlimited. Lower it if commits
+  # slow down during a backup.
   # Valid: 0 B to 1 TiB.
   rate: 64 MiB
 
-  # How long write-ahead logs that are not needed any more are kept for the next backup, so that a
-  # restore can stop at any moment between two backups; 0: not at all. Set it to more than the time
-  # from one backup to the next, twice that for safety. All that is written in that time lies on the
-  # data folder's disk meanwhile.
+  # How long to retain old write-ahead logs for the next backup, which enables point-in-time
+  # recovery between backups; 0: disabled. Set it higher than the backup interval, ideally twice as
+  # high. Everything written in that period stays on the data directory's disk.
   # Valid: 0s to 30d.
   keep_logs: 0s
 
-# Several brokers, of which one leads and the others keep copies: docs/operations/cluster.md.
+# Replication and high availability, with one leader and several followers. See
+# docs/operations/cluster.md.
 cluster:
-  # The members of etcd, as host:port; none: the broker is standalone. Name all of them. Give etcd a
-  # disk of its own, since every commit waits for it.
+  # Addresses of the etcd members, as host:port; empty: the broker is standalone. List all members.
+  # Give etcd a dedicated disk, because every commit waits for it.
   etcd: []
 
   # User name for etcd; empty: no password authentication. Set it if etcd has authentication
   # enabled, unless the common name of cluster.tls.cert is the user.
   etcd_user: ""
 
-  # File with the password of cluster.etcd_user, read at each login. Make it readable by the
-  # broker's user only.
+  # File with the password of cluster.etcd_user, read at each login. Make it readable only by the
+  # broker's user.
   etcd_password_file: ""
 
-  # The same on all brokers of a cluster. Change it if several clusters share an etcd.
+  # Name of the cluster, which must be the same on all of its brokers. Change it if several clusters
+  # share one etcd.
   name: penstock
 
-  # What this broker is called; empty: as its machine. Set it if a machine has several brokers.
+  # Name of this broker; empty: the host name. Set it if several brokers run on one machine.
   broker_name: ""
 
-  # Address of the port for other brokers, as host:port; empty: port 7422 on the host of
-  # grpc.address. Another than a loopback address needs cluster.tls, or insecure_allow_plaintext.
+  # Listen address for other brokers, as host:port; empty: port 7422 on the host of grpc.address. A
+  # non-loopback address requires cluster.tls or insecure_allow_plaintext.
   address: ""
 
   # Forward the streams of producers and workers to the leader instead of redirecting them. Set it
@@ -418,39 +446,41 @@ cluster:
   # and current ones connect sooner.
   always_forward: false
 
-  # The name or address by which brokers and clients reach this broker; empty: the one that it
-  # listens on, or for 0.0.0.0 the one from which it reaches etcd. Set it if certificates have names
-  # instead of addresses, or in a container.
+  # Host name or address advertised to brokers and clients; empty: the listen address, or for
+  # 0.0.0.0 the local address used to reach etcd. Set it in a container, or if certificates contain
+  # host names instead of addresses.
   host: ""
 
-  # On how many brokers' disks a commit is before it counts, once so many have joined. 2 survives
-  # one lost disk. Have one broker more than this, to go on while one is away.
+  # Replication factor: how many brokers must sync a write before it is acknowledged, once that many
+  # have joined. 2 survives the loss of one disk. Run one more broker than this to stay available
+  # while one is down.
   # Valid: 1 to 9.
   copies: 2
 
-  # A leader that gives no sign of life for so long is replaced; one whose port is closed after
-  # 500ms. Raise it if slow disks or pauses of virtual machines cause needless takeovers.
+  # Fail over after this long without a heartbeat from the leader, or after 500ms if its port is
+  # closed. Raise it if slow disks or virtual machine pauses cause unnecessary failovers.
   # Valid: 1s to 1m.
   failover_after: 1s500ms
 
-  # Commits that are kept for a broker that was away; one that has missed more gets a copy of the
-  # store. Raise it if the store is large and restarts take long; a start reads all of it.
+  # Size of the replication log retained for brokers that were down; a broker that is further behind
+  # receives a full copy of the store. Raise it if the store is large and restarts are slow. The
+  # entire log is read at startup.
   # Valid: 256 KiB to 1 TiB.
   keep_log: 1 GiB
 
-  # Queues that get leaders of their own: each entry is a partition, as in "mail.* sms"; none: one
-  # leader has all. Set it, alike on all brokers, if one machine's rate is too little.
-  # docs/operations/partitions.md says what ends at a partition.
+  # Queue patterns that get their own leader, one entry per partition, such as "mail.* sms"; empty:
+  # one leader serves all queues. Set it to the same value on all brokers if one machine's
+  # throughput is not enough. See docs/operations/partitions.md for the limitations.
   partitions: []
 
   tls:
-    # The authority of the certificates of all brokers and of etcd. Whoever has one of its
-    # certificates can read all tasks, so do not take the clients' authority.
+    # CA certificate for all brokers and etcd. Anyone with a certificate from this CA can read all
+    # tasks, so do not reuse the client CA.
     ca: ""
 
-    # This broker's certificate for other brokers and etcd, as server and as client. Set it,
-    # cluster.tls.key and cluster.tls.ca to let other machines connect.
+    # This broker's server and client certificate for connections to other brokers and etcd. Set
+    # this, cluster.tls.key and cluster.tls.ca to accept connections from other machines.
     cert: ""
 
-    # That certificate's private key. Readable by the broker's user only.
+    # Private key for cluster.tls.cert. Make it readable only by the broker's user.
     key: ""

@@ -70,8 +70,8 @@ TEST(YamlNodeTest, FilesOfWindowsMeanTheSame) {
 
 TEST(YamlNodeTest, WhatNobodySeesIsNamed) {
   EXPECT_EQ(ErrorOf("a: 1\n\tb: 2\n"), "t.yaml:2: this line is indented with a tab; YAML requires spaces");
-  EXPECT_THAT(ErrorOf("a:\r\n\t- type: b\r\n"), StartsWith("t.yaml:2: a tab "));
-  EXPECT_THAT(ErrorOf("a:\n  -\ttype: b\n    c: d\n"), StartsWith("t.yaml:2: a tab "));
+  EXPECT_THAT(ErrorOf("a:\r\n\t- type: b\r\n"), StartsWith("t.yaml:2: this line is indented with a tab"));
+  EXPECT_THAT(ErrorOf("a:\n  -\ttype: b\n    c: d\n"), StartsWith("t.yaml:2: this line is indented with a tab"));
   EXPECT_EQ(Parse("a:\t1\t# one\n").Find("a")->text, "1") << "a tab elsewhere is none";
   EXPECT_THAT(ErrorOf("a: 1\nb:\xc2\xa0"
                       "2\n"),
