@@ -115,7 +115,7 @@ def test_programs_end_with_their_handlers_process(tmp_path: Path) -> None:
         client.cancel(task)
         await_end(pid)
         task, pid = start("patient", "crash")
-        assert "exit code 3" in death_of(task)[1]
+        assert "exited with code 3" in death_of(task)[1]
         await_end(pid)
         _, pid = start("patient", "hold the interpreter lock")
         worker.kill()

@@ -409,7 +409,7 @@ export class Bulk {
 }
 
 function toJob({ jobId, spec, state, ...rest }: api.BulkJob): BulkJob {
-  const { action, filter, limit, ...more } = spec!;
+  const { action, filter, limit, rate, reason, dryRun } = spec!;
   // Without its unset fields, the spec of a dry run can be passed to `start` again.
   const conditions = Object.entries(filter!).filter(([, value]) =>
     Array.isArray(value) ? value.length > 0 : Boolean(value),
@@ -419,6 +419,6 @@ function toJob({ jobId, spec, state, ...rest }: api.BulkJob): BulkJob {
     ...rest,
     id: jobId,
     state: state!,
-    spec: { ...more, action: action!, filter: given, limit: limit || undefined },
+    spec: { action: action!, filter: given, limit: limit || undefined, rate, reason, dryRun },
   };
 }

@@ -59,6 +59,7 @@ function messageOf(type: protobuf.Type, depth: number): Record<string, unknown> 
     if (random(4) === 0 || depth > 4) continue;
     if (inOneof && field.partOf!.fieldsArray.some((other) => message[other.name] !== undefined)) continue;
     if (field instanceof protobuf.MapField) {
+      if (field.keyType !== 'string') continue; // only generic calls support these; see generic_call_test.ts
       message[name] = Object.fromEntries([1, 2].map((i) => [`key${i}`, valueOf(field, depth)]));
     } else if (field.repeated) {
       message[name] = Array.from({ length: random(4) }, () => valueOf(field, depth));

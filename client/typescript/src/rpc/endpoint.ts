@@ -50,7 +50,7 @@ export function explainFailure(
   tls: boolean,
 ): PenstockError {
   const code = error?.code ?? '';
-  let why = error?.message || 'the server closed the connection';
+  let why = error?.message || 'unexpected end of stream';
   if (code === 'ECONNREFUSED') why = 'connection refused';
   else if (code === 'ENOTFOUND') why = `cannot resolve host ${endpoint.host}`;
   else if (/WRONG_VERSION_NUMBER|PACKET_LENGTH/.test(code))
