@@ -200,7 +200,7 @@ TEST_F(ReportHandlerTest, WrongPayloadIsRejectedWithTheField) {
   FakeRun run;
   RunText("no json", &run);
   EXPECT_EQ(run.outcome, "reject");
-  EXPECT_THAT(run.text, StartsWith("payload: is no valid JSON"));
+  EXPECT_THAT(run.text, StartsWith("payload: is not valid JSON"));
 }
 
 TEST_F(ReportHandlerTest, MissingFileIsRejectedBeforeAnythingIsRead) {
