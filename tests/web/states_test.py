@@ -44,7 +44,9 @@ class States(Case):
         audit = broker.web("ListAuditEntries")
         self.assertIn("PauseQueue", str(audit))
         self.assertIn("inspection mode", self.refused("failed_precondition", broker.enqueue))
-        self.assertIn("inspection mode", self.refused("failed_precondition", broker.web, "CancelTask", {"taskId": waiting}))
+        self.assertIn(
+            "inspection mode", self.refused("failed_precondition", broker.web, "CancelTask", {"taskId": waiting})
+        )
         self.assertEqual(broker.web("ListAuditEntries"), audit)
 
     def test_a_folder_takes_the_place_of_the_dashboard(self):

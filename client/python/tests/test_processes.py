@@ -205,7 +205,7 @@ def test_a_second_signal_returns_control_to_the_application(penstock_broker: Tes
     [
         ("post:worker", "cannot find module 'post' in"),
         ("mail:workers", "mail has no 'workers'"),
-        ("mail:handler", "mail:handler is no penstock.Worker but Task"),
+        ("mail:handler", "mail:handler must be a penstock.Worker, got Task"),
         ("broken", "cannot import broken: ModuleNotFoundError: No module named 'nothing' ("),
         ("empty", "empty has no workers; specify one, such as empty:worker"),
     ],

@@ -31,7 +31,7 @@ def test_the_path_of_a_socket_stays_whole() -> None:
 def test_a_wrong_entry_is_named(endpoint: Any, named: str) -> None:
     with pytest.raises(errors.InvalidArgument) as raised:
         read_addresses(endpoint)
-    assert raised.value.message.endswith(f"is {named}")
+    assert raised.value.message.endswith(f"got {named}")
 
 
 def test_the_route_moves_once_however_many_calls_fail() -> None:

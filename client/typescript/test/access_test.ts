@@ -1,7 +1,6 @@
 // Where tokens come from, and what is kept from whom. tests/languages/cases/access.yaml has the calls that are refused.
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { EventEmitter, once } from 'node:events';
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -165,7 +165,7 @@ def scalar_codec(kind: Any) -> Codec | None:
     if issubclass(kind, enum.Enum):
         return Choice(kind)
     if issubclass(kind, str):
-        return Scalar(kind, "a text", (str,), kind, str.__str__)
+        return Scalar(kind, "a string", (str,), kind, str.__str__)
     if issubclass(kind, bytes | bytearray):
         return Bytes(kind)
     if issubclass(kind, _AS_STRING):
