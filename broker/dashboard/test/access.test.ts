@@ -1,7 +1,9 @@
 // Signing in, what is hidden from whom, and the audit.
 import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { Broker } from './support/broker';
+import { Broker, until } from './support/broker';
 import { openTab, startBroker, type Tab } from './support/browser';
 import { once } from './support/scenes';
 
@@ -41,6 +43,20 @@ test('a token signs in, is kept nowhere that a script can read, and signs out', 
   // A session that ends by itself leads to the form, too.
   await tab.page.context().clearCookies();
   await tab.see('Sign in to Penstock');
+});
+
+test('the audit log shows sign-ins, permissions and tokens', async (t) => {
+  const { broker, token, tab } = await guarded(t, '{who: [ann], queues: ["*"], rights: [all]}');
+  const file = join(broker.folder, 'access.yaml');
+  writeFileSync(file, readFileSync(file, 'utf8').replace('[ann]', '[ann, deploy]'));
+  broker.token('deploy');
+  for (const text of ['GrantPermissions', 'AddToken']) {
+    await until(text, async () => (await broker.call('AccessService/ListAuditEntries', { filter: { text } })).entries);
+  }
+  await tab.open('audit');
+  await tab.signIn(token);
+  await tab.see('ann', tab.row('SignIn'));
+  for (const event of ['GrantPermissions', 'AddToken']) await tab.see('deploy', tab.row(event));
 });
 
 test('what one may not do or read is hidden', async (t) => {
@@ -174,6 +190,6 @@ test('a first afternoon: find why mail is late, mend it, redrive what died, see 
   await tab.button('Search').click();
   await tab.row('PauseQueue').waitFor({ state: 'detached' });
   await tab.row('ResumeQueue').getByText('ann').waitFor();
-  await tab.row('SignIn').waitFor();
+
   await tab.row('StartSelectedBulkJob').filter({ hasText: 'mail' }).first().waitFor();
 });

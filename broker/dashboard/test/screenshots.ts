@@ -141,8 +141,8 @@ if (all) {
   await page.getByRole('alert').waitFor();
   await save(page, 'away');
 } else {
-  for (const name of ['overview', 'tasks']) {
-    await show(listPages[name]!, 1360);
+  for (const [name, address] of Object.entries({ overview: '?range=15m', tasks: 'tasks' })) {
+    await show(address, 1360);
     await save(page, name);
   }
 }

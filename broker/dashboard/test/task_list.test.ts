@@ -75,7 +75,7 @@ test('live mode adds tasks, but not under the pointer or while tasks are selecte
   const broker = await startBroker(t);
   const enqueue = () => broker.enqueue({ queue: 'q', type: 't' });
   const first = await enqueue();
-  const tab = await openTab(t, broker.url);
+  const tab = await openTab(t, broker.url, { viewport: { width: 900, height: 900 } });
   await tab.page.clock.install();
   const pollUntil = (what: string, done: () => Promise<unknown>) =>
     until(what, async () => {

@@ -93,7 +93,7 @@ function baseAction(verb: BulkVerb, states: State[], queue: string | undefined):
   const label = verb === 'retry' && states.join() === 'dead' ? 'Redrive' : verb.charAt(0).toUpperCase() + verb.slice(1);
   const pacing = [
     { name: 'limit', label: 'Limit', hint: 'All tasks' },
-    { name: 'rate', label: 'Rate', hint: 'Unlimited, or e.g. 5/s' },
+    { name: 'rate', label: 'Rate', hint: 'e.g. 100/s' },
   ];
   return {
     verb: label,

@@ -15,7 +15,7 @@ const namesIn = (text = '') => text.split(/[\s,]+/).filter(Boolean);
 
 const limitFields = ({ maxRunning, rate }: Throttle) => [
   { name: 'max-running', label: 'Concurrency limit', hint: 'Unlimited', initial: maxRunning?.toString() },
-  { name: 'rate', label: 'Rate limit', hint: 'Unlimited, or e.g. 5/s', initial: rate && throttleRate(rate) },
+  { name: 'rate', label: 'Rate limit', hint: 'e.g. 100/s', initial: rate && throttleRate(rate) },
 ];
 
 export function createThrottle(): Action {

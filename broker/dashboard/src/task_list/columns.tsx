@@ -96,7 +96,7 @@ export const taskColumns: Column<Task>[] = [
     title: 'Task',
     cell: ({ taskId, spec }) => (
       <>
-        <b class="one-line" title={spec?.type}>
+        <b class="clipped" title={spec?.type}>
           {spec?.type}
         </b>
         <a class="id" href={taskHref(taskId)}>
@@ -118,7 +118,7 @@ export const taskColumns: Column<Task>[] = [
   {
     title: 'Queue',
     cell: ({ spec }) => (
-      <a class="one-line" title={spec?.queue} href={queueHref(spec?.queue)}>
+      <a class="clipped" title={spec?.queue} href={queueHref(spec?.queue)}>
         {spec?.queue}
       </a>
     ),
