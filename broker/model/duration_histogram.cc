@@ -17,6 +17,17 @@ void DurationHistogram::AddSummary(Span min, Span max, double sum) {
   Cover(BucketFor(min), BucketFor(max));
 }
 
+Span DurationHistogram::Extend(Span duration) {
+  // Keeps the rising waits of a backlog from reallocating often.
+  constexpr uint32_t kMargin = 16;
+  duration = std::clamp<Span>(duration, 0, kLongest);
+  min_ = std::min(min_, duration);
+  max_ = std::max(max_, duration);
+  const uint32_t bucket = BucketFor(duration);
+  if (bucket - first_ >= counts_.size()) Cover(bucket - std::min(bucket, kMargin), bucket + kMargin);
+  return duration;
+}
+
 void DurationHistogram::Cover(uint32_t first, uint32_t last) {
   if (empty()) first_ = first;
   if (first < first_) {

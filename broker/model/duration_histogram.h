@@ -26,16 +26,9 @@ class DurationHistogram {
   static Span LowerBound(uint32_t bucket);
   static bool IsRange(Span min, Span max) { return 0 <= min && min <= max && max <= kLongest; }
 
-  // Runs twice per task, so a duration within the known range skips all other checks. Growing with a margin keeps the
-  // rising waits of a backlog from reallocating often.
+  // Runs twice per task, so a duration within the known range skips all other checks.
   void Add(Span duration) {
-    if (duration < min_ || duration > max_) [[unlikely]] {
-      duration = std::clamp<Span>(duration, 0, kLongest);
-      min_ = std::min(min_, duration);
-      max_ = std::max(max_, duration);
-      const uint32_t bucket = BucketFor(duration);
-      if (bucket - first_ >= counts_.size()) Cover(bucket - std::min(bucket, kMargin), bucket + kMargin);
-    }
+    if (duration < min_ || duration > max_) duration = Extend(duration);
     ++counts_[BucketFor(duration) - first_];
     sum_ += static_cast<double>(duration);
   }
@@ -64,8 +57,9 @@ class DurationHistogram {
 
  private:
   static constexpr uint32_t kSubBucketBits = 3;
-  static constexpr uint32_t kMargin = 16;
 
+  // Includes `duration` in the known range, and returns it clamped.
+  Span Extend(Span duration);
   void Cover(uint32_t first, uint32_t last);
 
   std::vector<uint64_t> counts_;  // starts at bucket first_

@@ -46,6 +46,8 @@ const History::Slot* History::Find(size_t tier, Time time) const {
 
 void History::Open(size_t tier, Time time) {
   Seal(tier);
+  // Only the first interval after Load can have lost counts with its slot. Later ones replace expired records.
+  if (open_[tier].time != kNever) corrupt_.erase(SlotNumber(tier, time));
   const Slot* slot = Find(tier, time);
   // A previous leader may have begun this interval.
   std::optional<Interval> begun = slot == nullptr ? std::nullopt : Interval::Decode(*slot->interval);
@@ -58,7 +60,6 @@ void History::Seal(size_t tier) {
   const uint32_t number = SlotNumber(tier, open.time);
   slots_[number] = {open.time, std::make_shared<const std::string>(open.interval.Encode())};
   unsaved_.insert(number);
-  corrupt_.erase(number);
 }
 
 void History::Add(Sample sample, const std::vector<Backlog>& backlogs) {

@@ -178,6 +178,18 @@ TEST_F(StatsRecorderTest, CorruptRecordsAreSkippedAndReported) {
   }
 }
 
+TEST_F(StatsRecorderTest, ACorruptCurrentIntervalIsReportedUntilItExpires) {
+  Complete();
+  recorder_.Flush(/*even_if_idle=*/false);
+  CommitBatch batch;
+  batch.Put(Family::kMeta, *keys_.begin(), "wrong checksum");
+  ASSERT_TRUE(store_.Commit(batch, /*sync=*/true).ok());
+  recorder_.EnterEngine();
+  EXPECT_TRUE(Get(kRetention).incomplete());
+  Tick(169, kHour);
+  EXPECT_FALSE(Get(kRetention).incomplete());
+}
+
 TEST_F(StatsRecorderTest, ExcessQueuesCountOnlyForReadersOfAllQueues) {
   StatusReply status;
   for (int i = 0; i < 250; ++i) {
