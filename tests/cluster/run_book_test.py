@@ -59,7 +59,7 @@ class Beginning(ClusterCase):
 
         started = script("start", "--port", "0", "--bin", BIN)
         self.addCleanup(script, "stop")
-        self.assertRegex(started.stdout, r"(?s)2 of 2 copies.*export PENSTOCK_ENDPOINT=", started.stderr)
+        self.assertRegex(started.stdout, r"(?s)2 of 2 replicas.*export PENSTOCK_ENDPOINT=", started.stderr)
         self.cluster = LocalCluster(folder)
         task = self.enqueue()
         self.assertIn("unknown name 'z'", script("kill", "z").stderr)
