@@ -129,9 +129,10 @@ test('a broker that is busy and in trouble', async (t) => {
   });
 
   await t.test('charts have a past when the page opens', async (t) => {
-    await until(
-      'the backlog in the history',
-      async () => (await broker.call('StatsService/GetStats', { queue: 'images', window: '900s', includePoints: true })).points?.slice(0, -1).some(({ available }) => Number(available) >= 1000),
+    await until('the backlog in the history', async () =>
+      (await broker.call('StatsService/GetStats', { queue: 'images', window: '900s', includePoints: true })).points
+        ?.slice(0, -1)
+        .some(({ available }) => Number(available) >= 1000),
     );
     const tab = await openTab(t, broker.url);
     for (const address of ['', 'queues/images']) {
