@@ -8,7 +8,10 @@ from collections import Counter
 
 from broker import Case, Refused, b64, main
 
-STATES = [f"TASK_STATE_{name}" for name in "SCHEDULED AVAILABLE RUNNING RETRYABLE COMPLETED CANCELLED DEAD".split()]
+STATES = [
+    f"TASK_STATE_{name}"
+    for name in ["SCHEDULED", "AVAILABLE", "RUNNING", "RETRYABLE", "COMPLETED", "CANCELLED", "DEAD"]
+]
 
 
 def pages(b, token=None, **request):

@@ -25,7 +25,7 @@ test('addresses are parted by commas, semicolons or blanks, and a wrong one is n
   }
   assert.throws(() => toEndpoints('a:1,b,c:1'), { field: 'endpoint', message: /got 'b'$/ });
   assert.throws(() => toEndpoints(' , '), { message: /got ' , '$/ });
-  assert.throws(() => toEndpoints([]), { message: /is an array$/ });
+  assert.throws(() => toEndpoints([]), { message: /got an array$/ });
   assert.throws(() => toEndpoints([a, 7 as never]), { message: /is 7$/ });
 });
 

@@ -25,7 +25,8 @@
     - {do: wait, task_id: $finished, ok: {state: completed, attempt: 1, result: kept}}
     - {do: end, run: $second, outcome: done}
     - {do: wait, task_id: $running, ok: {state: completed, attempt: 1}}
-    - {do: enqueue, task: {}, ok: {task_id: !as next}}
+    # An open stream keeps its old permissions for up to a second.
+    - {do: enqueue, task: {}, despite: PERMISSION_DENIED, ok: {task_id: !as next}}
     - {event: run, task_id: $next}
     - {do: health, ok: {connected: true}}
     - {none: {event: cancelled}}

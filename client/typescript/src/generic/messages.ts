@@ -87,7 +87,7 @@ function decodeField(r: Reader, field: Field, wireType: number, message: JsonObj
   const { jsonName, type, container, keyType } = field;
   const codec = codecOf(type);
   if (container === 'map') {
-    const readKey = (from: Reader): string => String(codecOf(keyType!).read(from) as string | number);
+    const readKey = (from: Reader): string => (codecOf(keyType!).read(from) as string | number).toString();
     r.entry((message[jsonName] ??= {}) as JsonObject, () => codec.read(r), codec.read(new Reader(zeros)), readKey);
   } else if (container === 'list') {
     const list = (message[jsonName] ??= []) as JsonValue[];
