@@ -26,7 +26,7 @@ test('addresses are parted by commas, semicolons or blanks, and a wrong one is n
   assert.throws(() => toEndpoints('a:1,b,c:1'), { field: 'endpoint', message: /got 'b'$/ });
   assert.throws(() => toEndpoints(' , '), { message: /got ' , '$/ });
   assert.throws(() => toEndpoints([]), { message: /got an array$/ });
-  assert.throws(() => toEndpoints([a, 7 as never]), { message: /is 7$/ });
+  assert.throws(() => toEndpoints([a, 7 as never]), { message: /got 7$/ });
 });
 
 test('the route moves once however many calls fail', () => {
