@@ -21,7 +21,9 @@ from penstock._verdict import of_error, of_result, settle
 
 def run_on_thread(handler: BoundHandler, contexts: list[Context], loop: EventLoop) -> list[Outcome]:
     """For a thread that the worker owns. The attempt inherits no context variables and no broken connections."""
-    return contextvars.Context().run(_django_connections.around, _run, handler, contexts, loop)
+    if _django_connections.is_set_up():
+        return contextvars.Context().run(_django_connections.around, _run, handler, contexts, loop)
+    return contextvars.Context().run(_run, handler, contexts, loop)
 
 
 def start_on_loop(handler: BoundHandler, contexts: list[Context]) -> asyncio.Task[list[Outcome]]:

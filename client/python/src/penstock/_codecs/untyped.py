@@ -115,4 +115,13 @@ def _require_unique_keys(pairs: list[tuple[str, Any]]) -> None:
 
 
 _check_keys = json.JSONDecoder(object_pairs_hook=_require_unique_keys).raw_decode
-_encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_by_class).encode
+_encoder = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_by_class)
+_make_encoder = getattr(json.encoder, "c_make_encoder", None)
+
+
+def _encode(value: Any) -> str:
+    if _make_encoder is None:
+        return _encoder.encode(value)
+    # What `_encoder.encode` does in CPython, without the setup that dominates for small payloads.
+    encode = _make_encoder({}, _by_class, json.encoder.encode_basestring, None, ":", ",", False, False, False)
+    return "".join(encode(value, 0))
