@@ -100,6 +100,12 @@ describe('worker processes', { concurrency: 3 }, () => {
     assert.equal(await command(t, ['app.cjs'], {}, cwd).exitCode, 0);
   });
 
+  test('a second signal exits the process', async (t) => {
+    const interrupt = "() => { for (const name of ['SIGTERM', 'SIGINT']) process.emit(name, name) }";
+    const cwd = directory(t, { 'app.cjs': `${exportApp}.on('start', ${interrupt})` });
+    assert.equal(await command(t, ['app.cjs'], {}, cwd).exitCode, 130);
+  });
+
   test('invalid usage names the remedy', async (t) => {
     const cwd = directory(t, { 'empty.mjs': '', 'starts.cjs': `(${exportApp}).start()` });
     const cases: [string[], number, RegExp][] = [
