@@ -96,6 +96,15 @@ class TidyTest(Repository):
         self.expect(1, "used.h:2:3: error")
         self.expect(1, "used.h:2:3: error")
 
+    def test_an_old_file_is_checked_for_new_code_but_not_for_new_wording(self):
+        self.write("broker/old.cc", FINDING + 'const char* text = "old";\n')
+        self.commit()
+        self.write("tests/lint/tidy_base", self.git("rev-parse", "HEAD"))
+        self.write("broker/old.cc", FINDING + 'const char* text = "new " "words";  // comment\n')
+        self.expect(0, "0 files changed")
+        self.write("broker/old.cc", FINDING + 'const char* text = "http://old"; int added;\n')
+        self.expect(1, "old.cc:2:3: error")
+
     def test_a_source_in_a_unity_file_is_checked(self):
         self.write("tests/a_test.cc", FINDING)
         self.expect(1, "a_test.cc:2:3: error")

@@ -1,4 +1,4 @@
-"""tidy.py SOURCE_DIR BUILD_DIR: runs clang-tidy on every C++ source and header that differs from the base commit.
+"""tidy.py SOURCE_DIR BUILD_DIR: runs clang-tidy on every C++ source and header whose code differs from the base commit.
 
 The base is in tests/lint/tidy_base. Parsing headers takes most of the time, so the changed files of one translation
 unit are checked together. A pass is cached per file, for all checkouts of the machine, until the file, a project
