@@ -353,7 +353,7 @@ TEST_F(BulkTest, AreSteeredByTheCommandLine) {
   EXPECT_EQ(Cli({"bulk", "cancel", "--queue", "none", "--yes"}).code, 3);
   ran = Cli({"bulk", "cancel", "--queue", "mail", "--where", "payload.customer = 2", "--yes"});
   EXPECT_EQ(ran.code, 2);
-  EXPECT_THAT(ran.err, HasSubstr("spec.filter.where: at 18: '=' where =="));
+  EXPECT_THAT(ran.err, HasSubstr("spec.filter.where: at 18: unexpected '='; expected =="));
   EXPECT_EQ(Cli({"bulk", "retry", "--queue", "mail", "--state", "running"}).code, 2);
   ran = Cli({"task", "list", "--queue", "mail", "--state", "available", "--where", "payload.customer in [0, 1]", "-o",
              "name", "--limit", "0"});
