@@ -337,7 +337,7 @@ class Running(PartitionCase):
         until("they are spread again", lambda: len(set(self.leaders())) == 2)
         first, second = self.leaders()
         cluster.end(second)
-        self.await_problem("commits wait for a second copy")
+        self.await_problem("commits wait for a second replica")
         until("both go on", lambda: cluster.penstock("cluster", "copies", "1").returncode == 0)
         for load in loads:
             load.await_flow()
