@@ -24,7 +24,7 @@ Caller Callers::Identify(const HttpRequest& request) const {
     caller.credentials.certificate_names = request.certificate_names;
   }
   caller.dashboard = request.IsFromDashboard() || request.Header("sec-fetch-site") == "same-origin" ||
-                     caller.credentials.cookie_expiry != 0 || !caller.credentials.proxy_user.empty();
+                     caller.credentials.cookie_expiry != 0;
   return caller;
 }
 

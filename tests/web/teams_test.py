@@ -142,6 +142,7 @@ class Names(Case):
         names = [b.web("CreateSchedule", schedule("nightly", team), team)["schedule"]["name"] for team in TEAMS]
         for team, name in zip(TEAMS, names, strict=True):
             self.assertEqual(b.web("PauseSchedule", {"name": name}, "billing")["schedule"]["task"]["queue"], team)
+        self.refused("permission_denied", b.web, "DeleteSchedule", {"name": "nightly"}, "billing")
 
     def test_workers(self) -> None:
         b = self.broker(access=ACCESS, dev=True)

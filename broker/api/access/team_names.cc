@@ -30,7 +30,6 @@ class NameResolution {
   }
 
   google::protobuf::Message& request() { return *request_; }
-  Right right() const { return method_.right; }
 
   template <class Queues>
   bool Allows(Right right, const Queues& queues) const {
@@ -122,7 +121,7 @@ class NameSearch : public std::enable_shared_from_this<NameSearch<Kind>> {
           taken_ = status.ok();
           if (taken_) Consider(name_, Kind::Queues(Kind::Item(found)));
           // An operator who picks NAME from a list must not act on NAME@QUEUE instead.
-          const bool exact = rank_ == kOwn || (rank_ == kOperable && call_->right() != Right::kAdminister);
+          const bool exact = rank_ == kOwn || (rank_ == kOperable && create_ == nullptr);
           exact ? call_->Proceed() : ListAfter(name_ + '@');
         });
   }
