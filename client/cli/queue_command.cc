@@ -305,7 +305,9 @@ absl::Status DeleteQueue(CommandContext& context, const RemoveArguments& argumen
   if (prompts && !empty && stats.running() == 0) {
     v1::TaskFilter filter = WaitingIn(name);
     filter.add_states(v1::TASK_STATE_DEAD);
-    RETURN_IF_ERROR(PromptAndDelete(context, filter, /*limit=*/0, "the queue and ").status());
+    ASSIGN_OR_RETURN(const uint64_t deleted, PromptAndDelete(context, filter, /*limit=*/0, "the queue and "));
+    context.Note(fmt::format("Deleted {}. The queue is kept if other tasks have arrived or started since the count.",
+                             CountOf(deleted, "task")));
   } else {
     RETURN_IF_ERROR(
         context.Confirm(arguments.yes, fmt::format("This will delete queue {} with {}.", name, tasks), name));
