@@ -156,7 +156,8 @@ class Quick(ForwardingCase):
                 self.assertEqual(json.load(self.call(name, "GetCaller", {}, cookie=cookie))["name"], "ann")
             self.assertEqual(self.call(follower, "ListQueues", {}).status, 401)
             self.assertEqual(self.call(follower, "CancelTask", {"taskId": task}, cookie=cookie).status, 403)
-            entry = json.loads(self.ok("audit", "--who", "ann", "-o", "jsonl"))
+            entry, sign_in = map(json.loads, self.ok("audit", "--who", "ann", "-o", "jsonl").splitlines())
+            self.assertEqual(sign_in["method"], "SignIn")
             self.assertEqual((entry["method"], entry["outcome"]), ("CancelTask", "permission_denied"))
 
         with self.subTest("streams are forwarded on request"):
