@@ -257,7 +257,10 @@ test('a second signal makes run() reject without exiting the process', async (t)
   // It was heard when the worker says that it drains.
   while (!(await isDraining())) await new Promise((resolve) => setTimeout(resolve, 10));
   child.kill('SIGTERM');
-  assert.equal(await line(), 'CANCELLED');
+  // A probe task may have started before the first signal arrived.
+  let printed = await line();
+  while (printed === 'begun') printed = await line();
+  assert.equal(printed, 'CANCELLED');
   await client.cancel(task.id);
 });
 
