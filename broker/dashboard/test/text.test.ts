@@ -51,7 +51,7 @@ test('figures are written as penstock writes them', () => {
     '1d 1h',
   ]);
   assert.deepEqual([0, 1023, 1536, 2 ** 30].map(size), ['0 B', '1023 B', '1.5 KiB', '1 GiB']);
-  assert.deepEqual([0, 0.1, 2.34, 1234, 350_000].map(rate), ['0/s', '0.1/s', '2.3/s', '1,234/s', '350K/s']);
+  assert.deepEqual([0, 0.1, 2.34, 1234, 350_000].map(rate), ['0/s', '6/min', '2.3/s', '1,234/s', '350K/s']);
   assert.deepEqual(
     [-90_000, 0, 7_200_000].map((time) => relative(time, 0)),
     ['1m 30s ago', 'now', 'in 2h'],

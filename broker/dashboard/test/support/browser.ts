@@ -119,6 +119,8 @@ export async function openTab(t: TestContext, base: string, options: BrowserCont
   const faults: string[] = [];
   tab.page.on('pageerror', (error) => faults.push(error.stack ?? error.message));
   tab.page.on('console', (message) => {
+    // Chromium may log the proxy's redirect to its login page, which proxy.test.ts provokes.
+    if (/^Access to fetch at '[^']*\/login' \(redirected from/.test(message.text())) return;
     // A call that the broker refuses is logged so, and is no fault of the page.
     if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
       faults.push(message.text());
