@@ -60,7 +60,7 @@ TEST(PlacementTest, MistakesAreNamed) {
   EXPECT_THAT(problem({"mail, sms"}), HasSubstr("spaces"));
   EXPECT_THAT(problem({" "}), HasSubstr("without a queue"));
   EXPECT_THAT(problem({"mail?"}), HasSubstr("use * as a wildcard"));
-  EXPECT_THAT(problem(std::vector<std::string>(16, "x")), HasSubstr("at most 15"));
+  EXPECT_THAT(problem(std::vector<std::string>(16, "x")), HasSubstr("the maximum is 15"));
 }
 
 TEST(PlacementTest, TasksThatAreStoredTogetherHaveToBeInOnePartition) {
