@@ -28,9 +28,7 @@ absl::StatusOr<v1::BulkJob> StartJob(CommandContext& context, const v1::BulkJobS
   request.set_dry_run_job_id(dry_run);
   const auto response = Call(context, &BulkStub::StartSelectedBulkJob, request);
   if (absl::IsUnimplemented(response.status())) {
-    return absl::UnimplementedError(
-        "nothing was changed: the broker is too old to act on selected tasks; upgrade it, or use --yes without --id "
-        "and --search");
+    return absl::UnimplementedError("nothing was changed: the broker is too old to act on selected tasks; upgrade it");
   }
   RETURN_IF_ERROR(response.status());
   return response->job();
