@@ -10,6 +10,7 @@ from local_cluster import until
 
 ANEW = ("cluster", "begin", "--anew")
 CHECK = ("cluster", "check-partitions")
+UNKNOWN = {None, "STATE_UNSPECIFIED"}
 
 
 class ChangeCase(ClusterCase):
@@ -24,7 +25,7 @@ class ChangeCase(ClusterCase):
         cluster.end(*cluster.brokers, how=signal.SIGTERM)
         cluster.setup["options"] = [*self.options, *(["--cluster.partitions", patterns] if patterns else [])]
         cluster.start()
-        until("etcd has responded", lambda: all(all(self.states(name)) for name in cluster.brokers))
+        until("etcd has responded", lambda: all(UNKNOWN.isdisjoint(self.states(name)) for name in cluster.brokers))
 
     def states(self, name="a"):
         return [view.get("data", {}).get("state") for view in self.cluster.partitions(name)]
