@@ -290,6 +290,18 @@ absl::Status PurgeQueue(CommandContext& context, const RemoveArguments& argument
                       [&] { return fmt::format("queue {}: {} deleted\n", name, CountOf(response.purged(), "task")); });
 }
 
+// Completed and cancelled tasks are deleted with their queue, so none may have been added since the prompt.
+absl::Status CheckStillIdle(CommandContext& context, const v1::Queue& before) {
+  const auto finished = [](const v1::Queue& queue) {
+    return queue.stats().completed_total() + queue.stats().cancelled_total();
+  };
+  ASSIGN_OR_RETURN(const v1::Queue now, GetQueue(context, before.name()));
+  if (now.stats().running() == 0 && finished(now) == finished(before)) return absl::OkStatus();
+  return absl::FailedPreconditionError(fmt::format(
+      "queue {} was kept because tasks are running or have finished since the count; pause it and try again",
+      before.name()));
+}
+
 absl::Status DeleteQueue(CommandContext& context, const RemoveArguments& arguments) {
   const std::string& name = arguments.queue;
   ASSIGN_OR_RETURN(const v1::Queue queue, GetQueue(context, name));
@@ -305,13 +317,18 @@ absl::Status DeleteQueue(CommandContext& context, const RemoveArguments& argumen
   if (prompts && !empty && stats.running() == 0) {
     v1::TaskFilter filter = WaitingIn(name);
     filter.add_states(v1::TASK_STATE_DEAD);
-    ASSIGN_OR_RETURN(const uint64_t deleted, PromptAndDelete(context, filter, /*limit=*/0, "the queue and "));
+    ASSIGN_OR_RETURN(const uint64_t deleted, PromptAndDelete(context, filter, /*limit=*/0,
+                                                             "the queue, all its completed and cancelled tasks, and ",
+                                                             [&] { return CheckStillIdle(context, queue); }));
     context.Note(fmt::format("Deleted {}. The queue is kept if other tasks have arrived or started since the count.",
                              CountOf(deleted, "task")));
   } else {
-    RETURN_IF_ERROR(
-        context.Confirm(arguments.yes, fmt::format("This will delete queue {} with {}.", name, tasks), name));
+    RETURN_IF_ERROR(context.Confirm(
+        arguments.yes,
+        fmt::format("This will delete queue {} with {}, and all its completed and cancelled tasks.", name, tasks),
+        name));
   }
+  if (prompts) RETURN_IF_ERROR(CheckStillIdle(context, queue));
   v1::DeleteQueueRequest request;
   request.set_name(name);
   request.set_force(arguments.force && !prompts);

@@ -60,26 +60,29 @@ absl::StatusOr<int> ConfirmAndRunBulkJob(CommandContext& context, const v1::Bulk
       !options.ids.empty() || !spec.filter().text().empty() || (confirms && context.Prompts(options.yes));
   std::string tasks = spec.limit() > 0 ? fmt::format("at most {} tasks", spec.limit()) : "tasks";
   v1::BulkJob counted;
-  if (selects && !spec.dry_run()) {
+  // An old broker would ignore the search text, even in a dry run, but it rejects a selection.
+  const bool counts = selects && (!spec.dry_run() || options.ids.empty());
+  if (counts) {
     ASSIGN_OR_RETURN(counted, CountTasks(context, spec, options.ids));
     tasks = CountOf(counted.matched(), "task");
     if (counted.skipped() > 0)
       context.Note(fmt::format("Skipping {}: not found or not matching.", CountOf(counted.skipped(), "given task")));
   }
   if (confirms) RETURN_IF_ERROR(ConfirmJob(context, options.yes, spec, tasks));
-  ASSIGN_OR_RETURN(const v1::BulkJob job, spec.dry_run() ? StartJob(context, spec, options.ids)
-                                                         : StartJob(context, spec, {}, counted.job_id()));
+  ASSIGN_OR_RETURN(const v1::BulkJob job,
+                   counts ? StartJob(context, spec, {}, counted.job_id()) : StartJob(context, spec, options.ids));
   return ReportBulkJob(context, job, options.detach);
 }
 
 absl::StatusOr<uint64_t> PromptAndDelete(CommandContext& context, const v1::TaskFilter& filter, uint64_t limit,
-                                         std::string_view also) {
+                                         std::string_view also, const std::function<absl::Status()>& recheck) {
   v1::BulkJobSpec spec;
   spec.set_action(v1::BULK_ACTION_DELETE);
   *spec.mutable_filter() = filter;
   spec.set_limit(limit);
   ASSIGN_OR_RETURN(const v1::BulkJob counted, CountTasks(context, spec, {}));
   RETURN_IF_ERROR(ConfirmJob(context, /*yes=*/false, spec, std::string(also) + CountOf(counted.matched(), "task")));
+  if (recheck) RETURN_IF_ERROR(recheck());
   ASSIGN_OR_RETURN(const v1::BulkJob started, StartJob(context, spec, {}, counted.job_id()));
   ASSIGN_OR_RETURN(const v1::BulkJob job, WaitUntilDone(context, started));
   return job.changed();

@@ -5,6 +5,7 @@
 // confirms.
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -25,9 +26,10 @@ absl::StatusOr<int> ConfirmAndRunBulkJob(CommandContext& context, const v1::Bulk
                                          const BulkRunOptions& options);
 
 // Counts the matching tasks (`limit` 0: all), prompts with "This will delete [also] N tasks", and deletes those.
-// Returns how many were deleted.
+// Returns how many were deleted. `recheck` runs after the prompt; if it fails, nothing is deleted.
 absl::StatusOr<uint64_t> PromptAndDelete(CommandContext& context, const v1::TaskFilter& filter, uint64_t limit,
-                                         std::string_view also = "");
+                                         std::string_view also = "",
+                                         const std::function<absl::Status()>& recheck = nullptr);
 
 }  // namespace penstock::cli
 

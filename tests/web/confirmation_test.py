@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Destructive commands on a terminal change only the tasks that their prompt has counted."""
 
+import json
 import os
 import pty
 import subprocess
@@ -55,6 +56,25 @@ class Confirmation(SharedBroker):
     def test_queue_delete(self):
         self.check(["queue", "delete", self.queue, "--force"], self.waiting, code=6)
 
+    def completed(self):
+        task = self.waiting()
+        self.b.finish(self.queue, {"completed": {}})
+        return task
+
+    def test_queue_delete_keeps_a_task_that_completed_during_the_prompt(self):
+        late = self.confirm(["queue", "delete", self.queue], self.completed, code=6)
+        self.assertIn(late, self.tasks("--state", "completed"))
+
+    def test_queue_delete_deletes_nothing_from_a_queue_that_became_active(self):
+        steps = iter([self.dead, self.dead, self.completed])
+        self.confirm(["queue", "delete", self.queue, "--force"], lambda: next(steps)(), code=6)
+        self.assertEqual(len(self.tasks("--state", "dead")), 2)
+
+    def test_queue_delete_of_an_idle_queue(self):
+        steps = iter([self.dead, self.waiting, self.tasks])
+        self.confirm(["queue", "delete", self.queue, "--force"], lambda: next(steps)())
+        self.assertNotIn(self.queue, self.cli("queue", "list", "-o", "name"))
+
     def test_dead_purge(self):
         self.check(["dead", "purge", "--queue", self.queue, "--all"], self.dead)
 
@@ -74,6 +94,8 @@ class Confirmation(SharedBroker):
         for empty in (["--ids-from", "-"], ["--ids-from", ""], ["--id", ""], ["--search", ""]):
             self.cli(*delete, *empty, code=2)
         self.cli(*delete, "--id", a, "--ids-from", "-", text=f"\ufeff{b}\r\n")
+        counted = self.cli(*delete, "--search", "ORDER", "--dry-run", "-o", "json")
+        self.assertEqual(int(json.loads(" ".join(counted))["matched"]), 3)
         self.cli(*delete, "--search", "ORDER C")
         self.assertEqual(self.tasks("--newest"), [e, d])
 

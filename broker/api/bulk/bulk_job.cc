@@ -53,8 +53,7 @@ void BulkJob::CountMatch(TaskId task) {
   if (counted != nullptr && counted->range_count() > TaskSelection::kRangesMax) {
     counted.reset();
     failure = absl::OutOfRangeError(
-        "too many tasks to select (over 1,000,000); narrow the filter, or run the penstock command with --yes, which "
-        "needs no selection");
+        "too many tasks to select (over 1,000,000); narrow the filter or set a limit, and repeat the action");
   }
 }
 
