@@ -8,11 +8,11 @@ import re
 import sys
 
 CODES = ("INVALID_ARGUMENT|NOT_FOUND|ALREADY_EXISTS|PERMISSION_DENIED|RESOURCE_EXHAUSTED|FAILED_PRECONDITION|ABORTED|UNAVAILABLE|DATA_LOSS|"
-         "DEADLINE_EXCEEDED|CANCELLED|UNAUTHENTICATED|Codes as [A-Z]")
+         "DEADLINE_EXCEEDED|CANCELLED|UNAUTHENTICATED|[Cc]odes as [A-Z]")
 BLOCK = re.compile(r"(message|enum|service|oneof) (\w+) \{")
 RPC = re.compile(r"rpc (\w+)\(")
 FIELD = re.compile(r"(?P<repeated>repeated )?(?:optional )?(?P<type>map<[^>]+>|[\w.]+) (?P<name>\w+) = \d+;")
-BROKERS = "From here on the broker's"
+OUTPUT_ONLY = "The remaining fields are output only"
 LIKE = r"[Aa]s in ([A-Z]\w+)(?:\.(\w+))?"
 DEFAULT = re.compile(rf"Required|[Dd]efault|{LIKE}")
 LIMIT = re.compile(rf"[Aa]t most|\d(?: \w+)? to |[Ff]rom \d|exactly \d|limits\.\w+|{LIKE}")
@@ -64,7 +64,7 @@ def messages_of(paths):
             line = line.strip()
             if line.startswith("//"):
                 comment.append(line[2:])
-                sent = sent and BROKERS not in line
+                sent = sent and OUTPUT_ONLY not in line
                 continue
             if block := BLOCK.match(line):
                 open_blocks += [] if line.endswith("}") else [block.groups()]
