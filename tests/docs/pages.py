@@ -40,7 +40,7 @@ NOT_TYPED = {
     "backups.md": {"sudo ": "needs root and systemd"},
     "cluster.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_run_book and cluster_faults do it"},
     "partitions.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_partitions does it"},
-    "performance.md": {"cmake ": "a build", ("tests/bench/", "tests/cluster/"): "measurements of many minutes"},
+    "performance.md": {("tests/bench/", "tests/cluster/"): "measurements of many minutes"},
     "reliability.md": {"deploy/test": "starts other tests"},
     "cpp.md": {("cp -r client/examples/greetings", "cmake ", "greetings/build/", "kill $!"): "a build; install_consumer_test does it"},
 }
