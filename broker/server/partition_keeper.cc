@@ -151,6 +151,8 @@ absl::Status PartitionKeeper::Prepare(std::shared_ptr<const AccessPolicy> access
   }
   api_ = std::make_unique<Api>(std::move(api_options), partition_.door(), tickets_, *this, partition_.clock());
   if (partition_.leads()) api_->EnterEngine();
+  // A restarted follower must recognize cookies and signed URLs from its first request on.
+  if (cluster_ != nullptr && partition_.store() != nullptr) LookAtStore();
   return absl::OkStatus();
 }
 

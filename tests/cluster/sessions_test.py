@@ -54,6 +54,7 @@ class Sessions(ForwardingCase):
         # Neither survivor remembers the sign-out from having handled it.
         cluster.end(leader, follower)
         cluster.start(follower)
+        self.assertEqual(json.load(self.web(follower, "GET", "/session", cookie=kept)), {"signedIn": True})
         cluster.await_well(follower, other)
         for name in (follower, other):
             self.assertEqual(self.web(name, "POST", "/session", **bearer(root)).status, 204)
