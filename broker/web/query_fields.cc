@@ -7,6 +7,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_replace.h"
+#include "common/edit_distance.h"
 #include "common/json/reader.h"
 #include "common/json/rewrite.h"
 #include "common/json/syntax.h"
@@ -79,6 +80,38 @@ absl::StatusOr<FieldChain> ResolveParameter(const FieldIndex& index, const std::
   return chain;
 }
 
+// Returns the field that the normalized `name` probably misspells, or null. Short names must match more closely, so
+// that cache busters such as "ts" and "rand" resemble no field.
+const FieldChain* FindMisspelledField(const FieldIndex& index, const std::string& name) {
+  const size_t edits_max = std::min<size_t>(name.size() / 3, 2);
+  const FieldChain* nearest = nullptr;
+  size_t least = edits_max + 1;
+  for (const auto& [candidate, chain] : index) {
+    if (name.size() > candidate.size() + edits_max || candidate.size() > name.size() + edits_max) continue;
+    const size_t edits = EditDistance(name, candidate);
+    if (edits < least || (edits == least && nearest != nullptr && chain.size() < nearest->size())) {
+      least = edits;
+      nearest = &chain;
+    }
+  }
+  return nearest;
+}
+
+// Rejects a parameter that names no field of `type` if the caller may have meant it as one.
+absl::Status CheckUnknownParameter(const std::map<const Descriptor*, FieldIndex>& indexes, const Descriptor& type,
+                                   const std::string& parameter, bool url_has_fields) {
+  if (parameter.empty() || parameter.starts_with('_') || parameter.starts_with("utm_")) return absl::OkStatus();
+  const std::string name = NormalizeName(parameter);
+  const FieldChain* const meant = FindMisspelledField(indexes.at(&type), name);
+  const auto has_field = [&](const auto& entry) { return entry.second.contains(name); };
+  if (meant == nullptr && !url_has_fields && std::none_of(indexes.begin(), indexes.end(), has_field)) {
+    return absl::OkStatus();
+  }
+  const std::string advice = meant != nullptr ? fmt::format("did you mean {}?", DottedPath(*meant))
+                                              : "check the field name, or remove the query parameter";
+  return InvalidField(api_json::Excerpt(parameter), fmt::format("{} has no such field; {}", type.name(), advice));
+}
+
 // A message does not tell an explicit `false` from an absent field, but its JSON does.
 bool IsSetInJson(std::string_view json, const FieldChain& chain) {
   for (const FieldDescriptor* field : chain) {
@@ -147,18 +180,21 @@ absl::Status QueryFields::Apply(const HttpRequest& http, std::string_view json, 
                                 Message* request) const {
   const Descriptor* const type = request->GetDescriptor();
   std::map<FieldChain, std::vector<std::string>> fields;
+  std::vector<std::string> unknown;
   for (const auto& [name, value] : http.query) {
     if (std::count(std::begin(kProtocolParameters), std::end(kProtocolParameters), name) > 0) {
       if (http.query.count(name) > 1) return InvalidField(name, "appears more than once in the URL; give one value");
       continue;
     }
     ASSIGN_OR_RETURN(const FieldChain chain, ResolveParameter(indexes_.at(type), name));
-    const auto has_field = [key = NormalizeName(name)](const auto& entry) { return entry.second.contains(key); };
     if (!chain.empty()) {
       fields[chain].push_back(value);
-    } else if (has_side_effects && std::any_of(indexes_.begin(), indexes_.end(), has_field)) {
-      return InvalidField(name, fmt::format("{} has no such field; remove the query parameter", type->name()));
+    } else if (has_side_effects) {
+      unknown.push_back(name);
     }
+  }
+  for (const std::string& name : unknown) {
+    RETURN_IF_ERROR(CheckUnknownParameter(indexes_, *type, name, !fields.empty()));
   }
   for (const auto& [chain, values] : fields) {
     const std::unique_ptr<Message> parameter(request->New());

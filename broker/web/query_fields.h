@@ -25,8 +25,8 @@ class QueryFields {
   void AddType(const google::protobuf::Descriptor& type);
 
   // Merges the parameters into `request`. `json` is the text that it was read from, or empty. Parameters that name no
-  // field are allowed, as Connect requires. However, a method with side effects rejects the field names of all other
-  // methods, so that PurgeQueue?dryRun=true purges nothing. REQUIRES: the type of `request` is registered.
+  // field are allowed, as Connect requires. However, a method with side effects rejects those that may be meant as
+  // fields, so that PurgeQueue?dryRun=true purges nothing. REQUIRES: the type of `request` is registered.
   absl::Status Apply(const HttpRequest& http, std::string_view json, bool has_side_effects,
                      google::protobuf::Message* request) const;
 

@@ -3,28 +3,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/edit_distance.h"
 #include "fmt/format.h"
 
 namespace penstock {
-namespace {
-
-// Insertions, deletions, replacements and swaps of neighbours that lead from one word to the other.
-size_t Distance(std::string_view a, std::string_view b) {
-  std::vector<size_t> before(b.size() + 1), last(b.size() + 1), now(b.size() + 1);
-  for (size_t j = 0; j <= b.size(); ++j) last[j] = j;
-  for (size_t i = 1; i <= a.size(); ++i) {
-    now[0] = i;
-    for (size_t j = 1; j <= b.size(); ++j) {
-      now[j] = std::min({last[j] + 1, now[j - 1] + 1, last[j - 1] + (a[i - 1] == b[j - 1] ? 0 : 1)});
-      if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1]) now[j] = std::min(now[j], before[j - 2] + 1);
-    }
-    before.swap(last);
-    last.swap(now);
-  }
-  return last[b.size()];
-}
-
-}  // namespace
 
 std::string ExactSize(uint64_t bytes) {
   static constexpr std::pair<uint64_t, const char*> kUnits[] = {
@@ -54,7 +36,7 @@ std::string NearestOf(std::string_view word, const std::vector<std::string>& can
   std::string nearest;
   size_t least = std::max<size_t>(2, word.size() / 3) + 1;
   for (const std::string& candidate : candidates) {
-    const size_t distance = Distance(word, candidate);
+    const size_t distance = EditDistance(word, candidate);
     // A short candidate is "near" to every short word.
     if (distance < least && distance < candidate.size()) {
       least = distance;

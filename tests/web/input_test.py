@@ -142,6 +142,29 @@ class UrlAndHeaders(InputCase):
                 self.assertIn(expected, self.invalid(method, request, query="?" + query))
         self.assertEqual(self.available(), 1)
 
+    def test_an_unknown_parameter_does_not_widen_a_deletion(self) -> None:
+        self.b.enqueue(self.queue)
+        in_url = f"queue={self.queue}&action=delete"
+        in_body = {"spec": {"action": "delete", "filter": {"queue": self.queue}}}
+        for request, query, expected in [
+            ({}, f"{in_url}&status=dead", "^status: .*did you mean spec.filter.states"),
+            ({}, f"{in_url}&aaa=dead", "^aaa: .*no such field"),
+            ({}, f"{in_url}&%FF=dead", "no such field"),
+            (in_body, "limit=5&only=dead", "^only: .*no such field"),
+            (in_body, "status=dead", "did you mean spec.filter.states"),
+            (in_body, "dryrn", "did you mean spec.dryRun"),
+            (in_body, "tpye=other", "did you mean spec.filter.type"),
+        ]:
+            with self.subTest(query):
+                self.assertRegex(self.invalid("StartBulkJob", request, query="?" + query), expected)
+        self.assertEqual(self.available(), 1)
+
+    def test_unrelated_parameters_are_ignored(self) -> None:
+        for query in ("t=1&ts=1&cb=1&rand=1&nocache=1&connect=v1", "priority=1&&_ts=1&utm_medium=x&"):
+            self.b.web("Enqueue", {"task": self.task()}, query="?" + query)
+        self.assertEqual(self.available(), 2)
+        self.b.web("GetQueue", {}, query=f"?name={self.queue}&nmae=x&cb=1")
+
     def test_fields_in_the_url_are_applied(self) -> None:
         query = f"?queue={self.queue}&runTimeout=2m&tag=a&tag=b&maxAttempts=2&_=1&utm_source=x"
         task = self.b.web("Enqueue", {"task": self.task()}, query=query)["result"]["taskId"]
