@@ -132,7 +132,8 @@ class ResultCall final : public Call, public std::enable_shared_from_this<Result
     if (!response_.finished()) {
       exchange_->SetHeader("Retry-After", "5");
       exchange_->SetHeader("Refresh", "5");
-      return exchange_->AnswerText(202, link_ ? "This result is not ready yet." : "the task is " + state);
+      return exchange_->AnswerText(
+          202, link_ ? "This result is not ready yet." : fmt::format("the task has not finished (state: {})", state));
     }
     if (task.state() != v1::TASK_STATE_COMPLETED) {
       return Refuse(absl::FailedPreconditionError(fmt::format("the task is {} and has no result", state)),

@@ -254,6 +254,7 @@ class Results(SharedBroker):
         task = self.b.enqueue(self.queue)
         early = self.get(task)
         self.assertEqual((early.status, early.headers["Cache-Control"]), (202, "no-store"))
+        self.assertIn(b"the task has not finished (state: available)", early.body)
         connection = self.b.connect()
         self.addCleanup(connection.close)
         connection.request("GET", f"/tasks/{task}/result", headers={"Prefer": f"respond-async, wait={LIMIT}"})
