@@ -18,6 +18,11 @@ using Code = WaitReason::Code;
 // "gpu=yes, zone=eu"
 std::string LabelsShown(std::string_view labels) { return fmt::format("{}", fmt::join(SplitLabels(labels), ", ")); }
 
+// "1 worker", "2 workers"
+std::string Counted(uint64_t count, std::string_view noun) {
+  return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
+}
+
 WaitReason Reason(Code code, std::string text, Time until = 0) { return {code, std::move(text), {}, "", until}; }
 
 // Nobody can tell when it ends: a person has to do something, or a worker has to come.
@@ -185,9 +190,9 @@ std::vector<WaitReason> Explainer::Reasons(const Lifecycle::StoredTask& task, La
   AddMeters(task, *lane, &reasons);
   if (due > context_.now.wall) {
     const bool retry = task.record && task.record->state() == static_cast<uint32_t>(State::kRetryable);
-    reasons.push_back(
-        Reason(Code::kNotDue,
-               fmt::format("it is not due yet: {} in {}", retry ? "its next attempt is" : "it runs", After(due)), due));
+    reasons.push_back(Reason(
+        Code::kNotDue,
+        fmt::format("{} in {}", retry ? "the next attempt is due" : "the task is scheduled to run", After(due)), due));
   }
   if (IsSuspect(task.type) &&
       !CanIsolate(context_.state, dispatcher_, workers, task.type, dispatcher_.deliverer().PlaceOf(*lane, task.type))) {
@@ -206,9 +211,9 @@ void Explainer::AddWorkers(const Lifecycle::StoredTask& task, const QueueState& 
   } else if (workers.fitting.connected == 0) {
     reasons->push_back(
         Reason(Code::kNoWorkerWithLabels,
-               fmt::format("no worker that handles type {} in queue {} has the labels {}: {} {} connected, without {}",
-                           type, queue.name, LabelsShown(context_.state.TypeLabels(task.type)), workers.without_labels,
-                           workers.without_labels == 1 ? "is" : "are", fmt::join(workers.missing, ", "))));
+               fmt::format("no worker that handles type {} in queue {} has the labels {} ({} connected; missing: {})",
+                           type, queue.name, LabelsShown(context_.state.TypeLabels(task.type)),
+                           Counted(workers.without_labels, "worker"), fmt::join(workers.missing, ", "))));
   } else if (workers.fitting.draining == workers.fitting.connected) {
     reasons->push_back(
         Reason(Code::kWorkersDraining,
@@ -240,10 +245,9 @@ void Explainer::AddBusy(const Lifecycle::StoredTask& task, const Lane& lane, con
   }
   if (busy == 0) return;
   reasons->push_back(
-      Reason(Code::kWorkersBusy,
-             fmt::format("all workers that handle type {} in queue {} are busy: {} of them {} {} tasks on {} slots",
-                         context_.state.TypeName(task.type), lane.queue->name, busy, busy == 1 ? "has" : "have", held,
-                         slots)));
+      Reason(Code::kWorkersBusy, fmt::format("all workers that handle type {} in queue {} are busy ({}, {}, {})",
+                                             context_.state.TypeName(task.type), lane.queue->name,
+                                             Counted(busy, "worker"), Counted(slots, "slot"), Counted(held, "task"))));
   if (isolating > 0) {
     reasons->back().text += fmt::format("; {} reserved for a task that is suspected of crashing workers", isolating);
   }

@@ -52,7 +52,7 @@ test('a broker that is busy and in trouble', async (t) => {
     'tasks?queue=mail&state=dead': ['550 no such user user3@example.org'],
     [`tasks/${ids.running}`]: ['62%', 'reading 4,812 orders', '"page": 31', '"customer": "acme"', 'tenant = acme'],
     [`tasks/${ids.dead}`]: ['Failed after 3 attempts', 'Attempt 3', 'HTTP 502 from the payment gateway'],
-    [`tasks/${ids.retryable}`]: ['Why this task is waiting', 'paused', 'not due', 'unknown'],
+    [`tasks/${ids.retryable}`]: ['Why this task is waiting', 'paused', 'attempt is due', 'unknown'],
     [`tasks/${ids.completed}`]: ['"accepted": true', 'user0@example.org'],
     dead: ['550 no such user …', 'connection to …:587 timed out after 30s'],
     workers: ['reporter@app2', / of 4/],
