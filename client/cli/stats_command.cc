@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "client/cli/command.h"
@@ -18,12 +19,22 @@ struct StatsArguments {
   std::optional<Moment> until;
 };
 
-// Uses the shortest unit in which at least one task completes, so that a low rate does not read as zero.
-std::string ThroughputText(double per_second) {
-  if (per_second == 0 || per_second >= 1) return FormatRate(per_second) + "/s";
-  if (per_second * 60 >= 1) return FormatRate(per_second * 60) + "/min";
-  if (per_second * 3'600 >= 1) return FormatRate(per_second * 3'600) + "/h";
-  return FormatRate(per_second * 86'400) + "/day";
+struct ThroughputUnit {
+  double seconds;
+  const char* suffix;
+};
+
+// One unit for a whole column: the shortest in which the highest rate reaches 1 and no rate rounds to zero.
+template <class Rows>
+ThroughputUnit ChooseThroughputUnit(const Rows& rows, double other_rate = 0) {
+  std::set<double> rates = {other_rate};
+  for (const auto& row : rows) rates.insert(row.stats().throughput());
+  rates.erase(0.0);
+  constexpr ThroughputUnit kShortUnits[] = {{1, "/s"}, {60, "/min"}, {3'600, "/h"}};
+  for (const ThroughputUnit& unit : kShortUnits) {
+    if (rates.empty() || (*rates.rbegin() * unit.seconds >= 1 && *rates.begin() * unit.seconds >= 0.01)) return unit;
+  }
+  return {86'400, "/day"};
 }
 
 Cell FailureRateCell(const v1::TaskStats& stats) {
@@ -31,35 +42,37 @@ Cell FailureRateCell(const v1::TaskStats& stats) {
   return {stats.failure_rate() < 0.001 ? "<0.1%" : fmt::format("{:.1f}%", 100 * stats.failure_rate()), Style::kYellow};
 }
 
-Row WithStats(Row row, const v1::TaskStats& stats) {
+Row WithStats(Row row, const v1::TaskStats& stats, const ThroughputUnit& unit) {
   const auto time = [](const v1::DurationStats& all, const google::protobuf::Duration& value) {
     return all.count() == 0 ? Cell("-", Style::kDim) : Cell(penstock::FormatDuration(FromProto(value)));
   };
   const v1::DurationStats& wait = stats.wait_time();
   const v1::DurationStats& run = stats.run_time();
-  row.insert(row.end(), {{{.title = "COMPLETED", .right = true, .optional = 4}, FormatCount(stats.completed())},
-                         {{.title = "RATE", .right = true}, ThroughputText(stats.throughput())},
-                         {{.title = "FAILED", .right = true, .optional = 1}, FormatCount(stats.failed())},
-                         {{.title = "FAIL%", .right = true}, FailureRateCell(stats)},
-                         {{.title = "DEAD", .right = true, .optional = 1}, FormatCount(stats.dead())},
-                         {{.title = "WAIT-P50", .right = true, .optional = 2}, time(wait, wait.p50())},
-                         {{.title = "WAIT-P95", .right = true}, time(wait, wait.p95())},
-                         {{.title = "RUN-P50", .right = true, .optional = 3}, time(run, run.p50())},
-                         {{.title = "RUN-P95", .right = true}, time(run, run.p95())}});
+  row.insert(row.end(),
+             {{{.title = "COMPLETED", .right = true, .optional = 4}, FormatCount(stats.completed())},
+              {{.title = "RATE", .right = true}, FormatRate(stats.throughput() * unit.seconds) + unit.suffix},
+              {{.title = "FAILED", .right = true, .optional = 1}, FormatCount(stats.failed())},
+              {{.title = "FAIL%", .right = true}, FailureRateCell(stats)},
+              {{.title = "DEAD", .right = true, .optional = 1}, FormatCount(stats.dead())},
+              {{.title = "WAIT-P50", .right = true, .optional = 2}, time(wait, wait.p50())},
+              {{.title = "WAIT-P95", .right = true}, time(wait, wait.p95())},
+              {{.title = "RUN-P50", .right = true, .optional = 3}, time(run, run.p50())},
+              {{.title = "RUN-P95", .right = true}, time(run, run.p95())}});
   return row;
 }
 
 std::string StatsTime(const google::protobuf::Timestamp& time) {
-  return absl::FormatTime("%Y-%m-%d %H:%M:%S", FromProto(time), absl::LocalTimeZone());
+  return absl::FormatTime("%Y-%m-%d %H:%M:%S %Z", FromProto(time), absl::LocalTimeZone());
 }
 
 Table StatsByName(v1::StatsGrouping grouping, const v1::GetStatsResponse& response) {
+  const ThroughputUnit unit = ChooseThroughputUnit(response.rows(), response.other().throughput());
   Table table;
   const auto add = [&](const std::string& queue, const std::string& type, const v1::TaskStats& stats) {
     Row row;
     if (grouping != v1::STATS_GROUPING_TYPE) row.push_back({{.title = "QUEUE", .shrink_to = 12}, queue});
     if (grouping != v1::STATS_GROUPING_QUEUE) row.push_back({{.title = "TYPE", .shrink_to = 12}, type});
-    table.Add(WithStats(std::move(row), stats));
+    table.Add(WithStats(std::move(row), stats, unit));
   };
   for (const v1::StatsRow& row : response.rows()) add(row.queue(), row.type(), row.stats());
   if (response.has_other()) add("(other)", "(other)", response.other());
@@ -68,6 +81,7 @@ Table StatsByName(v1::StatsGrouping grouping, const v1::GetStatsResponse& respon
 }
 
 Table StatsByTime(bool with_load, const v1::GetStatsResponse& response) {
+  const ThroughputUnit unit = ChooseThroughputUnit(response.points());
   Table table;
   for (const v1::StatsPoint& point : response.points()) {
     Row row;
@@ -76,7 +90,7 @@ Table StatsByTime(bool with_load, const v1::GetStatsResponse& response) {
       row.push_back({{.title = "AVAILABLE", .right = true, .optional = 5}, FormatCount(point.available())});
       row.push_back({{.title = "ENQUEUED", .right = true, .optional = 3}, FormatCount(point.enqueued())});
     }
-    table.Add(WithStats(std::move(row), point.stats()));
+    table.Add(WithStats(std::move(row), point.stats(), unit));
   }
   return table;
 }
@@ -106,6 +120,12 @@ absl::Status ShowStats(CommandContext& context, const StatsArguments& arguments)
   }));
   if (response.incomplete()) {
     context.Note("The counts may be too low: too many queues or types were active at once, or a record is corrupt.");
+  }
+  // A missing queue is not an error, because statistics outlive their queue.
+  if (!request.queue().empty() && response.rows().empty()) {
+    const absl::Status status = Call(context, &AdminStub::GetQueue, request.queue()).status();
+    if (!absl::IsNotFound(status)) return status;
+    context.Note(fmt::format("Queue {} does not exist; see penstock queue list.", request.queue()));
   }
   return absl::OkStatus();
 }

@@ -55,6 +55,12 @@ absl::StatusOr<int> ShowTasks(CommandContext& context, const GetArguments& argum
 absl::StatusOr<int> ExplainTasks(CommandContext& context, const Ids& ids) {
   return context.ForEach(ids, [&](const std::string& id) -> absl::Status {
     ASSIGN_OR_RETURN(const v1::ExplainTaskResponse explain, Call(context, &TaskStub::ExplainTask, id));
+    if (explain.state() == v1::TASK_STATE_DEAD && context.globals.format == Format::kTable) {
+      ASSIGN_OR_RETURN(const v1::Task task, GetTask(context, id, /*include_payload=*/false));
+      if (task.state() == v1::TASK_STATE_DEAD) {
+        return PrintStory(context, explain, id, [&] { return RenderDeadExplanation(context, task); });
+      }
+    }
     return PrintStory(context, explain, id, [&] { return RenderExplanation(context, id, explain); });
   });
 }

@@ -40,7 +40,7 @@ void AddTaskFilterOptions(CLI::App& command, TaskFilterOptions* out) {
   });
   command
       .add_flag("--skip-payloads", out->skip_payloads,
-                "Do not search payloads, which needs the read-payloads permission")
+                "Exclude payloads from --search, so that it works without the read-payloads permission")
       ->needs("--search");
   add("--where CONDITION", "where",
       "Match tasks whose JSON payload satisfies this condition, for example 'payload.customer == 42' "

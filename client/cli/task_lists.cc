@@ -17,6 +17,7 @@ struct ListArguments {
   TaskFilterOptions filter;  // without a queue: all queues
   PageOptions page;
   bool newest = false;
+  bool show_last_error = false;
   std::string things = "tasks";  // what there is none of, if so
 };
 
@@ -51,20 +52,40 @@ absl::StatusOr<std::vector<std::string>> QueuesOf(CommandContext& context, const
   return queues;
 }
 
+// On a narrow terminal, the less informative columns make room for the error.
+void AddLastErrorColumn(const v1::Task& task, Row* row) {
+  constexpr int kErrorWidthMax = 120;
+  for (ColumnCell& entry : *row) {
+    const std::string& title = entry.column.title;
+    if (title == "STATE" || title == "ATTEMPT" || title == "CREATED") entry.column.optional = 2;
+  }
+  const std::string error = Cut(ErrorLine(task.last_error()), kErrorWidthMax);
+  row->push_back({{.title = "LAST ERROR", .shrink_to = 24}, error.empty() ? "-" : error});
+}
+
 absl::Status ListNewest(CommandContext& context, const ListArguments& arguments) {
   v1::SearchTasksRequest request;
   *request.mutable_filter() = MakeFilter(arguments.filter, context.Now());
   ListPrinter list(context, arguments.things);
+  bool found = false;
   const auto add = [&](const v1::Task& task) {
+    found = true;
     Row row = TaskRow(task, context.Now());
     row.push_back({{.title = "RUN TIME", .right = true, .optional = 1},
                    task.has_run_duration() ? penstock::FormatDuration(FromProto(task.run_duration())) : "-"});
     row.push_back({{.title = "PAYLOAD", .shrink_to = 16}, Printable(task.payload_preview())});
+    if (arguments.show_last_error) AddLastErrorColumn(task, &row);
     list.Add(task, row);
   };
   ASSIGN_OR_RETURN(const std::string token, WalkPages(context, arguments.page, &TaskStub::SearchTasks, request,
                                                       &v1::SearchTasksResponse::tasks, add));
   list.Finish(token);
+  const auto& states = request.filter().states();
+  const bool includes_completed =
+      states.empty() || std::count(states.begin(), states.end(), v1::TASK_STATE_COMPLETED) > 0;
+  if (!found && request.filter().search_payloads() && includes_completed) {
+    context.Note("payloads of completed tasks are searched only if the queue keeps input (--keep-input)");
+  }
   return absl::OkStatus();
 }
 
@@ -72,6 +93,7 @@ absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) 
   if (arguments.newest || !arguments.filter.filter.text().empty()) return ListNewest(context, arguments);
   v1::ListTasksRequest request;
   *request.mutable_filter() = MakeFilter(arguments.filter, context.Now());  // the same for all pages
+  request.set_include_last_error(arguments.show_last_error && context.globals.format == Format::kTable);
   const bool one_queue = !request.filter().queue().empty();
   PageOptions page = arguments.page;
   if (!one_queue && !page.page_token.empty()) {
@@ -84,7 +106,9 @@ absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) 
   bool more = false;
   size_t without_input = 0;  // queues
   const auto add = [&](const v1::Task& task) {
-    list.Add(task, TaskRow(task, context.Now()));
+    Row row = TaskRow(task, context.Now());
+    if (arguments.show_last_error) AddLastErrorColumn(task, &row);
+    list.Add(task, row);
     ++listed;
   };
   for (const std::string& queue : queues) {
@@ -131,6 +155,7 @@ void AddDeadListCommand(const CommandGroup& group) {
   auto [list, arguments] = group.Add("list", "List dead tasks in one queue or in all queues",
                                      "penstock dead list\npenstock dead list --queue mail --type mail.send", ListTasks);
   arguments.things = "dead tasks";
+  arguments.show_last_error = true;
   arguments.filter.filter.add_states(v1::TASK_STATE_DEAD);
   AddTaskFilterOptions(list, &arguments.filter);
   list.add_flag("--newest", arguments.newest, "List the newest tasks first, with run time and payload preview");

@@ -215,6 +215,18 @@ std::string RenderExplanation(const CommandContext& context, const std::string& 
   return facts.text + ExplainLines(context, explain, kLabelWidth);
 }
 
+std::string RenderDeadExplanation(const CommandContext& context, const v1::Task& task) {
+  Facts facts(kLabelWidth);
+  facts.Add("task", Paint(task.task_id(), Style::kBold, context.Color()));
+  facts.Add("state", Paint(StateWord(task.state()), StyleOf(task.state()), context.Color()));
+  facts.Add("reason", ReasonWord(task.dead_reason()));
+  if (!task.attempts().empty() && task.attempts().rbegin()->has_error()) {
+    facts.Add("error", ErrorLine(task.attempts().rbegin()->error()));
+  }
+  facts.Add("to retry", "penstock dead redrive " + task.task_id());
+  return facts.text;
+}
+
 Row TaskRow(const v1::Task& task, absl::Time now) {
   const bool waits = task.state() == v1::TASK_STATE_SCHEDULED || task.state() == v1::TASK_STATE_RETRYABLE;
   return {{{.title = "ID"}, {task.task_id(), Style::kBold}},

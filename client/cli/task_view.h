@@ -31,6 +31,8 @@ std::string RenderTask(const CommandContext& context, const v1::Task& task,
 // The beginning of it, as far as `explain` knows it.
 std::string RenderExplanation(const CommandContext& context, const std::string& id,
                               const v1::ExplainTaskResponse& explain);
+// The explanation for a dead task: why it died, and how to run it again.
+std::string RenderDeadExplanation(const CommandContext& context, const v1::Task& task);
 
 // A task in a list.
 Row TaskRow(const v1::Task& task, absl::Time now);
