@@ -47,9 +47,10 @@ class Diagnostics(CliCase):
         self.assertNotIn("does not exist", self.cli("stats", "--queue", self.queue)[1])
 
     def test_the_rate_column_has_one_unit(self) -> None:
-        self.b.enqueue(self.queue)
-        self.b.finish(self.queue, {"completed": {}})
-        table, _ = self.cli("stats", "--queue", self.queue, "--history")
+        self.dead_task()
+        self.b.enqueue("healthy")
+        self.b.finish("healthy", {"completed": {}})
+        table, _ = self.cli("stats")
         units = re.findall(r"\d/(\w+)", table)
         self.assertGreater(len(units), 1, table)
         self.assertEqual(len(set(units)), 1, table)
