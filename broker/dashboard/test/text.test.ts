@@ -9,7 +9,7 @@ import { troublesOf } from '../src/rules/troubles';
 import { parseAnsi, stripAnsi } from '../src/text/ansi';
 import { command, quote } from '../src/text/command';
 import { indentJson, textOf } from '../src/text/content';
-import { exactSpan, rate, relative, size, span, throttleRate } from '../src/text/format';
+import { exactSpan, rate, rateFormatFor, relative, size, span, throttleRate } from '../src/text/format';
 import { parseCount, parseRate, parseSpan, parseTime } from '../src/text/parse';
 
 test('a quoted word reaches the program as it is', () => {
@@ -63,6 +63,13 @@ test('figures are written as penstock writes them', () => {
   for (const seconds of [0, 0.25, 90, 3600, 604_800]) assert.equal(parseSpan(exactSpan(seconds)), seconds);
 });
 
+test('rates that are compared share a unit', () => {
+  const format = (...rates: number[]) => rates.map(rateFormatFor(rates));
+  assert.deepEqual(format(1.6, 0.8), ['1.6/s', '0.8/s']);
+  assert.deepEqual(format(0, 0.5), ['0/min', '30/min']);
+  assert.deepEqual(format(2, 1 / 3600), ['120/min', '0.02/min']);
+});
+
 test('values are read as penstock reads them, and wrong ones are refused', () => {
   assert.deepEqual(['250ms', '5 min', '1h30m', '1.5 h', '7d'].map(parseSpan), [0.25, 300, 5400, 5400, 604_800]);
   assert.deepEqual(['0', '+2 Hours', '1 week 2 days', '.5hr', '10 secs'].map(parseSpan), [0, 7200, 777_600, 1800, 10]);
@@ -111,6 +118,15 @@ test('dead tasks are grouped by what their errors have in common', () => {
       ['', 1],
       ['', 1],
     ],
+  );
+});
+
+test('errors that consist only of quoted text are not merged', () => {
+  const messages = ["'email'", "'price'", '"a"', '"b"', "KeyError: 'email'", "KeyError: 'price'"];
+  const groups = groupDead([...messages, ...messages].map((message) => ({ lastError: { message } })));
+  assert.deepEqual(
+    groups.map(({ message }) => message),
+    messages,
   );
 });
 

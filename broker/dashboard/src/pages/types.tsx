@@ -9,7 +9,7 @@ import { Table, type Column } from '../parts/table';
 import { selectedRange, useHistory, type History } from '../state/history';
 import { href, queueHref, route, setParams, tasksHref } from '../state/route';
 import type { Status } from '../state/status';
-import { compareText, count, latency, percent, rate } from '../text/format';
+import { compareText, count, latency, percent, rateFormatFor } from '../text/format';
 
 const maxRows = 1000;
 
@@ -27,7 +27,7 @@ const figure = (
   },
 });
 
-const columns: Column<StatsRow>[] = [
+const columnsFor = (rows: StatsRow[]): Column<StatsRow>[] => [
   {
     title: 'Type',
     kind: 'text',
@@ -42,7 +42,11 @@ const columns: Column<StatsRow>[] = [
     cell: ({ queue }) => queue && <a href={queueHref(queue)}>{queue}</a>,
   },
   figure('Completed', (stats) => num(stats?.completed), count),
-  figure('Throughput', (stats) => stats?.throughput ?? 0, rate),
+  figure(
+    'Throughput',
+    (stats) => stats?.throughput ?? 0,
+    rateFormatFor(rows.map(({ stats }) => stats?.throughput ?? 0)),
+  ),
   figure('Failure rate', failureRate, percent),
   figure('Wait p50', percentile('waitTime', 'p50'), latency),
   figure('Wait p95', percentile('waitTime', 'p95'), latency),
@@ -56,7 +60,7 @@ function TypeTable({ history: { rows = [], other, range } }: { history: History 
     return (
       <Table<StatsRow>
         label="Task types"
-        {...{ columns }}
+        columns={columnsFor(shown)}
         rows={shown}
         id={({ queue = '', type = '' }) => `${queue} ${type}`}
       />

@@ -3,7 +3,7 @@ import { num, seconds } from '../api/values';
 import type { QueueStats, TaskStats } from '../gen/api';
 import { coveredSeconds, ranges, selectedRange, useHistory, type History } from '../state/history';
 import { href, setParams, tasksHref } from '../state/route';
-import { count, latency, percent, rate, shortCount, span } from '../text/format';
+import { count, latency, percent, rate, rateFormatFor, shortCount, span } from '../text/format';
 import { Card, Choice, Note } from './bits';
 import { Chart, type Series } from './chart';
 import { Loading } from './loading';
@@ -51,8 +51,13 @@ export const RangeChoice = ({ history }: { history?: History }) => (
   />
 );
 
+const enqueueRate = (history: History) =>
+  (history.points ?? []).reduce((sum, point) => sum + num(point.enqueued), 0) / coveredSeconds(history);
+
+/** The Enqueued and Throughput charts share a unit. */
+const sharedRateFormat = (history: History) => rateFormatFor([enqueueRate(history), history.total?.throughput ?? 0]);
+
 function QueueCharts({ history, stats }: { history: History; stats: QueueStats }) {
-  const enqueued = (history.points ?? []).reduce((sum, point) => sum + num(point.enqueued), 0);
   return (
     <>
       <Chart
@@ -76,13 +81,13 @@ function QueueCharts({ history, stats }: { history: History; stats: QueueStats }
       />
       <Chart
         title="Enqueued"
-        {...{ history, format: rate, tops: rateTops }}
+        {...{ history, format: sharedRateFormat(history), tops: rateTops }}
         series={[
           {
             name: 'average',
             color: 'first',
             value: (point, length) => num(point.enqueued) / length,
-            summary: enqueued / coveredSeconds(history),
+            summary: enqueueRate(history),
           },
         ]}
       />
@@ -113,7 +118,7 @@ export function HistoryCharts({ history, stats }: { history: History; stats?: Qu
         {stats && <QueueCharts {...{ history, stats }} />}
         <Chart
           title="Throughput"
-          {...{ history, format: rate, tops: rateTops }}
+          {...{ history, format: stats ? sharedRateFormat(history) : rate, tops: rateTops }}
           series={[series('average', 'first', (tasks) => tasks?.throughput ?? 0)]}
         />
         <Chart title="Wait time" {...{ history, format: latency, tops: timeTops }} series={times('waitTime')} />

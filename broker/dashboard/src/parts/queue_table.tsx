@@ -2,9 +2,12 @@ import { num, seconds } from '../api/values';
 import type { Queue, QueueStats } from '../gen/api';
 import { troublesOf } from '../rules/troubles';
 import { href, queueHref, tasksHref } from '../state/route';
-import { duration, rate } from '../text/format';
+import { duration, rateFormatFor } from '../text/format';
 import { Badge, Count, Empty } from './bits';
 import { Table, type Column } from './table';
+
+// Smaller figures are shown as 0.
+const negligible = 0.005;
 
 export function QueueBadges({ queue }: { queue: Queue }) {
   const levels = new Map(troublesOf(queue).map(({ kind, level }) => [kind, level]));
@@ -22,11 +25,11 @@ function figure(title: string, order: (stats: QueueStats) => number, cell: Colum
     title,
     kind: 'number',
     order: ({ stats = {} }) => order(stats),
-    cell: (queue) => (order(queue.stats ?? {}) < 0.005 ? <span class="zero">0</span> : cell(queue)),
+    cell: (queue) => (order(queue.stats ?? {}) < negligible ? <span class="zero">0</span> : cell(queue)),
   };
 }
 
-const columns: Column<Queue>[] = [
+const columnsWith = (rate: (perSecond?: number) => string): Column<Queue>[] => [
   {
     title: 'Queue',
     kind: 'text',
@@ -68,9 +71,11 @@ const columns: Column<Queue>[] = [
   ),
 ];
 
-export const QueueTable = ({ queues }: { queues: Queue[] }) => (
-  <Table label="Queues" columns={columns} rows={queues} id={(queue) => queue.name} />
-);
+export function QueueTable({ queues }: { queues: Queue[] }) {
+  const rates = queues.flatMap(({ stats }) => [stats?.enqueueRate ?? 0, stats?.finishRate ?? 0]);
+  const columns = columnsWith(rateFormatFor(rates.filter((value) => value >= negligible)));
+  return <Table label="Queues" columns={columns} rows={queues} id={(queue) => queue.name} />;
+}
 
 export const NoQueues = () => (
   <Empty title="No queues yet" line={`penstock enqueue mail mail.send '{"to": "ann"}'`}>

@@ -17,16 +17,18 @@ export interface DeadGroup {
 
 // Quoted text, or a word with a digit or an @ in it. The second alternative begins at a word's start only.
 const variable = /("[^"]*"|(?<!\w)'[^']*'|(?<![\w@.+/-])[\w.+/-]*[\d@][\w@.+/-]*)/;
+// In KeyError("email"), the quoted text is all that identifies the error. A program's output also has the error type.
+const onlyQuoted = /^([\w.]*(Error|Exception): )?("[^"]*"|'[^']*')\s*$/;
 // In "550 no such user" and "HTTP 503", the number is the kind of error.
 const beforeStatusCode = /(^|\b(http|smtp|status|code|error)\W{0,3})$/i;
 
 /** Fixed and variable pieces of a message, by turns. */
-const piecesOf = (task: Task) =>
-  (
-    stripAnsi(task.lastError?.message ?? '')
-      .trim()
-      .split('\n')[0] ?? ''
-  ).split(variable);
+function piecesOf(task: Task): string[] {
+  const [line = ''] = stripAnsi(task.lastError?.message ?? '')
+    .trim()
+    .split('\n');
+  return onlyQuoted.test(line) ? [line] : line.split(variable);
+}
 
 function shapeOf(pieces: string[]): string[] {
   const isStatusCode = (at: number) => /^\d{3}$/.test(pieces[at] ?? '') && beforeStatusCode.test(pieces[at - 1] ?? '');

@@ -18,15 +18,19 @@ export const some = (value: number, thing: string): string => `${count(value)} $
 
 const rateUnits = Object.entries({ s: 1, min: 60, h: 3600 });
 
-/** Uses the shortest unit with at least one task, so that a low rate does not read as zero. */
-export function rate(perSecond = 0): string {
-  const [unit, length] = rateUnits.find(([, length]) => perSecond === 0 || perSecond * length >= 0.95) ?? [
-    'day',
-    86_400,
-  ];
-  const value = perSecond * length;
-  return `${value < 10 ? Number(value.toFixed(1)) : shortCount(value)}/${unit}`;
+/** Formats rates that are compared in one unit: the shortest in which the highest reaches 1 and none is negligible. */
+export function rateFormatFor(rates: number[]): (perSecond?: number) => string {
+  const positive = rates.filter((value) => value > 0);
+  const fits = (length: number) =>
+    positive.some((value) => value * length >= 0.95) && positive.every((value) => value * length >= 0.005);
+  const [unit, length] = rateUnits.find(([, length]) => positive.length === 0 || fits(length)) ?? ['day', 86_400];
+  return (perSecond = 0) => {
+    const value = perSecond * length;
+    return `${value < 10 ? Number(value.toPrecision(value < 1 ? 1 : 2)) : shortCount(value)}/${unit}`;
+  };
 }
+
+export const rate = (perSecond = 0): string => rateFormatFor([perSecond])(perSecond);
 
 export const percent = (fraction: number): string =>
   fraction > 0 && fraction < 0.001 ? '<0.1%' : `${Number((100 * fraction).toFixed(1))}%`;
