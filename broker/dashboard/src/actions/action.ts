@@ -9,6 +9,8 @@ export interface Field {
   /** The option of `penstock` that it stands for, if there is one. */
   name: string;
   label: string;
+  /** The end of its path in the broker's validation errors, such as "times.cron". */
+  path?: string;
   hint?: string;
   initial?: string;
   required?: boolean;

@@ -92,7 +92,7 @@ async function runBatches(verb: BulkVerb, { batches, values, requestId, report }
 function baseAction(verb: BulkVerb, states: State[], queue: string | undefined): Omit<Action, 'offered'> {
   const label = verb === 'retry' && states.join() === 'dead' ? 'Redrive' : verb.charAt(0).toUpperCase() + verb.slice(1);
   const pacing = [
-    { name: 'limit', label: 'Limit', hint: 'All tasks' },
+    { name: 'limit', label: 'Limit', hint: 'No limit' },
     { name: 'rate', label: 'Rate', hint: 'e.g. 100/s' },
   ];
   return {

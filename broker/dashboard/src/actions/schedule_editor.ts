@@ -24,18 +24,35 @@ const usesCron = ({ repeat }: Values) => repeat === 'cron';
 
 const timeFields = ({ cron, interval, timeZone = 'UTC', startTime, endTime }: ScheduleTimes): Field[] => [
   { name: 'repeat', label: 'Repeat by', choices: ['cron', 'interval'], initial: interval ? 'interval' : 'cron' },
-  { name: 'cron', label: 'Cron expression', hint: 'e.g. 30 2 * * *', initial: cron, required: true, shown: usesCron },
-  { name: 'zone', label: 'Time zone', initial: timeZone, required: true, shown: usesCron },
+  {
+    name: 'cron',
+    path: 'times.cron',
+    label: 'Cron expression',
+    hint: 'e.g. 30 2 * * *',
+    initial: cron,
+    required: true,
+    shown: usesCron,
+  },
+  { name: 'zone', path: 'times.time_zone', label: 'Time zone', initial: timeZone, required: true, shown: usesCron },
   {
     name: 'every',
+    path: 'times.interval',
     label: 'Every',
     hint: 'e.g. 15m',
     initial: interval && exactSpan(seconds(interval)),
     required: true,
     shown: (values) => !usesCron(values),
   },
-  { name: 'start', label: 'Start time', hint: 'Now', initial: startTime, required: !!startTime, date: true },
-  { name: 'end', label: 'End time', hint: 'Never', initial: endTime, date: true },
+  {
+    name: 'start',
+    path: 'times.start_time',
+    label: 'Start time',
+    hint: 'Now',
+    initial: startTime,
+    required: !!startTime,
+    date: true,
+  },
+  { name: 'end', path: 'times.end_time', label: 'End time', hint: 'Never', initial: endTime, date: true },
 ];
 
 function policyFields({ overlap, catchUp, note }: Schedule): Field[] {

@@ -3,7 +3,7 @@ import { openAction } from '../actions/action';
 import { bulkVerbs, matchingAction } from '../actions/bulk';
 import { findTasks, type TaskCursor } from '../api/lists';
 import { states } from '../api/values';
-import type { Task } from '../gen/api';
+import type { Task, TaskFilter } from '../gen/api';
 import { Card, Copyable, Empty, Heading } from '../parts/bits';
 import { Loading, Refresh } from '../parts/loading';
 import { rowsAtOnce } from '../parts/table';
@@ -19,6 +19,9 @@ import { TaskTable } from '../task_list/task_table';
 import { command } from '../text/command';
 import { some } from '../text/format';
 import { withZone } from '../text/zone';
+
+const searchesCompleted = ({ text, states = [] }: TaskFilter) =>
+  !!text && (states.length === 0 || states.includes('TASK_STATE_COMPLETED'));
 
 interface Props {
   params: Params;
@@ -105,7 +108,10 @@ function Results({ params, status, counts, live }: Props) {
                 </button>
               </Empty>
             ) : (
-              <Empty title="No matching tasks" />
+              <Empty title="No matching tasks">
+                {searchesCompleted(toFilter(params)) &&
+                  'Payloads of completed tasks are searched only if the queue keeps input.'}
+              </Empty>
             )
           }
         </Loading>

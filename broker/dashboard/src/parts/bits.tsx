@@ -104,11 +104,24 @@ export const Bar = ({ value, max, label }: { value: number; max: number; label: 
   <progress value={value} max={Math.max(max, 1)} aria-label={label} />
 );
 
+// Browsers break lines after a hyphen, which would split a flag.
+const flag = /(?<= )(--?[a-z][a-z-]{0,24})/;
+
 /** A line to paste elsewhere. */
 export function Copyable({ text }: { text: string }) {
   return (
     <div class="copyable">
-      <code tabIndex={text.length > 150 ? 0 : undefined}>{text}</code>
+      <code tabIndex={text.length > 150 ? 0 : undefined}>
+        {text.split(flag).map((piece, at) =>
+          at % 2 === 0 ? (
+            piece
+          ) : (
+            <span key={at} class="flag">
+              {piece}
+            </span>
+          ),
+        )}
+      </code>
       <CopyButton text={text} />
     </div>
   );

@@ -7,6 +7,10 @@ interface Props {
   /** Values that are offered while one types. */
   offers?: string[];
   wide?: boolean;
+  autofocus?: boolean;
+  /** Follows the label, in bold. */
+  emphasized?: string;
+  error?: string;
 }
 
 // The property `selected` would be set anew with each drawing, over what the reader has chosen.
@@ -15,13 +19,22 @@ function preselect(option: HTMLOptionElement | null): void {
 }
 
 /** A field of a form that keeps its own value, which `valuesOf` reads. */
-export function Input({ field, offers, wide }: Props) {
+export function Input({ field, offers, wide, autofocus, emphasized, error }: Props) {
   const { name, label, hint, initial, required, choices, multiline, date } = field;
   const id = useId();
-  const common = { id, name, required, placeholder: hint, spellcheck: false };
+  const invalid = error ? { 'aria-invalid': true, 'aria-describedby': `${id}-error` } : {};
+  const common = { id, name, required, autofocus, placeholder: hint, spellcheck: false, ...invalid };
   return (
     <div class={multiline || wide ? 'field wide' : 'field'}>
-      <label for={id}>{label}</label>
+      <label for={id}>
+        {label}
+        {emphasized && (
+          <>
+            {' '}
+            <strong>{emphasized}</strong>
+          </>
+        )}
+      </label>
       {choices ? (
         <select id={id} name={name}>
           {choices.map((choice) => (
@@ -46,6 +59,11 @@ export function Input({ field, offers, wide }: Props) {
         />
       )}
       {date && <DatePicker target={id} />}{' '}
+      {error && (
+        <small id={`${id}-error`} class="field-error" role="status">
+          {error}
+        </small>
+      )}
       {offers && (
         <datalist id={`${id}-offers`}>
           {offers.slice(0, 200).map((offer) => (

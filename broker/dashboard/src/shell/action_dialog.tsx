@@ -1,5 +1,5 @@
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
-import { lastOutcome, openAction, type Action, type Outcome, type Values } from '../actions/action';
+import { lastOutcome, openAction, type Action, type Field, type Outcome, type Values } from '../actions/action';
 import { sizeOf, type Batch } from '../api/bulk_jobs';
 import { asCallError } from '../api/connect';
 import { Copyable, Note } from '../parts/bits';
@@ -44,15 +44,28 @@ function useCount(action: Action): Counted {
 
 const previewDelayMs = 250;
 
-function Preview({ describe, values }: { describe: NonNullable<Action['preview']>; values: Values }) {
-  const [text, setText] = useState('');
+/** Finds the form field that an error such as "schedule.times.cron: invalid hour" is about. */
+function locateError(message: string, fields: Field[]): { field?: Field; text: string } {
+  const [, location = '', text = ''] = /^([\w.]+): (.*)$/s.exec(message) ?? [];
+  const field = fields.find(({ path }) => path && location.endsWith(path));
+  return { field, text: field ? text : message };
+}
+
+/** Returns the preview, or an error and the field that it belongs to. */
+function usePreview({ preview: describe, fields = [] }: Action, values: Values) {
+  const [preview, setPreview] = useState<{ field?: Field; text: string }>({ text: '' });
   useLayoutEffect(() => {
+    if (!describe) return undefined;
     const request = new AbortController();
     const update = async () => {
-      const described = await describe(values, request.signal).catch((error: unknown) =>
-        sentence(asCallError(error).message),
+      const described = await describe(values, request.signal).then(
+        (text) => ({ text }),
+        (error: unknown) => {
+          const { field, text } = locateError(asCallError(error).message, fields);
+          return { field, text: sentence(text) };
+        },
       );
-      if (!request.signal.aborted) setText(described);
+      if (!request.signal.aborted) setPreview(described);
     };
     const timer = setTimeout(() => void update(), previewDelayMs);
     return () => {
@@ -60,7 +73,7 @@ function Preview({ describe, values }: { describe: NonNullable<Action['preview']
       request.abort();
     };
   }, [values]);
-  return <small class="preview">{text}</small>;
+  return preview;
 }
 
 function Asking({ action, onDone }: { action: Action; onDone: (outcome: Outcome) => void }) {
@@ -71,6 +84,7 @@ function Asking({ action, onDone }: { action: Action; onDone: (outcome: Outcome)
   const [progress, setProgress] = useState<string>();
   const [failure, setFailure] = useState<string>();
   const counted = useCount(action);
+  const preview = usePreview(action, values);
   const requestId = useMemo(newRequestId, [JSON.stringify(values)]);
   const { batches = [] } = counted;
   const line = action.line(values, batches);
@@ -84,7 +98,10 @@ function Asking({ action, onDone }: { action: Action; onDone: (outcome: Outcome)
       onDone(await action.run({ batches, values, requestId, report: setProgress }));
     } catch (thrown) {
       const error = asCallError(thrown);
-      const text = sentence(error.message) + (error.away ? ' The action may still have been applied.' : '');
+      const { field, text: problem } = locateError(error.message, fields);
+      const text =
+        sentence(field ? `${field.label}: ${problem}` : problem) +
+        (error.away ? ' The action may still have been applied.' : '');
       setFailure(text);
       setProgress(undefined);
       if (openAction.value !== action) lastOutcome.set({ text: `${action.title} failed. ${text}` });
@@ -126,12 +143,14 @@ function Asking({ action, onDone }: { action: Action; onDone: (outcome: Outcome)
           {fields
             .filter(({ shown }) => shown?.(values) ?? true)
             .map((field) => (
-              <Input key={field.name} field={field} />
+              <Input key={field.name} field={field} error={preview.field === field ? preview.text : undefined} />
             ))}
-          {typed && <Input wide field={{ name: 'confirmation', label: `To confirm, type ${typed}` }} />}
+          {typed && (
+            <Input wide autofocus field={{ name: 'confirmation', label: 'To confirm, type' }} emphasized={typed} />
+          )}
         </div>
       )}
-      {action.preview && <Preview describe={action.preview} values={values} />}{' '}
+      {action.preview && <small class="preview">{!preview.field && preview.text}</small>}{' '}
       {line && (
         <div>
           <small>Equivalent command</small>
