@@ -71,6 +71,8 @@ def test_an_unusable_function_is_rejected_with_the_remedy(function: Any, remedy:
 def test_celery_methods_name_their_equivalent() -> None:
     with pytest.raises(AttributeError, match="use enqueue"):
         echo.delay()  # type: ignore[attr-defined]
+    with pytest.raises(AttributeError, match="use wait"):
+        echo.enqueue().get()  # type: ignore[attr-defined]
 
 
 def test_retry_suggests_its_option() -> None:

@@ -25,6 +25,12 @@ class EnqueuedTask(str):
     def __reduce__(self) -> tuple[Any, ...]:
         return (str, (str(self),))
 
+    if not TYPE_CHECKING:  # type checkers would accept every attribute
+
+        def __getattr__(self, name: str) -> Any:
+            advice = "; use wait() to get the result" if name == "get" else ""
+            raise AttributeError(f"a task ID has no attribute {name!r}{advice}")
+
 
 class TaskId(EnqueuedTask, Generic[R]):
     """Of a `Client`."""
