@@ -31,7 +31,7 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		{Enqueued{}, &pb.EnqueueResult{}, ""},
 		{LogLine{}, &pb.LogLine{}, ""},
 		{TaskLog{}, &pb.ListTaskLogLinesResponse{}, ""},
-		{TaskFilter{}, &pb.TaskFilter{}, "text search_payloads"}, // operators search through Call
+		{TaskFilter{}, &pb.TaskFilter{}, ""},
 		{TaskPage{}, &pb.ListTasksResponse{}, ""},
 		{TimeEstimate{}, &pb.TimeEstimate{}, ""},
 		{QueuePosition{}, &pb.QueuePosition{}, ""},

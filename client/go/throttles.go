@@ -44,7 +44,7 @@ type Throttle struct {
 
 	CreateTime    time.Time
 	UpdateTime    time.Time
-	Running       int             // what runs costs so much
+	Running       int             // total cost of running tasks; 0 without MaxRunning
 	WaitingMeters int             // meters that something waits for
 	Meters        []ThrottleMeter // at most 100; not in lists
 	MoreMeters    bool
@@ -54,7 +54,7 @@ type Throttle struct {
 type ThrottleMeter struct {
 	Scope     string // the queue, type, group or key
 	Running   int
-	Available int    // what may start now; below 0: a debt
+	Available int    // tokens in the bucket; below 0: a debt; 0 without Rate
 	State     string // open, full, rate or cooled
 	OpenTime  time.Time
 	Waiting   int

@@ -37,7 +37,7 @@ const (
 // A RetryPolicy says how failed attempts are repeated. What it leaves out is the queue's or the broker's.
 type RetryPolicy struct {
 	MaxAttempts    int           // runs in all
-	InitialBackoff time.Duration // wait before the second attempt
+	InitialBackoff time.Duration // wait before the second attempt, before jitter is applied
 	Multiplier     float64       // of an exponential backoff, from attempt to attempt
 	MaxBackoff     time.Duration // longest wait
 	Jitter         *float64      // the part of the wait that is random, 0 to 1
@@ -114,7 +114,7 @@ type Attempt struct {
 	StartTime time.Time
 	EndTime   time.Time    // zero: it runs
 	Outcome   string       // completed, failed, snoozed, released, lost or cancelled; empty while it runs
-	Error     *TaskFailure // nil: it did not fail
+	Error     *TaskFailure // set if it failed, was lost or was cancelled
 }
 
 // Progress is how far a running task is, in its handler's words.
@@ -236,6 +236,12 @@ type TaskFilter struct {
 	EndCreateTime   time.Time // accepted before this time
 	Error           string    // a text in the type or message of the last attempt's error
 	Where           string    // a condition on JSON payloads: payload.customer == 42
+
+	// Text selects tasks that contain it in their ID, type, tags, key, group or last error, ignoring ASCII case.
+	// Bulk.Start accepts it only for a dry run.
+	Text string
+	// SearchPayloads also searches payloads for Text, which requires the read-payloads permission.
+	SearchPayloads bool
 }
 
 // A TaskPage is a part of a list.
@@ -270,7 +276,7 @@ type WaitReason struct {
 // An Explanation is why a task does not run.
 type Explanation struct {
 	State    State
-	Reasons  []WaitReason   // what to do about it first; none: it is handed out as soon as its turn comes
+	Reasons  []WaitReason   // what to do about it first; none: the task has started, is finished or is next in line
 	Position *QueuePosition // while it waits
 	StartsIn *TimeEstimate  // nil: nobody can tell
 }

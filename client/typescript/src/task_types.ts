@@ -37,7 +37,7 @@ export type AttemptOutcome = 'completed' | 'failed' | 'snoozed' | 'released' | '
 export interface RetryPolicy {
   /** Runs in all, the first included. */
   maxAttempts?: number | undefined;
-  /** Wait before the second attempt. */
+  /** Wait before the second attempt, before jitter is applied. */
   initialBackoff?: Span | undefined;
   /** Growth of the wait from attempt to attempt, if it grows exponentially. */
   multiplier?: number | undefined;
@@ -87,7 +87,7 @@ export interface TaskOptions {
   /** Only a worker with all of these labels runs it. */
   workerLabels?: Readonly<Record<string, string>> | undefined;
   resultRetention?: Span | undefined;
-  /** Whether the finished task keeps its input. */
+  /** Whether a completed or cancelled task keeps its input. A dead task always keeps it. */
   keepInput?: boolean | undefined;
   headers?: Readonly<Record<string, string>> | undefined;
   tags?: readonly string[] | undefined;
@@ -235,7 +235,7 @@ export interface Task {
   /** The worker that runs it. */
   worker: string;
   deadReason?: DeadReason | undefined;
-  /** Why nobody runs it although it is available. */
+  /** Why an available or prefetched task has not started. Empty in lists. */
   waitingReason: string;
   cancelRequested: boolean;
   cancelReason: string;
@@ -245,7 +245,7 @@ export interface Task {
   runTimeout?: number | undefined;
   /** What its handler saved last for the next attempt, if the payload was asked for. */
   checkpoint: Buffer;
-  /** Grows with every change of the task. */
+  /** Increases with every update, and every replacement through the unique key. */
   revision: number;
   inputKept: boolean;
   /** Payload, headers, checkpoint and result are left out, for the client lacks the right read-payloads. */

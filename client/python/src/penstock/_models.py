@@ -63,7 +63,7 @@ class TaskInfo:
     queue: str = _at("spec.queue")
     type: str = _at("spec.type")
     payload: bytes = _at("spec.payload")
-    """Only if it was asked for and is still kept. As in an enqueue, of a finished task it is kept only with keep_input."""
+    """Only if it was asked for and is still kept. A completed or cancelled task keeps it only with keep_input."""
     content_type: str = _at("spec.content_type")
     headers: dict[str, str] = _at("spec.headers")
     tags: list[str] = _at("spec.tags")
@@ -210,7 +210,7 @@ class WaitReason:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Explanation:
-    """Why a task does not run. No reasons: it runs, is finished, or is handed out as soon as its turn comes."""
+    """Why a task does not run. No reasons: it has started, is finished or is next in line."""
 
     state: TaskState
     reasons: list[WaitReason]

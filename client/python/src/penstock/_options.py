@@ -47,7 +47,7 @@ class EnqueueOptions(TypedDict, total=False):
     backoff: Literal["exponential", "linear", "fixed"] | None
     """How the wait after a failed attempt grows."""
     initial_backoff: Seconds | None
-    """The wait after the first failure."""
+    """The wait after the first failure, before jitter is applied."""
     backoff_multiplier: float | None
     """Growth of an exponential backoff."""
     max_backoff: Seconds | None
@@ -65,7 +65,7 @@ class EnqueueOptions(TypedDict, total=False):
     result_retention: Seconds | None
     """How long the finished task and its result are kept. Default: the queue's, 24 hours."""
     keep_input: bool | None
-    """Whether the finished task keeps its payload, for `rerun`."""
+    """Whether a completed or cancelled task keeps its payload, for `rerun`. A dead task always keeps it."""
     headers: Mapping[str, str] | None
     """Texts for the handler."""
     tags: Iterable[str] | None
