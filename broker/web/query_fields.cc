@@ -100,11 +100,11 @@ const FieldChain* FindMisspelledField(const FieldIndex& index, const std::string
 // Rejects a parameter that names no field of `type` if the caller may have meant it as one.
 absl::Status CheckUnknownParameter(const std::map<const Descriptor*, FieldIndex>& indexes, const Descriptor& type,
                                    const std::string& parameter, bool url_has_fields) {
-  if (parameter.empty() || parameter.starts_with('_') || parameter.starts_with("utm_")) return absl::OkStatus();
+  const bool unrelated = parameter.empty() || parameter.starts_with('_') || parameter.starts_with("utm_");
   const std::string name = NormalizeName(parameter);
   const FieldChain* const meant = FindMisspelledField(indexes.at(&type), name);
   const auto has_field = [&](const auto& entry) { return entry.second.contains(name); };
-  if (meant == nullptr && !url_has_fields && std::none_of(indexes.begin(), indexes.end(), has_field)) {
+  if ((unrelated || (meant == nullptr && !url_has_fields)) && std::none_of(indexes.begin(), indexes.end(), has_field)) {
     return absl::OkStatus();
   }
   const std::string advice = meant != nullptr ? fmt::format("did you mean {}?", DottedPath(*meant))

@@ -131,6 +131,7 @@ class UrlAndHeaders(InputCase):
             ("StartBulkJob", {"spec": spec | {"dryRun": True}}, "dryRun=false", "different values"),
             ("DeleteQueue", name | {"force": False}, "force=true", "different values"),
             ("PurgeQueue", name, "dryRun=true", "no such field"),
+            ("PurgeQueue", name, "_dryRun=true", "no such field"),
             ("PurgeQueue", name, "message=%7B%7D", "requires GET"),
             ("PauseQueue", name | {"type": "t"}, "group=g", "conflicts with type"),
             ("EnqueueMany", {"tasks": [self.task()]}, "delay=5m", "request body"),
