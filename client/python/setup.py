@@ -20,7 +20,7 @@ def proto_dir() -> Path:
     for folder in (HERE / "proto", HERE.parent.parent / "proto"):
         if (folder / "penstock" / "v1" / "task.proto").is_file():
             return folder
-    sys.exit("penstock: proto/ is neither here nor two folders above: build from a whole checkout or a source package")
+    sys.exit("penstock: proto/ not found here or two directories up; build from a full checkout or a source package")
 
 
 def version() -> str:

@@ -42,18 +42,18 @@ type settings struct {
 }
 
 func main() {
-	broker := flag.String("broker", "penstock-broker", "the broker's program")
-	postgres := flag.String("postgres", "", "folder of PostgreSQL's programs; empty: Penstock alone")
-	folder := flag.String("folder", "", "where the data folders are made: a disk, not memory; empty: the folder for temporary files")
-	only := flag.String("only", "enqueue,many,work,start", "what to measure")
+	broker := flag.String("broker", "penstock-broker", "run this broker executable")
+	postgres := flag.String("postgres", "", "find PostgreSQL's executables in this directory (default: measure only Penstock)")
+	folder := flag.String("folder", "", "store data in this directory, which must be on disk (default: the temporary directory)")
+	only := flag.String("only", "enqueue,many,work,start", "run these comma-separated benchmarks")
 	var with settings
-	flag.DurationVar(&with.time, "time", 2500*time.Millisecond, "how long to measure each; twice that for start")
-	flag.IntVar(&with.inFlight, "in-flight", 1000, "calls under way at a time in `enqueue`")
-	flag.IntVar(&with.batch, "batch", 5000, "tasks in a call of `many`")
-	flag.IntVar(&with.callers, "callers", 4, "calls under way at a time in `many`")
-	flag.IntVar(&with.rounds, "rounds", 3, "how often to measure each; the median is printed")
-	flag.IntVar(&with.tasks, "tasks", 100000, "tasks that wait at the beginning of `work`")
-	profile := flag.String("profile", "", "write a CPU profile of this process there")
+	flag.DurationVar(&with.time, "time", 2500*time.Millisecond, "run each benchmark for this long (start runs twice as long)")
+	flag.IntVar(&with.inFlight, "in-flight", 1000, "keep `N` calls in flight in the enqueue benchmark")
+	flag.IntVar(&with.batch, "batch", 5000, "send `N` tasks per call in the many benchmark")
+	flag.IntVar(&with.callers, "callers", 4, "keep `N` calls in flight in the many benchmark")
+	flag.IntVar(&with.rounds, "rounds", 3, "run each benchmark `N` times and print the median")
+	flag.IntVar(&with.tasks, "tasks", 100000, "start the work benchmark with a backlog of `N` tasks")
+	profile := flag.String("profile", "", "write a CPU profile of this process to this file")
 	flag.Parse()
 	if *profile != "" {
 		file, err := os.Create(*profile)
@@ -82,10 +82,10 @@ func run(broker, postgres, folder string, only []string, with settings) error {
 		measure    measurer
 		tunings    []tuning // the first round finds the best
 	}{
-		{"enqueue", fmt.Sprintf("%d calls under way", with.inFlight), measureEnqueue, []tuning{{10, 0, 0}, {30, 0, 0}, {90, 0, 0}}},
-		{"many", fmt.Sprintf("%d tasks a call, %d calls under way", with.batch, with.callers), measureMany, []tuning{{30, 0, 0}}},
-		{"work", "handlers that do nothing (processor time with the enqueues)", measureWork, []tuning{{30, 2000, 0}, {30, 10000, 0}}},
-		{"start", "from enqueue to handler, 100 a second", measureStart, []tuning{{30, 2000, time.Millisecond}}},
+		{"enqueue", fmt.Sprintf("%d calls in flight", with.inFlight), measureEnqueue, []tuning{{10, 0, 0}, {30, 0, 0}, {90, 0, 0}}},
+		{"many", fmt.Sprintf("%d tasks per call, %d calls in flight", with.batch, with.callers), measureMany, []tuning{{30, 0, 0}}},
+		{"work", "no-op handlers (CPU time includes the enqueues)", measureWork, []tuning{{30, 2000, 0}, {30, 10000, 0}}},
+		{"start", "from enqueue to handler, 100 tasks/s", measureStart, []tuning{{30, 2000, time.Millisecond}}},
 	} {
 		if !slices.Contains(only, row.name) {
 			continue
@@ -147,7 +147,7 @@ func once(ctx context.Context, start starter, measure measurer, folder string, w
 func printMedian(name string, rounds []figure) figure {
 	slices.SortFunc(rounds, func(a, b figure) int { return cmp.Compare(a.against(b), 1) })
 	got := rounds[len(rounds)/2]
-	fmt.Printf("  %-9s %s (processor time of each: %v here, %v in the server)\n", name, got, got.here, got.inServer)
+	fmt.Printf("  %-9s %s (CPU time per task: %v in this process, %v in the server)\n", name, got, got.here, got.inServer)
 	return got
 }
 
@@ -166,7 +166,7 @@ func (f figure) quantile(part float64) time.Duration {
 
 func (f figure) String() string {
 	if f.times == nil {
-		return fmt.Sprintf("%.0f a second", f.perSecond)
+		return fmt.Sprintf("%.0f tasks/s", f.perSecond)
 	}
 	return fmt.Sprintf("p50 %v, p99 %v, longest %v", f.quantile(0.5).Round(time.Microsecond), f.quantile(0.99).Round(time.Microsecond), f.quantile(1).Round(time.Microsecond))
 }

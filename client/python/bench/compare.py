@@ -1,4 +1,4 @@
-"""Compares Penstock with Celery on Redis: see README.md."""
+"""Compare Penstock with Celery on Redis. See README.md."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class Servers:
         while not redis_socket.exists():
             if self.processes[1].poll() is not None:
                 self.close()
-                sys.exit("Redis ended")
+                sys.exit("Redis exited during startup")
             time.sleep(0.05)
         self.environment = {
             **os.environ,
@@ -105,15 +105,18 @@ def quantile(values: list[float], place: float) -> float:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--bin", type=Path, required=True, help="folder of penstock-broker")
-    parser.add_argument("--redis", default="redis-server", help="the program (default: %(default)s)")
+    parser.add_argument("--bin", type=Path, required=True, help="find penstock-broker in this directory")
+    parser.add_argument("--redis", default="redis-server", help="run this Redis executable (default: %(default)s)")
     parser.add_argument(
-        "--appendfsync", default="always", choices=["always", "everysec"], help="of Redis (default: %(default)s)"
+        "--appendfsync",
+        default="always",
+        choices=["always", "everysec"],
+        help="set the fsync policy of Redis (default: %(default)s)",
     )
-    parser.add_argument("--data", type=Path, default=Path(), help="a folder on the disk to measure (default: this one)")
+    parser.add_argument("--data", type=Path, default=Path(), help="store data in this directory (default: .)")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--scale", type=float, default=1, help="of the numbers of tasks: 0.1 to try it out")
-    parser.add_argument("rows", nargs="*", help=f"of {', '.join(ROWS)} (default: all)")
+    parser.add_argument("--scale", type=float, default=1, help="scale the task counts; use 0.1 for a quick run")
+    parser.add_argument("rows", nargs="*", help=f"run these benchmarks: {', '.join(ROWS)} (default: all)")
     options = parser.parse_args()
     options.bin, options.data = options.bin.resolve(), options.data.resolve()
     for row in options.rows or ROWS:
