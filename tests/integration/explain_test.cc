@@ -105,7 +105,7 @@ TEST_F(ExplainTest, ATaskGoesToTheWorkerThatHasItsLabelsAndSaysSoUntilThen) {
   EXPECT_THAT(explained.out, HasSubstr("no worker that handles type image.resize in queue images has the labels "
                                        "gpu=yes, zone=eu (1 worker connected; missing: zone=eu)"));
   EXPECT_THAT(explained.out, HasSubstr("starts     unknown"));
-  EXPECT_THAT(Cli({"task", "get", task.ToString()}).out, HasSubstr("without zone=eu"));
+  EXPECT_THAT(Cli({"task", "get", task.ToString()}).out, HasSubstr("missing: zone=eu"));
   EXPECT_THAT(Cli({"queue", "get", "images"}).out, HasSubstr("image.resize (no worker has zone=eu)"));
 
   broker_->Restart();
