@@ -145,7 +145,9 @@ class Rules {
     if (lease.outcome->kind != "failed" || lease.content == nullptr || lease.content->backoff <= 0) return 0;
     const Event& asked = *lease.content;
     int64_t wait = asked.backoff;
-    for (int64_t attempt = 2; attempt <= lease.deliver->attempt && wait < asked.max_backoff; ++attempt) {
+    // A lost attempt that is not charged raises max_attempts, and does not lengthen the backoff.
+    const int64_t uncharged = asked.max_attempts > 0 ? lease.deliver->max_attempts - asked.max_attempts : 0;
+    for (int64_t attempt = 2; attempt <= lease.deliver->attempt - uncharged && wait < asked.max_backoff; ++attempt) {
       if (asked.growth == "linear") wait += asked.backoff;
       if (asked.growth == "exponential") wait *= 2;
     }
