@@ -170,7 +170,7 @@
   each: [retry, snooze]
   given:
     - {do: work}
-    - {do: enqueue, task: {retry_policy: {initial_backoff: 600, max_backoff: 600}}, ok: {task_id: !as task}}
+    - {do: enqueue, task: {retry_policy: {initial_backoff: 600, max_backoff: 600, jitter: 0}}, ok: {task_id: !as task}}
     - {event: run, run: !as run}
   when:
     - {do: end, run: $run, outcome: $each, delay: -5}

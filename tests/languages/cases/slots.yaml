@@ -49,7 +49,7 @@
 - rule: a stuck handler's slot is replaced, and one more than the concurrency ends the worker but not the process
   given:
     - {do: work, concurrency: 1, drain_grace: 0.1}
-    - {do: enqueue, task: &hangs {run_timeout: 0.2, retry_policy: {initial_backoff: 600, max_backoff: 600}}, ok: {task_id: !as stuck}}
+    - {do: enqueue, task: &hangs {run_timeout: 0.2, retry_policy: {initial_backoff: 600, max_backoff: 600, jitter: 0}}, ok: {task_id: !as stuck}}
     - {call: AdminService.ListWorkers, until: {workers: !with [{name: $name, stuck_task_ids: [$stuck]}]}}
     - {do: enqueue, task: {}, ok: {task_id: !as healthy}}
     - {event: run, task_id: $healthy, run: !as run}
