@@ -40,6 +40,10 @@ http:
   # remote probes and scrapers. Metrics reveal queue names and counts, but no payloads.
   allow_remote: false
 
+  # Serve CPU and heap profiles at /debug/pprof/, without authentication. Set it for penstock debug
+  # profile, pprof or Pyroscope.
+  profiling: false
+
 # The dashboard, the HTTP API and result downloads. The port uses TLS if gRPC does.
 web:
   # Listen address of the web port, as host:port. Empty disables it. auto uses 127.0.0.1:7423 if
@@ -356,8 +360,8 @@ limits:
   mailbox_wait: 2s
 
   # Total memory budget of the broker. Half is for in-flight messages; limits.mailbox and
-  # storage.block_cache must fit in the other half. Set it below the memory limit of the machine or
-  # container.
+  # storage.block_cache must fit in the other half. Set it below the memory limit of the machine.
+  # The default is at most 75% of a container's limit.
   # Valid: 128 MiB to 1 TiB.
   memory: 1 GiB
 

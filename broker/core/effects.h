@@ -19,6 +19,7 @@
 #include "broker/model/throttle.h"
 #include "broker/model/types.h"
 #include "broker/storage/history.h"
+#include "common/log_message.h"
 
 namespace penstock::broker {
 
@@ -316,7 +317,7 @@ struct Reply {
   absl::Status status;
   std::variant<std::monostate, EnqueueReply, TaskReply, CancelReply, RetryReply, UpdateReply, ExplainReply, LanesReply,
                RunningReply, RecentBlocksReply, QueueReply, DeadTasksReply, KeysReply, StatusReply, ScheduleReply,
-               SchedulesReply, ThrottleReply, ThrottlesReply, CoolingsReply, stats::Sample>
+               SchedulesReply, ThrottleReply, ThrottlesReply, CoolingsReply, stats::Sample, demand::Count>
       value;
 };
 
@@ -416,6 +417,7 @@ struct LogFact {
   };
   Kind kind;
   std::string text;
+  std::vector<LogField> fields;
 };
 
 struct Effects {

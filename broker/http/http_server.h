@@ -8,21 +8,22 @@
 //   /servingz 200 while the broker serves calls and is caught up, else 503 and why
 //   /leaderz  200 while the broker leads any partition, or the one in ?partition=N, else 503
 //   /         the version, these paths, and where the dashboard is
+// and /debug/pprof/* and HttpOptions::routes.
 // GET, HEAD and OPTIONS, which probes use as they use GET.
-//
-// Two threads, however many connect: libmicrohttpd's has all connections and waits for none, the other makes the text
-// of /metrics. So probes are answered whatever scrapers, silent or slow clients do.
 //
 // No TLS and no login: for loopback and trusted networks (see http.allow_remote).
 
 #include <cstddef>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "common/http/metrics_server.h"
 
 namespace penstock::broker {
 
@@ -40,6 +41,8 @@ struct HttpOptions {
   absl::Duration idle_time = absl::Minutes(1);  // a connection on which nothing moves for so long ends; whole seconds
   std::string web_url = {};                     // of the dashboard, which the first page names; empty: there is none
   bool allow_remote = false;                    // the address need not be a loopback address
+  std::map<std::string, HttpHandler, std::less<>> routes = {};  // additional paths
+  bool profiling = false;
 };
 
 class HttpServer {
@@ -48,9 +51,12 @@ class HttpServer {
   // /metrics, on a thread of its own. InvalidArgument for an address that is none, Unavailable if it is taken.
   static absl::StatusOr<std::unique_ptr<HttpServer>> Start(HttpOptions options, std::function<Health()> health,
                                                            std::function<std::string()> metrics);
-  // Ends all connections and threads.
-  virtual ~HttpServer() = default;
-  virtual int port() const = 0;
+  int port() const { return server_->port(); }
+
+ private:
+  explicit HttpServer(std::unique_ptr<MetricsServer> server) : server_(std::move(server)) {}
+
+  const std::unique_ptr<MetricsServer> server_;
 };
 
 }  // namespace penstock::broker

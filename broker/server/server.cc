@@ -18,6 +18,7 @@
 #include "broker/server/access_watch.h"
 #include "broker/server/certificate_watch.h"
 #include "broker/server/cluster_watch.h"
+#include "broker/server/demand_route.h"
 #include "broker/server/partition_keeper.h"
 #include "broker/server/process_usage.h"
 #include "broker/server/self_probe.h"
@@ -211,6 +212,7 @@ absl::Status Server::Parts::Start() {
   if (!options.http.address.empty()) {
     HttpOptions http_options = options.http;
     http_options.web_url = web_url;
+    http_options.routes["/demand"] = demand::MakeRoute(front());
     ASSIGN_OR_RETURN(http, HttpServer::Start(
                                http_options, [this] { return GetHealth(); }, [this] { return MetricsText(); }));
   }
@@ -452,6 +454,7 @@ std::string Server::Parts::MetricsText() {
   MetricsSnapshot& first = snapshots.front();
   first.connections = rpc->connections();
   if (web != nullptr) first.web_port = web->metrics();
+  first.calls = {{"grpc", front().grpc_calls.Read()}, {"web", front().web_calls.Read()}};
   first.process = ReadProcessUsage();
   if (certificate != nullptr) first.certificate_left = certificate->figures().until - WallNow();
   if (access != nullptr) {

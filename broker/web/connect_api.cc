@@ -10,6 +10,7 @@
 #include "broker/api/access/guard.h"
 #include "broker/api/tasks/result_links.h"
 #include "broker/web/header_fields.h"
+#include "common/protobuf_compat.h"
 #include "common/status.h"
 #include "common/text.h"
 
@@ -25,10 +26,10 @@ bool HasWebUrl(const Method& method) {
 
 // Applied here rather than in the handler, which may run on another broker.
 void ReplaceWebUrl(const std::string& url, Message* response) {
-  if (auto* link = google::protobuf::DynamicCastToGenerated<v1::CreateResultLinkResponse>(response)) {
+  if (auto* link = MessageAs<v1::CreateResultLinkResponse>(response)) {
     const size_t path = link->url().rfind(kLinksPath);
     if (path != std::string::npos) link->mutable_url()->replace(0, path, url);
-  } else if (auto* status = google::protobuf::DynamicCastToGenerated<v1::GetStatusResponse>(response)) {
+  } else if (auto* status = MessageAs<v1::GetStatusResponse>(response)) {
     status->mutable_broker()->set_web_url(url);
   }
 }
@@ -116,8 +117,9 @@ void AddApiMethods(Api& api, const web::Callers& callers, ConnectHandler* handle
       RETURN_IF_ERROR(web::ApplyIdempotencyKey(http, method.changes, request));
       return web::ApplyTraceContext(http, limits, request);
     };
+    const auto count = [&method, &api](absl::StatusCode code) { api.web_calls.Add(method, code); };
     handler->Add({google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(std::string(method.name)),
-                  method.request, serve, apply_headers});
+                  method.request, serve, apply_headers, count});
   }
 }
 

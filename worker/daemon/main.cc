@@ -8,16 +8,19 @@
 #include <algorithm>
 #include <iostream>
 
+#include "common/cgroup/limits.h"
 #include "common/config/loader.h"
 #include "common/grpc/grpc_log.h"
 #include "common/lock_checks.h"
 #include "common/logging.h"
+#include "common/profiling/routes.h"
 #include "common/version.h"
 #include "worker/daemon/daemon_options.h"
 #include "worker/daemon/launcher.h"
 #include "worker/daemon/plugin_host.h"
 #include "worker/daemon/program.h"
 #include "worker/daemon/run_files.h"
+#include "worker/monitoring/routes.h"
 #include "worker/worker.h"
 
 namespace {
@@ -61,6 +64,22 @@ void ResetSignals() {
   signal(SIGPIPE, [](int) {});
 }
 
+void CheckResources(const penstock::DaemonOptions& options) {
+  const penstock::cgroup::Limits& limits = penstock::cgroup::ProcessLimits();
+  const int concurrency = options.worker.concurrency;
+  penstock::LogFor("worker").debug("resources cpus={}", limits.cpus);
+  if (!limits.memory_bytes) return;
+  for (const penstock::HandlerEntry& entry : options.handlers) {
+    const int slots =
+        entry.options.max_concurrency > 0 ? std::min(entry.options.max_concurrency, concurrency) : concurrency;
+    if (entry.command.memory_max <= *limits.memory_bytes / static_cast<uint64_t>(slots)) continue;
+    penstock::LogFor("worker").warn(
+        "concurrent programs may exceed the cgroup's memory limit; lower memory_max or the concurrency type={} "
+        "slots={} memory_max={} memory_limit={}",
+        entry.type, slots, entry.command.memory_max, *limits.memory_bytes);
+  }
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -93,6 +112,7 @@ int main(int argc, char** argv) {
   const bool has_commands = std::any_of(options.handlers.begin(), options.handlers.end(), is_command);
   if (has_commands) penstock::StartLauncher().IgnoreError();  // the first program tries again
   if (absl::Status status = penstock::SetUpLogging(options.log); !status.ok()) return fail(status);
+  CheckResources(options);
   // After the launcher, whose programs keep the limit that this process was started with.
   if (has_commands && !penstock::AllowPrograms(options.worker.concurrency)) {
     penstock::LogFor("worker").warn(
@@ -105,6 +125,8 @@ int main(int argc, char** argv) {
   }
   // The worker says itself why it is not connected.
   penstock::LogForGrpc(spdlog::level::debug);
+  // Before plug-ins initialize, so that heap profiles include their memory.
+  auto profiles = penstock::profiling::SetUpRoutes(options.profiling, "profiling");
   penstock::Worker worker(options.worker);
   for (const penstock::HandlerEntry& entry : options.handlers) {
     if (is_command(entry)) {
@@ -118,6 +140,12 @@ int main(int argc, char** argv) {
                !status.ok()) {
       return fail(status);
     }
+  }
+  std::unique_ptr<penstock::MetricsServer> http;
+  if (!options.health_address.empty()) {
+    auto server = penstock::monitoring::Serve(worker, options.health_address, std::move(profiles));
+    if (!server.ok()) return fail(server.status());
+    http = *std::move(server);
   }
   const absl::Status status = worker.RunAsMain();
   if (absl::IsAborted(status)) {

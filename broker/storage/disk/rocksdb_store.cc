@@ -4,13 +4,16 @@
 #include <unistd.h>
 
 #include <array>
+#include <cstdlib>
 #include <filesystem>
+#include <map>
 #include <utility>
 #include <vector>
 
 #include "broker/storage/disk/io_error_guard.h"
 #include "broker/storage/disk/manifest_recovery.h"
 #include "broker/storage/disk/read_only_db.h"
+#include "broker/storage/disk/rocksdb_compat.h"
 #include "broker/storage/disk/rocksdb_diary.h"
 #include "broker/storage/disk/rocksdb_options.h"
 #include "broker/storage/disk/rocksdb_watch.h"
@@ -283,6 +286,11 @@ Store::Health RocksDbStore::GetHealth() const {
   health.status = watch_->health();
   health.stalled =
       one(rocksdb::DB::Properties::kIsWriteStopped) != 0 || one(rocksdb::DB::Properties::kActualDelayedWriteRate) != 0;
+  std::map<std::string, std::string> db_stats;
+  if (db_->GetMapProperty(rocksdb::DB::Properties::kDBStats, &db_stats)) {
+    health.stall_micros = std::strtoull(db_stats["db.user_write_stall_micros"].c_str(), nullptr, 10);
+  }
+  health.compaction_pending_bytes = sum(rocksdb::DB::Properties::kEstimatePendingCompactionBytes);
   health.data_bytes = sum(rocksdb::DB::Properties::kTotalSstFilesSize);
   rocksdb::VectorLogPtr logs;
   if (db_->GetSortedWalFiles(logs).ok()) {
@@ -350,13 +358,14 @@ absl::StatusOr<std::unique_ptr<Store>> OpenRocksDbStore(const RocksDbStoreOption
   ASSIGN_OR_RETURN(const bool exists, FileExists(options.path + "/CURRENT"));
   db_options.create_if_missing = !exists;
   std::vector<rocksdb::ColumnFamilyHandle*> families;
-  rocksdb::DB* db = nullptr;
+  OpenedDb opened = nullptr;
   auto descriptors = MakeFamilies(options, cache);
   for (auto& family : descriptors) family.options.disable_auto_compactions |= !options.compactions;
-  const rocksdb::Status status = rocksdb::DB::Open(db_options, options.path, descriptors, &families, &db);
+  const rocksdb::Status status = rocksdb::DB::Open(db_options, options.path, descriptors, &families, &opened);
   if (!status.ok()) return OpenError(status, options.path);
-  auto store = std::make_unique<RocksDbStore>(std::move(env), std::unique_ptr<rocksdb::DB>(db), std::move(families),
-                                              cache, watch, options);
+  rocksdb::DB* const db = std::to_address(opened);
+  auto store =
+      std::make_unique<RocksDbStore>(std::move(env), TakeDb(opened), std::move(families), cache, watch, options);
   const absl::Status noted = NoteSyncedManifest(options.path, db_options.env, db);
   watch->AllowCompactions();
   RETURN_IF_ERROR(noted);
