@@ -67,6 +67,7 @@ penstock_library(penstock_api
     tasks/watch_task.cc
     tasks/where.cc
   UNIT
+    demand/demand_calls.cc
     stats/history.cc
     stats/interval.cc
     stats/recorder.cc

@@ -58,6 +58,7 @@ penstock_library(penstock_core
     tasks/waiting_bytes.cc
     tasks/watchers.cc
   UNIT
+    demand/count.cc
     dispatch/cooldowns.cc
     tenancy/producers.cc
     tenancy/shared_limit.cc

@@ -13,6 +13,7 @@
 #include "broker/core/answers/estimator.h"
 #include "broker/core/answers/explainer.h"
 #include "broker/core/answers/queries.h"
+#include "broker/core/demand/count.h"
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/dispatch/sessions.h"
 #include "broker/core/state/checkpoint.h"
@@ -271,6 +272,10 @@ void BrokerCore::Parts::Apply(Command& command) {
                  [&](FollowCoolingsCommand& follow) { coolings.Apply(follow); },
                  [&](CoolCommand& cool) { coolings.Apply(cool); },
                  [&](TakeStatsCommand& take) { context.ReplyTo(take.ticket, context.stats.Take(context.now.wall)); },
+                 [&](DemandCommand& step) {
+                   context.ReplyTo(step.ticket,
+                                   demand::Advance(context, dispatcher, *step.pool, std::move(step.count)));
+                 },
              },
              command);
 }

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "broker/model/cooling.h"
+#include "broker/model/demand.h"
 #include "broker/model/queue_settings.h"
 #include "broker/model/task_terms.h"
 #include "broker/model/types.h"
@@ -397,6 +398,14 @@ struct TakeStatsCommand {
   static bool read_only() { return true; }
 };
 
+// Returns `count`, extended by one step.
+struct DemandCommand {
+  Ticket ticket;
+  std::shared_ptr<const demand::WorkerPool> pool;
+  demand::Count count;
+  static bool read_only() { return true; }
+};
+
 // Every command must declare read_only(): true if it changes no stored data. A paused fork accepts only such commands.
 using Command =
     std::variant<EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
@@ -404,7 +413,7 @@ using Command =
                  DeleteTaskCommand, ExplainTaskCommand, SubscribeCommand, PutRecordsCommand, ListLanesCommand,
                  ListRunningCommand, RecentBlocksCommand, QueueCommand, DeadTasksCommand, ListKeysCommand,
                  ReleaseKeyCommand, StatusCommand, ScheduleCommand, ListSchedulesCommand, ThrottleCommand,
-                 ListThrottlesCommand, FollowCoolingsCommand, CoolCommand, TakeStatsCommand>;
+                 ListThrottlesCommand, FollowCoolingsCommand, CoolCommand, TakeStatsCommand, DemandCommand>;
 
 }  // namespace penstock::broker
 

@@ -316,7 +316,7 @@ struct Reply {
   absl::Status status;
   std::variant<std::monostate, EnqueueReply, TaskReply, CancelReply, RetryReply, UpdateReply, ExplainReply, LanesReply,
                RunningReply, RecentBlocksReply, QueueReply, DeadTasksReply, KeysReply, StatusReply, ScheduleReply,
-               SchedulesReply, ThrottleReply, ThrottlesReply, CoolingsReply, stats::Sample>
+               SchedulesReply, ThrottleReply, ThrottlesReply, CoolingsReply, stats::Sample, demand::Count>
       value;
 };
 

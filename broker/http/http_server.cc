@@ -11,6 +11,8 @@
 #include <deque>
 #include <list>
 #include <map>
+#include <optional>
+#include <set>
 #include <string_view>
 #include <thread>
 #include <tuple>
@@ -87,6 +89,7 @@ struct Client {
   bool ended = false;   // given up for another
   // The text that it asked for; null: none, or it is not made yet.
   std::shared_ptr<const std::string> metrics = {};
+  std::optional<Answer> routed = {};  // the reply of a route's handler; see PendingRoutes
 };
 
 // Who is connected. There is always room for one more: of the address that has most connections the one gives way that
@@ -108,6 +111,7 @@ class Clients {
     client->asking = asking;
     client->since = ++moments_;
     client->metrics = nullptr;
+    client->routed.reset();
   }
 
   void Remove(Client* client) {
@@ -155,6 +159,52 @@ MHD_Result Send(MHD_Connection* connection, const Answer& answer) {
   return queued;
 }
 
+HttpQuery QueryOf(MHD_Connection* connection) {
+  const auto add = [](void* out, MHD_ValueKind, const char* key, size_t key_size, const char* value,
+                      size_t value_size) {
+    static_cast<HttpQuery*>(out)->emplace_back(std::string_view(key, key_size), std::string_view(value, value_size));
+    return MHD_YES;
+  };
+  HttpQuery query;
+  MHD_get_connection_values_n(connection, MHD_GET_ARGUMENT_KIND, add, &query);
+  return query;
+}
+
+// The connections that are suspended until a route's handler responds. Handlers share ownership, because they may
+// respond after the server has stopped. Any thread.
+class PendingRoutes {
+ public:
+  // Returns what to send now, or suspends the connection.
+  std::optional<Answer> AnswerOrSuspend(MHD_Connection* connection, const Client& client, size_t pending_max) {
+    MutexLock lock(mu_);
+    if (client.routed) return client.routed;
+    if (stopped_) return Text(MHD_HTTP_SERVICE_UNAVAILABLE, "503: the server is stopping\n");
+    if (suspended_.size() >= pending_max) return Text(MHD_HTTP_SERVICE_UNAVAILABLE, "503: too many pending requests\n");
+    suspended_.insert(connection);
+    MHD_suspend_connection(connection);
+    return std::nullopt;
+  }
+
+  void Resume(MHD_Connection* connection, Client* client, HttpReply reply) {
+    MutexLock lock(mu_);
+    if (suspended_.erase(connection) == 0) return;
+    client->routed =
+        Answer{reply.status, reply.content_type, std::make_shared<const std::string>(std::move(reply.body))};
+    MHD_resume_connection(connection);
+  }
+
+  void Stop() {
+    MutexLock lock(mu_);
+    stopped_ = true;
+    for (MHD_Connection* connection : std::exchange(suspended_, {})) MHD_resume_connection(connection);
+  }
+
+ private:
+  Mutex mu_;
+  std::set<MHD_Connection*> suspended_ ABSL_GUARDED_BY(mu_);
+  bool stopped_ ABSL_GUARDED_BY(mu_) = false;
+};
+
 class HttpServerImpl : public HttpServer {
  public:
   HttpServerImpl(HttpOptions options, std::function<Health()> health, std::function<std::string()> metrics)
@@ -198,6 +248,7 @@ class HttpServerImpl : public HttpServer {
       MutexLock lock(mu_);
       for (const auto& [connection, client] : std::exchange(waiting_, {})) MHD_resume_connection(connection);
     }
+    pending_routes_->Stop();
     MHD_stop_daemon(daemon_);
   }
 
@@ -235,8 +286,21 @@ class HttpServerImpl : public HttpServer {
     if (std::exchange(*body_bytes, 0) > 0) return MHD_YES;  // whatever it says
     if (std::string_view(method) == MHD_HTTP_METHOD_OPTIONS)
       return Send(connection, server.AnswerOptions(connection, path));
+    if (const auto route = server.options_.routes.find(path); route != server.options_.routes.end()) {
+      return server.ServeRoute(route->second, connection, static_cast<Client*>(*client));
+    }
     if (std::string_view(path) != "/metrics") return Send(connection, server.AnswerAtOnce(connection, path));
     return server.SendMetrics(connection, static_cast<Client*>(*client));
+  }
+
+  MHD_Result ServeRoute(const HttpHandler& handler, MHD_Connection* connection, Client* client) {
+    if (const auto answer = pending_routes_->AnswerOrSuspend(connection, *client, options_.connections_max / 2)) {
+      return Send(connection, *answer);
+    }
+    handler(QueryOf(connection), [pending = pending_routes_, connection, client](HttpReply reply) {
+      pending->Resume(connection, client, std::move(reply));
+    });
+    return MHD_YES;
   }
 
   Answer AnswerServing() const {
@@ -276,8 +340,10 @@ class HttpServerImpl : public HttpServer {
     }
     if (path == "/") {
       const std::string web = options_.web_url.empty() ? "" : fmt::format("dashboard and JSON: {}\n", options_.web_url);
-      return Text(MHD_HTTP_OK,
-                  fmt::format("penstock-broker {}: /metrics /healthz /readyz /servingz /leaderz\n{}", kVersion, web));
+      std::string routes;
+      for (const auto& route : options_.routes) routes += " " + route.first;
+      return Text(MHD_HTTP_OK, fmt::format("penstock-broker {}: /metrics /healthz /readyz /servingz /leaderz{}\n{}",
+                                           kVersion, routes, web));
     }
     return Text(MHD_HTTP_NOT_FOUND, "404: see /\n");
   }
@@ -285,7 +351,8 @@ class HttpServerImpl : public HttpServer {
   // Load balancers probe with OPTIONS, too (HAProxy does unless it is told otherwise): they learn what GET would tell
   // them. No metrics are made for it.
   Answer AnswerOptions(MHD_Connection* connection, std::string_view path) const {
-    Answer answer = path == "*" || path == "/metrics" ? Text(MHD_HTTP_OK, "") : AnswerAtOnce(connection, path);
+    const bool is_deferred = path == "/metrics" || options_.routes.contains(path);
+    Answer answer = path == "*" || is_deferred ? Text(MHD_HTTP_OK, "") : AnswerAtOnce(connection, path);
     answer.names_methods = true;
     return answer;
   }
@@ -332,6 +399,7 @@ class HttpServerImpl : public HttpServer {
   const HttpOptions options_;
   const std::function<Health()> health_;
   const std::function<std::string()> metrics_;
+  const std::shared_ptr<PendingRoutes> pending_routes_ = std::make_shared<PendingRoutes>();
 
   Clients clients_;  // of the library's thread
 

@@ -8,6 +8,7 @@
 //   /servingz 200 while the broker serves calls and is caught up, else 503 and why
 //   /leaderz  200 while the broker leads any partition, or the one in ?partition=N, else 503
 //   /         the version, these paths, and where the dashboard is
+// and HttpOptions::routes.
 // GET, HEAD and OPTIONS, which probes use as they use GET.
 //
 // Two threads, however many connect: libmicrohttpd's has all connections and waits for none, the other makes the text
@@ -17,8 +18,10 @@
 
 #include <cstddef>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -34,12 +37,25 @@ struct Health {
   std::vector<bool> leads = {true};  // by partition
 };
 
+struct HttpReply {
+  unsigned int status = 200;
+  std::string body;
+  const char* content_type = "text/plain; charset=utf-8";  // a literal
+};
+// The decoded query parameters, in order.
+using HttpQuery = std::vector<std::pair<std::string, std::string>>;
+// Call it once, from any thread. It does nothing after the server has stopped.
+using HttpRespond = std::function<void(HttpReply)>;
+// Runs on the server's thread and must not block.
+using HttpHandler = std::function<void(const HttpQuery&, const HttpRespond&)>;
+
 struct HttpOptions {
   std::string address = "127.0.0.1:7421";       // port 0: any that is free
   size_t connections_max = 64;                  // of one more another gives way
   absl::Duration idle_time = absl::Minutes(1);  // a connection on which nothing moves for so long ends; whole seconds
   std::string web_url = {};                     // of the dashboard, which the first page names; empty: there is none
   bool allow_remote = false;                    // the address need not be a loopback address
+  std::map<std::string, HttpHandler, std::less<>> routes = {};  // additional paths
 };
 
 class HttpServer {

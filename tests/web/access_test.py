@@ -38,6 +38,7 @@ NEEDS = {
     "GetQueue": ("read", "its", QUEUE),
     "GetQueueHistory": ("read", "its", IN_QUEUE),
     "GetStats": ("read", "its", IN_QUEUE),
+    "GetDemand": ("read", "its", {"queues": ["mail-a"]}),
     "ListKeys": ("read", "its", IN_QUEUE),
     "GetSchedule": ("read", "its", NAMED),
     "GetThrottle": ("read", "its", NAMED),

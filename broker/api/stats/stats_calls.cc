@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "broker/api/calls.h"
+#include "broker/api/demand/demand_calls.h"
 #include "broker/api/fields.h"
 #include "broker/api/stats/recorder.h"
 #include "broker/api/stats/report.h"
@@ -93,8 +94,9 @@ absl::Status MergeStats(const v1::GetStatsRequest& request, const PartAnswers& a
 
 std::vector<Method> StatsMethods() {
   return {Unary<v1::GetStatsRequest, v1::GetStatsResponse>(
-      kAsks, Right::kRead, scope::Of<ClaimGetStats, ScopeRule::Visibility::kFilteredByHandler>(),
-      route::ByQueueOrFanOut<MergeStats>(), GetStats)};
+              kAsks, Right::kRead, scope::Of<ClaimGetStats, ScopeRule::Visibility::kFilteredByHandler>(),
+              route::ByQueueOrFanOut<MergeStats>(), GetStats),
+          demand::GetDemandMethod()};
 }
 
 }  // namespace penstock::broker

@@ -199,6 +199,28 @@ std::vector<Meters::Pace> Meters::PacesOf(const TaskPlace& place) {
   return paces;
 }
 
+std::vector<Meters::Capacity> Meters::CapacitiesOf(const TaskPlace& place, Span lookahead) {
+  std::vector<Capacity> capacities;
+  const Time horizon = context_.now.wall + lookahead;
+  ForEachCounting(place, [&](const ThrottleRule& rule, const MeterKey& key) {
+    Capacity& capacity = capacities.emplace_back(Capacity{key, 0});
+    const MeterVerdict verdict = Judge(rule, key, 0);
+    if (!verdict.open() && (verdict.state != MeterState::kRate || verdict.opens > horizon)) return true;
+    int64_t units = UINT32_MAX;
+    if (rule.max_running > 0) {
+      const Meter* meter = Find(key);
+      units = int64_t{rule.max_running} - (meter == nullptr ? 0 : static_cast<int64_t>(meter->running));
+    }
+    if (rule.bucket.interval > 0)
+      units = std::min(units, rule.bucket.Available(context_.state.TimesOf(key).full, horizon));
+    const Load load = LoadOf(rule.id);
+    const double cost = load.cost == 0 ? 1 : static_cast<double>(load.cost) / static_cast<double>(load.taken);
+    capacity.tasks = static_cast<uint64_t>(std::max(static_cast<double>(units) / cost, 1.0));
+    return true;
+  });
+  return capacities;
+}
+
 bool Meters::Fits(const TaskPlace& place, uint16_t cost) {
   const MeterVerdict verdict = Check(place, cost);
   if (!verdict.open() && cost > 1) At(verdict.key).need = cost;

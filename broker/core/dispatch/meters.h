@@ -75,6 +75,13 @@ class Meters {
   };
   // One for each throttle that counts the place.
   std::vector<Pace> PacesOf(const TaskPlace& place);
+  // How many more tasks of the throttle's average cost a meter admits.
+  struct Capacity {
+    MeterKey meter;
+    uint64_t tasks = 0;
+  };
+  // One for each throttle that counts the place. Rate limits include the tokens that arrive within `lookahead`.
+  std::vector<Capacity> CapacitiesOf(const TaskPlace& place, Span lookahead);
   // As Check; one that does not fit is remembered, so that smaller ones do not pass it for ever.
   bool Fits(const TaskPlace& place, uint16_t cost);
   // `waiter` is to look again when the meter may be open. REQUIRES: it is closed.
