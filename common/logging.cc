@@ -9,6 +9,7 @@
 #include "absl/strings/str_split.h"
 #include "common/mutex.h"
 #include "common/status.h"
+#include "common/utf8.h"
 #include "fmt/format.h"
 #include "spdlog/pattern_formatter.h"
 #include "spdlog/sinks/basic_file_sink.h"
@@ -32,7 +33,7 @@ struct Registry {
   Mutex mu;
   spdlog::sink_ptr sink ABSL_GUARDED_BY(mu) = std::make_shared<spdlog::sinks::stderr_sink_mt>();
   Levels levels ABSL_GUARDED_BY(mu);
-  std::map<std::string, std::shared_ptr<spdlog::logger>, std::less<>> loggers ABSL_GUARDED_BY(mu);
+  std::map<std::string, std::shared_ptr<FieldLogger>, std::less<>> loggers ABSL_GUARDED_BY(mu);
 };
 
 Registry& TheRegistry() {
@@ -40,33 +41,65 @@ Registry& TheRegistry() {
   return registry;
 }
 
-// A message in one line: control characters are shown, not obeyed. In JSON it is a string's inside, and no text can
-// forge a field.
-class OneLineMessage : public spdlog::custom_flag_formatter {
+// The fields of the message that this thread is writing. spdlog's records have no room for them.
+thread_local const std::vector<LogField>* g_log_fields = nullptr;
+
+// Escapes control characters, so that a message stays on one line.
+class TextLogMessage : public spdlog::custom_flag_formatter {
  public:
-  explicit OneLineMessage(bool json) : json_(json) {}
   void format(const spdlog::details::log_msg& message, const std::tm&, spdlog::memory_buf_t& out) override {
     for (char c : message.payload) {
-      if (static_cast<unsigned char>(c) < 0x20 && (json_ || c != '\t')) {
-        fmt::format_to(std::back_inserter(out), "\\{}{:0{}x}", json_ ? 'u' : 'x', static_cast<unsigned>(c),
-                       json_ ? 4 : 2);
-        continue;
+      if (static_cast<unsigned char>(c) < 0x20 && c != '\t') {
+        fmt::format_to(std::back_inserter(out), "\\x{:02x}", static_cast<unsigned>(c));
+      } else {
+        out.push_back(c);
       }
-      if (json_ && (c == '"' || c == '\\')) out.push_back('\\');
-      out.push_back(c);
     }
   }
-  std::unique_ptr<custom_flag_formatter> clone() const override { return std::make_unique<OneLineMessage>(json_); }
+  std::unique_ptr<custom_flag_formatter> clone() const override { return std::make_unique<TextLogMessage>(); }
+};
+
+// Writes the member "message", followed by the fields.
+class JsonLogMembers : public spdlog::custom_flag_formatter {
+ public:
+  void format(const spdlog::details::log_msg& message, const std::tm&, spdlog::memory_buf_t& out) override {
+    Append("message", std::string(message.payload.data(), message.payload.size()), out);
+    if (g_log_fields == nullptr) return;
+    std::vector<std::string> taken = {"time", "level", "component", "message"};
+    for (const LogField& field : *g_log_fields) {
+      std::string name(field.name);
+      while (std::find(taken.begin(), taken.end(), name) != taken.end()) name += '_';
+      Append(name, field.value, out);
+      taken.push_back(std::move(name));
+    }
+  }
+  std::unique_ptr<custom_flag_formatter> clone() const override { return std::make_unique<JsonLogMembers>(); }
 
  private:
-  const bool json_;
+  static void Append(std::string_view name, std::string value, spdlog::memory_buf_t& out) {
+    CleanUtf8(&value);
+    fmt::format_to(std::back_inserter(out), ",\"{}\":\"", name);
+    for (char c : value) {
+      if (static_cast<unsigned char>(c) < 0x20) {
+        fmt::format_to(std::back_inserter(out), "\\u{:04x}", static_cast<unsigned>(c));
+        continue;
+      }
+      if (c == '"' || c == '\\') out.push_back('\\');
+      out.push_back(c);
+    }
+    out.push_back('"');
+  }
 };
 
 std::unique_ptr<spdlog::formatter> MakeFormatter(bool json) {
   auto formatter = std::make_unique<spdlog::pattern_formatter>(spdlog::pattern_time_type::utc);
-  formatter->add_flag<OneLineMessage>('*', json);
-  formatter->set_pattern(json ? R"({"time":"%Y-%m-%dT%H:%M:%S.%fZ","level":"%l","component":"%n","message":"%*"})"
-                              : "%Y-%m-%dT%H:%M:%S.%eZ %-5l %n: %*");
+  if (json) {
+    formatter->add_flag<JsonLogMembers>('*');
+    formatter->set_pattern(R"({"time":"%Y-%m-%dT%H:%M:%S.%fZ","level":"%l","component":"%n"%*})");
+  } else {
+    formatter->add_flag<TextLogMessage>('*');
+    formatter->set_pattern("%Y-%m-%dT%H:%M:%S.%eZ %-5l %n: %*");
+  }
   return formatter;
 }
 
@@ -131,12 +164,18 @@ absl::Status SetUpLogging(const LogOptions& options) {
   return absl::OkStatus();
 }
 
-spdlog::logger& LogFor(std::string_view component) {
+void FieldLogger::Write(Level severity, std::string_view text, const std::vector<LogField>& fields) {
+  g_log_fields = &fields;
+  spdlog::logger::log(severity, spdlog::string_view_t(text.data(), text.size()));
+  g_log_fields = nullptr;
+}
+
+FieldLogger& LogFor(std::string_view component) {
   Registry& registry = TheRegistry();
   MutexLock lock(registry.mu);
   auto found = registry.loggers.find(component);
   if (found != registry.loggers.end()) return *found->second;
-  auto logger = std::make_shared<spdlog::logger>(std::string(component), registry.sink);
+  auto logger = std::make_shared<FieldLogger>(std::string(component), registry.sink);
   logger->set_level(registry.levels.Of(component));
   logger->flush_on(spdlog::level::info);
   registry.loggers.emplace(component, logger);

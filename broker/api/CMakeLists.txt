@@ -2,6 +2,7 @@
 penstock_library(penstock_api
   SOURCES
     api.cc
+    call_counts.cc
     command_poster.cc
     fields.cc
     merge.cc
@@ -73,6 +74,7 @@ penstock_library(penstock_api
     stats/recorder.cc
     stats/report.cc
     stats/stats_calls.cc
+    stats/type_totals.cc
   DEPENDS penstock_access penstock_common penstock_messages penstock_status_details absl::flat_hash_map absl::flat_hash_set
   PRIVATE_DEPENDS penstock_storage penstock_records absl::strings fmt::fmt OpenSSL::Crypto PkgConfig::PENSTOCK_XXHASH)
 target_include_directories(penstock_api SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})

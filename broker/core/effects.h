@@ -19,6 +19,7 @@
 #include "broker/model/throttle.h"
 #include "broker/model/types.h"
 #include "broker/storage/history.h"
+#include "common/log_message.h"
 
 namespace penstock::broker {
 
@@ -416,6 +417,7 @@ struct LogFact {
   };
   Kind kind;
   std::string text;
+  std::vector<LogField> fields;
 };
 
 struct Effects {

@@ -136,51 +136,54 @@ void Engine::Run() {
 
 void Engine::LogFacts(const std::vector<LogFact>& facts) {
   for (const LogFact& fact : facts) {
-    spdlog::logger& log = LogFor("core");
+    const auto log = [&fact](spdlog::level::level_enum severity, std::string_view event) {
+      FieldLogger& logger = LogFor("core");
+      if (logger.should_log(severity)) logger.Write(severity, fmt::format("{} {}", event, fact.text), fact.fields);
+    };
     switch (fact.kind) {
       case LogFact::Kind::kSessionOpened:
-        log.info("session opened {}", fact.text);
+        log(spdlog::level::info, "session opened");
         break;
       case LogFact::Kind::kSessionResumed:
-        log.info("session resumed {}", fact.text);
+        log(spdlog::level::info, "session resumed");
         break;
       case LogFact::Kind::kSessionBroken:
-        log.info("session broken {}", fact.text);
+        log(spdlog::level::info, "session broken");
         break;
       case LogFact::Kind::kSessionEnded:
-        log.info("session ended {}", fact.text);
+        log(spdlog::level::info, "session ended");
         break;
       case LogFact::Kind::kTaskDead:
-        log.warn("task dead {}", fact.text);
+        log(spdlog::level::warn, "task dead");
         break;
       case LogFact::Kind::kQueueCreated:
-        log.info("queue created {}", fact.text);
+        log(spdlog::level::info, "queue created");
         break;
       case LogFact::Kind::kQueueChanged:
-        log.info("queue changed {}", fact.text);
+        log(spdlog::level::info, "queue changed");
         break;
       case LogFact::Kind::kQueueDeleted:
-        log.info("queue deleted {}", fact.text);
+        log(spdlog::level::info, "queue deleted");
         break;
       case LogFact::Kind::kQueuePurged:
-        log.info("queue purged {}", fact.text);
+        log(spdlog::level::info, "queue purged");
         break;
       case LogFact::Kind::kKeyReleased:
-        log.info("key released {}", fact.text);
+        log(spdlog::level::info, "key released");
         break;
       case LogFact::Kind::kScheduleChanged:
-        log.info("schedule {}", fact.text);
+        log(spdlog::level::info, "schedule");
         break;
       case LogFact::Kind::kThrottleChanged:
-        log.info("throttle {}", fact.text);
+        log(spdlog::level::info, "throttle");
         break;
       case LogFact::Kind::kScheduleFailed:
-        log.warn("schedule failed {}", fact.text);
+        log(spdlog::level::warn, "schedule failed");
         break;
       case LogFact::Kind::kRecordUnreadable:
         ++unreadable_records_;
         log_->OnUnreadable(fact.text);
-        log.error("record unreadable {}", fact.text);
+        log(spdlog::level::err, "record unreadable");
         break;
     }
   }

@@ -10,22 +10,27 @@
 namespace penstock::broker {
 
 // Upper bounds of the histograms of times; the last bucket has none. From the fastest handler to the longest usual job.
-inline constexpr std::array<Span, 16> kTimeBounds = {
-    kMilli,       2 * kMilli, 5 * kMilli,  10 * kMilli,  25 * kMilli, 50 * kMilli, 100 * kMilli, 250 * kMilli,
-    500 * kMilli, kSecond,    5 * kSecond, 30 * kSecond, kMinute,     5 * kMinute, 30 * kMinute, kHour};
+inline constexpr std::array<Span, 20> kTimeBounds = {
+    kMilli,       2 * kMilli,   5 * kMilli,  10 * kMilli,    25 * kMilli,  50 * kMilli,  100 * kMilli,
+    250 * kMilli, 500 * kMilli, kSecond,     2'500 * kMilli, 5 * kSecond,  10 * kSecond, 30 * kSecond,
+    kMinute,      2 * kMinute,  5 * kMinute, 10 * kMinute,   30 * kMinute, kHour};
+
+using TimeBuckets = std::array<uint64_t, kTimeBounds.size() + 1>;  // not cumulative
 
 struct TimeCounts {
-  std::array<uint64_t, kTimeBounds.size() + 1> counts{};  // not cumulative
+  TimeBuckets counts{};
   Span sum = 0;
   size_t last = 0;
 
-  void Add(Span time) {
+  // Returns the index of the bucket.
+  size_t Add(Span time) {
     time = std::max<Span>(time, 0);
     // Consecutive tasks mostly fall into the same bucket, so the search starts at the last one.
     while (last < kTimeBounds.size() && time > kTimeBounds[last]) ++last;
     while (last > 0 && time <= kTimeBounds[last - 1]) --last;
     ++counts[last];
     sum += time;
+    return last;
   }
 };
 

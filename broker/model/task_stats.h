@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "broker/model/duration_histogram.h"
+#include "broker/model/queue_times.h"
 #include "broker/model/types.h"
 
 namespace penstock::broker::stats {
@@ -19,6 +20,9 @@ struct Tally {
   uint64_t cancelled = 0;
   DurationHistogram wait;
   DurationHistogram run;
+  // For Prometheus, whose bounds fall inside the buckets above. Set in samples only: neither merged nor stored.
+  TimeBuckets wait_buckets = {};
+  TimeBuckets run_buckets = {};
 
   uint64_t outcomes() const { return completed + failed + dead + cancelled; }
   bool empty() const { return outcomes() == 0 && wait.empty() && run.empty(); }

@@ -24,7 +24,7 @@ class BidiCall final : public ByteStream, public OpenCall, private StreamTranspo
 
   void Start(std::shared_ptr<BidiCall> self) {
     self_ = std::move(self);
-    if (const absl::Status status = Authorize(); !status.ok()) return Finish(ToGrpc(status));
+    if (const absl::Status status = Authorize(); !status.ok()) return Close(ToGrpc(status));
     if (!MayForward()) return SetHandler(ServeHere());
     awaits_first_ = true;
     StartRead(&first_);
@@ -32,7 +32,7 @@ class BidiCall final : public ByteStream, public OpenCall, private StreamTranspo
   }
 
   void Stop() override {
-    if (awaits_first_.exchange(false)) Finish(ToGrpc(StoppingError()));
+    if (awaits_first_.exchange(false)) Close(ToGrpc(StoppingError()));
   }
 
  private:
@@ -58,7 +58,7 @@ class BidiCall final : public ByteStream, public OpenCall, private StreamTranspo
   StreamHandler* ServeHere() {
     const absl::Status refusal = SinglePartitionRefusal(api_);
     if (refusal.ok()) return method_.start(*this, api_, pass_);
-    Finish(ToGrpc(refusal));
+    Close(ToGrpc(refusal));
     return nullptr;
   }
 
@@ -99,7 +99,10 @@ class BidiCall final : public ByteStream, public OpenCall, private StreamTranspo
     }
     StartWrite(response);
   }
-  void Close(const grpc::Status& status) override { Finish(status); }
+  void Close(const grpc::Status& status) override {
+    if (!caller_.passed_on) api_.grpc_calls.Add(method_.method, static_cast<absl::StatusCode>(status.error_code()));
+    Finish(status);
+  }
   const Caller& caller() const override { return caller_; }
 
   void OnReadDone(bool ok) override {

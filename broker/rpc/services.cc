@@ -125,6 +125,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
   void End(const absl::Status& status) override {
     if (status.ok()) WriteResponse(*response_, &response_bytes_);
     if (status.ok() && method_.of_leader) AddLeaderHint(api_, context_);
+    if (caller_of_ == CallerOf) api_.grpc_calls.Add(method_, status.code());
     Finish(ToGrpc(status));
   }
 
@@ -147,6 +148,8 @@ class StreamCall final : public grpc::ServerWriteReactor<ByteBuffer>, public Out
  public:
   void Start(const Method& method, const Entrance& entrance, const CallbackServerContext& context, ByteBuffer bytes) {
     self_ = shared_from_this();
+    method_ = &method;
+    if (entrance.caller_of == CallerOf) counts_ = &entrance.api.grpc_calls;
     std::shared_ptr<Message> request(method.request->New());
     if (const absl::Status parsed = ParseRequest(&bytes, request.get()); !parsed.ok()) return End(parsed);
     Open(method, entrance.api, std::move(request), entrance.caller_of(context, entrance.api), self_);
@@ -161,8 +164,13 @@ class StreamCall final : public grpc::ServerWriteReactor<ByteBuffer>, public Out
     WriteResponse(*message, &response_);
     StartWrite(&response_);
   }
-  void Close(const absl::Status& status) override { Finish(ToGrpc(status)); }
+  void Close(const absl::Status& status) override {
+    if (counts_ != nullptr) counts_->Add(*method_, status.code());
+    Finish(ToGrpc(status));
+  }
 
+  const Method* method_ = nullptr;
+  CallCounts* counts_ = nullptr;  // null: another broker has forwarded the call
   std::shared_ptr<OutStream> self_;
   ByteBuffer response_;  // of the write that is under way
 };

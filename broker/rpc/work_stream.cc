@@ -205,6 +205,7 @@ class WorkStream final : public StreamHandler,
     const bool sign_of_life = !HasInput(*request_);
     ASSIGN_OR_RETURN(ConvertedWork work,
                      ToInput(request_, request_size_, context().limits, context().WallNow(), seat_.pass()));
+    for (const absl::Status& denied : work.denied) seat_.front().gate.CountRefusal(caller_, "Work", denied);
     work.input.stream = ticket_;
     {
       MutexLock lock(mu_);

@@ -6,6 +6,7 @@ penstock_library(penstock_server
     certificate_watch.cc
     cluster_keeper.cc
     cluster_watch.cc
+    core_scrape.cc
     disk_guard.cc
     engine_slot.cc
     memory_broker.cc

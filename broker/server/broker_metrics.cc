@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <set>
 #include <sstream>
 #include <utility>
 
@@ -39,8 +40,8 @@ class Families {
   }
 
   // A series of a histogram, in microseconds. The last of `counts` has no bound.
-  template <class Bounds, class Counts>
-  void AddTimes(Labels labels, const Bounds& bounds, const Counts& counts, uint64_t sum) {
+  template <class Bounds, class Counts, class Number>
+  void AddTimes(Labels labels, const Bounds& bounds, const Counts& counts, Number sum) {
     families_.back().type = MetricType::Histogram;
     ClientMetric& metric = families_.back().metric.emplace_back();
     metric.label = std::move(labels);
@@ -110,6 +111,112 @@ void AddQueues(const std::vector<QueueView>& queues, Time now, Families* out) {
   times("penstock_task_wait_seconds", "Histogram of the time from becoming available to starting.", &QueueTimes::wait);
   times("penstock_task_run_seconds", "Histogram of the run time of attempts, as measured by workers.",
         &QueueTimes::run);
+}
+
+void AddCoreCounts(const StatusReply& status, Families* out) {
+  out->Set("penstock_queues", "Number of queues.", status.queues.size());
+  out->Set("penstock_lanes", "Lanes with tasks: one per FIFO key, or per queue, type, priority and group.",
+           status.lane_count);
+  out->Set("penstock_sessions", "Workers that are connected or within their grace period.", status.workers.size());
+}
+
+// Worker slots and pauses. `shown` is the result of QueueSeries::Take.
+void AddCapacity(const StatusReply& status, const std::vector<QueueView>& shown, Families* out) {
+  struct Capacity {
+    uint64_t paused = 0;
+    uint64_t slots = 0;
+  };
+  std::map<std::string, Capacity> by_label;
+  for (const QueueView& queue : shown) by_label.try_emplace(queue.name);
+  std::map<std::string_view, Capacity*> by_queue;
+  for (const QueueView& queue : status.queues) {
+    Capacity& capacity = by_label[by_label.contains(queue.name) ? queue.name : kOther];
+    if (queue.paused) ++capacity.paused;
+    by_queue[queue.name] = &capacity;
+  }
+  uint64_t slots = 0;
+  uint64_t busy = 0;
+  for (const WorkerView& worker : status.workers) {
+    if (!worker.connected || worker.draining) continue;
+    slots += worker.concurrency;
+    busy += std::min(worker.started, worker.concurrency);
+    std::set<Capacity*> served;
+    for (const std::string& queue : worker.queues) {
+      if (const auto found = by_queue.find(queue); found != by_queue.end()) served.insert(found->second);
+    }
+    for (Capacity* capacity : served) capacity->slots += worker.concurrency;
+  }
+  out->Set("penstock_session_slots", "Slots of the workers that are connected and not draining.", slots);
+  out->Set("penstock_session_busy_slots", "Slots in use on the workers that are connected and not draining.", busy);
+  out->Start("penstock_queue_paused", "1 while the whole queue is paused.");
+  for (const auto& [queue, capacity] : by_label) out->Add({{"queue", queue}}, capacity.paused);
+  out->Start("penstock_queue_slots", "Slots of the queue's workers that are connected and not draining.");
+  for (const auto& [queue, capacity] : by_label) out->Add({{"queue", queue}}, capacity.slots);
+}
+
+void AddTypes(stats::TypeTotals::Entries types, const StatusReply& status, Families* out) {
+  using Totals = stats::TypeTotals::Totals;
+  std::set<std::string_view> existing = {stats::TypeTotals::kOverflow};
+  for (const QueueView& queue : status.queues) existing.insert(queue.name);
+  std::erase_if(types, [&](const auto& entry) { return !existing.contains(entry.first.first); });
+
+  out->Start("penstock_type_tasks_finished_total", "Tasks finished, by task type and outcome.");
+  for (const auto& [key, totals] : types) {
+    for (const auto& [outcome, count] : {std::pair("completed", totals.completed),
+                                         std::pair("cancelled", totals.cancelled), std::pair("dead", totals.dead)}) {
+      out->Add({{"queue", key.first}, {"type", key.second}, {"outcome", outcome}}, count);
+    }
+  }
+  out->Start("penstock_type_attempts_failed_total", "Failed attempts, including lost ones, by task type.");
+  for (const auto& [key, totals] : types) out->Add({{"queue", key.first}, {"type", key.second}}, totals.failed);
+  const auto times = [&](std::string name, std::string help, stats::TypeTotals::Histogram Totals::*which) {
+    out->Start(std::move(name), std::move(help));
+    for (const auto& [key, totals] : types) {
+      out->AddTimes({{"queue", key.first}, {"type", key.second}}, kTimeBounds, (totals.*which).buckets,
+                    (totals.*which).sum);
+    }
+  };
+  times("penstock_type_wait_seconds", "Histogram of the time from becoming available to starting, by task type.",
+        &Totals::wait);
+  times("penstock_type_run_seconds", "Histogram of the run time of attempts, by task type.", &Totals::run);
+}
+
+void AddSchedules(const std::vector<ScheduleView>& schedules, Time now, Families* out) {
+  struct Gauges {
+    Span late = 0;
+    uint64_t failing = 0;
+  };
+  std::map<std::string, Gauges> by_label;
+  size_t left = BrokerMetrics::kSchedulesMax;
+  out->Start("penstock_schedule_ticks_total", "Ticks of the schedule, by outcome.");
+  for (const ScheduleView& schedule : schedules) {
+    const bool named = left > 0 && schedule.name != kOther;
+    Gauges& gauges = by_label[named ? schedule.name : kOther];
+    gauges.late = std::max(gauges.late, now - schedule.next);
+    if (!schedule.paused && !schedule.error.empty()) ++gauges.failing;
+    // A sum of the other schedules' counters would drop whenever one of them is deleted.
+    if (!named) continue;
+    --left;
+    for (const auto& [outcome, count] :
+         {std::pair("fired", schedule.fired_total), std::pair("skipped", schedule.skipped_total),
+          std::pair("missed", schedule.missed_total), std::pair("failed", schedule.failed_total)}) {
+      out->Add({{"schedule", schedule.name}, {"outcome", outcome}}, count);
+    }
+  }
+  out->Start("penstock_schedule_late_seconds", "Time by which the schedule's next tick is overdue.");
+  for (const auto& [name, gauges] : by_label) out->Add({{"schedule", name}}, static_cast<double>(gauges.late) / 1e6);
+  out->Start("penstock_schedule_failing", "1 if the schedule is suspended or its last tick failed to enqueue a task.");
+  for (const auto& [name, gauges] : by_label) out->Add({{"schedule", name}}, gauges.failing);
+}
+
+void AddStorage(const Store::Health& storage, Families* out) {
+  out->Set("penstock_storage_write_stalled", "1 while RocksDB delays or stops writes.", storage.stalled);
+  out->Set("penstock_storage_write_stall_seconds_total",
+           "Time that writes have waited for RocksDB's flushes and compactions.",
+           static_cast<double>(storage.stall_micros) / 1e6);
+  out->Set("penstock_storage_compaction_pending_bytes",
+           "Compaction debt: RocksDB's estimate of the bytes that it has to rewrite.",
+           storage.compaction_pending_bytes);
 }
 
 void AddThrottles(const StatusReply& status, Families* out) {
@@ -267,12 +374,21 @@ void AddProcess(const ProcessUsage& process, Families* out) {
 
 std::vector<MetricFamily> OfPartition(const MetricsSnapshot& snapshot, QueueSeries& series) {
   const v1::BrokerStatus& broker = snapshot.broker;
-  const StatusReply& status = *snapshot.status;
   Families out;
   out.Set("penstock_epoch", "Increases each time the data directory is opened.", snapshot.epoch);
-  out.Set("penstock_queues", "Number of queues.", status.queues.size());
-  AddQueues(series.Take(status.queues), snapshot.wall, &out);
-  AddThrottles(status, &out);
+  out.Set("penstock_scrape_incomplete", "1 if this scrape lacks series because the broker could not read them in time.",
+          snapshot.incomplete);
+  if (snapshot.follower) AddCoreCounts(StatusReply(), &out);
+  if (snapshot.status != nullptr) {
+    const StatusReply& status = *snapshot.status;
+    const std::vector<QueueView> queues = series.Take(status.queues);
+    AddCoreCounts(status, &out);
+    AddCapacity(status, queues, &out);
+    AddQueues(queues, snapshot.wall, &out);
+    AddThrottles(status, &out);
+    AddSchedules(snapshot.schedules, snapshot.schedules_time, &out);
+    AddTypes(snapshot.types, status, &out);
+  }
   AddBulk(snapshot.bulk, &out);
   out.Start("penstock_rejects_total", "Commands rejected before processing, by reason.");
   for (const auto& [reason, count] : snapshot.rejects) out.Add({{"reason", reason}}, count);
@@ -282,9 +398,7 @@ std::vector<MetricFamily> OfPartition(const MetricsSnapshot& snapshot, QueueSeri
   out.AddTimes({}, kCommitLatencyBounds, snapshot.commits.latency_counts, snapshot.commits.latency_micros_sum);
   out.Set("penstock_commit_bytes_total", "Bytes written by commits.", snapshot.commits.bytes);
   out.Set("penstock_mailbox_bytes", "Size of the commands waiting to be processed.", broker.mailbox_bytes());
-  out.Set("penstock_lanes", "Lanes with tasks: one per FIFO key, or per queue, type, priority and group.",
-          status.lane_count);
-  out.Set("penstock_sessions", "Workers that are connected or within their grace period.", status.workers.size());
+  AddStorage(snapshot.storage, &out);
   out.Set("penstock_disk_free_bytes", "Free space on the disk of the data directory.", broker.disk_free_bytes());
   out.Set("penstock_disk_watermark_bytes", "Free space below which enqueues are rejected.",
           broker.disk_watermark_bytes());
@@ -338,7 +452,26 @@ std::vector<MetricFamily> OfProcess(const MetricsSnapshot& snapshot) {
   if (snapshot.web_port) AddWebPort(*snapshot.web_port, &out);
   if (snapshot.probe) AddProbe(*snapshot.probe, &out);
   AddProcess(snapshot.process, &out);
+  out.Start("penstock_calls_total", "API calls finished, by method, status code and transport.");
+  for (const auto& [transport, rows] : snapshot.calls) {
+    for (const CallCounts::Row& row : rows) {
+      out.Add(
+          {{"method", std::string(row.method)}, {"code", absl::StatusCodeToString(row.code)}, {"transport", transport}},
+          row.calls);
+    }
+  }
   return out.Take();
+}
+
+// Scrapers with a series limit drop the end of a scrape, so families that grow with usage come last.
+int ScrapeRank(const MetricFamily& family) {
+  const Labels& labels = family.metric.front().label;
+  const auto has = [&labels](std::string_view name) {
+    return std::any_of(labels.begin(), labels.end(), [name](const auto& label) { return label.name == name; });
+  };
+  if (has("queue") && family.type == MetricType::Histogram) return 3;
+  if (has("queue") || has("throttle") || has("schedule")) return 2;
+  return has("method") || has("principal") ? 1 : 0;
 }
 
 }  // namespace
@@ -362,6 +495,8 @@ std::vector<MetricFamily> BrokerMetrics::Collect(const std::vector<MetricsSnapsh
   }
   // A family without series would be a heading over nothing.
   std::erase_if(families, [](const MetricFamily& family) { return family.metric.empty(); });
+  std::stable_sort(families.begin(), families.end(),
+                   [](const MetricFamily& a, const MetricFamily& b) { return ScrapeRank(a) < ScrapeRank(b); });
   return families;
 }
 

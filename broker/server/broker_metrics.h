@@ -14,6 +14,7 @@
 #include "absl/time/time.h"
 #include "broker/api/api.h"
 #include "broker/api/bulk/bulk_jobs.h"
+#include "broker/api/stats/type_totals.h"
 #include "broker/backup/backup_keeper.h"
 #include "broker/core/effects.h"
 #include "broker/engine/commit_pipeline.h"
@@ -24,6 +25,7 @@
 #include "broker/server/queue_series.h"
 #include "broker/server/scrubber.h"
 #include "broker/server/self_probe.h"
+#include "broker/storage/store.h"
 #include "broker/web/web_metrics.h"
 #include "prometheus/metric_family.h"
 
@@ -41,14 +43,22 @@ struct MetricsSnapshot {
   Time wall = 0;           // now, as the core counts
   v1::BrokerStatus broker;
   uint64_t ballast_bytes = 0;
-  // The core's; empty: it did not answer in time.
-  std::shared_ptr<const StatusReply> status = std::make_shared<StatusReply>();
+  Store::Health storage;
+  bool follower = false;  // in a cluster, and not the leader
+  // From the core; see ScrapeCore.
+  bool incomplete = false;
+  std::shared_ptr<const StatusReply> status;  // may be null
+  stats::TypeTotals::Entries types;
+  std::vector<ScheduleView> schedules;  // sorted by name
+  Time schedules_time = 0;
+
   uint64_t epoch = 0;
   CommitStats commits;
   uint64_t clock_set = 0;
   std::map<std::string, uint64_t> rejects;  // by reason: the limit, or a status code
   BulkJobs::Figures bulk;
   ListenerFigures connections;
+  std::map<std::string, std::vector<CallCounts::Row>> calls;  // by transport
   ProcessUsage process;
   // Absent: the broker has no such part.
   std::optional<absl::Duration> certificate_left;
@@ -65,6 +75,8 @@ class BrokerMetrics {
  public:
   // Throttles with series of their own: the first by name. The rest is summed as throttle="_other".
   static constexpr size_t kThrottlesMax = 200;
+  // Schedules with their own series: the first by name.
+  static constexpr size_t kSchedulesMax = 200;
   // Queues with series of their own.
   static constexpr size_t kQueuesMax = 200;
 

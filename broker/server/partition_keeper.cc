@@ -1,14 +1,13 @@
 #include "broker/server/partition_keeper.h"
 
 #include <algorithm>
-#include <chrono>
-#include <future>
 #include <utility>
 
 #include "broker/api/fields.h"
 #include "broker/api/sign_out/revocation.h"
 #include "broker/api/stats/recorder.h"
 #include "broker/core/state/clock_note.h"
+#include "broker/server/core_scrape.h"
 #include "broker/storage/disk/rocksdb_store.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -26,8 +25,6 @@ constexpr absl::Duration kHousekeeping = absl::Seconds(1);
 // An engine that ran for so long before it failed is started again soon; others after growing pauses.
 constexpr absl::Duration kStable = absl::Seconds(30);
 constexpr absl::Duration kPauseMax = absl::Seconds(5);
-// How long a scrape waits for the core's status.
-constexpr std::chrono::seconds kStatusWait(2);
 
 BrokerOptions OptionsOfPartition(BrokerOptions options, uint8_t number) {
   options.data_dir = FolderOfPartition(options.data_dir, number);
@@ -445,14 +442,9 @@ Health PartitionKeeper::health() const {
 }
 
 MetricsSnapshot PartitionKeeper::ReadMetrics() const {
-  const auto asked = std::make_shared<std::promise<StatusFeed::Answer>>();
-  std::future<StatusFeed::Answer> answer = asked->get_future();
-  api_->status.Get([asked](const StatusFeed::Answer& status) { asked->set_value(status); });
   MetricsSnapshot snapshot;
-  if (answer.wait_for(kStatusWait) == std::future_status::ready) {
-    const StatusFeed::Answer status = answer.get();
-    if (status.ok()) snapshot.status = *status;
-  }
+  snapshot.follower = cluster_ != nullptr && !partition_.leads();
+  if (!snapshot.follower) ScrapeCore(*api_, &snapshot);
   snapshot.elapsed = ElapsedNow();
   snapshot.wall = ToMicros(partition_.clock().Read().wall);
   snapshot.broker = Read();
@@ -467,6 +459,7 @@ MetricsSnapshot PartitionKeeper::ReadMetrics() const {
   if (backups_ != nullptr) snapshot.backup = ReadBackups();
   if (scrubber_ != nullptr) snapshot.scrub = scrubber_->figures();
   MutexLock lock(mu_);
+  snapshot.storage = storage_;
   snapshot.ballast_bytes = ballast_bytes_;
   return snapshot;
 }

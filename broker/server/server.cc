@@ -452,6 +452,7 @@ std::string Server::Parts::MetricsText() {
   MetricsSnapshot& first = snapshots.front();
   first.connections = rpc->connections();
   if (web != nullptr) first.web_port = web->metrics();
+  first.calls = {{"grpc", front().grpc_calls.Read()}, {"web", front().web_calls.Read()}};
   first.process = ReadProcessUsage();
   if (certificate != nullptr) first.certificate_left = certificate->figures().until - WallNow();
   if (access != nullptr) {

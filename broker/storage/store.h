@@ -73,6 +73,8 @@ class Store : public StoreReader {
     absl::Status status;
     // Writes are stalled or slowed until compaction has caught up.
     bool stalled = false;
+    uint64_t stall_micros = 0;  // since the store was opened
+    uint64_t compaction_pending_bytes = 0;
     uint64_t data_bytes = 0;
     uint64_t memory_bytes = 0;  // memtables and block cache
   };

@@ -168,6 +168,7 @@ void ConnectCall::Answer(MessagePointer response) {
     absl::StatusOr<std::string> body = Encode(*response);
     if (!body.ok()) return FinishNow(body.status());
     ended_ = true;
+    if (on_end_) on_end_(absl::StatusCode::kOk);
     on_gone_.clear();
     SetHeaders();
     if (json_) *body += '\n';
@@ -201,6 +202,7 @@ void ConnectCall::Finish(ConnectStatus status) {
 
 void ConnectCall::FinishNow(const ConnectStatus& status) {
   if (std::exchange(ended_, true)) return;
+  if (on_end_) on_end_(status.code);
   SetHeaders();
   streams_ ? exchange_->WriteLast(EndOfStream(status, trailers)) : AnswerError(*exchange_, status);
 }
@@ -279,6 +281,7 @@ void ConnectHandler::Handle(std::string_view path, const std::shared_ptr<Exchang
   }
   const auto call = std::make_shared<ConnectCall>();
   call->exchange_ = exchange;
+  call->on_end_ = method.on_end;
   call->streams_ = streams;
   call->json_ = codec == "json";
   const absl::StatusOr<absl::Duration> timeout = TimeoutOf(http);

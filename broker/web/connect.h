@@ -63,6 +63,7 @@ class ConnectCall : public std::enable_shared_from_this<ConnectCall> {
   // Constant once the method has it.
   std::shared_ptr<Exchange> exchange_;
   MessagePointer request_;
+  std::function<void(absl::StatusCode)> on_end_;
   bool streams_ = false;
   bool json_ = false;
   absl::Duration deadline_ = absl::InfiniteDuration();
@@ -81,6 +82,8 @@ struct ConnectMethod {
   std::function<void(const std::shared_ptr<ConnectCall>& call)> serve = nullptr;
   // Optional. Completes the request from HTTP headers before `serve`.
   std::function<absl::Status(const HttpRequest& http, google::protobuf::Message* request)> apply_headers = nullptr;
+  // Optional. Called once per call, also if its request is rejected before `serve`.
+  std::function<void(absl::StatusCode code)> on_end = nullptr;
 };
 
 // Of the web server's thread.

@@ -116,8 +116,9 @@ void AddApiMethods(Api& api, const web::Callers& callers, ConnectHandler* handle
       RETURN_IF_ERROR(web::ApplyIdempotencyKey(http, method.changes, request));
       return web::ApplyTraceContext(http, limits, request);
     };
+    const auto count = [&method, &api](absl::StatusCode code) { api.web_calls.Add(method, code); };
     handler->Add({google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(std::string(method.name)),
-                  method.request, serve, apply_headers});
+                  method.request, serve, apply_headers, count});
   }
 }
 

@@ -70,6 +70,7 @@ void Recorder::DrainInboxLocked() {
     if (!enabled_) continue;
     if (!sample.empty()) save_due_ = std::min(save_due_, now_ + kSaveDelay);
     if (!backlogs.empty()) save_due_ = std::min(save_due_, now_ + kBacklogSaveDelay);
+    totals_.Add(sample);
     history_.Add(std::move(sample), backlogs);
   }
   if (!saved) return;
@@ -154,6 +155,12 @@ History::Excerpt Recorder::Read(Span window, Time end) {
   DrainInboxLocked();
   end = std::min(end, now_);
   return history_.Read(end - window, end, now_);
+}
+
+TypeTotals::Entries Recorder::ReadTotals() {
+  MutexLock lock(mu_);
+  DrainInboxLocked();
+  return totals_.entries();
 }
 
 }  // namespace penstock::broker::stats

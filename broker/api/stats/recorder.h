@@ -8,6 +8,7 @@
 
 #include "broker/api/api_context.h"
 #include "broker/api/stats/history.h"
+#include "broker/api/stats/type_totals.h"
 #include "common/mutex.h"
 
 namespace penstock::broker::stats {
@@ -34,6 +35,8 @@ class Recorder {
   void Collect(std::function<void(const absl::Status&)> done, absl::Duration patience);
   // `end` is partition time, and is capped at the time of the latest sample.
   History::Excerpt Read(Span window, Time end);
+  // The sum of all samples since the broker started.
+  TypeTotals::Entries ReadTotals();
 
  private:
   void DrainInboxLocked() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
@@ -49,6 +52,7 @@ class Recorder {
 
   Mutex mu_;
   History history_ ABSL_GUARDED_BY(mu_);
+  TypeTotals totals_ ABSL_GUARDED_BY(mu_);
   Time now_ ABSL_GUARDED_BY(mu_) = 0;
   Time save_due_ ABSL_GUARDED_BY(mu_) = kNever;
 

@@ -235,6 +235,7 @@ class WorkReader {
     }
     if (!status.ok()) {
       Refuse(*from, status);
+      if (absl::IsPermissionDenied(status) || absl::IsUnauthenticated(status)) work_.denied.push_back(status);
       outcome = {};
       outcome.kind = OutcomeKind::kFailed;
       // The refusal's message goes into the request, so that its bytes live as long as the views of the input.

@@ -126,7 +126,7 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
       break;
     case QueueVerb::kPurge:
       reply->purged = Purge(queue);
-      context_.Fact(LogFact::Kind::kQueuePurged, fmt::format("queue={} tasks={}", queue->name, reply->purged));
+      context_.Fact(LogFact::Kind::kQueuePurged, FormatLogMessage("queue={} tasks={}", queue->name, reply->purged));
       reply->queue = View(queue);
       return absl::OkStatus();
     case QueueVerb::kDelete:
@@ -140,8 +140,8 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
 void QueueAdmin::Changed(const QueueState& queue) {
   PutQueueRecord(context_, queue);
   dispatcher_.RefreshQueue(queue);
-  context_.Fact(LogFact::Kind::kQueueChanged, fmt::format("queue={} paused={} pauses={} draining={}", queue.name,
-                                                          queue.paused(), queue.pauses.size(), queue.draining));
+  context_.Fact(LogFact::Kind::kQueueChanged, FormatLogMessage("queue={} paused={} pauses={} draining={}", queue.name,
+                                                               queue.paused(), queue.pauses.size(), queue.draining));
 }
 
 void QueueAdmin::Tick() {
@@ -236,7 +236,7 @@ void QueueAdmin::Apply(const ReleaseKeyCommand& command) {
   }
   context_.state.SetHold(lane, std::nullopt);
   context_.effects.needs_sync = true;
-  context_.Fact(LogFact::Kind::kKeyReleased, fmt::format("queue={} task={}", queue->name, holder.ToString()));
+  context_.Fact(LogFact::Kind::kKeyReleased, FormatLogMessage("queue={} task={}", queue->name, holder.ToString()));
   context_.ReplyTo(command.ticket, absl::OkStatus());
 }
 
@@ -257,7 +257,7 @@ absl::Status QueueAdmin::Delete(QueueState* queue, bool force) {
   // The janitor forgets its dead tasks, and what else is left of it.
   context_.queue_deleted = true;
   context_.commit.Delete(Family::kMeta, context_.keys.Queue(queue->id));
-  context_.Fact(LogFact::Kind::kQueueDeleted, fmt::format("queue={}", queue->name));
+  context_.Fact(LogFact::Kind::kQueueDeleted, FormatLogMessage("queue={}", queue->name));
   lifecycle_.EndSubscriptions(*queue);
   pauses_.Forget(queue);
   enqueuer_.Forget(queue->name);

@@ -60,7 +60,7 @@ absl::Status Schedules::Restore(const StoreReader& store) {
           fmt::format("the schedule is suspended: {}; fix the cause and restart the broker, or update the schedule",
                       ToStd(ticks.status().message()));
       view.error_time = context_.now.wall;
-      context_.Fact(LogFact::Kind::kScheduleFailed, fmt::format("schedule={} {}", view.name, view.error));
+      context_.Fact(LogFact::Kind::kScheduleFailed, FormatLogMessage("schedule={} {}", view.name, view.error));
     }
     schedules_.emplace(view.name, std::move(schedule));
     return absl::OkStatus();
@@ -90,18 +90,18 @@ absl::Status Schedules::Change(const ScheduleCommand& command, ScheduleReply* re
     case ScheduleVerb::kGet:
       break;
     case ScheduleVerb::kCreate:
-      context_.Fact(LogFact::Kind::kScheduleChanged, fmt::format("created schedule={}", command.name));
+      context_.Fact(LogFact::Kind::kScheduleChanged, FormatLogMessage("created schedule={}", command.name));
       break;
     case ScheduleVerb::kUpdate:
       RETURN_IF_ERROR(Update(*command.change, schedule));
-      context_.Fact(LogFact::Kind::kScheduleChanged, fmt::format("updated schedule={}", command.name));
+      context_.Fact(LogFact::Kind::kScheduleChanged, FormatLogMessage("updated schedule={}", command.name));
       break;
     case ScheduleVerb::kPause:
       if (view.paused) break;
       view.paused = true;
       SetNext(schedule, kNever);
       PutProgress(*schedule);
-      context_.Fact(LogFact::Kind::kScheduleChanged, fmt::format("paused schedule={}", command.name));
+      context_.Fact(LogFact::Kind::kScheduleChanged, FormatLogMessage("paused schedule={}", command.name));
       break;
     case ScheduleVerb::kResume:
       if (!view.paused) break;
@@ -109,7 +109,7 @@ absl::Status Schedules::Change(const ScheduleCommand& command, ScheduleReply* re
       view.paused = false;
       SetNext(schedule, NextTick(*schedule, context_.WallNow()));
       PutProgress(*schedule);
-      context_.Fact(LogFact::Kind::kScheduleChanged, fmt::format("resumed schedule={}", command.name));
+      context_.Fact(LogFact::Kind::kScheduleChanged, FormatLogMessage("resumed schedule={}", command.name));
       break;
     case ScheduleVerb::kRunNow: {
       ASSIGN_OR_RETURN(reply->task, MakeTask(schedule, context_.WallNow()));
@@ -123,7 +123,7 @@ absl::Status Schedules::Change(const ScheduleCommand& command, ScheduleReply* re
       context_.commit.Delete(Family::kMeta, context_.keys.Schedule(command.name));
       context_.commit.Delete(Family::kMeta, context_.keys.ScheduleProgress(command.name));
       schedules_.erase(schedules_.find(command.name));
-      context_.Fact(LogFact::Kind::kScheduleChanged, fmt::format("deleted schedule={}", command.name));
+      context_.Fact(LogFact::Kind::kScheduleChanged, FormatLogMessage("deleted schedule={}", command.name));
       return absl::OkStatus();
   }
   reply->schedule = view;
@@ -287,7 +287,7 @@ void Schedules::Fire(Schedule* schedule, Time tick) {
   view.error = std::string(task.status().message());
   view.error_time = context_.now.wall;
   context_.Fact(LogFact::Kind::kScheduleFailed,
-                fmt::format("schedule={} tick={} error={}", view.name, TimeText(tick), view.error));
+                FormatLogMessage("schedule={} tick={} error={}", view.name, TimeText(tick), view.error));
 }
 
 absl::StatusOr<TaskId> Schedules::MakeTask(Schedule* schedule, Time tick) {

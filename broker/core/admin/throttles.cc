@@ -81,11 +81,11 @@ absl::Status Throttles::Change(const ThrottleCommand& command, ThrottleReply* re
     case ThrottleVerb::kGet:
       break;
     case ThrottleVerb::kCreate:
-      context_.Fact(LogFact::Kind::kThrottleChanged, fmt::format("created throttle={}", command.name));
+      context_.Fact(LogFact::Kind::kThrottleChanged, FormatLogMessage("created throttle={}", command.name));
       break;
     case ThrottleVerb::kUpdate:
       RETURN_IF_ERROR(Update(*command.change, "", &found->second));
-      context_.Fact(LogFact::Kind::kThrottleChanged, fmt::format("updated throttle={}", command.name));
+      context_.Fact(LogFact::Kind::kThrottleChanged, FormatLogMessage("updated throttle={}", command.name));
       break;
     case ThrottleVerb::kDelete: {
       const ThrottleId id = found->second.id;
@@ -93,7 +93,7 @@ absl::Status Throttles::Change(const ThrottleCommand& command, ThrottleReply* re
       context_.commit.Delete(Family::kMeta, context_.keys.Throttle(command.name));
       rules_.Remove(id);
       meters_.Recount(id, true);
-      context_.Fact(LogFact::Kind::kThrottleChanged, fmt::format("deleted throttle={}", command.name));
+      context_.Fact(LogFact::Kind::kThrottleChanged, FormatLogMessage("deleted throttle={}", command.name));
       return absl::OkStatus();
     }
   }

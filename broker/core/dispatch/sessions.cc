@@ -13,10 +13,6 @@ namespace {
 // What is estimated to take longer takes at least so long.
 constexpr Span kRemainingMax = 3'650 * 24 * 60 * kMinute;
 
-std::string Describe(const Session& session) {
-  return fmt::format("worker={} session=w{}", session.worker_name, session.number.value());
-}
-
 }  // namespace
 
 Session* Sessions::Find(SessionNumber number) {
@@ -134,7 +130,7 @@ void Sessions::Open(const OpenSessionCommand& command) {
   by_id_[added->id] = added;
   sessions_[added->number] = std::move(session);
   context_.Fact(LogFact::Kind::kSessionOpened,
-                fmt::format("worker={} session=w{}", command.worker_name, added->number.value()));
+                FormatLogMessage("worker={} session=w{}", command.worker_name, added->number.value()));
   added->connect_time = context_.now.wall;
   Resume(added, command);
 }
@@ -198,8 +194,9 @@ void Sessions::Resume(Session* session, const OpenSessionCommand& command) {
   }
   if (command.resume) {
     context_.Fact(LogFact::Kind::kSessionResumed,
-                  fmt::format("{} held={} returned={} lost={}", Describe(*session), command.held_tasks.size(),
-                              not_held.size(), welcome.lost_tasks.size()));
+                  FormatLogMessage("worker={} session=w{} held={} returned={} lost={}", session->worker_name,
+                                   session->number.value(), command.held_tasks.size(), not_held.size(),
+                                   welcome.lost_tasks.size()));
   }
   SessionMessage& message = context_.MessageFor(session->stream);
   message.welcome = std::move(welcome);
@@ -227,7 +224,7 @@ void Sessions::Start(Lease* lease, Time start_time) {
 void Sessions::NoteWait(const Lease& lease, QueueTimes* times, stats::Tally* tally) {
   if (lease.available_time == 0) return;
   const Span wait = lease.start_time - lease.available_time;
-  times->wait.Add(wait);
+  ++tally->wait_buckets[times->wait.Add(wait)];
   tally->wait.Add(wait);
 }
 
@@ -245,7 +242,7 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& outcome, Sessio
     lease->start_time = context_.now.wall - outcome.run_duration;
   }
   if (outcome.run_duration > 0) {
-    times.run.Add(outcome.run_duration);
+    ++tally.run_buckets[times.run.Add(outcome.run_duration)];
     tally.run.Add(outcome.run_duration);
     observer_.TaskRan(*lease, outcome.run_duration);
   }
@@ -407,10 +404,10 @@ void Sessions::Broken(Ticket stream) {
   by_stream_.erase(found);
   session->stream = Ticket();
   session->credit = 0;
-  context_.Fact(
-      LogFact::Kind::kSessionBroken,
-      fmt::format("{} running={} grace={}", Describe(*session), context_.state.LeasesOf(session->number).count,
-                  absl::FormatDuration(ToDuration(context_.options.session_grace))));
+  context_.Fact(LogFact::Kind::kSessionBroken,
+                FormatLogMessage("worker={} session=w{} running={} grace={}", session->worker_name,
+                                 session->number.value(), context_.state.LeasesOf(session->number).count,
+                                 absl::FormatDuration(ToDuration(context_.options.session_grace))));
   SetDeadline(session, context_.now.begin() + context_.options.session_grace);
   observer_.SessionChanged(session);
 }
@@ -434,7 +431,8 @@ void Sessions::End(Session* session, bool goodbye) {
     ++returned;
   }
   context_.Fact(LogFact::Kind::kSessionEnded,
-                fmt::format("{} reason={} returned={}", Describe(*session), goodbye ? "goodbye" : "lost", returned));
+                FormatLogMessage("worker={} session=w{} reason={} returned={}", session->worker_name,
+                                 session->number.value(), goodbye ? "goodbye" : "lost", returned));
   observer_.SessionEnds(session);
   context_.state.ForgetSession(session->number);
   context_.commit.Delete(Family::kMeta, context_.keys.Session(session->number));

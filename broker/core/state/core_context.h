@@ -99,10 +99,12 @@ struct CoreContext {
   void ReplyTo(Ticket ticket, Value value) {
     effects.replies.push_back({ticket, absl::OkStatus(), std::move(value)});
   }
-  void Fact(LogFact::Kind kind, std::string text) { effects.facts.push_back({kind, std::move(text)}); }
+  void Fact(LogFact::Kind kind, LogMessage message) {
+    effects.facts.push_back({kind, std::move(message.text), std::move(message.fields)});
+  }
   // A record that cannot be read is reported and passed over; the rest goes on.
   void Unreadable(const absl::Status& status, std::string_view what) {
-    Fact(LogFact::Kind::kRecordUnreadable, std::string(what) + ": " + std::string(status.message()));
+    Fact(LogFact::Kind::kRecordUnreadable, FormatLogMessage("{}: {}", what, ToStd(status.message())));
   }
   // The message for a stream in this batch; one a stream.
   SessionMessage& MessageFor(Ticket stream) {

@@ -51,7 +51,7 @@ absl::StatusOr<QueueState*> Admission::QueueFor(std::string_view name) {
   QueueState* queue = context_.state.AddQueue(QueueId(context_.state.next().queue++), std::string(name));
   queue->settings = context_.options.queue_defaults;
   queue->create_time = context_.now.wall;
-  context_.Fact(LogFact::Kind::kQueueCreated, fmt::format("queue={}", name));
+  context_.Fact(LogFact::Kind::kQueueCreated, FormatLogMessage("queue={}", name));
   context_.state.Count(queue, Counter::kEnqueuedTotal, 0);
   PutQueueRecord(context_, *queue);
   return queue;

@@ -342,9 +342,9 @@ void Lifecycle::PutFinalRecord(TaskId task, QueueState* queue, State state, Dead
   context_.retention_added = std::min(context_.retention_added, Time{record->forget_time()});
   if (state != State::kDead) return;
   context_.Fact(LogFact::Kind::kTaskDead,
-                fmt::format("queue={} type={} task={} attempts={} reason={}", queue->name,
-                            context_.state.TypeName(TypeId(record->type_id())), task.ToString(), record->attempt(),
-                            v1::DeadReason_Name(static_cast<v1::DeadReason>(reason))));
+                FormatLogMessage("queue={} type={} task={} attempts={} reason={}", queue->name,
+                                 context_.state.TypeName(TypeId(record->type_id())), task.ToString(), record->attempt(),
+                                 v1::DeadReason_Name(static_cast<v1::DeadReason>(reason))));
 }
 
 void Lifecycle::EndWithRecord(Lease* lease, records::TaskRecord record, State state, DeadReason reason,

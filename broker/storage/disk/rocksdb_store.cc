@@ -4,7 +4,9 @@
 #include <unistd.h>
 
 #include <array>
+#include <cstdlib>
 #include <filesystem>
+#include <map>
 #include <utility>
 #include <vector>
 
@@ -283,6 +285,11 @@ Store::Health RocksDbStore::GetHealth() const {
   health.status = watch_->health();
   health.stalled =
       one(rocksdb::DB::Properties::kIsWriteStopped) != 0 || one(rocksdb::DB::Properties::kActualDelayedWriteRate) != 0;
+  std::map<std::string, std::string> db_stats;
+  if (db_->GetMapProperty(rocksdb::DB::Properties::kDBStats, &db_stats)) {
+    health.stall_micros = std::strtoull(db_stats["db.user_write_stall_micros"].c_str(), nullptr, 10);
+  }
+  health.compaction_pending_bytes = sum(rocksdb::DB::Properties::kEstimatePendingCompactionBytes);
   health.data_bytes = sum(rocksdb::DB::Properties::kTotalSstFilesSize);
   rocksdb::VectorLogPtr logs;
   if (db_->GetSortedWalFiles(logs).ok()) {
