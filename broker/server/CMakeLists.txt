@@ -7,6 +7,7 @@ penstock_library(penstock_server
     cluster_keeper.cc
     cluster_watch.cc
     core_scrape.cc
+    demand_route.cc
     disk_guard.cc
     engine_slot.cc
     memory_broker.cc

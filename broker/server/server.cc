@@ -18,6 +18,7 @@
 #include "broker/server/access_watch.h"
 #include "broker/server/certificate_watch.h"
 #include "broker/server/cluster_watch.h"
+#include "broker/server/demand_route.h"
 #include "broker/server/partition_keeper.h"
 #include "broker/server/process_usage.h"
 #include "broker/server/self_probe.h"
@@ -211,6 +212,7 @@ absl::Status Server::Parts::Start() {
   if (!options.http.address.empty()) {
     HttpOptions http_options = options.http;
     http_options.web_url = web_url;
+    http_options.routes["/demand"] = demand::MakeRoute(front());
     ASSIGN_OR_RETURN(http, HttpServer::Start(
                                http_options, [this] { return GetHealth(); }, [this] { return MetricsText(); }));
   }
