@@ -27,8 +27,13 @@ void PeerClient::Send(const std::string& address, PeerRequest request, absl::Dur
     MutexLock lock(mu_);
     if (!stopped_) {
       if (credentials_ == nullptr) credentials_ = ClusterCredentials(tls_);
-      if (!channels_.contains(address)) channels_[address] = ClusterChannel(address, credentials_, kLinkPing);
-      channel = channels_[address];
+      std::shared_ptr<grpc::Channel>& cached = channels_[address];
+      // A disconnected channel may keep an old address or a failed DNS lookup for minutes. Calls are too rare for
+      // RefreshingChannel, which needs several of them to notice.
+      if (cached == nullptr || cached->GetState(/*try_to_connect=*/false) != GRPC_CHANNEL_READY) {
+        cached = ClusterChannel(address, credentials_, kLinkPing);
+      }
+      channel = cached;
       pending_.insert(call);
     }
   }
