@@ -24,6 +24,7 @@ namespace {
 
 constexpr std::string_view kFormatFile = "FORMAT";
 constexpr std::string_view kNewFormatFile = "FORMAT.new";
+constexpr std::string_view kLostAndFound = "lost+found";
 constexpr std::string_view kLockFile = "LOCK.penstock";
 
 absl::Status ErrnoError(int error, std::string_view what) {
@@ -84,7 +85,7 @@ absl::Status CheckOurs(const std::string& path) {
     const std::string name = it->path().filename().string();
     if (name == kFormatFile) return absl::OkStatus();
     // What a start that was cut short leaves behind, and what a fresh file system contains.
-    if (name == kLockFile || name == kNewFormatFile || name == "lost+found") continue;
+    if (name == kLockFile || name == kNewFormatFile || name == kLostAndFound) continue;
     foreign = name;
   }
   if (error) return ErrnoError(error.value(), fmt::format("cannot list directory {}", path));
@@ -121,6 +122,16 @@ absl::StatusOr<int> Lock(const std::string& path, bool shared) {
   if (status.ok()) return fd;
   close(fd);
   return status;
+}
+
+// The root of a fresh file system counts as empty.
+absl::Status CheckEmptyDirectory(const std::string& path) {
+  std::error_code error;
+  for (std::filesystem::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
+    if (it->path().filename() == kLostAndFound) continue;
+    return absl::FailedPreconditionError(fmt::format("{} already exists and is not empty; use a new directory", path));
+  }
+  return error ? ErrnoError(error.value(), fmt::format("cannot list directory {}", path)) : absl::OkStatus();
 }
 
 std::string WithoutSlash(std::string path) {
@@ -169,11 +180,10 @@ absl::Status DataDir::FillNew(const std::string& given_path, const std::string& 
   const std::string path = WithoutSlash(given_path);
   std::error_code error;
   const bool existed = std::filesystem::exists(path, error);
-  if (existed && !std::filesystem::is_empty(path, error)) {
-    return absl::FailedPreconditionError(fmt::format("{} already exists and is not empty; use a new directory", path));
-  }
   RETURN_IF_ERROR(MakeFolder(path));
-  if (chmod(path.c_str(), 0700) != 0)
+  RETURN_IF_ERROR(CheckEmptyDirectory(path));
+  // A volume's mount point often belongs to root, and then keeps its mode, as it does in Open.
+  if (chmod(path.c_str(), 0700) != 0 && errno != EPERM)
     return ErrnoError(errno, fmt::format("cannot restrict the permissions of directory {}", path));
   ASSIGN_OR_RETURN(const int lock_fd, Lock(path, /*shared=*/false));
   DataDir dir(path, lock_fd);
@@ -183,7 +193,7 @@ absl::Status DataDir::FillNew(const std::string& given_path, const std::string& 
   if (status.ok()) status = dir.WriteFormat();
   if (status.ok()) return status;
   for (const auto& entry : std::filesystem::directory_iterator(path, error)) {
-    std::filesystem::remove_all(entry.path(), error);
+    if (entry.path().filename() != kLostAndFound) std::filesystem::remove_all(entry.path(), error);
   }
   if (!existed) std::filesystem::remove(path, error);
   return status;

@@ -40,7 +40,7 @@ class DataDir {
 
   // Makes a new folder, and has `fill` put data into it that come from elsewhere. No broker takes it before that is
   // done; after an error what was made is removed. `instance` empty: a new one. FailedPrecondition if there is anything
-  // at `path` already.
+  // at `path` already, other than lost+found.
   static absl::Status FillNew(const std::string& path, const std::string& instance,
                               absl::FunctionRef<absl::Status(DataDir&)> fill);
 
