@@ -185,4 +185,21 @@ absl::StatusOr<const ClusterAnswer*> ChooseBeginner(const std::vector<ClusterAns
       used[0]->cluster.seen_by(), used[1]->cluster.seen_by()));
 }
 
+bool IsBootstrapped(const std::vector<ClusterAnswer>& answers, std::optional<int> only) {
+  const v1::Cluster& first = answers.front().cluster;
+  const int partitions = std::max(first.partitions_size(), 1);
+  if (only && *only >= partitions) return false;
+  for (int partition = 0; partition < partitions; ++partition) {
+    if (only && partition != *only) continue;
+    std::set<Data::State> states;
+    for (const ClusterAnswer& answer : answers) {
+      if (PlacementOf(answer.cluster) != PlacementOf(first)) return false;
+      states.insert(
+          (first.partitions().empty() ? answer.cluster : answer.cluster.partitions(partition)).data().state());
+    }
+    if (!states.contains(Data::STATE_FITS) || states.contains(Data::STATE_RECORD_LOST)) return false;
+  }
+  return true;
+}
+
 }  // namespace penstock::cli

@@ -34,6 +34,9 @@ absl::StatusOr<std::vector<Beginning>> PlanBeginning(const std::vector<ClusterAn
                                                      const v1::BeginClusterRequest& request, std::optional<int> only,
                                                      const std::string& from = "");
 
+// Whether etcd has valid metadata for every partition, or for `only`: one broker confirms it and none contradicts it.
+bool IsBootstrapped(const std::vector<ClusterAnswer>& answers, std::optional<int> only);
+
 }  // namespace penstock::cli
 
 #endif  // PENSTOCK_CLIENT_CLI_CLUSTER_CHOICE_H_

@@ -146,6 +146,7 @@ absl::Status BeginOn(CommandContext& context, const v1::BeginClusterRequest& req
 
 struct BeginArguments {
   bool anew = false;
+  bool if_needed = false;
   bool accept_loss = false;
   std::optional<int> partition;
   std::string from;
@@ -157,8 +158,26 @@ void AddPartition(CLI::App& command, BeginArguments* arguments) {
       "Apply only to this partition [all partitions that need it]");
 }
 
+absl::Status BeginIfNeeded(CommandContext& context, std::optional<int> only) {
+  // An existing cluster may be in a rolling restart, so only the bootstrap itself needs every broker.
+  ASSIGN_OR_RETURN(std::vector<ClusterAnswer> answers, AskBrokers(context, /*rebuilds=*/true));
+  if (!IsBootstrapped(answers, only)) {
+    const absl::Status status = BeginOn(context, v1::BeginClusterRequest(), only);
+    if (!absl::IsFailedPrecondition(status) && !absl::IsAborted(status)) return status;
+    // A concurrent command may have been first.
+    ASSIGN_OR_RETURN(answers, AskBrokers(context, /*rebuilds=*/true));
+    if (!IsBootstrapped(answers, only)) return status;
+  }
+  const v1::Cluster& cluster = answers.front().cluster;
+  const std::string what = only ? fmt::format("partition {}", *only) : "cluster " + Printable(cluster.name());
+  return PrintMessage(context, cluster, cluster.leader(), [&] { return what + " is already bootstrapped\n"; });
+}
+
 absl::Status BeginCluster(CommandContext& context, const BeginArguments& arguments) {
   if (arguments.accept_loss && !arguments.anew) return absl::InvalidArgumentError("--accept-loss requires --anew");
+  if (arguments.if_needed && arguments.anew)
+    return absl::InvalidArgumentError("--if-needed cannot be combined with --anew");
+  if (arguments.if_needed) return BeginIfNeeded(context, arguments.partition);
   v1::BeginClusterRequest request;
   if (arguments.anew) request.set_kind(v1::BeginClusterRequest::KIND_ANEW);
   request.set_accept_loss(arguments.accept_loss);
@@ -256,6 +275,7 @@ void AddClusterCommands(const CommandGroup& root) {
                                   "penstock cluster begin\n"
                                   "penstock cluster begin --anew --accept-loss     # after restoring a backup",
                                   BeginCluster);
+  begin.add_flag("--if-needed", begun.if_needed, "Succeed without changes if the cluster is already bootstrapped");
   begin.add_flag("--anew", begun.anew,
                  "Bootstrap a leaderless cluster again from the newest data of the brokers in --endpoint");
   begin.add_flag("--accept-loss", begun.accept_loss,
