@@ -40,9 +40,17 @@ test_packages=(
 # Caches, load balancers and the example applications' database; install them with ensure_proxies.
 proxy_packages=(haproxy nginx libnginx-mod-stream varnish postgresql)
 
-# For deploy/package: what CPack asks for, to find what programs depend on.
+# For deploy/package.
 # shellcheck disable=SC2034
-packaging_packages=(dpkg-dev file)
+{
+  packaging_packages=(dpkg-dev file patchelf python3 ca-certificates tzdata)
+  wheel_packages=(python3-pip python3-wheel)
+  image_packages=(buildah)
+}
+
+# To run the image, and to resolve the names of pods.
+# shellcheck disable=SC2034
+container_packages=(runc umoci dnsmasq-base)
 
 # To install these packages in a Debian of their own.
 # shellcheck disable=SC2034
