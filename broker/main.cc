@@ -12,9 +12,11 @@
 
 #include "broker/dev_main.h"
 #include "broker/offline_main.h"
+#include "broker/options/memory_defaults.h"
 #include "broker/options/options.h"
 #include "broker/rpc/grpc_process.h"
 #include "broker/server/server.h"
+#include "common/cgroup/limits.h"
 #include "common/config/loader.h"
 #include "common/grpc/grpc_log.h"
 #include "common/lock_checks.h"
@@ -48,9 +50,13 @@ int main(int argc, char** argv) {
       "  penstock-broker --dev                             for tests: in memory, on a free port",
       std::move(flags),
       [&options] { return options.Warnings(); }};
-  if (auto code = penstock::LoadOptions(
-          program, argc, argv, penstock::ReadEnvironment(), [&] { return options.Validate(); }, &set, std::cout,
-          std::cerr)) {
+  const penstock::cgroup::Limits& limits = penstock::cgroup::ProcessLimits();
+  const auto validate = [&] {
+    if (limits.memory_bytes) penstock::broker::FitMemoryDefaults(*limits.memory_bytes, set, &options);
+    return options.Validate();
+  };
+  if (auto code = penstock::LoadOptions(program, argc, argv, penstock::ReadEnvironment(), validate, &set, std::cout,
+                                        std::cerr)) {
     return *code;
   }
   if (absl::Status status = penstock::broker::PrepareDev(dev, set, &options); !status.ok()) {
@@ -82,6 +88,13 @@ int main(int argc, char** argv) {
   penstock::LogForGrpc(spdlog::level::warn);
   const penstock::broker::GrpcProcess grpc_process;
   if (dev.dev) return penstock::broker::RunDev(dev, options, signals, std::cout);
+  penstock::LogFor("server").info("resources cpus={} memory_budget={}", limits.cpus, options.grpc.memory_max);
+  if (limits.memory_bytes && options.grpc.memory_max > *limits.memory_bytes) {
+    penstock::LogFor("server").warn(
+        "limits.memory exceeds the cgroup's memory limit, so the kernel may kill the broker; raise that limit, or "
+        "lower limits.memory memory_limit={}",
+        *limits.memory_bytes);
+  }
   auto server = offline.paused_fork ? Server::StartPausedFork(options) : Server::Start(options);
   if (!server.ok()) {
     const std::string reason = fmt::format("cannot start: {}", penstock::ToStd(server.status().message()));

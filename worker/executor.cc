@@ -10,6 +10,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "client/task_spec.h"
 #include "client/trace_context.h"
+#include "common/cgroup/limits.h"
 #include "common/clock.h"
 #include "common/logging.h"
 #include "common/mutex.h"
@@ -129,7 +130,7 @@ struct Executor::Shared : std::enable_shared_from_this<Shared> {
         observer(std::move(observer_in)),
         threads_max(slots),
         queue(OptionsOf(batches)),
-        crew(static_cast<int>(std::max(1u, std::thread::hardware_concurrency()))),
+        crew(cgroup::ProcessLimits().cpus),
         free_slots(slots) {}
   static std::map<std::string, BatchOptions> OptionsOf(const std::map<std::string, Batch>& batches) {
     std::map<std::string, BatchOptions> options;

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/cgroup/limits.h"
 #include "common/grpc/grpc_threads.h"
 #include "grpc/support/cpu.h"
 
@@ -11,9 +12,7 @@ namespace penstock::broker {
 
 int GrpcProcess::ThreadsOfGrpc() { return static_cast<int>(std::clamp(gpr_cpu_num_cores() / 2, 2U, 16U)); }
 
-int GrpcProcess::ThreadsWanted() {
-  return std::clamp(static_cast<int>(std::thread::hardware_concurrency() / 2), 1, ThreadsOfGrpc());
-}
+int GrpcProcess::ThreadsWanted() { return std::clamp(cgroup::ProcessLimits().cpus / 2, 1, ThreadsOfGrpc()); }
 
 GrpcProcess::GrpcProcess() {
   // The experiment "tcp_read_chunks", on by default, reads in blocks of 8 and 64 KiB, whatever the server's arguments

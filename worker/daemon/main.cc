@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <iostream>
 
+#include "common/cgroup/limits.h"
 #include "common/config/loader.h"
 #include "common/grpc/grpc_log.h"
 #include "common/lock_checks.h"
@@ -61,6 +62,22 @@ void ResetSignals() {
   signal(SIGPIPE, [](int) {});
 }
 
+void CheckResources(const penstock::DaemonOptions& options) {
+  const penstock::cgroup::Limits& limits = penstock::cgroup::ProcessLimits();
+  const int concurrency = options.worker.concurrency;
+  penstock::LogFor("worker").debug("resources cpus={}", limits.cpus);
+  if (!limits.memory_bytes) return;
+  for (const penstock::HandlerEntry& entry : options.handlers) {
+    const int slots =
+        entry.options.max_concurrency > 0 ? std::min(entry.options.max_concurrency, concurrency) : concurrency;
+    if (entry.command.memory_max <= *limits.memory_bytes / static_cast<uint64_t>(slots)) continue;
+    penstock::LogFor("worker").warn(
+        "concurrent programs may exceed the cgroup's memory limit; lower memory_max or the concurrency type={} "
+        "slots={} memory_max={} memory_limit={}",
+        entry.type, slots, entry.command.memory_max, *limits.memory_bytes);
+  }
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -93,6 +110,7 @@ int main(int argc, char** argv) {
   const bool has_commands = std::any_of(options.handlers.begin(), options.handlers.end(), is_command);
   if (has_commands) penstock::StartLauncher().IgnoreError();  // the first program tries again
   if (absl::Status status = penstock::SetUpLogging(options.log); !status.ok()) return fail(status);
+  CheckResources(options);
   // After the launcher, whose programs keep the limit that this process was started with.
   if (has_commands && !penstock::AllowPrograms(options.worker.concurrency)) {
     penstock::LogFor("worker").warn(
