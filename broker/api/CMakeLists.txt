@@ -2,7 +2,7 @@
 penstock_library(penstock_api
   SOURCES
     api.cc
-    call_counts.cc
+    call_totals.cc
     command_poster.cc
     fields.cc
     merge.cc

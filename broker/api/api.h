@@ -15,7 +15,7 @@
 #include "broker/api/admin/status_feed.h"
 #include "broker/api/api_context.h"
 #include "broker/api/bulk/bulk_jobs.h"
-#include "broker/api/call_counts.h"
+#include "broker/api/call_totals.h"
 #include "broker/api/shared_answers.h"
 #include "penstock/v1/admin_service.pb.h"
 
@@ -94,8 +94,8 @@ class Api {
   SharedAnswers shared_answers;
   BulkJobs bulk_jobs;
   // Calls from clients, not those that another broker has forwarded. Partition 0 counts for all.
-  CallCounts grpc_calls;
-  CallCounts web_calls;
+  CallTotals grpc_calls;
+  CallTotals web_calls;
 
  private:
   StatusFeed queues_;  // for the rates

@@ -170,7 +170,7 @@ class StreamCall final : public grpc::ServerWriteReactor<ByteBuffer>, public Out
   }
 
   const Method* method_ = nullptr;
-  CallCounts* counts_ = nullptr;  // null: another broker has forwarded the call
+  CallTotals* counts_ = nullptr;  // null: another broker has forwarded the call
   std::shared_ptr<OutStream> self_;
   ByteBuffer response_;  // of the write that is under way
 };

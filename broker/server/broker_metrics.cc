@@ -454,7 +454,7 @@ std::vector<MetricFamily> OfProcess(const MetricsSnapshot& snapshot) {
   AddProcess(snapshot.process, &out);
   out.Start("penstock_calls_total", "API calls finished, by method, status code and transport.");
   for (const auto& [transport, rows] : snapshot.calls) {
-    for (const CallCounts::Row& row : rows) {
+    for (const CallTotals::Row& row : rows) {
       out.Add(
           {{"method", std::string(row.method)}, {"code", absl::StatusCodeToString(row.code)}, {"transport", transport}},
           row.calls);

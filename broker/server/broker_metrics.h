@@ -58,7 +58,7 @@ struct MetricsSnapshot {
   std::map<std::string, uint64_t> rejects;  // by reason: the limit, or a status code
   BulkJobs::Figures bulk;
   ListenerFigures connections;
-  std::map<std::string, std::vector<CallCounts::Row>> calls;  // by transport
+  std::map<std::string, std::vector<CallTotals::Row>> calls;  // by transport
   ProcessUsage process;
   // Absent: the broker has no such part.
   std::optional<absl::Duration> certificate_left;

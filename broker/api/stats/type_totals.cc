@@ -29,8 +29,11 @@ TypeTotals::Totals& TypeTotals::EntryFor(Key key, Time now) {
   if (!MakeRoom(queue_begin, queue_end, kTypesPerQueueMax, now)) key.second = kOverflow;
   const Key overflow = {kOverflow, kOverflow};
   const size_t limit = kPairsMax + entries_.count(overflow);
-  const bool fits = entries_.contains(key) || MakeRoom(entries_.begin(), entries_.end(), limit, now);
-  return entries_[fits ? key : overflow];
+  if (entries_.contains(key) || (now != full_at_ && MakeRoom(entries_.begin(), entries_.end(), limit, now))) {
+    return entries_[key];
+  }
+  full_at_ = now;
+  return entries_[overflow];
 }
 
 bool TypeTotals::MakeRoom(Entries::iterator begin, Entries::iterator end, size_t limit, Time now) {

@@ -47,6 +47,7 @@ class TypeTotals {
   bool MakeRoom(Entries::iterator begin, Entries::iterator end, size_t limit, Time now);
 
   Entries entries_;
+  Time full_at_ = kNever;  // the time of the last sample that found no room; saves searching again
 };
 
 }  // namespace penstock::broker::stats

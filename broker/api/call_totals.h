@@ -1,5 +1,5 @@
-#ifndef PENSTOCK_BROKER_API_CALL_COUNTS_H_
-#define PENSTOCK_BROKER_API_CALL_COUNTS_H_
+#ifndef PENSTOCK_BROKER_API_CALL_TOTALS_H_
+#define PENSTOCK_BROKER_API_CALL_TOTALS_H_
 
 #include <array>
 #include <atomic>
@@ -15,7 +15,7 @@ namespace penstock::broker {
 struct Method;
 
 // Counts the finished calls of one transport by method and status code. Thread-safe and lock-free.
-class CallCounts {
+class CallTotals {
  public:
   struct Row {
     std::string_view method;  // without its service
@@ -23,7 +23,7 @@ class CallCounts {
     uint64_t calls;
   };
 
-  CallCounts();
+  CallTotals();
 
   // REQUIRES: `method` is an element of Methods().
   void Add(const Method& method, absl::StatusCode code);
@@ -38,4 +38,4 @@ class CallCounts {
 
 }  // namespace penstock::broker
 
-#endif  // PENSTOCK_BROKER_API_CALL_COUNTS_H_
+#endif  // PENSTOCK_BROKER_API_CALL_TOTALS_H_

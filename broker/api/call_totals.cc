@@ -1,19 +1,19 @@
-#include "broker/api/call_counts.h"
+#include "broker/api/call_totals.h"
 
 #include "broker/api/methods.h"
 
 namespace penstock::broker {
 
-CallCounts::CallCounts() : counts_(Methods().size()) {}
+CallTotals::CallTotals() : counts_(Methods().size()) {}
 
-void CallCounts::Add(const Method& method, absl::StatusCode code) {
+void CallTotals::Add(const Method& method, absl::StatusCode code) {
   // The code of a forwarded stream comes from another broker.
   if (static_cast<size_t>(code) >= kCodes) code = absl::StatusCode::kUnknown;
   const auto index = static_cast<size_t>(&method - Methods().data());
   counts_[index][static_cast<size_t>(code)].fetch_add(1, std::memory_order_relaxed);
 }
 
-std::vector<CallCounts::Row> CallCounts::Read() const {
+std::vector<CallTotals::Row> CallTotals::Read() const {
   std::vector<Row> rows;
   for (size_t index = 0; index < counts_.size(); ++index) {
     const std::string_view name = Methods()[index].name;
