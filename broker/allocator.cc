@@ -8,13 +8,15 @@
 #include <cerrno>
 #include <cstdint>
 
+#include "common/profiling/jemalloc_options.h"
+
 // jemalloc reads this at its start (jemalloc(3), "TUNING"), and MALLOC_CONF in the environment goes before it. Threads
 // of its own give back what has not been used for two seconds, also while the broker is idle. Four arenas waste less
 // than one for each thread. Huge pages: tables of millions of lanes come in pieces of 2 MiB, where a restart would
 // spend half of its time on page faults. With a threshold for oversize, version 5.3 would give back at once all free
 // neighbours that make 8 MiB together, and each shelf and memtable would pay for its pages anew.
-const char* malloc_conf =
-    "background_thread:true,dirty_decay_ms:2000,muzzy_decay_ms:0,narenas:4,thp:always,oversize_threshold:0";
+const char* malloc_conf = PENSTOCK_JEMALLOC_PROFILING_OPTIONS
+    ",background_thread:true,dirty_decay_ms:2000,muzzy_decay_ms:0,narenas:4,thp:always,oversize_threshold:0";
 
 // The first arena is made before that threshold is read. If this fails, the broker only faults in more pages.
 [[gnu::constructor]] static void LiftThresholdOfFirstArena() {

@@ -77,6 +77,9 @@ absl::Status PrepareDev(const DevFlags& flags, const OptionSet& set, BrokerOptio
     return absl::OkStatus();
   }
   const auto is_default = [&](const char* path) { return set.Find(path)->origin() == Option::kDefault; };
+  if (options->http.profiling && is_default("http.address")) {
+    return absl::InvalidArgumentError("http.profiling: --dev opens no metrics port by default; set http.address");
+  }
   if (is_default("grpc.address")) options->grpc.address = "127.0.0.1:0";
   if (is_default("http.address")) options->http.address = "";
   if (is_default("log.level")) options->log.level = "warn";

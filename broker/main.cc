@@ -21,6 +21,7 @@
 #include "common/grpc/grpc_log.h"
 #include "common/lock_checks.h"
 #include "common/logging.h"
+#include "common/profiling/heap_profiler.h"
 #include "common/service_manager.h"
 #include "common/text.h"
 #include "common/version.h"
@@ -85,6 +86,8 @@ int main(int argc, char** argv) {
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
   signal(SIGPIPE, SIG_IGN);
 
+  // Before recovery, so that heap profiles include its memory. The HTTP server repeats the call and logs a failure.
+  if (options.http.profiling) penstock::profiling::StartHeapSampling().IgnoreError();
   penstock::LogForGrpc(spdlog::level::warn);
   const penstock::broker::GrpcProcess grpc_process;
   if (dev.dev) return penstock::broker::RunDev(dev, options, signals, std::cout);

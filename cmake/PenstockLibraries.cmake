@@ -55,3 +55,10 @@ function(penstock_find_broker_libraries out)
   penstock_find_module(libxxhash-dev XXHASH libxxhash)
   set(${out} ${missing} PARENT_SCOPE)
 endfunction()
+
+# penstock_find_http_libraries(MISSING): for penstock::health_server, in addition to those of the client.
+function(penstock_find_http_libraries out)
+  set(missing)
+  penstock_find_module(libmicrohttpd-dev MICROHTTPD libmicrohttpd)
+  set(${out} ${missing} PARENT_SCOPE)
+endfunction()

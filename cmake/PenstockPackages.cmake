@@ -10,7 +10,6 @@ set(CPACK_COMPONENTS_GROUPING IGNORE)
 # With DESTDIR, so that units and configuration name files by where they will be.
 set(CPACK_SET_DESTDIR ON)
 set(CPACK_INSTALL_PREFIX /usr)
-set(CPACK_STRIP_FILES ON)
 set(CPACK_PRE_BUILD_SCRIPTS ${PROJECT_SOURCE_DIR}/deploy/packaging/stage.cmake)
 set(CPACK_PENSTOCK_STAGE ${PROJECT_SOURCE_DIR}/deploy/packaging/stage)
 

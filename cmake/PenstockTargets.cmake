@@ -104,7 +104,28 @@ function(penstock_jemalloc program)
   if(NOT PENSTOCK_SANITIZE)
     target_link_libraries(${program} PRIVATE PkgConfig::PENSTOCK_JEMALLOC)
     target_sources(${program} PRIVATE ${ARGN})
+    penstock_check_jemalloc_profiling()
+    if(ARGN AND PENSTOCK_JEMALLOC_HAS_PROFILING)
+      set_source_files_properties(${ARGN} PROPERTIES COMPILE_DEFINITIONS PENSTOCK_JEMALLOC_HAS_PROFILING SKIP_PRECOMPILE_HEADERS ON)
+    endif()
   endif()
+endfunction()
+
+# Sets the cache variable PENSTOCK_JEMALLOC_HAS_PROFILING. A cross build assumes it, as is true for Debian's jemalloc.
+function(penstock_check_jemalloc_profiling)
+  if(CMAKE_CROSSCOMPILING)
+    set(PENSTOCK_JEMALLOC_HAS_PROFILING ON CACHE BOOL "jemalloc was built with --enable-prof")
+    return()
+  endif()
+  include(CheckCXXSourceRuns)
+  set(CMAKE_REQUIRED_LIBRARIES PkgConfig::PENSTOCK_JEMALLOC)
+  check_cxx_source_runs([[
+    #include <jemalloc/jemalloc.h>
+    int main() {
+      bool enabled = false;
+      size_t size = sizeof(enabled);
+      return mallctl("config.prof", &enabled, &size, nullptr, 0) != 0 || !enabled;
+    }]] PENSTOCK_JEMALLOC_HAS_PROFILING)
 endfunction()
 
 # penstock_cold_code(TARGET...): for code that does not run per task. The dev preset optimizes it less, which saves a third of its

@@ -40,6 +40,10 @@ http:
   # remote probes and scrapers. Metrics reveal queue names and counts, but no payloads.
   allow_remote: false
 
+  # Serve CPU and heap profiles at /debug/pprof/, without authentication. Set it for penstock debug
+  # profile, pprof or Pyroscope.
+  profiling: false
+
 # The dashboard, the HTTP API and result downloads. The port uses TLS if gRPC does.
 web:
   # Listen address of the web port, as host:port. Empty disables it. auto uses 127.0.0.1:7423 if

@@ -25,6 +25,10 @@ max_stuck: -1
 lease: 30s
 # Graceful shutdown period after SIGTERM. Unfinished tasks are then returned to the broker without using up an attempt.
 drain_grace: 25s
+# Serve /healthz, /readyz and /metrics over plain HTTP at this host:port, such as 0.0.0.0:7424. If empty, open no port.
+health_address: ""
+# Serve CPU and heap profiles at health_address, without authentication.
+profiling: false
 
 # Setting any of these options enables TLS. Otherwise the PENSTOCK_TLS* variables apply.
 #tls:

@@ -1,12 +1,20 @@
 # What the runtime decides and the threads that run handlers; no gRPC here, so that their ThreadSanitizer build stays free of it.
 penstock_library(penstock_worker_core
-  SOURCES crew.cc executor.cc fencing.cc handler_run.cc outcome.cc report_text.cc run_queue.cc worker_core.cc
+  SOURCES crew.cc executor.cc fencing.cc handler_run.cc monitoring/metrics.cc outcome.cc report_text.cc run_queue.cc worker_core.cc
   DEPENDS penstock_task_spec absl::flat_hash_map)
 penstock_library(penstock_worker
   SOURCES broker_session.cc frame_convert.cc options.cc worker.cc
   DEPENDS penstock_worker_core penstock_grpc)
 penstock_public(worker
   HEADERS worker/worker.h worker/fencing.h worker/json_handler.h worker/plugin.h worker/plugin_cpp.h)
+
+# A separate library, so that other workers do not need libmicrohttpd.
+if(TARGET penstock_http_server)
+  penstock_library(penstock_health_server
+    SOURCES health_server.cc monitoring/routes.cc
+    DEPENDS penstock_worker penstock_http_server)
+  penstock_public(health_server HEADERS worker/health_server.h)
+endif()
 
 if(PENSTOCK_BUILD_PROGRAMS)
   add_subdirectory(examples/report)

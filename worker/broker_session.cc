@@ -212,7 +212,7 @@ void BrokerSession::TakeWelcome(const v1::Welcome& welcome, std::vector<WorkerCo
   *cancels = core_.OnWelcome(welcome.resumed(), FromProto(welcome.lease()), lost, ToIds(welcome.cancelled_task_ids()),
                              ElapsedNow());
   welcomed_ = true;
-  ever_welcomed_ = true;
+  if (std::exchange(ever_welcomed_, true)) ++reconnects_;
   away_reasons_.clear();
   LogFor("worker").info("connected broker={} resumed={} lost={}", attempt_->broker(), welcome.resumed(), lost_count);
   keeper_due_.Signal();
@@ -225,7 +225,7 @@ void BrokerSession::TakeRefusal(const v1::Refusal& refusal, std::vector<WorkerCo
   const TaskId task = TaskId::Parse(refusal.task_id()).value_or(TaskId());
   const bool start_refused = core_.AwaitsAcknowledgement(task, refusal.fencing_token());
   if (refusal.reason() != v1::Refusal::REASON_STALE_LEASE && !start_refused) return;
-  if (auto cancel = core_.OnStale(task, refusal.fencing_token())) cancels->push_back(*cancel);
+  if (auto cancel = core_.OnStale(task, refusal.fencing_token(), ElapsedNow())) cancels->push_back(*cancel);
 }
 
 void BrokerSession::OnDone(Reactor* reactor, const absl::Status& status) {
@@ -247,7 +247,7 @@ void BrokerSession::OnDone(Reactor* reactor, const absl::Status& status) {
     if (absl::IsNotFound(status) && !session_id_.empty()) {
       // The session has ended: what we hold was given to others. A new one begins with the next Hello.
       session_id_.clear();
-      cancels = core_.OnSessionLost();
+      cancels = core_.OnSessionLost(ElapsedNow());
       acknowledged_.SignalAll();
       LogFor("worker").warn("session lost broker={} running={}; starting a new one", options_.broker, cancels.size());
     }
@@ -444,7 +444,7 @@ void BrokerSession::Stop(absl::Duration grace) {
     MutexLock lock(mu_);
     if (!cancels.empty()) {
       WaitUntil(kAfterCancel, [this]() ABSL_NO_THREAD_SAFETY_ANALYSIS { return core_.running() == 0; });
-      core_.HandBackRunning();
+      core_.HandBackRunning(ElapsedNow());
       WriteNext();
     }
     // The keeper goes on connecting if the broker is away: its restart is no reason to run again what is done.
@@ -492,7 +492,22 @@ absl::Status BrokerSession::Wait() {
 
 WorkerHealth BrokerSession::health() const {
   MutexLock lock(mu_);
-  return {.connected = welcomed_, .draining = core_.draining(), .running = core_.running(), .stuck = core_.stuck()};
+  return HealthLocked();
+}
+
+monitoring::WorkerMetrics BrokerSession::metrics() const {
+  MutexLock lock(mu_);
+  return {.health = HealthLocked(),
+          .reconnects = reconnects_,
+          .attempts = {core_.attempts().begin(), core_.attempts().end()}};
+}
+
+WorkerHealth BrokerSession::HealthLocked() const {
+  return {.connected = welcomed_,
+          .draining = core_.draining(),
+          .running = core_.running(),
+          .stuck = core_.stuck(),
+          .live = !closing_ && refused_.ok() && stuck_error_.ok()};
 }
 
 }  // namespace penstock

@@ -41,6 +41,8 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   // See Worker::Wait.
   absl::Status Wait();
   WorkerHealth health() const;
+  // Sets neither the slots nor the types without attempts.
+  monitoring::WorkerMetrics metrics() const;
 
   std::vector<bool> OnTurn(std::span<Executor::Ended> ended, std::span<const TaskDelivery> next) override;
   void OnProgress(TaskId task, uint64_t token, double percent, std::string text) override;
@@ -65,6 +67,7 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   // The stream's reactor has been deleted.
   void OnGone();
   void Keep();
+  WorkerHealth HealthLocked() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void DrainLocked() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void HandleStuck(absl::Duration now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // Blocks until the broker has acknowledged the starts of `tasks`, or they are no longer held.
@@ -90,6 +93,7 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   bool ended_ ABSL_GUARDED_BY(mu_) = true;  // the reactor takes no more writes
   bool welcomed_ ABSL_GUARDED_BY(mu_) = false;
   bool ever_welcomed_ ABSL_GUARDED_BY(mu_) = false;
+  uint64_t reconnects_ ABSL_GUARDED_BY(mu_) = 0;
   bool interrupted_ ABSL_GUARDED_BY(mu_) = false;
   bool writing_ ABSL_GUARDED_BY(mu_) = false;
   bool flushed_ ABSL_GUARDED_BY(mu_) = false;      // the last request was empty

@@ -9,6 +9,7 @@ struct WorkerHealth {
   bool draining = false;   // the worker takes no more tasks
   int running = 0;         // tasks in handlers, including stuck ones
   int stuck = 0;           // tasks whose handlers still run after the run timeout
+  bool live = false;       // the worker is started, and has neither stopped nor failed
 };
 
 }  // namespace penstock

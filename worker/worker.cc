@@ -20,6 +20,7 @@
 #include "worker/broker_session.h"
 #include "worker/executor.h"
 #include "worker/handler_run.h"
+#include "worker/monitoring/metrics.h"
 
 namespace penstock {
 
@@ -187,6 +188,13 @@ absl::Status Worker::Wait() { return parts_->started ? parts_->session->Wait() :
 int Worker::running() const { return health().running; }
 
 WorkerHealth Worker::health() const { return parts_->started ? parts_->session->health() : WorkerHealth(); }
+
+std::string Worker::metrics() const {
+  monitoring::WorkerMetrics snapshot = parts_->started ? parts_->session->metrics() : monitoring::WorkerMetrics();
+  snapshot.slots = parts_->options.concurrency;
+  for (const auto& [type, limit] : parts_->type_limits) snapshot.attempts.try_emplace(type);
+  return monitoring::FormatMetrics(snapshot);
+}
 
 absl::Status Worker::RunAsMain() {
   parts_->owns_process = true;

@@ -104,6 +104,8 @@ class Worker {
   int running() const;
   // Any thread.
   WorkerHealth health() const;
+  // The worker's metrics in Prometheus's text format. Any thread, once all handlers are registered.
+  std::string metrics() const;
 
  private:
   template <class Request>

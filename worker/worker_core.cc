@@ -94,11 +94,11 @@ std::vector<WorkerCore::Cancel> WorkerCore::OnWelcome(bool resumed, absl::Durati
   }
   unacknowledged_.clear();
   std::vector<Cancel> cancels;
-  if (!resumed) cancels = OnSessionLost();
+  if (!resumed) cancels = OnSessionLost(now);
   for (TaskId id : lost) {
     std::erase_if(pending_, [&](const OutcomeReport& report) { return report.task == id; });
     progress_.erase(id);
-    if (auto cancel = Lose(id)) cancels.push_back(*cancel);
+    if (auto cancel = Lose(id, now)) cancels.push_back(*cancel);
   }
   // What was saved may not have arrived; it goes before the outcomes. What we hold under a newer lease comes last.
   for (const OutcomeReport& report : pending_) {
@@ -122,13 +122,13 @@ std::vector<WorkerCore::Cancel> WorkerCore::OnWelcome(bool resumed, absl::Durati
 
 void WorkerCore::OnDisconnected() { connected_ = false; }
 
-std::vector<WorkerCore::Cancel> WorkerCore::OnSessionLost() {
+std::vector<WorkerCore::Cancel> WorkerCore::OnSessionLost(absl::Duration now) {
   std::vector<TaskId> gone;
   for (const auto& [id, task] : tasks_) gone.push_back(id);
   std::sort(gone.begin(), gone.end());
   std::vector<Cancel> cancels;
   for (TaskId id : gone) {
-    if (auto cancel = Lose(id)) cancels.push_back(*cancel);
+    if (auto cancel = Lose(id, now)) cancels.push_back(*cancel);
   }
   pending_.clear();
   unacknowledged_.clear();
@@ -154,7 +154,7 @@ bool WorkerCore::OnDelivery(const TaskDelivery& task, absl::Duration now, std::v
   prefetch_.OnDelivery(now);
   const bool limited = options_.type_limits.contains(task.type);
   if (limited && outstanding_types_[task.type] > 0) --outstanding_types_[task.type];
-  if (auto cancel = Lose(task.id)) cancels->push_back(*cancel);
+  if (auto cancel = Lose(task.id, now)) cancels->push_back(*cancel);
   Task state;
   state.token = task.fencing_token;
   state.type = task.type;
@@ -176,15 +176,16 @@ void WorkerCore::OnAcknowledged(uint64_t frame) {
   std::erase_if(announced_, [frame](const auto& start) { return start.second != 0 && start.second <= frame; });
 }
 
-std::optional<WorkerCore::Cancel> WorkerCore::OnStale(TaskId id, uint64_t token) {
-  return Find(id, token) == nullptr ? std::nullopt : Lose(id);
+std::optional<WorkerCore::Cancel> WorkerCore::OnStale(TaskId id, uint64_t token, absl::Duration now) {
+  return Find(id, token) == nullptr ? std::nullopt : Lose(id, now);
 }
 
-std::optional<WorkerCore::Cancel> WorkerCore::Lose(TaskId id) {
+std::optional<WorkerCore::Cancel> WorkerCore::Lose(TaskId id, absl::Duration now) {
   auto found = tasks_.find(id);
   if (found == tasks_.end()) return std::nullopt;
   const Cancel cancel{id, found->second.token, CancelReason::kLeaseLost};
   const bool started = found->second.started;
+  if (started) attempts_[found->second.type].Record(monitoring::AttemptOutcome::kLost, now - found->second.start);
   progress_.erase(id);
   logs_.erase(id);
   Drop(id, false);
@@ -259,6 +260,7 @@ void WorkerCore::Report(TaskId id, Task& task, Outcome outcome, absl::Duration n
   outcome.CleanTexts(kErrorTypeMax, limits_.error_text);
   const absl::Duration run_duration =
       task.started ? std::max(now - task.start, absl::Microseconds(1)) : absl::ZeroDuration();
+  if (task.started) attempts_[task.type].Record(Classify(outcome), run_duration);
   // Of what was told of its progress only a checkpoint still counts, if there may be another attempt.
   const bool done = outcome.kind() == Outcome::Kind::kDone;
   if (const auto told = progress_.find(id); told != progress_.end() && (done || !told->second.checkpoint)) {
@@ -446,13 +448,13 @@ std::vector<WorkerCore::Cancel> WorkerCore::RunningTasks() const {
   return running;
 }
 
-void WorkerCore::HandBackRunning() {
+void WorkerCore::HandBackRunning(absl::Duration now) {
   for (const Cancel& run : RunningTasks()) {
     Task& task = tasks_[run.task];
     if (task.timed_out) {
       Report(run.task, task, TimedOut(task), task.start + task.run_timeout);
     } else {
-      Report(run.task, task, Outcome::Release(), absl::ZeroDuration());
+      Report(run.task, task, Outcome::Release(), now);
       pending_.back().run_duration = absl::ZeroDuration();  // as one that never started: its run does not count
     }
     Drop(run.task, false);
@@ -549,6 +551,16 @@ void WorkerCore::TakeStarts(size_t* size, Frame* frame) {
     }
   }
   starts_.erase(starts_.begin(), start);
+}
+
+monitoring::AttemptOutcome WorkerCore::Classify(const Outcome& outcome) const {
+  using monitoring::AttemptOutcome;
+  if (outcome.kind() == Outcome::Kind::kSnooze) return AttemptOutcome::kSnoozed;
+  if (outcome.kind() == Outcome::Kind::kRelease) return AttemptOutcome::kReleased;
+  if (outcome.kind() == Outcome::Kind::kCancelled) return AttemptOutcome::kCancelled;
+  const bool completes = outcome.kind() == Outcome::Kind::kDone && outcome.content_type().size() <= kContentTypeMax &&
+                         outcome.result().size() <= limits_.result && SizeOf(outcome) <= MessageRoom();
+  return completes ? AttemptOutcome::kCompleted : AttemptOutcome::kFailed;
 }
 
 void WorkerCore::MakeSendable(Outcome* outcome) const {

@@ -14,6 +14,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "common/task_id.h"
+#include "worker/monitoring/metrics.h"
 #include "worker/options.h"
 #include "worker/outcome.h"
 #include "worker/prefetch.h"
@@ -116,7 +117,7 @@ class WorkerCore {
   const ReportLimits& limits() const { return limits_; }
   void OnDisconnected();
   // The session has ended without us: everything was given to others. Returns whom to cancel.
-  std::vector<Cancel> OnSessionLost();
+  std::vector<Cancel> OnSessionLost(absl::Duration now);
   // How long to wait before connecting again: from 0 to a bound that doubles, as `draw` from [0, 1) says. Full jitter:
   // many workers of one broker must not come back at once. Never long while it has tasks, or it would come too late for
   // them.
@@ -128,7 +129,7 @@ class WorkerCore {
   bool OnDelivery(const TaskDelivery& task, absl::Duration now, std::vector<Cancel>* cancels);
   void OnAcknowledged(uint64_t frame);
   // The lease is not ours any more. Returns whom to cancel.
-  std::optional<Cancel> OnStale(TaskId task, uint64_t token);
+  std::optional<Cancel> OnStale(TaskId task, uint64_t token, absl::Duration now);
   std::optional<Cancel> OnCancelled(TaskId task);
 
   // --- from the handlers ---
@@ -166,7 +167,7 @@ class WorkerCore {
   // Whom a shutdown cancels.
   std::vector<Cancel> RunningTasks() const;
   // Running tasks that have not ended are handed back; what their handlers return later is ignored.
-  void HandBackRunning();
+  void HandBackRunning(absl::Duration now);
 
   // Something is to be told, or the lease wants renewing.
   bool WantsFrame(absl::Duration now) const;
@@ -184,6 +185,8 @@ class WorkerCore {
   bool settled() const { return pending_.empty() && unacknowledged_.empty(); }
   // Besides, no task is ours any more. Handlers that were given up may still run.
   bool idle() const { return tasks_.empty() && settled(); }
+  // Attempts that started and ended, by task type.
+  const absl::flat_hash_map<std::string, monitoring::AttemptStats>& attempts() const { return attempts_; }
 
  private:
   struct Task {
@@ -223,7 +226,7 @@ class WorkerCore {
   // Ends our holding of a task. A started one keeps its slot until its handler returns.
   void Drop(TaskId task, bool stuck);
   // The broker gave it to others. Returns whom to cancel.
-  std::optional<Cancel> Lose(TaskId task);
+  std::optional<Cancel> Lose(TaskId task, absl::Duration now);
   void FreeSlot(const std::string& type);
   int Capacity() const { return options_.concurrency + (prefetch_suspended_ ? 0 : prefetch_.value()); }
   // Tasks that have a slot or wait for one.
@@ -243,6 +246,8 @@ class WorkerCore {
   bool Reserve(size_t part, size_t* size) const;
   // Shortens or replaces an outcome that the broker would never accept.
   void MakeSendable(Outcome* outcome) const;
+  // How the outcome counts in the metrics: a completion that cannot be sent is a failure.
+  monitoring::AttemptOutcome Classify(const Outcome& outcome) const;
   void TakeStuck(size_t* size, Frame* frame);
   void TakeTypeCredits(size_t* size, Frame* frame);
   void TakeStarts(size_t* size, Frame* frame);
@@ -283,6 +288,7 @@ class WorkerCore {
   uint64_t next_frame_ = 1;
   std::map<TaskId, ProgressReport> progress_;  // the newest of each task
   std::map<TaskId, LogReport> logs_;
+  absl::flat_hash_map<std::string, monitoring::AttemptStats> attempts_;
 };
 
 }  // namespace penstock

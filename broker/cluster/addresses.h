@@ -8,7 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "broker/cluster/cluster_options.h"
-#include "broker/http/listen_address.h"
+#include "common/http/listen_address.h"
 
 namespace penstock::broker {
 

@@ -8,11 +8,8 @@
 //   /servingz 200 while the broker serves calls and is caught up, else 503 and why
 //   /leaderz  200 while the broker leads any partition, or the one in ?partition=N, else 503
 //   /         the version, these paths, and where the dashboard is
-// and HttpOptions::routes.
+// and /debug/pprof/* and HttpOptions::routes.
 // GET, HEAD and OPTIONS, which probes use as they use GET.
-//
-// Two threads, however many connect: libmicrohttpd's has all connections and waits for none, the other makes the text
-// of /metrics. So probes are answered whatever scrapers, silent or slow clients do.
 //
 // No TLS and no login: for loopback and trusted networks (see http.allow_remote).
 
@@ -26,6 +23,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "common/http/metrics_server.h"
 
 namespace penstock::broker {
 
@@ -37,18 +35,6 @@ struct Health {
   std::vector<bool> leads = {true};  // by partition
 };
 
-struct HttpReply {
-  unsigned int status = 200;
-  std::string body;
-  const char* content_type = "text/plain; charset=utf-8";  // a literal
-};
-// The decoded query parameters, in order.
-using HttpQuery = std::vector<std::pair<std::string, std::string>>;
-// Call it once, from any thread. It does nothing after the server has stopped.
-using HttpRespond = std::function<void(HttpReply)>;
-// Runs on the server's thread and must not block.
-using HttpHandler = std::function<void(const HttpQuery&, const HttpRespond&)>;
-
 struct HttpOptions {
   std::string address = "127.0.0.1:7421";       // port 0: any that is free
   size_t connections_max = 64;                  // of one more another gives way
@@ -56,6 +42,7 @@ struct HttpOptions {
   std::string web_url = {};                     // of the dashboard, which the first page names; empty: there is none
   bool allow_remote = false;                    // the address need not be a loopback address
   std::map<std::string, HttpHandler, std::less<>> routes = {};  // additional paths
+  bool profiling = false;
 };
 
 class HttpServer {
@@ -64,9 +51,12 @@ class HttpServer {
   // /metrics, on a thread of its own. InvalidArgument for an address that is none, Unavailable if it is taken.
   static absl::StatusOr<std::unique_ptr<HttpServer>> Start(HttpOptions options, std::function<Health()> health,
                                                            std::function<std::string()> metrics);
-  // Ends all connections and threads.
-  virtual ~HttpServer() = default;
-  virtual int port() const = 0;
+  int port() const { return server_->port(); }
+
+ private:
+  explicit HttpServer(std::unique_ptr<MetricsServer> server) : server_(std::move(server)) {}
+
+  const std::unique_ptr<MetricsServer> server_;
 };
 
 }  // namespace penstock::broker

@@ -41,6 +41,9 @@ void DeclareServing(BrokerOptions* o, OptionSet* set) {
   set->Bool({"http.allow_remote", "Allow an http.address that other machines can reach. Other ports still require TLS.",
              "Set it for remote probes and scrapers. Metrics reveal queue names and counts, but no payloads."},
             &o->http.allow_remote);
+  set->Bool({"http.profiling", "Serve CPU and heap profiles at /debug/pprof/, without authentication.",
+             "Set it for penstock debug profile, pprof or Pyroscope."},
+            &o->http.profiling);
 
   set->Section("web", "The dashboard, the HTTP API and result downloads. The port uses TLS if gRPC does.");
   set->Text(

@@ -6,12 +6,12 @@
 #include "absl/strings/ascii.h"
 #include "broker/cluster/addresses.h"
 #include "broker/cluster/etcd/password.h"
-#include "broker/http/listen_address.h"
 #include "broker/web/trusted_proxies.h"
 #include "common/access/access_file.h"
 #include "common/clock.h"
 #include "common/config/render.h"
 #include "common/config/value_text.h"
+#include "common/http/listen_address.h"
 #include "common/names.h"
 #include "common/text.h"
 #include "common/utf8.h"
@@ -69,6 +69,9 @@ class Validator {
           "run tasks. Set tls.cert and tls.key, listen on 127.0.0.1, or, if the network is trusted, pass "
           "--insecure-allow-plaintext",
           grpc_address);
+    }
+    if (http_address.empty() && options_.http.profiling) {
+      Add("http.profiling", "profiles are served on the metrics port; set http.address");
     }
     if (http_address.empty()) return;
     const absl::StatusOr<ListenAddress> http = ParseListenAddress(http_address);

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "broker/http/listen_address.h"
+#include "common/http/listen_address.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "common/text.h"

@@ -86,6 +86,7 @@ void AddCommands(const CommandGroup& root) {
   AddTlsCommands(root);
   AddLimitsCommand(root);
   AddBenchCommands(root);
+  AddDebugCommands(root);
   AddCompletionCommand(root);
   root.Add("version", "Print the CLI version", "penstock version\npenstock version -o json | jq .version",
            PrintVersion);

@@ -35,6 +35,7 @@ void AddAuditCommand(const CommandGroup& root);
 void AddTlsCommands(const CommandGroup& root);
 void AddLimitsCommand(const CommandGroup& root);
 void AddBenchCommands(const CommandGroup& root);
+void AddDebugCommands(const CommandGroup& root);
 void AddCompletionCommand(const CommandGroup& root);
 
 }  // namespace penstock::cli

@@ -16,6 +16,7 @@
 #include "client/client.h"
 #include "common/mutex.h"
 #include "tests/languages/driver_json.h"
+#include "worker/health_server.h"
 #include "worker/worker.h"
 
 namespace penstock::languages {
@@ -267,12 +268,18 @@ class RunningWorker {
   }
   ~RunningWorker() { Stop(); }
 
-  absl::Status Start() {
+  absl::Status Start(const std::string& health_address) {
+    if (!health_address.empty()) {
+      auto server = HealthServer::Start(worker_, health_address);
+      if (!server.ok()) return server.status();
+      health_server_ = *std::move(server);
+    }
     const absl::Status status = worker_.Start();
     if (status.ok()) watcher_ = std::thread([this] { Watch(); });
     return status;
   }
   bool connected() const { return worker_.health().connected; }
+  std::string metrics() const { return worker_.metrics(); }
   void Drain() { worker_.Drain(); }
   void Stop() {
     {
@@ -299,6 +306,7 @@ class RunningWorker {
 
   const std::string name_;
   Worker worker_;
+  std::unique_ptr<HealthServer> health_server_;
   Output* const output_;
   std::thread watcher_;
   Mutex mu_;
@@ -532,6 +540,7 @@ class Driver {
     if (what == "work") return Work(request);
     if (what == "drain" || what == "stop") return End(what, request);
     if (what == "health") return Health(request);
+    if (what == "metrics") return Metrics(request);
     if (what == "watch") return BeginWatch(request);
     if (what == "subscribe") return Subscribe(request);
     if (what == "unwatch") return Unwatch(request);
@@ -576,7 +585,7 @@ class Driver {
 
   Json Work(const Json& request) {
     const auto worker = std::make_shared<RunningWorker>(request, &runs_, &output_);
-    const absl::Status status = worker->Start();
+    const absl::Status status = worker->Start(request.value("health_address", ""));
     if (!status.ok()) return Error(status);
     MutexLock lock(mu_);
     workers_[request.at("worker")] = worker;
@@ -586,6 +595,11 @@ class Driver {
   Json Health(const Json& request) {
     MutexLock lock(mu_);
     return Ok({{"connected", workers_.at(request.at("worker"))->connected()}});
+  }
+
+  Json Metrics(const Json& request) {
+    MutexLock lock(mu_);
+    return Ok({{"text", workers_.at(request.at("worker"))->metrics()}});
   }
 
   Json End(const std::string& what, const Json& request) {

@@ -42,6 +42,7 @@ SCRIPT = """
 version
 completion bash
 tls init certs
+debug profile heap --address 127.0.0.1:{metrics_port} => heap.pb.gz
 access whoami
 access token create ann --file other.yaml
 access token list --file other.yaml => ann
@@ -160,7 +161,8 @@ class LeastPermission(CliCase):
     @classmethod
     def setUpClass(cls) -> None:
         backups = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="penstock_web_"))
-        cls.b = Broker("--backup.dir", backups, access=[rule(name) for name in {ROOT, *PRINCIPALS.values()}])
+        rules = [rule(name) for name in {ROOT, *PRINCIPALS.values()}]
+        cls.b = Broker("--backup.dir", backups, "--http.profiling", access=rules)
         cls.addClassCleanup(cls.b.close)
 
     def commands(self, *path: str) -> set[str]:
@@ -217,7 +219,7 @@ class LeastPermission(CliCase):
         return screen.decode(errors="replace")
 
     def test_every_command_works_and_shows_only_what_is_permitted(self) -> None:
-        ids = self.populate()
+        ids = self.populate() | {"metrics_port": str(self.b.http_port)}
         for name, principal, arguments, expected in steps():
             with self.subTest(arguments, principal=principal):
                 if name == "top":

@@ -6,5 +6,5 @@ penstock_library(penstock_worker_daemon
   PRIVATE_DEPENDS PkgConfig::PENSTOCK_RE2)
 penstock_program(penstock-worker
   SOURCES main.cc
-  DEPENDS penstock_worker_daemon)
-penstock_jemalloc(penstock-worker)
+  DEPENDS penstock_health_server penstock_profiling penstock_worker_daemon)
+penstock_jemalloc(penstock-worker allocator.cc)

@@ -2,6 +2,7 @@
 
 #include <set>
 
+#include "common/http/listen_address.h"
 #include "common/names.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
@@ -166,6 +167,13 @@ ConfigErrors DaemonOptions::Validate() {
   }
   if (absl::Status status = ValidateLogLevel(log.level); !status.ok())
     errors.Add({"", "log.level", std::string(status.message())});
+  if (const absl::Status status = ParseListenAddress(health_address).status();
+      !health_address.empty() && !status.ok()) {
+    errors.Add({"", "health_address", std::string(status.message())});
+  }
+  if (profiling && health_address.empty()) {
+    errors.Add({"", "profiling", "profiles are served on the metrics port; set health_address"});
+  }
   handlers.clear();
   if (handlers_node.kind == YamlNode::Kind::kNull) {
     errors.Add({"", "handlers", "configure at least one plug-in or command; see deploy/worker.yaml for examples"});
@@ -238,6 +246,14 @@ void DeclareOptions(DaemonOptions* options, OptionSet* set) {
            "File that contains the access token, which can be rotated at any time; if empty, PENSTOCK_TOKEN is used.",
        .why = "Required when the broker has an access file. The token is not passed to handler programs."},
       &worker.token_file);
+  set->Text({.path = "health_address",
+             .what = "Serve /healthz, /readyz and /metrics over plain HTTP at this host:port; if empty, open no port.",
+             .why = "Set it for probes and Prometheus, for example to 0.0.0.0:7424."},
+            &options->health_address);
+  set->Bool({.path = "profiling",
+             .what = "Serve CPU and heap profiles at health_address, without authentication.",
+             .why = "Set it for penstock debug profile, pprof or Pyroscope."},
+            &options->profiling);
   set->Section("tls",
                "TLS for the broker connection, with files in PEM format. Setting any of these options enables TLS; "
                "otherwise the PENSTOCK_TLS* variables apply.");

@@ -26,7 +26,9 @@ struct HandlerEntry {
 // penstock-worker's options; deploy/worker.yaml shows them all.
 struct DaemonOptions {
   WorkerOptions worker;
-  bool tls_enabled = false;  // Validate sets worker.tls from it
+  bool tls_enabled = false;    // Validate sets worker.tls from it
+  std::string health_address;  // empty: no HTTP server
+  bool profiling = false;
   LogOptions log;
   YamlNode labels_node;  // worker.labels is filled by Validate from it
   YamlNode handlers_node;

@@ -13,12 +13,14 @@
 #include "common/grpc/grpc_log.h"
 #include "common/lock_checks.h"
 #include "common/logging.h"
+#include "common/profiling/routes.h"
 #include "common/version.h"
 #include "worker/daemon/daemon_options.h"
 #include "worker/daemon/launcher.h"
 #include "worker/daemon/plugin_host.h"
 #include "worker/daemon/program.h"
 #include "worker/daemon/run_files.h"
+#include "worker/monitoring/routes.h"
 #include "worker/worker.h"
 
 namespace {
@@ -123,6 +125,8 @@ int main(int argc, char** argv) {
   }
   // The worker says itself why it is not connected.
   penstock::LogForGrpc(spdlog::level::debug);
+  // Before plug-ins initialize, so that heap profiles include their memory.
+  auto profiles = penstock::profiling::SetUpRoutes(options.profiling, "profiling");
   penstock::Worker worker(options.worker);
   for (const penstock::HandlerEntry& entry : options.handlers) {
     if (is_command(entry)) {
@@ -136,6 +140,12 @@ int main(int argc, char** argv) {
                !status.ok()) {
       return fail(status);
     }
+  }
+  std::unique_ptr<penstock::MetricsServer> http;
+  if (!options.health_address.empty()) {
+    auto server = penstock::monitoring::Serve(worker, options.health_address, std::move(profiles));
+    if (!server.ok()) return fail(server.status());
+    http = *std::move(server);
   }
   const absl::Status status = worker.RunAsMain();
   if (absl::IsAborted(status)) {

@@ -4,7 +4,7 @@
 
 #include "broker/cluster/health/etcd_checks.h"
 #include "broker/cluster/health/redundancy.h"
-#include "broker/http/listen_address.h"
+#include "common/http/listen_address.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
 

@@ -3,7 +3,7 @@
 #include <map>
 
 #include "absl/strings/ascii.h"
-#include "broker/http/listen_address.h"
+#include "common/http/listen_address.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
 

@@ -1,4 +1,4 @@
-#include "broker/http/listen_address.h"
+#include "common/http/listen_address.h"
 
 #include <string>
 

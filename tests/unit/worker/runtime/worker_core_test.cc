@@ -248,7 +248,7 @@ TEST_F(WorkerCoreTest, TimedOutAttemptIsNotGivenBackAtTheWorkersEnd) {
   ASSERT_TRUE(core_.OnStart(Task(1), 101, kStart));
   core_.OnTime(kStart + absl::Minutes(1));
   core_.Drain();
-  core_.HandBackRunning();
+  core_.HandBackRunning(kStart);
   const WorkerCore::Frame frame = Frame(kStart + absl::Minutes(1));
   ASSERT_THAT(frame.outcomes, SizeIs(1));
   EXPECT_EQ(frame.outcomes[0]->outcome.error().type, "timeout");
@@ -325,7 +325,7 @@ TEST_F(WorkerCoreTest, DrainHandsBackWhatHasNotStarted) {
   // What was on its way goes back too.
   EXPECT_FALSE(Deliver(Delivery(3)));
   EXPECT_THAT(Frame().outcomes, SizeIs(1));
-  core_.HandBackRunning();
+  core_.HandBackRunning(kStart);
   frame = Frame();
   ASSERT_THAT(frame.outcomes, SizeIs(1));
   EXPECT_EQ(frame.outcomes[0]->outcome.kind(), Outcome::Kind::kRelease);
@@ -390,14 +390,14 @@ TEST_F(WorkerCoreTest, NewerLeaseOfATaskCancelsTheOlderRun) {
   EXPECT_EQ(cancels_[0].token, 101u);
   EXPECT_EQ(cancels_[0].reason, CancelReason::kLeaseLost);
   EXPECT_EQ(core_.Held().at(0).token, 999u);
-  EXPECT_FALSE(core_.OnStale(Task(1), 101).has_value()) << "known already";
+  EXPECT_FALSE(core_.OnStale(Task(1), 101, kStart).has_value()) << "known already";
 }
 
 TEST_F(WorkerCoreTest, SlotOfALostHandlerIsAskedForAgain) {
   Frame();
   Run(1);
   Frame();
-  ASSERT_TRUE(core_.OnStale(Task(1), 101).has_value());
+  ASSERT_TRUE(core_.OnStale(Task(1), 101, kStart).has_value());
   EXPECT_FALSE(core_.WantsFrame(kStart));
   core_.OnFinish(Task(1), 101, Outcome::Done(), kStart);
   EXPECT_TRUE(core_.WantsFrame(kStart)) << "no outcome tells of the free slot";
@@ -411,7 +411,7 @@ TEST_F(WorkerCoreTest, LostSessionCancelsAtOnceAndTheNextCountsFramesFromOne) {
   core_.OnFinish(Task(2), 102, Outcome::Done(), kStart);
   EXPECT_EQ(Frame().number, 1u);
   core_.OnDisconnected();
-  EXPECT_THAT(core_.OnSessionLost(), SizeIs(1));
+  EXPECT_THAT(core_.OnSessionLost(kStart), SizeIs(1));
   EXPECT_THAT(core_.Held(), IsEmpty());
   EXPECT_TRUE(core_.idle());
   EXPECT_THAT(core_.OnWelcome(false, absl::Seconds(30), {}, {}, kStart), IsEmpty());
@@ -518,7 +518,7 @@ TEST_F(WorkerCoreTest, CheckpointGoesBeforeTheOutcomeUnlessThatIsDone) {
   for (uint32_t n = 1; n <= 4; ++n) EXPECT_TRUE(core_.OnCheckpoint(Task(n), 100 + n, std::to_string(n)).ok());
   core_.OnFinish(Task(1), 101, Outcome::Done(), kStart);
   core_.OnFinish(Task(2), 102, Outcome::Retry({}), kStart);
-  core_.OnStale(Task(3), 103);
+  core_.OnStale(Task(3), 103, kStart);
   core_.OnTime(kStart + absl::Minutes(1));  // task 4
   WorkerCore::Frame frame = Frame();
   ASSERT_THAT(frame.progress, SizeIs(2));
@@ -546,7 +546,7 @@ TEST_F(WorkerCoreTest, CheckpointsAreToldAgainOnANewStream) {
   EXPECT_EQ(frame.progress[1].checkpoint, "2");
   EXPECT_THAT(frame.outcomes, SizeIs(1));
   core_.OnDisconnected();
-  core_.OnSessionLost();
+  core_.OnSessionLost(kStart);
   core_.OnWelcome(false, absl::Seconds(30), {}, {}, kStart);
   EXPECT_THAT(Frame().progress, IsEmpty()) << "nothing is ours in a new session";
 }
@@ -573,7 +573,7 @@ TEST_F(WorkerCoreTest, CheckpointOfAHandedBackRunIsKept) {
   Run(1);
   EXPECT_TRUE(core_.OnCheckpoint(Task(1), 101, "1").ok());
   core_.Drain();
-  core_.HandBackRunning();
+  core_.HandBackRunning(kStart);
   WorkerCore::Frame frame = Frame();
   EXPECT_EQ(frame.progress.at(0).checkpoint, "1");
   EXPECT_EQ(frame.outcomes.at(0)->outcome.kind(), Outcome::Kind::kRelease);
@@ -594,7 +594,7 @@ TEST_F(WorkerCoreTest, HandedBackRunIsTakenForFinished) {
   Frame();
   Run(1);
   core_.Drain();
-  core_.HandBackRunning();
+  core_.HandBackRunning(kStart);
   EXPECT_EQ(core_.running(), 1);
   EXPECT_FALSE(core_.settled());
   const uint64_t number = Frame().number;
@@ -648,7 +648,7 @@ TEST_F(WorkerCoreTest, DrainReleasesATaskWhoseStartIsUnacknowledged) {
 
 TEST_F(WorkerCoreTest, HandlerThatLostItsLeaseIsStuckAfterItsRunTimeout) {
   Run(1);
-  core_.OnStale(Task(1), 101);
+  core_.OnStale(Task(1), 101, kStart);
   Frame();
   EXPECT_THAT(core_.ReplaceStuck(kStart + absl::Seconds(60)), IsEmpty());
   EXPECT_THAT(core_.ReplaceStuck(kStart + absl::Seconds(61)), SizeIs(1));

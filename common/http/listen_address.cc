@@ -1,4 +1,4 @@
-#include "broker/http/listen_address.h"
+#include "common/http/listen_address.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -7,7 +7,7 @@
 
 #include "fmt/format.h"
 
-namespace penstock::broker {
+namespace penstock {
 
 bool ListenAddress::IsLoopback() const {
   if (host == "localhost") return true;
@@ -34,4 +34,4 @@ absl::StatusOr<ListenAddress> ParseListenAddress(std::string_view text) {
   return ListenAddress{std::string(host), number};
 }
 
-}  // namespace penstock::broker
+}  // namespace penstock

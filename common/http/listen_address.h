@@ -1,12 +1,12 @@
-#ifndef PENSTOCK_BROKER_HTTP_LISTEN_ADDRESS_H_
-#define PENSTOCK_BROKER_HTTP_LISTEN_ADDRESS_H_
+#ifndef PENSTOCK_COMMON_HTTP_LISTEN_ADDRESS_H_
+#define PENSTOCK_COMMON_HTTP_LISTEN_ADDRESS_H_
 
 #include <string>
 #include <string_view>
 
 #include "absl/status/statusor.h"
 
-namespace penstock::broker {
+namespace penstock {
 
 // Where a server listens: "127.0.0.1:7420", "[::1]:7420", "localhost:7420", "0.0.0.0:7420".
 struct ListenAddress {
@@ -20,6 +20,6 @@ struct ListenAddress {
 // InvalidArgument says what would be valid.
 absl::StatusOr<ListenAddress> ParseListenAddress(std::string_view text);
 
-}  // namespace penstock::broker
+}  // namespace penstock
 
-#endif  // PENSTOCK_BROKER_HTTP_LISTEN_ADDRESS_H_
+#endif  // PENSTOCK_COMMON_HTTP_LISTEN_ADDRESS_H_

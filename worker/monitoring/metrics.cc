@@ -1,0 +1,71 @@
+#include "worker/monitoring/metrics.h"
+
+#include <numeric>
+#include <string_view>
+
+#include "fmt/format.h"
+
+namespace penstock::monitoring {
+namespace {
+
+std::string MetricHeader(std::string_view name, std::string_view kind, std::string_view help) {
+  return fmt::format("# HELP {0} {2}\n# TYPE {0} {1}\n", name, kind, help);
+}
+
+std::string FormatOutcomes(const WorkerMetrics& metrics) {
+  constexpr std::string_view kName = "penstock_worker_attempts_total";
+  std::string text = MetricHeader(kName, "counter", "Attempts ended, by task type and outcome.");
+  for (const auto& [type, stats] : metrics.attempts) {
+    for (size_t i = 0; i < stats.outcomes.size(); ++i) {
+      text +=
+          fmt::format("{}{{type=\"{}\",outcome=\"{}\"}} {}\n", kName, type, kAttemptOutcomeNames[i], stats.outcomes[i]);
+    }
+  }
+  return text;
+}
+
+std::string FormatHandlerTimes(const WorkerMetrics& metrics) {
+  constexpr std::string_view kName = "penstock_worker_handler_seconds";
+  std::string text =
+      MetricHeader(kName, "histogram", "Time from the start of a handler to the outcome of its attempt.");
+  for (const auto& [type, stats] : metrics.attempts) {
+    auto counts = stats.buckets;
+    std::partial_sum(counts.begin(), counts.end(), counts.begin());
+    if (counts.back() == 0) continue;
+    for (size_t i = 0; i < counts.size(); ++i) {
+      const std::string bound = i < kHandlerBucketsMs.size() ? fmt::format("{:g}", kHandlerBucketsMs[i] / 1e3) : "+Inf";
+      text += fmt::format("{}_bucket{{type=\"{}\",le=\"{}\"}} {}\n", kName, type, bound, counts[i]);
+    }
+    text += fmt::format("{}_sum{{type=\"{}\"}} {}\n", kName, type, absl::ToDoubleSeconds(stats.total));
+    text += fmt::format("{}_count{{type=\"{}\"}} {}\n", kName, type, counts.back());
+  }
+  return text;
+}
+
+}  // namespace
+
+void AttemptStats::Record(AttemptOutcome outcome, absl::Duration duration) {
+  size_t bucket = 0;
+  while (bucket < kHandlerBucketsMs.size() && duration > absl::Milliseconds(kHandlerBucketsMs[bucket])) ++bucket;
+  ++buckets[bucket];
+  ++outcomes[static_cast<size_t>(outcome)];
+  total += duration;
+}
+
+std::string FormatMetrics(const WorkerMetrics& metrics) {
+  std::string text;
+  const auto add = [&text](std::string_view name, std::string_view kind, std::string_view help, uint64_t value) {
+    text += fmt::format("{}{} {}\n", MetricHeader(name, kind, help), name, value);
+  };
+  const WorkerHealth& health = metrics.health;
+  add("penstock_worker_slots", "gauge", "Tasks that the worker can run at once.", metrics.slots);
+  add("penstock_worker_busy_slots", "gauge", "Slots in use by running handlers.", health.running - health.stuck);
+  add("penstock_worker_stuck_handlers", "gauge", "Handlers still running after their run timeout.", health.stuck);
+  add("penstock_worker_connected", "gauge", "1 while the worker is connected to a broker.", health.connected);
+  add("penstock_worker_draining", "gauge", "1 once the worker has stopped taking tasks.", health.draining);
+  add("penstock_worker_reconnects_total", "counter", "Connections to a broker after the first one.",
+      metrics.reconnects);
+  return text + FormatOutcomes(metrics) + FormatHandlerTimes(metrics);
+}
+
+}  // namespace penstock::monitoring
