@@ -1,0 +1,28 @@
+# The Penstock image: see docs/operations/docker.md.
+#
+#   docker build -t localhost/penstock:0.1.0 .    compiles Penstock in a Debian container
+#   deploy/package --only image                   uses this machine's build, with ROOTFS=prebuilt
+ARG ROOTFS=compiled
+
+FROM docker.io/library/debian:12 AS build
+# More options for deploy/package, such as "--jobs 2".
+ARG PACKAGE_OPTIONS=""
+COPY . /src
+RUN /src/deploy/package --only rootfs --out /out $PACKAGE_OPTIONS && mkdir /rootfs && tar -xf /out/*.rootfs.tar -C /rootfs
+
+FROM scratch AS compiled
+COPY --from=build /rootfs/ /
+
+FROM scratch AS prebuilt
+ADD rootfs.tar /
+
+FROM ${ROOTFS}
+LABEL org.opencontainers.image.title="Penstock" \
+      org.opencontainers.image.description="A durable, distributed task queue" \
+      org.opencontainers.image.licenses="Apache-2.0"
+ENV PATH=/opt/penstock/bin:/usr/local/bin:/usr/bin:/bin
+USER 65532:65532
+WORKDIR /var/lib/penstock
+# gRPC; metrics and health checks; dashboard and HTTP API.
+EXPOSE 7420 7421 7423
+CMD ["penstock-broker", "--config", "/etc/penstock/broker.yaml"]

@@ -1,0 +1,1 @@
+"""Builds the portable release artifacts for deploy/package."""

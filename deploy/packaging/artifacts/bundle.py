@@ -1,0 +1,91 @@
+"""Assembles the relocatable directory that the tarball, the wheel, the npm package and the image contain."""
+
+import json
+import re
+from dataclasses import dataclass
+from pathlib import Path
+
+from .elf import architecture_of
+from .sbom import Component, write_notices, write_sbom
+from .sysroot import Sysroot
+from .tools import SOURCE, PackagingError, copy, run, tar, write
+
+PROGRAMS = ("penstock", "penstock-broker", "penstock-worker")
+SUMMARY = "The broker, worker and CLI of Penstock, a distributed task queue"
+PLUGINS = "lib/penstock/plugins"
+HEADER_ONLY_PACKAGES = ("libcli11-dev", "nlohmann-json3-dev")
+# glibc must match the host's loader, and a plug-in that was built on the host needs the host's C++ runtime.
+HOST_LIBRARY = re.compile(r"ld-linux|lib(c|m|dl|rt|pthread|resolv|stdc\+\+|gcc_s)\.so")
+
+
+@dataclass(frozen=True)
+class Bundle:
+    directory: Path
+    version: str
+    sysroot: Sysroot
+    binaries: list[Path]
+    host_libraries: list[str]
+    components: list[Component]
+
+    @property
+    def name(self) -> str:
+        return self.directory.name
+
+
+def assemble(build: Path, root: Path, work: Path) -> Bundle:
+    # The plug-in directory is in the search path so that a configuration can name a plug-in without its location.
+    search_paths = {f"bin/{program}": f"$ORIGIN/../lib:$ORIGIN/../{PLUGINS}" for program in PROGRAMS}
+    search_paths[f"{PLUGINS}/penstock-report.so"] = "$ORIGIN/../.."
+    for name in search_paths:
+        if not (build / name).is_file():
+            raise PackagingError(f"{build / name} is missing. Finish the build and try again.")
+    preact = _dashboard_library(build / "broker/dashboard")
+    cache = (build / "CMakeCache.txt").read_text(encoding="utf-8")
+    (version,) = re.findall(r"^CMAKE_PROJECT_VERSION:STATIC=(.+)", cache, re.MULTILINE)
+    sysroot = Sysroot(root, architecture_of(build / "bin/penstock-broker"))
+    directory = work / f"penstock-{version}-linux-{sysroot.architecture.name}"
+
+    binaries = []
+    for name, search_path in search_paths.items():
+        binaries.append(copy(build / name, directory / name, 0o755))
+        # The symbol table stays, because the programs symbolize their own profiles and stack traces.
+        run(f"{sysroot.architecture.triplet}-strip", "--strip-debug", directory / name)
+        run("patchelf", "--set-rpath", search_path, directory / name)
+    libraries = sysroot.libraries_of(binaries)
+    bundled = [name for name in libraries if not HOST_LIBRARY.match(name)]
+    for name in bundled:
+        binaries.append(copy(libraries[name], directory / "lib" / name))
+        run("patchelf", "--set-rpath", "$ORIGIN", binaries[-1])
+
+    components = [*sysroot.components([*sysroot.packages_of(bundled), *HEADER_ONLY_PACKAGES]), preact]
+    write_notices(directory, components)
+    write_sbom(directory, "application", version, components)
+    _copy_documents(directory)
+    return Bundle(directory, version, sysroot, binaries, sorted(libraries.keys() - bundled), components)
+
+
+def make_tarball(bundle: Bundle, work: Path, out: Path) -> None:
+    tar("-czf", out / f"{bundle.name}.tar.gz", "-C", bundle.directory.parent, bundle.name)
+
+
+def _dashboard_library(dashboard: Path) -> Component:
+    if not (dashboard / "files/app.js").is_file():
+        raise PackagingError(
+            "the broker was built without its dashboard, which needs Node.js and the npm registry. "
+            f"Delete {dashboard / 'built'} and build again."
+        )
+    package = dashboard / "copy/node_modules/preact"
+    version = json.loads((package / "package.json").read_bytes())["version"]
+    url = f"https://registry.npmjs.org/preact/-/preact-{version}.tgz"
+    return Component("preact", version, "preact", f"pkg:npm/preact@{version}", url, package / "LICENSE")
+
+
+def _copy_documents(directory: Path) -> None:
+    share = directory / "share/penstock"
+    copy(SOURCE / "LICENSE", directory / "LICENSE")
+    copy(SOURCE / "deploy/packaging/bundle-readme.md", directory / "README.md")
+    copy(SOURCE / "deploy/broker.yaml", share / "broker.yaml")
+    worker = (SOURCE / "deploy/worker.yaml").read_text(encoding="utf-8")
+    write(share / "worker.yaml", worker.replace(f"/usr/{PLUGINS}/", ""))
+    for proto in SOURCE.glob("proto/penstock/v1/*.proto"):
+        copy(proto, share / proto.relative_to(SOURCE))

@@ -1,0 +1,87 @@
+"""Assembles the container's root file system, and builds the Dockerfile from it with buildah."""
+
+import json
+import shutil
+from pathlib import Path
+
+from .bundle import Bundle
+from .sbom import SBOM, write_notices, write_sbom
+from .tools import SOURCE, PackagingError, copy, run, tar, write
+
+UID = 65532
+WRITABLE_DIRECTORIES = ("./var/lib/penstock", "./var/backups/penstock")
+
+
+def make_rootfs(bundle: Bundle, work: Path, out: Path) -> None:
+    _archive_rootfs(bundle, work / "rootfs", out / f"{bundle.name}.rootfs.tar")
+
+
+def make_image(bundle: Bundle, work: Path, out: Path) -> None:
+    context, layout = work / "context", work / "layout"
+    context.mkdir()
+    _archive_rootfs(bundle, work / "rootfs", context / "rootfs.tar")
+    name = f"localhost/penstock:{bundle.version}"
+    # Temporary storage leaves the user's own images unchanged.
+    buildah = ["buildah", f"--root={work}/storage", f"--runroot={work}/run", "--storage-driver=vfs"]
+    options = [
+        f"--file={SOURCE / 'Dockerfile'}",
+        "--build-arg=ROOTFS=prebuilt",
+        f"--platform=linux/{bundle.sysroot.architecture.name}",
+        f"--label=org.opencontainers.image.version={bundle.version}",
+        "--pull-never",
+    ]
+    try:
+        run(*buildah, "build", *options, "--tag", name, context)
+        run(*buildah, "push", name, f"oci:{layout.name}:{name}", cwd=work)
+        # Without root, only buildah can delete the files that belong to the image's user.
+        run(*buildah, "rmi", "--all", "--force")
+    except PackagingError as error:
+        hint = "Building the image needs root or user namespaces. To omit it, select the other artifacts with --only."
+        raise PackagingError(f"{error}\n{hint}") from error
+    _add_docker_manifest(layout, name)
+    tar("-cf", out / f"{bundle.name}.oci.tar", "-C", layout, *sorted(path.name for path in layout.iterdir()))
+    copy(work / "rootfs/opt/penstock" / SBOM, out / f"{bundle.name}.oci.cdx.json")
+
+
+def _archive_rootfs(bundle: Bundle, root: Path, archive: Path) -> None:
+    sysroot, architecture, prefix = bundle.sysroot, bundle.sysroot.architecture, root / "opt/penstock"
+    shutil.copytree(bundle.directory, prefix)
+    loader = root / architecture.loader
+    copy(sysroot.library(loader.name), loader, 0o755)
+    for name in set(bundle.host_libraries) - {loader.name}:
+        copy(sysroot.library(name), root / "usr/lib" / architecture.triplet / name)
+    packages = [*sysroot.packages_of(bundle.host_libraries), "ca-certificates", "tzdata"]
+    components = [*bundle.components, *sysroot.components(packages)]
+    write_notices(prefix, components)
+    write_sbom(prefix, "container", bundle.version, components)
+
+    unused = shutil.ignore_patterns("localtime", "posix", "right")
+    shutil.copytree(sysroot.root / "usr/share/zoneinfo", root / "usr/share/zoneinfo", symlinks=True, ignore=unused)
+    # The build machine's /etc/ssl may also trust private CAs.
+    roots = sorted((sysroot.root / "usr/share/ca-certificates/mozilla").iterdir())
+    write(root / "etc/ssl/certs/ca-certificates.crt", "".join(file.read_text(encoding="ascii") for file in roots))
+    write(
+        root / "etc/passwd", f"root:x:0:0::/:/sbin/nologin\npenstock:x:{UID}:{UID}::/var/lib/penstock:/sbin/nologin\n"
+    )
+    write(root / "etc/group", f"root:x:0:\npenstock:x:{UID}:\n")
+    write(root / "etc/nsswitch.conf", "hosts: files dns\n")
+    for name in ("broker.yaml", "worker.yaml"):
+        copy(SOURCE / "deploy/docker" / name, root / "etc/penstock" / name)
+    for name in ("tmp", *WRITABLE_DIRECTORIES):
+        (root / name).mkdir(parents=True)
+    (root / "tmp").chmod(0o1777)
+
+    tar("-cf", archive, "-C", root, *(f"--exclude={name}" for name in WRITABLE_DIRECTORIES), ".")
+    tar("-rf", archive, "-C", root, *WRITABLE_DIRECTORIES, owner=UID)
+
+
+def _add_docker_manifest(layout: Path, name: str) -> None:
+    """Makes the OCI layout a Docker archive too, because Docker's classic image store reads only manifest.json."""
+
+    def blob(descriptor: dict[str, str]) -> str:
+        return "blobs/" + descriptor["digest"].replace(":", "/")
+
+    (descriptor,) = json.loads((layout / "index.json").read_bytes())["manifests"]
+    manifest = json.loads((layout / blob(descriptor)).read_bytes())
+    entry = {"Config": blob(manifest["config"]), "RepoTags": [name], "Layers": list(map(blob, manifest["layers"]))}
+    write(layout / "manifest.json", json.dumps([entry]))

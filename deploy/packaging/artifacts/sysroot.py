@@ -1,0 +1,65 @@
+"""The Debian system whose libraries the programs were linked with."""
+
+import re
+import shlex
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.parse import quote
+
+from .elf import Architecture, needed_libraries
+from .sbom import Component
+from .tools import PackagingError, run
+
+
+@dataclass(frozen=True)
+class Sysroot:
+    root: Path
+    architecture: Architecture
+
+    def libraries_of(self, files: Iterable[Path]) -> dict[str, Path]:
+        """The direct and indirect shared libraries of the files, by soname."""
+        found: dict[str, Path] = {}
+        pending = list(files)
+        while pending:
+            for name in needed_libraries(pending.pop()):
+                if name not in found:
+                    found[name] = self.library(name)
+                    pending.append(found[name])
+        return found
+
+    def library(self, name: str) -> Path:
+        directories = [self.root / prefix / self.architecture.triplet for prefix in ("usr/lib", "lib")]
+        for directory in directories:
+            if (directory / name).exists():
+                return directory / name
+        raise PackagingError(f"cannot find {name} in {directories[0]}. Install its package, or set --sysroot.")
+
+    def packages_of(self, libraries: Iterable[str]) -> set[str]:
+        patterns = [f"*/{self.architecture.triplet}/{name}" for name in libraries]
+        return set(re.findall(r"^(\S+): /", self._query("--search", *patterns), re.MULTILINE))
+
+    def components(self, packages: Iterable[str]) -> list[Component]:
+        words = shlex.split((self.root / "usr/lib/os-release").read_text(encoding="utf-8"), comments=True)
+        release = dict(word.split("=", 1) for word in words)
+        distro = f"{release['ID']}-{release.get('VERSION_ID', 'unstable')}"
+        fields = "${Package} ${Version} ${Architecture} ${source:Package} ${source:Version}\n"
+        components = []
+        for line in self._query("--show", "--showformat", fields, *packages).splitlines():
+            name, version, architecture, source, source_version = line.split()
+            # Vulnerability scanners look up advisories by distribution and source package.
+            qualifiers = f"arch={architecture}&distro={distro}&upstream={quote(source)}"
+            components.append(
+                Component(
+                    name=name,
+                    version=version,
+                    project=source,
+                    purl=f"pkg:deb/{release['ID']}/{quote(name)}@{quote(version, safe=':')}?{qualifiers}",
+                    source_url=f"https://snapshot.debian.org/package/{quote(source)}/{quote(source_version)}/",
+                    license_file=self.root / "usr/share/doc" / name / "copyright",
+                )
+            )
+        return components
+
+    def _query(self, *arguments: str) -> str:
+        return run("dpkg-query", f"--admindir={self.root / 'var/lib/dpkg'}", *arguments)
