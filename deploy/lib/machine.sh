@@ -1,13 +1,21 @@
 # shellcheck shell=bash
-# What this machine has to have: Debian 12 (or what resembles it) and room on the disk.
+# What this machine has to have: Debian 12 or 13 (or what resembles it) and room on the disk.
+
+# Checked while this file is read, because the scripts go on to use GNU tools and a newer Bash than macOS has.
+container_advice='build the container image with "docker build -t localhost/penstock ." (see docs/operations/docker.md)'
+case $(uname -s) in
+  Linux) ;;
+  MINGW* | MSYS* | CYGWIN*) fail "this script runs only on Linux. Use Debian in WSL 2, or $container_advice." ;;
+  *) fail "this script runs only on Linux. Use a Debian virtual machine, or $container_advice." ;;
+esac
 
 # check_system: warns where the package names may not fit.
 check_system() {
   local name
   # shellcheck source=/dev/null
   name=$(. /etc/os-release 2>/dev/null && printf '%s %s' "${ID:-unknown}" "${VERSION_ID:-}") || name='unknown '
-  if [[ "$name" != 'debian 12' ]]; then
-    warn "this script targets Debian 12, but this machine runs \"${name% }\": package names and versions may differ. Continuing."
+  if [[ "$name" != 'debian 1'[23] ]]; then
+    warn "this script targets Debian 12 and 13, but this machine runs \"${name% }\": package names and versions may differ. Continuing."
   fi
 }
 
