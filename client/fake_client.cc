@@ -284,7 +284,8 @@ std::shared_ptr<void> FakeClient::Watch(TaskId id, WatchCallback changed) {
 }
 
 absl::StatusOr<std::vector<TaskId>> FakeClient::Find(const TaskFilter& filter) const {
-  if (filter.start_create_time || filter.end_create_time || !filter.error.empty() || !filter.where.empty()) {
+  if (filter.start_create_time || filter.end_create_time || !filter.error.empty() || !filter.where.empty() ||
+      !filter.text.empty()) {
     return absl::UnimplementedError(
         "FakeClient filters only by queue, states, type, tag, key and group; use penstock::test_broker");
   }

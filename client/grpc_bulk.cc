@@ -20,6 +20,8 @@ TaskFilter ToTaskFilter(const v1::TaskFilter& filter) {
   if (filter.has_end_create_time()) out.end_create_time = FromProto(filter.end_create_time());
   out.error = filter.error();
   out.where = filter.where();
+  out.text = filter.text();
+  out.search_payloads = filter.search_payloads();
   return out;
 }
 

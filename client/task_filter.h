@@ -25,6 +25,8 @@ struct TaskFilter {
   std::optional<absl::Time> end_create_time = {};    // before this time
   std::string error = {};                            // in the type or message of the last attempt's error
   std::string where = {};                            // of payloads that are JSON: "payload.customer == 42"
+  std::string text = {};                             // plain-text search; a bulk job accepts it only in a dry run
+  bool search_payloads = false;                      // also search payloads for `text`
 };
 
 struct TaskPage {

@@ -378,6 +378,8 @@ void FillTaskFilter(const TaskFilter& filter, v1::TaskFilter* out) {
   if (filter.end_create_time) SetProto(*filter.end_create_time, out->mutable_end_create_time());
   out->set_error(filter.error);
   out->set_where(filter.where);
+  out->set_text(filter.text);
+  out->set_search_payloads(filter.search_payloads);
 }
 
 FinishedTask ToFinishedTask(const v1::TaskEvent& event) {

@@ -139,6 +139,19 @@ TEST_F(BulkTest, CancelsByConditionAcrossARestartEachTaskOnce) {
   EXPECT_EQ(broker::Recount(broker::CoreOptions(), store_), "");
 }
 
+TEST_F(BulkTest, AResubmittedSpecKeepsItsSearchText) {
+  Enqueue(9);
+  BulkJobSpec spec;
+  spec.filter = {.queue = "mail", .text = ": 1}", .search_payloads = true};
+  spec.dry_run = true;
+  const auto counted = client_->Bulk().Wait(client_->Bulk().Start(spec).value().id, kLong);
+  ASSERT_TRUE(counted.ok()) << counted.status();
+  EXPECT_EQ(counted->matched, 3);
+  spec = counted->spec;
+  spec.dry_run = false;
+  EXPECT_TRUE(absl::IsInvalidArgument(client_->Bulk().Start(spec).status()));
+}
+
 TEST_F(BulkTest, AFullDiskInTheMiddleLosesNoTaskAndCountsNoneTwice) {
   Enqueue(3'000);
   BulkJobSpec spec;
