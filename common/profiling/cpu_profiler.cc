@@ -73,9 +73,8 @@ class CpuSampler {
 
  private:
   void CollectLocked() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_) {
-    const std::set<Profile*>& profiles = profiles_;
-    DrainStackSamples([&profiles](const Stack& stack, int64_t periods) {
-      for (Profile* profile : profiles) profile->Add(stack, periods, periods * profile->period);
+    DrainStackSamples([this](const Stack& stack, int64_t periods) ABSL_NO_THREAD_SAFETY_ANALYSIS {
+      for (Profile* profile : profiles_) profile->Add(stack, periods, periods * profile->period);
     });
   }
 
