@@ -27,6 +27,7 @@ penstock_check(cluster_quarantine COMMAND ${here}/quarantine_test.py FILTER unit
 penstock_check(cluster_dns COMMAND ${here}/dns_test.py FULL_ONLY REQUIRES ip ${options})
 penstock_check(cluster_partitions COMMAND ${here}/partitions_test.py FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_stats COMMAND ${here}/stats_test.py FULL_ONLY FILTER unittest ${options})
+penstock_check(cluster_metrics COMMAND ${here}/metrics_test.py FULL_ONLY FILTER unittest ${options})
 penstock_check(cluster_backups COMMAND ${here}/backups_test.py DEFAULT OwnDirectories Corruption FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_partition_changes COMMAND ${here}/partition_changes_test.py DEFAULT Patterns FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_faults COMMAND ${here}/faults.py DEFAULT --faults 4 --kinds kill pause cut lost_disk FULL --faults 42

@@ -144,4 +144,5 @@ class Statistics(Case):
         self.assertEqual(reset["queue"]["settings"]["lateThreshold"], "60s")
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -52,6 +52,19 @@ TEST_F(LoggingTest, JsonEscapesQuotesAndControls) {
                                   "\n"));
 }
 
+TEST_F(LoggingTest, JsonFieldsComeFromTheFormatOnly) {
+  ASSERT_TRUE(SetUpTo("json", "info").ok());
+  LogFor("engine").info("{} error=\"{} x={{}}\" id=w{:03}; a.b={} level={} id={}", "a=1", "\" b=\xff", 7, 1, "x", "");
+  EXPECT_THAT(Written(), EndsWith(R"("message":"a=1 error=\"\" b=? x={}\" id=w007; a.b=1 level=x id=",)"
+                                  R"("error":"\" b=? x={}","id":"w007","level_":"x","id_":""})"
+                                  "\n"));
+}
+
+TEST(LogMessageTest, PositionalAndNestedArgumentsAreFormatted) {
+  EXPECT_EQ(FormatLogMessage("a={1} b={0}", 1, 2).text, "a=2 b=1");
+  EXPECT_EQ(FormatLogMessage("a={} b={:0{}}", 1, 2, 3).text, "a=1 b=002");
+}
+
 TEST_F(LoggingTest, ComponentHasItsOwnLevel) {
   ASSERT_TRUE(SetUpTo("text", "warn,engine=debug").ok());
   LogFor("engine").debug("shown");

@@ -61,6 +61,9 @@ MetricsSnapshot Example() {
   snapshot.broker.mutable_uptime()->set_seconds(90);
   snapshot.broker.set_mailbox_bytes(4'096);
   snapshot.broker.set_disk_free_bytes(1'000'000);
+  snapshot.storage.stalled = true;
+  snapshot.storage.stall_micros = 1'500'000;
+  snapshot.storage.compaction_pending_bytes = 900;
   snapshot.ballast_bytes = 700;
   snapshot.broker.set_data_bytes(5'000);
   snapshot.broker.set_enqueues_refused(true);
@@ -134,6 +137,9 @@ TEST(BrokerMetricsTest, SnapshotIsRenderedWhole) {
            "penstock_task_wait_seconds_count{queue=\"mail\"} 3\npenstock_task_wait_seconds_sum{queue=\"mail\"} 0.5\n",
            "penstock_task_run_seconds_bucket{queue=\"mail\",le=\"0.01\"} 3\n",
            "penstock_mailbox_bytes 4096\n",
+           "penstock_storage_write_stalled 1\n",
+           "penstock_storage_write_stall_seconds_total 1.5\n",
+           "penstock_storage_compaction_pending_bytes 900\n",
            "penstock_lanes 5\n",
            "penstock_sessions 2\n",
            "penstock_disk_ballast_bytes 700\n",

@@ -14,6 +14,7 @@
 #include <thread>
 #include <vector>
 
+#include "absl/cleanup/cleanup.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "rocksdb/db.h"
@@ -61,6 +62,28 @@ class RocksDbStoreTest : public ::testing::Test {
   size_t block_cache_bytes_ = size_t{8} << 20;
   std::unique_ptr<Store> store_;
 };
+
+TEST_F(RocksDbStoreTest, HealthReportsStallsAndCompactionDebt) {
+  ASSERT_TRUE(Open().ok());
+  EXPECT_EQ(store_->GetHealth().stall_micros, 0u);
+  EXPECT_EQ(store_->GetHealth().compaction_pending_bytes, 0u);
+  // Without compaction threads, level 0 fills up.
+  const absl::Cleanup restore = [this, threads = env_->GetBackgroundThreads(rocksdb::Env::LOW)] {
+    env_->SetBackgroundThreads(threads, rocksdb::Env::LOW);
+  };
+  env_->SetBackgroundThreads(0, rocksdb::Env::LOW);
+  const RocksDbView view = ViewOf(*store_);
+  rocksdb::FlushOptions flush;
+  flush.allow_write_stall = true;
+  for (int files = 0; files < 14; ++files) {
+    ASSERT_TRUE(Put("key", /*sync=*/false, 100'000).ok());
+    ASSERT_TRUE(view.db->Flush(flush, view.families[static_cast<size_t>(Family::kTasks)]).ok());
+  }
+  const Store::Health health = store_->GetHealth();
+  EXPECT_TRUE(health.stalled);
+  EXPECT_GT(health.stall_micros, 0u);
+  EXPECT_GT(health.compaction_pending_bytes, 0u);
+}
 
 // Whether the kernel has the file's page at `offset` in memory; with `forget`, after it was asked not to.
 bool IsCached(const std::string& path, off_t offset, bool forget = false) {
