@@ -5,11 +5,11 @@ import subprocess
 import unittest
 
 from cluster_paths import BIN
+from scrape import Scrape
 
 from cluster_case import PATIENT
 from local_cluster import HTTP, until
 from partitions_test import MAIL, PartitionCase
-from scrape import Scrape
 
 
 class Metrics(PartitionCase):
