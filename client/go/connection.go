@@ -82,7 +82,7 @@ func (w *Worker) connect(closing context.Context) {
 		}
 		if rejected && !everWelcomed {
 			w.refused = fmt.Errorf("penstock: the broker at %s rejected this worker: %w", turn.Address, fromStatus(err))
-			log.Error(w.refused.Error()) // nobody may be waiting for a worker in the background
+			log.Error(w.refused.Error(), "broker", turn.Address) // nobody may be waiting for a worker in the background
 		}
 		w.notify()
 		over := w.refused != nil || w.asked && w.core.Idle()
@@ -238,6 +238,7 @@ func (w *Worker) take(response *pb.WorkResponse) {
 	if welcome := response.Welcome; welcome != nil {
 		cancels = w.core.OnWelcome(welcome, now)
 		w.connected = true
+		w.welcomes++
 		w.options.Logger.Info("penstock: connected", "broker", w.route.Turn().Address, "queues", w.options.Queues, "resumed", welcome.Resumed, "lost", len(cancels))
 	}
 	for _, delivery := range response.Deliveries {

@@ -107,6 +107,7 @@ func TestDocsSchedulesAndProbes(t *testing.T) {
 	}
 	mux.Handle("/healthz", worker.HealthHandler())
 	mux.Handle("/readyz", worker.HealthHandler())
+	mux.Handle("/metrics", worker.HealthHandler())
 	response := httptest.NewRecorder()
 	if mux.ServeHTTP(response, httptest.NewRequest("GET", "/healthz", nil)); response.Code != http.StatusOK {
 		t.Errorf("got %d", response.Code)

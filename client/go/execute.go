@@ -153,7 +153,7 @@ func (w *Worker) finish(run *session.Run, outcome *pb.TaskOutcome, err error) []
 // logFailure tells of an error or a panic of a handler, unless that is its decision.
 func (w *Worker) logFailure(ctx context.Context, task *Task, err error) {
 	if findError[*decision](err) == nil {
-		w.options.Logger.ErrorContext(ctx, "penstock: an attempt failed", errorFields(err, "task", task.ID, "type", task.Type, "attempt", task.Attempt)...)
+		w.options.Logger.ErrorContext(ctx, "penstock: an attempt failed", errorFields(err, "task", task.ID, "type", task.Type, "attempt", task.Attempt, "queue", task.Queue)...)
 	}
 }
 

@@ -4,7 +4,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"log/slog"
+	"net"
 	"net/http"
+	"time"
+
+	"penstock.internal/penstock/internal/metrics"
 )
 
 // NoStuck for WorkerOptions.MaxStuck stops the worker at the first stuck handler.
@@ -38,6 +44,10 @@ type Health struct {
 func (w *Worker) Health() Health {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	return w.healthLocked()
+}
+
+func (w *Worker) healthLocked() Health {
 	if w.core == nil {
 		return Health{Live: true}
 	}
@@ -48,7 +58,7 @@ func (w *Worker) Health() Health {
 }
 
 // HealthHandler serves Health as JSON with status 200 or 503. /healthz succeeds while the worker is live, even if the
-// broker is down. /readyz also requires that it is connected and not draining.
+// broker is down. /readyz also requires that it is connected and not draining. /metrics serves Metrics.
 func (w *Worker) HealthHandler() http.Handler {
 	probe := func(ok func(Health) bool) http.HandlerFunc {
 		return func(response http.ResponseWriter, _ *http.Request) {
@@ -63,5 +73,41 @@ func (w *Worker) HealthHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/healthz", probe(func(h Health) bool { return h.Live }))
 	mux.Handle("/readyz", probe(func(h Health) bool { return h.Live && h.Connected && !h.Draining }))
+	mux.HandleFunc("/metrics", func(response http.ResponseWriter, _ *http.Request) {
+		response.Header().Set("Content-Type", metrics.ContentType)
+		_, _ = io.WriteString(response, w.Metrics()) // fails only if the scraper has disconnected
+	})
 	return mux
+}
+
+const healthTimeout = 10 * time.Second
+
+// serveHealth listens on HealthAddress, if that is set, until stopHealth is called.
+func (w *Worker) serveHealth() error {
+	if w.options.HealthAddress == "" {
+		return nil
+	}
+	listener, err := net.Listen("tcp", w.options.HealthAddress)
+	if err != nil {
+		return invalid("HealthAddress", "must be a free host:port, such as 127.0.0.1:7424: %v", err)
+	}
+	log, done := w.options.Logger, make(chan struct{})
+	server := &http.Server{
+		Handler: w.HealthHandler(), ReadTimeout: healthTimeout, WriteTimeout: healthTimeout,
+		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn),
+	}
+	go func() {
+		defer close(done)
+		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+			log.Error("penstock: the health port failed", "error", err)
+		}
+	}()
+	w.stopHealth = func() {
+		if err := server.Close(); err != nil {
+			log.Warn("penstock: cannot close the health port", "error", err)
+		}
+		<-done
+	}
+	log.Info("penstock: serving /healthz, /readyz and /metrics", "address", listener.Addr().String())
+	return nil
 }

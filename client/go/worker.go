@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"penstock.internal/penstock/internal/metrics"
 	"penstock.internal/penstock/internal/rpc"
 	"penstock.internal/penstock/internal/session"
 )
@@ -51,6 +52,8 @@ type WorkerOptions struct {
 	// MaxStuck is how many stuck handlers get a replacement slot. A handler is stuck if it is still running a second after
 	// its attempt timed out. With one more, the worker drains and ends with ErrStuck. Default: Concurrency.
 	MaxStuck int
+	// HealthAddress is the host:port on which the worker serves HealthHandler while it runs. Default: none.
+	HealthAddress string
 	// Hooks are called when the worker starts and stops, and when attempts fail.
 	Hooks Hooks
 	// EnqueueMiddleware wraps Task.Enqueue and Task.EnqueueTask, the first one outermost.
@@ -59,6 +62,8 @@ type WorkerOptions struct {
 
 // NoPrefetch for WorkerOptions.Prefetch takes a task only when a slot is free.
 const NoPrefetch = -1
+
+const defaultConcurrency = 100
 
 // A Worker takes tasks from queues and runs their handlers. Register those with Handle, then call Run, or Start and Stop.
 //
@@ -76,14 +81,18 @@ type Worker struct {
 	mistake    error      // of a registration; Start tells it
 	start      time.Time
 	base       context.Context // of all handlers
+	slots      int             // the concurrency, which Metrics may read during Start
+	stopHealth func()          // closes HealthAddress
 
 	wake   chan struct{} // there may be something to tell
 	keeper chan struct{} // something is due earlier than the keeper thinks
 
 	mu        sync.Mutex
-	core      *session.Core // nil: not started
-	wakesAt   time.Duration // when the keeper looks again
-	changed   chan struct{} // closed when somebody who waits is to look again; nil: nobody waits
+	core      *session.Core      // nil: not started
+	wakesAt   time.Duration      // when the keeper looks again
+	changed   chan struct{}      // closed when somebody who waits is to look again; nil: nobody waits
+	attempts  []metrics.Attempts // sorted by type
+	welcomes  int
 	connected bool
 	goodbye   bool // is to be said
 	gone      bool // was said
@@ -110,6 +119,7 @@ func NewWorker(options WorkerOptions) *Worker {
 	return &Worker{
 		options: options, token: func() Token { return token }, handlers: map[string]*handler{}, start: time.Now(),
 		wake: make(chan struct{}, 1), keeper: make(chan struct{}, 1), ended: make(chan struct{}),
+		slots: orDefault(options.Concurrency, defaultConcurrency), stopHealth: func() {},
 	}
 }
 
@@ -146,7 +156,7 @@ func orDefault[T comparable](value, otherwise T) T {
 // prepare checks the options and fills in what they leave out.
 func (w *Worker) prepare() (session.Options, error) {
 	o := &w.options
-	o.Concurrency = orDefault(o.Concurrency, 100)
+	o.Concurrency = orDefault(o.Concurrency, defaultConcurrency)
 	o.MaxStuck = orDefault(o.MaxStuck, o.Concurrency)
 	if len(o.Queues) == 0 {
 		o.Queues = w.queues
@@ -293,6 +303,9 @@ func (w *Worker) startWith(ctx context.Context, getenv environment) error {
 		return err
 	}
 	connection.PauseMin, connection.PauseMax = 100*time.Millisecond, 10*time.Second
+	if err := w.serveHealth(); err != nil {
+		return err
+	}
 	hookContext, cancelHook := context.WithCancel(ctx)
 	pending := &startup{cancel: cancelHook}
 	w.mu.Lock()
@@ -304,11 +317,13 @@ func (w *Worker) startWith(ctx context.Context, getenv environment) error {
 	w.startup = nil
 	if err != nil {
 		cancelHook()
+		w.stopHealth()
 		return err
 	}
 	go func() { <-w.ended; cancelHook() }()
 	w.connection, w.route = connection, rpc.NewRoute(connection.Addresses)
 	w.base = context.WithoutCancel(ctx)
+	options.OnEnd = w.countAttempts()
 	w.core = session.New(options)
 	if pending.drain {
 		w.core.Drain()
@@ -431,6 +446,7 @@ func (w *Worker) Stop() {
 	w.closing()
 	w.parts.Wait()
 	defer close(w.ended)
+	defer w.stopHealth()
 	w.onStop(w.base)
 }
 

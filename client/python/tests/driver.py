@@ -309,6 +309,7 @@ def work(request: Json) -> Json:
         "name",
         "prefetch",
         "max_stuck",
+        "health_address",
         *_TOKENS,
     )
     name = request["worker"]
@@ -547,6 +548,7 @@ OTHERS: dict[str, Callable[[Json], Any]] = {
     "work": work,
     "drain": drain,
     "health": lambda request: {"connected": _workers[request["worker"]].health().connected},
+    "metrics": lambda request: {"text": _workers[request["worker"]].metrics()},
     "stop": stop,
 }
 

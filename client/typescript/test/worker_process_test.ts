@@ -55,6 +55,40 @@ function hasEnded(pid: string): boolean {
 describe('worker processes', { concurrency: 3 }, () => {
   useBroker();
 
+  test('metrics cover sandbox processes that were recycled or crashed', async (t) => {
+    const options = { sandbox: { maxTasks: 1 }, healthAddress: '127.0.0.1:0' };
+    const { run, printed } = sandboxed(t, 'counted', {}, { WORKER_OPTIONS: JSON.stringify(options) });
+    const [, address] = await printed(/\/metrics on (\S+)\n/);
+    assert.notEqual(await run('pid'), await run('pid'));
+    await assert.rejects(run('exit'));
+    const text = await (await fetch(`http://${address}/metrics`)).text();
+    assert.deepEqual(text.match(/(attempts_total{.*}|busy_slots) [1-9].*/g), [
+      'attempts_total{type="exit",outcome="failed"} 1',
+      'attempts_total{type="pid",outcome="completed"} 2',
+    ]);
+  });
+
+  test('a handler that outlives the shutdown counts once in the metrics, and the logs have fields', async (t) => {
+    const records = new Map<string, unknown>();
+    const log = (fields: unknown, message: string): void => void records.set(message, fields);
+    const { worker, queue } = makeWorker(t, { logger: { info: log, warn: log, error: log } });
+    assert.match(worker.metrics(), /^penstock_worker_slots 10$/m);
+    const [started, ended] = [latch(), latch()];
+    worker.handle('slow', () => {
+      started.open();
+      return ended;
+    });
+    worker.start();
+    await client.enqueue(queue, 'slow');
+    await started;
+    await worker.stop();
+    ended.open();
+    await until(() => worker.health.running === 0);
+    assert.deepEqual(worker.metrics().match(/outcome=.* [1-9].*/g), ['outcome="released"} 1']);
+    assert.deepEqual(records.get('connected to the broker'), { broker: broker.endpoint });
+    assert.deepEqual(records.get('draining; running tasks: 1'), { running: 1 });
+  });
+
   test('start and stop hooks that hang do not block the shutdown', { timeout: 120_000 }, async (t) => {
     const [starting, stopping] = [makeWorker(t), makeWorker(t)];
     const [opened, closed] = [latch(), latch()];

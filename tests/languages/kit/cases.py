@@ -28,6 +28,7 @@ STEPS = {
     "driver",
     "proxy",
     "tls_files",
+    "scrape",
 }
 """What a step is named by: its first field."""
 _FIELDS = ("rule", "each", "slow", "broker", "access", "cluster", "partitions", "given", "when", "then")

@@ -18,9 +18,10 @@ from kit.problem import LIMIT, BadCase, Problem
 from kit.producer import Producer
 from kit.proxy import Proxy
 from kit.relay import Relay
+from kit.scraper import Scraper
 from kit.values import Names
 
-_OF_WORKERS = {"work", "drain", "stop", "health"}
+_OF_WORKERS = {"work", "drain", "stop", "health", "metrics"}
 _KIT_FIELDS = {"ok", "fails", "later", "repeat", "as", "despite"}
 _MADE_UP = {"types": [{"type": "work"}], "concurrency": 4, "drain_grace": 5}
 """Of workers."""
@@ -91,6 +92,7 @@ class Player:
             "driver": self._start_driver,
             "proxy": self._steer_proxies,
             "tls_files": self._write_tls_files,
+            "scrape": self._scrape,
         }
 
     def play(self, step: Json) -> None:
@@ -201,6 +203,8 @@ class Player:
         if what == "work":
             self._workers.add(request["worker"])
             request.setdefault("endpoint", self._endpoint(request["worker"]))
+            if request.get("health_address") == "auto":
+                request["health_address"] = self._scraper.address
         elif what == "open":
             self._clients.add(request["client"])
             request.setdefault("endpoint", self._endpoint(request["client"]))
@@ -278,6 +282,28 @@ class Player:
             return
         order = self._names.fill(step["handlers"])
         self._driver.on_run(lambda run: {"do": "end", "run": run["run"], **order})
+
+    # --- a worker's health port ---
+
+    @functools.cached_property
+    def _scraper(self) -> Scraper:
+        return self._cleanup.enter_context(contextlib.closing(Scraper()))
+
+    def _scrape(self, step: Json) -> None:
+        deadline = time.monotonic() + LIMIT
+        while True:
+            values = self._scraper.scrape()
+            # Unlike a field of a message, a missing sample does not equal 0.
+            wrong = {
+                name: values.get(name)
+                for name, wanted in step["scrape"].items()
+                if (name in values) == (wanted is None) or not self._names.fits(wanted, values.get(name))
+            }
+            if not wrong:
+                return
+            if time.monotonic() > deadline:
+                raise Problem(f"scrape: expected {step['scrape']}, got {wrong}")
+            time.sleep(_PAUSE)
 
     # --- the broker ---
 

@@ -171,6 +171,8 @@ func (d *driver) do(request object) (any, error) {
 		return object{}, d.work(request)
 	case "health":
 		return object{"connected": d.worker(request).Health().Connected}, nil
+	case "metrics":
+		return object{"text": d.worker(request).Metrics()}, nil
 	case "drain":
 		d.worker(request).Drain()
 		return object{}, nil

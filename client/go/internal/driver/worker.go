@@ -196,6 +196,7 @@ func (d *driver) newWorker(request object, config *tls.Config) *penstock.Worker 
 		Labels: get(request, "labels", map[string]string(nil)), Concurrency: get(request, "concurrency", 0),
 		Lease: get(request, "lease", time.Duration(0)), DrainGrace: get(request, "drain_grace", time.Duration(0)),
 		Token: get(request, "token", penstock.Token("")), TokenFile: get(request, "token_file", ""), TLS: config,
+		HealthAddress: get(request, "health_address", ""),
 	}
 	if _, ok := request["prefetch"]; ok {
 		if options.Prefetch = get(request, "prefetch", 0); options.Prefetch == 0 {

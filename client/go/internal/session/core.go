@@ -61,6 +61,9 @@ type Options struct {
 	Offline bool
 	// OnFailure, if set, is called for each failed attempt. It must not call the core.
 	OnFailure func(*Run, *pb.TaskOutcome_Failed)
+	// OnEnd, if set, is called once for each started attempt. The outcome is nil if the lease was lost. It must not call
+	// the core.
+	OnEnd func(taskType string, outcome *pb.TaskOutcome, started time.Duration)
 }
 
 // A Core belongs to its owner's lock.
@@ -310,6 +313,7 @@ func (c *Core) lose(id string, cancels []Cancel) []Cancel {
 		return cancels
 	}
 	if run.state == running {
+		c.noteEnd(run, nil)
 		cancels = c.cancel(run, LeaseLost, cancels)
 	} else {
 		c.creditDue = true

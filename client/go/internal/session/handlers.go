@@ -102,6 +102,7 @@ func (c *Core) report(run *Run, message *pb.TaskOutcome, now time.Duration) {
 	o := &outcome{run: run, message: message, started: run.state == running}
 	c.fit(o)
 	c.noteFailure(o)
+	c.noteEnd(run, message)
 	id := run.Delivery.TaskId
 	// Of what was told of its progress only a checkpoint still counts, if there may be another attempt.
 	if isCompleted(message) {
@@ -125,6 +126,12 @@ func (c *Core) fit(o *outcome) bool {
 func (c *Core) noteFailure(o *outcome) {
 	if failure := o.message.GetFailed(); failure != nil && c.options.OnFailure != nil {
 		c.options.OnFailure(o.run, failure)
+	}
+}
+
+func (c *Core) noteEnd(run *Run, message *pb.TaskOutcome) {
+	if run.state == running && c.options.OnEnd != nil {
+		c.options.OnEnd(run.Delivery.Spec.GetType(), message, run.started)
 	}
 }
 

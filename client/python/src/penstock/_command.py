@@ -47,7 +47,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("--max-stuck", metavar="N", type=int, help="exit with code 70 when more than N handlers are stuck")
     add("--drain-grace", metavar="SECONDS", type=float, help="wait this long for running tasks at shutdown")
     add("--name", help="show this worker name to operators")
-    add("--health-address", metavar="HOST:PORT", help="serve /healthz and /readyz at this address")
+    add("--health-address", metavar="HOST:PORT", help="serve /healthz, /readyz and /metrics at this address")
     add("--reload", action="store_true", help="restart when a Python file changes (for development)")
     levels = ["debug", "info", "warning", "error"]
     add("--log-level", type=str.lower, choices=levels, help="log at this level and above (default: info)")

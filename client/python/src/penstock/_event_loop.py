@@ -18,6 +18,8 @@ from penstock._context import Context
 from penstock._current import running
 
 _log = logging.getLogger("penstock.worker")
+# For asyncio.to_thread. Python derives its default, at most 32, from the host's CPUs and ignores container limits.
+_THREADS_MAX = 32
 _STOP_WAIT = 2.0
 
 
@@ -40,7 +42,9 @@ class EventLoop:
                 self._loop = asyncio.new_event_loop()
                 if isinstance(self._loop, asyncio.BaseEventLoop):
                     vars(self._loop)["time"] = monotonic  # timers also fire while a test freezes the clock
-                self._loop.set_default_executor(_django_connections.ThreadPool(thread_name_prefix="asyncio"))
+                self._loop.set_default_executor(
+                    _django_connections.ThreadPool(_THREADS_MAX, thread_name_prefix="asyncio")
+                )
                 self._thread = threading.Thread(
                     target=_run, args=(self._loop, self._closing), name="penstock-loop", daemon=True
                 )

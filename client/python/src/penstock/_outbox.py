@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from penstock._outcome import REPORT_OVERHEAD, Limits, Outcome
+from penstock._outcome import REPORT_OVERHEAD, Kind, Limits, Outcome
 from penstock._proto import worker_service_pb2 as pb
 from penstock._wire import OutcomeWriter
 
@@ -51,14 +51,15 @@ class Outbox:
         self._awaited_frame = 0
         self.failures: list[tuple[Run, Outcome]] = []
         """Failed attempts that the broker has recorded. The session takes them for the hooks."""
-        self.problems: list[str] = []
-        """What exceeded a limit. The session takes them for the log."""
+        self.problems: list[tuple[str, str, str]] = []
+        """What exceeded a limit, as event, task and reason. The session takes them for the log."""
         # The frame that is being built.
         self._size = 0
         self._size_max = 0
         self._is_empty = True
 
-    def add(self, run: Run, outcome: Outcome, duration: float) -> None:
+    def add(self, run: Run, outcome: Outcome, duration: float) -> Kind:
+        """Returns the kind of outcome that the broker gets under its current limits."""
         if len(outcome.result) > self._limits.result:
             outcome = self._too_large(run.id, "the result", len(outcome.result), "result")
         if self.progress:
@@ -70,13 +71,14 @@ class Outbox:
             outcome.error = None  # its traceback keeps the handler's variables alive
         data = self._writer.write(run.id, run.token, outcome, duration, self._limits)
         self.pending.append(_Report(run, outcome, duration, data, self._collect_failures))
+        return "reject" if len(data) > self._limits.message - 2 * _OVERHEAD else outcome.kind
 
     def _too_large(self, task: str, what: str, size: int, limit: str) -> Outcome:
         message = (
             f"{what} has {size:,} bytes, but the broker's limits.{limit} allows {getattr(self._limits, limit):,}; "
             "store large data elsewhere and pass its location"
         )
-        self.problems.append(f"attempt failed task={task}: {message}")
+        self.problems.append(("attempt failed", task, message))
         return Outcome("reject", error_type="result too large", message=message)
 
     def _sent(self) -> Iterator[_Report]:
@@ -203,9 +205,8 @@ class Outbox:
     def _take_progress(self, request: pb.WorkRequest) -> None:
         for task, (token, percent, text, checkpoint) in list(self.progress.items()):
             if checkpoint is not None and len(checkpoint) + REPORT_OVERHEAD > self._limits.message:
-                self.problems.append(
-                    f"checkpoint not saved task={task}: its {len(checkpoint):,} bytes exceed the broker's limits.message"
-                )
+                reason = f"its {len(checkpoint):,} bytes exceed the broker's limits.message"
+                self.problems.append(("checkpoint not saved", task, reason))
                 checkpoint = None
                 self.progress[task] = (token, percent, text, None)
             if not self._reserve(len(text.encode()) + len(checkpoint or b"") + _OVERHEAD):

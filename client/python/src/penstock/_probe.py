@@ -1,4 +1,4 @@
-"""The HTTP endpoints /healthz and /readyz of a worker."""
+"""The HTTP endpoints /healthz, /readyz and /metrics of a worker."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from http.server import BaseHTTPRequestHandler
 from typing import Any
 
 from penstock._health import Health
+from penstock._metrics import CONTENT_TYPE
 from penstock.errors import InvalidArgument
 
 _log = logging.getLogger("penstock.worker")
@@ -23,13 +24,14 @@ class Probe(socketserver.ThreadingTCPServer):
     allow_reuse_address = True
     daemon_threads = True
 
-    def __init__(self, address: str, health: Callable[[], Health]) -> None:
+    def __init__(self, address: str, health: Callable[[], Health], metrics: Callable[[], str]) -> None:
         host, _, port = str(address).rpartition(":")
         if not host or not port.isdecimal() or int(port) > 65_535:
             raise InvalidArgument(
                 f"health_address: must be HOST:PORT, such as 127.0.0.1:8080, got {address!r}", field="health_address"
             )
         self.health = health
+        self.metrics = metrics
         self.address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
         try:
             super().__init__((host.strip("[]"), int(port)), _Request)
@@ -39,7 +41,7 @@ class Probe(socketserver.ThreadingTCPServer):
                 field="health_address",
             ) from None
         threading.Thread(target=self.serve_forever, args=(_SHUTDOWN_POLL,), name="penstock-probe", daemon=True).start()
-        _log.info("health probe listening url=http://%s:%d", host, self.server_address[1])
+        _log.info("health probe listening url=%s", f"http://{host}:{self.server_address[1]}")
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         _log.debug("health request failed", exc_info=True)  # probes often reset their connections
@@ -54,14 +56,21 @@ class _Request(BaseHTTPRequestHandler):
     timeout = 5
 
     def do_GET(self) -> None:
-        health = self.server.health()
-        passed = {"/healthz": health.live, "/readyz": health.ready}.get(self.path.partition("?")[0])
-        if passed is None:
-            self.send_error(404, explain="Use /healthz or /readyz")
+        path = self.path.partition("?")[0]
+        if path == "/metrics":
+            self._respond(200, CONTENT_TYPE, self.server.metrics())
             return
-        body = json.dumps(dataclasses.asdict(health)).encode()
-        self.send_response(200 if passed else 503)
-        self.send_header("Content-Type", "application/json")
+        health = self.server.health()
+        passed = {"/healthz": health.live, "/readyz": health.ready}.get(path)
+        if passed is None:
+            self.send_error(404, explain="Use /healthz, /readyz or /metrics")
+            return
+        self._respond(200 if passed else 503, "application/json", json.dumps(dataclasses.asdict(health)))
+
+    def _respond(self, status: int, content_type: str, text: str) -> None:
+        body = text.encode()
+        self.send_response(status)
+        self.send_header("Content-Type", content_type)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         if self.command == "GET":

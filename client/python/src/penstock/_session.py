@@ -23,6 +23,7 @@ from penstock._connection import Connection, Way
 from penstock._executor import Executor
 from penstock._health import Health
 from penstock._hooks import FailureHooks
+from penstock._metrics import Snapshot
 from penstock._outcome import clean
 from penstock._proto import worker_service_pb2 as pb
 from penstock._times import to_timedelta
@@ -96,6 +97,8 @@ class Session:
         self._id = ""
         self._welcomed = False
         self._ever_welcomed = False
+        self._reconnects = 0
+        self._connection_lost = False  # not set when the connection is closed for a fork
         self._interrupted = False
         self._away_reasons: dict[str, str] = {}  # by address: each is logged once, not at each attempt
         self._wakes_at = float("inf")  # the timer's next look
@@ -260,7 +263,7 @@ class Session:
     def _take_notices(self) -> None:
         outbox = self.core.outbox
         for problem in outbox.problems:
-            _log.error("%s", problem)
+            _log.error("%s task=%s: %s", *problem)
         for run, outcome in outbox.failures:
             if self._hooks is not None and not run.cancel_requested:
                 self._hooks.post(run.context, outcome)
@@ -284,6 +287,8 @@ class Session:
             welcome.resumed, to_timedelta(welcome.lease).total_seconds(), lost, list(welcome.cancelled_task_ids), now
         )
         self._welcomed = self._ever_welcomed = True
+        self._reconnects += self._connection_lost
+        self._connection_lost = False
         self._away_reasons.clear()
         _log.info("connected broker=%s resumed=%s lost=%d", self._address, welcome.resumed, count)
         return cancels
@@ -293,6 +298,7 @@ class Session:
         cancels: list[Cancel] = []
         with self.lock:
             was_welcomed, self._welcomed = self._welcomed, False
+            self._connection_lost |= was_welcomed and not forked
             self.core.on_disconnected()
             self.executor.on_disconnected()
             if isinstance(error, NotFound) and self._id:
@@ -306,7 +312,7 @@ class Session:
             elif not (forked or self._closing):
                 pause = self._connection.pause(pause)
                 reason = str(error or "the broker ended the stream")
-                self._log_once(logging.WARNING, f"disconnected broker={self._address} reason={reason!r}; reconnecting")
+                self._log_once(logging.WARNING, "disconnected broker=%s reason=%r; reconnecting", self._address, reason)
             self._changed.notify_all()
         self._cancel(cancels)
         return pause
@@ -314,20 +320,27 @@ class Session:
     def _on_rejected(self, error: Error) -> None:
         message = f"the broker at {self._address} rejected this worker: {error.message}"
         if self._ever_welcomed:
-            self._log_once(logging.ERROR, f"{message}; retrying")
+            self._log_once(logging.ERROR, "%s; retrying", message)
             return
         error.args = (message,)
         _log.error("%s", error)  # nobody may be waiting for a worker in the background
         self.refused = self.error = error
 
-    def _log_once(self, level: int, message: str) -> None:
+    def _log_once(self, level: int, template: str, *values: str) -> None:
+        message = template % values
         if message != self._away_reasons.get(self._address):
             self._away_reasons[self._address] = message
-            _log.log(level, "%s", message)
+            _log.log(level, template, *values)
 
     def _cancel(self, cancels: list[Cancel]) -> None:
         for run, reason in cancels:
+            if reason == "lease_lost":
+                with self.lock:
+                    self._count_abandoned(run, "lost")
             self.executor.cancel(run, reason)
+
+    def _count_abandoned(self, run: Run, kind: str) -> None:
+        self.core.attempts[run.type].record(kind, monotonic() - run.start)
 
     # What is due by time.
 
@@ -378,6 +391,12 @@ class Session:
             live, stuck = self.error is None and not self._closing, len(self.core.stuck)
             ready = live and self._welcomed and not self.core.draining
             return Health(live, ready, self._welcomed, self.core.running - stuck, stuck)
+
+    def metrics(self) -> Snapshot:
+        health = self.health()
+        with self.lock:
+            attempts = {type_: self.core.attempts[type_].copy() for type_ in sorted(self._options.types)}
+            return Snapshot(self._options.concurrency, health, self.core.draining, self._reconnects, attempts)
 
     # The handlers' side.
 
@@ -466,6 +485,9 @@ class Session:
         with self.lock:
             if cancels:
                 self._wait_until(_AFTER_CANCEL, lambda: core.active == 0)
+                for run, _ in core.running_tasks():
+                    if not run.timed_out:
+                        self._count_abandoned(run, "release")
                 core.hand_back_running()
                 self.told(monotonic())
             if not self._wait_until(_FLUSH, lambda: not core.unconfirmed or self.refused is not None):

@@ -9,7 +9,7 @@ import threading
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import ExitStack, closing, suppress
 
-from penstock import _django_connections, _intercept, _signals
+from penstock import _django_connections, _intercept, _log_fields, _signals
 from penstock._binding import BoundHandler
 from penstock._child_setup import ChildSetup
 from penstock._client import Client
@@ -20,6 +20,7 @@ from penstock._executor import Executor
 from penstock._health import Health
 from penstock._hooks import FailureHooks, Hooks
 from penstock._loop import waiter
+from penstock._metrics import Snapshot
 from penstock._names import suggest_names
 from penstock._periodic import Periodic
 from penstock._processes import Processes, Recycling
@@ -34,6 +35,7 @@ from penstock._worker_core import WorkerCore
 from penstock._worker_settings import Settings
 from penstock.errors import Error, InvalidArgument
 
+_log_fields.install()
 _log = logging.getLogger("penstock.worker")
 # How long a stopping worker waits for hooks that may be blocked, and for its periodic tasks to be stored.
 _HOOKS_WAIT = 5.0
@@ -54,7 +56,8 @@ class Worker(Handlers):
 
     `max_stuck`: how many slots of stuck handlers are replaced before the worker ends with `WorkerStuck`; by default the
     concurrency. `processes`: runs all handlers in child processes, except coroutines and batches. `max_tasks_per_child`,
-    `max_memory_per_child` (bytes): when a child is replaced. `health_address`: HOST:PORT for /healthz and /readyz.
+    `max_memory_per_child` (bytes): when a child is replaced. `health_address`: HOST:PORT for /healthz, /readyz and
+    /metrics.
     """
 
     def __init__(
@@ -220,7 +223,7 @@ class Worker(Handlers):
         if self._settings.health_address is not None:
             from penstock._probe import Probe  # importing http.server would slow the start of every producer
 
-            stack.enter_context(closing(Probe(self._settings.health_address, self.health)))
+            stack.enter_context(closing(Probe(self._settings.health_address, self.health, self.metrics)))
 
     def _upsert(self, stack: ExitStack, periodic: Periodic, session: Session) -> None:
         def upsert() -> None:
@@ -250,6 +253,10 @@ class Worker(Handlers):
     def health(self) -> Health:
         """Returns the state of the connection and the numbers of running and stuck handlers."""
         return Health() if self._session is None else self._session.health()
+
+    def metrics(self) -> str:
+        """Returns the worker's metrics in the Prometheus text format."""
+        return (Snapshot(self._settings.concurrency) if self._session is None else self._session.metrics()).text()
 
     def drain(self) -> None:
         """Takes no more tasks, and finishes those that run."""

@@ -11,11 +11,12 @@ newer lease. Past its run timeout such a handler is stuck, and after a short gra
 
 from __future__ import annotations
 
-from collections import deque
+from collections import defaultdict, deque
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from penstock import _backoff
+from penstock._metrics import Attempts
 from penstock._outbox import Outbox
 from penstock._outcome import Limits, Outcome, clean
 from penstock._proto import worker_service_pb2 as pb
@@ -102,6 +103,8 @@ class WorkerCore:
         self._options = options
         self.limits = Limits()
         self.outbox = Outbox(self.limits, options.collect_failures)
+        self.attempts: defaultdict[str, Attempts] = defaultdict(Attempts)
+        """By task type. The session adds the running attempts that are lost or handed back."""
         self._lease = options.lease
         self.connected = False
         self.draining = False
@@ -333,7 +336,12 @@ class WorkerCore:
             self._credit_due = True
 
     def _report(self, run: Run, outcome: Outcome, now: float) -> None:
-        self.outbox.add(run, outcome, max(now - run.start, 1e-6) if run.started else 0.0)
+        if run.started:
+            duration = now - run.start
+            kind = self.outbox.add(run, outcome, duration if duration > 1e-6 else 1e-6)
+            self.attempts[run.type].record(kind, duration)
+        else:
+            self.outbox.add(run, outcome, 0.0)
 
     def _drop(self, run: Run) -> None:
         """It is ours no more. A started one keeps its slot until its handler returns."""

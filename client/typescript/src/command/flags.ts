@@ -8,7 +8,7 @@ Run the Worker that the file MODULE exports, as its default export or as "worker
 
   -Q, --queues A,B                Take tasks from these queues
   -c, --concurrency N             Run up to N tasks at once
-      --health-address HOST:PORT  Serve /healthz and /readyz on this address
+      --health-address HOST:PORT  Serve /healthz, /readyz and /metrics on this address
       --log-level LEVEL           Set the level to info (default), warn or error, unless the worker has its own logger
       --reload                    Restart when a source file below the current directory changes
   -h, --help                      Show this help

@@ -77,7 +77,9 @@ export class WorkerCore {
   wantsNewStream = false;
   /** For the main thread; the session takes them out. */
   readonly messages: ToMain[] = [];
-  private readonly outbox = new Outbox((text) => this.messages.push({ kind: 'notice', text }));
+  private readonly outbox = new Outbox((taskId, text) =>
+    this.messages.push({ kind: 'notice', text, fields: { taskId } }),
+  );
   /** Last attempts whose handlers run only once the broker has recorded their start. */
   private readonly unconfirmed = new Confirmations<Run>();
   private readonly prefetch: Prefetch;

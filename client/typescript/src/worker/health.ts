@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Logger } from './logger';
+import { metricsContentType } from './metrics';
 
 export interface WorkerHealth {
   /** `failed` also applies while the worker drains because of an error. */
@@ -21,23 +22,26 @@ const probes = new Map<string, (health: WorkerHealth) => boolean>([
 ]);
 
 /**
- * Serves the HTTP probes, and returns the function that stops serving them.
+ * Serves the HTTP probes and metrics, and returns the function that stops serving them.
  * @internal
  */
 export async function serveProbes(
   address: { host: string; port: number },
   read: () => WorkerHealth,
+  metrics: () => string,
   logger: Logger,
 ): Promise<() => void> {
   const server = createServer((request, response) => {
-    const passes = probes.get(request.url!.split('?')[0]!);
-    if (passes === undefined) return void response.writeHead(404).end('use /healthz or /readyz\n');
+    const path = request.url!.split('?')[0]!;
+    if (path === '/metrics') return void response.writeHead(200, { 'content-type': metricsContentType }).end(metrics());
+    const passes = probes.get(path);
+    if (passes === undefined) return void response.writeHead(404).end('use /healthz, /readyz or /metrics\n');
     const health = read();
     response.writeHead(passes(health) ? 200 : 503, { 'content-type': 'application/json' }).end(JSON.stringify(health));
   });
   await once(server.listen(address), 'listening');
   server.on('error', (err) => logger.error({ err }, 'the health probe failed'));
   const { port } = server.address() as AddressInfo;
-  logger.info({ host: address.host, port }, `serving /healthz and /readyz on ${address.host}:${port}`);
+  logger.info({ host: address.host, port }, `serving /healthz, /readyz and /metrics on ${address.host}:${port}`);
   return () => server.close().closeAllConnections();
 }

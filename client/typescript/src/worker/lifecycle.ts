@@ -12,6 +12,7 @@ import { Claims, clockOrigin } from './claims';
 import { reportError, toError } from './error_report';
 import { Executor } from './executor';
 import { serveProbes, type WorkerHealth } from './health';
+import { Metrics } from './metrics';
 import { upsertSchedule } from './periodic';
 import type { CoreOptions, SessionOptions, ToMain, ToThread } from './protocol';
 import type { Registry } from './registry';
@@ -24,6 +25,7 @@ const tasksMax = 1000;
 const hooksTimeout = 10_000;
 
 export class Lifecycle {
+  readonly metrics: Metrics;
   private state: WorkerHealth['state'] = 'starting';
   private connected = false;
   private failure: PenstockError | undefined;
@@ -59,6 +61,7 @@ export class Lifecycle {
     const executor = new Executor(registry, settings.codecs);
     this.pool = new SandboxPool(settings.sandbox, logger);
     this.reporter = new Reporter(logger, settings.options.logger !== undefined, registry.hooks, executor);
+    this.metrics = new Metrics(settings.concurrency, registry.handlers.keys());
     this.runner = new Runner({
       concurrency: settings.concurrency,
       maxStuck,
@@ -67,6 +70,7 @@ export class Lifecycle {
       executor,
       pool: this.pool,
       reporter: this.reporter,
+      metrics: this.metrics,
       claims,
       post: (message, move) => this.post(message, move),
       onTooManyStuck: () => {
@@ -88,7 +92,8 @@ export class Lifecycle {
     this.logBanner();
     let closeProbes: (() => void) | undefined;
     await this.step('cannot listen on healthAddress', async () => {
-      closeProbes = healthAddress && (await serveProbes(healthAddress, () => this.health, logger));
+      const metrics = (): string => this.metrics.text(this.health);
+      closeProbes = healthAddress && (await serveProbes(healthAddress, () => this.health, metrics, logger));
     });
     if (await this.runStartHooks()) {
       if (hasSandboxed) await this.step('cannot start a sandbox process', () => this.pool.start(this.registry));
@@ -109,7 +114,8 @@ export class Lifecycle {
   }
 
   stop(): void {
-    if (this.state === 'running') this.settings.logger.info({}, `draining; running tasks: ${this.runner.running}`);
+    const { running } = this.runner;
+    if (this.state === 'running') this.settings.logger.info({ running }, `draining; running tasks: ${running}`);
     if (this.state !== 'stopped') this.state = 'draining';
     this.stopping.abort();
     this.post({ kind: 'stop' });
@@ -226,15 +232,16 @@ export class Lifecycle {
         this.scheduling ??= this.upsertSchedules().catch((error: unknown) => this.fail(error as PenstockError));
         if (this.connected) return;
         this.connected = true;
-        return logger.info({}, 'connected to the broker');
+        this.metrics.connections++;
+        return logger.info({ broker: message.broker }, 'connected to the broker');
       case 'disconnected':
         this.connected = false;
-        return logger.warn({}, `${message.reason}; reconnecting`);
+        return logger.warn({ broker: message.broker, reason: message.reason }, `${message.reason}; reconnecting`);
       case 'rejected':
         this.connected = false;
-        return logger.error({}, `${message.reason}; retrying`);
+        return logger.error({ broker: message.broker, reason: message.reason }, `${message.reason}; retrying`);
       case 'notice':
-        return logger.warn({}, message.text);
+        return logger.warn(message.fields ?? {}, message.text);
       case 'draining':
         this.state = 'draining';
         return logger.warn({}, 'an operator is draining this worker');

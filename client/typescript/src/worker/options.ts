@@ -30,7 +30,7 @@ export interface WorkerOptions extends TokenOptions {
   logger?: Logger;
   /** How many stuck handlers get their slots replaced. With one more, the worker stops with an error. Default: the concurrency. */
   maxStuck?: number;
-  /** The host:port on which to serve `/healthz` and `/readyz`. Default: none. */
+  /** The host:port on which to serve `/healthz`, `/readyz` and `/metrics`. Default: none. */
   healthAddress?: string;
   sandbox?: SandboxOptions;
 }

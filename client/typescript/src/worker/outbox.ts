@@ -60,7 +60,7 @@ export class Outbox {
   private readonly logs = new Map<string, Log>();
   private nextFrame = 1;
 
-  constructor(private readonly warn: (text: string) => void) {}
+  constructor(private readonly warn: (taskId: string, text: string) => void) {}
 
   /** The number that the next numbered frame gets. */
   get frameNumber(): number {
@@ -170,7 +170,7 @@ export class Outbox {
     const w = new Writer();
     encodeTaskOutcome(w, { failed: { reject: true, error: { type: 'RejectError', message } } });
     Object.assign(outcome, { bytes: w.buffer, from: 0, to: w.pos });
-    this.warn(`task ${outcome.id} failed: ${message}`);
+    this.warn(outcome.id, `task ${outcome.id} failed: ${message}`);
   }
 
   /** False: the frame is full. */
@@ -179,6 +179,7 @@ export class Outbox {
       const size = Buffer.byteLength(report.text) + (report.checkpoint?.length ?? 0);
       if (size + 2 * partBytes > limit) {
         this.warn(
+          id,
           `the checkpoint of task ${id} is not saved: it exceeds the broker's limits.message of ${limit} bytes`,
         );
         this.progress.delete(id);

@@ -84,9 +84,9 @@ export type ToMain =
   /** Tasks in the main thread's queue were taken back. */
   | { kind: 'takenBack' }
   | { kind: 'cancel'; index: number; reason: CancelReason }
-  | { kind: 'connected'; limits: Limits }
-  | { kind: 'disconnected' | 'rejected'; reason: string }
-  | { kind: 'notice'; text: string }
+  | { kind: 'connected'; broker: string; limits: Limits }
+  | { kind: 'disconnected' | 'rejected'; broker: string; reason: string }
+  | { kind: 'notice'; text: string; fields?: Record<string, unknown> }
   | { kind: 'draining' }
   | { kind: 'ended'; error: PlainError | undefined };
 

@@ -2,11 +2,13 @@
 import { decodeDelivery, type Delivery } from '../gen/messages';
 import type { Codecs } from '../payload';
 import type { SandboxPool } from '../sandbox/pool';
+import type { AttemptOutcome } from '../task_types';
 import { clearTimeout, nextTick, performance, setImmediate, setTimeout } from '../timers';
 import { Reader, Writer } from '../wire';
 import type { Claims } from './claims';
 import { toError } from './error_report';
 import type { Executor, Settle } from './executor';
+import { outcomeOfTag, type Metrics } from './metrics';
 import { timeoutVerdict, writeOutcome, type Verdict } from './outcome_bytes';
 import type { CancelReason } from './outcomes';
 import { defaultLimits, outcomeOther, type ContextLinks, type ToMain, type ToThread } from './protocol';
@@ -44,6 +46,7 @@ export interface RunnerOptions {
   executor: Executor;
   pool: SandboxPool;
   reporter: Reporter;
+  metrics: Metrics;
   codecs: Codecs | undefined;
   claims: Claims;
   post: (message: ToThread, move?: ArrayBuffer[]) => void;
@@ -55,6 +58,7 @@ export class Runner {
   running = 0;
   stuck = 0;
   private slots: number;
+  private closed = false;
   private readonly abandoned = new Map<TaskContext, Abandoned>();
   /** Last attempts that wait until the broker has recorded their start, by their place in Claims. */
   private readonly unconfirmed = new Map<number, () => void>();
@@ -112,6 +116,8 @@ export class Runner {
   /** The session has ended. */
   close(): void {
     this.slots = 0;
+    for (const task of this.contexts) if (task && !this.abandoned.has(task)) this.count(task, 'released');
+    this.closed = true;
     for (const task of this.contexts) task?.cancel('shutdown');
     for (const { timer } of [...this.abandoned.values(), ...this.gathering.values()]) clearTimeout(timer);
   }
@@ -250,15 +256,23 @@ export class Runner {
     if (abandoned?.stuck) this.stuck--;
     else this.running--;
     this.soon();
-    if (abandoned === undefined) return this.options.reporter.onVerdict(task, verdict);
+    if (abandoned === undefined) {
+      this.count(task, outcomeOfTag(this.writer.buffer[start]!));
+      return this.options.reporter.onVerdict(task, verdict);
+    }
     clearTimeout(abandoned.timer);
     this.abandoned.delete(task);
+  }
+
+  private count(task: TaskContext, outcome: AttemptOutcome): void {
+    if (!this.closed) this.options.metrics.record(task.type, outcome, task.elapsed);
   }
 
   private abandon(task: TaskContext, reason: CancelReason): void {
     if (this.abandoned.has(task)) return;
     const abandoned: Abandoned = { timer: undefined, stuck: false };
     this.abandoned.set(task, abandoned);
+    this.count(task, reason === 'timeout' ? 'failed' : 'lost');
     if (reason === 'timeout') this.options.reporter.onVerdict(task, timeoutVerdict(task));
     // The pool kills a sandboxed handler. One that has only lost its lease may be healthy until its run timeout.
     if (this.isSandboxed(task)) return;

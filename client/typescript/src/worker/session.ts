@@ -174,7 +174,8 @@ class Session {
       this.sessionId = '';
       const cancels = this.core.onSessionLost();
       this.cancelAll(cancels);
-      this.tell({ kind: 'notice', text: `the session expired; cancelling ${cancels.length} running tasks` });
+      const fields = { running: cancels.length };
+      this.tell({ kind: 'notice', text: `the session expired; cancelling ${cancels.length} running tasks`, fields });
     }
     if (!wasConnected && error !== undefined && rejections.has(error.code)) return this.onRejected(error);
     this.away(error ?? new PenstockError('UNAVAILABLE', 'the broker ended the stream'));
@@ -200,7 +201,7 @@ class Session {
     if (this.ended || (this.stopping && this.core.idle)) return;
     if (this.awayReasons.get(this.address) !== reason) {
       this.awayReasons.set(this.address, reason);
-      this.tell({ kind, reason });
+      this.tell({ kind, broker: this.address, reason });
     }
     this.reconnectTimer = setTimeout(() => void this.connect(), pause);
   }
@@ -259,7 +260,7 @@ class Session {
     };
     const { resumed, lease, lostTaskIds, cancelledTaskIds } = welcome;
     cancels.push(...this.core.onWelcome(resumed, lease ?? 30_000, lostTaskIds, cancelledTaskIds, time));
-    this.tell({ kind: 'connected', limits: this.core.limits });
+    this.tell({ kind: 'connected', broker: this.address, limits: this.core.limits });
   }
 
   private onRefusal(refusal: Refusal, cancels: Cancel[]): void {
@@ -268,6 +269,7 @@ class Session {
       this.tell({
         kind: 'notice',
         text: `the broker rejected a report for task ${refusal.taskId}: ${refusal.message}`,
+        fields: { taskId: refusal.taskId },
       });
     }
   }

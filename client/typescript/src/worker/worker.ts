@@ -8,6 +8,7 @@ import type { WorkerHealth } from './health';
 import type { WorkerHooks } from './hooks';
 import { importingName, launcherName, type CommandSettings, type Launcher } from './launch';
 import { Lifecycle } from './lifecycle';
+import { Metrics } from './metrics';
 import type { WorkerOptions } from './options';
 import { Registry, type Target } from './registry';
 import { defaultName, toSettings, type Settings } from './settings';
@@ -85,6 +86,11 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
 
   get health(): WorkerHealth {
     return this.#lifecycle?.health ?? { state: 'created', connected: false, running: 0, stuck: 0 };
+  }
+
+  /** Returns the worker's metrics in the Prometheus text format. */
+  metrics(): string {
+    return (this.#lifecycle?.metrics ?? new Metrics(this.#settings.concurrency, [])).text(this.health);
   }
 
   /**

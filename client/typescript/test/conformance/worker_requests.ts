@@ -65,6 +65,7 @@ function work(request: Request, send: Send): Json {
     name: r.name,
     maxStuck: r.maxStuck,
     prefetch: r.prefetch,
+    healthAddress: r.healthAddress,
   });
   for (const { type, maxConcurrency, batch, batchWait } of r.types) {
     const options = { concurrency: maxConcurrency };
@@ -134,6 +135,7 @@ function end({ task, end: finish }: Run, request: Request): Json {
 export async function workerRequest(request: Request, send: Send): Promise<unknown> {
   if (request.do === 'work') return work(request, send);
   if (request.do === 'health') return { connected: workers.get(request.worker)!.health.connected };
+  if (request.do === 'metrics') return { text: workers.get(request.worker)!.metrics() };
   if (request.do === 'drain' || request.do === 'stop') {
     const worker = workers.get(request.worker);
     workers.delete(request.worker);
