@@ -16,9 +16,15 @@ BURNER = "workload::Burner::operator()"
 
 
 class Pprof(ProfilingCase):
+    @classmethod
+    def setUpClass(cls) -> None:
+        super().setUpClass()
+        # Go builds the tool on first use, which must not compete with a test's load.
+        subprocess.run(["go", "tool", "-n", "pprof"], stdout=subprocess.DEVNULL, check=True)
+
     def pprof(self, source: str, *options: str) -> str:
         run = subprocess.run(
-            ["go", "tool", "pprof", "-symbolize=none", "-nodefraction=0", *options, source],
+            ["go", "tool", "pprof", "-symbolize=none", "-nodefraction=0", f"-timeout={LIMIT}", *options, source],
             env=os.environ | {"PPROF_TMPDIR": str(self.b.folder)},
             cwd=self.b.folder,
             capture_output=True,
@@ -85,9 +91,14 @@ class Pprof(ProfilingCase):
         stop = self.b.folder / "stop"
         tasks = [self.enqueue(name, str(stop)) for name in ("sleep", "sleep", "throw", "fork", "wrong-unwind")]
         tasks.append(self.enqueue("sh", f"until [ -e {stop} ]; do :; done"))
-        expected = {BURNER, "workload::Throw", "workload::BurnWithWrongUnwindTable"}
+        unseen = {BURNER, "workload::Throw", "workload::BurnWithWrongUnwindTable"}
+
+        def all_sampled() -> bool:
+            unseen.difference_update(self.cpu(worker.port))
+            return not unseen
+
         for _ in range(3):
-            until(lambda: expected <= self.cpu(worker.port).keys())
+            until(all_sampled)
         stop.touch()
         for task in tasks:
             self.cli("task", "wait", task)
