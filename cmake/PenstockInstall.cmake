@@ -124,6 +124,7 @@ penstock_install_doc(cli FILES README.md CHANGELOG.md CONTRIBUTING.md LICENSE DE
 penstock_install_doc(cli DIRECTORY docs DESTINATION ${PENSTOCK_DOC_DIR})
 penstock_install_doc(cli FILES deploy/README.md deploy/broker.yaml deploy/worker.yaml DESTINATION ${PENSTOCK_DOC_DIR}/deploy)
 penstock_install_doc(cli DIRECTORY deploy/load-balancers DESTINATION ${PENSTOCK_DOC_DIR}/deploy)
+penstock_install_doc(cli DIRECTORY deploy/compose deploy/monitoring DESTINATION ${PENSTOCK_DOC_DIR}/deploy)
 foreach(folder broker/api broker/cluster broker/core broker/storage client/python client/typescript client/go tests tests/checker tests/languages tests/mutations)
   penstock_install_doc(cli FILES ${folder}/README.md DESTINATION ${PENSTOCK_DOC_DIR}/${folder})
 endforeach()

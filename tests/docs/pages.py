@@ -41,6 +41,7 @@ NOT_TYPED = {
     "cluster.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_run_book and cluster_faults do it"},
     "partitions.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_partitions does it"},
     "performance.md": {("tests/bench/", "tests/cluster/"): "measurements of many minutes"},
+    "docker-compose.md": {("cd ", "docker "): "needs a Docker engine; monitoring_compose runs the services and the task"},
     "reliability.md": {"deploy/test": "starts other tests"},
     "cpp.md": {("cp -r client/examples/greetings", "cmake ", "greetings/build/", "kill $!"): "a build; install_consumer_test does it"},
 }
