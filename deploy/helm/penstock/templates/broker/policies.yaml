@@ -1,0 +1,35 @@
+{{- if .Values.podDisruptionBudget.enabled }}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {{- include "penstock.metadata" (list . "broker" "") | nindent 2 }}
+spec:
+  maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailableBrokers }}
+  selector:
+    matchLabels: {{- include "penstock.selector" (list . "broker") | nindent 6 }}
+{{- end }}
+{{- if .Values.networkPolicy.enabled }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {{- include "penstock.metadata" (list . "broker" "") | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "penstock.selector" (list . "broker") | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: 7420}, {port: 7423}]
+      from:
+        - podSelector:
+            matchLabels: {{- include "penstock.releaseSelector" . | nindent 14 }}
+        {{- with .Values.networkPolicy.clients }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    - ports: [{port: 7422}]
+      from:
+        - podSelector:
+            matchLabels: {{- include "penstock.selector" (list . "broker") | nindent 14 }}
+    {{- with .Values.networkPolicy.monitoring }}
+    - ports: [{port: 7421}]
+      from: {{- toYaml . | nindent 8 }}
+    {{- end }}
+{{- end }}

@@ -1,0 +1,190 @@
+# All values of the chart, with their defaults. See docs/operations/kubernetes.md.
+
+# Prefix of all resource names. Empty: RELEASE-penstock, or the release name if it contains "penstock".
+fullnameOverride: ""
+clusterDomain: cluster.local
+# Address on which the pods listen. Use "[::]" in an IPv6 cluster.
+listenHost: 0.0.0.0
+
+# The image is not published. Build it, and push it to your registry or load it onto your nodes.
+image:
+  repository: localhost/penstock
+  tag: ""  # empty: the chart's appVersion
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# These apply to all pods, and meet the restricted Pod Security Standard.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
+# Each `pod` value below accepts labels, annotations, affinity, nodeSelector, tolerations, topologySpreadConstraints,
+# priorityClassName, runtimeClassName, serviceAccountName and automountServiceAccountToken.
+
+broker:
+  # Options from deploy/broker.yaml. The chart sets addresses, paths and TLS itself.
+  config:
+    log: {format: json}
+  # How long in-flight calls may continue after SIGTERM. The pod's grace period is 30 s longer.
+  shutdownSeconds: 10
+  # How long a broker may take to open its data before Kubernetes restarts it.
+  startupSeconds: 1800
+  # Keep the memory limit at twice config.limits.memory.
+  resources:
+    requests: {cpu: 500m, memory: 1Gi}
+    limits: {memory: 2Gi}
+  env: []
+  pod: {}
+
+# Each broker's volume. Kubernetes does not allow changing size or storageClass in an upgrade.
+persistence:
+  size: 20Gi
+  storageClass: ""  # empty: the default class
+  # The data directory within the volume. Change it only for a restore.
+  directory: data
+
+# The Service for gRPC (7420) and the dashboard and HTTP API (7423).
+service:
+  type: ClusterIP
+  annotations: {}
+
+tls:
+  # Existing Secret with tls.crt, tls.key and ca.crt. Empty: no TLS.
+  secretName: ""
+  # Require client certificates that ca.crt has signed (mutual TLS).
+  clientAuth: false
+
+access:
+  # Existing Secret with the key access.yaml. Empty: no access control.
+  secretName: ""
+
+# Credentials of the CLI in the bootstrap and backup Jobs and in the brokers' containers.
+admin:
+  tokenSecretName: ""  # existing Secret with the key token
+  certSecretName: ""  # existing Secret with tls.crt and tls.key
+
+# Three replicated brokers instead of one.
+cluster:
+  enabled: false
+  # Pause between two pods of a rolling restart. Keep it above the TTL of the cluster's DNS, usually 30 s.
+  minReadySeconds: 35
+  # Whether brokers, and etcd members, run on separate nodes: required or preferred.
+  antiAffinity: required
+  tls:
+    # Existing Secret with tls.crt, tls.key and ca.crt for replication and etcd. Use a separate CA.
+    secretName: ""
+  etcd:
+    # Members of your own etcd, as HOST:PORT. Empty: the chart runs three members.
+    endpoints: []
+    # For your own etcd: a user, and an existing Secret with the key password.
+    user: ""
+    passwordSecretName: ""
+    # The remaining values apply to the chart's members. The image is the etcd project's own.
+    image:
+      repository: gcr.io/etcd-development/etcd
+      tag: v3.6.5
+      pullPolicy: IfNotPresent
+    # Set it to "existing" to replace a member that has lost its volume.
+    initialClusterState: new
+    persistence:
+      size: 8Gi
+      storageClass: ""
+    resources:
+      requests: {cpu: 250m, memory: 512Mi}
+    pod: {}
+
+backup:
+  enabled: false
+  schedule: "0 3 * * *"
+  timeZone: Etc/UTC
+  keep: 14
+  # A backup Job fails after this long, so that it cannot block later ones.
+  timeoutSeconds: 21600
+  # A cluster needs a ReadWriteMany volume, so set existingClaim or storageClass for it.
+  persistence:
+    existingClaim: ""
+    size: 50Gi
+    storageClass: ""
+
+# Stops the brokers, and restores a backup into persistence.directory on the first broker's volume.
+restore:
+  enabled: false
+  set: default  # the backup set
+  backup: ""  # the backup's ID; empty: the newest
+  until: ""  # point-in-time recovery: a time, a commit number or "latest"
+  logsFrom: ""  # the previous persistence.directory, whose write-ahead logs are replayed
+
+# The bootstrap and backup Jobs.
+jobs:
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+    limits: {memory: 256Mi}
+  pod: {}
+
+# Worker pools by name. Each is a Deployment, and takes the values of workerDefaults.
+workers: {}
+
+workerDefaults:
+  queues: []
+  concurrency: 8
+  replicas: 1  # without autoscaling
+  # How long running tasks may continue after SIGTERM. The pod's grace period is 15 s longer.
+  drainSeconds: 25
+  image: {}  # repository, tag and pullPolicy; empty: the broker's image
+  # Options from deploy/worker.yaml for penstock-worker, such as handlers.
+  config: {}
+  # Your own worker program, instead of penstock-worker.
+  command: []
+  # Whether the worker serves /healthz, /readyz and /metrics on port 7424.
+  health: true
+  tokenSecretName: ""
+  certSecretName: ""
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+  env: []
+  envFrom: []
+  volumes: []
+  volumeMounts: []
+  pod: {}
+  # Requires KEDA.
+  autoscaling:
+    enabled: false
+    minReplicas: 0
+    maxReplicas: 10
+    tasksPerReplica: 0  # 0: 80% of the concurrency
+    types: []  # count only these task types; empty: all
+    labels: {}  # the worker labels of your own program; penstock-worker's come from config.labels
+    pollingSeconds: 10
+    cooldownSeconds: 300
+
+# Budgets for the brokers, etcd and each worker pool.
+podDisruptionBudget:
+  enabled: true
+  # 0 blocks node drains until you delete the broker's pod yourself.
+  maxUnavailableBrokers: 1
+
+networkPolicy:
+  enabled: true
+  # NetworkPolicy peers that may use ports 7420 and 7423, besides the release's own pods. Default: this namespace.
+  clients:
+    - podSelector: {}
+  # Peers that may use the metrics ports of brokers and etcd, such as Prometheus and KEDA. Default: all pods.
+  monitoring:
+    - namespaceSelector: {}
+
+metrics:
+  # Add prometheus.io/* annotations to brokers and workers.
+  annotations: false
+  # Requires the Prometheus Operator.
+  podMonitor:
+    enabled: false
+    interval: 30s
+    labels: {}

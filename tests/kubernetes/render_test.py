@@ -1,0 +1,244 @@
+"""Checks what Helm renders, without an API server. Start it with `run render`."""
+
+import os
+import re
+import tempfile
+import unittest
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+from urllib.parse import parse_qs, urlsplit
+
+import yaml
+
+from tools import BIN, CHART, ROOT, CommandError, Json, render, run, settings
+
+EVERYTHING = (
+    *("cluster", "secure", "workers", "cluster.tls.secretName=peers", "backup.enabled=true", "restore.enabled=true"),
+    *("workers.mail.autoscaling.enabled=true", "metrics.podMonitor.enabled=true"),
+)
+OWN_ETCD = ("cluster.etcd.endpoints={a:2379,b:2379}", "cluster.etcd.user=ann", "cluster.etcd.passwordSecretName=etcd")
+
+
+def pod_templates(objects: dict[str, Json]) -> dict[str, Json]:
+    specs = {name: one.get("spec", {}).get("jobTemplate", one).get("spec", {}) for name, one in objects.items()}
+    return {name: spec["template"] for name, spec in specs.items() if "template" in spec}
+
+
+def leaves(tree: Json, prefix: str = "") -> Iterator[str]:
+    for key, value in tree.items():
+        yield from leaves(value, f"{prefix}{key}.") if value and isinstance(value, dict) else [prefix + key]
+
+
+def check_config(objects: dict[str, Json], workload: str, flag: str = "--check-config") -> str:
+    """Runs the container's command and environment, with only the files that its volume provides."""
+    pod = pod_templates(objects)[workload]["spec"]
+    [container] = pod["containers"]
+    [sources] = [volume["projected"]["sources"] for volume in pod["volumes"] if "projected" in volume]
+    with tempfile.TemporaryDirectory() as temporary:
+        directory = Path(temporary)
+        run(BIN / "penstock", "tls", "init", directory)
+        pems = {"ca.crt": "ca.pem", "tls.crt": "broker.pem", "tls.key": "broker.key"}
+        secret = {key: (directory / file).read_text() for key, file in pems.items()}
+        secret |= {"access.yaml": "rules: [{who: [a], queues: [b], rights: [all]}]", "token": "x", "password": "x"}
+        files = dict(objects[f"ConfigMap/{sources[0]['configMap']['name']}"]["data"])
+        files |= {item["path"]: secret[item["key"]] for source in sources[1:] for item in source["secret"]["items"]}
+
+        def relocate(text: str) -> str:
+            return text.replace("/etc/penstock", temporary).replace("$(POD_NAME)", "penstock-0")
+
+        for name, text in files.items():
+            (directory / name).parent.mkdir(exist_ok=True)
+            (directory / name).write_text(relocate(text))
+        variables = [f"{one['name']}={one['value']}" for one in container["env"] if "value" in one]
+        return run("env", "-i", f"PATH={BIN}:/usr/bin", *map(relocate, variables + container["command"]), flag)
+
+
+class Traps(unittest.TestCase):
+    """Mistakes of other projects' charts."""
+
+    objects: dict[str, Json]
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.objects = render(*EVERYTHING)
+
+    def stateful_sets(self) -> list[Json]:
+        sets = [self.objects[f"StatefulSet/{name}"] for name in ("penstock", "penstock-etcd")]
+        return [one["spec"] for one in [*sets, render()["StatefulSet/penstock"]]]
+
+    def test_members_start_in_parallel_and_resolve_before_they_are_ready(self) -> None:
+        for spec in self.stateful_sets():
+            self.assertEqual(spec["podManagementPolicy"], "Parallel")
+            self.assertTrue(self.objects[f"Service/{spec['serviceName']}"]["spec"]["publishNotReadyAddresses"])
+
+    def test_followers_become_ready(self) -> None:
+        [broker] = pod_templates(self.objects)["StatefulSet/penstock"]["spec"]["containers"]
+        self.assertEqual(broker["readinessProbe"]["httpGet"]["path"], "/servingz")
+
+    def test_bootstrap_is_not_a_hook(self) -> None:
+        self.assertRegex(" ".join(self.objects), "Job/penstock-bootstrap-")
+        self.assertNotIn("helm.sh/hook", str(self.objects))
+
+    def test_claim_templates_have_no_labels(self) -> None:
+        for spec in self.stateful_sets():
+            self.assertEqual([claim["metadata"] for claim in spec["volumeClaimTemplates"]], [{"name": "data"}])
+
+    def test_persistence_is_on_and_no_feature_changes_an_immutable_field(self) -> None:
+        everything, _, default = self.stateful_sets()
+        for field in ("volumeClaimTemplates", "selector", "serviceName"):
+            self.assertEqual(default[field], everything[field])
+
+    def test_no_secret_is_generated(self) -> None:
+        self.assertNotIn("Secret", {one["kind"] for one in self.objects.values()})
+        self.assertEqual(render(*EVERYTHING), self.objects)
+
+    def test_etcd_is_upstreams_or_the_users(self) -> None:
+        self.assertNotIn("dependencies", yaml.safe_load((CHART / "Chart.yaml").read_text()))
+        [etcd] = pod_templates(self.objects)["StatefulSet/penstock-etcd"]["spec"]["containers"]
+        self.assertRegex(etcd["image"], r"^gcr.io/etcd-development/etcd:v3\.\d+\.\d+$")
+        self.assertNotIn("penstock-etcd", str(render("cluster", *OWN_ETCD)))
+
+    def test_the_programs_accept_the_rendered_configuration(self) -> None:
+        for items in (("workers",), EVERYTHING, ("workers", "cluster", "listenHost=[::]", *OWN_ETCD)):
+            objects = render(*items)
+            check_config(objects, "StatefulSet/penstock")
+            check_config(objects, "Deployment/penstock-worker-mail")
+        with self.assertRaisesRegex(CommandError, "limits.memory"):
+            check_config(render("broker.config.limits.memory=plenty"), "StatefulSet/penstock")
+
+    def test_no_pod_has_service_variables_or_rewrites_file_modes(self) -> None:
+        templates = pod_templates(self.objects)
+        self.assertEqual(len(templates), 7)
+        for template in templates.values():
+            self.assertIs(template["spec"]["enableServiceLinks"], False)
+            self.assertEqual(template["spec"]["securityContext"]["fsGroupChangePolicy"], "OnRootMismatch")
+
+    def test_the_grace_period_exceeds_the_drain(self) -> None:
+        self.assertIn("drain_grace: 300s", self.objects["ConfigMap/penstock-worker-mail"]["data"]["worker.yaml"])
+        pod = pod_templates(self.objects)["Deployment/penstock-worker-mail"]["spec"]
+        self.assertEqual(pod["terminationGracePeriodSeconds"], 315)
+
+    def test_large_numbers_are_not_in_scientific_notation(self) -> None:
+        values: Json = {"broker": {"config": {"limits": {"lanes": 21600000}}}, "restore": {"until": 123456789}}
+        values |= {"workers": {"mail": {"drainSeconds": 2000000, "config": {"prefetch": 3000000}}}}
+        objects = render(*EVERYTHING, values=values)
+        self.assertNotRegex(str(objects), r"\de\+\d")
+        self.assertIn("--until=123456789", str(objects))
+        check_config(objects, "StatefulSet/penstock")
+
+
+class Values(unittest.TestCase):
+    def test_lint(self) -> None:
+        for items in ((), EVERYTHING):
+            run("helm", "lint", "--strict", "--kube-version=1.34.0", CHART, *settings(*items))
+
+    def test_the_default_is_one_broker_of_this_version(self) -> None:
+        objects = render()
+        [template] = pod_templates(objects).values()
+        self.assertEqual(objects["StatefulSet/penstock"]["spec"]["replicas"], 1)
+        [version] = re.findall(r"project\(Penstock VERSION (\S+)", (ROOT / "CMakeLists.txt").read_text())
+        self.assertEqual(template["spec"]["containers"][0]["image"], f"localhost/penstock:{version}")
+
+    def test_a_typo_is_rejected_in_every_section(self) -> None:
+        defaults = yaml.safe_load((CHART / "values.yaml").read_text())
+        sections = {path[: path.rfind(".") + 1] for path in leaves(defaults)}
+        # The API server validates Kubernetes' own types.
+        sections = {one for one in sections if not re.search(r"ecurityContext|resources\.\w", one)}
+        for section in sections | {"workers.mail.", "workers.mail.config.", "broker.config.", "broker.pod."}:
+            with self.subTest(section), self.assertRaisesRegex(CommandError, "(?s)Error.*typo"):
+                render("workers", f"{section}typo=1")
+
+    def test_the_option_table_matches_the_programs(self) -> None:
+        file = CHART / "options.yaml"
+        table: dict[str, Any] = yaml.safe_load(file.read_text())
+        objects = render("workers", "workers.mail.config.labels.zone=eu")
+        for program, workload in (("broker", "StatefulSet/penstock"), ("worker", "Deployment/penstock-worker-mail")):
+            options = set(leaves(yaml.safe_load(check_config(objects, workload, "--print-config"))))
+            options = {option.removesuffix(".zone") for option in options}
+            self.assertLessEqual(table[program]["managed"].keys(), options)
+            table[program]["free"] = sorted(options - table[program]["managed"].keys())
+        if os.environ.get("PENSTOCK_REWRITE_GOLDEN"):
+            file.write_text("".join(re.findall(r"#.*\n", file.read_text())) + yaml.safe_dump(table, sort_keys=False))
+        self.assertEqual(yaml.safe_load(file.read_text()), table, "run this test with PENSTOCK_REWRITE_GOLDEN=1")
+
+    def test_invalid_combinations_are_rejected(self) -> None:
+        for items, message in {
+            "tls.clientAuth=true": "requires tls.secretName",
+            "service.type=LoadBalancer tls.secretName=a": "exposes the broker",
+            "cluster.etcd.endpoints={a}": "require cluster.enabled",
+            "cluster tls.secretName=a": "separate cluster.tls.secretName",
+            "cluster tls.secretName=a cluster.tls.secretName=a": "separate cluster.tls.secretName",
+            "cluster cluster.etcd.user=a": "etcd authentication requires",
+            "cluster.enabled=true backup.enabled=true": "ReadWriteMany",
+            "restore.enabled=true": "require backup.enabled",
+            "cluster access.secretName=a": "requires admin.tokenSecretName",
+            "workers tls.secretName=a tls.clientAuth=true": "requires workers.client.certSecretName",
+            "broker.config.data_dir=/tmp": "use the value persistence.directory",
+            "workers workers.mail.config.drain_grace=1h": "use the value drainSeconds",
+            "workers.a.command={b}": "queues is empty",
+            "workers.a.queues={b}": "nothing to run",
+            "workers workers.mail.command={a}": "applies only to penstock-worker",
+            "workers workers.mail.autoscaling.minReplicas=11": "must not exceed",
+            "persistence.directory=../a": "match pattern",
+            "fullnameOverride=1a": "not a valid Service name",
+        }.items():
+            with self.subTest(items), self.assertRaisesRegex(CommandError, message):
+                render(*items.split())
+
+    def test_long_names_fit_and_stay_distinct(self) -> None:
+        first, second = (render(*EVERYTHING, release="r" * 52 + last) for last in "ab")
+        self.assertEqual(len(first | second), 2 * len(render(*EVERYTHING)))
+        for one in first.values():
+            limit = {"StatefulSet": 52, "CronJob": 52, "ScaledObject": 54}.get(one["kind"], 63)
+            self.assertLessEqual(len(one["metadata"]["name"]), limit)
+
+    def test_a_pool_overrides_defaults_with_zero_and_false(self) -> None:
+        defaults = "workerDefaults.autoscaling.enabled=true"
+        objects = render("workers", defaults, "workers.mail.autoscaling.enabled=false", "workers.mail.replicas=0")
+        self.assertEqual(objects["Deployment/penstock-worker-mail"]["spec"]["replicas"], 0)
+        self.assertNotIn("replicas", objects["Deployment/penstock-worker-client"]["spec"])
+
+    def test_user_strings_are_preserved(self) -> None:
+        queues = ["007", "no", "a&b=c d", "{{ .Release.Name }}", 'é"#']
+        objects = render(*EVERYTHING, values={"workers": {"mail": {"queues": queues}}})
+        url = objects["ScaledObject/penstock-worker-mail"]["spec"]["triggers"][0]["metadata"]["url"]
+        self.assertEqual(parse_qs(urlsplit(url).query)["queue"], queues)
+        config = yaml.safe_load(objects["ConfigMap/penstock-worker-mail"]["data"]["worker.yaml"])
+        self.assertEqual(config["queues"], queues)
+
+    def test_clients_do_not_get_the_brokers_keys(self) -> None:
+        volumes = pod_templates(render(*EVERYTHING))["Deployment/penstock-worker-client"]["spec"]["volumes"]
+        secrets = [source["secret"] for source in volumes[1]["projected"]["sources"]]
+        keys = {secret["name"]: [item["key"] for item in secret["items"]] for secret in secrets}
+        self.assertEqual(
+            keys, {"penstock-tls": ["ca.crt"], "client-tls": ["tls.crt", "tls.key"], "app-token": ["token"]}
+        )
+
+    def test_empty_peer_lists_do_not_open_a_port_to_everyone(self) -> None:
+        objects = render("cluster", values={"networkPolicy": {"clients": [], "monitoring": []}})
+        for name in ("penstock", "penstock-etcd"):
+            self.assertTrue(all(rule["from"] for rule in objects[f"NetworkPolicy/{name}"]["spec"]["ingress"]))
+
+    def test_pod_monitors_select_the_metrics_ports(self) -> None:
+        objects = render(*EVERYTHING)
+        for component, expected in (("broker", 7421), ("worker", 7424)):
+            monitor = objects[f"PodMonitor/penstock-{component}"]["spec"]
+            ports = [
+                port["containerPort"]
+                for template in pod_templates(objects).values()
+                if monitor["selector"]["matchLabels"].items() <= template["metadata"]["labels"].items()
+                for port in template["spec"]["containers"][0].get("ports", [])
+                if port["name"] == monitor["podMetricsEndpoints"][0]["port"]
+            ]
+            self.assertEqual(ports, [expected])
+
+    def test_the_manuals_values_render(self) -> None:
+        blocks = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/operations/kubernetes.md").read_text(), re.S)
+        self.assertTrue(blocks)
+        for block in blocks:
+            check_config(render(values=yaml.safe_load(block)), "StatefulSet/penstock")
+
+
+if __name__ == "__main__":
+    unittest.main()
