@@ -102,7 +102,7 @@ TEST(DestinationTest, EveryMethodNamesWhatItIsAboutOrHasARule) {
     }
   }
   // The empty requests of the others name no queue.
-  EXPECT_THAT(of_partition_0, ElementsAre("EnqueueMany", "FollowAudit", "ListAuditEntries", "Work"));
+  EXPECT_THAT(of_partition_0, ElementsAre("EnqueueMany", "FollowAudit", "GetDemand", "ListAuditEntries", "Work"));
 }
 
 TEST(MergingTest, EveryFanOutKeepsTheDataOfItsPartitions) {
