@@ -118,6 +118,8 @@ void AddCoreCounts(const StatusReply& status, Families* out) {
   out->Set("penstock_lanes", "Lanes with tasks: one per FIFO key, or per queue, type, priority and group.",
            status.lane_count);
   out->Set("penstock_sessions", "Workers that are connected or within their grace period.", status.workers.size());
+  out->Set("penstock_cooled_waiting", "Queues, types, groups and keys that are in a cooldown and have waiting tasks.",
+           status.cooled_waiting);
 }
 
 // Worker slots and pauses. `shown` is the result of QueueSeries::Take.
@@ -234,8 +236,6 @@ void AddThrottles(const StatusReply& status, Families* out) {
     out->Add({{"throttle", name}}, waiting);
   }
   if (other) out->Add({{"throttle", kOther}}, *other);
-  out->Set("penstock_cooled_waiting", "Queues, types, groups and keys that are in a cooldown and have waiting tasks.",
-           status.cooled_waiting);
 }
 
 void AddBulk(const BulkJobs::Figures& bulk, Families* out) {

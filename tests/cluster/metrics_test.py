@@ -32,7 +32,7 @@ class Metrics(PartitionCase):
         per_queue = ["queue" in has for _, has, _ in self.scrape(leaders[1]).series]
         self.assertEqual(per_queue, sorted(per_queue))
         metrics = self.scrape(follower)
-        for metric in ("sessions", "scrape_incomplete", "storage_write_stalled"):
+        for metric in ("sessions", "cooled_waiting", "scrape_incomplete", "storage_write_stalled"):
             self.assertEqual(metrics.values(metric), [0, 0])
         self.assertEqual(metrics.values("session_slots") + metrics.values("type_tasks_finished_total"), [])
 
