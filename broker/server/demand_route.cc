@@ -7,9 +7,11 @@
 
 #include "broker/api/access/guard.h"
 #include "broker/api/own_call.h"
+#include "common/grpc/grpc_time.h"
 #include "common/text.h"
 #include "common/utf8.h"
 #include "fmt/format.h"
+#include "grpcpp/alarm.h"
 #include "penstock/v1/stats_service.pb.h"
 
 namespace penstock::broker::demand {
@@ -17,6 +19,8 @@ namespace {
 
 // Below KEDA's default HTTP timeout of 3 s.
 constexpr absl::Duration kDemandTimeout = absl::Milliseconds(2'500);
+// Calls outlive a request that has timed out, and must not fill the mailbox of a blocked core.
+constexpr size_t kUnfinishedDemandsMax = 256;
 
 struct PartitionCall {
   v1::GetDemandRequest request;
@@ -71,19 +75,39 @@ HttpReply SumOf(const PartitionCalls& calls) {
       "application/json"};
 }
 
+// A call's patience does not end the wait for a blocked core, such as a leader that cannot replicate.
+HttpRespond WithDemandTimeout(const HttpRespond& respond) {
+  const auto respond_once = [respond, responded = std::make_shared<std::atomic<bool>>(false)](HttpReply reply) {
+    if (!responded->exchange(true)) respond(std::move(reply));
+  };
+  const auto timer = std::make_shared<grpc::Alarm>();  // its destructor cancels it
+  timer->Set(GrpcDeadline(kDemandTimeout), [respond_once](bool fired) {
+    if (fired) respond_once(DemandError(absl::DeadlineExceededError("the leader did not respond in time")));
+  });
+  return [timer, respond_once](HttpReply reply) { respond_once(std::move(reply)); };
+}
+
 }  // namespace
 
 HttpHandler MakeRoute(Api& api) {
-  return [&api](const HttpQuery& query, const HttpRespond& respond) {
+  const auto unfinished = std::make_shared<std::atomic<size_t>>(0);
+  return [&api, unfinished](const HttpQuery& query, const HttpRespond& respond) {
     absl::StatusOr<PartitionCalls> parsed = ParseDemandQuery(query, api.context.limits.placement);
     if (!parsed.ok()) return respond(DemandError(parsed.status()));
+    if (*unfinished >= kUnfinishedDemandsMax) {
+      return respond(DemandError(absl::UnavailableError("the leader has not responded to earlier requests")));
+    }
+    ++*unfinished;
+    const HttpRespond finish = WithDemandTimeout(respond);
     const auto calls = std::make_shared<PartitionCalls>(*std::move(parsed));
     const auto pending = std::make_shared<std::atomic<size_t>>(calls->size());
     for (auto& entry : *calls) {
       PartitionCall& call = entry.second;
-      const auto done = [calls, pending, respond, &call](const absl::Status& status) {
+      const auto done = [calls, pending, unfinished, finish, &call](const absl::Status& status) {
         call.status = status;
-        if (--*pending == 0) respond(SumOf(*calls));
+        if (--*pending > 0) return;
+        --*unfinished;
+        finish(SumOf(*calls));
       };
       // Like /metrics, the route reveals only counts and needs no token.
       const Caller caller = {.address = "", .via = "web", .vouched = true};

@@ -54,8 +54,10 @@ class Metrics(PartitionCase):
             self.assertEqual(metrics.values(metric), [], metric)
         self.assertEqual(metrics.values("scrape_incomplete"), [1])
         self.assertTrue(metrics.values("disk_free_bytes"))
+        until("the demand is unknown", lambda: self.http(leader, "/demand?queue=q")[0] == 503)
         cluster.start(*self.others(leader))
         until("the values are back", lambda: self.scrape(cluster.await_well()).values("queues") == [1])
+        until("the demand is back", lambda: self.http(leader, "/demand?queue=q")[0] == 200)
 
 
 if __name__ == "__main__":
