@@ -10,9 +10,10 @@ import { Channel } from '../rpc/channel';
 import { toEndpoints } from '../rpc/endpoint';
 import { plaintextEndpoints } from '../rpc/tls';
 import type { Span } from '../span';
+import { packagedBroker } from './packaged_broker';
 
 export interface TestBrokerOptions {
-  /** The program `penstock-broker`. Default: `PENSTOCK_BROKER_PROGRAM`, or else the one in PATH. */
+  /** The program `penstock-broker`. Default: `PENSTOCK_BROKER_PROGRAM`, then the package `penstock-queue-bin`, then PATH. */
   program?: string;
   /** Time stands still but for `advance`. */
   stillClock?: boolean;
@@ -42,7 +43,8 @@ export class TestBroker {
 
   static async start(options: TestBrokerOptions = {}): Promise<TestBroker> {
     checkOptions(options, ['program', 'stillClock', 'options']);
-    const program = options.program ?? (process.env['PENSTOCK_BROKER_PROGRAM'] || 'penstock-broker');
+    const program =
+      options.program ?? (process.env['PENSTOCK_BROKER_PROGRAM'] || packagedBroker() || 'penstock-broker');
     const flags = [
       '--dev',
       '--until-input-ends',

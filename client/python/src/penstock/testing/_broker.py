@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import datetime
+import importlib.util
 import os
 import shutil
 import subprocess
@@ -21,22 +22,29 @@ from penstock._times import Seconds, to_datetime
 _PROGRAM = "penstock-broker"
 
 
+def _packaged_program() -> str | None:
+    """The broker of the penstock-queue-bin wheel, which is in PATH only while its environment is activated."""
+    spec = importlib.util.find_spec("penstock_bin")
+    return os.path.join(os.path.dirname(spec.origin), "bin", _PROGRAM) if spec and spec.origin else None
+
+
 @suggest_names
 class TestBroker:
     """A broker that keeps all in memory: `penstock-broker --dev`. It ends with this process.
 
-    `program` is found by PENSTOCK_BROKER_PROGRAM or in PATH if it is not given. `still_clock`: time stands but for
-    `advance`. Further arguments are options of the broker.
+    `program` defaults to PENSTOCK_BROKER_PROGRAM, then the penstock-queue-bin wheel, then PATH. `still_clock`: time
+    stands but for `advance`. Further arguments are options of the broker.
     """
 
     __test__ = False  # for pytest: it is no test
 
     def __init__(self, *arguments: str, program: str | None = None, still_clock: bool = False) -> None:
-        program = program or os.environ.get("PENSTOCK_BROKER_PROGRAM") or _PROGRAM
+        program = program or os.environ.get("PENSTOCK_BROKER_PROGRAM") or _packaged_program() or _PROGRAM
         found = shutil.which(program)
         if found is None:
             raise FileNotFoundError(
-                f"cannot find {program}; set PENSTOCK_BROKER_PROGRAM to the path of penstock-broker, or add it to PATH"
+                f"cannot find {program}; set PENSTOCK_BROKER_PROGRAM to the path of penstock-broker, add it to PATH, "
+                "or install both wheels that deploy/package builds"
             )
         command = [found, "--dev", "--until-input-ends", *(["--still-clock"] if still_clock else []), *arguments]
         self._process = subprocess.Popen(
