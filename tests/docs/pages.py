@@ -38,6 +38,7 @@ NOT_TYPED = {
     "api.md": {"sudo apt install": "needs root; deploy/test installs these packages"},
     "cluster-machines.md": {("deploy/", "export ", "penstock "): "needs several machines; cluster_machines does it"},
     "kubernetes.md": {("kubectl ", "helm ", "umask ", "openssl "): "needs Kubernetes; helm_install does it"},
+    "docker.md": {"docker ": "needs Docker; artifacts_image runs the image with runc"},
     "backups.md": {"sudo ": "needs root and systemd"},
     "cluster.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_run_book and cluster_faults do it"},
     "partitions.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_partitions does it"},

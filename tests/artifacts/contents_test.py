@@ -1,0 +1,118 @@
+"""Checks the artifacts' checksums, licenses and SBOMs, and the errors of deploy/package."""
+
+import json
+import re
+import shutil
+import subprocess
+import sys
+import unittest
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from containers import run, unpack
+from release import ARTIFACTS, BUILD, SOURCE, artifact
+
+VALIDATE_SBOM = """
+import json, pathlib, sys
+from cyclonedx.schema import SchemaVersion
+from cyclonedx.validation.json import JsonStrictValidator
+from license_expression import get_spdx_licensing
+from packageurl import PackageURL
+
+text = pathlib.Path(sys.argv[1]).read_text()
+for component in json.loads(text)["components"]:
+    assert PackageURL.from_string(component["purl"]).version == component["version"], component
+    unknown = get_spdx_licensing().unknown_license_keys(component["licenses"][0]["expression"])
+    assert all(key.startswith("LicenseRef-") for key in unknown), unknown
+sys.exit(JsonStrictValidator(SchemaVersion.V1_6).validate_str(text))
+"""
+
+
+class Contents(unittest.TestCase):
+    def setUp(self) -> None:
+        self.directory = Path(self.enterContext(TemporaryDirectory()))
+
+    def unpack_tarball(self) -> Path:
+        run("tar", "-xf", artifact("*.tar.gz"), "-C", self.directory)
+        (prefix,) = self.directory.iterdir()
+        return prefix
+
+    def test_checksums_cover_every_file(self) -> None:
+        checked = run("sha256sum", "--check", "--strict", "SHA256SUMS", cwd=ARTIFACTS).splitlines()
+        self.assertCountEqual(
+            checked, [f"{file.name}: OK" for file in ARTIFACTS.iterdir() if file.name != "SHA256SUMS"]
+        )
+
+    def test_wheel_and_npm_package_contain_the_whole_bundle(self) -> None:
+        prefix = self.unpack_tarball()
+        shutil.unpack_archive(artifact("*_bin-*.whl"), self.directory, "zip")
+        run("diff", "--recursive", "--exclude=__init__.py", prefix, self.directory / "penstock_bin")
+        run("tar", "-xf", artifact("*-bin-*.tgz"), "-C", self.directory)
+        run("diff", "--recursive", "--exclude=package.json", prefix, self.directory / "package")
+
+    def test_programs_have_symbols_but_no_debug_information(self) -> None:
+        for program in (self.unpack_tarball() / "bin").iterdir():
+            sections = run("readelf", "--sections", program)
+            self.assertIn(".symtab", sections)
+            self.assertNotIn(".debug_info", sections)
+
+    def test_every_library_has_a_license_and_an_sbom_entry(self) -> None:
+        tarball = self.unpack_tarball()
+        image = unpack(artifact("*.oci.tar"), self.directory / "image") / "rootfs"
+        for root, prefix, sbom in (
+            (tarball, tarball, "*64.cdx.json"),
+            (image, image / "opt/penstock", "*.oci.cdx.json"),
+        ):
+            share = prefix / "share/penstock"
+            run("cmp", share / "sbom.cdx.json", artifact(sbom))
+            run("cmp", prefix / "LICENSE", SOURCE / "LICENSE")
+            components = {entry["name"]: entry for entry in json.loads(artifact(sbom).read_bytes())["components"]}
+            owners = run("dpkg", "--search", *(f"*-linux-gnu/{file.name}" for file in root.rglob("*.so.*")))
+            dashboard = json.loads((SOURCE / "broker/dashboard/package.json").read_bytes())["dependencies"]
+            expected = {*re.findall(r"^([^:]+):", owners, re.MULTILINE), *dashboard} - {"esbuild"}
+            self.assertEqual(expected - components.keys(), set())
+            for name, entry in components.items():
+                self.assertIn("expression", entry["licenses"][0], f"add {name} to deploy/packaging/artifacts/sbom.py")
+                text = (share / f"licenses/{name}.txt").read_text(errors="replace")
+                for reference in re.findall(r"/usr/share/(common-licenses/[\w.-]*\w)", text):
+                    self.assertTrue((share / "licenses" / reference).is_file(), f"{name} refers to {reference}")
+
+    def test_official_tools_accept_the_sboms_and_the_wheel_tag(self) -> None:
+        tools = SOURCE / "build/artifact-tools/bin"
+        if not (tools / "pip").exists():
+            run(sys.executable, "-m", "venv", tools.parent)
+        run(tools / "pip", "install", "cyclonedx-python-lib[json-validation]~=11.0", "auditwheel~=6.4")
+        for pattern in ("*64.cdx.json", "*.oci.cdx.json"):
+            run(tools / "python", "-c", VALIDATE_SBOM, artifact(pattern))
+        wheel = artifact("*_bin-*.whl")
+        verdict = " ".join(run(tools / "auditwheel", "show", wheel).split())
+        self.assertIn(f'is consistent with the following platform tag: "{wheel.stem.split("-")[-1]}"', verdict)
+
+
+class Errors(unittest.TestCase):
+    def expect(self, code: int, message: str, *arguments: str | Path) -> None:
+        done = subprocess.run([SOURCE / "deploy/package", *arguments], capture_output=True, text=True)
+        self.assertIn(message, done.stderr)
+        self.assertNotIn("Traceback", done.stderr)
+        self.assertEqual(done.returncode, code)
+
+    def test_invalid_arguments(self) -> None:
+        self.expect(64, "--only needs", "--only=tarball,rpm")
+        self.expect(64, "--only needs", "--only")
+        self.expect(64, "--build-dir needs", "--build-dir", SOURCE)
+        self.expect(64, "--sysroot needs", "--sysroot", SOURCE)
+        self.expect(64, "either --preset or --build-dir", "--build-dir", BUILD, "--preset=dev")
+        self.expect(64, "only to the Debian packages", "--build-dir", BUILD, "--only=wheel", "--version=1")
+
+    def test_incomplete_build(self) -> None:
+        build = Path(self.enterContext(TemporaryDirectory()))
+        shutil.copy(BUILD / "CMakeCache.txt", build)
+        arguments = (f"--build-dir={build}", "--only=tarball", f"--out={build}/out")
+        self.expect(1, "bin/penstock is missing", *arguments)
+        for name in ("bin", "lib"):
+            (build / name).symlink_to(BUILD / name)
+        self.expect(1, "without its dashboard", *arguments)
+
+
+if __name__ == "__main__":
+    unittest.main()
