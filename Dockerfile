@@ -2,7 +2,7 @@
 #
 #   docker build -t localhost/penstock:0.1.0 .    compiles Penstock in a Debian container
 #   deploy/package --only image                   uses this machine's build, with ROOTFS=prebuilt
-ARG ROOTFS=compiled
+ARG ROOTFS
 
 FROM docker.io/library/debian:12 AS build
 # More options for deploy/package, such as "--jobs 2".
@@ -16,7 +16,8 @@ COPY --from=build /rootfs/ /
 FROM scratch AS prebuilt
 ADD rootfs.tar /
 
-FROM ${ROOTFS}
+# buildah 1.28 ignores the default value of an ARG when it decides which stages to build.
+FROM ${ROOTFS:-compiled}
 LABEL org.opencontainers.image.title="Penstock" \
       org.opencontainers.image.description="A durable, distributed task queue" \
       org.opencontainers.image.licenses="Apache-2.0"

@@ -95,6 +95,10 @@ class Image(InstallationTest):
             self.assertEqual(names, f"localhost/penstock:{archive.name.split('-')[1]}")
             self.buildah("rmi", "--all")
 
+    def test_dockerfile_starts_with_the_compile_stage_by_default(self) -> None:
+        with self.assertRaisesRegex(AssertionError, "debian:12: image not known"):
+            self.buildah("build", "--pull-never", "-f", SOURCE / "Dockerfile", self.work)
+
     def test_shell_image_runs_command_handlers(self) -> None:
         broker = self.start_broker()
         self.buildah("pull", f"oci-archive:{artifact('*.oci.tar')}")
