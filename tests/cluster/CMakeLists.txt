@@ -26,6 +26,7 @@ penstock_check(cluster_sessions COMMAND ${here}/sessions_test.py DEFAULT Session
 penstock_check(cluster_quarantine COMMAND ${here}/quarantine_test.py FILTER unittest ${options})
 penstock_check(cluster_dns COMMAND ${here}/dns_test.py FULL_ONLY REQUIRES ip ${options})
 penstock_check(cluster_partitions COMMAND ${here}/partitions_test.py FILTER unittest TIMEOUT 900 ${options})
+penstock_check(cluster_orchestration COMMAND ${here}/orchestration_test.py FULL_ONLY FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_stats COMMAND ${here}/stats_test.py FULL_ONLY FILTER unittest ${options})
 penstock_check(cluster_metrics COMMAND ${here}/metrics_test.py FULL_ONLY FILTER unittest ${options})
 penstock_check(cluster_backups COMMAND ${here}/backups_test.py DEFAULT OwnDirectories Corruption FILTER unittest TIMEOUT 900 ${options})
@@ -43,5 +44,7 @@ penstock_check(cluster_upgrade COMMAND ${here}/upgrade.py FULL_ONLY TIMEOUT 5400
 penstock_check(cluster_status COMMAND ${here}/status_test.py DEFAULT Basics FILTER unittest REQUIRES etcdctl ${options})
 penstock_check(cluster_status_hosts COMMAND ${here}/status_hosts_test.py FULL_ONLY FILTER unittest REQUIRES ip ${options})
 penstock_check(cluster_etcd_auth COMMAND ${here}/etcd_auth_test.py DEFAULT Basics FILTER unittest REQUIRES etcdctl ${options})
+penstock_check(container_environment COMMAND ${here}/container_test.py FULL_ONLY AREA server BUILDS programs FILTER unittest
+  REQUIRES root)
 penstock_check(program_settings COMMAND ${here}/program_settings_test.py AREA worker BUILDS programs crashing_plugin FILTER unittest
   REQUIRES openssl)

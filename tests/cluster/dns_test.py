@@ -13,8 +13,8 @@ import unittest
 
 from cluster_paths import BIN
 
-from cluster_case import ClusterCase
-from local_cluster import ETCD_CLIENTS, GRPC, until
+from cluster_case import PATIENT, ClusterCase
+from local_cluster import ETCD_CLIENTS, GRPC, LINK, until
 from program_case import ECHO, TIMEOUT, ProgramCase
 from steady_load import SteadyLoad
 
@@ -101,6 +101,43 @@ class NewAddress(ClusterCase):
         self.addCleanup(self.load.close)
         self.move("etcd-a", "etcd.test", "--listen-client-urls", f"http://127.0.0.2:{etcd_port}")
         self.move("a", "broker.test", "--grpc.address", f"127.0.0.2:{broker_port}")
+
+    def test_brokers_follow_their_peers_through_a_rolling_restart(self) -> None:
+        cluster = self.make(*PATIENT)
+        ips = dict.fromkeys(cluster.brokers, "127.0.0.1")
+        hosts = resolve_by_hosts_file(self, cluster.folder, "")
+
+        def publish() -> None:
+            hosts.write_text("".join(f"{ip} {name}.test\n" for name, ip in ips.items()))
+
+        def start(name: str) -> None:
+            link = f"{ips[name]}:{cluster.port(name, LINK)}"
+            options = ["--cluster.host", f"{name}.test", "--cluster.address", link, "--backup.dir", f"backups-{name}"]
+            cluster.launch(name, [*cluster.command(name), *options])
+            cluster.await_start(name)
+
+        def reaches_backups(name: str) -> bool:
+            return cluster.penstock("backup", "list", "--on", name, "--timeout=2m").returncode == 0
+
+        publish()
+        for name in cluster.brokers:
+            start(name)
+        cluster.start()
+        cluster.begin()
+        for name in cluster.brokers:
+            del ips[name]
+            publish()
+            cluster.end(name, how=signal.SIGTERM)
+            cluster.await_well(*self.others(name))
+            self.assertFalse(reaches_backups(name))
+            ips[name] = "127.0.0.2"
+            start(name)
+            until("the broker knows its cluster", lambda at=name: cluster.view(at).get("leader"))
+            publish()
+            self.assertTrue(reaches_backups(name), "the failed lookup is not cached")
+            cluster.await_well()
+        for name in cluster.brokers:
+            until("the broker reaches the leader", lambda at=name: self.http(at, "/demand?queue=q")[0] == 200)
 
 
 if __name__ == "__main__":

@@ -61,6 +61,8 @@ class RollingUpgrade(ClusterCase):
             self.addCleanup(self.loads[-1].close)
 
         self.upgrade("c")
+        status, demand = self.http("c", f"/demand?queue={queues[0]}.kept")
+        self.assertTrue(status == 503 or '"tasks": 1,' in demand, f"an old leader must not yield 0: {demand}")
         self.exercise("c", BIN)
         self.upgrade("b")
         self.lead("b", 0)

@@ -12,6 +12,8 @@ endforeach()
 foreach(name search selection)
   penstock_check(web_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py BUILDS penstock-broker LABELS quick ${options})
 endforeach()
+penstock_check(web_demand COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/demand_test.py DEFAULT Counts BUILDS penstock-broker
+  LABELS quick ${options})
 penstock_check(web_confirmation COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/confirmation_test.py BUILDS programs ${options})
 penstock_check(web_metrics COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/metrics_test.py DEFAULT Basics BUILDS programs ${options})
 penstock_check(web_json_logs COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/json_logs_test.py BUILDS programs ${options})
