@@ -1,5 +1,8 @@
 cmake_minimum_required(VERSION 3.25)
 project(Penstock VERSION 0.1.0 DESCRIPTION "A distributed task queue" LANGUAGES CXX)
+if(NOT CMAKE_SYSTEM_NAME STREQUAL "Linux")
+  message(FATAL_ERROR "Penstock builds only for Linux. Use the container image (docs/operations/docker.md), or WSL 2 on Windows.")
+endif()
 
 # In another project Penstock is its libraries alone, each built when something links to it; the rest is for those who ask.
 option(PENSTOCK_BUILD_TESTS "Build the tests, and what they run" ${PROJECT_IS_TOP_LEVEL})
@@ -7,7 +10,12 @@ option(PENSTOCK_BUILD_PROGRAMS "Build penstock-broker, penstock-worker and penst
 option(PENSTOCK_BUILD_DASHBOARD "Build the broker with its dashboard, if Node.js is there" ${PROJECT_IS_TOP_LEVEL})
 option(PENSTOCK_BUILD_EXAMPLES "Build the examples of client/ and worker/" ${PROJECT_IS_TOP_LEVEL})
 option(PENSTOCK_INSTALL "Install what is built" ${PROJECT_IS_TOP_LEVEL})
-option(PENSTOCK_WERROR "Treat warnings as errors" ${PROJECT_IS_TOP_LEVEL})
+# A new warning of a compiler that CI does not run must not break a user's build.
+set(werror OFF)
+if("${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}" MATCHES "^(GNU 12|Clang 14)\\.")
+  set(werror ${PROJECT_IS_TOP_LEVEL})
+endif()
+option(PENSTOCK_WERROR "Treat warnings as errors" ${werror})
 option(PENSTOCK_INSTRUCTION_BUDGET "Build what counts instructions a task and test it against its budget: for the preset dev" OFF)
 option(PENSTOCK_FUZZ "Build the fuzzing targets for libFuzzer, and no other test: for the preset fuzz" OFF)
 set(PENSTOCK_SANITIZE "" CACHE STRING "Sanitizers to build with: address, undefined, thread, or a comma-separated list")
@@ -22,6 +30,10 @@ if(NOT PROJECT_IS_TOP_LEVEL)
 endif()
 include(PenstockTargets)
 include(PenstockDependencies)
+if(TARGET absl::log)
+  # Newer libraries deprecate calls whose replacements Debian 12 lacks.
+  target_compile_options(penstock_options INTERFACE -Wno-deprecated-declarations)
+endif()
 
 add_subdirectory(proto)
 add_subdirectory(common)

@@ -84,7 +84,7 @@ absl::StatusOr<std::string> GenericCall(GrpcCalls& calls, const std::string& met
   std::string json;
   if (const auto status = google::protobuf::util::MessageToJsonString(*response, &json); !status.ok()) {
     return absl::InternalError("the call succeeded, but its response has no JSON form: " +
-                               status.message().as_string());
+                               std::string(status.message()));
   }
   return json;
 }

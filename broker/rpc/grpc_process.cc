@@ -7,6 +7,7 @@
 #include "common/cgroup/limits.h"
 #include "common/grpc/grpc_threads.h"
 #include "grpc/support/cpu.h"
+#include "grpcpp/version_info.h"
 
 namespace penstock::broker {
 
@@ -15,11 +16,13 @@ int GrpcProcess::ThreadsOfGrpc() { return static_cast<int>(std::clamp(gpr_cpu_nu
 int GrpcProcess::ThreadsWanted() { return std::clamp(cgroup::ProcessLimits().cpus / 2, 1, ThreadsOfGrpc()); }
 
 GrpcProcess::GrpcProcess() {
+  // Later versions run callbacks in the EventEngine's pool, which replaces blocked threads, and lack the experiment.
+  constexpr bool kOwnCallbackPool = GRPC_CPP_VERSION_MINOR < 68;
   // The experiment "tcp_read_chunks", on by default, reads in blocks of 8 and 64 KiB, whatever the server's arguments
   // say. A GRPC_EXPERIMENTS of the user's own goes before this.
-  setenv("GRPC_EXPERIMENTS", "-tcp_read_chunks", /*overwrite=*/0);
+  if (kOwnCallbackPool) setenv("GRPC_EXPERIMENTS", "-tcp_read_chunks", /*overwrite=*/0);
   KeepGrpcCallbacks();
-  const int spare = ThreadsOfGrpc() - ThreadsWanted();
+  const int spare = kOwnCallbackPool ? ThreadsOfGrpc() - ThreadsWanted() : 0;
   for (int i = 0; i < spare; ++i) CallBackOnGrpcThread([this] { KeepThread(); });
   {
     MutexLock lock(mu_);

@@ -10,6 +10,7 @@
 #include "broker/api/access/guard.h"
 #include "broker/api/tasks/result_links.h"
 #include "broker/web/header_fields.h"
+#include "common/protobuf_compat.h"
 #include "common/status.h"
 #include "common/text.h"
 
@@ -25,10 +26,10 @@ bool HasWebUrl(const Method& method) {
 
 // Applied here rather than in the handler, which may run on another broker.
 void ReplaceWebUrl(const std::string& url, Message* response) {
-  if (auto* link = google::protobuf::DynamicCastToGenerated<v1::CreateResultLinkResponse>(response)) {
+  if (auto* link = MessageAs<v1::CreateResultLinkResponse>(response)) {
     const size_t path = link->url().rfind(kLinksPath);
     if (path != std::string::npos) link->mutable_url()->replace(0, path, url);
-  } else if (auto* status = google::protobuf::DynamicCastToGenerated<v1::GetStatusResponse>(response)) {
+  } else if (auto* status = MessageAs<v1::GetStatusResponse>(response)) {
     status->mutable_broker()->set_web_url(url);
   }
 }

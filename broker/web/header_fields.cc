@@ -5,6 +5,7 @@
 
 #include "common/access/policy.h"
 #include "common/json/syntax.h"
+#include "common/protobuf_compat.h"
 #include "common/status_details.h"
 #include "common/utf8.h"
 #include "penstock/v1/task_service.pb.h"
@@ -16,9 +17,9 @@ constexpr size_t kRequestIdBytesMax = 64;
 
 std::vector<v1::TaskSpec*> TasksWithoutTrace(google::protobuf::Message* request) {
   std::vector<v1::TaskSpec*> tasks;
-  if (auto* one = google::protobuf::DynamicCastToGenerated<v1::EnqueueRequest>(request)) {
+  if (auto* one = MessageAs<v1::EnqueueRequest>(request)) {
     if (one->has_task()) tasks.push_back(one->mutable_task());
-  } else if (auto* many = google::protobuf::DynamicCastToGenerated<v1::EnqueueManyRequest>(request)) {
+  } else if (auto* many = MessageAs<v1::EnqueueManyRequest>(request)) {
     for (v1::TaskSpec& task : *many->mutable_tasks()) tasks.push_back(&task);
   }
   std::erase_if(tasks, [](const v1::TaskSpec* task) { return task->headers().contains("traceparent"); });

@@ -41,7 +41,7 @@ absl::Status DecodeBytes(const google::protobuf::Descriptor&, std::vector<api_js
 absl::StatusOr<std::string> WriteJson(const google::protobuf::Message& message, bool plain_bytes) {
   std::string json;
   if (const auto status = google::protobuf::util::MessageToJsonString(message, &json); !status.ok()) {
-    return absl::InternalError("cannot encode the response as JSON: " + status.message().as_string());
+    return absl::InternalError("cannot encode the response as JSON: " + std::string(status.message()));
   }
   if (!plain_bytes) return json;
   std::string plain;

@@ -24,7 +24,11 @@ using Json = nlohmann::ordered_json;
 Json ToTree(const google::protobuf::Message& message) {
   google::protobuf::util::JsonPrintOptions options;
   options.preserve_proto_field_names = true;
+#if GOOGLE_PROTOBUF_VERSION >= 5026000
+  options.always_print_fields_with_no_presence = true;
+#else
   options.always_print_primitive_fields = true;
+#endif
   std::string text;
   const auto status = google::protobuf::util::MessageToJsonString(message, &text, options);
   // Fails only for times outside what JSON can hold, which the broker never sends.

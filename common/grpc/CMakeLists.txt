@@ -3,3 +3,6 @@ penstock_library(penstock_grpc
           resolve.cc route.cc status_grpc.cc timed_wire.cc tls_problem.cc token.cc
   DEPENDS penstock_status_details penstock_proto
   PRIVATE_DEPENDS OpenSSL::SSL)
+if(TARGET absl::log_initialize)
+  target_link_libraries(penstock_grpc PRIVATE absl::log_globals absl::log_initialize absl::log_sink_registry)
+endif()

@@ -185,7 +185,7 @@ absl::Status ReadMessage(std::string_view json, google::protobuf::Message* messa
   if (status.ok()) return absl::OkStatus();
   std::string unused;
   RETURN_IF_ERROR(Rewrite(type, canonical, CheckMembers, &unused));
-  return invalid(Trim(status.message().as_string()));
+  return invalid(Trim(std::string(status.message())));
 }
 
 }  // namespace penstock::api_json

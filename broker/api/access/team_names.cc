@@ -9,6 +9,7 @@
 #include "broker/api/access/guard.h"
 #include "broker/api/own_call.h"
 #include "broker/api/router.h"
+#include "common/protobuf_compat.h"
 #include "fmt/format.h"
 #include "penstock/v1/schedule_service.pb.h"
 #include "penstock/v1/throttle_service.pb.h"
@@ -100,7 +101,7 @@ class NameSearch : public std::enable_shared_from_this<NameSearch<Kind>> {
 
   explicit NameSearch(std::shared_ptr<NameResolution> call)
       : call_(std::move(call)),
-        create_(google::protobuf::DynamicCastToGenerated<typename Kind::Create>(&call_->request())),
+        create_(MessageAs<typename Kind::Create>(&call_->request())),
         named_(create_ != nullptr ? &Kind::Item(*create_) : &call_->request()),
         field_(named_->GetDescriptor()->FindFieldByName("name")),
         name_(named_->GetReflection()->GetString(*named_, field_)) {}

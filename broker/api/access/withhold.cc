@@ -4,24 +4,24 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
+#include "common/protobuf_compat.h"
 #include "penstock/v1/task.pb.h"
 #include "penstock/v1/task_service.pb.h"
 
 namespace penstock::broker {
 namespace {
 
-using google::protobuf::DynamicCastToGenerated;
 using google::protobuf::Message;
 
 void WithholdPayloadsUnless(absl::FunctionRef<bool(const std::string& queue)> allowed, Message* message) {
-  if (auto* task = DynamicCastToGenerated<v1::Task>(message); task != nullptr && !allowed(task->spec().queue())) {
+  if (auto* task = MessageAs<v1::Task>(message); task != nullptr && !allowed(task->spec().queue())) {
     task->clear_result();
     task->clear_checkpoint();
     task->set_withheld(true);
-  } else if (auto* spec = DynamicCastToGenerated<v1::TaskSpec>(message); spec != nullptr && !allowed(spec->queue())) {
+  } else if (auto* spec = MessageAs<v1::TaskSpec>(message); spec != nullptr && !allowed(spec->queue())) {
     spec->clear_payload();
     spec->clear_headers();
-  } else if (auto* filter = DynamicCastToGenerated<v1::TaskFilter>(message)) {
+  } else if (auto* filter = MessageAs<v1::TaskFilter>(message)) {
     if (!filter->where().empty() && !allowed(filter->queue())) filter->set_where("(withheld)");
     if (filter->search_payloads() && !allowed(filter->queue())) filter->set_text("(withheld)");
   }
@@ -47,7 +47,7 @@ absl::Status WithholdPayloads(const Pass* pass, std::string_view queue, Message*
   const auto* field = response->GetDescriptor()->FindFieldByName("task");
   if (field != nullptr && field->message_type() == v1::Task::descriptor()) {
     v1::TaskSpec& spec =
-        *DynamicCastToGenerated<v1::Task>(response->GetReflection()->MutableMessage(response, field))->mutable_spec();
+        *MessageAs<v1::Task>(response->GetReflection()->MutableMessage(response, field))->mutable_spec();
     // Of a task without a retention nothing is left when its end is told.
     if (spec.queue().empty()) spec.set_queue(std::string(queue));
     if (!pass->grant.Allows(Right::kRead, spec.queue()))

@@ -1,6 +1,7 @@
 #include "broker/api/stats/interval.h"
 
 #include "broker/storage/records.h"
+#include "common/protobuf_compat.h"
 
 namespace penstock::broker::stats {
 namespace {
@@ -87,7 +88,7 @@ std::string Interval::Encode() const {
 
 std::optional<Interval> Interval::Decode(const std::string& encoded) {
   google::protobuf::Arena arena;
-  Record& record = *google::protobuf::Arena::CreateMessage<Record>(&arena);
+  Record& record = *NewOnArena<Record>(&arena);
   if (!record.ParseFromString(encoded)) return std::nullopt;
   Interval interval;
   for (const Record::Queue& stored : record.queues()) {

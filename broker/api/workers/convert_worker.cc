@@ -6,6 +6,7 @@
 #include "broker/api/access/gate.h"
 #include "broker/api/fields.h"
 #include "common/ansi.h"
+#include "common/protobuf_compat.h"
 #include "common/status.h"
 #include "common/text.h"
 #include "fmt/format.h"
@@ -335,7 +336,7 @@ absl::StatusOr<Sized<OpenSessionCommand>> ToCommand(const v1::Hello& hello, cons
 
 std::shared_ptr<v1::WorkRequest> NewWorkRequest() {
   auto arena = std::make_shared<google::protobuf::Arena>();
-  return {arena, google::protobuf::Arena::CreateMessage<v1::WorkRequest>(arena.get())};
+  return {arena, NewOnArena<v1::WorkRequest>(arena.get())};
 }
 
 bool HasInput(const v1::WorkRequest& request) {

@@ -5,6 +5,7 @@
 #include <map>
 #include <utility>
 
+#include "broker/storage/disk/rocksdb_compat.h"
 #include "broker/storage/disk/rocksdb_options.h"
 #include "common/status.h"
 #include "rocksdb/env.h"
@@ -98,9 +99,9 @@ absl::StatusOr<std::unique_ptr<ReadOnlyDb>> ReadOnlyDb::Open(const std::string& 
   RETURN_IF_ERROR(ToStatus(rocksdb::DB::ListColumnFamilies(db_options, path, &names)));
   std::vector<rocksdb::ColumnFamilyDescriptor> descriptors;
   for (const std::string& name : names) descriptors.emplace_back(name, rocksdb::ColumnFamilyOptions());
-  rocksdb::DB* db = nullptr;
+  OpenedDb db = nullptr;
   RETURN_IF_ERROR(ToStatus(rocksdb::DB::OpenForReadOnly(db_options, path, descriptors, &opened->handles_, &db)));
-  opened->db_.reset(db);
+  opened->db_ = TakeDb(db);
   for (const std::string_view name : kFamilyNames) {
     const auto found = std::find(names.begin(), names.end(), name);
     opened->by_family_.push_back(found == names.end() ? nullptr

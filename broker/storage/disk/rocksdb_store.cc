@@ -13,6 +13,7 @@
 #include "broker/storage/disk/io_error_guard.h"
 #include "broker/storage/disk/manifest_recovery.h"
 #include "broker/storage/disk/read_only_db.h"
+#include "broker/storage/disk/rocksdb_compat.h"
 #include "broker/storage/disk/rocksdb_diary.h"
 #include "broker/storage/disk/rocksdb_options.h"
 #include "broker/storage/disk/rocksdb_watch.h"
@@ -357,13 +358,14 @@ absl::StatusOr<std::unique_ptr<Store>> OpenRocksDbStore(const RocksDbStoreOption
   ASSIGN_OR_RETURN(const bool exists, FileExists(options.path + "/CURRENT"));
   db_options.create_if_missing = !exists;
   std::vector<rocksdb::ColumnFamilyHandle*> families;
-  rocksdb::DB* db = nullptr;
+  OpenedDb opened = nullptr;
   auto descriptors = MakeFamilies(options, cache);
   for (auto& family : descriptors) family.options.disable_auto_compactions |= !options.compactions;
-  const rocksdb::Status status = rocksdb::DB::Open(db_options, options.path, descriptors, &families, &db);
+  const rocksdb::Status status = rocksdb::DB::Open(db_options, options.path, descriptors, &families, &opened);
   if (!status.ok()) return OpenError(status, options.path);
-  auto store = std::make_unique<RocksDbStore>(std::move(env), std::unique_ptr<rocksdb::DB>(db), std::move(families),
-                                              cache, watch, options);
+  rocksdb::DB* const db = std::to_address(opened);
+  auto store =
+      std::make_unique<RocksDbStore>(std::move(env), TakeDb(opened), std::move(families), cache, watch, options);
   const absl::Status noted = NoteSyncedManifest(options.path, db_options.env, db);
   watch->AllowCompactions();
   RETURN_IF_ERROR(noted);

@@ -1,0 +1,23 @@
+# Current versions of the libraries, for the preset `conda`. CONTRIBUTING.md has the commands.
+channels: [conda-forge, nodefaults]
+dependencies:
+  - gxx_linux-64=14
+  - sysroot_linux-64=2.28
+  - pkg-config
+  - libgrpc
+  - rocksdb
+  - spdlog>=1.15
+  - cli11
+  - expat
+  - gmock
+  - gnutls
+  - gtest
+  - jemalloc
+  - libmicrohttpd
+  - nlohmann_json
+  - prometheus-cpp
+  - re2
+  - sqlite
+  - xxhash
+  - yaml-cpp
+  - zlib
