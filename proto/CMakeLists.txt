@@ -55,7 +55,7 @@ if(PROJECT_IS_TOP_LEVEL)
                                               ${link_sources} ${link_service_sources} ${backup_sources} ${backup_service_sources})
 endif()
 
-set(PENSTOCK_UNITY_LOCAL_NAMES schemas file_default_instances)
+set(PENSTOCK_UNITY_LOCAL_NAMES schemas file_default_instances file_message_globals _static_init2_)
 function(penstock_generated_library name)
   set(headers ${ARGN})
   list(FILTER headers INCLUDE REGEX "\\.h$")
