@@ -186,7 +186,7 @@ absl::StatusOr<Result> Client::Wait(TaskId id, absl::Duration timeout) {
     if (!bytes.ok()) return bytes.status();
     Result result;
     if (!result.ParseFromString(*bytes)) {
-      return absl::DataLossError("the task's result is not a " + result.GetTypeName());
+      return absl::DataLossError("the task's result is not a " + std::string(result.GetTypeName()));
     }
     return result;
   }

@@ -36,6 +36,7 @@ endif()
 # The same for all, also for what links to none of these: a compiler takes headers only as they were compiled.
 target_compile_options(penstock_options INTERFACE -pthread)
 target_compile_definitions(penstock_options INTERFACE $<TARGET_PROPERTY:fmt::fmt,INTERFACE_COMPILE_DEFINITIONS>
+                                                      $<TARGET_PROPERTY:protobuf::libprotobuf,INTERFACE_COMPILE_DEFINITIONS>
                                                       $<TARGET_PROPERTY:spdlog::spdlog,INTERFACE_COMPILE_DEFINITIONS>)
 
 # penstock_precompiled(TARGET KIND): TARGET finds the headers of others compiled, which take up to half of the time of its sources

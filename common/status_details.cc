@@ -15,13 +15,13 @@ constexpr char kOtherPartition[] = "OTHER_PARTITION";
 
 template <class Detail>
 void SetDetail(absl::Status& status, const Detail& detail) {
-  status.SetPayload(ToAbsl(std::string(kTypePrefix) + detail.GetDescriptor()->name()),
+  status.SetPayload(ToAbsl(std::string(kTypePrefix).append(detail.GetDescriptor()->name())),
                     absl::Cord(detail.SerializeAsString()));
 }
 
 template <class Detail>
 std::optional<Detail> GetDetail(const absl::Status& status) {
-  auto payload = status.GetPayload(ToAbsl(std::string(kTypePrefix) + Detail::descriptor()->name()));
+  auto payload = status.GetPayload(ToAbsl(std::string(kTypePrefix).append(Detail::descriptor()->name())));
   Detail detail;
   if (!payload.has_value() || !detail.ParseFromString(std::string(*payload))) return std::nullopt;
   return detail;

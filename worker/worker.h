@@ -48,7 +48,7 @@ class Worker {
         [handler = std::move(handler)](TaskContext& context, std::string_view payload) -> Outcome {
           Request request;
           if (!ParseMessage(payload, &request)) {
-            return Outcome::Reject({"payload", "the payload is not a " + request.GetTypeName(), ""});
+            return Outcome::Reject({"payload", "the payload is not a " + std::string(request.GetTypeName()), ""});
           }
           OutcomeOr<Response> response = handler(context, std::as_const(request));
           return std::move(response).ToOutcome(&Worker::DoneWith<Response>);
@@ -69,7 +69,7 @@ class Worker {
                          std::move(handler),
                          [](std::string_view payload, Request* request) -> std::string {
                            if (ParseMessage(payload, request)) return "";
-                           return "the payload is not a " + request->GetTypeName();
+                           return "the payload is not a " + std::string(request->GetTypeName());
                          },
                          &Worker::DoneWith<Response>),
                      options);

@@ -6,7 +6,7 @@ namespace penstock::broker {
 
 void SharedAnswers::Get(const google::protobuf::Message& request, absl::Duration max_age, absl::Duration now,
                         const std::function<void(Done found)>& ask, Done done) {
-  const std::string key = request.GetDescriptor()->name() + ' ' + request.SerializeAsString();
+  const std::string key = std::string(request.GetDescriptor()->name()) + ' ' + request.SerializeAsString();
   std::shared_ptr<const google::protobuf::Message> recent;
   bool shares = true;
   {

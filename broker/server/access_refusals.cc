@@ -6,6 +6,7 @@
 #include "absl/strings/str_replace.h"
 #include "common/logging.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 
 namespace penstock::broker {
 namespace {

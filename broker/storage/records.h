@@ -29,7 +29,7 @@ std::string SealRecord(std::string_view key, const Record& record) {
 template <class Record>
 absl::Status ParseRecord(std::string_view body, Record* record) {
   if (record->ParseFromArray(body.data(), static_cast<int>(body.size()))) return absl::OkStatus();
-  return absl::DataLossError("a stored " + Record::descriptor()->full_name() + " is corrupt");
+  return absl::DataLossError("a stored " + std::string(Record::descriptor()->full_name()) + " is corrupt");
 }
 // The same of a value in its envelope.
 template <class Record>

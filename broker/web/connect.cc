@@ -16,6 +16,7 @@
 #include "common/text.h"
 #include "common/units.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 #include "google/protobuf/descriptor.pb.h"
 
 namespace penstock::broker {

@@ -7,6 +7,7 @@
 #include "broker/web/json_codec.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 #include "penstock/internal/v1/error_details.pb.h"
 
 namespace penstock::broker {

@@ -119,8 +119,8 @@ class OpenApiWriter {
       if (field.type() != FieldDescriptor::TYPE_BYTES) continue;
       const std::string instead =
           fmt::format("Alternative to {}. Responses have it only with ?bytes=plain.", field.json_name());
-      schema["properties"][field.json_name() + "Json"]["description"] = instead;
-      (schema["properties"][field.json_name() + "Text"] = Typed("string"))["description"] = instead;
+      schema["properties"][std::string(field.json_name()) + "Json"]["description"] = instead;
+      (schema["properties"][std::string(field.json_name()) + "Text"] = Typed("string"))["description"] = instead;
     }
     document_["components"]["schemas"][type.name()] = std::move(schema);
     return Reference(type.name());

@@ -16,6 +16,7 @@
 #include "common/status_details.h"
 #include "common/utf8.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 #include "google/protobuf/util/message_differencer.h"
 
 namespace penstock::broker::web {

@@ -6,6 +6,7 @@
 #include "common/grpc/certificates.h"
 #include "common/text.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 
 namespace penstock::cli {
 namespace {

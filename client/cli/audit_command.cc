@@ -7,6 +7,7 @@
 #include "client/proto_time.h"
 #include "common/clock.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 
 namespace penstock::cli {
 namespace {

@@ -13,6 +13,7 @@
 #include "client/cli/commands.h"
 #include "client/cli/help.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 
 namespace penstock::cli {
 namespace {

@@ -8,6 +8,7 @@
 #include "client/cli/exit_code.h"
 #include "client/cli/table.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 
 namespace penstock::cli {
 namespace {

@@ -106,7 +106,7 @@ std::string PartText(const google::protobuf::Message& message) {
   const google::protobuf::Reflection& reflection = *message.GetReflection();
   const google::protobuf::OneofDescriptor* const parts = message.GetDescriptor()->FindOneofByName("part");
   const google::protobuf::FieldDescriptor* const part = reflection.GetOneofFieldDescriptor(message, parts);
-  return part == nullptr ? "" : part->name() + " " + Printable(reflection.GetString(message, part));
+  return part == nullptr ? "" : std::string(part->name()) + " " + Printable(reflection.GetString(message, part));
 }
 
 std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {

@@ -16,6 +16,7 @@
 #include "common/grpc/certificates.h"
 #include "common/random.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 #include "nlohmann/json.hpp"
 
 namespace penstock::cli {

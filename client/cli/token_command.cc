@@ -19,6 +19,7 @@
 #include "common/grpc/certificates.h"
 #include "common/text.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 #include "nlohmann/json.hpp"
 #include "penstock/v1/access_service.pb.h"
 

@@ -17,6 +17,7 @@
 #include "common/text.h"
 #include "common/utf8.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 
 namespace penstock {
 namespace {

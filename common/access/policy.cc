@@ -15,6 +15,7 @@
 #include "common/random.h"
 #include "common/text.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 
 namespace penstock {
 namespace {

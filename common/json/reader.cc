@@ -15,6 +15,7 @@
 #include "common/status_details.h"
 #include "common/text.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 #include "google/protobuf/util/json_util.h"
 
 namespace penstock::api_json {
@@ -78,9 +79,10 @@ absl::Status EncodeBytes(const FieldDescriptor& field, std::vector<Member>* memb
     return InvalidField(given->name, fmt::format("must be a string; use {}Json for other values", field.json_name()));
   }
   if (!json) given->value = Unquote(given->value);
-  *given = {field.json_name(), '"' + absl::Base64Escape(given->value) + '"', &field};
+  *given = {std::string(field.json_name()), '"' + absl::Base64Escape(given->value) + '"', &field};
   if (const auto* type = FindContentTypeField(field); type != nullptr && FindMember(*members, type) == nullptr) {
-    members->push_back({type->json_name(), json ? R"("application/json")" : R"("text/plain; charset=utf-8")", type});
+    members->push_back(
+        {std::string(type->json_name()), json ? R"("application/json")" : R"("text/plain; charset=utf-8")", type});
   }
   return absl::OkStatus();
 }
@@ -122,7 +124,8 @@ absl::Status UnknownField(const Descriptor& type, const std::string& name) {
       return InvalidField(name,
                           fmt::format("unknown field of {}; move it into \"{}\"", type.name(), field.json_name()));
     }
-    names.push_back(IsBytes(&field) ? fmt::format("{0}, {0}Json, {0}Text", field.json_name()) : field.json_name());
+    names.push_back(IsBytes(&field) ? fmt::format("{0}, {0}Json, {0}Text", field.json_name())
+                                    : std::string(field.json_name()));
   }
   if (names.empty()) return InvalidField(Excerpt(name), fmt::format("unknown field; {} has no fields", type.name()));
   return InvalidField(Excerpt(name), fmt::format("unknown field; {} has {}", type.name(), fmt::join(names, ", ")));

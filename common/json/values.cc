@@ -16,6 +16,7 @@
 #include "common/utf8.h"
 #include "common/written_values.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 #include "google/protobuf/util/time_util.h"
 
 namespace penstock::api_json {

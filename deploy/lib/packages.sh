@@ -58,7 +58,7 @@ clean_debian_packages=(mmdebstrap systemd-container lintian)
 
 # For the sanitizers; llvm symbolizes their reports.
 # shellcheck disable=SC2034
-sanitizer_packages=(clang llvm libclang-rt-14-dev)
+sanitizer_packages=(clang llvm libclang-rt-dev)
 
 # missing_packages NAME...: those that are not installed, one a line.
 missing_packages() {

@@ -18,6 +18,7 @@
 #include "common/coding.h"
 #include "common/status.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 #include "google/protobuf/text_format.h"
 #include "penstock/v1/bulk_service.pb.h"
 #include "tests/golden/stepped_broker.h"

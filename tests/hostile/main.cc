@@ -26,7 +26,7 @@
 #include "common/logging.h"
 #include "common/text.h"
 #include "fmt/format.h"
-#include "google/protobuf/stubs/logging.h"
+#include "google/protobuf/stubs/common.h"
 #include "tests/chaos/chaos_broker.h"
 #include "tests/hostile/attacks.h"
 #include "tests/hostile/honest.h"
@@ -154,7 +154,9 @@ int Main(int argc, char** argv) {
   app.add_option("--without", without, "not these");
   CLI11_PARSE(app, argc, argv);
   if (absl::Status status = SetUpLogging({"error", "text", ""}); !status.ok()) return 2;
+#if GOOGLE_PROTOBUF_VERSION < 4022000
   google::protobuf::SetLogHandler(nullptr);  // some attacks are text that is no UTF-8
+#endif
   // Each connection is a file here, too.
   rlimit files{};
   if (getrlimit(RLIMIT_NOFILE, &files) == 0) {

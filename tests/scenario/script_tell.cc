@@ -13,6 +13,7 @@
 #include "broker/storage/task_records.h"
 #include "common/name_hash.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 #include "penstock/v1/task.pb.h"
 #include "tests/scenario/script.h"
 #include "tests/scenario/script_edge.h"

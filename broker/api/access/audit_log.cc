@@ -10,6 +10,7 @@
 #include "common/logging.h"
 #include "common/text.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 #include "google/protobuf/util/json_util.h"
 
 namespace penstock::broker {

@@ -9,6 +9,7 @@
 #include "common/logging.h"
 #include "common/text.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 
 namespace penstock::broker {
 namespace {

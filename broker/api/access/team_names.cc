@@ -11,6 +11,7 @@
 #include "broker/api/router.h"
 #include "common/protobuf_compat.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 #include "penstock/v1/schedule_service.pb.h"
 #include "penstock/v1/throttle_service.pb.h"
 

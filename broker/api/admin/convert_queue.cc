@@ -11,6 +11,7 @@
 #include "broker/api/tasks/convert.h"
 #include "common/status.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 
 namespace penstock::broker {
 namespace {

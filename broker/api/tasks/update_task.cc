@@ -11,6 +11,7 @@
 #include "broker/api/tasks/task_watch.h"
 #include "common/status.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 #include "google/protobuf/field_mask.pb.h"
 #include "google/protobuf/util/field_mask_util.h"
 

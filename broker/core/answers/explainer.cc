@@ -7,6 +7,7 @@
 #include "common/status.h"
 #include "common/units.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 
 namespace penstock::broker {
 namespace {

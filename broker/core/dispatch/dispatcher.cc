@@ -5,6 +5,7 @@
 #include "broker/core/tasks/waiting_bytes.h"
 #include "broker/model/labels.h"
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 
 namespace penstock::broker {
 namespace {
