@@ -361,7 +361,7 @@ limits:
 
   # Total memory budget of the broker. Half is for in-flight messages; limits.mailbox and
   # storage.block_cache must fit in the other half. Set it below the memory limit of the machine.
-  # The default is at most 75% of a container's limit.
+  # The default is at most 50% of a container's limit.
   # Valid: 128 MiB to 1 TiB.
   memory: 1 GiB
 

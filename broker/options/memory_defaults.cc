@@ -10,7 +10,7 @@ void FitMemoryDefaults(uint64_t cgroup_bytes, const OptionSet& set, BrokerOption
   constexpr uint64_t kSmallestBudget = 128 * kUnit;
   const auto is_default = [&set](std::string_view path) { return set.Find(path)->origin() == Option::kDefault; };
   const uint64_t usual = options->grpc.memory_max;
-  const uint64_t budget = std::max(cgroup_bytes / kUnit * 3 / 4 * kUnit, kSmallestBudget);
+  const uint64_t budget = std::max(cgroup_bytes / kUnit / 2 * kUnit, kSmallestBudget);
   if (!is_default("limits.memory") || budget >= usual) return;
 
   const auto shrink = [&](std::string_view path, uint64_t* bytes, uint64_t least) {

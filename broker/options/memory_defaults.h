@@ -7,7 +7,7 @@
 
 namespace penstock::broker {
 
-// Lowers the default of limits.memory to three quarters of the cgroup's limit, and the defaults that it includes in
+// Lowers the default of limits.memory to half of the cgroup's limit, and the defaults that it includes in
 // proportion. Configured values stay, and a valid configuration remains valid. Call it once, after loading `set`.
 void FitMemoryDefaults(uint64_t cgroup_bytes, const OptionSet& set, BrokerOptions* options);
 

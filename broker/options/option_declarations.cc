@@ -288,7 +288,7 @@ void DeclareLimits(BrokerOptions* o, OptionSet* set) {
   size("memory", &o->grpc.memory_max, 128 * kMiB, kTiB,
        "Total memory budget of the broker. Half is for in-flight messages; limits.mailbox and storage.block_cache must "
        "fit in the other half.",
-       "Set it below the memory limit of the machine. The default is at most 75% of a container's limit.");
+       "Set it below the memory limit of the machine. The default is at most 50% of a container's limit.");
 }
 
 void DeclareStorage(BrokerOptions* o, OptionSet* set) {

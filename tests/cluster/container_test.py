@@ -24,7 +24,7 @@ V1 = (
     "2 0 0:2 /docker/a:b @/cpu ro - cgroup cgroup rw,cpu,cpuacct\n",
 )
 DEFAULTS = {"memory": "1 GiB", "mailbox": "64 MiB", "block_cache": "128 MiB", "memtables": "96 MiB"}
-IN_512_MIB = {"memory": "384 MiB", "mailbox": "24 MiB", "block_cache": "48 MiB", "memtables": "36 MiB"}
+IN_768_MIB = {"memory": "384 MiB", "mailbox": "24 MiB", "block_cache": "48 MiB", "memtables": "36 MiB"}
 
 
 class Cgroups(ProgramCase):
@@ -56,15 +56,15 @@ class Cgroups(ProgramCase):
         self.assertEqual(self.sizes(), DEFAULTS)
         self.limit(V2, {"pod/app/memory.max": 8192 * MIB})
         self.assertEqual(self.sizes(), DEFAULTS)
-        self.limit(V2, {"pod/memory.max": 512 * MIB, "pod/cpu.max": "50000 100000"})
-        self.assertEqual(self.sizes(), IN_512_MIB)
+        self.limit(V2, {"pod/memory.max": 768 * MIB, "pod/cpu.max": "50000 100000"})
+        self.assertEqual(self.sizes(), IN_768_MIB)
         self.assertIn(f"cpus=1 memory_budget={384 * MIB}", self.startup_log())
 
     def test_version_1(self) -> None:
         self.limit(V1, {"memory/memory.limit_in_bytes": 9223372036854771712, "cpu/cpu.cfs_period_us": 100000})
         self.assertEqual(self.sizes(), DEFAULTS)
-        self.limit(V1, {"memory/memory.limit_in_bytes": 512 * MIB, "cpu/cpu.cfs_quota_us": 100000})
-        self.assertEqual(self.sizes(), IN_512_MIB)
+        self.limit(V1, {"memory/memory.limit_in_bytes": 768 * MIB, "cpu/cpu.cfs_quota_us": 100000})
+        self.assertEqual(self.sizes(), IN_768_MIB)
         self.assertIn("cpus=1 ", self.startup_log())
 
     def test_configured_values_stay_and_remain_valid(self) -> None:
