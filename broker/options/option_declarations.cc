@@ -294,8 +294,8 @@ void DeclareLimits(BrokerOptions* o, OptionSet* set) {
 void DeclareStorage(BrokerOptions* o, OptionSet* set) {
   set->Section("disk", "Protection against running out of disk space.");
   set->Size({"disk.watermark",
-             "Reject enqueues while free space is below this value; tasks can still complete. auto: 1 GB or 5% of the "
-             "disk, whichever is larger.",
+             "Reject enqueues while free space is below this value; tasks can still complete. auto: 5% of the "
+             "disk, between 1 GB and 5 GB.",
              "Raise it if other programs can fill the same disk quickly."},
             &o->disk.watermark, 0, 1'024 * kTiB, "auto");
   set->Size({"disk.ballast",

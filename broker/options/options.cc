@@ -316,7 +316,8 @@ std::string BrokerOptions::WebAddress() const {
 }
 
 uint64_t BrokerOptions::DiskWatermark(uint64_t disk_bytes) const {
-  return disk.watermark.value_or(std::max<uint64_t>(1'000'000'000, disk_bytes / 20));
+  // The space that tasks need to finish does not grow with the disk.
+  return disk.watermark.value_or(std::clamp<uint64_t>(disk_bytes / 20, 1'000'000'000, 5'000'000'000));
 }
 
 uint64_t BrokerOptions::DiskBallast() const {

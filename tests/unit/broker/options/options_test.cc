@@ -36,7 +36,8 @@ TEST(BrokerOptionsTest, DefaultsAreValidAndThoseOfTheDocumentation) {
   EXPECT_EQ(options.http.address, "127.0.0.1:7421");
   EXPECT_TRUE(options.ServesReflection());
   EXPECT_EQ(options.DiskWatermark(uint64_t{10} << 30), 1'000'000'000u);
-  EXPECT_EQ(options.DiskWatermark(100'000'000'000), 5'000'000'000u);
+  EXPECT_EQ(options.DiskWatermark(60'000'000'000), 3'000'000'000u);
+  EXPECT_EQ(options.DiskWatermark(2'000'000'000'000), 5'000'000'000u);
 }
 
 TEST(BrokerOptionsTest, EveryOptionIsExplainedAndItsDefaultIsWithinItsBounds) {
