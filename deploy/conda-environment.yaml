@@ -1,4 +1,5 @@
 # Current versions of the libraries, for the preset `conda`. CONTRIBUTING.md has the commands.
+# The preset defines NDEBUG, because code without it does not link with conda-forge's Abseil.
 channels: [conda-forge, nodefaults]
 dependencies:
   - gxx_linux-64=14

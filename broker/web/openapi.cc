@@ -60,7 +60,9 @@ Schema Typed(const char* type, const char* format = nullptr) {
   return schema;
 }
 
-Schema Reference(const std::string& name) { return Schema::object({{"$ref", "#/components/schemas/" + name}}); }
+Schema Reference(std::string_view name) {
+  return Schema::object({{"$ref", "#/components/schemas/" + std::string(name)}});
+}
 
 class OpenApiWriter {
  public:

@@ -260,7 +260,8 @@ CLI::Option* AddField(CLI::App& app, Message* message, const std::string& name, 
           [=](absl::Duration value) { SetProto(value, static_cast<google::protobuf::Duration*>(mutable_value())); },
           help, absl::Seconds(min));
     default:
-      return AddText(app, option, by(&Reflection::SetString), type, help);
+      using SetString = void (Reflection::*)(google::protobuf::Message*, const FieldDescriptor*, std::string) const;
+      return AddText(app, option, by(static_cast<SetString>(&Reflection::SetString)), type, help);
   }
 }
 

@@ -85,8 +85,8 @@ const FieldDescriptor* FindField(const Descriptor& type, const std::string& name
 }
 
 const FieldDescriptor* FindContentTypeField(const FieldDescriptor& bytes) {
-  return bytes.containing_type()->FindFieldByName(bytes.name() == "payload" ? "content_type"
-                                                                            : bytes.name() + "_content_type");
+  return bytes.containing_type()->FindFieldByName(
+      bytes.name() == "payload" ? "content_type" : std::string(bytes.name()) + "_content_type");
 }
 
 const Member* FindMember(const std::vector<Member>& members, const FieldDescriptor* field) {

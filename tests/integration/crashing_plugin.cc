@@ -1,6 +1,7 @@
 // A plug-in whose handlers hold their tasks, and one of whose handlers ends the whole worker. It has a thread from the
 // moment that it is loaded.
 
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <cstdlib>
@@ -26,7 +27,7 @@ pid_t StartThread() {
   std::promise<pid_t> id;
   std::future<pid_t> started = id.get_future();
   std::thread([id = std::move(id)]() mutable {
-    id.set_value(gettid());
+    id.set_value(static_cast<pid_t>(syscall(SYS_gettid)));
     while (true) pause();
   }).detach();
   return started.get();

@@ -12,6 +12,7 @@
 #include "fmt/format.h"
 #include "worker/daemon/environment.h"
 #include "worker/daemon/error_lines.h"
+#include "worker/daemon/glibc_compat.h"
 #include "worker/daemon/program.h"
 #include "worker/daemon/run_files.h"
 #include "worker/daemon/task_json.h"

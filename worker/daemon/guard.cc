@@ -19,6 +19,7 @@
 
 #include "absl/time/time.h"
 #include "common/clock.h"
+#include "worker/daemon/glibc_compat.h"
 #include "worker/daemon/process_tree.h"
 
 namespace penstock {

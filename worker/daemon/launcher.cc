@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "common/mutex.h"
+#include "worker/daemon/glibc_compat.h"
 #include "worker/daemon/guard.h"
 #include "worker/daemon/process_tree.h"
 
