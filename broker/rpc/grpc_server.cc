@@ -115,6 +115,7 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(const GrpcServerOp
   made->listener_->Start([self = made.get()](int fd, bool own) {
     grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters connection;
     connection.fd = fd;
+    connection.listener_fd = fd;  // only custom handshakers read it, but current gRPC rejects the default of -1
     (own && self->own_acceptor_ != nullptr ? self->own_acceptor_ : self->acceptor_)->HandleNewConnection(&connection);
   });
   return made;

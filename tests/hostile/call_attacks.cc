@@ -122,7 +122,8 @@ absl::StatusOr<std::string> WrongFields(const Target& target) {
       ++calls;
       if (status.error_code() != field.answer) {
         return absl::InternalError(fmt::format("{} is answered with {} \"{}\", not with {}", field.what,
-                                               status.error_code(), status.error_message(), field.answer));
+                                               static_cast<int>(status.error_code()), status.error_message(),
+                                               static_cast<int>(field.answer)));
       }
     }
   } while (!target.stop);
