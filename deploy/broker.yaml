@@ -367,8 +367,8 @@ limits:
 
 # Protection against running out of disk space.
 disk:
-  # Reject enqueues while free space is below this value; tasks can still complete. auto: 1 GB or 5%
-  # of the disk, whichever is larger. Raise it if other programs can fill the same disk quickly.
+  # Reject enqueues while free space is below this value; tasks can still complete. auto: 5% of the
+  # disk, between 1 GB and 5 GB. Raise it if other programs can fill the same disk quickly.
   # Valid: auto or 0 B to 1024 TiB.
   watermark: auto
 
