@@ -21,7 +21,7 @@ exec chroot "$1" /source/deploy/demo --port 17430 --out /reports
 
 
 class Debian13(unittest.TestCase):
-    def test_demo(self):
+    def test_demo(self) -> None:
         root = Path(self.enterContext(TemporaryDirectory(prefix="penstock-debian-")))
         run("tar", "-xf", debian_archive("trixie"), "-C", root)
         self.assertIn('VERSION_ID="13"', (root / "usr/lib/os-release").read_text())
@@ -36,8 +36,8 @@ class Debian13(unittest.TestCase):
         environment = {"PATH": "/usr/sbin:/usr/bin", "HOME": "/root", "NODE_EXTRA_CA_CERTS": "/host.crt"}
 
         COMPILER_CACHE.mkdir(parents=True, exist_ok=True)
-        command = ["unshare", "--mount", "--pid", "--kill-child", "sh", "-ec", ENTER, "sh", root, COMPILER_CACHE]
-        subprocess.run(command, env=environment, stdin=subprocess.DEVNULL, check=True)
+        command = ["unshare", "--mount", "--pid", "--kill-child", "sh", "-ec", ENTER, "sh"]
+        subprocess.run([*command, root, COMPILER_CACHE], env=environment, stdin=subprocess.DEVNULL, check=True)
         self.assertEqual(len(list((root / "reports").glob("*.html"))), len(DEMO_FILES) + 1)
 
 
