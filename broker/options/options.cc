@@ -67,7 +67,7 @@ class Validator {
       Add("grpc.address",
           "{} can be reached from other machines, but TLS is not configured, so anyone on the network could read and "
           "run tasks. Set tls.cert and tls.key, listen on 127.0.0.1, or, if the network is trusted, pass "
-          "--insecure-allow-plaintext",
+          "--insecure-allow-plaintext (in a container, set PENSTOCK_INSECURE_ALLOW_PLAINTEXT=true)",
           grpc_address);
     }
     if (http_address.empty() && options_.http.profiling) {
@@ -131,7 +131,8 @@ class Validator {
     if (!address->IsLoopback() && !options_.UsesTls() && !options_.insecure_allow_plaintext) {
       Add("web.address",
           "{} can be reached from other machines, but TLS is not configured. Set tls.cert and tls.key, listen on "
-          "127.0.0.1, or, if the network is trusted, pass --insecure-allow-plaintext",
+          "127.0.0.1, or, if the network is trusted, pass --insecure-allow-plaintext (in a container, set "
+          "PENSTOCK_INSECURE_ALLOW_PLAINTEXT=true)",
           web.address);
     }
     if (address->port != 0 && (web.address == options_.grpc.address || web.address == options_.http.address)) {
@@ -191,7 +192,8 @@ class Validator {
     if (link.ok() && !link->IsLoopback() && !any_tls && !options_.insecure_allow_plaintext) {
       Add("cluster.address",
           "{} can be reached from other machines, so anyone on the network could copy all tasks. Set cluster.tls.ca, "
-          "cluster.tls.cert and cluster.tls.key, or, if the network is trusted, pass --insecure-allow-plaintext",
+          "cluster.tls.cert and cluster.tls.key, or, if the network is trusted, pass --insecure-allow-plaintext (in a "
+          "container, set PENSTOCK_INSECURE_ALLOW_PLAINTEXT=true)",
           JoinAddress(link->host, link->port));
     }
   }

@@ -374,7 +374,15 @@ void OptionSet::ReadEnvironment(const std::map<std::string, std::string>& enviro
                                 std::vector<std::string>* warnings) {
   for (Option& option : options_) {
     const auto found = environment.find(option.env_);
-    if (option.env_.empty() || found == environment.end()) continue;
+    if (option.env_.empty()) continue;
+    if (found == environment.end()) {
+      // The clients' PENSTOCK_TLS_* variables do have single underscores, and may be set beside a broker.
+      const std::string misspelled = absl::StrReplaceAll(option.env_, {{"__", "_"}});
+      if (environment.contains(misspelled) && !misspelled.starts_with("PENSTOCK_TLS_")) {
+        warnings->push_back(fmt::format("{} is not a known option{}", misspelled, DidYouMean(option.env_)));
+      }
+      continue;
+    }
     option.Take(option.Split(found->second), option.env_, option.about_.path, errors);
   }
   for (auto found = environment.lower_bound(kVariables);

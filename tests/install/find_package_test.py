@@ -20,13 +20,15 @@ mail.build()
 for program in "service", "worker", "letter":
     run(mail.folder / "build" / program)
 
+# The client's libraries are found first, because they need pkg-config too.
+NO_MICROHTTPD = "find_package(Penstock REQUIRED COMPONENTS client)\nset(CMAKE_DISABLE_FIND_PACKAGE_PkgConfig ON)\n"
 # Each folder finds it for itself. The one who asks for less gets less, and needs less.
 CASES = {
     "client": ("find_package(Penstock REQUIRED COMPONENTS client)", "penstock::client"),
     "worker": ("find_package(Penstock 0.1 REQUIRED COMPONENTS worker)", "penstock::worker"),
     "health": ("find_package(Penstock REQUIRED COMPONENTS health_server)", "penstock::health_server"),
     "both": ("find_package(Penstock REQUIRED COMPONENTS health_server test_broker)", "penstock::health_server"),
-    "no_http_library": ("set(CMAKE_DISABLE_FIND_PACKAGE_PkgConfig ON)\nfind_package(Penstock REQUIRED)", "penstock::worker"),
+    "no_http_library": (NO_MICROHTTPD + "find_package(Penstock REQUIRED)", "penstock::worker"),
     "broker": ("find_package(Penstock REQUIRED COMPONENTS client test_broker worker)", "penstock::test_broker"),
     "twice": ("find_package(Penstock REQUIRED)\nfind_package(Penstock REQUIRED COMPONENTS test_broker)", "penstock::test_broker"),
     "no_broker_libraries": ("set(CMAKE_DISABLE_FIND_PACKAGE_RocksDB ON)\nfind_package(Penstock REQUIRED OPTIONAL_COMPONENTS test_broker)\n"
@@ -35,7 +37,7 @@ CASES = {
 # What is asked for in vain, and what is said then.
 IN_VAIN = {
     "unknown": ("find_package(Penstock COMPONENTS brokr)", "There is no component brokr, only client, worker, health_server and test_broker."),
-    "no_microhttpd": ("set(CMAKE_DISABLE_FIND_PACKAGE_PkgConfig ON)\nfind_package(Penstock COMPONENTS health_server)",
+    "no_microhttpd": (NO_MICROHTTPD + "find_package(Penstock COMPONENTS health_server)",
                       "On Debian: apt install libmicrohttpd-dev"),
     "newer": ("find_package(Penstock 0.2)", "version: 0.1"),
     "no_spdlog": ("set(CMAKE_DISABLE_FIND_PACKAGE_spdlog ON)\nfind_package(Penstock)", "On Debian: apt install libspdlog-dev"),

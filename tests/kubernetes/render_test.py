@@ -162,6 +162,11 @@ class Values(unittest.TestCase):
             file.write_text("".join(re.findall(r"#.*\n", file.read_text())) + yaml.safe_dump(table, sort_keys=False))
         self.assertEqual(yaml.safe_load(file.read_text()), table, "run this test with PENSTOCK_REWRITE_GOLDEN=1")
 
+    def test_a_single_web_host_needs_no_list(self) -> None:
+        objects = render("broker.config.web.hosts=a.example.com", "image.repository=r.example.com:5000/penstock")
+        hosts = yaml.safe_load(check_config(objects, "StatefulSet/penstock", "--print-config"))["web"]["hosts"]
+        self.assertLessEqual({"a.example.com", "penstock"}, set(hosts))
+
     def test_invalid_combinations_are_rejected(self) -> None:
         for items, message in {
             "tls.clientAuth=true": "requires tls.secretName",
@@ -176,6 +181,8 @@ class Values(unittest.TestCase):
             "workers tls.secretName=a tls.clientAuth=true": "requires workers.client.certSecretName",
             "broker.config.data_dir=/tmp": "use the value persistence.directory",
             "workers workers.mail.config.drain_grace=1h": "use the value drainSeconds",
+            "image.repository=r.example.com/penstock:1": "repository",
+            "workers workers.mail.health=false workers.mail.config.profiling=true": "requires health",
             "workers.a.command={b}": "queues is empty",
             "workers.a.queues={b}": "nothing to run",
             "workers workers.mail.command={a}": "applies only to penstock-worker",

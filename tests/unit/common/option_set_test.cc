@@ -172,6 +172,15 @@ TEST_F(OptionSetTest, EnvironmentIsRead) {
   EXPECT_EQ(set_.Find("limits.count")->origin(), "PENSTOCK_LIMITS__COUNT");
 }
 
+TEST_F(OptionSetTest, SingleUnderscoreAfterASectionIsReported) {
+  ConfigErrors errors;
+  std::vector<std::string> warnings;
+  set_.ReadEnvironment({{"PENSTOCK_LIMITS_COUNT", "7"}}, &errors, &warnings);
+  EXPECT_EQ(values_.count, 10);
+  EXPECT_THAT(warnings,
+              ElementsAre("PENSTOCK_LIMITS_COUNT is not a known option; did you mean PENSTOCK_LIMITS__COUNT?"));
+}
+
 TEST_F(OptionSetTest, MetadataIsListed) {
   const Option& count = *set_.Find("limits.count");
   EXPECT_EQ(count.flag(), "--limits.count");

@@ -8,6 +8,7 @@ Run the Worker that the file MODULE exports, as its default export or as "worker
 
   -Q, --queues A,B                Take tasks from these queues
   -c, --concurrency N             Run up to N tasks at once
+      --drain-grace SECONDS       Give running tasks this long to finish at shutdown
       --health-address HOST:PORT  Serve /healthz, /readyz and /metrics on this address
       --log-level LEVEL           Set the level to info (default), warn or error, unless the worker has its own logger
       --reload                    Restart when a source file below the current directory changes
@@ -30,6 +31,7 @@ export function parseFlags(args: string[]): Flags | 'help' {
     options: {
       queues: { type: 'string', short: 'Q', multiple: true },
       concurrency: { type: 'string', short: 'c' },
+      'drain-grace': { type: 'string' },
       'health-address': { type: 'string' },
       'log-level': { type: 'string', default: 'info' },
       reload: { type: 'boolean', default: false },
@@ -48,6 +50,11 @@ export function parseFlags(args: string[]): Flags | 'help' {
       throw new Error(`--concurrency must be a positive integer, got '${values.concurrency}'`);
     }
     overrides.concurrency = Number(values.concurrency);
+  }
+  const grace = values['drain-grace'];
+  if (grace !== undefined) {
+    if (!/^\d+(\.\d+)?$/.test(grace)) throw new Error(`--drain-grace must be a number of seconds, got '${grace}'`);
+    overrides.drainGrace = Number(grace) * 1000;
   }
   return { module: positionals[0]!, overrides, logLevel, reload: values.reload };
 }

@@ -11,7 +11,7 @@ export interface CommandSettings {
   /** The URL of the module that exports the worker. */
   module: string;
   /** These replace the worker's options. */
-  overrides: { queues?: string[]; concurrency?: number; healthAddress?: string };
+  overrides: { queues?: string[]; concurrency?: number; drainGrace?: number; healthAddress?: string };
   /** For a worker without a logger of its own. */
   logger: Logger;
 }

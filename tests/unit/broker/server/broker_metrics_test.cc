@@ -100,7 +100,8 @@ TEST(BrokerMetricsTest, SnapshotIsRenderedWhole) {
            "penstock_connections_shut_total 2\n",
            "penstock_tls_certificate_left_seconds -3600\n",
            "penstock_self_probe_failing 1\n",
-           "penstock_self_probes_total{outcome=\"succeeded\"} 7\n",
+           // NOLINTNEXTLINE(bugprone-suspicious-missing-comma): joined literals check consecutive lines.
+           "penstock_self_probes_total{outcome=\"succeeded\"} 7\n"
            "penstock_self_probes_total{outcome=\"failed\"} 3\n",
            "penstock_uptime_seconds 90\n",
            "penstock_queues 1\n",

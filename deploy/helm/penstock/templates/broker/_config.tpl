@@ -16,7 +16,8 @@ web:
     - {{ $name }}.{{ $namespace }}.svc
     - {{ $name }}.{{ $domain }}
     - "*.{{ $name }}-headless.{{ $domain }}"
-    {{- range dig "web" "hosts" list .broker.config }}
+    {{- $hosts := dig "web" "hosts" list .broker.config }}
+    {{- range ternary (list $hosts) $hosts (kindIs "string" $hosts) }}
     - {{ quote . }}
     {{- end }}
 {{- if .tls.secretName }}

@@ -14,6 +14,8 @@
     {{- fail (printf "%s has nothing to run; set config.handlers or command" $value) -}}
   {{- else if and $pool.image.repository (not $pool.image.tag) -}}
     {{- fail (printf "%s.image.repository requires image.tag" $value) -}}
+  {{- else if and $pool.config.profiling (not $pool.health) -}}
+    {{- fail (printf "%s.config.profiling requires health, whose port serves the profiles" $value) -}}
   {{- else if gt (int $pool.autoscaling.minReplicas) (int $pool.autoscaling.maxReplicas) -}}
     {{- fail (printf "%s.autoscaling.minReplicas must not exceed maxReplicas" $value) -}}
   {{- end -}}
