@@ -27,7 +27,7 @@ penstock_library(penstock_core
   UNIT
     recovery/audit.cc
     recovery/rebuild.cc
-    state/block_cache.cc
+    cache/block_cache.cc
     state/checkpoint.cc
     state/clock_note.cc
     state/commit_builder.cc
@@ -37,11 +37,11 @@ penstock_library(penstock_core
     state/lane_head.cc
   UNIT
     state/lane_runs.cc
-    state/scratch_pages.cc
-    state/shelf.cc
-    state/shelves.cc
+    cache/scratch_pages.cc
+    cache/shelf.cc
+    cache/shelves.cc
     state/state_codec.cc
-    state/young_keys.cc
+    cache/young_keys.cc
     tasks/admission.cc
     tasks/backoff.cc
     tasks/enqueuer.cc
@@ -49,6 +49,7 @@ penstock_library(penstock_core
   UNIT
     quarantine/suspicion.cc
     tasks/lifecycle.cc
+    tasks/lifecycle_blocked.cc
     tasks/lifecycle_running.cc
     tasks/lifecycle_waiting.cc
     tasks/moments.cc
@@ -62,5 +63,26 @@ penstock_library(penstock_core
     dispatch/cooldowns.cc
     tenancy/producers.cc
     tenancy/shared_limit.cc
+  UNIT
+    flows/child_task.cc
+    flows/children.cc
+    flows/cleanup.cc
+    flows/env.cc
+    flows/explain.cc
+    flows/flows.cc
+    flows/graph.cc
+    flows/graph_inputs.cc
+    flows/graph_runner.cc
+    flows/handler_steps.cc
+    flows/journals.cc
+    flows/json_values.cc
+    flows/retry.cc
+    flows/signals.cc
+    flows/views.cc
+    flows/work_list.cc
+    recovery/journal_audit.cc
+    recovery/journal_parts.cc
+    recovery/journal_repair.cc
   DEPENDS penstock_storage penstock_records penstock_status_details absl::btree absl::flat_hash_map absl::flat_hash_set
           absl::node_hash_map absl::span)
+target_include_directories(penstock_core SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})

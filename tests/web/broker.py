@@ -107,9 +107,13 @@ class Broker:
         # A sanitizer ends it with another code.
         assert code == (0 if how == signal.SIGTERM else -how), "".join(self.log)
 
-    def close(self):
-        self.stop()
-        self._folder.cleanup()
+    def close(self, verify=False):
+        with self._folder:
+            self.stop()
+            if verify:
+                command = [BIN / "penstock-broker", "--data-dir", self.folder / "data", "--verify"]
+                verified = subprocess.run(command, capture_output=True, text=True)
+                assert verified.returncode == 0, verified.stdout + verified.stderr
 
     def write_access(self, rules, ends=None):
         """Each principal's token is its name; `ends` has other ends than the far one."""
@@ -249,9 +253,12 @@ class GrpcStream(Stream):
 
     def __next__(self):
         try:
-            return json_format.MessageToDict(class_of(self._method.output_type).FromString(next(self._call)))
+            response = class_of(self._method.output_type).FromString(next(self._call))
         except grpc.RpcError as error:
             raise Refused(error.code().name.lower(), error.details()) from None
+        if self._method.name == "EnqueueStream":
+            response.ClearField("error_details")  # their google.rpc types are not in the pool
+        return json_format.MessageToDict(response)
 
     def close(self):
         self._requests.put(None)
@@ -264,7 +271,7 @@ class Case(unittest.TestCase):
         self.addCleanup(broker.close)
         return broker
 
-    def refused(self, code, call, *arguments, **more):
+    def refused(self, code, call, /, *arguments, **more):
         with self.assertRaises(Refused) as caught:
             call(*arguments, **more)
         self.assertEqual(caught.exception.code, code, caught.exception.message)

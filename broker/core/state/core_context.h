@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "absl/container/btree_map.h"
+#include "broker/core/cache/block_cache.h"
 #include "broker/core/effects.h"
 #include "broker/core/options.h"
-#include "broker/core/state/block_cache.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/core/state/commit_builder.h"
 #include "broker/core/state/core_state.h"
@@ -32,7 +32,7 @@ struct CoreContext {
         keys(core_options.partition),
         state(core_options.partition),
         commit(store, state.young()),
-        blocks(store, keys, state, core_options.block_cache_bytes),
+        blocks(store, keys, state, core_options.block_cache_bytes, core_options.shelves),
         heads(state) {}
 
   const CoreOptions options;
@@ -80,6 +80,7 @@ struct CoreContext {
   }
   // For what a task needs until `due`: see CommitBuilder::PutYoung. False: it goes to the store.
   bool PutUntil(Time due, Family family, const std::string& key, std::string_view body, bool is_new) {
+    if (due == flows::kIndefinite) due = now.wall;  // most waits for children are short
     if (due - now.wall > YoungKeys::kYoungFor / 2 || state.young().memory_bytes() >= options.young_bytes ||
         kEnvelopeBytes + body.size() > YoungKeys::kValueBytesMax) {
       PutBody(family, key, body);

@@ -110,7 +110,7 @@ class Names:
                 parsed = json.loads(data)
             except ValueError:
                 raise Problem(f"{where}: expected JSON, came {_show(data)}") from None
-            self._check(value, parsed, where, saved)
+            self._check(value, parsed, f"{where} as JSON", saved)
             return
         if came is _ABSENT or came is None:
             raise Problem(f"{where}: expected {_show(wanted)}, came nothing")
@@ -159,6 +159,7 @@ _TESTS: dict[str, Callable[[Any, Any], bool]] = {
     "over": lambda least, came: _number(came) > _number(least),
     "under": lambda most, came: _number(came) < _number(most),
     "size": lambda size, came: len(came) == size,
+    "range": lambda size, came: came == list(range(size)),
     "not": lambda other, came: came != other,
     "partition": lambda number, came: _partition_of(came) == number,
 }
