@@ -1,7 +1,7 @@
 #ifndef PENSTOCK_WORKER_DAEMON_GLIBC_COMPAT_H_
 #define PENSTOCK_WORKER_DAEMON_GLIBC_COMPAT_H_
 
-// What the glibc 2.28 sysroot of the preset `conda` lacks. The kernel must still be 5.9 or newer.
+// What the glibc 2.28 sysroot of the preset `conda` lacks. The kernel must still be 5.11 or newer.
 
 #include <sys/syscall.h>
 #include <unistd.h>
