@@ -19,6 +19,10 @@
 #include "broker/model/task_terms.h"
 #include "broker/model/types.h"
 
+namespace penstock::v1 {
+class ApplyStepRequest;
+}  // namespace penstock::v1
+
 namespace penstock::broker {
 
 // 16 bytes that make a repeated enqueue harmless; all zero: none.
@@ -72,6 +76,7 @@ struct OpenSessionCommand {
   std::string version;
   std::map<std::string, std::string> labels;
   std::vector<HeldTask> held_tasks;
+  bool durable_steps = false;
   static bool read_only() { return false; }
 };
 
@@ -99,8 +104,11 @@ struct TaskOutcome {
   Span run_duration = 0;          // how long ago the handler began; 0: unknown
   // Snoozed, failed: until `delay` has passed.
   CoolScope cool = CoolScope::kNone;
+  bool child_failed = false;  // rejected
   // Completed: enqueued in the same commit, or the outcome counts as failed. Null: none, as mostly.
   std::shared_ptr<const std::vector<NewTask>> enqueue;
+  // Snoozed: the steps on which the handler is suspended. Null: it is a plain snooze.
+  std::shared_ptr<const std::vector<std::string>> steps = nullptr;
 };
 
 struct ProgressReport {
@@ -406,6 +414,57 @@ struct DemandCommand {
   static bool read_only() { return true; }
 };
 
+// --- workflows: each is answered by a WorkflowReply with the response of its RPC ---
+
+// GetWorkflow or, with a token, ReadSteps.
+struct GetStepsCommand {
+  Ticket ticket;
+  TaskId task;
+  std::optional<FencingToken> token;
+  static bool read_only() { return true; }
+};
+
+// ListStepChildren or, with a token, ReadStepResults.
+struct ListChildrenCommand {
+  Ticket ticket;
+  TaskId task;
+  std::optional<FencingToken> token;
+  std::string step;
+  uint32_t offset = 0;
+  uint32_t limit = flows::kPageChildren;
+  int state = 0;  // penstock.v1.StepState; 0: all
+  static bool read_only() { return true; }
+};
+
+struct ApplyStepCommand {
+  Ticket ticket;
+  TaskId task;
+  FencingToken token;
+  std::shared_ptr<const v1::ApplyStepRequest> request;  // validated
+  static bool read_only() { return false; }
+};
+
+struct SignalCommand {
+  Ticket ticket;
+  TaskId task;  // empty: the holder of the unique key
+  std::string queue;
+  std::string unique_key;
+  std::string name;
+  std::string data;
+  std::string content_type;
+  std::string sender;
+  RequestId request_id;  // distinct from those of enqueues and of other senders
+  uint64_t content_hash = 0;
+  static bool read_only() { return false; }
+};
+
+struct RetryWorkflowCommand {
+  Ticket ticket;
+  TaskId task;
+  std::string from_step;
+  static bool read_only() { return false; }
+};
+
 // Every command must declare read_only(): true if it changes no stored data. A paused fork accepts only such commands.
 using Command =
     std::variant<EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
@@ -413,7 +472,8 @@ using Command =
                  DeleteTaskCommand, ExplainTaskCommand, SubscribeCommand, PutRecordsCommand, ListLanesCommand,
                  ListRunningCommand, RecentBlocksCommand, QueueCommand, DeadTasksCommand, ListKeysCommand,
                  ReleaseKeyCommand, StatusCommand, ScheduleCommand, ListSchedulesCommand, ThrottleCommand,
-                 ListThrottlesCommand, FollowCoolingsCommand, CoolCommand, TakeStatsCommand, DemandCommand>;
+                 ListThrottlesCommand, FollowCoolingsCommand, CoolCommand, TakeStatsCommand, DemandCommand,
+                 GetStepsCommand, ListChildrenCommand, ApplyStepCommand, SignalCommand, RetryWorkflowCommand>;
 
 }  // namespace penstock::broker
 

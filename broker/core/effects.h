@@ -105,6 +105,10 @@ struct WaitReason {
     kReclaim = 13,
     kPrefetched = 14,
     kSuspect = 15,
+    kSleep = 16,
+    kSignal = 17,
+    kChildren = 18,
+    kQueueFull = 19,
   };
   Code code = Code::kTurn;
   std::string text;
@@ -189,6 +193,7 @@ struct QueueCounters {
   uint64_t failed_total = 0;
   uint64_t cancelled_total = 0;
   uint64_t dead_total = 0;
+  uint64_t blocked = 0;
 
   friend bool operator==(const QueueCounters&, const QueueCounters&) = default;
 };
@@ -311,13 +316,18 @@ struct EnqueueReply {
   std::vector<EnqueueResult> results;
 };
 
+struct WorkflowReply {
+  std::string response;  // serialized, with wall times
+};
+
 // The answer to the command with this ticket. With a status that is not OK, `value` is monostate.
 struct Reply {
   Ticket ticket;
   absl::Status status;
   std::variant<std::monostate, EnqueueReply, TaskReply, CancelReply, RetryReply, UpdateReply, ExplainReply, LanesReply,
                RunningReply, RecentBlocksReply, QueueReply, DeadTasksReply, KeysReply, StatusReply, ScheduleReply,
-               SchedulesReply, ThrottleReply, ThrottlesReply, CoolingsReply, stats::Sample, demand::Count>
+               SchedulesReply, ThrottleReply, ThrottlesReply, CoolingsReply, stats::Sample, demand::Count,
+               WorkflowReply>
       value;
 };
 

@@ -34,6 +34,11 @@ struct CoreOptions {
   uint32_t max_tasks_per_worker = 1'000;
   uint32_t max_watchers = 100'000;
   uint64_t max_log_bytes_per_task = 64 << 10;
+  // For the inputs and the output of a graph, which the core assembles.
+  size_t max_payload_bytes = 1 << 20;
+  size_t max_result_bytes = 1 << 20;
+  size_t journal_cache_bytes = 8 << 20;
+  int workflow_budget = 4'096;         // tasks and journals that workflows change in one commit, about
   Span request_window = 10 * kMinute;  // for how long a repeated request id is recognised
   size_t block_cache_bytes = 32 << 20;
   size_t young_bytes = 128 << 20;           // of young keys; further ones go to the store at once

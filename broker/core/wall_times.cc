@@ -27,6 +27,7 @@ class Shifter {
   void operator()(CoolingsReply&) const {}
   void operator()(stats::Sample&) const {}
   void operator()(demand::Count&) const {}
+  void operator()(WorkflowReply&) const {}
   void operator()(TaskReply& reply) const { Shift(&reply.snapshot); }
   void operator()(RetryReply& reply) const { Shift(&reply.run_time); }
   void operator()(UpdateReply& reply) const { Shift(&reply.run_time); }

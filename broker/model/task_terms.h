@@ -8,6 +8,7 @@
 
 #include "broker/model/retry_policy.h"
 #include "broker/model/types.h"
+#include "broker/model/workflow.h"
 
 namespace penstock::broker {
 
@@ -26,6 +27,8 @@ struct TaskTerms {
   std::optional<Span> result_retention;  // absent: the queue's
   uint16_t cost = 1;                     // what it counts for in throttles
   std::optional<bool> keep_input;        // once it is completed or cancelled; absent: as the queue says
+  uint8_t depth = 0;                     // the number of its ancestors
+  flows::ParentLink parent = {};
 
   // Of what has them, among others: x.terms() = y copies these alone.
   TaskTerms& terms() { return *this; }
@@ -50,10 +53,14 @@ void VisitTerms(Visit visit, Terms&... terms) {
   visit(12, terms.result_retention...);
   visit(13, terms.cost...);
   visit(14, terms.keep_input...);
+  visit(15, terms.depth...);
+  visit(16, terms.parent.task...);
+  visit(17, terms.parent.step...);
+  visit(18, terms.parent.index...);
 }
 // A field that was added to either does not fit here any more: it needs a line above.
 inline void CountFields(const TaskTerms& terms) {
-  [[maybe_unused]] const auto& [a, b, c, d, e, f, g, h, i] = terms;
+  [[maybe_unused]] const auto& [a, b, c, d, e, f, g, h, i, depth, parent] = terms;
   [[maybe_unused]] const auto& [j, k, l, m, n, o] = terms.retry;
 }
 

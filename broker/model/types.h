@@ -70,6 +70,7 @@ enum class DeadReason : uint8_t {
   kDropped = 4,
   kTimedOut = 5,
   kQuarantined = 6,
+  kChildFailed = 7,
 };
 
 // Records that the API keeps for itself, by the letter of their keys.
