@@ -27,7 +27,7 @@ penstock_library(penstock_core
   UNIT
     recovery/audit.cc
     recovery/rebuild.cc
-    state/block_cache.cc
+    cache/block_cache.cc
     state/checkpoint.cc
     state/clock_note.cc
     state/commit_builder.cc
@@ -37,11 +37,11 @@ penstock_library(penstock_core
     state/lane_head.cc
   UNIT
     state/lane_runs.cc
-    state/scratch_pages.cc
-    state/shelf.cc
-    state/shelves.cc
+    cache/scratch_pages.cc
+    cache/shelf.cc
+    cache/shelves.cc
     state/state_codec.cc
-    state/young_keys.cc
+    cache/young_keys.cc
     tasks/admission.cc
     tasks/backoff.cc
     tasks/enqueuer.cc

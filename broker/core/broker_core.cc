@@ -457,6 +457,8 @@ bool BrokerCore::owes_answers() const { return !parts_->lists.empty(); }
 
 const YoungKeys& BrokerCore::young() const { return parts_->context.state.young(); }
 
+const ShelfCounts& BrokerCore::shelf_counts() const { return parts_->context.blocks.shelf_counts(); }
+
 uint64_t BrokerCore::epoch() const { return parts_->applied.epoch; }
 
 std::string BrokerCore::DebugState() const {

@@ -7,11 +7,11 @@
 
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
+#include "broker/core/cache/young_keys.h"
 #include "broker/core/command.h"
 #include "broker/core/effects.h"
 #include "broker/core/options.h"
 #include "broker/core/state/clock_note.h"
-#include "broker/core/state/young_keys.h"
 #include "broker/model/types.h"
 #include "broker/storage/commit_batch.h"
 #include "broker/storage/store.h"
@@ -59,6 +59,7 @@ class BrokerCore {
   uint64_t epoch() const;
   // What the store does not show yet.
   const YoungKeys& young() const;
+  const ShelfCounts& shelf_counts() const;
   // Everything that a recovery restores, as text: see RenderState.
   std::string DebugState() const;
 

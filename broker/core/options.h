@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "broker/core/cache/shelf_options.h"
 #include "broker/model/queue_settings.h"
 #include "broker/model/tenancy.h"
 #include "broker/model/types.h"
@@ -45,6 +46,7 @@ struct CoreOptions {
   size_t block_bytes = 1 << 20;             // a block is closed when it has this much
   size_t checkpoint_bytes = 8 << 20;        // of deltas, before the next checkpoint
   size_t checkpoint_piece_bytes = 1 << 20;  // stored in one commit, about
+  ShelfOptions shelves;
   // Spacing of priorities: a lower one is served after this many tasks of a higher one at the latest.
   uint32_t priority_burst = 15;
   // Set if the broker has an access file. Called only once a limit is reached.

@@ -382,7 +382,7 @@ void UseFormat4(SteppedBroker& broker) {
   broker.Do(PutRecordsCommand{Ticket(9), ApiRecord::kSigningKey, {{"", key.SerializeAsString()}}});
 }
 
-// The record and the timer of a retry that is due soon exist only in deltas (broker/core/state/young_keys.h).
+// The record and the timer of a retry that is due soon exist only in deltas (broker/core/cache/young_keys.h).
 void LeaveAPendingRetry(SteppedBroker& broker) {
   broker.Connect({"retries"}, {"work"}, 1);
   broker.End(broker.Enqueue(Spec("retries", "work", "retried soon")), OutcomeKind::kFailed, "once more");

@@ -178,6 +178,11 @@ namespace penstock::broker {
   P(JudgedSearch, "judged: found what stayed")                 \
   P(JudgedPlace, "judged: tasks before another")               \
   P(JudgedShare, "judged: worker time of two groups")          \
+  /* Caches. */                                                \
+  P(ShelfBuiltAhead, "cache: shelf built ahead")               \
+  P(ShelfAbandoned, "cache: shelf abandoned")                  \
+  P(ScratchWriteFailed, "cache: scratch write failed")         \
+  P(YoungKeysFull, "cache: young key buffer full")             \
   /* Faults. */                                                \
   P(Killed, "broker killed")                                   \
   P(KilledMidCommitKept, "killed in a commit, which is there") \

@@ -17,6 +17,7 @@ constexpr Span kIdle = kSecond;  // as in engine.cc
 SimBroker::SimBroker(const SimConfig& config, SimLoop& loop, SimClock& clock, Coverage& coverage, Edge& edge)
     : config_(config), loop_(loop), clock_(clock), coverage_(coverage), edge_(edge), random_(config.seed * 4 + 3) {
   own_clock_ = std::make_unique<PartitionClock>(clock_, boot_);
+  if (config.has(Feature::kDiskFull)) store_.set_scratch_failure_period(2 + config.seed % 9);
 }
 
 SimBroker::~SimBroker() = default;
@@ -102,7 +103,9 @@ void SimBroker::Turn() {
   if (own_clock_->Look()) core_->SetClock(own_clock_->note());
   const CoreNow now = core_clock_.Read(own_clock_->ReadPartition(), taken_, mailbox_->worker_put_count());
   if (script_ != nullptr) script_->Step(commands, now.wall);
+  const ShelfCounts shelves = core_->shelf_counts();
   CoreBatch batch = core_->Step(absl::MakeSpan(commands), now);
+  CoverCaches(shelves);
   if (script_ != nullptr) script_->Stepped(batch.sequence, batch.effects);
   for (const LogFact& fact : batch.effects.facts) {
     if (fact.kind != LogFact::Kind::kRecordUnreadable) continue;
@@ -122,6 +125,16 @@ void SimBroker::Turn() {
     Submit(std::move(batch));
   } else {
     EndTurn();
+  }
+}
+
+void SimBroker::CoverCaches(const ShelfCounts& before) {
+  const ShelfCounts& after = core_->shelf_counts();
+  coverage_[static_cast<size_t>(Point::kShelfBuiltAhead)] += after.built_ahead - before.built_ahead;
+  coverage_[static_cast<size_t>(Point::kShelfAbandoned)] += after.abandoned - before.abandoned;
+  coverage_[static_cast<size_t>(Point::kScratchWriteFailed)] += after.failed_writes - before.failed_writes;
+  if (core_->young().memory_bytes() >= config_.core.young_bytes) {
+    ++coverage_[static_cast<size_t>(Point::kYoungKeysFull)];
   }
 }
 

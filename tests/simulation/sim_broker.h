@@ -92,6 +92,7 @@ class SimBroker : private EffectReceiver {
   void Wake();
   void ScheduleTurn(Span when);
   void Turn();
+  void CoverCaches(const ShelfCounts& before);
   void Submit(CoreBatch batch);
   void EndTurn();
   // The commit thread.

@@ -32,6 +32,25 @@ void MakeShares(SimConfig* config) {
   config->span = 150 * kSecond;
 }
 
+ShelfOptions DrawTinyShelves(SimRandom& random) {
+  ShelfOptions shelves;
+  shelves.reads = static_cast<uint32_t>(1 + random.Below(2));
+  shelves.reads_if_near = 1;
+  shelves.near_shelves = 1 + random.Below(4);
+  shelves.bytes_min = 300 + random.Below(1'000);
+  shelves.bytes_max = shelves.bytes_min * (1 + random.Below(6));
+  shelves.ahead_bytes_max = 2 * shelves.bytes_max;
+  shelves.ahead_share = 1 + random.Below(4);
+  shelves.ahead_levels = 1;
+  shelves.ahead_shelves = 1 + random.Below(4);
+  shelves.step_bytes = 1 + random.Below(600);
+  shelves.write_bytes = 4'096;
+  shelves.extent_bytes = 1 + random.Below(500);
+  shelves.piece_bytes_min = random.Below(200);
+  shelves.piece_bytes_max = 200 + random.Below(500);
+  return shelves;
+}
+
 }  // namespace
 
 std::string_view NameOf(Feature feature) { return kFeatureNames[static_cast<size_t>(feature)]; }
@@ -120,6 +139,8 @@ void Derive(SimConfig* config) {
     core.max_watchers = max_watchers;
     config->mailbox_bytes = 3'000;
   }
+  if (random.OneIn(3)) core.young_bytes = 1 + random.Below(1'000);
+  if (!random.OneIn(4)) core.shelves = DrawTinyShelves(random);
   config->core = core;
 }
 

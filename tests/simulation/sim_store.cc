@@ -23,6 +23,23 @@ void ScanTableBackward(const Table& table, std::string_view begin, std::string_v
   }
 }
 
+class FaultyScratch final : public Scratch {
+ public:
+  explicit FaultyScratch(uint64_t period) : period_(period) {}
+  bool Write(uint64_t place, std::string_view bytes) override {
+    if (period_ == 0 || ++writes_ % period_ != 0) return file_.Write(place, bytes);
+    file_.Free(0, UINT64_MAX);
+    return false;
+  }
+  bool Read(uint64_t place, size_t size, char* out) const override { return file_.Read(place, size, out); }
+  void Free(uint64_t place, uint64_t size) override { file_.Free(place, size); }
+
+ private:
+  const uint64_t period_;
+  uint64_t writes_ = 0;
+  MemoryScratch file_;
+};
+
 }  // namespace
 
 class SimStore::View final : public StoreReader {
@@ -128,6 +145,10 @@ void SimStore::Sync() {
 }
 
 std::unique_ptr<StoreReader> SimStore::Snapshot() const { return std::make_unique<View>(tables_); }
+
+std::shared_ptr<Scratch> SimStore::MakeScratch() const {
+  return std::make_shared<FaultyScratch>(scratch_failure_period_);
+}
 
 Store::Health SimStore::GetHealth() const {
   Health health;

@@ -27,7 +27,7 @@ class SimStore final : public Store {
   absl::Status ScanBackward(Family family, std::string_view begin, std::string_view end,
                             absl::FunctionRef<bool(std::string_view key, std::string_view value)> visit) const override;
   absl::Status Commit(const CommitBatch& batch, bool sync) override;
-  std::shared_ptr<Scratch> MakeScratch() const override { return std::make_shared<MemoryScratch>(); }
+  std::shared_ptr<Scratch> MakeScratch() const override;
   std::unique_ptr<StoreReader> Snapshot() const override;
   Health GetHealth() const override;
 
@@ -39,6 +39,9 @@ class SimStore final : public Store {
   // While the disk is full, commits are refused and nothing is applied.
   void set_full(bool full) { full_ = full; }
   bool full() const { return full_; }
+
+  // Every `period`th write to a scratch file fails and loses its contents. 0: none fails.
+  void set_scratch_failure_period(uint64_t period) { scratch_failure_period_ = period; }
 
   // The power fails: the last `lost` of the commits that were not synced are gone.
   void LosePower(size_t lost);
@@ -66,6 +69,7 @@ class SimStore final : public Store {
   std::deque<std::vector<Undo>> undo_;  // of the commits that were not synced
   std::deque<CommitBatch> unsynced_;    // those commits
   SimFiles files_;                      // without them
+  uint64_t scratch_failure_period_ = 0;
   bool fail_next_ = false;
   bool keep_failed_ = false;
   bool full_ = false;

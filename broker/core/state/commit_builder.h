@@ -10,7 +10,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
-#include "broker/core/state/young_keys.h"
+#include "broker/core/cache/young_keys.h"
 #include "broker/storage/commit_batch.h"
 #include "broker/storage/store.h"
 

@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "absl/container/btree_map.h"
+#include "broker/core/cache/block_cache.h"
 #include "broker/core/effects.h"
 #include "broker/core/options.h"
-#include "broker/core/state/block_cache.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/core/state/commit_builder.h"
 #include "broker/core/state/core_state.h"
@@ -32,7 +32,7 @@ struct CoreContext {
         keys(core_options.partition),
         state(core_options.partition),
         commit(store, state.young()),
-        blocks(store, keys, state, core_options.block_cache_bytes),
+        blocks(store, keys, state, core_options.block_cache_bytes, core_options.shelves),
         heads(state) {}
 
   const CoreOptions options;

@@ -1,4 +1,4 @@
-#include "broker/core/state/block_cache.h"
+#include "broker/core/cache/block_cache.h"
 
 #include <algorithm>
 #include <array>

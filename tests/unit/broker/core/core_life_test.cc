@@ -2,7 +2,7 @@
 #include <string>
 #include <vector>
 
-#include "broker/core/state/young_keys.h"
+#include "broker/core/cache/young_keys.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/records.h"
 #include "common/status_details.h"

@@ -1,4 +1,4 @@
-#include "broker/core/state/young_keys.h"
+#include "broker/core/cache/young_keys.h"
 
 #include <map>
 #include <random>

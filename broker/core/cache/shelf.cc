@@ -1,4 +1,4 @@
-#include "broker/core/state/shelf.h"
+#include "broker/core/cache/shelf.h"
 
 #include <algorithm>
 #include <bitset>
@@ -8,16 +8,10 @@
 namespace penstock::broker {
 namespace {
 
-// A shelf grows beyond this only as long as its lanes have less than a page each: the heads of lanes drift apart, and
-// then a read serves one lane alone.
-constexpr size_t kShelfBytesMin = 4 << 20;
 // A smaller part takes as long to cut and to sort.
 constexpr size_t kPartBytesMin = 256;
-// A shelf is written in pieces that stay in the processor's cache.
-constexpr size_t kWriteBytes = 64 * ScratchPages::kPageBytes;
 // A part is about so much larger than its share of the block.
 constexpr size_t kPartHeadBytes = 32;
-constexpr size_t kExtentBytes = 2 << 20;
 // Parts that follow each other come from all over the memory, so they are fetched this many ahead.
 constexpr size_t kPartsAhead = 4;
 
@@ -30,7 +24,7 @@ Shelf::Extent* Shelf::ExtentOf(uint64_t order) {
 }
 
 bool ShelfBuilder::HasRoom(size_t bytes) const {
-  const size_t room = std::clamp(lanes_.size() * ScratchPages::kPageBytes, kShelfBytesMin, bytes_max_);
+  const size_t room = std::clamp(lanes_.size() * ScratchPages::kPageBytes, options_.bytes_min, bytes_max_);
   return parts_bytes_ + bytes <= room && rows_.size() < bytes_max_ / kPartBytesMin && parts_.size() < kShelfBlocks;
 }
 
@@ -63,7 +57,7 @@ void ShelfBuilder::Add(const TaskBlock& block) {
 void ShelfBuilder::AddToExtents(size_t row, uint64_t offset) {
   std::vector<Shelf::Extent>& extents = shelf_.extents;
   const uint64_t order = rows_[row].order;
-  if (row == 0 || extents.back().size >= kExtentBytes || !HaveOneLevel(extents.back().order, order)) {
+  if (row == 0 || extents.back().size >= options_.extent_bytes || !HaveOneLevel(extents.back().order, order)) {
     extents.push_back(
         {.order = order, .first_row = static_cast<uint32_t>(row), .offset = static_cast<uint32_t>(offset)});
   }
@@ -103,7 +97,7 @@ bool ShelfBuilder::WritePages(ScratchPages& file) {
 
 bool ShelfBuilder::Write(ScratchPages& file, size_t bytes) {
   for (const uint64_t end = shelf_.size + bytes; next_row_ < rows_.size(); ++next_row_) {
-    if (unwritten_.size() >= kWriteBytes && !WritePages(file)) return false;
+    if (unwritten_.size() >= options_.write_bytes && !WritePages(file)) return false;
     if (shelf_.size >= end) return true;
     if (next_row_ + kPartsAhead < rows_.size()) FetchParts(PartOf(rows_[next_row_ + kPartsAhead]));
     unwritten_ += PartOf(rows_[next_row_]);

@@ -1,5 +1,5 @@
-#ifndef PENSTOCK_BROKER_CORE_STATE_SCRATCH_PAGES_H_
-#define PENSTOCK_BROKER_CORE_STATE_SCRATCH_PAGES_H_
+#ifndef PENSTOCK_BROKER_CORE_CACHE_SCRATCH_PAGES_H_
+#define PENSTOCK_BROKER_CORE_CACHE_SCRATCH_PAGES_H_
 
 #include <array>
 #include <cstdint>
@@ -58,4 +58,4 @@ class ScratchPages {
 
 }  // namespace penstock::broker
 
-#endif  // PENSTOCK_BROKER_CORE_STATE_SCRATCH_PAGES_H_
+#endif  // PENSTOCK_BROKER_CORE_CACHE_SCRATCH_PAGES_H_

@@ -1,5 +1,5 @@
-#ifndef PENSTOCK_BROKER_CORE_STATE_SHELVES_H_
-#define PENSTOCK_BROKER_CORE_STATE_SHELVES_H_
+#ifndef PENSTOCK_BROKER_CORE_CACHE_SHELVES_H_
+#define PENSTOCK_BROKER_CORE_CACHE_SHELVES_H_
 
 #include <cstdint>
 #include <memory>
@@ -10,8 +10,8 @@
 #include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/functional/function_ref.h"
-#include "broker/core/state/scratch_pages.h"
-#include "broker/core/state/shelf.h"
+#include "broker/core/cache/scratch_pages.h"
+#include "broker/core/cache/shelf.h"
 #include "broker/model/types.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/store.h"
@@ -31,8 +31,8 @@ class Shelves {
   using IsRemoved = absl::FunctionRef<bool(BlockId)>;
 
   // While there are shelves, up to `memory` bytes of their pages are kept in memory, and as many of lanes' pieces.
-  Shelves(const StoreReader& store, const Keys& keys, size_t memory)
-      : store_(store), keys_(keys), file_(store.MakeScratch(), memory), pieces_bytes_max_(memory) {}
+  Shelves(const StoreReader& store, const Keys& keys, size_t memory, const ShelfOptions& options)
+      : options_(options), store_(store), keys_(keys), file_(store.MakeScratch(), memory), pieces_bytes_max_(memory) {}
 
   size_t memory_bytes() const {
     return file_.memory_bytes() + pieces_bytes_ + (builder_ == nullptr ? 0 : builder_->bytes());
@@ -40,11 +40,13 @@ class Shelves {
 
   // How many tasks were read for shelves so far.
   uint64_t collected_tasks() const { return collected_tasks_; }
+  const ShelfCounts& counts() const { return counts_; }
 
   bool empty() const { return shelves_.empty(); }
   bool Has(BlockId block) const { return blocks_.contains(block); }
   // The block comes soon after those that were shelved last.
   bool IsNext(BlockId block) const { return next_ <= block && block < near_end_; }
+  uint32_t ReadsToShelve(BlockId block) const { return IsNext(block) ? options_.reads_if_near : options_.reads; }
   // Makes a shelf of the block and those that follow it in the store, but for those of which `is_removed` is true. If
   // IsNext, the shelf begins behind the last one instead: gaps would become small shelves, with few tasks in a read.
   // While one is being built ahead, that goes a step further instead.
@@ -102,7 +104,9 @@ class Shelves {
   void ForgetPieces();
   // The scratch file has given up.
   void Clear();
+  void FailWrite();
 
+  const ShelfOptions options_;
   const StoreReader& store_;
   const Keys& keys_;
   ScratchPages file_;
@@ -112,6 +116,7 @@ class Shelves {
   absl::flat_hash_map<BlockId, Place> blocks_;
   absl::btree_map<uint64_t, Shelf> shelves_;  // by where they begin
   uint64_t collected_tasks_ = 0;
+  ShelfCounts counts_;
   BlockId next_;
   BlockId near_end_;
   std::unique_ptr<ShelfBuilder> builder_;
@@ -121,4 +126,4 @@ class Shelves {
 
 }  // namespace penstock::broker
 
-#endif  // PENSTOCK_BROKER_CORE_STATE_SHELVES_H_
+#endif  // PENSTOCK_BROKER_CORE_CACHE_SHELVES_H_

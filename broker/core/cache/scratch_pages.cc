@@ -1,4 +1,4 @@
-#include "broker/core/state/scratch_pages.h"
+#include "broker/core/cache/scratch_pages.h"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "broker/core/state/shelves.h"
+#include "broker/core/cache/shelves.h"
 
 #include <algorithm>
 #include <string>
@@ -11,27 +11,9 @@
 namespace penstock::broker {
 namespace {
 
-// A shelf that a lane waits for is built in one go, while nobody is served.
-constexpr size_t kShelfBytesMax = 16 << 20;
-// One that is built ahead holds a batch up for a step only, but it takes memory, and may be in vain. So it is larger
-// only as a small share of those that there are.
-constexpr size_t kAheadBytesMax = 40 << 20;
-constexpr size_t kAheadShare = 16;
-// So much of a shelf is read, or written, in a step.
-constexpr size_t kShelfStepBytes = 4 << 20;
-// Each level reads a block in its own time: with so many, the blocks that follow will need shelves too.
-constexpr size_t kLevelsToGoOn = 4;
-// How many shelves ahead a block counts as next.
-constexpr size_t kNearShelves = 16;
-// With less than the least, a page serves many lanes.
-constexpr size_t kPieceBytesMin = 768;
-constexpr size_t kPieceBytesMax = 8 << 10;
-// The foremost lane may cross several shelves in one turn.
-constexpr size_t kShelvesAhead = 4;
-
 // Whether lanes that have so many parts and bytes together are better served by pieces than by pages.
-bool AreWorthPieces(size_t lanes, size_t parts, size_t bytes) {
-  return parts >= 2 * lanes && bytes >= kPieceBytesMin * lanes;
+bool AreWorthPieces(const ShelfOptions& options, size_t lanes, size_t parts, size_t bytes) {
+  return parts >= 2 * lanes && bytes >= options.piece_bytes_min * lanes;
 }
 
 // Null: it is damaged, or another part.
@@ -70,8 +52,8 @@ std::string_view Shelves::Piece::Find(uint64_t order) {
 bool Shelves::Begin(BlockId first, size_t bytes_max) {
   const uint64_t place = shelves_.empty() ? 0 : shelves_.rbegin()->first + shelves_.rbegin()->second.size;
   // While the disk is short, every read of a block comes here. One page finds that out before a shelf is built in vain.
-  if (!file_.Write(place, std::string(ScratchPages::kPageBytes, '\0'))) return Clear(), false;
-  builder_ = std::make_unique<ShelfBuilder>(place, bytes_max);
+  if (!file_.Write(place, std::string(ScratchPages::kPageBytes, '\0'))) return FailWrite(), false;
+  builder_ = std::make_unique<ShelfBuilder>(place, bytes_max, options_);
   uncollected_ = first;
   goes_on_ = false;
   return true;
@@ -82,7 +64,7 @@ bool Shelves::Collect(IsRemoved is_removed) {
   // What cannot be read is reported when its turn comes.
   (void)store_.Scan(Family::kBlocks, keys_.Block(uncollected_), {}, [&](std::string_view key, std::string_view value) {
     if (!builder_->HasRoom(value.size())) {
-      goes_on_ = builder_->levels() >= kLevelsToGoOn;
+      goes_on_ = builder_->levels() >= options_.ahead_levels;
       return false;
     }
     const auto body = OpenValue(key, value);
@@ -92,9 +74,9 @@ bool Shelves::Collect(IsRemoved is_removed) {
     uncollected_ = BlockId((*block)->id().value() + 1);
     collected_tasks_ += (*block)->slot_count();
     bytes += value.size();
-    return bytes < kShelfStepBytes;
+    return bytes < options_.step_bytes;
   });
-  return bytes >= kShelfStepBytes;
+  return bytes >= options_.step_bytes;
 }
 
 void Shelves::Build(IsRemoved is_removed) {
@@ -106,17 +88,18 @@ void Shelves::Build(IsRemoved is_removed) {
     store_.Uncache(Family::kBlocks, keys_.Block(blocks.begin()->first), keys_.Block(uncollected_));
     return builder_->Close();
   }
-  if (!builder_->Write(file_, kShelfStepBytes)) return Clear();
+  if (!builder_->Write(file_, options_.step_bytes)) return FailWrite();
   if (!builder_->is_written()) return;
   Shelf& shelf = shelves_[builder_->place()] = std::move(builder_->shelf());
   shelf.blocks = static_cast<uint32_t>(blocks.size());
   blocks_.insert(blocks.begin(), blocks.end());
   next_ = uncollected_;
-  near_end_ = BlockId(next_.value() + kNearShelves * blocks.size());
+  near_end_ = BlockId(next_.value() + options_.near_shelves * blocks.size());
   builder_.reset();
 }
 
 void Shelves::Abandon() {
+  if (builder_ != nullptr) ++counts_.abandoned;
   if (builder_ != nullptr && builder_->shelf().size > 0) file_.Free(builder_->place(), builder_->shelf().size);
   builder_.reset();
   goes_on_ = false;
@@ -125,7 +108,7 @@ void Shelves::Abandon() {
 void Shelves::Fill(const Block& block, IsRemoved is_removed) {
   if (!file_.exists() || Has(block->id())) return;
   if (builder_ != nullptr) return Build(is_removed);
-  if (!Begin(next_, kShelfBytesMax)) return;
+  if (!Begin(next_, options_.bytes_max)) return;
   if (IsNext(block->id())) Collect(is_removed);
   if (builder_->blocks().empty()) {
     builder_->Add(*block);
@@ -135,15 +118,21 @@ void Shelves::Fill(const Block& block, IsRemoved is_removed) {
 }
 
 void Shelves::BuildAhead(IsRemoved is_removed) {
-  if (builder_ != nullptr) return Build(is_removed);
+  if (builder_ != nullptr) {
+    const size_t before = shelves_.size();
+    Build(is_removed);
+    if (shelves_.size() > before) ++counts_.built_ahead;
+    return;
+  }
   if (!goes_on_) return;
   size_t ahead = 0;
   for (auto last = shelves_.rbegin(); last != shelves_.rend() && !last->second.is_entered; ++last) {
-    if (++ahead == kShelvesAhead) return;
+    if (++ahead == options_.ahead_shelves) return;
   }
   size_t bytes = 0;
   for (const auto& [place, shelf] : shelves_) bytes += shelf.size;
-  if (Begin(next_, std::clamp(bytes / kAheadShare, kShelfBytesMax, kAheadBytesMax))) Build(is_removed);
+  if (Begin(next_, std::clamp(bytes / options_.ahead_share, options_.bytes_max, options_.ahead_bytes_max)))
+    Build(is_removed);
 }
 
 void Shelves::Expect(uint64_t place, Extent* extent) {
@@ -160,7 +149,7 @@ const Shelves::Extent* Shelves::Enter(uint64_t place, Shelf& shelf, uint64_t ord
   shelf.is_entered = true;
   Expect(place, extent);
   auto next = shelves_.upper_bound(place);
-  for (size_t i = 0; i < kShelvesAhead && next != shelves_.end(); ++i, ++next) {
+  for (size_t i = 0; i < options_.ahead_shelves && next != shelves_.end(); ++i, ++next) {
     Expect(next->first, next->second.ExtentOf(order));
   }
   return extent;
@@ -193,13 +182,14 @@ std::string_view Shelves::FindPart(uint64_t place, uint64_t order) {
   size_t size = first.size;
   for (; taken < rows.size(); taken += kRowBytes) {
     const StoredRow row(rows.substr(taken));
-    if (!HaveOneLane(row.order, order) || size + row.size > kPieceBytesMax) break;
+    if (!HaveOneLane(row.order, order) || size + row.size > options_.piece_bytes_max) break;
     size += row.size;
   }
   // Rows have no checksum.
   if (first.offset + size > shelf.size) return {};
   // Where its neighbours read pieces, a page would serve this lane alone, and push rows out of memory.
-  if (AreWorthPieces(1, taken / kRowBytes, size) || AreWorthPieces(extent->lanes, extent->rows, extent->size)) {
+  if (AreWorthPieces(options_, 1, taken / kRowBytes, size) ||
+      AreWorthPieces(options_, extent->lanes, extent->rows, extent->size)) {
     return ReadPiece(place, rows.substr(0, taken), first.offset, size);
   }
   return file_.Read(place + first.offset, first.size);
@@ -266,6 +256,11 @@ void Shelves::Remove(BlockId block) {
   if (!shelves_.empty()) return;
   Abandon();
   file_.FreeMemory();
+}
+
+void Shelves::FailWrite() {
+  ++counts_.failed_writes;
+  Clear();
 }
 
 void Shelves::Clear() {

@@ -1,5 +1,5 @@
-#ifndef PENSTOCK_BROKER_CORE_STATE_YOUNG_KEYS_H_
-#define PENSTOCK_BROKER_CORE_STATE_YOUNG_KEYS_H_
+#ifndef PENSTOCK_BROKER_CORE_CACHE_YOUNG_KEYS_H_
+#define PENSTOCK_BROKER_CORE_CACHE_YOUNG_KEYS_H_
 
 #include <array>
 #include <cstdint>
@@ -172,4 +172,4 @@ class YoungKeys {
 
 }  // namespace penstock::broker
 
-#endif  // PENSTOCK_BROKER_CORE_STATE_YOUNG_KEYS_H_
+#endif  // PENSTOCK_BROKER_CORE_CACHE_YOUNG_KEYS_H_

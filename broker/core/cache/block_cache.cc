@@ -1,4 +1,4 @@
-#include "broker/core/state/block_cache.h"
+#include "broker/core/cache/block_cache.h"
 
 #include <algorithm>
 
@@ -8,10 +8,6 @@
 namespace penstock::broker {
 namespace {
 
-// A few lanes that are behind the others read a block that has left the cache again; that is cheaper than a shelf.
-constexpr uint32_t kReadsToShelve = 4;
-// Unless its neighbours were worth one.
-constexpr uint32_t kReadsToShelveNext = 2;
 constexpr size_t kSlotsToKeep = 2;
 
 }  // namespace
@@ -92,8 +88,7 @@ absl::StatusOr<BlockCache::Block> BlockCache::LoadAndShelve(BlockId id) {
   const uint64_t reads = reads_;
   const BlockState* state = state_.FindBlock(id);
   ASSIGN_OR_RETURN(Block block, Load(id, state != nullptr && state->compacted));
-  if (reads_ > reads && block->entries().size() > 1 &&
-      ++times_read_[id] >= (shelves_.IsNext(id) ? kReadsToShelveNext : kReadsToShelve)) {
+  if (reads_ > reads && block->entries().size() > 1 && ++times_read_[id] >= shelves_.ReadsToShelve(id)) {
     shelves_.Fill(block, [this](BlockId other) { return IsRemoved(other); });
   }
   return block;

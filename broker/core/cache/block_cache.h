@@ -1,5 +1,5 @@
-#ifndef PENSTOCK_BROKER_CORE_STATE_BLOCK_CACHE_H_
-#define PENSTOCK_BROKER_CORE_STATE_BLOCK_CACHE_H_
+#ifndef PENSTOCK_BROKER_CORE_CACHE_BLOCK_CACHE_H_
+#define PENSTOCK_BROKER_CORE_CACHE_BLOCK_CACHE_H_
 
 #include <algorithm>
 #include <deque>
@@ -11,8 +11,8 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/statusor.h"
+#include "broker/core/cache/shelves.h"
 #include "broker/core/state/core_state.h"
-#include "broker/core/state/shelves.h"
 #include "broker/model/types.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/store.h"
@@ -25,8 +25,9 @@ namespace penstock::broker {
 // behind the others. One that is needed by parts again and again is put on a shelf (shelves.h). Engine's thread only.
 class BlockCache {
  public:
-  BlockCache(const StoreReader& store, const Keys& keys, CoreState& state, size_t capacity)
-      : store_(store), keys_(keys), state_(state), capacity_(capacity), shelves_(store, keys, capacity / 2) {}
+  BlockCache(const StoreReader& store, const Keys& keys, CoreState& state, size_t capacity,
+             const ShelfOptions& options = {})
+      : store_(store), keys_(keys), state_(state), capacity_(capacity), shelves_(store, keys, capacity / 2, options) {}
 
   // NotFound: the block's last task is finished. DataLoss: it cannot be read.
   absl::StatusOr<std::shared_ptr<const TaskBlock>> Load(BlockId id, bool compacted);
@@ -44,6 +45,7 @@ class BlockCache {
   // Tasks are taken from blocks far apart.
   bool has_shelves() const { return !shelves_.empty(); }
   uint64_t shelved_tasks() const { return shelves_.collected_tasks(); }
+  const ShelfCounts& shelf_counts() const { return shelves_.counts(); }
   // How many were read from the store.
   uint64_t reads() const { return reads_; }
 
@@ -107,4 +109,4 @@ class BlockCache {
 
 }  // namespace penstock::broker
 
-#endif  // PENSTOCK_BROKER_CORE_STATE_BLOCK_CACHE_H_
+#endif  // PENSTOCK_BROKER_CORE_CACHE_BLOCK_CACHE_H_

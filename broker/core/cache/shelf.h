@@ -1,5 +1,5 @@
-#ifndef PENSTOCK_BROKER_CORE_STATE_SHELF_H_
-#define PENSTOCK_BROKER_CORE_STATE_SHELF_H_
+#ifndef PENSTOCK_BROKER_CORE_CACHE_SHELF_H_
+#define PENSTOCK_BROKER_CORE_CACHE_SHELF_H_
 
 // One of the shelves (shelves.h): how it stands in the scratch file, and how it is built.
 //
@@ -17,7 +17,8 @@
 
 #include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_set.h"
-#include "broker/core/state/scratch_pages.h"
+#include "broker/core/cache/scratch_pages.h"
+#include "broker/core/cache/shelf_options.h"
 #include "broker/model/lane_key.h"
 #include "broker/model/types.h"
 #include "broker/storage/task_block.h"
@@ -116,7 +117,8 @@ struct Shelf {
 class ShelfBuilder {
  public:
   // The shelf begins at `place` of its file, and takes at most `bytes_max` of blocks.
-  ShelfBuilder(uint64_t place, size_t bytes_max) : place_(place), bytes_max_(bytes_max) {}
+  ShelfBuilder(uint64_t place, size_t bytes_max, const ShelfOptions& options = {})
+      : options_(options), place_(place), bytes_max_(bytes_max) {}
 
   uint64_t place() const { return place_; }
   size_t bytes() const { return parts_bytes_; }
@@ -150,6 +152,7 @@ class ShelfBuilder {
   void AddToExtents(size_t row, uint64_t offset);
   bool WritePages(ScratchPages& file);
 
+  const ShelfOptions options_;
   const uint64_t place_;
   const size_t bytes_max_;
   Shelf shelf_;
@@ -168,4 +171,4 @@ class ShelfBuilder {
 
 }  // namespace penstock::broker
 
-#endif  // PENSTOCK_BROKER_CORE_STATE_SHELF_H_
+#endif  // PENSTOCK_BROKER_CORE_CACHE_SHELF_H_
