@@ -25,7 +25,7 @@ _OF_WORKERS = {"work", "drain", "stop", "health", "metrics"}
 _KIT_FIELDS = {"ok", "fails", "later", "repeat", "as", "despite"}
 _MADE_UP = {"types": [{"type": "work"}], "concurrency": 4, "drain_grace": 5}
 """Of workers."""
-_EVENT_NAMES = ("event", "of", "worker", "run", "task_id")
+_EVENT_NAMES = ("event", "of", "worker", "run", "task_id", "step")
 """Which event is meant; its other fields are compared."""
 _LONG_TEXT = "a" + "ß" * 20_000
 """Longer than any text that the broker takes whole; a cut at an even number of bytes would break a letter."""
@@ -33,14 +33,18 @@ _PAUSE = 0.02
 """Between two questions about what the broker does not announce."""
 
 
+def _with_defaults(task: Json) -> Json:
+    return {"queue": "$queue", **({} if "workflow" in task else {"type": "work"}), **task}
+
+
 def _with_tasks(request: Json) -> Json:
     """The request, with the queue and the type of tasks that do not say theirs."""
     filled = dict(request)
     for name in ("tasks", "enqueue"):
         if name in request:
-            filled[name] = [{"queue": "$queue", "type": "work", **task} for task in request[name]]
+            filled[name] = [_with_defaults(task) for task in request[name]]
     if "task" in request:
-        filled["task"] = {"queue": "$queue", "type": "work", **request["task"]}
+        filled["task"] = _with_defaults(request["task"])
     if "schedule" in request:
         filled["schedule"] = _with_tasks(request["schedule"])
     return filled
@@ -73,6 +77,7 @@ class Player:
         self._clients: set[str] = set()
         self._workers: set[str] = set()
         self._producer: Producer | None = None
+        self._outcomes: dict[str | None, Json | None] = {}  # by task type; None stands for all other types
         self._later: dict[str, tuple[list[int], str]] = {}
         self._steps: dict[str, Callable[[Json], None]] = {
             "do": self._do,
@@ -253,12 +258,14 @@ class Player:
     def _event(self, step: Json) -> None:
         step = self._names.fill(step)
         names = {key: step[key] for key in _EVENT_NAMES if isinstance(step.get(key), str | int)}
-        until = step.pop("until", None)
+        until, task_type = step.pop("until", None), step.pop("type", None)
         what = " ".join(str(value) for value in names.values())
         seen: list[Json] = []
 
         def wanted(event: Json) -> bool:
             if any(event.get(key) != value for key, value in names.items()):
+                return False
+            if task_type is not None and event["spec"]["type"] != task_type:
                 return False
             seen[:] = [event]
             return until is None or self._names.fits(until, event)
@@ -277,11 +284,17 @@ class Player:
             raise Problem(f"expected no such event, came {found[0]}")
 
     def _handlers(self, step: Json) -> None:
-        if step["handlers"] is None:
-            self._driver.on_run(None)
-            return
-        order = self._names.fill(step["handlers"])
-        self._driver.on_run(lambda run: {"do": "end", "run": run["run"], **order})
+        self._outcomes[step.get("type")] = self._names.fill(step["handlers"])
+        self._driver.on_run(self._automatic_end)
+
+    def _automatic_end(self, run: Json) -> Json | None:
+        spec = run["spec"]
+        order = self._outcomes.get(spec["type"], self._outcomes.get(None))
+        if order is None:
+            return None
+        if order["outcome"] == "echo":
+            order = {"outcome": "done", "result": spec.get("payload", ""), "content_type": spec.get("content_type", "")}
+        return {"do": "end", "run": run["run"], **order}
 
     # --- a worker's health port ---
 

@@ -44,6 +44,7 @@ class Proxy:
         self._listener.setblocking(False)
         self.endpoint = f"127.0.0.1:{self._listener.getsockname()[1]}"
         self.fault = ""
+        self.hidden_service = ""
         self.failed_calls = 0
         self.links: set[_Link] = set()
         self._failing_since = 0.0
@@ -58,7 +59,10 @@ class Proxy:
         """Does what cases ask for."""
         if what == "check backoff":
             check_backoff(lambda: self.failed_calls, self._failing_since)
+        elif what.startswith("hide "):
+            self.hidden_service = what.removeprefix("hide ")
         elif what == "forward":
+            self.hidden_service = ""
             self._run(self._set_fault(""))
         elif what in _FAULTS:
             self._run(self._set_fault(what))
@@ -217,7 +221,10 @@ class _Link:
             self._fail(event.stream_id, responded=False)
         else:
             self._responded[event.stream_id] = False
-            self.broker.http.send_headers(event.stream_id, event.headers)
+            # The broker answers an unknown path with UNIMPLEMENTED.
+            hidden = f"/penstock.v1.{self._proxy.hidden_service}/"
+            headers = [(name, value.replace(hidden, "/Hidden/")) for name, value in event.headers]
+            self.broker.http.send_headers(event.stream_id, headers)
 
     def _from_broker(self, event: Any) -> None:
         self._forward(event, self.library)

@@ -159,6 +159,7 @@ _TESTS: dict[str, Callable[[Any, Any], bool]] = {
     "over": lambda least, came: _number(came) > _number(least),
     "under": lambda most, came: _number(came) < _number(most),
     "size": lambda size, came: len(came) == size,
+    "range": lambda size, came: came == list(range(size)),
     "not": lambda other, came: came != other,
     "partition": lambda number, came: _partition_of(came) == number,
 }
