@@ -1,10 +1,10 @@
 # Between the library's structs and the API's messages; without gRPC, for the worker runtime makes tasks, too.
 penstock_library(penstock_task_spec
-  SOURCES task_spec.cc trace_context.cc
+  SOURCES task_spec.cc trace_context.cc workflow_spec.cc
   DEPENDS penstock_status_details)
 penstock_library(penstock_client
   SOURCES backoff.cc client.cc enqueue_stream.cc grpc_bulk.cc grpc_calls.cc grpc_client.cc grpc_queues.cc grpc_schedules.cc
-          grpc_throttles.cc generic_call.cc task_streams.cc upsert.cc wait_calls.cc
+          grpc_throttles.cc grpc_workflows.cc generic_call.cc task_streams.cc upsert.cc wait_calls.cc
   UNIT    fake_bulk.cc fake_client.cc fake_queues.cc fake_schedules.cc fake_throttles.cc
   DEPENDS penstock_task_spec penstock_grpc
   PRIVATE_DEPENDS penstock_api_json)

@@ -33,6 +33,10 @@ std::future<absl::StatusOr<Result>> FutureOf(Start start) {
   return future;
 }
 
+absl::Status WorkflowsUnsupported() {
+  return absl::UnimplementedError("this client does not support workflows; use a TestBroker in tests");
+}
+
 }  // namespace
 
 std::future<absl::StatusOr<EnqueueResult>> Client::EnqueueFuture(NewTask task) {
@@ -69,6 +73,14 @@ absl::StatusOr<std::string> Client::Call(const std::string&, const std::string&)
 absl::StatusOr<TaskId> Client::RerunTask(TaskId) {
   return absl::UnimplementedError("this client does not support rerunning tasks");
 }
+
+absl::StatusOr<TaskId> Client::SignalTask(const SignalTarget&, const std::string&, StepValue, const std::string&) {
+  return WorkflowsUnsupported();
+}
+
+absl::StatusOr<WorkflowInfo> Client::GetWorkflow(TaskId) { return WorkflowsUnsupported(); }
+
+absl::Status Client::RetryWorkflow(TaskId, const std::string&) { return WorkflowsUnsupported(); }
 
 absl::StatusOr<TaskInfo> Client::WaitTask(TaskId id, absl::Duration timeout) {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());

@@ -23,6 +23,7 @@
 #include "client/task_change.h"
 #include "client/task_filter.h"
 #include "client/throttles.h"
+#include "client/workflow.h"
 #include "common/task_id.h"
 #include "google/protobuf/message_lite.h"
 
@@ -119,9 +120,9 @@ class Client {
   // task.
   virtual absl::StatusOr<TaskExplanation> ExplainTask(TaskId id) = 0;
 
-  // Cancels a waiting task at once (true); asks a running one to stop (false). FailedPrecondition: finished already.
-  // NotFound. With kWait the call is repeated when the broker goes away under it: if the first one had been heard,
-  // FailedPrecondition (or NotFound) says that the task is finished, namely cancelled.
+  // Cancels a waiting task at once (true); asks a running one, or a workflow's children, to stop (false).
+  // FailedPrecondition: finished already. NotFound. With kWait the call is repeated when the broker goes away under it:
+  // if the first one had been heard, FailedPrecondition (or NotFound) says that the task is finished, namely cancelled.
   virtual absl::StatusOr<bool> CancelTask(TaskId id, const std::string& reason = "") = 0;
   // Runs a scheduled or retryable task now, or redrives a dead one. FailedPrecondition: none of these. NotFound. With
   // kWait it is repeated as CancelTask is: if the first one had been heard, FailedPrecondition says that the task is
@@ -172,6 +173,19 @@ class Client {
   // InvalidArgument, before anything is sent: an unknown or streaming method, or an invalid request. A call that is not
   // idempotent is never retried when its outcome is unknown. Unimplemented: this client has no broker, as FakeClient.
   virtual absl::StatusOr<std::string> Call(const std::string& method, const std::string& request_json);
+
+  // Workflows; see client/workflow.h. Unimplemented: the broker is too old, or this client has none, as FakeClient.
+  //
+  // Sends a signal, and returns the task that received it. The broker buffers it until a step waits for it. Retries are
+  // idempotent, also across calls with the same `request_id`. NotFound. FailedPrecondition: the task is finished, or
+  // its graph has no such signal. ResourceExhausted: it has 100 unread signals.
+  virtual absl::StatusOr<TaskId> SignalTask(const SignalTarget& target, const std::string& name, StepValue value = {},
+                                            const std::string& request_id = "");
+  // Returns the steps of a graph or a durable handler. NotFound.
+  virtual absl::StatusOr<WorkflowInfo> GetWorkflow(TaskId id);
+  // Retries a dead workflow, and keeps its completed steps except for `from_step` and all after it. NotFound.
+  // FailedPrecondition: it is not dead. The call is not retried when its outcome is unknown.
+  virtual absl::Status RetryWorkflow(TaskId id, const std::string& from_step = "");
 
  private:
   static absl::StatusOr<std::string> ResultOf(absl::StatusOr<TaskInfo> task);

@@ -32,6 +32,10 @@ struct WaitReason {
     kReclaim = 13,
     kPrefetched = 14,
     kSuspect = 15,
+    kSleep = 16,
+    kSignal = 17,
+    kChildren = 18,
+    kQueueFull = 19,
   };
   Code code = Code::kUnknown;
   std::string text = {};

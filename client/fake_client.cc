@@ -30,6 +30,7 @@ TaskInfo FakeClient::Known::Tell() const {
   TaskInfo all = info;
   all.queue = task.queue;
   all.type = task.type;
+  all.is_workflow = task.workflow != nullptr;
   all.priority = options.priority.value_or(info.priority);
   // A broker keeps no more of these.
   if (info.state == TaskState::kCompleted || info.state == TaskState::kCancelled) return all;
@@ -295,6 +296,8 @@ absl::StatusOr<std::vector<TaskId>> FakeClient::Find(const TaskFilter& filter) c
     const TaskInfo info = known.Tell();
     const bool tagged =
         filter.tag.empty() || std::find(info.tags.begin(), info.tags.end(), filter.tag) != info.tags.end();
+    // A fake runs no steps, so none of its tasks has a parent.
+    if (filter.parent || (filter.workflows && !info.is_workflow)) continue;
     if (info.queue == filter.queue && IsOrAny(filter.states, info.state) && IsOrAny(filter.type, info.type) && tagged &&
         IsOrAny(filter.key, info.key) && IsOrAny(filter.group, info.group)) {
       found.push_back(id);

@@ -1,6 +1,7 @@
 #include <utility>
 
 #include "client/grpc_calls.h"
+#include "client/grpc_workflows.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "common/random.h"
@@ -22,6 +23,8 @@ TaskFilter ToTaskFilter(const v1::TaskFilter& filter) {
   out.where = filter.where();
   out.text = filter.text();
   out.search_payloads = filter.search_payloads();
+  out.parent = TaskId::Parse(filter.parent());
+  out.workflows = filter.workflows();
   return out;
 }
 
@@ -50,6 +53,7 @@ class GrpcBulk final : public BulkClient {
   explicit GrpcBulk(GrpcCalls& calls) : calls_(calls) {}
 
   absl::StatusOr<BulkJobInfo> Start(BulkJobSpec spec, const std::string& request_id) override {
+    RETURN_IF_ERROR(grpc_workflows::CheckFilterSupport(calls_, spec.filter));
     v1::StartBulkJobRequest request;
     v1::BulkJobSpec* out = request.mutable_spec();
     out->set_action(static_cast<v1::BulkAction>(spec.action));

@@ -7,6 +7,7 @@
 #include "client/enqueue_stream.h"
 #include "client/generic_call.h"
 #include "client/grpc_calls.h"
+#include "client/grpc_workflows.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "client/task_streams.h"
@@ -154,6 +155,7 @@ class GrpcClient : public Client {
   absl::Status DeleteTask(TaskId id) override { return calls_.Ask(&Stub::DeleteTask, id.ToString()).status(); }
 
   absl::StatusOr<TaskPage> ListTasks(const TaskFilter& filter, int page_size, const std::string& page_token) override {
+    RETURN_IF_ERROR(grpc_workflows::CheckFilterSupport(calls_, filter));
     v1::ListTasksRequest request;
     FillTaskFilter(filter, request.mutable_filter());
     request.set_page_size(page_size);
@@ -172,6 +174,17 @@ class GrpcClient : public Client {
 
   absl::StatusOr<std::string> Call(const std::string& method, const std::string& request_json) override {
     return GenericCall(calls_, method, request_json);
+  }
+
+  absl::StatusOr<TaskId> SignalTask(const SignalTarget& target, const std::string& name, StepValue value,
+                                    const std::string& request_id) override {
+    return grpc_workflows::Signal(calls_, target, name, std::move(value), request_id);
+  }
+
+  absl::StatusOr<WorkflowInfo> GetWorkflow(TaskId id) override { return grpc_workflows::Get(calls_, id); }
+
+  absl::Status RetryWorkflow(TaskId id, const std::string& from_step) override {
+    return grpc_workflows::Retry(calls_, id, from_step);
   }
 
  private:

@@ -88,6 +88,7 @@ QueueInfo ToQueueInfo(const v1::Queue& queue) {
   info.retryable = stats.retryable();
   info.dead = stats.dead();
   info.suspects = stats.suspects();
+  info.blocked = stats.blocked();
   info.waiting_bytes = stats.waiting_bytes();
   info.enqueued_total = stats.enqueued_total();
   info.completed_total = stats.completed_total();

@@ -93,6 +93,7 @@ struct QueueInfo {
   // What max_waiting counts.
   uint64_t waiting() const { return scheduled + available + retryable; }
   uint64_t suspects = 0;  // tasks that are suspected of crashing workers
+  uint64_t blocked = 0;   // workflows that are waiting for children, a sleep or a signal
 };
 
 // A FIFO key that a task holds: the others of the key wait for that one.

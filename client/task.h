@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -56,11 +57,27 @@ struct EnqueueOptions {
   absl::Duration timeout = {};  // of this call; 0: the client's
 };
 
+struct Workflow;  // client/workflow.h
+
 struct NewTask {
   std::string queue = {};
   std::string type = {};
   std::string payload = {};
   EnqueueOptions options = {};
+  std::shared_ptr<const Workflow> workflow = {};  // runs in place of a handler; see Workflow::ToTask
+};
+
+// The position of a child in its workflow.
+struct TaskParent {
+  TaskId id = {};
+  std::string step = {};
+  std::optional<uint32_t> index = {};  // in a fan-out
+};
+
+// A step's result or a signal's value.
+struct StepValue {
+  std::string data = {};
+  std::string content_type = {};
 };
 
 struct EnqueueResult {
@@ -122,15 +139,17 @@ struct TaskInfo {
   std::string worker = {};                       // while it runs
   std::string result = {};                       // when completed
   std::string result_content_type = {};
-  std::string dead_reason = {};     // attempts used up, rejected, expired, dropped, timed out, quarantined
+  std::string dead_reason = {};  // attempts used up, rejected, expired, dropped, timed out, quarantined, child failed
   std::string waiting_reason = {};  // why nobody runs it, if there is an outward reason
   bool cancel_requested = false;    // and its handler has not ended yet
   std::string cancel_reason = {};   // what CancelTask gave as its reason
   bool stuck = false;               // its attempt was given up, but the handler still holds a slot
   // Payload, headers, checkpoint and result are left out, because the caller lacks the right read-payloads.
   bool withheld = false;
-  uint32_t lost_runs = 0;  // consecutive deliveries that were lost with their worker
-  uint32_t crashes = 0;    // those of them that count towards QueueSettings::max_crashes
+  uint32_t lost_runs = 0;                 // consecutive deliveries that were lost with their worker
+  uint32_t crashes = 0;                   // those of them that count towards QueueSettings::max_crashes
+  bool is_workflow = false;               // a graph, or a task with durable steps or signals; see Client::GetWorkflow
+  std::optional<TaskParent> parent = {};  // the workflow that enqueued this task
 
   bool finished() const {
     return state == TaskState::kCompleted || state == TaskState::kCancelled || state == TaskState::kDead;

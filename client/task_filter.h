@@ -27,6 +27,8 @@ struct TaskFilter {
   std::string where = {};                            // of payloads that are JSON: "payload.customer == 42"
   std::string text = {};                             // plain-text search; a bulk job accepts it only in a dry run
   bool search_payloads = false;                      // also search payloads for `text`
+  std::optional<TaskId> parent = {};                 // the direct children of this workflow
+  bool workflows = false;                            // only tasks with TaskInfo::is_workflow
 };
 
 struct TaskPage {

@@ -6,6 +6,7 @@
 
 #include "absl/strings/ascii.h"
 #include "client/proto_time.h"
+#include "client/workflow_spec.h"
 #include "common/names.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -289,9 +290,21 @@ TaskRetryPolicy ToRetryPolicy(const v1::RetryPolicy& policy) {
 }
 
 absl::Status FillTaskSpec(NewTask task, v1::TaskSpec* spec) {
+  if (task.queue.empty()) return CheckName("queue", task.queue);
+  return FillChildSpec(std::move(task), spec);
+}
+
+absl::Status FillChildSpec(NewTask task, v1::TaskSpec* spec) {
   EnqueueOptions& options = task.options;
-  RETURN_IF_ERROR(CheckName("queue", task.queue));
-  RETURN_IF_ERROR(CheckName("type", task.type));
+  if (!task.queue.empty()) RETURN_IF_ERROR(CheckName("queue", task.queue));
+  if (task.workflow == nullptr) {
+    RETURN_IF_ERROR(CheckName("type", task.type));
+  } else if (task.type.empty() || task.type == task.workflow->name) {
+    RETURN_IF_ERROR(FillWorkflow(*task.workflow, spec->mutable_workflow()));
+    task.type.clear();  // so that an old broker rejects the task instead of ignoring its graph
+  } else {
+    return InvalidField("type", "must be empty or the name of the workflow");
+  }
   if (task.payload.size() > kPayloadMax) return InvalidField("payload", "must be at most 16 MiB");
   spec->set_queue(std::move(task.queue));
   spec->set_type(std::move(task.type));
@@ -322,6 +335,7 @@ NewTask ToNewTask(v1::TaskSpec spec) {
   });
   SetPolicy(ToRetryPolicy(spec.retry_policy()), &task.options);
   SetUniqueKey(spec.unique_key(), &task.options);
+  if (spec.has_workflow()) task.workflow = std::make_shared<Workflow>(ToWorkflow(std::move(*spec.mutable_workflow())));
   return task;
 }
 
@@ -380,6 +394,8 @@ void FillTaskFilter(const TaskFilter& filter, v1::TaskFilter* out) {
   out->set_where(filter.where);
   out->set_text(filter.text);
   out->set_search_payloads(filter.search_payloads);
+  if (filter.parent) out->set_parent(filter.parent->ToString());
+  out->set_workflows(filter.workflows);
 }
 
 FinishedTask ToFinishedTask(const v1::TaskEvent& event) {
@@ -396,7 +412,7 @@ FinishedTask ToFinishedTask(const v1::TaskEvent& event) {
 }
 
 // The library has the contract's numbers in words of its own; a reason that the contract gets is one of these, too.
-static_assert(static_cast<int>(WaitReason::Code::kSuspect) == v1::WaitReason::Code_MAX);
+static_assert(static_cast<int>(WaitReason::Code::kQueueFull) == v1::WaitReason::Code_MAX);
 
 TaskExplanation ToExplanation(const v1::ExplainTaskResponse& response) {
   TaskExplanation explanation;
@@ -428,6 +444,12 @@ TaskLog ToTaskLog(v1::ListTaskLogLinesResponse response) {
   log.last_position = response.last_position();
   log.truncated = response.truncated();
   return log;
+}
+
+TaskParent ToTaskParent(const v1::TaskParent& parent) {
+  TaskParent out{TaskId::Parse(parent.task_id()).value_or(TaskId()), parent.step()};
+  if (parent.has_index()) out.index = parent.index();
+  return out;
 }
 
 TaskInfo ToTaskInfo(v1::Task task) {
@@ -481,6 +503,8 @@ TaskInfo ToTaskInfo(v1::Task task) {
   info.stuck = task.stuck();
   info.lost_runs = task.lost_runs();
   info.crashes = task.crashes();
+  info.is_workflow = task.is_workflow();
+  if (spec.has_parent()) info.parent = ToTaskParent(spec.parent());
   return info;
 }
 

@@ -22,8 +22,11 @@ namespace penstock {
 absl::Status FillTaskSpec(NewTask task, v1::TaskSpec* spec);
 // The way back.
 NewTask ToNewTask(v1::TaskSpec spec);
+// FillTaskSpec for a step of a workflow, whose queue is optional.
+absl::Status FillChildSpec(NewTask task, v1::TaskSpec* spec);
 
 TaskInfo ToTaskInfo(v1::Task task);
+TaskParent ToTaskParent(const v1::TaskParent& parent);
 TaskLog ToTaskLog(v1::ListTaskLogLinesResponse response);
 TimeEstimate ToTimeEstimate(const v1::TimeEstimate& estimate);
 FinishedTask ToFinishedTask(const v1::TaskEvent& event);

@@ -1,0 +1,74 @@
+#include "client/grpc_workflows.h"
+
+#include <utility>
+
+#include "client/workflow_spec.h"
+#include "common/random.h"
+#include "penstock/v1/workflow_service.grpc.pb.h"
+
+namespace penstock::grpc_workflows {
+namespace {
+
+using Stub = v1::WorkflowService::Stub;
+
+absl::Status BrokerTooOld() { return absl::UnimplementedError("the broker does not support workflows; upgrade it"); }
+
+// gRPC's own UNIMPLEMENTED has no message.
+template <class Response>
+absl::StatusOr<Response> ExplainUnimplemented(absl::StatusOr<Response> response) {
+  if (absl::IsUnimplemented(response.status())) return BrokerTooOld();
+  return response;
+}
+
+}  // namespace
+
+absl::StatusOr<TaskId> Signal(GrpcCalls& calls, const SignalTarget& target, const std::string& name, StepValue value,
+                              const std::string& request_id) {
+  RETURN_IF_ERROR(RequireUtf8("name", name));
+  RETURN_IF_ERROR(RequireUtf8("value.content_type", value.content_type));
+  RETURN_IF_ERROR(RequireUtf8("request_id", request_id));
+  v1::SignalTaskRequest request;
+  if (const auto* holder = std::get_if<UniqueKeyHolder>(&target)) {
+    RETURN_IF_ERROR(RequireUtf8("queue", holder->queue));
+    RETURN_IF_ERROR(RequireUtf8("unique_key", holder->unique_key));
+    request.set_queue(holder->queue);
+    request.set_unique_key(holder->unique_key);
+  } else {
+    request.set_task_id(std::get<TaskId>(target).ToString());
+  }
+  request.set_name(name);
+  request.mutable_value()->set_data(std::move(value.data));
+  request.mutable_value()->set_content_type(std::move(value.content_type));
+  request.set_request_id(request_id.empty() ? RandomHexId() : request_id);
+  ASSIGN_OR_RETURN(const auto response, ExplainUnimplemented(calls.Ask(&Stub::SignalTask, request)));
+  const std::optional<TaskId> recipient = TaskId::Parse(response.task_id());
+  if (!recipient) return absl::InternalError("the broker returned no task id");
+  return *recipient;
+}
+
+absl::StatusOr<WorkflowInfo> Get(GrpcCalls& calls, TaskId id) {
+  ASSIGN_OR_RETURN(const auto response, ExplainUnimplemented(calls.Ask(&Stub::GetWorkflow, id.ToString())));
+  return ToWorkflowInfo(response);
+}
+
+absl::Status Retry(GrpcCalls& calls, TaskId id, const std::string& from_step) {
+  RETURN_IF_ERROR(RequireUtf8("from_step", from_step));
+  v1::RetryWorkflowRequest request;
+  request.set_task_id(id.ToString());
+  request.set_from_step(from_step);
+  return ExplainUnimplemented(calls.Ask(&Stub::RetryWorkflow, request, GrpcCalls::IfAway::kGiveUp)).status();
+}
+
+absl::Status CheckFilterSupport(GrpcCalls& calls, const TaskFilter& filter) {
+  if (!filter.parent && !filter.workflows) return absl::OkStatus();
+  // Only a broker that knows the field rejects this request, which goes to the leader of the queue's partition.
+  v1::ListTasksRequest probe;
+  probe.mutable_filter()->set_queue(filter.queue);
+  probe.mutable_filter()->set_parent("?");
+  probe.set_page_size(1);
+  const absl::Status status = calls.Ask(&v1::TaskService::Stub::ListTasks, probe).status();
+  if (status.ok()) return BrokerTooOld();
+  return absl::IsInvalidArgument(status) ? absl::OkStatus() : status;
+}
+
+}  // namespace penstock::grpc_workflows

@@ -1,0 +1,22 @@
+#ifndef PENSTOCK_CLIENT_GRPC_WORKFLOWS_H_
+#define PENSTOCK_CLIENT_GRPC_WORKFLOWS_H_
+
+// The workflow calls of the gRPC client. See Client for their contracts.
+
+#include <string>
+
+#include "client/grpc_calls.h"
+
+namespace penstock::grpc_workflows {
+
+absl::StatusOr<TaskId> Signal(GrpcCalls& calls, const SignalTarget& target, const std::string& name, StepValue value,
+                              const std::string& request_id);
+absl::StatusOr<WorkflowInfo> Get(GrpcCalls& calls, TaskId id);
+absl::Status Retry(GrpcCalls& calls, TaskId id, const std::string& from_step);
+
+// Unimplemented if the broker would ignore the filter's `parent` or `workflows`, and so match too many tasks.
+absl::Status CheckFilterSupport(GrpcCalls& calls, const TaskFilter& filter);
+
+}  // namespace penstock::grpc_workflows
+
+#endif  // PENSTOCK_CLIENT_GRPC_WORKFLOWS_H_

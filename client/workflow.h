@@ -1,0 +1,124 @@
+#ifndef PENSTOCK_CLIENT_WORKFLOW_H_
+#define PENSTOCK_CLIENT_WORKFLOW_H_
+
+// Workflow graphs and their progress. See docs/guides/cpp-workflows.md, and proto/penstock/v1/task.proto for limits.
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "absl/time/time.h"
+#include "client/task.h"
+
+namespace penstock {
+
+// Whether a step runs once its dependencies have ended: if all succeeded, if any failed, or in both cases.
+enum class StepCondition { kSuccess = 1, kFailure = 2, kAlways = 3 };
+
+// A source is "$input", "$error", "$item", or the name of a step, which then becomes a dependency.
+struct StepOptions {
+  std::vector<std::string> depends_on = {};
+  std::string for_each = {};                       // the source of a JSON array; enqueues one task per element
+  std::string input = {};                          // the source of the payload
+  std::map<std::string, std::string> inputs = {};  // fields to add to a JSON payload, with their sources
+  StepCondition when = StepCondition::kSuccess;
+  bool allow_failure = false;  // a failure counts as a null result
+  uint32_t max_failures = 0;   // with for_each: how many tasks may fail
+};
+
+struct SignalOptions {
+  std::string signal = {};  // default: the name of the step
+  absl::Duration timeout = absl::InfiniteDuration();
+};
+
+struct WorkflowStep {
+  std::string name = {};
+  std::variant<NewTask, SignalOptions, absl::Duration> action = {};  // a child, a wait for a signal, or a sleep
+  StepOptions options = {};
+};
+
+// A directed acyclic graph of steps. The broker rejects cycles and unknown steps before it stores anything.
+//
+//   penstock::Workflow flow{.name = "report"};
+//   flow.Add("fetch", {.type = "report.fetch"}, {.input = "$input"});
+//   flow.Add("render", {.type = "report.render"}, {.inputs = {{"rows", "fetch"}}});
+//   client->Enqueue(flow.ToTask("reports", R"({"day": "2027-01-31"})"));
+struct Workflow {
+  std::string name = {};  // serves as the task's type
+  std::vector<WorkflowStep> steps = {};
+  std::string output = {};  // the step that provides the result; default: the last one that runs on success
+  bool fail_fast = false;   // the first failure cancels the other steps
+
+  // A task without a queue inherits the workflow's.
+  Workflow& Add(std::string step, NewTask task, StepOptions options = {}) {
+    steps.push_back({std::move(step), std::move(task), std::move(options)});
+    return *this;
+  }
+  // The step fails if the signal times out.
+  Workflow& AddSignal(std::string step, SignalOptions wait = {}, StepOptions options = {}) {
+    steps.push_back({std::move(step), std::move(wait), std::move(options)});
+    return *this;
+  }
+  Workflow& AddSleep(std::string step, absl::Duration duration, StepOptions options = {}) {
+    steps.push_back({std::move(step), duration, std::move(options)});
+    return *this;
+  }
+
+  // A task that runs a copy of this graph. Enqueue it, schedule it, or make it a step of another workflow.
+  NewTask ToTask(std::string queue = {}, std::string input = {}, EnqueueOptions options = {}) const {
+    return {std::move(queue), name, std::move(input), std::move(options), std::make_shared<const Workflow>(*this)};
+  }
+};
+
+enum class StepKind { kUnknown, kRun, kSleep, kSignal, kCall, kMap };
+enum class StepState { kUnknown, kPending, kRunning, kCompleted, kFailed, kSkipped, kCancelled };
+
+struct StepInfo {
+  std::string name = {};
+  StepKind kind = StepKind::kUnknown;
+  StepState state = StepState::kUnknown;
+  std::optional<absl::Time> start_time = {};
+  std::optional<absl::Time> end_time = {};
+  std::optional<absl::Time> wake_time = {};  // when a sleep ends or a signal times out
+  std::vector<std::string> depends_on = {};
+  std::optional<TaskId> task = {};  // the child, or the first failed child of a fan-out
+  std::string type = {};            // of the children, or the name of the signal
+  std::string error_type = {};
+  std::string error_message = {};
+  bool timed_out = false;
+  std::string sender = {};  // of the signal
+  // The children of a fan-out. `sealed`: all of them have been enqueued.
+  uint32_t children = 0;
+  uint32_t completed = 0;
+  uint32_t failed = 0;
+  bool sealed = false;
+};
+
+struct WorkflowInfo {
+  struct UnreadSignal {
+    std::string name = {};
+    std::string sender = {};
+    absl::Time send_time = {};
+  };
+
+  std::vector<StepInfo> steps = {};
+  bool graph = false;  // false: a durable handler
+  std::vector<UnreadSignal> unread_signals = {};
+  std::optional<TaskState> ending = {};  // the task's state once its children have ended, if already decided
+};
+
+// The recipient of a signal: a task, or the holder of a unique key.
+struct UniqueKeyHolder {
+  std::string queue;
+  std::string unique_key;
+};
+using SignalTarget = std::variant<TaskId, UniqueKeyHolder>;
+
+}  // namespace penstock
+
+#endif  // PENSTOCK_CLIENT_WORKFLOW_H_
