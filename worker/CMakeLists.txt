@@ -1,9 +1,11 @@
 # What the runtime decides and the threads that run handlers; no gRPC here, so that their ThreadSanitizer build stays free of it.
 penstock_library(penstock_worker_core
   SOURCES crew.cc executor.cc fencing.cc handler_run.cc monitoring/metrics.cc outcome.cc report_text.cc run_queue.cc worker_core.cc
-  DEPENDS penstock_task_spec absl::flat_hash_map)
+          steps/context.cc steps/journal.cc steps/status.cc
+  DEPENDS penstock_task_spec absl::flat_hash_map
+  PRIVATE_DEPENDS ZLIB::ZLIB)
 penstock_library(penstock_worker
-  SOURCES broker_session.cc frame_convert.cc options.cc worker.cc
+  SOURCES broker_session.cc frame_convert.cc options.cc steps/grpc_transport.cc worker.cc
   DEPENDS penstock_worker_core penstock_grpc)
 penstock_public(worker
   HEADERS worker/worker.h worker/fencing.h worker/json_handler.h worker/plugin.h worker/plugin_cpp.h)

@@ -110,6 +110,7 @@ absl::Status BrokerSession::Start(Executor* executor) {
   connection.token = options_.token;
   connection.token_file = options_.token_file;
   ASSIGN_OR_RETURN(route_, Route::Open(std::move(connection)));
+  step_transport_ = std::make_unique<steps::GrpcTransport>(route_);
   KeepGrpcCallbacks();
   {
     MutexLock lock(mu_);
@@ -205,6 +206,7 @@ void BrokerSession::OnRead(Reactor* reactor, v1::WorkResponse* response) {
 void BrokerSession::TakeWelcome(const v1::Welcome& welcome, std::vector<WorkerCore::Cancel>* cancels) {
   session_id_ = welcome.session_id();
   core_.SetLimits(ToLimits(welcome, core_.limits()));
+  step_transport_->set_message_bytes_max(core_.limits().message);
   const std::vector<TaskId> lost = ToIds(welcome.lost_task_ids());
   // Others of them are finished: only their acknowledgement has not come.
   const auto lost_count = std::count_if(
@@ -394,6 +396,11 @@ void BrokerSession::OnLog(TaskId task, uint64_t token, std::string line) {
   MutexLock lock(mu_);
   core_.OnLog(task, token, WallNow(), std::move(line));
   WriteNext();
+}
+
+void BrokerSession::OnLeaseLost(TaskId task, uint64_t token) {
+  MutexLock lock(mu_);
+  core_.OnStale(task, token, ElapsedNow());  // the caller cancels its own run
 }
 
 // --- the end ---

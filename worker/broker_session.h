@@ -16,6 +16,7 @@
 #include "worker/executor.h"
 #include "worker/health.h"
 #include "worker/options.h"
+#include "worker/steps/grpc_transport.h"
 #include "worker/worker_core.h"
 
 namespace penstock {
@@ -48,6 +49,8 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   void OnProgress(TaskId task, uint64_t token, double percent, std::string text) override;
   void OnLog(TaskId task, uint64_t token, std::string line) override;
   absl::Status OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint) override;
+  steps::Transport* step_transport() override { return options_.durable_steps ? step_transport_.get() : nullptr; }
+  void OnLeaseLost(TaskId task, uint64_t token) override;
 
  private:
   class Reactor;
@@ -80,6 +83,7 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   const std::map<std::string, int> types_;
   Executor* executor_ = nullptr;
   std::shared_ptr<Route> route_;
+  std::unique_ptr<steps::GrpcTransport> step_transport_;
 
   mutable Mutex mu_;
   CondVar changed_;       // for Stop and Wait

@@ -20,6 +20,7 @@
 #include "worker/follow_ups.h"
 #include "worker/handler_run.h"
 #include "worker/run_queue.h"
+#include "worker/steps/journal.h"
 
 namespace penstock {
 
@@ -44,9 +45,28 @@ struct TaskContext::Shared {
   mutable Mutex mu;
   mutable CondVar changed;
   CancelReason reason ABSL_GUARDED_BY(mu) = CancelReason::kNone;
-  std::optional<std::stop_source> stop ABSL_GUARDED_BY(mu);   // once it was asked for: most handlers never do
-  std::shared_ptr<FollowUps> follow_ups ABSL_GUARDED_BY(mu);  // null: none
+  std::optional<std::stop_source> stop ABSL_GUARDED_BY(mu);     // once it was asked for: most handlers never do
+  std::shared_ptr<FollowUps> follow_ups ABSL_GUARDED_BY(mu);    // null: none
+  std::unique_ptr<steps::Journal> journal ABSL_GUARDED_BY(mu);  // null until the first step
+  const std::thread::id handler_thread = std::this_thread::get_id();
+  TaskContext* context = nullptr;  // the original, which outlives any copies that the handler makes
 };
+
+namespace {
+
+void CancelRun(TaskContext::Shared* run, CancelReason reason) {
+  std::optional<std::stop_source> stop;
+  {
+    MutexLock lock(run->mu);
+    if (run->reason != CancelReason::kNone && !IsUrgent(reason)) return;
+    run->reason = reason;
+    stop = run->stop;
+  }
+  run->changed.SignalAll();
+  if (stop) stop->request_stop();  // calls the handler's callbacks
+}
+
+}  // namespace
 
 TaskContext::TaskContext(const TaskDelivery& task, std::shared_ptr<Shared> shared, absl::Time deadline, Sink& sink)
     : task_(task),
@@ -116,6 +136,21 @@ absl::Status TaskContext::EnqueueSpec(v1::TaskSpec spec) {
   MutexLock lock(shared_->mu);
   if (shared_->follow_ups == nullptr) shared_->follow_ups = std::make_shared<FollowUps>();
   return shared_->follow_ups->Add(std::move(spec));
+}
+
+absl::StatusOr<steps::Journal*> TaskContext::OpenJournal() {
+  steps::Transport* const transport = sink_.step_transport();
+  if (transport == nullptr)
+    return absl::UnimplementedError("durable steps need a Worker with the option durable_steps");
+  MutexLock lock(shared_->mu);
+  if (shared_->journal == nullptr) {
+    shared_->journal = std::make_unique<steps::Journal>(*shared_->context, *transport, shared_->handler_thread,
+                                                        [&sink = sink_, &task = task_, run = shared_.get()] {
+                                                          sink.OnLeaseLost(task.id, task.fencing_token);
+                                                          CancelRun(run, CancelReason::kLeaseLost);
+                                                        });
+  }
+  return shared_->journal.get();
 }
 
 // Kept alive by its threads.
@@ -200,15 +235,7 @@ void Executor::Cancel(TaskId task, uint64_t token, CancelReason reason) {
     if (found == shared_->running.end()) return;
     run = found->second;
   }
-  std::optional<std::stop_source> stop;
-  {
-    MutexLock lock(run->mu);
-    if (run->reason != CancelReason::kNone && !IsUrgent(reason)) return;
-    run->reason = reason;
-    stop = run->stop;
-  }
-  run->changed.SignalAll();
-  if (stop) stop->request_stop();  // calls the handler's callbacks
+  CancelRun(run.get(), reason);
 }
 
 void Executor::ReplaceSlot(TaskId task, uint64_t token) {
@@ -351,8 +378,8 @@ void Executor::Shared::Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::ve
   contexts.reserve(tasks.size());
   for (size_t i = 0; i < tasks.size(); ++i) {
     const absl::Duration timeout = tasks[i].run_timeout;
-    contexts.emplace_back(tasks[i], runs[i],
-                          timeout > absl::ZeroDuration() ? WallNow() + timeout : absl::InfiniteFuture(), *observer);
+    runs[i]->context = &contexts.emplace_back(
+        tasks[i], runs[i], timeout > absl::ZeroDuration() ? WallNow() + timeout : absl::InfiniteFuture(), *observer);
   }
   const std::string& type = tasks.front().type;
   std::vector<Outcome> outcomes;
@@ -372,6 +399,7 @@ void Executor::Shared::Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::ve
   for (size_t i = 0; i < tasks.size(); ++i) {
     {
       MutexLock lock(runs[i]->mu);
+      if (runs[i]->journal != nullptr) outcomes[i] = runs[i]->journal->Finish(std::move(outcomes[i]));
       if (outcomes[i].kind() == Outcome::Kind::kDone) {
         outcomes[i].follow_ups_ = std::move(runs[i]->follow_ups);
       } else if (runs[i]->reason != CancelReason::kNone) {

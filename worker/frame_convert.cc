@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "client/proto_time.h"
+#include "client/task_spec.h"
 #include "common/utf8.h"
 #include "common/version.h"
 #include "fmt/format.h"
@@ -68,12 +69,17 @@ void SetOutcome(const WorkerCore::OutcomeReport& report, size_t result_max, v1::
       out->mutable_failed()->mutable_error()->set_message(outcome.error().message);
       out->mutable_failed()->mutable_error()->set_detail(outcome.error().detail);
       out->mutable_failed()->set_reject(outcome.kind() == Outcome::Kind::kReject);
+      out->mutable_failed()->set_child_failed(outcome.child_failed());
       if (outcome.delay() != -absl::InfiniteDuration()) {
         SetProto(DelayOf(outcome), out->mutable_failed()->mutable_retry_after());
         out->mutable_failed()->set_cool(CoolOf(outcome));
       }
       return;
     case Outcome::Kind::kSnooze:
+      if (!outcome.awaited_steps().empty()) {
+        for (const std::string& step : outcome.awaited_steps()) out->mutable_snoozed()->add_steps(step);
+        return;
+      }
       SetProto(DelayOf(outcome), out->mutable_snoozed()->mutable_delay());
       out->mutable_snoozed()->set_cool(CoolOf(outcome));
       return;
@@ -106,6 +112,7 @@ TaskDelivery ToDelivery(v1::Delivery* in) {
   task.key = std::move(*spec.mutable_key());
   task.group = std::move(*spec.mutable_group());
   task.checkpoint = std::move(*in->mutable_checkpoint());
+  if (spec.has_parent()) task.parent = ToTaskParent(spec.parent());
   return task;
 }
 
@@ -128,6 +135,7 @@ void FillHello(const WorkerOptions& options, const std::map<std::string, int>& t
   hello->set_pid(getpid());
   hello->set_version(options.version.empty() ? fmt::format("penstock {}", kVersion) : options.version);
   hello->set_late_acknowledgements(true);
+  hello->set_durable_steps(options.durable_steps);
   if (session_id.empty()) return;
   hello->set_session_id(session_id);
   for (const WorkerCore::HeldTask& task : held_tasks) {

@@ -16,6 +16,8 @@
 namespace penstock {
 namespace {
 
+bool IsStepStatus(const absl::Status& status) { return IsSuspended(status) || ChildFailureOf(status).has_value(); }
+
 // The failed attempt that the exception being handled makes of a task. REQUIRES: called from a catch block.
 Outcome OutcomeOfThrown() {
   const std::type_info* const type = abi::__cxa_current_exception_type();
@@ -24,7 +26,11 @@ Outcome OutcomeOfThrown() {
   const std::string name = readable != nullptr ? readable.get() : type != nullptr ? type->name() : "unknown exception";
   try {
     throw;
+  } catch (const absl::BadStatusOrAccess& access) {
+    if (IsStepStatus(access.status())) return Outcome::FromStatus(access.status());
+    return Outcome::Retry({name, access.what(), ""});
   } catch (const absl::Status& status) {
+    if (IsStepStatus(status)) return Outcome::FromStatus(status);
     return Outcome::Retry({name, status.ToString(), ""});
   } catch (...) {
     return Outcome::Retry({name, internal::ExceptionMessage(std::current_exception()), ""});

@@ -22,10 +22,10 @@ namespace penstock::internal {
 class JsonProblemFinder final : public nlohmann::json::json_sax_t {
  public:
   // Returns the problem, or an empty string.
-  static std::string Find(std::string_view text) {
+  static std::string Find(std::string_view text, const char* root) {
     JsonProblemFinder finder;
     if (nlohmann::json::sax_parse(text, &finder)) return "";
-    std::string path = "payload";
+    std::string path = root;
     for (const Level& level : finder.path_) path += "/" + (level.is_array ? std::to_string(level.index) : level.key);
     return path + ": " + finder.problem_;
   }
@@ -84,15 +84,20 @@ class JsonProblemFinder final : public nlohmann::json::json_sax_t {
   std::string problem_ = "the integer does not fit 64 bits; send it as a string";
 };
 
-// Returns the problem, or an empty string. Empty and null payloads become an empty object.
-inline std::string DecodeJsonPayload(std::string_view payload, nlohmann::json* value) {
-  *value = payload.empty() ? nlohmann::json() : nlohmann::json::parse(payload, nullptr, /*allow_exceptions=*/false);
-  if (value->is_null()) *value = nlohmann::json::object();
+// Returns the problem, with a path that starts at `root`, or an empty string. Empty text becomes null.
+inline std::string DecodeJson(std::string_view text, const char* root, nlohmann::json* value) {
+  *value = text.empty() ? nlohmann::json() : nlohmann::json::parse(text, nullptr, /*allow_exceptions=*/false);
   constexpr int kLongDigits = 19;
   const auto is_digit = [](char c, char) { return c >= '0' && c <= '9'; };
-  const bool has_long_number =
-      std::search_n(payload.begin(), payload.end(), kLongDigits, '0', is_digit) != payload.end();
-  return value->is_discarded() || has_long_number ? JsonProblemFinder::Find(payload) : "";
+  const bool has_long_number = std::search_n(text.begin(), text.end(), kLongDigits, '0', is_digit) != text.end();
+  return value->is_discarded() || has_long_number ? JsonProblemFinder::Find(text, root) : "";
+}
+
+// Returns the problem, or an empty string. Empty and null payloads become an empty object.
+inline std::string DecodeJsonPayload(std::string_view payload, nlohmann::json* value) {
+  std::string problem = DecodeJson(payload, "payload", value);
+  if (value->is_null()) *value = nlohmann::json::object();
+  return problem;
 }
 
 // Returns "/path: problem" for the first value that JSON cannot represent, or an empty string.

@@ -11,6 +11,22 @@
 
 namespace penstock {
 
+// An empty value is null.
+template <>
+struct StepCodec<nlohmann::json> {
+  static absl::StatusOr<StepValue> Encode(const nlohmann::json& value) {
+    const Outcome encoded = internal::EncodeJsonResult(value);
+    if (encoded.kind() != Outcome::Kind::kDone) return absl::InvalidArgumentError(encoded.error().message);
+    return StepValue{encoded.result(), encoded.content_type()};
+  }
+  static absl::StatusOr<nlohmann::json> Decode(const StepValue& value) {
+    nlohmann::json decoded;
+    const std::string problem = internal::DecodeJson(value.data, "value", &decoded);
+    if (!problem.empty()) return absl::InvalidArgumentError(problem);
+    return decoded;
+  }
+};
+
 // JSON in and out: `handler` is called with (TaskContext&, const nlohmann::json&) and returns
 // absl::StatusOr<nlohmann::json> or OutcomeOr<nlohmann::json>. A payload that is no JSON is rejected with the parser's
 // message. Empty and null payloads arrive as an empty object. In a header of its own, so that only who uses it needs

@@ -54,6 +54,8 @@ struct WorkerOptions {
   // How many slots are replaced whose handlers still run 1 s after their attempt has timed out. With one more stuck
   // handler the worker drains, and Run and Wait return Aborted. 0 to 10,000; -1: the concurrency.
   int max_stuck = -1;
+  // Whether handlers may use durable steps. If false, tasks that have stored a step go to other workers.
+  bool durable_steps = true;
 
   // InvalidArgument names the first field that is wrong.
   absl::Status Validate() const;

@@ -3,10 +3,17 @@
 #include <algorithm>
 
 #include "worker/report_text.h"
+#include "worker/steps/status.h"
 
 namespace penstock {
 
 Outcome Outcome::FromStatus(const absl::Status& status) {
+  if (IsSuspended(status)) return Outcome(Kind::kSnooze);
+  if (ChildFailureOf(status)) {
+    Outcome outcome = Reject({"child failed", std::string(status.message()), ""});
+    outcome.child_failed_ = true;
+    return outcome;
+  }
   HandlerError error{absl::StatusCodeToString(status.code()), std::string(status.message()), ""};
   switch (status.code()) {
     case absl::StatusCode::kOk:

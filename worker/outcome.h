@@ -8,6 +8,7 @@
 #include <string>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -34,6 +35,9 @@ enum class CoolScope {
 inline constexpr absl::Duration kCoolMax = absl::Hours(1);
 
 struct FollowUps;  // with the runtime
+namespace steps {
+class Journal;
+}
 
 // What a handler decided about its task.
 class Outcome {
@@ -83,6 +87,7 @@ class Outcome {
   //   Unavailable, DeadlineExceeded, Aborted, Internal, Unknown, ResourceExhausted, DataLoss, Cancelled   retry
   //   InvalidArgument, NotFound, AlreadyExists, FailedPrecondition, OutOfRange, Unimplemented,
   //   PermissionDenied, Unauthenticated                                                                    reject
+  // A suspension becomes a snooze, and the failure of a child a rejection (worker/steps/status.h).
   static Outcome FromStatus(const absl::Status& status);
 
   Kind kind() const { return kind_; }
@@ -94,10 +99,15 @@ class Outcome {
   CoolScope cool() const { return cool_; }
   // What the handler enqueued with its completion (TaskContext::Enqueue); null: nothing.
   const FollowUps* follow_ups() const { return follow_ups_.get(); }
+  // The steps that a suspended task waits for. The runtime sets them after all middleware has returned.
+  const std::vector<std::string>& awaited_steps() const { return awaited_steps_; }
+  // Whether the task is rejected because a child failed.
+  bool child_failed() const { return child_failed_; }
 
  private:
   friend class Executor;
   friend class WorkerCore;
+  friend class steps::Journal;
   explicit Outcome(Kind kind) : kind_(kind) {}
   // The broker reads texts of limited size, in UTF-8.
   void CleanTexts(size_t type_max, size_t text_max);
@@ -109,6 +119,8 @@ class Outcome {
   absl::Duration delay_ = -absl::InfiniteDuration();
   CoolScope cool_ = CoolScope::kTask;
   std::shared_ptr<const FollowUps> follow_ups_;
+  std::vector<std::string> awaited_steps_;
+  bool child_failed_ = false;
 };
 
 template <class Response>

@@ -1,19 +1,30 @@
 #ifndef PENSTOCK_WORKER_TASK_CONTEXT_H_
 #define PENSTOCK_WORKER_TASK_CONTEXT_H_
 
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <iterator>
 #include <map>
 #include <memory>
+#include <optional>
 #include <stop_token>
 #include <string>
 #include <string_view>
+#include <type_traits>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "client/task.h"
+#include "client/workflow.h"
 #include "common/task_id.h"
+#include "worker/steps/codec.h"
+#include "worker/steps/map.h"
+#include "worker/steps/status.h"
 
 namespace google::protobuf {
 class MessageLite;
@@ -23,6 +34,9 @@ namespace penstock {
 
 namespace v1 {
 class TaskSpec;
+}
+namespace steps {
+class Transport;
 }
 
 // A task as it was delivered.
@@ -42,6 +56,7 @@ struct TaskDelivery {
   std::string key;
   std::string group;
   std::string checkpoint;
+  std::optional<TaskParent> parent = {};
 };
 
 enum class CancelReason {
@@ -63,6 +78,9 @@ class TaskContext {
     virtual void OnProgress(TaskId task, uint64_t token, double percent, std::string text) = 0;
     virtual void OnLog(TaskId task, uint64_t token, std::string line) = 0;
     virtual absl::Status OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint) = 0;
+    // Null: durable steps are not supported.
+    virtual steps::Transport* step_transport() { return nullptr; }
+    virtual void OnLeaseLost(TaskId /*task*/, uint64_t /*token*/) {}
   };
   struct Shared;  // with the runtime
 
@@ -84,6 +102,8 @@ class TaskContext {
   const std::string& key() const { return task_.key; }
   const std::string& group() const { return task_.group; }
   absl::Time create_time() const { return task_.create_time; }
+  // The workflow that enqueued this task, if any.
+  const std::optional<TaskParent>& parent() const { return task_.parent; }
   // When the attempt fails by timeout: so far from what the clock shows at the moment. Time counts on while somebody
   // sets the clock.
   absl::Time deadline() const;
@@ -123,12 +143,86 @@ class TaskContext {
   // The same for the runtime's own, who have it in the API's form.
   [[nodiscard]] absl::Status EnqueueSpec(v1::TaskSpec spec);
 
+  // Durable steps; see docs/guides/cpp-workflows.md. A woken or retried handler runs from the top, and its stored steps
+  // return at once. Names must be unique in a run. A step that has to wait returns a status for which IsSuspended is
+  // true; return it from the handler. T is std::string, a Protobuf message, or another type with a StepCodec.
+
+  // Runs `body` unless its result is stored, and returns once the result is on disk. An error is not stored. Returns
+  // absl::StatusOr<T> if the body returns that or T, and absl::Status if it returns that or nothing.
+  template <class Body>
+  [[nodiscard]] auto Step(const std::string& name, Body body);
+  // Waits without holding a slot. The time counts from the first run that reaches this step.
+  [[nodiscard]] absl::Status Sleep(const std::string& name, absl::Duration duration);
+  // Returns the value of the oldest unread signal (Client::SignalTask), or std::nullopt after the timeout.
+  template <class T = std::string>
+  [[nodiscard]] absl::StatusOr<std::optional<T>> WaitForSignal(const std::string& name,
+                                                               const SignalOptions& options = {});
+  // Enqueues a child, by default in this task's queue, and returns its result. See ChildFailureOf.
+  template <class T = std::string>
+  [[nodiscard]] absl::StatusOr<T> Call(const std::string& name, NewTask child) {
+    return steps::Decode<T>(name, CallChild(name, std::move(child)));
+  }
+  // Enqueues up to 1,000,000 children page by page, and waits for all of them. Every run must produce the same payloads
+  // in the same order. Once all children are stored, `next` is no longer called.
+  [[nodiscard]] absl::StatusOr<MapResults> Map(const std::string& name, const TaskSource& next,
+                                               MapOptions options = {});
+  // Map with one child per element of a range: `NewTask make_child(element)`.
+  template <class Range, std::invocable<decltype(*std::begin(std::declval<Range&>()))> MakeChild>
+  [[nodiscard]] absl::StatusOr<MapResults> Map(const std::string& name, Range&& items, MakeChild make_child,
+                                               MapOptions options = {});
+
  private:
+  absl::StatusOr<steps::Journal*> OpenJournal();
+  absl::StatusOr<StepValue> RunStep(const std::string& name, const std::function<absl::StatusOr<StepValue>()>& body);
+  absl::StatusOr<std::optional<StepValue>> ReceiveSignal(const std::string& name, const SignalOptions& options);
+  absl::StatusOr<StepValue> CallChild(const std::string& name, NewTask child);
+
   const TaskDelivery& task_;
   const std::shared_ptr<Shared> shared_;
   const absl::Duration deadline_;  // by ElapsedNow
   Sink& sink_;
 };
+
+template <class Body>
+auto TaskContext::Step(const std::string& name, Body body) {
+  using Result = std::remove_cvref_t<std::invoke_result_t<Body&>>;
+  if constexpr (std::is_void_v<Result> || std::is_same_v<Result, absl::Status>) {
+    const auto run = [&]() -> absl::StatusOr<StepValue> {
+      if constexpr (std::is_void_v<Result>) {
+        body();
+      } else if (absl::Status status = body(); !status.ok()) {
+        return status;
+      }
+      return StepValue();
+    };
+    return RunStep(name, run).status();
+  } else {
+    using T = typename steps::BodyResult<Result>::Type;
+    return steps::Decode<T>(name, RunStep(name, [&] { return steps::Encode<T>(name, body()); }));
+  }
+}
+
+template <class T>
+absl::StatusOr<std::optional<T>> TaskContext::WaitForSignal(const std::string& name, const SignalOptions& options) {
+  absl::StatusOr<std::optional<StepValue>> received = ReceiveSignal(name, options);
+  if (!received.ok()) return received.status();
+  if (!received->has_value()) return std::optional<T>();
+  absl::StatusOr<T> value = steps::Decode<T>(name, **std::move(received));
+  if (!value.ok()) return value.status();
+  return std::optional<T>(std::in_place, *std::move(value));
+}
+
+template <class Range, std::invocable<decltype(*std::begin(std::declval<Range&>()))> MakeChild>
+absl::StatusOr<MapResults> TaskContext::Map(const std::string& name, Range&& items, MakeChild make_child,
+                                            MapOptions options) {
+  std::optional<decltype(std::begin(items))> position;  // begin() of a lazy range already does work
+  const TaskSource next = [&]() -> std::optional<NewTask> {
+    auto& item = position ? ++*position : position.emplace(std::begin(items));
+    if (item == std::end(items)) return std::nullopt;
+    return make_child(*item);
+  };
+  return Map(name, next, options);
+}
 
 }  // namespace penstock
 

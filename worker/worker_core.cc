@@ -39,7 +39,9 @@ size_t SizeOf(const Outcome& outcome) {
   constexpr size_t kTagAndLength = 5;
   const HandlerError& error = outcome.error();
   const FollowUps* const follow_ups = outcome.follow_ups();
-  return 2 * kPartBytes + outcome.result().size() + outcome.content_type().size() + error.type.size() +
+  size_t step_bytes = 0;
+  for (const std::string& step : outcome.awaited_steps()) step_bytes += kTagAndLength + step.size();
+  return 2 * kPartBytes + step_bytes + outcome.result().size() + outcome.content_type().size() + error.type.size() +
          error.message.size() + error.detail.size() +
          (follow_ups == nullptr ? 0 : follow_ups->bytes + kTagAndLength * follow_ups->tasks.size());
 }
@@ -571,10 +573,13 @@ void WorkerCore::MakeSendable(Outcome* outcome) const {
   const size_t size = SizeOf(*outcome);
   // FillRequest replaces a result that exceeds limits.result.
   if (size <= MessageRoom() || outcome->result().size() > limits_.result) return;
-  if (outcome->kind() != Outcome::Kind::kDone) return outcome->CleanTexts(kErrorTypeMax, MessageRoom() / 2);
+  const bool suspends = !outcome->awaited_steps().empty();
+  if (outcome->kind() != Outcome::Kind::kDone && !suspends)
+    return outcome->CleanTexts(kErrorTypeMax, MessageRoom() / 2);
   *outcome = Outcome::Reject({"outcome too large",
-                              fmt::format("the result and follow-up tasks need {} bytes, but the broker's "
+                              fmt::format("the {} need {} bytes, but the broker's "
                                           "limits.message is {}; make them smaller or raise the limit",
+                                          suspends ? "names of the awaited steps" : "result and follow-up tasks",
                                           size + kPartBytes, limits_.message),
                               ""});
 }

@@ -1,0 +1,60 @@
+#ifndef PENSTOCK_WORKER_STEPS_MAP_H_
+#define PENSTOCK_WORKER_STEPS_MAP_H_
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "absl/status/statusor.h"
+#include "client/task.h"
+#include "worker/steps/codec.h"
+
+namespace penstock {
+
+namespace steps {
+class Journal;
+}
+
+// Returns the next child of a fan-out, or std::nullopt after the last.
+using TaskSource = std::function<absl::StatusOr<std::optional<NewTask>>()>;
+
+struct MapOptions {
+  uint32_t max_failures = 0;  // how many children may fail without failing the step
+};
+
+// The results of TaskContext::Map. Valid until the handler returns.
+class MapResults {
+ public:
+  uint32_t size() const { return size_; }
+  uint32_t failed() const { return failed_; }
+
+  // Reads the results page by page, and calls `absl::Status visit(absl::StatusOr<T>)` with each, in input order. A
+  // tolerated failure arrives as a status; see ChildFailureOf. Stops at the first error that `visit` returns.
+  template <class T = std::string, class Visit>
+  absl::Status ForEach(Visit visit) const {
+    return ForEachValue([&](absl::StatusOr<StepValue> value) -> absl::Status {
+      const bool completed = value.ok();
+      absl::StatusOr<T> result = steps::Decode<T>(step_, std::move(value));
+      if (completed && !result.ok()) return result.status();
+      return visit(std::move(result));
+    });
+  }
+
+ private:
+  friend class TaskContext;
+  MapResults(steps::Journal& journal, std::string step, uint32_t children, uint32_t failures)
+      : journal_(&journal), step_(std::move(step)), size_(children), failed_(failures) {}
+
+  absl::Status ForEachValue(const std::function<absl::Status(absl::StatusOr<StepValue>)>& visit) const;
+
+  steps::Journal* journal_;
+  std::string step_;
+  uint32_t size_;
+  uint32_t failed_;
+};
+
+}  // namespace penstock
+
+#endif  // PENSTOCK_WORKER_STEPS_MAP_H_

@@ -1,0 +1,35 @@
+#ifndef PENSTOCK_WORKER_STEPS_STATUS_H_
+#define PENSTOCK_WORKER_STEPS_STATUS_H_
+
+// The special statuses of durable steps. A handler returns them like any other.
+
+#include <optional>
+#include <string>
+
+#include "absl/status/status.h"
+#include "common/task_id.h"
+
+namespace penstock {
+
+// Whether the task has to wait. This is not a failure: the handler returns, and runs again when the wait is over.
+bool IsSuspended(const absl::Status& status);
+
+struct ChildFailure {
+  std::string step = {};
+  TaskId task = {};  // of a fan-out: the first child that failed
+  std::string error_type = {};
+  std::string error_message = {};
+};
+
+// The details if a child of Call or Map failed. If the handler returns such a status, its task is dead at once.
+std::optional<ChildFailure> ChildFailureOf(const absl::Status& status);
+
+namespace steps {
+
+absl::Status SuspendedStatus();
+absl::Status ChildFailedStatus(const ChildFailure& failure);
+
+}  // namespace steps
+}  // namespace penstock
+
+#endif  // PENSTOCK_WORKER_STEPS_STATUS_H_
