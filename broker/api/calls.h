@@ -34,6 +34,7 @@ std::vector<Method> BulkMethods();
 std::vector<Method> AccessMethods();
 std::vector<Method> ClusterMethods();
 std::vector<Method> StatsMethods();
+std::vector<Method> WorkflowMethods();
 
 // Calls that have a file of their own.
 void RerunTask(Api& api, const v1::RerunTaskRequest& request, v1::RerunTaskResponse* response, Call& call);

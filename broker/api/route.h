@@ -35,7 +35,7 @@ struct Single {
   }
 };
 
-// The partition of the scope's first queue, or of its task.
+// The partition of the scope's first queue, or of its task. ByTask falls back to the queue if there is no task.
 using ByQueue = Single<RouteRule::Kind::kQueue>;
 using ByTask = Single<RouteRule::Kind::kTask>;
 using FirstPartition = Single<RouteRule::Kind::kFirstPartition>;

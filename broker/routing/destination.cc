@@ -27,10 +27,12 @@ absl::StatusOr<Destination> ByField(Kind kind, const Message& request, size_t pa
   return Destination{kind, static_cast<uint8_t>(partition)};
 }
 
-absl::StatusOr<Destination> ByTask(const Claim& claim, size_t partitions) {
+absl::StatusOr<Destination> ByTask(const Claim& claim, const Placement& placement) {
+  if (!claim.subject && !claim.queues.empty()) return Destination{Kind::kOne, placement.Of(claim.queues.front())};
   if (!claim.subject) return absl::InternalError("route::ByTask needs a scope that names a task");
   const uint8_t partition = TaskId::Parse(claim.subject->id).value_or(TaskId()).partition();
-  if (partition >= partitions) return absl::NotFoundError(fmt::format("task {} not found", claim.subject->id));
+  if (partition >= placement.partitions())
+    return absl::NotFoundError(fmt::format("task {} not found", claim.subject->id));
   return Destination{Kind::kOne, partition};
 }
 
@@ -54,7 +56,7 @@ absl::StatusOr<Destination> DestinationOf(const Method& method, const Message& r
     case RouteRule::Kind::kQueue:
       return Destination{Kind::kOne, ClaimedPartition(ClaimOf(method, request), placement).value_or(0)};
     case RouteRule::Kind::kTask:
-      return ByTask(ClaimOf(method, request), placement.partitions());
+      return ByTask(ClaimOf(method, request), placement);
     case RouteRule::Kind::kFirstPartition:
       return Destination{Kind::kOne, 0};
     case RouteRule::Kind::kAnyPartition:

@@ -103,6 +103,7 @@ void AddQueues(const std::vector<QueueView>& queues, Time now, Families* out) {
            {"available", &QueueCounters::available},
            {"running", &QueueCounters::running},
            {"retryable", &QueueCounters::retryable},
+           {"blocked", &QueueCounters::blocked},
            {"dead", &QueueCounters::dead}});
   family("penstock_queue_oldest_age_seconds", "Age of the oldest available task.",
          [now](auto& queue) { return static_cast<double>(std::max<Span>(now - queue.oldest_available, 0)) / 1e6; });

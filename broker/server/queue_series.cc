@@ -14,7 +14,8 @@ constexpr uint64_t QueueCounters::*kSinceCreation[] = {&QueueCounters::enqueued_
                                                        &QueueCounters::failed_total, &QueueCounters::cancelled_total,
                                                        &QueueCounters::dead_total};
 constexpr uint64_t QueueCounters::*kNow[] = {&QueueCounters::scheduled, &QueueCounters::available,
-                                             &QueueCounters::running, &QueueCounters::retryable, &QueueCounters::dead};
+                                             &QueueCounters::running,   &QueueCounters::retryable,
+                                             &QueueCounters::blocked,   &QueueCounters::dead};
 
 template <class Value>
 Value GrownFrom(Value before, Value now) {

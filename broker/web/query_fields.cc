@@ -51,7 +51,7 @@ void IndexFields(const Descriptor& type, const FieldChain& parents, FieldIndex* 
       if (field->is_repeated() && name.ends_with('s')) index->emplace(name.substr(0, name.size() - 1), chain);
       if (api_json::IsBytes(field)) index->insert({{name + "json", chain}, {name + "text", chain}});
     }
-    if (!field->is_map() && api_json::IsApiMessage(field->message_type())) {
+    if (api_json::HasNestedOptions(*field)) {
       IndexFields(*field->message_type(), chain, index);
     }
   }

@@ -120,7 +120,7 @@ absl::Status UnknownField(const Descriptor& type, const std::string& name) {
   std::vector<std::string> names;
   for (int i = 0; i < type.field_count(); ++i) {
     const FieldDescriptor& field = *type.field(i);
-    if (IsApiMessage(field.message_type()) && !field.is_map() && FindField(*field.message_type(), name) != nullptr) {
+    if (HasNestedOptions(field) && FindField(*field.message_type(), name) != nullptr) {
       return InvalidField(name,
                           fmt::format("unknown field of {}; move it into \"{}\"", type.name(), field.json_name()));
     }

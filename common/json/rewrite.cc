@@ -21,17 +21,21 @@ absl::Status WithParent(std::string_view parent, const absl::Status& error) {
   return InvalidField(fmt::format("{}.{}", parent, field), message.substr(field.size() + 2));
 }
 
-// No API message contains its own type, so the recursion is bounded.
-absl::Status RewriteMember(std::string_view value, Edit edit, Member* member) {
+// TaskSpec is recursive, with three messages for each of the 16 levels of a workflow.
+constexpr int kMaxMessageDepth = 60;
+
+absl::Status RewriteAt(int depth, const Descriptor& type, std::string_view value, Edit edit, std::string* out);
+
+absl::Status RewriteMember(int depth, std::string_view value, Edit edit, Member* member) {
   const Descriptor& type = *member->field->message_type();
   if (!value.starts_with('[')) {
-    const absl::Status status = Rewrite(type, value, edit, &member->value);
+    const absl::Status status = RewriteAt(depth, type, value, edit, &member->value);
     return status.ok() ? status : WithParent(member->name, status);
   }
   member->value += '[';
   size_t index = 0;
   for (std::string_view items = Contents(value); !items.empty(); ++index) {
-    const absl::Status status = Rewrite(type, TakeValue(&items), edit, &member->value);
+    const absl::Status status = RewriteAt(depth, type, TakeValue(&items), edit, &member->value);
     if (!status.ok()) return WithParent(fmt::format("{}[{}]", member->name, index), status);
     if (!items.empty()) member->value += ',';
   }
@@ -39,19 +43,18 @@ absl::Status RewriteMember(std::string_view value, Edit edit, Member* member) {
   return absl::OkStatus();
 }
 
-}  // namespace
-
-absl::Status Rewrite(const Descriptor& type, std::string_view value, Edit edit, std::string* out) {
+absl::Status RewriteAt(int depth, const Descriptor& type, std::string_view value, Edit edit, std::string* out) {
   if (!value.starts_with('{') || !IsApiMessage(&type)) {
     *out += value;
     return absl::OkStatus();
   }
+  if (depth > kMaxMessageDepth) return absl::InvalidArgumentError("workflows can be nested at most 16 levels deep");
   std::vector<Member> members;
   for (std::string_view rest = Contents(value); !rest.empty();) {
     Member& member = members.emplace_back(Member{Unquote(TakeValue(&rest)), "", nullptr});
     member.field = FindField(type, member.name);
     if (member.field != nullptr && !member.field->is_map() && IsApiMessage(member.field->message_type())) {
-      RETURN_IF_ERROR(RewriteMember(TakeValue(&rest), edit, &member));
+      RETURN_IF_ERROR(RewriteMember(depth + 1, TakeValue(&rest), edit, &member));
     } else {
       member.value = TakeValue(&rest);
     }
@@ -73,7 +76,18 @@ absl::Status Rewrite(const Descriptor& type, std::string_view value, Edit edit, 
   return absl::OkStatus();
 }
 
+}  // namespace
+
+absl::Status Rewrite(const Descriptor& type, std::string_view value, Edit edit, std::string* out) {
+  return RewriteAt(0, type, value, edit, out);
+}
+
 bool IsApiMessage(const Descriptor* type) { return type != nullptr && type->full_name().starts_with("penstock."); }
+
+bool HasNestedOptions(const FieldDescriptor& field) {
+  return !field.is_map() && IsApiMessage(field.message_type()) && field.name() != "workflow" &&
+         field.name() != "parent";
+}
 
 bool IsBytes(const FieldDescriptor* field) {
   return field != nullptr && field->type() == FieldDescriptor::TYPE_BYTES && !field->is_repeated();
@@ -85,8 +99,9 @@ const FieldDescriptor* FindField(const Descriptor& type, const std::string& name
 }
 
 const FieldDescriptor* FindContentTypeField(const FieldDescriptor& bytes) {
-  return bytes.containing_type()->FindFieldByName(
-      bytes.name() == "payload" ? "content_type" : std::string(bytes.name()) + "_content_type");
+  const bool unprefixed = bytes.name() == "payload" || bytes.name() == "data";
+  return bytes.containing_type()->FindFieldByName(unprefixed ? "content_type"
+                                                             : std::string(bytes.name()) + "_content_type");
 }
 
 const Member* FindMember(const std::vector<Member>& members, const FieldDescriptor* field) {

@@ -27,6 +27,9 @@ absl::Status Rewrite(const google::protobuf::Descriptor& type, std::string_view 
 
 // False for Protobuf's well-known types, which have JSON forms of their own, and for null.
 bool IsApiMessage(const google::protobuf::Descriptor* type);
+// Whether the field is a message whose fields can be named without their path. False for the graph and the parent of a
+// TaskSpec, which describe other tasks.
+bool HasNestedOptions(const google::protobuf::FieldDescriptor& field);
 bool IsBytes(const google::protobuf::FieldDescriptor* field);
 
 // These return null if there is no match.

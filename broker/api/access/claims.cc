@@ -37,6 +37,11 @@ absl::Status CheckClaim(const Grant& grant, const Claim& claim, const QueueNames
     return grant.Lacks(right,
                        claim.subject ? fmt::format("the queue of this {}", claim.subject->type->name) : "any queue");
   }
+  for (const auto& [right, queue] : claim.extra) RETURN_IF_ERROR(grant.Check(right, queue));
+  for (const std::string& queue : claim.result_queues) {
+    if (of_subject != nullptr && queue != of_subject->front())
+      RETURN_IF_ERROR(grant.Check(Right::kReadPayloads, queue));
+  }
   return claim.enqueues_into ? grant.Check(Right::kEnqueue, *claim.enqueues_into) : absl::OkStatus();
 }
 

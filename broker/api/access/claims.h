@@ -5,6 +5,7 @@
 
 #include <functional>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -42,6 +43,10 @@ struct Claim {
   std::optional<std::string> enqueues_into = {};  // it needs the right enqueue there, too
   bool audited = false;
   bool or_producer = false;  // WaitTask: the principal that enqueued the task needs only the enqueue permission
+  // Permissions for the queues of a workflow's children.
+  std::set<std::pair<Right, std::string>> extra = {};
+  // Queues whose results go to the subject. Each needs read-payloads, unless it is the subject's own.
+  std::set<std::string> result_queues = {};
 };
 
 // REQUIRES: `request` has the type of method.request.

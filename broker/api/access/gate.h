@@ -45,6 +45,10 @@ inline bool Allows(const Pass* pass, Right right, std::string_view queue) {
   return pass == nullptr || pass->grant.Allows(right, queue);
 }
 
+inline std::optional<Grant> GrantOf(const std::shared_ptr<const Pass>& pass) {
+  return pass == nullptr ? std::nullopt : std::optional(pass->grant);
+}
+
 // The name under which a caller's tasks and request IDs are recorded. Null if the caller is not authenticated.
 inline std::shared_ptr<const std::string> PrincipalOf(const std::shared_ptr<const Pass>& pass) {
   if (pass == nullptr || pass->grant.name == kAnonymous) return nullptr;

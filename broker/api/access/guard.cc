@@ -80,7 +80,7 @@ struct Admission {
       return absl::PermissionDeniedError("this port is read-only (broker option web.read_only)");
     }
     claim = ClaimOf(method, request);
-    if (caller.dashboard && method.right == Right::kEnqueue) claim.audited = true;
+    if (caller.dashboard && method.changes && method.right == Right::kEnqueue) claim.audited = true;
     if (pass != nullptr && !MayBeProducer()) RETURN_IF_ERROR(CheckClaim(pass->grant, claim, nullptr));
     if (method.changes && method.right == Right::kAdminister) {
       LogFor("api").info("called method={} caller={} who={}", method.name, caller.address, who());

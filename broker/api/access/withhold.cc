@@ -7,20 +7,33 @@
 #include "common/protobuf_compat.h"
 #include "penstock/v1/task.pb.h"
 #include "penstock/v1/task_service.pb.h"
+#include "penstock/v1/workflow_service.pb.h"
 
 namespace penstock::broker {
 namespace {
 
 using google::protobuf::Message;
 
+// A step of a graph is visible only if the graph is, and the step's own queue allows it too.
+void WithholdSpec(absl::FunctionRef<bool(const std::string& queue)> allowed, bool visible, v1::TaskSpec* spec) {
+  if (!visible) {
+    spec->clear_payload();
+    spec->clear_headers();
+  }
+  if (!spec->has_workflow()) return;
+  for (v1::WorkflowStep& step : *spec->mutable_workflow()->mutable_steps()) {
+    const std::string& queue = step.task().queue();
+    if (step.has_task()) WithholdSpec(allowed, visible && (queue.empty() || allowed(queue)), step.mutable_task());
+  }
+}
+
 void WithholdPayloadsUnless(absl::FunctionRef<bool(const std::string& queue)> allowed, Message* message) {
   if (auto* task = MessageAs<v1::Task>(message); task != nullptr && !allowed(task->spec().queue())) {
     task->clear_result();
     task->clear_checkpoint();
     task->set_withheld(true);
-  } else if (auto* spec = MessageAs<v1::TaskSpec>(message); spec != nullptr && !allowed(spec->queue())) {
-    spec->clear_payload();
-    spec->clear_headers();
+  } else if (auto* spec = MessageAs<v1::TaskSpec>(message)) {
+    return WithholdSpec(allowed, allowed(spec->queue()), spec);
   } else if (auto* filter = MessageAs<v1::TaskFilter>(message)) {
     if (!filter->where().empty() && !allowed(filter->queue())) filter->set_where("(withheld)");
     if (filter->search_payloads() && !allowed(filter->queue())) filter->set_text("(withheld)");
@@ -59,6 +72,7 @@ absl::Status WithholdPayloads(const Pass* pass, std::string_view queue, Message*
 }
 
 void WithholdAllPayloads(Message* message) {
+  if (auto* signal = MessageAs<v1::SignalTaskRequest>(message)) signal->clear_value();
   WithholdPayloadsUnless([](const std::string&) { return false; }, message);
 }
 

@@ -364,6 +364,7 @@ void AddToTotals(const QueueView& queue, Time now, v1::QueueStats* totals) {
   totals->set_available(totals->available() + counters.available);
   totals->set_running(totals->running() + counters.running);
   totals->set_retryable(totals->retryable() + counters.retryable);
+  totals->set_blocked(totals->blocked() + counters.blocked);
   totals->set_dead(totals->dead() + counters.dead);
   totals->set_enqueued_total(totals->enqueued_total() + counters.enqueued_total);
   totals->set_completed_total(totals->completed_total() + counters.completed_total);

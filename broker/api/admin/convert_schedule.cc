@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "broker/api/fields.h"
+#include "broker/api/workflows/specs.h"
 #include "common/cron.h"
 #include "common/status.h"
 #include "common/text.h"
@@ -205,6 +206,7 @@ void ToProto(const ScheduleView& schedule, ScheduleDetail detail, v1::Schedule* 
   if (times.end != kNever) SetTimestamp(times.end, out->mutable_times()->mutable_end_time());
   out->mutable_task()->ParseFromString(definition.task.spec);
   if (detail == ScheduleDetail::kInList) {
+    workflows::DropSteps(out->mutable_task());
     out->mutable_task()->clear_payload();
     out->mutable_task()->clear_headers();
   }

@@ -7,6 +7,7 @@
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
 #include "broker/api/page_token.h"
+#include "broker/api/workflows/permissions.h"
 
 namespace penstock::broker {
 namespace {
@@ -65,6 +66,7 @@ NameLookup LookUpNewSchedule(const v1::CreateScheduleRequest& request) {
 
 void ClaimCreateSchedule(const v1::CreateScheduleRequest& request, Claim* claim) {
   claim->queues = {request.schedule().task().queue()};
+  workflows::ClaimGraph(request.schedule().task(), claim);
 }
 
 void ClaimUpdateSchedule(const v1::UpdateScheduleRequest& request, Claim* claim) {
@@ -73,6 +75,8 @@ void ClaimUpdateSchedule(const v1::UpdateScheduleRequest& request, Claim* claim)
   claim->queues = {request.task().queue()};
   // The task is replaced as a whole: who was shown it without its payload would wipe that out.
   claim->rights.push_back(Right::kReadPayloads);
+  workflows::ClaimGraph(request.task(), claim);
+  for (const auto& [right, queue] : claim->extra) claim->extra.emplace(Right::kReadPayloads, queue);
 }
 
 void FilterSchedules(const Grant& grant, v1::ListSchedulesResponse* response) {

@@ -58,6 +58,7 @@ void StartBulkJob(Api& api, const v1::StartBulkJobRequest& request, v1::StartBul
         BadField(FieldPath("spec.filter.text"),
                  "is only allowed in a dry run; set keep_selection, and pass the job to StartSelectedBulkJob"));
   }
+  order->grant = GrantOf(call.pass());
   api.bulk_jobs.Start(*std::move(order), AnswerWith(response, call));
 }
 
@@ -93,6 +94,7 @@ void StartSelectedBulkJob(Api& api, const v1::StartSelectedBulkJobRequest& reque
       ToOrder(WithoutSelection(request), api.context.limits, api.context.ReadingNow().now);
   const absl::Status status = order.ok() ? AddSelection(request, &*order) : order.status();
   if (!status.ok()) return call.End(status);
+  order->grant = GrantOf(call.pass());
   api.bulk_jobs.Start(*std::move(order), AnswerWith(response, call));
 }
 
@@ -172,12 +174,13 @@ absl::Status MergeBulkJobs(const v1::ListBulkJobsRequest&, const PartAnswers& an
 std::vector<v1::TaskState> StatesOf(v1::BulkAction action) {
   switch (action) {
     case v1::BULK_ACTION_CANCEL:
-      return {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RUNNING, v1::TASK_STATE_RETRYABLE};
+      return {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RUNNING, v1::TASK_STATE_RETRYABLE,
+              v1::TASK_STATE_BLOCKED};
     case v1::BULK_ACTION_RETRY:
       return {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_DEAD};
     case v1::BULK_ACTION_DELETE:
-      return {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_DEAD,
-              v1::TASK_STATE_CANCELLED};
+      return {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RETRYABLE,
+              v1::TASK_STATE_DEAD,      v1::TASK_STATE_CANCELLED, v1::TASK_STATE_BLOCKED};
     case v1::BULK_ACTION_RERUN:
       return {v1::TASK_STATE_COMPLETED, v1::TASK_STATE_CANCELLED, v1::TASK_STATE_DEAD};
     default:

@@ -14,6 +14,7 @@
 #include "broker/api/bulk/task_selection.h"
 #include "broker/api/tasks/task_filter.h"
 #include "broker/core/command.h"
+#include "common/access/policy.h"
 #include "penstock/v1/bulk_service.pb.h"
 
 namespace penstock::broker {
@@ -27,6 +28,7 @@ struct BulkOrder {
   std::shared_ptr<const TaskSelection> selection = {};
   std::string dry_run_id = {};
   std::optional<uint64_t> selection_hash = {};
+  std::optional<Grant> grant = {};
 };
 
 // `now` is partition time: what becomes of tasks later is none of the job's business.

@@ -113,6 +113,7 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
   job->view.set_state(v1::BULK_JOB_STATE_RUNNING);
   SetTimestamp(wall, job->view.mutable_create_time());
   job->request = order.request;
+  if (order.spec.action() == v1::BULK_ACTION_RERUN) job->grant = std::move(order.grant);
   job->filter = std::move(order.filter);
   job->selection = std::move(order.selection);
   job->selection_hash = order.selection_hash;
@@ -363,8 +364,9 @@ absl::Duration BulkCore::Change(const Now& now, const Job& job, BulkEffects* eff
     if (job->view.spec().action() == v1::BULK_ACTION_RERUN) {
       // The same after a restart: what was run anew already is found by it.
       const RequestId request = HashId("r" + job->view.job_id() + task.ToString());
-      effects->reruns.push_back(
-          {task, request, [this, job, task](const absl::Status& status) { return OnChanged(job, task, status); }});
+      effects->reruns.push_back({task, request, job->grant, [this, job, task](const absl::Status& status) {
+                                   return OnChanged(job, task, status);
+                                 }});
       continue;
     }
     effects->posts.push_back({CommandFor(job->view.spec(), task), kSmallCommandBytes,

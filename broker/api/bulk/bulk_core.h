@@ -52,6 +52,7 @@ struct BulkPost {
 struct BulkRerun {
   TaskId task;
   RequestId request;
+  std::optional<Grant> grant;
   std::function<bool(const absl::Status&)> heard;
 };
 // A page to be looked for (task_walk.h).

@@ -16,6 +16,7 @@
 #include "broker/api/tasks/task_filter.h"
 #include "broker/core/command.h"
 #include "broker/storage/records.h"
+#include "common/access/policy.h"
 #include "penstock/v1/bulk_service.pb.h"
 
 namespace penstock::broker {
@@ -46,6 +47,7 @@ struct BulkJob {
   v1::BulkJob view;
   RequestId request;
   std::shared_ptr<const TaskFilter> filter;
+  std::optional<Grant> grant;  // of the caller who started a rerun, for the steps of graphs
   Step step = Step::kNew;
   PageToken next;
   bool at_end = false;

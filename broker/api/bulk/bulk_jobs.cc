@@ -151,7 +151,7 @@ void BulkJobs::Do(BulkEffects effects) {
     });
   }
   for (BulkRerun& rerun : effects.reruns) {
-    Rerun(source_, context_.limits, rerun.task, rerun.request,
+    Rerun(source_, context_.limits, rerun.task, rerun.request, rerun.grant,
           [this, heard = std::move(rerun.heard)](const absl::StatusOr<TaskId>& made) {
             Tell([&](auto&&...) { return heard(made.status()); });
           });

@@ -7,6 +7,7 @@
 
 #include "broker/api/page_token.h"
 #include "broker/api/tasks/convert.h"
+#include "broker/api/workflows/specs.h"
 #include "broker/core/state/core_state.h"
 #include "common/status.h"
 #include "google/protobuf/util/time_util.h"
@@ -30,6 +31,7 @@ void Summarize(Time now, v1::Task* task) {
   task->set_payload_size(task->spec().payload().size());
   task->set_payload_preview(std::string(CutEnd(task->spec().payload(), kPreviewBytes)));
   task->mutable_spec()->clear_payload();
+  workflows::DropSteps(task->mutable_spec());
   if (!task->attempts().empty() && task->attempts().rbegin()->has_start_time()) {
     const v1::Attempt& last = *task->attempts().rbegin();
     const Time end = last.has_end_time() ? MicrosOf(last.end_time()) : now;
@@ -178,6 +180,7 @@ absl::Status PageBuilder::Consider(TaskId id, TaskReader& reader, ReadTask read)
   v1::Task task;
   RETURN_IF_ERROR(read(query_.filter.parts(), &task));
   cost_ += kTaskCost + CostOfValue(task.spec().payload().size());
+  cost_ += task.spec().workflow().steps_size();
   const std::string queue = task.spec().queue();
   if (queue.empty() || !Reach(MicrosOf(task.create_time())) || !Allows(query_.pass.get(), Right::kRead, queue)) {
     return absl::OkStatus();

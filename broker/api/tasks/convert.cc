@@ -6,12 +6,16 @@
 
 #include "broker/api/fields.h"
 #include "broker/api/wire_writer.h"
+#include "broker/api/workflows/validate.h"
+#include "broker/core/flows/graph.h"
 #include "broker/model/labels.h"
 #include "common/coding.h"
 #include "common/random.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
+#include "google/protobuf/io/coded_stream.h"
+#include "google/protobuf/io/zero_copy_stream_impl_lite.h"
 #include "xxhash.h"
 
 namespace penstock::broker {
@@ -92,7 +96,24 @@ absl::Status ConvertUniqueKey(const FieldPath& at, const v1::UniqueKey& key, con
 absl::Status CheckNames(const FieldPath& at, const v1::TaskSpec& spec, const ApiLimits& limits) {
   RETURN_IF_ERROR(CheckName(FieldPath(at, "queue"), spec.queue(), limits.name));
   if (limits.placement.divided()) RETURN_IF_ERROR(CheckPartition(FieldPath(at, "queue"), spec.queue(), limits));
+  if (spec.has_workflow()) return absl::OkStatus();  // CheckGraph checks its name
   return CheckName(FieldPath(at, "type"), spec.type(), limits.name);
+}
+
+absl::Status RejectParent(const FieldPath& at) {
+  return BadField(FieldPath(at, "parent"), "is set by the broker; omit it, and create children with workflow steps");
+}
+
+// Sorts map entries, so that equal graphs have equal bytes.
+std::string CanonicalBytes(const v1::Workflow& workflow) {
+  std::string bytes;
+  {
+    google::protobuf::io::StringOutputStream stream(&bytes);
+    google::protobuf::io::CodedOutputStream coded(&stream);
+    coded.SetSerializationDeterministic(true);
+    workflow.SerializeToCodedStream(&coded);
+  }
+  return bytes;
 }
 
 // Of a spec that has nothing but what most tasks have, in the order of its fields.
@@ -199,7 +220,7 @@ class ContentHash {
   void Add(const v1::TaskSpec& spec, bool same_names) {
     if (!same_names) {
       queue_ = Hash(spec.queue());
-      type_ = Hash(spec.type());
+      type_ = spec.has_workflow() ? Hash(CanonicalBytes(spec.workflow())) : Hash(spec.type());
     }
     for (uint64_t part : {queue_, type_, Hash(spec.unique_key().key()), Hash(spec.payload())}) Mix(part);
     if (!spec.key().empty()) Mix(Hash(spec.key()));
@@ -220,8 +241,8 @@ class ContentHash {
 
 // `field`: of the list or, if it is none, of the only task.
 absl::StatusOr<Sized<EnqueueCommand>> ConvertTasks(const FieldPath& field, bool is_list, size_t count,
-                                                   const v1::TaskSpec* const* specs, const ApiLimits& limits,
-                                                   Time now) {
+                                                   const v1::TaskSpec* const* specs, const ApiLimits& limits, Time now,
+                                                   bool allow_parent = false) {
   Sized<EnqueueCommand> sized;
   std::vector<NewTask>& tasks = sized.command.tasks;
   tasks.resize(count);
@@ -230,18 +251,23 @@ absl::StatusOr<Sized<EnqueueCommand>> ConvertTasks(const FieldPath& field, bool 
     const v1::TaskSpec& spec = *specs[i];
     const FieldPath at = is_list ? field.At(static_cast<int>(i)) : field;
     // Neighbours mostly agree: their names are checked and copied once. Until then those of a task that agrees with the
-    // one before it are empty.
-    if (i == 0 || spec.queue() != specs[i - 1]->queue() || spec.type() != specs[i - 1]->type()) {
+    // one before it are empty. Graphs have no type to compare.
+    if (i == 0 || spec.type().empty() || spec.queue() != specs[i - 1]->queue() || spec.type() != specs[i - 1]->type()) {
       RETURN_IF_ERROR(CheckNames(at, spec, limits));
       tasks[i].queue = spec.queue();
-      tasks[i].type = spec.type();
-      size += spec.queue().size() + spec.type().size();
+      tasks[i].type = flows::TypeOf(spec);
+      size += spec.queue().size() + tasks[i].type.size();
     }
     RETURN_IF_ERROR(CheckLimit(FieldPath(at, "payload"), spec.payload(), limits.payload, "limits.payload"));
     const size_t spec_size = spec.ByteSizeLong();
     size += spec_size;
     if (spec_size == PlainSize(spec)) continue;
     RETURN_IF_ERROR(ConvertOptions(at, spec, limits, now, &tasks[i]));
+    if (spec.has_parent() && !allow_parent) return RejectParent(at);
+    if (spec.has_workflow()) {
+      RETURN_IF_ERROR(workflows::CheckGraph(at, spec, limits, now));
+      tasks[i].labels = flows::kGraphLabel;
+    }
     size += spec.unique_key().key().size() + spec.key().size() + spec.group().size();
     if (!spec.worker_labels().empty()) size += LabelText(spec.worker_labels()).size();
   }
@@ -252,7 +278,7 @@ absl::StatusOr<Sized<EnqueueCommand>> ConvertTasks(const FieldPath& field, bool 
     NewTask& task = tasks[i];
     const bool same_names = task.queue.empty();
     task.queue = same_names ? tasks[i - 1].queue : buffer.Copy(spec.queue());
-    task.type = same_names ? tasks[i - 1].type : buffer.Copy(spec.type());
+    task.type = same_names ? tasks[i - 1].type : buffer.Copy(task.type);
     task.unique_key = buffer.Copy(spec.unique_key().key());
     if (!spec.key().empty()) task.key = buffer.Copy(spec.key());
     if (!spec.group().empty()) task.group = buffer.Copy(spec.group());
@@ -322,6 +348,19 @@ absl::StatusOr<Sized<EnqueueCommand>> ToTasks(const FieldPath& field, const v1::
 absl::StatusOr<Sized<EnqueueCommand>> ToTasks(const FieldPath& field, const RepeatedPtrField<v1::TaskSpec>& specs,
                                               const ApiLimits& limits, Time now) {
   return ConvertTasks(field, true, static_cast<size_t>(specs.size()), specs.data(), limits, now);
+}
+
+absl::StatusOr<Sized<EnqueueCommand>> ToUpdatedTask(const FieldPath& field, const v1::TaskSpec& spec,
+                                                    const ApiLimits& limits, Time now) {
+  const v1::TaskSpec* const specs = &spec;
+  return ConvertTasks(field, false, 1, &specs, limits, now, /*allow_parent=*/true);
+}
+
+absl::Status CheckTaskOptions(const FieldPath& at, const v1::TaskSpec& spec, const ApiLimits& limits, Time now) {
+  if (spec.has_parent()) return RejectParent(at);
+  RETURN_IF_ERROR(CheckLimit(FieldPath(at, "payload"), spec.payload(), limits.payload, "limits.payload"));
+  NewTask unused;
+  return ConvertOptions(at, spec, limits, now, &unused);
 }
 
 absl::StatusOr<TaskWait> ToWait(const v1::WaitTaskRequest& request, const ApiLimits& limits) {

@@ -50,6 +50,11 @@ absl::StatusOr<Sized<EnqueueCommand>> ToTasks(const FieldPath& field, const v1::
 absl::StatusOr<Sized<EnqueueCommand>> ToTasks(const FieldPath& field,
                                               const google::protobuf::RepeatedPtrField<v1::TaskSpec>& specs,
                                               const ApiLimits& limits, Time now);
+// Like ToTasks, for the updated spec of a stored task, which may have a parent.
+absl::StatusOr<Sized<EnqueueCommand>> ToUpdatedTask(const FieldPath& field, const v1::TaskSpec& spec,
+                                                    const ApiLimits& limits, Time now);
+// Checks all fields of a new task except its queue, type and workflow.
+absl::Status CheckTaskOptions(const FieldPath& at, const v1::TaskSpec& spec, const ApiLimits& limits, Time now);
 
 // How long a call waits for which task.
 struct TaskWait {

@@ -8,6 +8,8 @@
 #include "broker/api/access/producer_check.h"
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
+#include "broker/api/workflows/permissions.h"
+#include "broker/api/workflows/specs.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
@@ -31,6 +33,8 @@ absl::StatusOr<v1::TaskSpec> SpecToRerun(v1::Task task) {
                     task.spec().queue()));
   }
   v1::TaskSpec spec = std::move(*task.mutable_spec());
+  workflows::ClearShownType(&spec);
+  spec.clear_parent();
   spec.clear_start();
   spec.clear_expire_time();
   // The old task may still have such a key.
@@ -68,10 +72,12 @@ absl::StatusOr<Sized<EnqueueCommand>> ToRerun(v1::Task task, ApiLimits limits) {
 }
 
 void Rerun(std::shared_ptr<TaskSource> source, const ApiLimits& limits, TaskId task, RequestId request,
-           std::function<void(absl::StatusOr<TaskId>)> done, std::shared_ptr<const std::string> principal,
-           bool is_producer) {
+           const std::optional<Grant>& grant, std::function<void(absl::StatusOr<TaskId>)> done,
+           std::shared_ptr<const std::string> principal, bool is_producer) {
   ReadTaskNow(source, task, {.payload = true}, [=, &limits](absl::StatusOr<v1::Task> found) {
     if (!found.ok()) return done(found.status());
+    const absl::Status allowed = grant ? workflows::CheckGraphPermissions(*grant, found->spec()) : absl::OkStatus();
+    if (!allowed.ok()) return done(allowed);
     auto sized = ToRerun(*std::move(found), limits);
     if (!sized.ok()) return done(sized.status());
     sized->command.request_id = request;
@@ -99,10 +105,11 @@ void RerunTask(Api& api, const v1::RerunTaskRequest& request, v1::RerunTaskRespo
   };
   // Rerunning another producer's task must not reveal its result.
   const std::shared_ptr<const std::string> principal = PrincipalOf(call.pass());
+  const std::optional<Grant> grant = GrantOf(call.pass());
   IsProducerOf(api.context, request.task_id(), principal == nullptr ? "" : *principal,
                [=, &api](const absl::StatusOr<bool>& own) {
                  if (!own.ok()) return respond(own.status());
-                 Rerun(TaskSourceOf(api.context), api.context.limits, *task, *id, respond, principal, *own);
+                 Rerun(TaskSourceOf(api.context), api.context.limits, *task, *id, grant, respond, principal, *own);
                });
 }
 

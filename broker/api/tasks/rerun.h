@@ -3,12 +3,14 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "absl/status/statusor.h"
 #include "broker/api/api_limits.h"
 #include "broker/api/tasks/convert.h"
 #include "broker/api/tasks/task_walk.h"
 #include "broker/core/command.h"
+#include "common/access/policy.h"
 
 namespace penstock::broker {
 
@@ -18,10 +20,10 @@ absl::StatusOr<Sized<EnqueueCommand>> ToRerun(v1::Task task, ApiLimits limits);
 
 // Enqueues the input of a finished task once more. A repeated call with the same `request` (empty: none) gives the same
 // task. Calls `done` once with the new task. Errors: as above; AlreadyExists: another task has its unique key.
-// `principal` and `is_producer` are those of EnqueueCommand.
+// `principal` and `is_producer` are those of EnqueueCommand. `grant`, if any, must cover the steps of a graph.
 void Rerun(std::shared_ptr<TaskSource> source, const ApiLimits& limits, TaskId task, RequestId request,
-           std::function<void(absl::StatusOr<TaskId>)> done, std::shared_ptr<const std::string> principal = nullptr,
-           bool is_producer = false);
+           const std::optional<Grant>& grant, std::function<void(absl::StatusOr<TaskId>)> done,
+           std::shared_ptr<const std::string> principal = nullptr, bool is_producer = false);
 
 // Whether Rerun failed because the queue takes no such task until an operator changes it: the queue drains, or the task
 // is larger than its whole limit.

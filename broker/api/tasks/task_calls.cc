@@ -8,6 +8,7 @@
 #include "broker/api/search/search_calls.h"
 #include "broker/api/tasks/task_reader.h"
 #include "broker/api/tasks/task_walk.h"
+#include "broker/api/workflows/permissions.h"
 #include "common/status.h"
 #include "fmt/format.h"
 
@@ -72,11 +73,15 @@ void ListTaskLogLines(Api& api, const v1::ListTaskLogLinesRequest& request, v1::
 
 // --- scopes and routes ---
 
-void ClaimEnqueue(const v1::EnqueueRequest& request, Claim* claim) { claim->queues = {request.task().queue()}; }
+void ClaimEnqueue(const v1::EnqueueRequest& request, Claim* claim) {
+  claim->queues = {request.task().queue()};
+  workflows::ClaimGraph(request.task(), claim);
+}
 
 constexpr auto kClaimQueuesOfTasks = [](const auto& request, Claim* claim) {
   for (const v1::TaskSpec& task : request.tasks()) {
     if (claim->queues.empty() || claim->queues.back() != task.queue()) claim->queues.push_back(task.queue());
+    if (task.has_workflow()) workflows::ClaimGraph(task, claim);
   }
 };
 

@@ -54,6 +54,10 @@ absl::StatusOr<TaskFilter> TaskFilter::MakeForAnyQueue(const FieldPath& at, cons
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "text"), fields.text(), 0, limits.label));
   TaskFilter filter;
   filter.fields_ = fields;
+  if (!fields.parent().empty()) {
+    ASSIGN_OR_RETURN(const TaskId parent, CheckTaskId(FieldPath(at, "parent"), fields.parent()));
+    filter.fields_.set_parent(parent.ToString());
+  }
   if (fields.has_start_create_time()) {
     ASSIGN_OR_RETURN(filter.start_create_time_,
                      CheckTime(FieldPath(at, "start_create_time"), fields.start_create_time()));
@@ -94,6 +98,8 @@ absl::StatusOr<bool> TaskFilter::Fits(const v1::Task& task, TaskReader* reader) 
   const bool keeps_little = task.state() == v1::TASK_STATE_COMPLETED || task.state() == v1::TASK_STATE_CANCELLED;
   if (keeps_little && !task.input_kept() && NeedsInput()) return false;
   if (!fields_.type().empty() && spec.type() != fields_.type()) return false;
+  if (fields_.workflows() && !task.is_workflow()) return false;
+  if (!fields_.parent().empty() && spec.parent().task_id() != fields_.parent()) return false;
   if (!fields_.key().empty() && spec.key() != fields_.key()) return false;
   if (!fields_.group().empty() && spec.group() != fields_.group()) return false;
   if (!fields_.tag().empty() && std::find(spec.tags().begin(), spec.tags().end(), fields_.tag()) == spec.tags().end()) {

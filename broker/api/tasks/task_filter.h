@@ -15,6 +15,9 @@
 
 namespace penstock::broker {
 
+// Whether the filter has conditions that brokers without workflows would ignore.
+inline bool FiltersByWorkflow(const v1::TaskFilter& filter) { return filter.workflows() || !filter.parent().empty(); }
+
 // Which tasks are meant: a penstock.v1.TaskFilter whose fields have been checked. Lists and bulk jobs share it; who
 // goes through the tasks is task_walk.h. Immutable; any thread.
 class TaskFilter {
@@ -39,7 +42,9 @@ class TaskFilter {
   // Whether a task in this state can fit.
   bool MayFit(v1::TaskState state) const;
   // Whether it looks at what completed and cancelled tasks only have if their input is kept.
-  bool NeedsInput() const { return !fields_.tag().empty() || key_ != 0 || group_ != 0 || where_; }
+  bool NeedsInput() const {
+    return !fields_.tag().empty() || key_ != 0 || group_ != 0 || where_ || !fields_.parent().empty();
+  }
   // Whether a task that no worker ever had can fit.
   bool MayFitUntouched() const { return error_.empty(); }
   bool FitsCreateTime(Time time) const { return time >= start_create_time_ && time < end_create_time_; }

@@ -5,7 +5,9 @@
 
 #include "broker/api/fields.h"
 #include "broker/api/tasks/convert.h"
+#include "broker/api/workflows/specs.h"
 #include "broker/model/isolation.h"
+#include "broker/model/labels.h"
 #include "broker/storage/task_records.h"
 #include "common/status.h"
 
@@ -17,10 +19,10 @@ absl::Status NoSuchTask(TaskId task) {
                              " not found; it may have finished and passed its retention period");
 }
 
-// Being due is a comparison, not a write: what the store has as scheduled or retryable is available once its time has
-// come.
+// Being due is a comparison, not a write: what the store has as scheduled, retryable or blocked is available once its
+// time has come.
 State StateAt(State stored, Time run_time, Time now) {
-  const bool waits_for_time = stored == State::kScheduled || stored == State::kRetryable;
+  const bool waits_for_time = stored == State::kScheduled || stored == State::kRetryable || stored == State::kBlocked;
   return waits_for_time && run_time <= now ? State::kAvailable : stored;
 }
 
@@ -131,7 +133,8 @@ absl::Status TaskReader::ShowRecord(TaskId task, const records::TaskRecord& reco
   }
   out->set_state(ToProto(state));
   Show(record.create_time(), out->mutable_create_time());
-  Show(record.run_time(), out->mutable_run_time());
+  if (record.run_time() < flows::kIndefinite) Show(record.run_time(), out->mutable_run_time());
+  if (record.has_journal() || !record.workflow_summary().empty()) out->set_is_workflow(true);
   out->set_attempt(static_cast<int32_t>(record.attempt()));
   out->set_lost_runs(record.lost_runs());
   out->set_crashes(record.crashes());
@@ -187,7 +190,12 @@ absl::Status TaskReader::FillSpec(std::string_view spec, const TaskParts& parts,
   if (!out->mutable_spec()->ParseFromArray(spec.data(), static_cast<int>(spec.size()))) {
     return absl::DataLossError("its stored TaskSpec is corrupt");
   }
-  if (!parts.payload) out->mutable_spec()->clear_payload();
+  if (!parts.payload) {
+    out->mutable_spec()->clear_payload();
+    workflows::ClearStepPayloads(out->mutable_spec());
+  }
+  workflows::ShowType(out->mutable_spec());
+  out->set_is_workflow(out->spec().has_workflow());
   return absl::OkStatus();
 }
 
@@ -314,7 +322,9 @@ void TaskReader::FillEnd(const TaskSnapshot& snapshot, const TaskParts& parts, v
 absl::Status TaskReader::FillNames(QueueId queue, TypeId type, uint32_t priority, v1::Task* out) {
   ASSIGN_OR_RETURN(const records::QueueRecord* record, Queue(queue));
   out->mutable_spec()->set_queue(record->name());
-  ASSIGN_OR_RETURN(*out->mutable_spec()->mutable_type(), TypeName(type));
+  ASSIGN_OR_RETURN(const records::TypeRecord* type_record, Type(type));
+  out->mutable_spec()->set_type(type_record->name());
+  out->set_is_workflow(LabelText(type_record->labels()) == flows::kGraphLabel);
   out->mutable_spec()->set_priority(static_cast<int32_t>(priority));
   out->set_priority(static_cast<int32_t>(priority));
   return absl::OkStatus();
@@ -399,14 +409,13 @@ absl::StatusOr<const records::QueueRecord*> TaskReader::Queue(QueueId queue) {
   return kept.get();
 }
 
-absl::StatusOr<std::string> TaskReader::TypeName(TypeId type) {
-  std::string& name = type_names_[type];
-  if (name.empty()) {
-    ASSIGN_OR_RETURN(const records::TypeRecord record,
+absl::StatusOr<const records::TypeRecord*> TaskReader::Type(TypeId type) {
+  records::TypeRecord& record = types_[type];
+  if (record.name().empty()) {
+    ASSIGN_OR_RETURN(record,
                      GetRecord<records::TypeRecord>(*store_, Family::kMeta, keys_.Type(WithoutIsolation(type))));
-    name = record.name();
   }
-  return name;
+  return &record;
 }
 
 }  // namespace penstock::broker

@@ -88,7 +88,8 @@ class TaskReader {
   absl::Status FillNames(QueueId queue, TypeId type, uint32_t priority, v1::Task* out);
   // Lives as long as this.
   absl::StatusOr<const records::QueueRecord*> Queue(QueueId queue);
-  absl::StatusOr<std::string> TypeName(TypeId type);
+  // Valid until the next call.
+  absl::StatusOr<const records::TypeRecord*> Type(TypeId type);
 
   const std::unique_ptr<StoreReader> store_;
   const Keys keys_;
@@ -96,7 +97,7 @@ class TaskReader {
   // A list meets the same few again and again.
   std::shared_ptr<const TaskBlock> last_block_;
   absl::flat_hash_map<QueueId, std::unique_ptr<records::QueueRecord>> queues_;
-  absl::flat_hash_map<TypeId, std::string> type_names_;
+  absl::flat_hash_map<TypeId, records::TypeRecord> types_;
 };
 
 }  // namespace penstock::broker

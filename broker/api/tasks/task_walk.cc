@@ -9,6 +9,7 @@
 #include "broker/api/open_calls.h"
 #include "broker/api/tasks/convert.h"
 #include "broker/api/ticket_table.h"
+#include "broker/api/workflows/specs.h"
 #include "broker/core/state/lane_head.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -27,7 +28,8 @@ constexpr size_t kDoneMax = 256;
 constexpr size_t kHistoryRecordsMax = 16;  // a step; each is at most a commit's
 
 bool Waits(v1::TaskState state) {
-  return state == v1::TASK_STATE_SCHEDULED || state == v1::TASK_STATE_AVAILABLE || state == v1::TASK_STATE_RETRYABLE;
+  return state == v1::TASK_STATE_SCHEDULED || state == v1::TASK_STATE_AVAILABLE || state == v1::TASK_STATE_RETRYABLE ||
+         state == v1::TASK_STATE_BLOCKED;
 }
 
 class ContextSource final : public TaskSource {
@@ -97,7 +99,7 @@ class Walker final : public std::enable_shared_from_this<Walker> {
     switch (phase) {
       case kWaiting:
         return filter_->MayFit(v1::TASK_STATE_SCHEDULED) || filter_->MayFit(v1::TASK_STATE_AVAILABLE) ||
-               filter_->MayFit(v1::TASK_STATE_RETRYABLE);
+               filter_->MayFit(v1::TASK_STATE_RETRYABLE) || filter_->MayFit(v1::TASK_STATE_BLOCKED);
       case kRunning:
         return filter_->MayFit(v1::TASK_STATE_RUNNING);
       case kDead:
@@ -436,6 +438,10 @@ class Walker final : public std::enable_shared_from_this<Walker> {
     const bool waiting_phase = token_.phase == kWaiting || token_.phase == kTimers;
     if (waiting_phase != Waits(task.state())) return absl::OkStatus();
     cost_ += task.spec().payload().size() / kPayloadPerCost;
+    if (task.spec().has_workflow()) {
+      cost_ += task.spec().workflow().ByteSizeLong() / kPayloadPerCost;
+      workflows::DropSteps(task.mutable_spec());
+    }
     ASSIGN_OR_RETURN(const bool fits, filter_->Fits(task, reader_.get()));
     if (!fits || !in_page_.insert(id.value()).second) return absl::OkStatus();
     if (task.has_spec()) task.mutable_spec()->clear_payload();

@@ -9,6 +9,8 @@
 #include "broker/api/fields.h"
 #include "broker/api/tasks/task_walk.h"
 #include "broker/api/tasks/task_watch.h"
+#include "broker/api/workflows/permissions.h"
+#include "broker/api/workflows/specs.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
@@ -25,7 +27,8 @@ const std::vector<std::string_view>& Changeable() {
     const google::protobuf::Descriptor& spec = *v1::TaskSpec::descriptor();
     for (int i = 0; i < spec.field_count(); ++i) {
       const std::string_view name = spec.field(i)->name();
-      if (name != "type" && name != "unique_key" && name != "key") all->push_back(name);
+      if (name != "type" && name != "unique_key" && name != "key" && name != "workflow" && name != "parent")
+        all->push_back(name);
     }
     return all;
   }();
@@ -68,6 +71,8 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
         return absl::FailedPreconditionError("the task is dead; set retry (--retry) to update it and run it again");
       case v1::TASK_STATE_RUNNING:
         return absl::FailedPreconditionError("the task is running and can no longer be changed");
+      case v1::TASK_STATE_BLOCKED:
+        return absl::FailedPreconditionError("the workflow has started and can no longer be changed");
       default:
         return absl::FailedPreconditionError("the task is finished");
     }
@@ -75,6 +80,7 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
       return absl::AbortedError(fmt::format("the task is at revision {}, not {}: it was modified concurrently",
                                             task.revision(), request_.revision()));
     }
+    if (task.spec().has_workflow() || task.spec().has_parent()) RETURN_IF_ERROR(CheckWorkflowChange(task.spec()));
     ASSIGN_OR_RETURN(Sized<UpdateTaskCommand> sized, ToCommand(request_, fields_, std::move(*task.mutable_spec()),
                                                                context_.limits, context_.WallNow()));
     sized.command.task = task_;
@@ -82,6 +88,22 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
     Ask(context_.door, context_.tickets, std::move(sized.command), sized.bytes,
         [self = shared_from_this()](const Reply& reply) { self->OnReply(reply); });
     return absl::OkStatus();
+  }
+
+  bool Changes(std::string_view field) const { return std::count(fields_.begin(), fields_.end(), field) > 0; }
+
+  // The checks that depend on the stored spec of a graph or a child.
+  absl::Status CheckWorkflowChange(v1::TaskSpec spec) const {
+    const bool moves = Changes("queue") && request_.spec().queue() != spec.queue();
+    if (moves && spec.has_parent() && (!spec.key().empty() || spec.has_workflow())) {
+      return absl::FailedPreconditionError(
+          "a child with a FIFO key or a graph cannot move to another queue, where an ancestor might hold its key");
+    }
+    const std::shared_ptr<const Pass> pass = call_.pass();
+    if (pass == nullptr || !(moves || Changes("payload") || Changes("headers"))) return absl::OkStatus();
+    if (moves) spec.set_queue(request_.spec().queue());
+    if (moves && spec.has_parent()) RETURN_IF_ERROR(pass->grant.Check(Right::kReadPayloads, spec.queue()));
+    return workflows::CheckGraphPermissions(pass->grant, spec);
   }
 
   void OnReply(const Reply& reply) {
@@ -118,6 +140,9 @@ absl::StatusOr<std::vector<std::string>> ChangedFields(const v1::UpdateTaskReque
     if (std::find(fields.begin(), fields.end(), path) == fields.end()) fields.push_back(path);
   }
   if (!fields.empty()) return fields;
+  if (request.spec().has_workflow()) {
+    return BadField(FieldPath(FieldPath("spec"), "workflow"), "cannot be changed; enqueue a new workflow instead");
+  }
   for (std::string_view field : Changeable()) {
     if (IsSet(request.spec(), field)) fields.emplace_back(field);
   }
@@ -151,7 +176,8 @@ absl::StatusOr<Sized<UpdateTaskCommand>> ToCommand(const v1::UpdateTaskRequest& 
   options.set_replace_message_fields(true);
   options.set_replace_repeated_fields(true);
   google::protobuf::util::FieldMaskUtil::MergeMessageTo(request.spec(), mask, options, &spec);
-  ASSIGN_OR_RETURN(const Sized<EnqueueCommand> converted, ToTasks(FieldPath("spec"), spec, limits, now));
+  workflows::ClearShownType(&spec);
+  ASSIGN_OR_RETURN(const Sized<EnqueueCommand> converted, ToUpdatedTask(FieldPath("spec"), spec, limits, now));
   Sized<UpdateTaskCommand> sized;
   sized.command.changed = converted.command.tasks.front();
   sized.command.redrive = request.retry();

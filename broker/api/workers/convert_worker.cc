@@ -5,6 +5,8 @@
 #include "absl/container/flat_hash_set.h"
 #include "broker/api/access/gate.h"
 #include "broker/api/fields.h"
+#include "broker/api/workflows/permissions.h"
+#include "broker/api/workflows/validate.h"
 #include "common/ansi.h"
 #include "common/protobuf_compat.h"
 #include "common/status.h"
@@ -111,6 +113,18 @@ absl::Status ConvertEnqueue(const FieldPath& at, const v1::TaskOutcome::Complete
   return absl::OkStatus();
 }
 
+absl::Status ConvertSuspension(const FieldPath& at, const v1::TaskOutcome::Snoozed& snoozed, TaskOutcome* outcome) {
+  const FieldPath field(at, "steps");
+  if (outcome->delay != 0 || snoozed.cool() != v1::COOL_SCOPE_UNSPECIFIED) {
+    return BadField(field, "cannot be combined with delay or cool");
+  }
+  RETURN_IF_ERROR(CheckCount(field, snoozed.steps_size(), flows::kMaxSteps));
+  for (int i = 0; i < snoozed.steps_size(); ++i)
+    RETURN_IF_ERROR(workflows::CheckStepName(field.At(i), snoozed.steps(i)));
+  outcome->steps = std::make_shared<const std::vector<std::string>>(snoozed.steps().begin(), snoozed.steps().end());
+  return absl::OkStatus();
+}
+
 absl::Status ConvertOutcome(v1::TaskOutcome* from, const ApiLimits& limits, Time now, TaskOutcome* outcome) {
   RETURN_IF_ERROR(ReadSpan(FieldPath("run_duration"), from->has_run_duration(), from->run_duration(), 0,
                            limits.postpone_max, &outcome->run_duration));
@@ -134,6 +148,9 @@ absl::Status ConvertOutcome(v1::TaskOutcome* from, const ApiLimits& limits, Time
       RETURN_IF_ERROR(ReadSpan(FieldPath(at, "retry_after"), failed->has_retry_after(), failed->retry_after(), 0,
                                limits.postpone_max, &outcome->delay));
       RETURN_IF_ERROR(ConvertCool(at, failed->cool(), outcome->delay, "retry_after", limits, outcome));
+      if (failed->child_failed() && !failed->reject())
+        return BadField(FieldPath(at, "child_failed"), "requires reject");
+      outcome->child_failed = failed->child_failed();
       CutError(failed->mutable_error(), limits.error_text);
       outcome->kind = failed->reject() ? OutcomeKind::kRejected : OutcomeKind::kFailed;
       outcome->error = {failed->error().type(), failed->error().message(), failed->error().detail()};
@@ -145,7 +162,7 @@ absl::Status ConvertOutcome(v1::TaskOutcome* from, const ApiLimits& limits, Time
                        CheckSpan(FieldPath(at, "delay"), from->snoozed().delay(), 0, limits.postpone_max));
       RETURN_IF_ERROR(ConvertCool(at, from->snoozed().cool(), outcome->delay, "delay", limits, outcome));
       outcome->kind = OutcomeKind::kSnoozed;
-      return absl::OkStatus();
+      return from->snoozed().steps().empty() ? absl::OkStatus() : ConvertSuspension(at, from->snoozed(), outcome);
     }
     case v1::TaskOutcome::kReleased:
       outcome->kind = OutcomeKind::kReleased;
@@ -232,6 +249,7 @@ class WorkReader {
     if (pass_ != nullptr) {
       for (const v1::TaskSpec& next : from->completed().enqueue()) {
         status.Update(pass_->grant.Check(Right::kEnqueue, next.queue()));
+        if (next.has_workflow()) status.Update(workflows::CheckGraphPermissions(pass_->grant, next));
       }
     }
     if (!status.ok()) {
@@ -248,7 +266,7 @@ class WorkReader {
     }
     outcome.task = task;
     outcome.token = FencingToken(from->fencing_token());
-    work_.input.outcomes.push_back(outcome);
+    work_.input.outcomes.push_back(std::move(outcome));
   }
 
   void ReadProgress(TaskId task, const v1::ProgressReport& report) {
@@ -328,6 +346,7 @@ absl::StatusOr<Sized<OpenSessionCommand>> ToCommand(const v1::Hello& hello, cons
   command.worker_name = hello.worker_name();
   command.concurrency = static_cast<uint32_t>(hello.concurrency());
   command.host = hello.host();
+  command.durable_steps = hello.durable_steps();
   command.pid = hello.pid();
   command.version = hello.version();
   sized.bytes = sizeof(OpenSessionCommand) + hello.ByteSizeLong() + command.held_tasks.size() * sizeof(HeldTask);

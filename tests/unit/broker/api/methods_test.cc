@@ -17,6 +17,7 @@
 #include "penstock/v1/task_service.pb.h"
 #include "penstock/v1/throttle_service.pb.h"
 #include "penstock/v1/worker_service.pb.h"
+#include "penstock/v1/workflow_service.pb.h"
 
 namespace penstock::broker {
 namespace {
@@ -28,7 +29,7 @@ TEST(MethodsTest, TheTableIsTheContract) {
                            v1::GetStatusRequest::descriptor()->file(), v1::GetScheduleRequest::descriptor()->file(),
                            v1::GetThrottleRequest::descriptor()->file(), v1::GetStatsRequest::descriptor()->file(),
                            v1::GetBulkJobRequest::descriptor()->file(), v1::GetCallerRequest::descriptor()->file(),
-                           v1::GetClusterRequest::descriptor()->file()}) {
+                           v1::GetClusterRequest::descriptor()->file(), v1::GetWorkflowRequest::descriptor()->file()}) {
     ASSERT_EQ(file->service_count(), 1) << file->name();
     for (int i = 0; i < file->service(0)->method_count(); ++i, ++count) {
       const google::protobuf::MethodDescriptor& contract = *file->service(0)->method(i);
@@ -80,7 +81,7 @@ TEST(MethodsTest, EveryRouteMatchesItsRequest) {
     SCOPED_TRACE(method.name);
     const RouteRule& route = method.route;
     const Claim claim = ClaimOf(method, *method.request);
-    EXPECT_EQ(route.kind == Kind::kTask, claim.subject && claim.subject->type == &kTaskResource);
+    EXPECT_EQ(route.kind == Kind::kTask, claim.subject && claim.subject->type->name == kTaskResource.name);
     EXPECT_EQ(route.kind == Kind::kPartitionField || route.kind == Kind::kLocalMember,
               method.request->GetDescriptor()->FindFieldByName("partition") != nullptr);
     EXPECT_EQ(route.kind == Kind::kExistingName || route.kind == Kind::kNewName, route.lookup != nullptr);

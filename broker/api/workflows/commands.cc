@@ -1,0 +1,146 @@
+#include "broker/api/workflows/commands.h"
+
+#include <memory>
+
+#include "broker/api/tasks/convert.h"
+#include "broker/api/workflows/validate.h"
+#include "common/status.h"
+#include "fmt/format.h"
+
+namespace penstock::broker::workflows {
+namespace {
+
+absl::Status CheckValue(const FieldPath& at, const v1::StepValue& value, size_t max_bytes, const ApiLimits& limits) {
+  RETURN_IF_ERROR(CheckSize(FieldPath(at, "data"), value.data(), 0, max_bytes));
+  return CheckSize(FieldPath(at, "content_type"), value.content_type(), 0, limits.content_type);
+}
+
+absl::Status CheckPage(const v1::ApplyStepRequest::Map& page, const ApiLimits& limits, Time now) {
+  const FieldPath at("map");
+  RETURN_IF_ERROR(CheckCount(FieldPath(at, "tasks"), page.tasks_size(), flows::kPageChildren));
+  if (int64_t{page.offset()} + page.tasks_size() > flows::kMaxChildren) {
+    return BadField(FieldPath(at, "offset"),
+                    "a fan-out can have at most 1,000,000 tasks; put several items into each task, or use more steps");
+  }
+  if (page.fingerprints_size() != page.tasks_size()) {
+    return BadField(FieldPath(at, "fingerprints"), fmt::format("must have one entry per task: expected {}, got {}",
+                                                               page.tasks_size(), page.fingerprints_size()));
+  }
+  for (int i = 0; i < page.tasks_size(); ++i) {
+    RETURN_IF_ERROR(CheckChild(FieldPath(at, "tasks", i), page.tasks(i), limits, now));
+  }
+  return CheckNumber(FieldPath(at, "max_failures"), page.max_failures(), 0, flows::kMaxChildren);
+}
+
+absl::Status CheckAction(const v1::ApplyStepRequest& request, const ApiLimits& limits, Time now) {
+  switch (request.action_case()) {
+    case v1::ApplyStepRequest::kRun: {
+      const FieldPath at("run");
+      RETURN_IF_ERROR(CheckValue(FieldPath(at, "result"), request.run().result(), limits.result, limits));
+      return CheckSpan(FieldPath(at, "duration"), request.run().duration(), 0, limits.postpone_max).status();
+    }
+    case v1::ApplyStepRequest::kSleep:
+      return CheckSpan(FieldPath("sleep"), request.sleep(), 0, limits.start_max).status();
+    case v1::ApplyStepRequest::kSignal: {
+      const FieldPath at("signal");
+      RETURN_IF_ERROR(CheckSignalName(FieldPath(at, "name"), request.signal().name()));
+      return CheckSpan(FieldPath(at, "timeout"), request.signal().timeout(), 0, limits.start_max).status();
+    }
+    case v1::ApplyStepRequest::kCall:
+      return CheckChild(FieldPath("call"), request.call(), limits, now);
+    case v1::ApplyStepRequest::kMap:
+      return CheckPage(request.map(), limits, now);
+    case v1::ApplyStepRequest::ACTION_NOT_SET:
+      break;
+  }
+  return BadField(FieldPath("action"), "is required; set one of run, sleep, signal, call and map");
+}
+
+template <class Request>
+absl::StatusOr<ListChildrenCommand> ToChildrenPage(const Request& request) {
+  ASSIGN_OR_RETURN(ListChildrenCommand command, ToTaskCommand<ListChildrenCommand>(request));
+  RETURN_IF_ERROR(CheckStepName(FieldPath("step"), request.step()));
+  RETURN_IF_ERROR(CheckNumber(FieldPath("offset"), request.offset(), 0, flows::kMaxChildren));
+  command.step = request.step();
+  command.offset = request.offset();
+  return command;
+}
+
+absl::StatusOr<SignalCommand> ToSignalTarget(const v1::SignalTaskRequest& request, const ApiLimits& limits) {
+  if (request.queue().empty() && request.unique_key().empty()) return ToTaskCommand<SignalCommand>(request);
+  if (!request.task_id().empty()) {
+    return BadField(FieldPath("task_id"), "cannot be combined with queue or unique_key; select the task in one way");
+  }
+  RETURN_IF_ERROR(CheckName(FieldPath("queue"), request.queue(), limits.name));
+  RETURN_IF_ERROR(CheckSize(FieldPath("unique_key"), request.unique_key(), 1, limits.key));
+  SignalCommand command;
+  command.queue = request.queue();
+  command.unique_key = request.unique_key();
+  return command;
+}
+
+}  // namespace
+
+absl::StatusOr<GetStepsCommand> ToCommand(const v1::GetWorkflowRequest& request, const ApiLimits&) {
+  return ToTaskCommand<GetStepsCommand>(request);
+}
+
+absl::StatusOr<GetStepsCommand> ToCommand(const v1::ReadStepsRequest& request, const ApiLimits&) {
+  ASSIGN_OR_RETURN(GetStepsCommand command, ToTaskCommand<GetStepsCommand>(request));
+  command.token = FencingToken(request.fencing_token());
+  return command;
+}
+
+absl::StatusOr<ListChildrenCommand> ToCommand(const v1::ListStepChildrenRequest& request, const ApiLimits& limits) {
+  ASSIGN_OR_RETURN(ListChildrenCommand command, ToChildrenPage(request));
+  ASSIGN_OR_RETURN(command.limit, ToPageSize(request.page_size(), limits));
+  const v1::StepState state = request.state();
+  if (state != v1::STEP_STATE_UNSPECIFIED && state != v1::STEP_STATE_RUNNING && state != v1::STEP_STATE_COMPLETED &&
+      state != v1::STEP_STATE_FAILED) {
+    return BadField(FieldPath("state"), "must be running, completed or failed");
+  }
+  command.state = state;
+  return command;
+}
+
+absl::StatusOr<ListChildrenCommand> ToCommand(const v1::ReadStepResultsRequest& request, const ApiLimits&) {
+  ASSIGN_OR_RETURN(ListChildrenCommand command, ToChildrenPage(request));
+  command.token = FencingToken(request.fencing_token());
+  return command;
+}
+
+absl::StatusOr<RetryWorkflowCommand> ToCommand(const v1::RetryWorkflowRequest& request, const ApiLimits&) {
+  ASSIGN_OR_RETURN(RetryWorkflowCommand command, ToTaskCommand<RetryWorkflowCommand>(request));
+  if (!request.from_step().empty()) RETURN_IF_ERROR(CheckStepName(FieldPath("from_step"), request.from_step()));
+  command.from_step = request.from_step();
+  return command;
+}
+
+absl::StatusOr<SignalCommand> ToCommand(const v1::SignalTaskRequest& request, const ApiLimits& limits,
+                                        const std::string& sender) {
+  ASSIGN_OR_RETURN(SignalCommand command, ToSignalTarget(request, limits));
+  RETURN_IF_ERROR(CheckSignalName(FieldPath("name"), request.name()));
+  RETURN_IF_ERROR(CheckValue(FieldPath("value"), request.value(), flows::kMaxSignalBytes, limits));
+  RETURN_IF_ERROR(CheckSize(FieldPath("request_id"), request.request_id(), 0, limits.request_id));
+  command.name = request.name();
+  command.data = request.value().data();
+  command.content_type = request.value().content_type();
+  command.sender = sender;
+  if (!request.request_id().empty()) {
+    command.request_id = HashId(fmt::format("g{}:{}{}", sender.size(), sender, request.request_id()));
+    // The request has no map, so equal requests have equal bytes.
+    command.content_hash = HashId(request.SerializeAsString()).low;
+  }
+  return command;
+}
+
+absl::StatusOr<ApplyStepCommand> ToCommand(const v1::ApplyStepRequest& request, const ApiLimits& limits, Time now) {
+  ASSIGN_OR_RETURN(ApplyStepCommand command, ToTaskCommand<ApplyStepCommand>(request));
+  RETURN_IF_ERROR(CheckStepName(FieldPath("name"), request.name()));
+  RETURN_IF_ERROR(CheckAction(request, limits, now));
+  command.token = FencingToken(request.fencing_token());
+  command.request = std::make_shared<const v1::ApplyStepRequest>(request);
+  return command;
+}
+
+}  // namespace penstock::broker::workflows

@@ -1,0 +1,111 @@
+// WorkflowService.
+
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "broker/api/calls.h"
+#include "broker/api/workflows/commands.h"
+#include "broker/api/workflows/permissions.h"
+
+namespace penstock::broker {
+namespace {
+
+template <class CommandType>
+void Submit(Api& api, absl::StatusOr<CommandType> command, size_t request_bytes, google::protobuf::Message* response,
+            Call& call) {
+  if (!command.ok()) return call.End(command.status());
+  const auto respond = [response, &call](const Reply& reply) {
+    const auto* value = std::get_if<WorkflowReply>(&reply.value);
+    if (reply.status.ok() && (value == nullptr || !response->ParseFromString(value->response))) {
+      return call.End(absl::InternalError("internal error: unexpected response from the broker core"));
+    }
+    call.End(reply.status);
+  };
+  Ask(api.context.door, api.context.tickets, *std::move(command), kSmallCommandBytes + request_bytes, respond,
+      call.Patience());
+}
+
+template <class Request, class Response>
+Method WorkflowRow(bool changes, Right right, auto scope) {
+  return Row<Request, Response>(changes, right, scope, route::ByTask(),
+                                [](Api& api, const Request& request, Response* response, Call& call) {
+                                  Submit(api, workflows::ToCommand(request, api.context.limits), 0, response, call);
+                                });
+}
+
+void ValidateWorkflow(Api& api, const v1::ValidateWorkflowRequest& request, v1::ValidateWorkflowResponse*, Call& call) {
+  const FieldPath at("task");
+  if (!request.task().has_workflow()) return call.End(BadField(FieldPath(at, "workflow"), "is required"));
+  call.End(ToTasks(at, request.task(), api.context.limits, api.context.WallNow()).status());
+}
+
+void SignalTask(Api& api, const v1::SignalTaskRequest& request, v1::SignalTaskResponse* response, Call& call) {
+  const std::shared_ptr<const std::string> sender = PrincipalOf(call.pass());
+  Submit(api, workflows::ToCommand(request, api.context.limits, sender == nullptr ? "" : *sender),
+         request.ByteSizeLong(), response, call);
+}
+
+void ApplyStep(Api& api, const v1::ApplyStepRequest& request, v1::ApplyStepResponse* response, Call& call) {
+  const size_t bytes = request.ByteSizeLong() + request.map().tasks_size() * sizeof(v1::TaskSpec);
+  // A fan-out is new load, so overload and low disk space hold it back like an enqueue.
+  if (!request.map().tasks().empty()) {
+    const absl::Status admitted = api.context.door.MayEnqueue(bytes, call.Patience());
+    if (!admitted.ok()) return call.End(admitted);
+  }
+  Submit(api, workflows::ToCommand(request, api.context.limits, api.context.WallNow()), bytes, response, call);
+}
+
+// --- scopes ---
+
+// For a worker, a task that no longer exists is a lost lease.
+void FindQueuesOfLeasedTask(Api& api, const std::string& id, absl::Duration max_age, FoundQueues done) {
+  kTaskResource.find_queues(api, id, max_age, [done = std::move(done)](absl::StatusOr<QueueNames> queues) {
+    if (absl::IsNotFound(queues.status())) return done(absl::AbortedError(queues.status().message()));
+    done(std::move(queues));
+  });
+}
+
+constexpr ResourceType kLeasedTaskResource = {"task", FindQueuesOfLeasedTask};
+constexpr auto kClaimLeasedTask = [](const auto& request, Claim* claim) {
+  claim->subject = {&kLeasedTaskResource, request.task_id()};
+};
+
+void ClaimValidateWorkflow(const v1::ValidateWorkflowRequest& request, Claim* claim) {
+  claim->queues = {request.task().queue()};
+  workflows::ClaimGraph(request.task(), claim);
+}
+
+void ClaimSignalTask(const v1::SignalTaskRequest& request, Claim* claim) {
+  const bool by_key = request.task_id().empty() && !request.queue().empty();
+  by_key ? scope::kClaimQueue(request, claim) : scope::kClaimTask(request, claim);
+}
+
+void ClaimApplyStep(const v1::ApplyStepRequest& request, Claim* claim) {
+  kClaimLeasedTask(request, claim);
+  const auto claim_child = [claim](const v1::TaskSpec& child) {
+    if (claim->result_queues.insert(child.queue()).second) claim->extra.emplace(Right::kEnqueue, child.queue());
+    workflows::ClaimGraph(child, claim);
+  };
+  if (request.has_call()) claim_child(request.call());
+  for (const v1::TaskSpec& child : request.map().tasks()) claim_child(child);
+}
+
+}  // namespace
+
+std::vector<Method> WorkflowMethods() {
+  return {
+      Unary(kAsks, Right::kEnqueue, scope::Of<ClaimValidateWorkflow>(), route::ByQueue(), ValidateWorkflow),
+      Shared(WorkflowRow<v1::GetWorkflowRequest, v1::GetWorkflowResponse>(kAsks, Right::kRead, scope::Task())),
+      Shared(
+          WorkflowRow<v1::ListStepChildrenRequest, v1::ListStepChildrenResponse>(kAsks, Right::kRead, scope::Task())),
+      Unaudited(Unary(kChanges, Right::kEnqueue, scope::Of<ClaimSignalTask>(), route::ByTask(), SignalTask)),
+      WorkflowRow<v1::RetryWorkflowRequest, v1::RetryWorkflowResponse>(kChanges, Right::kOperate, scope::Task()),
+      WorkflowRow<v1::ReadStepsRequest, v1::ReadStepsResponse>(kAsks, Right::kWork, scope::Of<kClaimLeasedTask>()),
+      Unaudited(Unary(kChanges, Right::kWork, scope::Of<ClaimApplyStep>(), route::ByTask(), ApplyStep)),
+      WorkflowRow<v1::ReadStepResultsRequest, v1::ReadStepResultsResponse>(kAsks, Right::kWork,
+                                                                           scope::Of<kClaimLeasedTask>()),
+  };
+}
+
+}  // namespace penstock::broker
