@@ -1,7 +1,9 @@
 #include "common/config/yaml_node.h"
 
 #include <algorithm>
+#include <map>
 #include <optional>
+#include <set>
 #include <sstream>
 #include <utility>
 
@@ -18,12 +20,34 @@ namespace penstock {
 namespace {
 
 constexpr size_t kKeyBytesMax = 256;
+// The total of all copies made for anchors and aliases.
+constexpr size_t kCopiedNodesMax = 200'000;
+constexpr size_t kCopiedBytesMax = 4 << 20;
+
+std::string PositionText(std::string_view file, int line, int column) {
+  return column == 0 ? fmt::format("{}:{}", file, line) : fmt::format("{}:{}:{}", file, line, column);
+}
 
 // Makes the tree from the parser's events. Events carry marks, and let aliases and depth be refused before they cost
 // anything. Refuses by YAML::ParserException, which ParseYaml catches.
 class TreeBuilder : public YAML::EventHandler {
  public:
-  explicit TreeBuilder(std::shared_ptr<const std::string> file) : file_(std::move(file)) {}
+  TreeBuilder(std::string_view text, std::string_view file, const YamlOptions& options)
+      : file_(std::make_shared<const std::string>(file)), options_(options) {
+    for (size_t i = 0; options.columns && i < text.size(); ++i) {
+      if ((text[i] & 0xc0) == 0x80) continuation_bytes_.push_back(static_cast<int>(i));
+    }
+  }
+
+  // The parser counts bytes, but editors count characters.
+  int ColumnOf(const YAML::Mark& mark) const {
+    if (!options_.columns) return 0;
+    const auto at = [this](int offset) {
+      return std::lower_bound(continuation_bytes_.begin(), continuation_bytes_.end(), offset);
+    };
+    return mark.column + 1 - static_cast<int>(at(mark.pos) - at(mark.pos - mark.column));
+  }
+  const YAML::Mark& last_key() const { return last_key_; }
 
   YamlNode TakeRoot() { return std::move(root_); }
 
@@ -32,35 +56,50 @@ class TreeBuilder : public YAML::EventHandler {
   }
   void OnDocumentEnd() override {}
 
-  void OnNull(const YAML::Mark& mark, YAML::anchor_t) override {
+  void OnNull(const YAML::Mark& mark, YAML::anchor_t anchor) override {
     if (KeyIsDue()) throw YAML::ParserException(mark, "a key is missing");
     // Its mark is where the parser noticed that a value is missing.
-    const int key_line = InMap() ? open_.back()->entries.back().line : mark.line + 1;
-    Add(mark, YamlNode::Kind::kNull).line = key_line;
+    Remember(mark, anchor, Add(InMap() ? last_key_ : mark, YamlNode::Kind::kNull));
   }
-  void OnAlias(const YAML::Mark& mark, YAML::anchor_t) override {
-    throw YAML::ParserException(mark, "aliases are not supported; repeat the value");
+  void OnAlias(const YAML::Mark& mark, YAML::anchor_t anchor) override {
+    if (!options_.aliases) throw YAML::ParserException(mark, "aliases are not supported; repeat the value");
+    if (KeyIsDue()) throw YAML::ParserException(mark, "an alias cannot be a key");
+    const auto found = anchors_.find(anchor);
+    if (found == anchors_.end())
+      throw YAML::ParserException(mark, "an alias cannot refer to a key, or to a value that contains it");
+    CountCopy(mark, found->second, open_.size());
+    Add(mark, found->second.kind) = found->second;
   }
-  void OnScalar(const YAML::Mark& mark, const std::string& tag, YAML::anchor_t, const std::string& value) override {
+  void OnScalar(const YAML::Mark& mark, const std::string& tag, YAML::anchor_t anchor,
+                const std::string& value) override {
     RefuseTag(mark, tag);
+    if (KeyIsDue() && options_.aliases && value == "<<" && tag != "!") starts_.back().merge_key = mark;
     if (KeyIsDue()) return AddKey(mark, value);
     YamlNode& node = Add(mark, YamlNode::Kind::kScalar);
     node.text = value;
     node.quoted = tag == "!";
+    Remember(mark, anchor, node);
   }
-  void OnSequenceStart(const YAML::Mark& mark, const std::string& tag, YAML::anchor_t,
+  void OnSequenceStart(const YAML::Mark& mark, const std::string& tag, YAML::anchor_t anchor,
                        YAML::EmitterStyle::value) override {
     RefuseTag(mark, tag);
-    Open(mark, YamlNode::Kind::kList);
+    Open(mark, anchor, YamlNode::Kind::kList);
   }
-  void OnSequenceEnd() override { open_.pop_back(); }
-  void OnMapStart(const YAML::Mark& mark, const std::string& tag, YAML::anchor_t, YAML::EmitterStyle::value) override {
+  void OnSequenceEnd() override { Close(); }
+  void OnMapStart(const YAML::Mark& mark, const std::string& tag, YAML::anchor_t anchor,
+                  YAML::EmitterStyle::value) override {
     RefuseTag(mark, tag);
-    Open(mark, YamlNode::Kind::kMap);
+    Open(mark, anchor, YamlNode::Kind::kMap);
   }
-  void OnMapEnd() override { open_.pop_back(); }
+  void OnMapEnd() override { Close(); }
 
  private:
+  struct Start {
+    YAML::Mark mark;
+    YAML::anchor_t anchor;
+    std::optional<YAML::Mark> merge_key;
+  };
+
   static void RefuseTag(const YAML::Mark& mark, const std::string& tag) {
     // "?" and "!" are what the parser gives plain and quoted values.
     if (!tag.empty() && tag != "?" && tag != "!") throw YAML::ParserException(mark, "tags are not supported: " + tag);
@@ -85,7 +124,8 @@ class TreeBuilder : public YAML::EventHandler {
         throw YAML::ParserException(mark, fmt::format("duplicate key '{}'; first set on line {}", key, entry.line));
       }
     }
-    entries.push_back({key, mark.line + 1, YamlNode()});
+    entries.push_back({key, mark.line + 1, YamlNode(), ColumnOf(mark)});
+    last_key_ = mark;
   }
 
   // A value, where it belongs in the tree.
@@ -96,21 +136,84 @@ class TreeBuilder : public YAML::EventHandler {
     node.kind = kind;
     node.file = file_;
     node.line = mark.line + 1;
+    node.column = ColumnOf(mark);
     return node;
   }
 
-  void Open(const YAML::Mark& mark, YamlNode::Kind kind) {
+  void Open(const YAML::Mark& mark, YAML::anchor_t anchor, YamlNode::Kind kind) {
     if (KeyIsDue()) throw YAML::ParserException(mark, "a key must be a string, not a list or a section");
-    if (open_.size() >= kYamlDepthMax) {
-      throw YAML::ParserException(mark, fmt::format("more than {} levels of nesting", kYamlDepthMax));
-    }
+    CheckDepth(mark, open_.size() + 1);
     open_.push_back(&Add(mark, kind));
+    starts_.push_back({mark, anchor, std::nullopt});
+  }
+
+  void Close() {
+    const Start& start = starts_.back();
+    if (start.merge_key) Merge(*start.merge_key, &open_.back()->entries);
+    Remember(start.mark, start.anchor, *open_.back());
+    open_.pop_back();
+    starts_.pop_back();
+  }
+
+  void CheckDepth(const YAML::Mark& mark, size_t depth) const {
+    if (depth > options_.depth_max) {
+      throw YAML::ParserException(mark, fmt::format("more than {} levels of nesting", options_.depth_max));
+    }
+  }
+
+  void Remember(const YAML::Mark& mark, YAML::anchor_t anchor, const YamlNode& node) {
+    if (!options_.aliases || anchor == YAML::NullAnchor) return;
+    CountCopy(mark, node, 0);
+    anchors_[anchor] = node;
+  }
+
+  void CountCopy(const YAML::Mark& mark, const YamlNode& node, size_t depth) {
+    CheckDepth(mark, depth);
+    copied_bytes_ += node.text.size();
+    if (++copied_nodes_ > kCopiedNodesMax || copied_bytes_ > kCopiedBytesMax) {
+      throw YAML::ParserException(mark, fmt::format("anchors and aliases expand to more than {} values or {} MiB",
+                                                    kCopiedNodesMax, kCopiedBytesMax >> 20));
+    }
+    for (const YamlNode& item : node.items) CountCopy(mark, item, depth + 1);
+    for (const YamlEntry& entry : node.entries) {
+      copied_bytes_ += entry.key.size();
+      CountCopy(mark, entry.value, depth + 1);
+    }
+  }
+
+  // Replaces the key << with the entries that it names. The map's own keys win, then those of earlier sources.
+  static void Merge(const YAML::Mark& mark, std::vector<YamlEntry>* entries) {
+    std::set<std::string> keys;
+    for (const YamlEntry& entry : *entries) keys.insert(entry.key);
+    const auto merge = [&](YamlNode& source) {
+      if (source.kind != YamlNode::Kind::kMap)
+        throw YAML::ParserException(mark, "<< requires a mapping or a list of mappings");
+      for (YamlEntry& entry : source.entries) {
+        if (keys.insert(entry.key).second) entries->push_back(std::move(entry));
+      }
+    };
+    for (YamlEntry& entry : std::exchange(*entries, {})) {
+      if (entry.key != "<<") {
+        entries->push_back(std::move(entry));
+      } else if (entry.value.kind == YamlNode::Kind::kList) {
+        for (YamlNode& source : entry.value.items) merge(source);
+      } else {
+        merge(entry.value);
+      }
+    }
   }
 
   const std::shared_ptr<const std::string> file_;
+  const YamlOptions options_;
+  std::vector<int> continuation_bytes_;  // their offsets in the UTF-8 text
+  std::map<YAML::anchor_t, YamlNode> anchors_;
+  size_t copied_nodes_ = 0;
+  size_t copied_bytes_ = 0;
+  YAML::Mark last_key_;
   int documents_ = 0;
   YamlNode root_;
   std::vector<YamlNode*> open_;  // lists and maps that have not ended, each in the one before it
+  std::vector<Start> starts_;    // one for each of open_
 };
 
 // What is not seen in an editor or comes along when a file is copied from a page, and what the parser misreads or names
@@ -218,29 +321,39 @@ const YamlNode* YamlNode::Find(std::string_view key) const {
   return nullptr;
 }
 
-std::string YamlNode::Where() const { return file == nullptr ? "" : fmt::format("{}:{}", *file, line); }
+std::string YamlNode::Where() const { return file == nullptr ? "" : PositionText(*file, line, column); }
 
-absl::StatusOr<YamlNode> ParseYaml(std::string_view text, std::string_view file) {
+absl::StatusOr<YamlNode> ParseYaml(std::string_view text, std::string_view file, const YamlOptions& options) {
   if (text.size() > kYamlBytesMax) {
     return absl::InvalidArgumentError(fmt::format("{}: larger than {} bytes", file, kYamlBytesMax));
   }
   if (const auto slip = SlipBeforeParsing(text)) {
-    return absl::InvalidArgumentError(fmt::format("{}:{}: {}", file, slip->first, slip->second));
+    return absl::InvalidArgumentError(
+        fmt::format("{}: {}", PositionText(file, slip->first, options.columns ? 1 : 0), slip->second));
   }
   std::string lines(text);
   // As old systems end lines, which the parser takes for part of a word.
   if (text.find('\n') == std::string_view::npos) std::replace(lines.begin(), lines.end(), '\r', '\n');
+  // yaml-cpp accepts an unclosed quote if the last line is blank, so a comment takes the place of that line.
+  const size_t last = lines.find_last_not_of(" \t");
+  const bool is_utf16 = lines.find('\0') != std::string::npos;
+  if (!is_utf16 && last != std::string::npos && lines[last] == '\n') lines.replace(last + 1, std::string::npos, "#");
   std::istringstream input(lines);
-  TreeBuilder builder(std::make_shared<const std::string>(file));
+  TreeBuilder builder(lines, file, options);
+  const auto error_at = [&](const YAML::Mark& mark, std::string_view problem) {
+    return absl::InvalidArgumentError(
+        fmt::format("{}: {}", PositionText(file, mark.line + 1, builder.ColumnOf(mark)), problem));
+  };
   try {
     YAML::Parser parser(input);
     while (parser.HandleNextDocument(builder)) {
     }
   } catch (const YAML::Exception& error) {
     if (error.mark.is_null()) return absl::InvalidArgumentError(fmt::format("{}: {}", file, error.msg));
+    if (error.msg == YAML::ErrorMsg::EOF_IN_SCALAR)
+      return error_at(builder.last_key(), "a quote after this key is never closed");
     const std::string slip = SlipBehindError(text, error.mark.line + 1);
-    return absl::InvalidArgumentError(
-        fmt::format("{}:{}: {}", file, error.mark.line + 1, slip.empty() ? error.msg : slip));
+    return error_at(error.mark, slip.empty() ? error.msg : slip);
   }
   return builder.TakeRoot();
 }

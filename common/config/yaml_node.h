@@ -6,7 +6,7 @@
 //
 // Refused, each with its line: duplicate keys, aliases, tags, keys that are no scalars, more than one document, more
 // than kYamlDepthMax levels, kYamlEntriesMax keys of one map, or kYamlBytesMax bytes. So a file cannot grow in memory,
-// and means what it looks like.
+// and means what it looks like. YamlOptions can allow aliases, with a limit on their expansion.
 
 #include <cstddef>
 #include <memory>
@@ -34,11 +34,12 @@ struct YamlNode {
   std::vector<YamlEntry> entries;  // of a map, in the file's order
 
   std::shared_ptr<const std::string> file;
-  int line = 0;  // from 1; 0: from no file
+  int line = 0;    // from 1; 0: from no file
+  int column = 0;  // in characters, from 1; 0 without YamlOptions::columns
 
   // The value of a map's key, or null.
   const YamlNode* Find(std::string_view key) const;
-  // "broker.yaml:12"
+  // "broker.yaml:12", or "import.yaml:12:5" with a column
   std::string Where() const;
 };
 
@@ -46,10 +47,19 @@ struct YamlEntry {
   std::string key;
   int line = 0;
   YamlNode value;
+  int column = 0;
+};
+
+struct YamlOptions {
+  // Expands aliases and merge keys (<<). A copy has the position of its anchor.
+  bool aliases = false;
+  // Adds the column to nodes and errors. The text must be UTF-8 without a byte order mark.
+  bool columns = false;
+  size_t depth_max = kYamlDepthMax;
 };
 
 // `file` is the name for messages. An empty text is a null node.
-absl::StatusOr<YamlNode> ParseYaml(std::string_view text, std::string_view file);
+absl::StatusOr<YamlNode> ParseYaml(std::string_view text, std::string_view file, const YamlOptions& options = {});
 // NotFound, PermissionDenied or InvalidArgument, each naming the file.
 absl::StatusOr<YamlNode> ReadYamlFile(const std::string& path);
 
