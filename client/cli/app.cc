@@ -72,6 +72,7 @@ void AddCommands(const CommandGroup& root) {
   AddStatsCommand(root);
   AddEnqueueCommand(root);
   AddTaskCommands(root);
+  AddWorkflowCommands(root);
   AddQueueCommands(root);
   AddDeadCommands(root);
   AddBulkCommands(root);

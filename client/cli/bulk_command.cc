@@ -173,7 +173,8 @@ void AddBulkCommands(const CommandGroup& root) {
                     "penstock bulk list");
 
   AddBulkAction(group, v1::BULK_ACTION_CANCEL, "Cancel waiting tasks and ask running tasks to stop",
-                {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RUNNING, v1::TASK_STATE_RETRYABLE},
+                {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RUNNING, v1::TASK_STATE_RETRYABLE,
+                 v1::TASK_STATE_BLOCKED},
                 "penstock bulk cancel --queue mail --where 'payload.customer == 42' --dry-run\n"
                 "penstock bulk cancel --queue mail --where 'payload.customer == 42' --reason \"opted out\" --yes");
   AddBulkAction(group, v1::BULK_ACTION_RETRY, "Run scheduled and retryable tasks now, and redrive dead tasks",
@@ -181,8 +182,8 @@ void AddBulkCommands(const CommandGroup& root) {
                 "penstock bulk retry --queue mail --state dead --error timeout --rate 100/s\n"
                 "penstock bulk retry --queue mail --state retryable --limit 10");
   AddBulkAction(group, v1::BULK_ACTION_DELETE, "Delete waiting, dead or cancelled tasks",
-                {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_DEAD,
-                 v1::TASK_STATE_CANCELLED},
+                {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_BLOCKED,
+                 v1::TASK_STATE_DEAD, v1::TASK_STATE_CANCELLED},
                 "penstock bulk delete --queue mail --state dead --created-before 7d --detach --yes");
 
   AddBulkAction(group, v1::BULK_ACTION_RERUN, "Enqueue new tasks with the input of finished tasks",

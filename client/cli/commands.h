@@ -18,6 +18,9 @@ void AddTaskCommands(const CommandGroup& root);
 // Into the group `task`: list; update and delete.
 void AddTaskListCommand(const CommandGroup& group);
 void AddTaskChangeCommands(const CommandGroup& group);
+void AddWorkflowCommands(const CommandGroup& root);
+// list, into the group `workflow`.
+void AddWorkflowListCommand(const CommandGroup& group);
 void AddKeyCommands(const CommandGroup& root);
 void AddWorkerCommands(const CommandGroup& root);
 void AddDeadCommands(const CommandGroup& root);
@@ -35,6 +38,8 @@ void AddAuditCommand(const CommandGroup& root);
 void AddTlsCommands(const CommandGroup& root);
 void AddLimitsCommand(const CommandGroup& root);
 void AddBenchCommands(const CommandGroup& root);
+// workflow, into the group `bench`.
+void AddWorkflowBenchCommand(const CommandGroup& group);
 void AddDebugCommands(const CommandGroup& root);
 void AddCompletionCommand(const CommandGroup& root);
 

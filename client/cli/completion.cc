@@ -1,6 +1,6 @@
 // completion: scripts that complete a command line in a shell, made from the tree of commands. What an option or
-// argument takes is its type name: "a|b|c" offers these words, FILE files; for QUEUE, TYPE, SCHEDULE, THROTTLE and
-// WORKER the broker is asked.
+// argument takes is its type name: "a|b|c" offers these words, FILE files; for QUEUE, TYPE, SCHEDULE, THROTTLE,
+// WORKER and WORKFLOW the broker is asked.
 
 #include <set>
 #include <string_view>
@@ -25,7 +25,7 @@ using Kind = std::string;
 Kind KindOf(const CLI::Option& option) {
   const std::string type = option.get_type_name();
   if (type.find('|') != std::string::npos) return "=" + absl::StrReplaceAll(type, {{"|", " "}});
-  for (const std::string_view known : {"QUEUE", "TYPE", "SCHEDULE", "THROTTLE", "WORKER", "FILE"}) {
+  for (const std::string_view known : {"QUEUE", "TYPE", "SCHEDULE", "THROTTLE", "WORKER", "WORKFLOW", "FILE"}) {
     if (type == known) return absl::AsciiStrToLower(type);
   }
   return "";
@@ -165,6 +165,7 @@ _penstock_offer() {{
     '='*) _penstock_words "${{1#=}}" ;;
     file) compopt -o default ;;
     type) _penstock_words "$(_penstock_ask status -o jsonl | {})" ;;
+    workflow) _penstock_words "$(_penstock_ask workflow list -o name)" ;;
     *) _penstock_words "$(_penstock_ask "$1" list -o name --limit 0)" ;;
   esac
 }}
@@ -241,6 +242,7 @@ _penstock_offer() {{
     '='*) names=(${{=1#=}}) ;;
     file) _files; return ;;
     type) names=(${{(f)"$(_penstock_ask status -o jsonl | {})"}}) ;;
+    workflow) names=(${{(f)"$(_penstock_ask workflow list -o name)"}}) ;;
     *) names=(${{(f)"$(_penstock_ask $1 list -o name --limit 0)"}}) ;;
   esac
   compadd -a names
@@ -324,6 +326,8 @@ end
 function __penstock_names
   if test $argv[1] = type
     __penstock_ask status -o jsonl | {}
+  else if test $argv[1] = workflow
+    __penstock_ask workflow list -o name
   else
     __penstock_ask $argv[1] list -o name --limit 0
   end

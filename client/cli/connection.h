@@ -21,6 +21,7 @@
 #include "penstock/v1/schedule_service.grpc.pb.h"
 #include "penstock/v1/task_service.grpc.pb.h"
 #include "penstock/v1/throttle_service.grpc.pb.h"
+#include "penstock/v1/workflow_service.grpc.pb.h"
 
 namespace penstock::cli {
 
@@ -31,6 +32,7 @@ using ClusterStub = v1::ClusterService::Stub;
 using ScheduleStub = v1::ScheduleService::Stub;
 using ThrottleStub = v1::ThrottleService::Stub;
 using TaskStub = v1::TaskService::Stub;
+using WorkflowStub = v1::WorkflowService::Stub;
 
 // A method of a service, for instance &AdminStub::GetStatus.
 template <class Stub, class Request, class Response>

@@ -1,11 +1,9 @@
 #include <algorithm>
-#include <cstdlib>
 
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
 #include "client/cli/enqueue_lines.h"
 #include "client/cli/json_payload.h"
-#include "client/cli/permissions.h"
 #include "client/cli/task_fields.h"
 #include "client/cli/task_wait.h"
 #include "client/proto_time.h"
@@ -23,13 +21,6 @@ struct EnqueueArguments : TaskArguments {
   bool all_or_none = false;
   bool wait = false;
 };
-
-// The trace that this program belongs to, where traced programs and penstock-worker say it.
-TraceContext TraceOfEnvironment() {
-  const char* traceparent = std::getenv("TRACEPARENT");
-  const char* tracestate = std::getenv("TRACESTATE");
-  return ToTraceContext(traceparent == nullptr ? "" : traceparent, tracestate == nullptr ? "" : tracestate);
-}
 
 // The task but for the payload of a file.
 NewTask ToTask(const EnqueueArguments& arguments, absl::Time now) {
@@ -51,17 +42,6 @@ NewTask ToTask(const EnqueueArguments& arguments, absl::Time now) {
   return task;
 }
 
-absl::StatusOr<int> WaitForResult(CommandContext& context, const std::string& id) {
-  ASSIGN_OR_RETURN(const v1::Task task, WaitUntilFinished(context, id, context.WaitDeadline()));
-  if (task.state() == v1::TASK_STATE_COMPLETED && task.result().empty()) RETURN_IF_ERROR(CheckResultReadable(task));
-  if (context.globals.format != Format::kTable) {
-    RETURN_IF_ERROR(PrintMessage(context, task, task.task_id(), nullptr));
-  } else if (task.state() == v1::TASK_STATE_COMPLETED) {
-    RETURN_IF_ERROR(PrintBytes(context, task.result(), "result", task.result_content_type(), ""));
-  }
-  return ReportOutcome(context, task);
-}
-
 absl::StatusOr<int> EnqueueOne(CommandContext& context, const EnqueueArguments& arguments) {
   NewTask task = ToTask(arguments, context.Now());
   RETURN_IF_ERROR(ReadPayload(context, arguments.file, &task.payload));
@@ -70,18 +50,7 @@ absl::StatusOr<int> EnqueueOne(CommandContext& context, const EnqueueArguments& 
   request.set_request_id(arguments.request_id);
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), request.mutable_task()));
   ASSIGN_OR_RETURN(const v1::EnqueueResponse response, Call(context, &TaskStub::Enqueue, request));
-  const std::string& id = response.result().task_id();
-  if (response.result().replaced()) {
-    context.Note(fmt::format("task {} has the same unique key and was replaced", id));
-  } else if (response.result().duplicate()) {
-    context.Note(fmt::format("nothing was enqueued: task {} has the same unique key", id));
-  }
-  if (arguments.wait) {
-    if (!response.result().duplicate()) context.Note(fmt::format("task {}", id));
-    return WaitForResult(context, id);
-  }
-  RETURN_IF_ERROR(PrintMessage(context, response.result(), id, [&] { return id + "\n"; }));
-  return kExitOk;
+  return ReportEnqueued(context, response.result(), arguments.wait);
 }
 
 absl::Status Check(const EnqueueArguments& arguments) {

@@ -88,6 +88,8 @@ std::string NameOf(const google::protobuf::Message& message) {
 
 }  // namespace
 
+std::string MessageJson(const google::protobuf::Message& message) { return Dump(ToTree(message), -1); }
+
 absl::Status PrintMessage(CommandContext& context, const google::protobuf::Message& message, std::string_view name,
                           const std::function<std::string()>& table) {
   return PrintOne(

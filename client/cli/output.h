@@ -23,6 +23,9 @@ namespace penstock::cli {
 // What -o name says of an object without a name.
 inline constexpr char kHasNoName[] = "this command does not support --output name; choose another format";
 
+// A message as -o jsonl prints it.
+std::string MessageJson(const google::protobuf::Message& message);
+
 // Prints one message. `table` makes the text for people; `name` is what -o name prints, InvalidArgument if it is empty.
 absl::Status PrintMessage(CommandContext& context, const google::protobuf::Message& message, std::string_view name,
                           const std::function<std::string()>& table);

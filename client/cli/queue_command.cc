@@ -124,9 +124,9 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
   }
   facts.Add("created", RelativeAndExact(FromProto(queue.create_time()), context.Now()));
   facts.Add("tasks",
-            fmt::format("{} available, {} scheduled, {} running, {} retryable, {} dead", FormatCount(stats.available()),
-                        FormatCount(stats.scheduled()), FormatCount(stats.running()), FormatCount(stats.retryable()),
-                        FormatCount(stats.dead())));
+            fmt::format("{} available, {} scheduled, {} running, {} retryable{}, {} dead",
+                        FormatCount(stats.available()), FormatCount(stats.scheduled()), FormatCount(stats.running()),
+                        FormatCount(stats.retryable()), BlockedSuffix(stats), FormatCount(stats.dead())));
   if (stats.available() > 0) facts.Add("oldest", penstock::FormatDuration(FromProto(stats.oldest_age())));
   if (stats.has_drained_in()) facts.Add("drained", "in " + EstimateText(stats.drained_in()));
   facts.Add("rates",
@@ -198,6 +198,7 @@ Row QueueRow(const v1::Queue& queue, absl::Time) {
       {{.title = "RUNNING", .right = true}, FormatCount(stats.running())},
       {{.title = "SCHEDULED", .right = true, .optional = 1}, FormatCount(stats.scheduled())},
       {{.title = "RETRYABLE", .right = true, .optional = 3}, FormatCount(stats.retryable())},
+      {{.title = "BLOCKED", .right = true, .optional = 3, .hide_zeros = true}, FormatCount(stats.blocked())},
       {{.title = "DEAD", .right = true}, {FormatCount(stats.dead()), stats.dead() > 0 ? Style::kRed : Style::kPlain}},
       {{.title = "IN/S", .right = true, .optional = 2}, FormatRate(stats.enqueue_rate())},
       {{.title = "OUT/S", .right = true, .optional = 2}, FormatRate(stats.finish_rate())},
@@ -254,9 +255,11 @@ void AddPartFields(const Command<Request>& command) {
 }
 
 std::string WaitingTasks(const v1::QueueStats& stats) {
-  return fmt::format("{} ({} available, {} scheduled, {} retryable)",
-                     CountOf(stats.available() + stats.scheduled() + stats.retryable(), "waiting task"),
-                     FormatCount(stats.available()), FormatCount(stats.scheduled()), FormatCount(stats.retryable()));
+  return fmt::format(
+      "{} ({} available, {} scheduled, {} retryable{})",
+      CountOf(stats.available() + stats.scheduled() + stats.retryable() + stats.blocked(), "waiting task"),
+      FormatCount(stats.available()), FormatCount(stats.scheduled()), FormatCount(stats.retryable()),
+      BlockedSuffix(stats));
 }
 
 struct RemoveArguments {
@@ -265,23 +268,24 @@ struct RemoveArguments {
   bool force = false;
 };
 
-v1::TaskFilter WaitingIn(const std::string& queue) {
+v1::TaskFilter WaitingIn(const v1::Queue& queue) {
   v1::TaskFilter filter;
-  filter.set_queue(queue);
+  filter.set_queue(queue.name());
   for (const v1::TaskState state : {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RETRYABLE}) {
     filter.add_states(state);
   }
+  if (queue.stats().blocked() > 0) filter.add_states(v1::TASK_STATE_BLOCKED);
   return filter;
 }
 
 absl::Status PurgeQueue(CommandContext& context, const RemoveArguments& arguments) {
   const std::string& name = arguments.queue;
+  ASSIGN_OR_RETURN(const v1::Queue queue, GetQueue(context, name));
   v1::PurgeQueueResponse response;
   if (context.Prompts(arguments.yes)) {
-    ASSIGN_OR_RETURN(const uint64_t deleted, PromptAndDelete(context, WaitingIn(name), /*limit=*/0));
+    ASSIGN_OR_RETURN(const uint64_t deleted, PromptAndDelete(context, WaitingIn(queue), /*limit=*/0));
     response.set_purged(deleted);
   } else {
-    ASSIGN_OR_RETURN(const v1::Queue queue, GetQueue(context, name));
     RETURN_IF_ERROR(context.Confirm(
         arguments.yes, fmt::format("This will delete {} in queue {}.", WaitingTasks(queue.stats()), name), name));
     ASSIGN_OR_RETURN(response, Call(context, &AdminStub::PurgeQueue, name));
@@ -307,7 +311,7 @@ absl::Status DeleteQueue(CommandContext& context, const RemoveArguments& argumen
   ASSIGN_OR_RETURN(const v1::Queue queue, GetQueue(context, name));
   const v1::QueueStats& stats = queue.stats();
   const std::string tasks = fmt::format("{} and {}", WaitingTasks(stats), CountOf(stats.dead(), "dead task"));
-  const bool empty = stats.available() + stats.scheduled() + stats.retryable() + stats.dead() == 0;
+  const bool empty = stats.available() + stats.scheduled() + stats.retryable() + stats.blocked() + stats.dead() == 0;
   if (!empty && !arguments.force) {
     return absl::FailedPreconditionError(
         fmt::format("queue {} still has {}; use --force to delete the queue and its tasks", name, tasks));
@@ -315,7 +319,7 @@ absl::Status DeleteQueue(CommandContext& context, const RemoveArguments& argumen
   const bool prompts = context.Prompts(arguments.yes);
   // The broker does not delete a queue with running tasks, so then the other tasks stay, too.
   if (prompts && !empty && stats.running() == 0) {
-    v1::TaskFilter filter = WaitingIn(name);
+    v1::TaskFilter filter = WaitingIn(queue);
     filter.add_states(v1::TASK_STATE_DEAD);
     ASSIGN_OR_RETURN(const uint64_t deleted, PromptAndDelete(context, filter, /*limit=*/0,
                                                              "the queue, all its completed and cancelled tasks, and ",

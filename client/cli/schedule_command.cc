@@ -3,6 +3,7 @@
 #include "client/cli/json_payload.h"
 #include "client/cli/permissions.h"
 #include "client/cli/task_fields.h"
+#include "client/cli/workflow/definition.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "common/cron_steps.h"
@@ -50,6 +51,10 @@ std::string OverlapText(v1::Overlap overlap) {
   }
 }
 
+const std::string& TypeOrWorkflowName(const v1::TaskSpec& task) {
+  return task.has_workflow() ? task.workflow().name() : task.type();
+}
+
 Cell StateOf(const v1::Schedule& schedule) {
   const bool ended = schedule.next_times().empty();
   if (schedule.paused()) return {"paused", Style::kYellow};
@@ -80,8 +85,10 @@ std::string RenderSchedule(const CommandContext& context, const v1::Schedule& sc
     facts.Add("last", fmt::format("{} ({}), task {}", LocalTime(times, schedule.last_tick_time()),
                                   Relative(FromProto(schedule.last_tick_time()), now), schedule.last_task_id()));
   }
-  facts.Add("task", fmt::format("queue {}, type {}, payload {}", schedule.task().queue(), schedule.task().type(),
-                                withheld ? "withheld" : FormatSize(schedule.task().payload().size())));
+  facts.Add("task",
+            fmt::format("queue {}, {} {}, payload {}", schedule.task().queue(),
+                        schedule.task().has_workflow() ? "workflow" : "type", TypeOrWorkflowName(schedule.task()),
+                        withheld ? "withheld" : FormatSize(schedule.task().payload().size())));
   if (schedule.has_start_within()) {
     facts.Add("must start",
               "within " + penstock::FormatDuration(FromProto(schedule.start_within())) + ", or the task expires");
@@ -102,7 +109,7 @@ Row ScheduleRow(const v1::Schedule& schedule, absl::Time now) {
           {{.title = "NEXT"}, schedule.next_times().empty() ? "-" : Relative(FromProto(schedule.next_times(0)), now)},
           {{.title = "LAST", .optional = 1}, Relative(FromProto(schedule.last_tick_time()), now)},
           {{.title = "LAST TASK", .optional = 2}, schedule.last_task_id().empty() ? "-" : schedule.last_task_id()},
-          {{.title = "TYPE", .shrink_to = 10, .optional = 3}, schedule.task().type()},
+          {{.title = "TYPE", .shrink_to = 10, .optional = 3}, TypeOrWorkflowName(schedule.task())},
           {{.title = "ENQUEUED", .right = true}, FormatCount(schedule.fired_total())},
           {{.title = "SKIPPED", .right = true, .optional = 1}, FormatCount(schedule.skipped_total())},
           {{.title = "MISSED", .right = true, .optional = 1}, FormatCount(schedule.missed_total())},
@@ -166,6 +173,7 @@ void SaySteps(CommandContext& context, const std::string& cron) {
 struct ScheduleArguments : TaskArguments {
   v1::Schedule schedule;  // but for its times and task
   TimesArguments times;
+  std::optional<std::string> workflow_file;
 };
 
 // `message`: a Schedule, or a request to change one.
@@ -180,27 +188,40 @@ void AddPolicyFields(CLI::App& command, google::protobuf::Message* message) {
   AddField(command, message, "--note TEXT", "note", "Attach a description");
 }
 
-absl::Status CreateSchedule(CommandContext& context, const ScheduleArguments& arguments) {
-  v1::CreateScheduleRequest request;
-  v1::Schedule& schedule = *request.mutable_schedule();
-  schedule = arguments.schedule;
-  RETURN_IF_ERROR(Fill(arguments.times, schedule.mutable_times()));
+absl::Status FillScheduledTask(CommandContext& context, const ScheduleArguments& arguments, v1::TaskSpec* out) {
+  if (arguments.spec.type().empty()) return absl::InvalidArgumentError("specify QUEUE and TYPE, or --workflow FILE");
   if (!arguments.spec.payload().empty() && !arguments.file.empty()) {
     return absl::InvalidArgumentError("use either PAYLOAD or --file, not both");
   }
   NewTask task = ToNewTask(arguments.spec);
   RETURN_IF_ERROR(ReadPayload(context, arguments.file, &task.payload));
   if (arguments.HasPayload()) RETURN_IF_ERROR(PrepareJsonPayload(arguments.spec.content_type(), &task.payload));
-  RETURN_IF_ERROR(FillTaskSpec(std::move(task), schedule.mutable_task()));
-  ASSIGN_OR_RETURN(const auto response, Call(context, &ScheduleStub::CreateSchedule, request));
+  return FillTaskSpec(std::move(task), out);
+}
+
+absl::Status CreateSchedule(CommandContext& context, const ScheduleArguments& arguments) {
+  v1::CreateScheduleRequest request;
+  v1::Schedule& schedule = *request.mutable_schedule();
+  schedule = arguments.schedule;
+  RETURN_IF_ERROR(Fill(arguments.times, schedule.mutable_times()));
+  workflow::Definition definition;
+  if (arguments.workflow_file) {
+    ASSIGN_OR_RETURN(definition, workflow::LoadDefinition(context, *arguments.workflow_file, arguments));
+    schedule.mutable_task()->Swap(&definition.task);
+  } else {
+    RETURN_IF_ERROR(FillScheduledTask(context, arguments, schedule.mutable_task()));
+  }
+  const auto response = Call(context, &ScheduleStub::CreateSchedule, request);
+  if (!response.ok()) return definition.sources.Locate(response.status());
   SaySteps(context, arguments.times.cron);
-  return PrintSchedule(context, response.schedule());
+  return PrintSchedule(context, response->schedule());
 }
 
 // An update changes what is given; the API replaces times and tasks as a whole.
 struct ScheduleUpdate : TaskArguments {
   v1::UpdateScheduleRequest request;  // but for times and task
   TimesArguments times;
+  std::optional<std::string> workflow_file;
   bool no_end = false;
 };
 
@@ -231,7 +252,10 @@ absl::Status Change(CommandContext& context, const ScheduleUpdate& arguments, v1
   if (spec.ByteSizeLong() == 0 && arguments.given.paths().empty() && arguments.file.empty()) return absl::OkStatus();
   // Without a name it stays where it is.
   if (!spec.queue().empty()) task->set_queue(spec.queue());
-  if (!spec.type().empty()) task->set_type(spec.type());
+  if (!spec.type().empty()) {
+    task->set_type(spec.type());
+    task->clear_workflow();
+  }
   if (arguments.Has("unique_key.window") || arguments.Has("unique_key.scope")) {
     // One takes the other's place; both are refused later.
     task->mutable_unique_key()->clear_window();
@@ -239,6 +263,11 @@ absl::Status Change(CommandContext& context, const ScheduleUpdate& arguments, v1
   }
   Overlay(spec, arguments.given, task);
   RETURN_IF_ERROR(ReadPayload(context, arguments.file, task->mutable_payload()));
+  if (task->has_workflow()) {
+    task->clear_type();
+    if (!arguments.HasPayload() && !arguments.Has("content_type")) return absl::OkStatus();
+    return PrepareValue("input", task->mutable_payload(), task->mutable_content_type());
+  }
   if (arguments.HasPayload() || (arguments.Has("content_type") && !task->payload().empty())) {
     RETURN_IF_ERROR(PrepareJsonPayload(task->content_type(), task->mutable_payload()));
   }
@@ -255,17 +284,27 @@ absl::Status UpdateSchedule(CommandContext& context, const ScheduleUpdate& argum
   *request.mutable_times() = before.schedule().times();
   *request.mutable_task() = before.schedule().task();
   RETURN_IF_ERROR(Change(arguments, request.mutable_times()));
-  RETURN_IF_ERROR(Change(context, arguments, request.mutable_task()));
+  workflow::Definition definition;
+  if (arguments.workflow_file) {
+    ASSIGN_OR_RETURN(definition,
+                     workflow::LoadDefinition(context, *arguments.workflow_file, arguments, request.task()));
+    request.mutable_task()->Swap(&definition.task);
+  } else {
+    RETURN_IF_ERROR(Change(context, arguments, request.mutable_task()));
+  }
   if (MessageDifferencer::Equals(request.times(), before.schedule().times())) request.clear_times();
   if (MessageDifferencer::Equals(request.task(), before.schedule().task())) request.clear_task();
   v1::UpdateScheduleRequest nothing;
   nothing.set_name(name);
   if (MessageDifferencer::Equals(request, nothing)) {
+    // A deployment may apply an unchanged file.
+    if (arguments.workflow_file) return PrintSchedule(context, before.schedule());
     return absl::InvalidArgumentError("nothing to update; specify a setting, for example --cron '0 3 * * *'");
   }
-  ASSIGN_OR_RETURN(const auto response, Call(context, &ScheduleStub::UpdateSchedule, request));
+  const auto response = Call(context, &ScheduleStub::UpdateSchedule, request);
+  if (!response.ok()) return definition.sources.Locate(response.status());
   SaySteps(context, arguments.times.cron);
-  return PrintSchedule(context, response.schedule());
+  return PrintSchedule(context, response->schedule());
 }
 
 struct PreviewArguments {
@@ -306,12 +345,18 @@ void AddScheduleCommands(const CommandGroup& root) {
       group.Add("create", "Create a schedule that enqueues a task periodically",
                 "penstock schedule create nightly reports report.generate '{\"title\": \"night\"}' "
                 "--cron '30 2 * * *' --zone Europe/Berlin\n"
-                "penstock schedule create poll mail imap.poll --every 10s --overlap skip",
+                "penstock schedule create poll mail imap.poll --every 10s --overlap skip\n"
+                "penstock schedule create import --workflow import.yaml --cron @daily",
                 CreateSchedule);
   AddField(create, &created.schedule, "SCHEDULE", "name", "Schedule name")->required();
-  AddField(create, &created.spec, "QUEUE", "queue", "Queue for the schedule's tasks")->required();
-  AddField(create, &created.spec, "TYPE", "type", "Task type, which selects the handler")->required();
+  AddField(create, &created.spec, "QUEUE", "queue", "Queue for the schedule's tasks; optional with --workflow");
+  AddField(create, &created.spec, "TYPE", "type", "Task type, which selects the handler; omit with --workflow");
   AddPayloadFields(create, FieldsOf::kNewTask, &created);
+  AddText(create, "--workflow", &created.workflow_file, "FILE",
+          "Start the workflow in this YAML file instead of a task");
+  AddField(create, &created.spec, "--payload PAYLOAD", "payload", "Set the workflow's input (requires --workflow)", 0,
+           0, &created.given)
+      ->needs("--workflow");
   AddTimesFields(create, &created.times);
   AddPolicyFields(create, &created.schedule);
   AddField(create, &created.schedule, "--paused", "paused", "Create the schedule in the paused state");
@@ -328,6 +373,9 @@ void AddScheduleCommands(const CommandGroup& root) {
   AddPolicyFields(update, &updated.request);
   AddField(update, &updated.spec, "--queue QUEUE", "queue", "Queue for the schedule's tasks");
   AddField(update, &updated.spec, "--type TYPE", "type", "Task type, which selects the handler");
+  AddText(update, "--workflow", &updated.workflow_file, "FILE",
+          "Replace the task and its options with the workflow in this YAML file; keep the queue and input unless it "
+          "sets them");
   AddPayloadFields(update, FieldsOf::kTask, &updated);
   AddTaskFields(update, FieldsOf::kNewTask, &updated);
 

@@ -56,11 +56,11 @@ absl::StatusOr<int> ConfirmAndRunBulkJob(CommandContext& context, const v1::Bulk
                                          const BulkRunOptions& options) {
   // A retry can be undone by a cancel; the other actions cannot.
   const bool confirms = !spec.dry_run() && spec.action() != v1::BULK_ACTION_RETRY;
-  const bool selects =
-      !options.ids.empty() || !spec.filter().text().empty() || (confirms && context.Prompts(options.yes));
+  const bool selects = !options.ids.empty() || !spec.filter().text().empty() || !spec.filter().parent().empty() ||
+                       spec.filter().workflows() || (confirms && context.Prompts(options.yes));
   std::string tasks = spec.limit() > 0 ? fmt::format("at most {} tasks", spec.limit()) : "tasks";
   v1::BulkJob counted;
-  // An old broker would ignore the search text, even in a dry run, but it rejects a selection.
+  // An old broker would ignore these filters, even in a dry run, but it rejects a selection.
   const bool counts = selects && (!spec.dry_run() || options.ids.empty());
   if (counts) {
     ASSIGN_OR_RETURN(counted, CountTasks(context, spec, options.ids));

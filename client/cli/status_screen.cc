@@ -41,6 +41,7 @@ Row StatusRow(const v1::Queue& queue) {
           {{.title = "RUNNING", .right = true}, Count(stats.running())},
           {{.title = "SCHEDULED", .right = true, .optional = 1}, Count(stats.scheduled())},
           {{.title = "RETRYABLE", .right = true, .optional = 3}, Count(stats.retryable(), Style::kYellow)},
+          {{.title = "BLOCKED", .right = true, .optional = 3, .hide_zeros = true}, Count(stats.blocked())},
           {{.title = "DEAD", .right = true}, Count(stats.dead(), Style::kRed)},
           {{.title = "IN/S", .right = true, .optional = 2}, RateCell(stats.enqueue_rate())},
           {{.title = "OUT/S", .right = true, .optional = 2}, RateCell(stats.finish_rate())},
@@ -228,10 +229,11 @@ class Screen {
     static constexpr std::string_view kTitle = "QUEUES";
     const v1::QueueStats& totals = status_.totals();
     const std::string text =
-        fmt::format("{} {}: {} available, {} scheduled, {} running, {} retryable, {} dead; {}/s in, {}/s out", kTitle,
+        fmt::format("{} {}: {} available, {} scheduled, {} running, {} retryable{}, {} dead; {}/s in, {}/s out", kTitle,
                     FormatCount(static_cast<uint64_t>(status_.queue_count())), FormatCount(totals.available()),
                     FormatCount(totals.scheduled()), FormatCount(totals.running()), FormatCount(totals.retryable()),
-                    FormatCount(totals.dead()), FormatRate(totals.enqueue_rate()), FormatRate(totals.finish_rate()));
+                    BlockedSuffix(totals), FormatCount(totals.dead()), FormatRate(totals.enqueue_rate()),
+                    FormatRate(totals.finish_rate()));
     return Wrap(text, options_.columns, 2).substr(kTitle.size());
   }
 
@@ -315,6 +317,10 @@ std::string FlagsOf(const v1::Queue& queue) {
   }
   if (settings.durability() == v1::DURABILITY_RELAXED) flags.push_back("relaxed");
   return absl::StrJoin(flags, ", ");
+}
+
+std::string BlockedSuffix(const v1::QueueStats& stats) {
+  return stats.blocked() == 0 ? "" : fmt::format(", {} blocked", FormatCount(stats.blocked()));
 }
 
 }  // namespace penstock::cli

@@ -34,6 +34,9 @@ bool IsHealthy(const v1::GetStatusResponse& status);
 // "paused, relaxed": what is out of the ordinary about a queue.
 std::string FlagsOf(const v1::Queue& queue);
 
+// ", 3 blocked" for a list of counts, or empty if no task is blocked.
+std::string BlockedSuffix(const v1::QueueStats& stats);
+
 }  // namespace penstock::cli
 
 #endif  // PENSTOCK_CLIENT_CLI_STATUS_SCREEN_H_

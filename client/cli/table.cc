@@ -217,6 +217,8 @@ std::vector<int> Table::Widths(const TableOptions& options) const {
   for (size_t i = 0; i < columns_.size(); ++i) {
     if (options.headers) wanted[i] = WidthOf(columns_[i].title);
     for (const auto& row : rows_) wanted[i] = std::max(wanted[i], WidthOf(row[i].text));
+    const auto is_zero = [i](const std::vector<Cell>& row) { return row[i].text == "0"; };
+    if (columns_[i].hide_zeros && std::all_of(rows_.begin(), rows_.end(), is_zero)) wanted[i] = -1;
   }
   std::vector<int> first_that_fit;
   while (true) {

@@ -54,6 +54,8 @@ struct Column {
   int shrink_to = 0;
   // When that does not suffice: leave it out, those with 1 first, of equals the rightmost. 0: never.
   int optional = 0;
+  // Leave it out if every cell is "0".
+  bool hide_zeros = false;
 };
 
 // What a list shows of an item: its cells, each with its column.

@@ -34,7 +34,7 @@ absl::StatusOr<v1::Task> GetTask(CommandContext& context, const std::string& id,
 // With why it waits, where it stands, and when it may start, if it waits and somebody can say.
 std::string RenderWithReasons(CommandContext& context, const v1::Task& task) {
   const bool waits = task.state() == v1::TASK_STATE_SCHEDULED || task.state() == v1::TASK_STATE_AVAILABLE ||
-                     task.state() == v1::TASK_STATE_RETRYABLE;
+                     task.state() == v1::TASK_STATE_RETRYABLE || task.state() == v1::TASK_STATE_BLOCKED;
   if (!waits) return RenderTask(context, task);
   const auto explain = Call(context, &TaskStub::ExplainTask, task.task_id());
   return RenderTask(context, task, explain.ok() ? &*explain : nullptr);
@@ -70,7 +70,9 @@ absl::StatusOr<int> WaitForTasks(CommandContext& context, const Ids& ids) {
   // A wait that cannot end by itself should say so.
   std::string reason;
   double percent = -1;
+  BlockedNotice notice(context);
   const auto look = [&](const v1::Task& task) {
+    notice.Update(task);
     // Nor should somebody who sits and waits have to guess how long.
     if (context.console.err_is_terminal && task.has_progress() &&
         std::exchange(percent, task.progress().percent()) != task.progress().percent()) {

@@ -1,5 +1,7 @@
 #include "client/cli/task_fields.h"
 
+#include <cstdlib>
+
 #include "client/cli/arguments.h"
 #include "client/proto_time.h"
 #include "common/input.h"
@@ -110,6 +112,12 @@ std::string ValueText(const v1::TaskSpec& spec, const TaskField& of) {
 
 }  // namespace
 
+TraceContext TraceOfEnvironment() {
+  const char* traceparent = std::getenv("TRACEPARENT");
+  const char* tracestate = std::getenv("TRACESTATE");
+  return ToTraceContext(traceparent == nullptr ? "" : traceparent, tracestate == nullptr ? "" : tracestate);
+}
+
 void ShowTaskFields(const v1::TaskSpec& spec, Facts* out) {
   for (const TaskField& field : kTaskFields) {
     if (field.label != nullptr) out->Add(field.label, ValueText(spec, field));
@@ -142,6 +150,14 @@ absl::Status CheckStart(const TaskArguments& arguments) {
 
 void AddTaskFields(CLI::App& command, FieldsOf of, TaskArguments* out) {
   for (const TaskField& field : kTaskFields) Add(command, of, field, &out->spec, &out->given);
+}
+
+void AddGraphFields(CLI::App& command, TaskArguments* out) {
+  for (const TaskField& field : kTaskFields) {
+    const std::string_view name = field.field;
+    if (name.starts_with("retry_policy.") || name == "run_timeout" || name == "worker_labels") continue;
+    Add(command, FieldsOf::kNewTask, field, &out->spec, &out->given);
+  }
 }
 
 void AddRetryFields(CLI::App& command, FieldsOf of, google::protobuf::Message* message,

@@ -11,6 +11,7 @@
 #include "absl/time/time.h"
 #include "client/cli/context.h"
 #include "client/cli/output.h"
+#include "client/trace_context.h"
 #include "google/protobuf/util/field_mask_util.h"
 #include "penstock/v1/task.pb.h"
 
@@ -39,9 +40,14 @@ void AddTimeFields(CLI::App& command, FieldsOf of, TaskArguments* out, std::opti
 absl::Status CheckStart(const TaskArguments& arguments);
 // All others but queue and type, which each command has in its own way.
 void AddTaskFields(CLI::App& command, FieldsOf of, TaskArguments* out);
+// Those that apply to a graph, which no worker runs.
+void AddGraphFields(CLI::App& command, TaskArguments* out);
 // Those of them that are about retries, for a message with a `retry_policy`.
 void AddRetryFields(CLI::App& command, FieldsOf of, google::protobuf::Message* message,
                     google::protobuf::FieldMask* given);
+
+// The trace that this program belongs to, where traced programs and penstock-worker say it.
+TraceContext TraceOfEnvironment();
 
 // Adds the lines of `task get` for the options that need no words of their own: texts, counts, durations, yes or no.
 void ShowTaskFields(const v1::TaskSpec& spec, Facts* out);

@@ -30,6 +30,10 @@ void AddTaskFilterOptions(CLI::App& command, TaskFilterOptions* out) {
   add("--tag TAG", "tag", "Filter by tag; finished tasks match only if their input was kept");
   add("--key KEY", "key", "Filter by FIFO key");
   add("--group GROUP", "group", "Filter by group");
+  add("--parent WORKFLOW", "parent",
+      "Match the direct children of this workflow; completed and cancelled ones only if their input was kept");
+  command.get_option("--parent")->check([](const std::string& id) { return id.empty() ? "must not be empty" : ""; });
+  add("--workflows", "workflows", "Match only graphs and tasks with durable steps");
   AddMoment(command, "--created-after", &out->created_after,
             "Match tasks enqueued at or after this time; a duration such as 2h means that long ago");
   AddMoment(command, "--created-before", &out->created_before, "Match tasks enqueued before this time");
@@ -58,6 +62,7 @@ v1::TaskFilter MakeFilter(const TaskFilterOptions& options, absl::Time now) {
 std::string Describe(const v1::TaskFilter& filter) {
   std::vector<std::string> parts;
   if (!filter.states().empty()) parts.push_back(absl::StrJoin(filter.states(), " or ", AppendWord));
+  if (filter.workflows()) parts.emplace_back("workflows");
   const auto add = [&](std::string_view what, const std::string& value) {
     if (!value.empty()) parts.push_back(fmt::format("{} {}", what, Printable(value)));
   };
@@ -68,6 +73,7 @@ std::string Describe(const v1::TaskFilter& filter) {
   add("with tag", filter.tag());
   add("with key", filter.key());
   add("in group", filter.group());
+  add("children of", filter.parent());
   add_time("created since", filter.has_start_create_time(), filter.start_create_time());
   add_time("created before", filter.has_end_create_time(), filter.end_create_time());
   add("with error", filter.error());

@@ -1,4 +1,4 @@
-// task list and dead list.
+// task list, workflow list and dead list.
 
 #include <algorithm>
 
@@ -31,6 +31,8 @@ bool MayHave(const v1::QueueStats& stats, int state) {
       return stats.scheduled() > 0;
     case v1::TASK_STATE_RETRYABLE:
       return stats.retryable() > 0;
+    case v1::TASK_STATE_BLOCKED:
+      return stats.blocked() > 0;
     default:
       return true;
   }
@@ -71,6 +73,12 @@ absl::Status ListNewest(CommandContext& context, const ListArguments& arguments)
   const auto add = [&](const v1::Task& task) {
     found = true;
     Row row = TaskRow(task, context.Now());
+    if (request.filter().workflows() && !arguments.newest && !arguments.show_last_error) {
+      std::erase_if(row, [](const ColumnCell& entry) {
+        return entry.column.title == "ATTEMPT" || entry.column.title == "WORKER";
+      });
+      return list.Add(task, row);
+    }
     row.push_back({{.title = "RUN TIME", .right = true, .optional = 1},
                    task.has_run_duration() ? penstock::FormatDuration(FromProto(task.run_duration())) : "-"});
     row.push_back({{.title = "PAYLOAD", .shrink_to = 16}, Printable(task.payload_preview())});
@@ -90,7 +98,13 @@ absl::Status ListNewest(CommandContext& context, const ListArguments& arguments)
 }
 
 absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) {
-  if (arguments.newest || !arguments.filter.filter.text().empty()) return ListNewest(context, arguments);
+  if (arguments.newest || arguments.filter.filter.workflows() || !arguments.filter.filter.text().empty())
+    return ListNewest(context, arguments);
+  if (const std::string& parent = arguments.filter.filter.parent(); !parent.empty()) {
+    // An older broker would ignore the parent and list every task. The parent itself may be deleted or unreadable.
+    const absl::Status status = Call(context, &WorkflowStub::GetWorkflow, parent).status();
+    if (!absl::IsNotFound(status) && !absl::IsPermissionDenied(status)) RETURN_IF_ERROR(Annotate(status, "--parent"));
+  }
   v1::ListTasksRequest request;
   *request.mutable_filter() = MakeFilter(arguments.filter, context.Now());  // the same for all pages
   request.set_include_last_error(arguments.show_last_error && context.globals.format == Format::kTable);
@@ -133,6 +147,12 @@ absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) 
   return absl::OkStatus();
 }
 
+void AddAnyStateOption(CLI::App& list, TaskFilterOptions* out) {
+  AddStateOption(list, out,
+                 {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RUNNING, v1::TASK_STATE_RETRYABLE,
+                  v1::TASK_STATE_BLOCKED, v1::TASK_STATE_COMPLETED, v1::TASK_STATE_CANCELLED, v1::TASK_STATE_DEAD});
+}
+
 }  // namespace
 
 void AddTaskListCommand(const CommandGroup& group) {
@@ -143,11 +163,21 @@ void AddTaskListCommand(const CommandGroup& group) {
                 "penstock task list --queue mail --where 'payload.customer == 42 && payload.plan != \"free\"'\n"
                 "penstock task list --queue mail --state retryable --limit 0 -o name | xargs penstock task retry",
                 ListTasks);
-  AddStateOption(list, &arguments.filter,
-                 {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RUNNING, v1::TASK_STATE_RETRYABLE,
-                  v1::TASK_STATE_COMPLETED, v1::TASK_STATE_CANCELLED, v1::TASK_STATE_DEAD});
+  AddAnyStateOption(list, &arguments.filter);
   AddTaskFilterOptions(list, &arguments.filter);
   list.add_flag("--newest", arguments.newest, "List the newest tasks first, with run time and payload preview");
+  AddPageOptions(list, &arguments.page);
+}
+
+void AddWorkflowListCommand(const CommandGroup& group) {
+  auto [list, arguments] = group.Add(
+      "list", "List graphs and tasks with durable steps, newest first",
+      "penstock workflow list\npenstock workflow list --type nightly-import --state blocked,dead", ListNewest);
+  arguments.things = "workflows";
+  arguments.filter.filter.set_workflows(true);
+  AddAnyStateOption(list, &arguments.filter);
+  AddTaskFilterOptions(list, &arguments.filter);
+  list.remove_option(list.get_option("--workflows"));
   AddPageOptions(list, &arguments.page);
 }
 

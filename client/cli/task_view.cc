@@ -31,6 +31,8 @@ class Story : private Facts {
     if (explained.empty()) Add("waiting", Paint(Printable(task_.waiting_reason()), Style::kYellow, color_));
     Add("queue", Printable(spec.queue()));
     Add("type", Printable(spec.type()));
+    Add("parent", ParentText(spec));
+    if (task_.is_workflow()) Add("steps", "penstock workflow get " + task_.task_id());
     if (task_.has_priority() || spec.has_priority()) {
       Add("priority", std::to_string(task_.has_priority() ? task_.priority() : spec.priority()));
     }
@@ -158,10 +160,18 @@ Cell NoteOf(const v1::Task& task) {
   if (task.cancel_requested()) return "cancellation requested";
   if (!task.waiting_reason().empty()) return Cell(task.waiting_reason(), Style::kYellow);
   if (task.has_progress()) return Cell(ProgressText(task.progress()));
+  if (task.spec().has_parent()) return Cell("child of " + ParentText(task.spec()), Style::kDim);
   return "";
 }
 
 }  // namespace
+
+std::string ParentText(const v1::TaskSpec& spec) {
+  if (!spec.has_parent()) return "";
+  const v1::TaskParent& parent = spec.parent();
+  const std::string text = Printable(fmt::format("{}, step {}", parent.task_id(), parent.step()));
+  return parent.has_index() ? fmt::format("{}, index {}", text, parent.index()) : text;
+}
 
 std::string ProgressText(const v1::Progress& progress) {
   std::string text = fmt::format("{:.0f}%", progress.percent());
@@ -223,7 +233,8 @@ std::string RenderDeadExplanation(const CommandContext& context, const v1::Task&
   if (!task.attempts().empty() && task.attempts().rbegin()->has_error()) {
     facts.Add("error", ErrorLine(task.attempts().rbegin()->error()));
   }
-  facts.Add("to retry", "penstock dead redrive " + task.task_id());
+  facts.Add("parent", ParentText(task.spec()));
+  facts.Add("to retry", (task.is_workflow() ? "penstock workflow retry " : "penstock dead redrive ") + task.task_id());
   return facts.text;
 }
 

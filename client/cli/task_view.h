@@ -21,6 +21,9 @@ std::string ReasonWord(v1::DeadReason reason);
 // "SmtpError: connection refused", printable, on one line.
 std::string ErrorLine(const v1::TaskError& error);
 
+// "0000000004000, step load, index 3", or empty if the task has no parent.
+std::string ParentText(const v1::TaskSpec& spec);
+
 // "40% copying", and how long the rest will take if that can be told.
 std::string ProgressText(const v1::Progress& progress);
 

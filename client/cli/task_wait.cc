@@ -6,6 +6,8 @@
 #include "client/cli/calls.h"
 #include "client/cli/connection.h"
 #include "client/cli/exit_code.h"
+#include "client/cli/output.h"
+#include "client/cli/permissions.h"
 #include "client/cli/task_view.h"
 #include "client/proto_time.h"
 #include "common/clock.h"
@@ -76,8 +78,55 @@ int ReportOutcome(CommandContext& context, const v1::Task& task) {
   if (task.state() == v1::TASK_STATE_DEAD) what += fmt::format(" ({})", ReasonWord(task.dead_reason()));
   const auto& attempts = task.attempts();
   if (!attempts.empty() && attempts.rbegin()->has_error()) what += ": " + ErrorLine(attempts.rbegin()->error());
-  context.Error(absl::UnknownError(fmt::format("{}; see penstock task get {}", what, task.task_id())));
+  context.Error(absl::UnknownError(
+      fmt::format("{}; see penstock {} get {}", what, task.is_workflow() ? "workflow" : "task", task.task_id())));
   return kExitFailed;
+}
+
+void BlockedNotice::Update(const v1::Task& task) {
+  // The first update comes at once, and short workflows need no notice.
+  if (std::exchange(first_, false) || denied_ || task.state() != v1::TASK_STATE_BLOCKED) return;
+  const auto explanation = Call(context_, &TaskStub::ExplainTask, task.task_id());
+  denied_ = absl::IsPermissionDenied(explanation.status());  // A producer may wait without the read permission.
+  if (!explanation.ok()) return;                             // The wait itself reports an outage or a deleted task.
+  std::string text;
+  for (const v1::WaitReason& reason : explanation->reasons()) text += "\n  " + Printable(reason.text());
+  // Counts and remaining times change constantly, so numbers are not compared.
+  std::string wording = text;
+  std::erase_if(wording, [](char c) { return c >= '0' && c <= '9'; });
+  if (text.empty() || std::exchange(reported_, wording) == wording) return;
+  context_.Note(fmt::format("workflow {} is waiting:{}", task.task_id(), text));
+}
+
+absl::StatusOr<int> WaitForResult(CommandContext& context, const std::string& id) {
+  BlockedNotice notice(context);
+  const auto look = [&](const v1::Task& current) {
+    notice.Update(current);
+    return absl::OkStatus();
+  };
+  ASSIGN_OR_RETURN(const v1::Task task, WaitUntilFinished(context, id, context.WaitDeadline(), absl::Seconds(5), look));
+  if (task.state() == v1::TASK_STATE_COMPLETED && task.result().empty()) RETURN_IF_ERROR(CheckResultReadable(task));
+  if (context.globals.format != Format::kTable) {
+    RETURN_IF_ERROR(PrintMessage(context, task, task.task_id(), nullptr));
+  } else if (task.state() == v1::TASK_STATE_COMPLETED) {
+    RETURN_IF_ERROR(PrintBytes(context, task.result(), "result", task.result_content_type(), ""));
+  }
+  return ReportOutcome(context, task);
+}
+
+absl::StatusOr<int> ReportEnqueued(CommandContext& context, const v1::EnqueueResult& result, bool wait) {
+  const std::string& id = result.task_id();
+  if (result.replaced()) {
+    context.Note(fmt::format("task {} has the same unique key and was replaced", id));
+  } else if (result.duplicate()) {
+    context.Note(fmt::format("nothing was enqueued: task {} has the same unique key", id));
+  }
+  if (wait) {
+    if (!result.duplicate()) context.Note(fmt::format("task {}", id));
+    return WaitForResult(context, id);
+  }
+  RETURN_IF_ERROR(PrintMessage(context, result, id, [&] { return id + "\n"; }));
+  return kExitOk;
 }
 
 }  // namespace penstock::cli

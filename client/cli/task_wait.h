@@ -7,7 +7,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "client/cli/context.h"
-#include "penstock/v1/task.pb.h"
+#include "penstock/v1/task_service.pb.h"
 
 namespace penstock::cli {
 
@@ -19,6 +19,24 @@ absl::StatusOr<v1::Task> WaitUntilFinished(CommandContext& context, const std::s
 
 // Says on standard error why a finished task did not complete. 0 if it did, 1 if it is dead or cancelled.
 int ReportOutcome(CommandContext& context, const v1::Task& task);
+
+// Tells a waiting user what a blocked workflow is waiting for, whenever that changes.
+class BlockedNotice {
+ public:
+  explicit BlockedNotice(CommandContext& context) : context_(context) {}
+  void Update(const v1::Task& task);
+
+ private:
+  CommandContext& context_;
+  bool first_ = true;
+  bool denied_ = false;
+  std::string reported_;
+};
+
+// Waits for the task, prints its result, and returns the exit code of ReportOutcome.
+absl::StatusOr<int> WaitForResult(CommandContext& context, const std::string& id);
+// Prints the ID of a new task or, with `wait`, its result.
+absl::StatusOr<int> ReportEnqueued(CommandContext& context, const v1::EnqueueResult& result, bool wait);
 
 }  // namespace penstock::cli
 

@@ -141,6 +141,7 @@ void AddBenchCommands(const CommandGroup& root) {
   AddScenario(bench, Scenario::kLatency, "Measure the latency from enqueue to handler start at a fixed rate",
               "penstock bench latency\n"
               "penstock bench latency --rate 5000 --duration 1m -o json");
+  AddWorkflowBenchCommand(bench);
 }
 
 }  // namespace penstock::cli

@@ -45,7 +45,8 @@ absl::Status BenchQueue::MakeOne(const std::string& name) {
   const auto found = Call(context_, &AdminStub::GetQueue, name);
   if (found.ok()) {
     const v1::QueueStats& stats = found->queue().stats();
-    const uint64_t tasks = stats.available() + stats.scheduled() + stats.running() + stats.retryable() + stats.dead();
+    const uint64_t tasks =
+        stats.available() + stats.scheduled() + stats.running() + stats.retryable() + stats.blocked() + stats.dead();
     const bool ours = options_.queue == BenchOptions().queue;
     if (!options_.force && (tasks > 0 || !ours)) {
       return absl::FailedPreconditionError(

@@ -17,6 +17,11 @@ struct BrokerUsage {
   uint64_t syncs = 0;
   uint64_t written_bytes = 0;  // to the disk
   uint64_t memory_bytes = 0;   // at the end
+
+  BrokerUsage Since(const BrokerUsage& before) const {
+    return {cpu - before.cpu, commits - before.commits, syncs - before.syncs, written_bytes - before.written_bytes,
+            memory_bytes};
+  }
 };
 
 // What figures of one machine have to be seen against.

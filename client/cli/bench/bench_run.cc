@@ -198,9 +198,7 @@ class BenchRun {
     result_.elapsed = absl::FromChrono(BenchClock::now() - began_);
     result_.own_cpu = OwnCpu() - own_before_;
     ASSIGN_OR_RETURN(const BrokerUsage after, queue_.Usage());
-    result_.broker = {after.cpu - usage_before_.cpu, after.commits - usage_before_.commits,
-                      after.syncs - usage_before_.syncs, after.written_bytes - usage_before_.written_bytes,
-                      after.memory_bytes};
+    result_.broker = after.Since(usage_before_);
     result_.tasks = options_.tasks;
     for (const auto& producer : producers_) result_.enqueue.Add(producer->latencies());
     return absl::OkStatus();

@@ -18,6 +18,19 @@ constexpr size_t kStoppers = 32;
 }  // namespace
 
 absl::Status Consumers::Start(const ClientOptions& connect, bool measure) {
+  return StartWith(connect, [this, measure](Worker& worker) {
+    worker.RegisterRaw(kBenchType, [this, measure](TaskContext& context, std::string_view payload) {
+      const TaskPart part = PartIn(payload);
+      if (part.fails_once && context.attempt() == 1) return Outcome::Retry({"bench", "simulated failure", ""});
+      if (measure) Measure(TimeIn(payload));
+      if (part.slow) absl::SleepFor(options_.run_time);
+      ++handled_;
+      return Outcome::Done();
+    });
+  });
+}
+
+absl::Status Consumers::StartWith(const ClientOptions& connect, const std::function<void(Worker&)>& register_handlers) {
   for (int i = 0; i < options_.workers; ++i) {
     WorkerOptions options;
     options.broker = connect.broker;
@@ -33,14 +46,7 @@ absl::Status Consumers::Start(const ClientOptions& connect, bool measure) {
     }
     options.concurrency = options_.slots;
     workers_.push_back(std::make_unique<Worker>(std::move(options)));
-    workers_.back()->RegisterRaw(kBenchType, [this, measure](TaskContext& context, std::string_view payload) {
-      const TaskPart part = PartIn(payload);
-      if (part.fails_once && context.attempt() == 1) return Outcome::Retry({"bench", "simulated failure", ""});
-      if (measure) Measure(TimeIn(payload));
-      if (part.slow) absl::SleepFor(options_.run_time);
-      ++handled_;
-      return Outcome::Done();
-    });
+    register_handlers(*workers_.back());
     RETURN_IF_ERROR(workers_.back()->Start());
   }
   return absl::OkStatus();

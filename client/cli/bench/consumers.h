@@ -3,6 +3,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <vector>
 
@@ -23,6 +24,8 @@ class Consumers {
 
   // With `measure` every start is counted in starts().
   absl::Status Start(const ClientOptions& connect, bool measure);
+  // Starts the workers with other handlers, which handled() does not count.
+  absl::Status StartWith(const ClientOptions& connect, const std::function<void(Worker&)>& register_handlers);
   void Stop();
 
   uint64_t handled() const { return handled_; }
