@@ -72,6 +72,9 @@ func (b Bulk) Start(ctx context.Context, spec BulkSpec) (*BulkJob, error) {
 	if err := shape.Write(spec, request.Spec); err != nil {
 		return nil, invalid("spec", "%v", err)
 	}
+	if err := b.client.checkFilterSupport(ctx, spec.Filter); err != nil {
+		return nil, err
+	}
 	response, err := ask[pb.StartBulkJobResponse](ctx, b.client, "BulkService/StartBulkJob", request)
 	return jobOf(response.GetJob(), err)
 }

@@ -18,7 +18,7 @@ const (
 func checkSpec(spec *pb.TaskSpec) error {
 	checks := []error{
 		checkName("queue", spec.Queue, 256),
-		checkName("type", spec.Type, 256),
+		checkName("type", orDefault(spec.Type, spec.Workflow.GetName()), 256),
 		checkSize("content_type", spec.ContentType, 0, 128),
 		checkSize("key", spec.Key, 0, 256),
 		checkSize("group", spec.Group, 0, 256),

@@ -161,7 +161,7 @@ func (c *Client) enqueueTasks(ctx context.Context, tasks []NewTask) ([]Enqueued,
 
 func (c *Client) enqueue(ctx context.Context, specs []*pb.TaskSpec) (enqueued []Enqueued, err error) {
 	if hook.Enqueue != nil {
-		headers, end := hook.Enqueue(ctx, hook.Message{Queue: specs[0].Queue, Type: specs[0].Type, Count: len(specs)})
+		headers, end := hook.Enqueue(ctx, hook.Message{Queue: specs[0].Queue, Type: orDefault(specs[0].Type, specs[0].Workflow.GetName()), Count: len(specs)})
 		addHeaders(specs, headers)
 		defer func() {
 			id := ""
@@ -298,7 +298,7 @@ func (c *Client) ResultLink(ctx context.Context, id string, lifetime time.Durati
 }
 
 // Cancel cancels a task with a reason, which may be empty. True: it waited, and never starts. False: it runs and was
-// asked to stop.
+// asked to stop, or it is a workflow whose children have to end first.
 func (c *Client) Cancel(ctx context.Context, id, reason string) (bool, error) {
 	response, err := ask[pb.CancelTaskResponse](ctx, c, "TaskService/CancelTask", &pb.CancelTaskRequest{TaskId: id, Reason: reason})
 	return err == nil && response.State == pb.TaskState_TASK_STATE_CANCELLED, err
@@ -381,6 +381,9 @@ func (c *Client) TaskPage(ctx context.Context, filter TaskFilter, size int, toke
 	request := &pb.ListTasksRequest{Filter: &pb.TaskFilter{}, PageSize: int32(min(max(size, -1), 1<<30)), PageToken: token, IncludeLastError: true}
 	if err := shape.Write(filter, request.Filter); err != nil {
 		return nil, invalid("filter", "%v", err)
+	}
+	if err := c.checkFilterSupport(ctx, filter); err != nil {
+		return nil, err
 	}
 	response, err := ask[pb.ListTasksResponse](ctx, c, "TaskService/ListTasks", request)
 	if err != nil {

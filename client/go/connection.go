@@ -214,6 +214,7 @@ func (w *Worker) hello(sessionID string) *pb.Hello {
 		WorkerName: shorten(w.options.Name), Queues: w.options.Queues, Concurrency: int32(w.options.Concurrency),
 		Lease: durationpb.New(w.options.Lease), Host: shorten(host), Pid: int32(os.Getpid()),
 		Version: shorten(orDefault(w.options.Version, "penstock-go "+Version)), LateAcknowledgements: true, Labels: w.options.Labels,
+		DurableSteps: true,
 	}
 	for _, name := range w.types() {
 		hello.Types = append(hello.Types, &pb.HandledType{Type: name, MaxConcurrency: int32(w.handlers[name].options.MaxConcurrency)})

@@ -3,8 +3,10 @@ package penstock
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"penstock.internal/penstock/internal/durable"
 	"penstock.internal/penstock/internal/session"
 )
 
@@ -14,7 +16,8 @@ type taskContext struct {
 	base     context.Context // of the worker
 	deadline time.Time       // zero: none
 	task     *Task
-	failure  error // that the handler returned; guarded by the worker's lock
+	failure  error                           // that the handler returned; guarded by the worker's lock
+	journal  atomic.Pointer[durable.Journal] // nil until the first step
 
 	mu     sync.Mutex
 	cause  error // why it has ended

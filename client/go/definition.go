@@ -39,6 +39,11 @@ func (d Definition[In, Out]) With(in In, options ...TaskOption) NewTask {
 	return NewTask{d.task.Queue, d.task.Type, in, slices.Concat(d.task.Options, options)}
 }
 
+// Task returns a task without a payload, for a step of a Workflow that gets its input from other steps.
+func (d Definition[In, Out]) Task(options ...TaskOption) NewTask {
+	return NewTask{d.task.Queue, d.task.Type, nil, slices.Concat(d.task.Options, options)}
+}
+
 // OnQueue returns a copy of the definition that uses another queue.
 func (d Definition[In, Out]) OnQueue(queue string) Definition[In, Out] {
 	d.task.Queue = queue

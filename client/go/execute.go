@@ -196,6 +196,9 @@ func (w *Worker) execute(one *session.Run, run Handler, leaveBatch func()) (*pb.
 		result, err = run(ctx, task)
 		return err
 	})
+	if journal := own.journal.Load(); journal != nil {
+		err = settleSteps(journal, err)
+	}
 	outcome = outcomeOf(result, err)
 	endSpan(spanFailure(outcome))
 	if outcome.GetFailed() != nil && own.Err() == nil {

@@ -42,7 +42,11 @@ func (w *Worker) onStop(ctx context.Context) {
 // onFailure starts the hooks of a failed attempt. Under the lock.
 func (w *Worker) onFailure(run *session.Run, failure *pb.TaskOutcome_Failed) {
 	hooks := w.options.Hooks
-	dead := hooks.OnDead != nil && (failure.Reject || run.IsLastAttempt())
+	lastAttempt := run.IsLastAttempt()
+	if journal := run.Value.(*taskContext).journal.Load(); journal != nil && journal.Progressed() {
+		lastAttempt = run.Delivery.MaxAttempts == 1
+	}
+	dead := hooks.OnDead != nil && (failure.Reject || lastAttempt)
 	if hooks.OnFailed == nil && !dead {
 		return
 	}

@@ -54,18 +54,19 @@ func (c *Client) waitOffline(ctx context.Context, id string) (*TaskInfo, error) 
 	return taskInfo(response.Task), nil
 }
 
-func (testSupport) NewRunner(ctx context.Context, worker *Worker) (bridge.Runner, error) {
+func (testSupport) NewRunner(ctx context.Context, worker *Worker, backend bridge.Backend) (bridge.Runner, error) {
 	options, err := worker.prepare()
 	if err != nil {
 		return nil, err
 	}
-	return offlineRunner{context.WithoutCancel(ctx), worker, options.Types}, worker.onStart(ctx)
+	return offlineRunner{context.WithoutCancel(ctx), worker, options.Types, backend}, worker.onStart(ctx)
 }
 
 type offlineRunner struct {
-	ctx    context.Context
-	worker *Worker
-	types  map[string]session.TypeOptions
+	ctx     context.Context
+	worker  *Worker
+	types   map[string]session.TypeOptions
+	backend bridge.Backend
 }
 
 func (r offlineRunner) BatchSize(spec *pb.TaskSpec) int {
@@ -81,7 +82,7 @@ func (r offlineRunner) BatchSize(spec *pb.TaskSpec) int {
 
 func (r offlineRunner) Run(deliveries []*pb.Delivery) *pb.WorkRequest {
 	w := NewWorker(r.worker.options)
-	w.handlers, w.middleware = r.worker.handlers, r.worker.middleware
+	w.handlers, w.middleware, w.backend = r.worker.handlers, r.worker.middleware, r.backend
 	w.work(w.startOffline(r.ctx, deliveries))
 	w.mu.Lock()
 	w.waitUntil(session.Never, func() bool { return w.core.Running() == 0 && w.hooks == 0 })
@@ -91,8 +92,9 @@ func (r offlineRunner) Run(deliveries []*pb.Delivery) *pb.WorkRequest {
 
 func (r offlineRunner) Stop() { r.worker.onStop(r.ctx) }
 
-func (testSupport) NewTask(ctx context.Context, delivery *pb.Delivery) (context.Context, func() *pb.WorkRequest) {
+func (testSupport) NewTask(ctx context.Context, delivery *pb.Delivery, backend bridge.Backend) (context.Context, func() *pb.WorkRequest) {
 	w := NewWorker(WorkerOptions{})
+	w.backend = backend
 	run := w.startOffline(ctx, []*pb.Delivery{delivery})[0]
 	own := run.Value.(*taskContext)
 	own.task = newTask(w, run)

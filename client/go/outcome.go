@@ -35,6 +35,7 @@ type decision struct {
 	kind    decisionKind
 	delay   time.Duration
 	cooling Cool
+	steps   []string // that a suspended task waits for
 }
 
 type decisionKind int
@@ -44,6 +45,7 @@ const (
 	retryAfter
 	snooze
 	release
+	suspend
 )
 
 func (d *decision) Error() string {
@@ -56,6 +58,8 @@ func (d *decision) Error() string {
 		return fmt.Sprintf("snoozed for %v", d.delay)
 	case release:
 		return "released"
+	case suspend:
+		return "suspended"
 	}
 	return "failed"
 }
@@ -81,11 +85,12 @@ func Snooze(delay time.Duration, cool ...Cool) error {
 // Release gives the task to any worker at once. The attempt does not count.
 func Release() error { return &decision{kind: release} }
 
-func last(cool []Cool) Cool {
-	if len(cool) == 0 {
-		return 0
+// last returns the value of an optional argument.
+func last[T any](values []T) (zero T) {
+	if len(values) == 0 {
+		return zero
 	}
-	return cool[len(cool)-1]
+	return values[len(values)-1]
 }
 
 // outcomeOf makes the API's outcome of what a handler returned.
@@ -100,7 +105,11 @@ func outcomeOf(result Payload, err error) *pb.TaskOutcome {
 	if panicked := findError[*panicError](err); panicked != nil {
 		failed.Error.Detail = panicked.stack
 	}
-	if decided := findError[*decision](err); decided != nil {
+	decided := findError[*decision](err)
+	if findError[*ChildError](err) != nil && (decided == nil || decided.kind == reject) {
+		failed.Reject, failed.ChildFailed, failed.Error.Type = true, true, ErrChildFailed.Error()
+	}
+	if decided != nil {
 		delay, cool := durationpb.New(min(max(decided.delay, 0), delayMax)), pb.CoolScope(decided.cooling)
 		if decided.cooling != 0 {
 			delay = durationpb.New(min(delay.AsDuration(), coolMax))
@@ -115,6 +124,8 @@ func outcomeOf(result Payload, err error) *pb.TaskOutcome {
 			failed.RetryAfter, failed.Cool = delay, cool
 		case snooze:
 			return &pb.TaskOutcome{Outcome: &pb.TaskOutcome_Snoozed_{Snoozed: &pb.TaskOutcome_Snoozed{Delay: delay, Cool: cool}}}
+		case suspend:
+			return &pb.TaskOutcome{Outcome: &pb.TaskOutcome_Snoozed_{Snoozed: &pb.TaskOutcome_Snoozed{Steps: decided.steps}}}
 		case release:
 			return &pb.TaskOutcome{Outcome: &pb.TaskOutcome_Released_{Released: &pb.TaskOutcome_Released{}}}
 		}

@@ -39,7 +39,7 @@ func encode(value any) (Payload, error) {
 	case Payload:
 		return value, nil
 	case proto.Message:
-		bytes, err := proto.Marshal(value)
+		bytes, err := proto.MarshalOptions{Deterministic: true}.Marshal(value) // Map compares payloads between runs
 		return Payload{bytes, protobufType}, err
 	}
 	bytes, err := exactjson.Marshal(value)

@@ -77,6 +77,7 @@ type QueueStats struct {
 	Available      int
 	Running        int
 	Retryable      int
+	Blocked        int
 	Dead           int
 	EnqueuedTotal  int
 	CompletedTotal int

@@ -23,6 +23,12 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		{TaskInfo{}, &pb.Task{}, "payload_preview payload_size run_duration"}, // for SearchTasks, an operator call
 		{ResultLink{}, &pb.CreateResultLinkResponse{}, ""},
 		{TaskSpec{}, &pb.TaskSpec{}, ""},
+		{TaskParent{}, &pb.TaskParent{}, ""},
+		{WorkflowSpec{}, &pb.Workflow{}, ""},
+		{StepSpec{}, &pb.WorkflowStep{}, ""},
+		{WorkflowInfo{}, &pb.GetWorkflowResponse{}, ""},
+		{UnreadSignal{}, &pb.GetWorkflowResponse_UnreadSignal{}, ""},
+		{StepInfo{}, &pb.Step{}, "next_offset fingerprint result result_omitted"}, // only for workers
 		{RetryPolicy{}, &pb.RetryPolicy{}, ""},
 		{UniqueKey{}, &pb.UniqueKey{}, ""},
 		{TaskFailure{}, &pb.TaskError{}, ""},

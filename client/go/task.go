@@ -53,6 +53,7 @@ type Task struct {
 	Tags         []string
 	Key          string // its FIFO key
 	Group        string
+	Parent       *TaskParent // nil unless a workflow enqueued the task
 	Payload      Payload
 	// Checkpoint is what an attempt before this one saved last; LoadCheckpoint reads it.
 	Checkpoint []byte
@@ -72,7 +73,7 @@ func newTask(worker *Worker, run *session.Run) *Task {
 		ID: delivery.TaskId, Queue: spec.Queue, Type: spec.Type,
 		Attempt: int(delivery.Attempt), MaxAttempts: int(delivery.MaxAttempts), FencingToken: delivery.FencingToken,
 		CreateTime: delivery.CreateTime.AsTime(), Headers: spec.Headers, Tags: spec.Tags, Key: spec.Key, Group: spec.Group,
-		Payload: Payload{spec.Payload, spec.ContentType}, Checkpoint: delivery.Checkpoint,
+		Payload: Payload{spec.Payload, spec.ContentType}, Checkpoint: delivery.Checkpoint, Parent: parentOf(spec),
 		worker: worker, run: run,
 	}
 }

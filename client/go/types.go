@@ -12,7 +12,7 @@ type State string
 // The states of a task.
 const (
 	Scheduled State = "scheduled" // due later
-	Blocked   State = "blocked"   // reserved
+	Blocked   State = "blocked"   // a workflow that waits for children, a sleep or a signal
 	Available State = "available" // waits for a worker
 	Running   State = "running"
 	Retryable State = "retryable" // waits for its next attempt
@@ -91,6 +91,8 @@ type TaskSpec struct {
 	Group           string
 	Cost            int
 	WorkerLabels    map[string]string
+	Workflow        *WorkflowSpec // nil unless the task is a graph
+	Parent          *TaskParent   // nil unless a workflow enqueued the task
 }
 
 // A TaskFailure is why an attempt failed.
@@ -142,7 +144,7 @@ type TaskInfo struct {
 	Worker            string
 	Result            []byte
 	ResultContentType string
-	DeadReason        string // attempts_used_up, rejected, expired, dropped, timed_out or quarantined
+	DeadReason        string // attempts_used_up, rejected, expired, dropped, timed_out, quarantined or child_failed
 	CancelRequested   bool
 	CancelReason      string
 	WaitingReason     string // why nobody runs it, if there is an outward reason
@@ -155,6 +157,7 @@ type TaskInfo struct {
 	Withheld          bool         // payload, headers, checkpoint and result are left out, for the client lacks the right read-payloads
 	LostRuns          int          // consecutive deliveries that were lost with their worker
 	Crashes           int          // lost runs that count towards QueueSettings.MaxCrashes
+	IsWorkflow        bool         // it is a graph, or has steps or signals; see Client.GetWorkflow
 	ListedError       *TaskFailure `api:"last_error"` // replaces Attempts in lists; LastError reads both
 }
 
@@ -236,6 +239,8 @@ type TaskFilter struct {
 	EndCreateTime   time.Time // accepted before this time
 	Error           string    // a text in the type or message of the last attempt's error
 	Where           string    // a condition on JSON payloads: payload.customer == 42
+	Parent          string    // the id of the workflow that enqueued them
+	Workflows       bool      // only tasks with TaskInfo.IsWorkflow
 
 	// Text selects tasks that contain it in their ID, type, tags, key, group or last error, ignoring ASCII case.
 	// Bulk.Start accepts it only for a dry run.

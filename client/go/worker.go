@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"penstock.internal/penstock/internal/bridge"
 	"penstock.internal/penstock/internal/metrics"
 	"penstock.internal/penstock/internal/rpc"
 	"penstock.internal/penstock/internal/session"
@@ -56,7 +57,7 @@ type WorkerOptions struct {
 	HealthAddress string
 	// Hooks are called when the worker starts and stops, and when attempts fail.
 	Hooks Hooks
-	// EnqueueMiddleware wraps Task.Enqueue and Task.EnqueueTask, the first one outermost.
+	// EnqueueMiddleware wraps Task.Enqueue, Task.EnqueueTask and each child of Call and Map, the first one outermost.
 	EnqueueMiddleware []EnqueueMiddleware
 }
 
@@ -83,6 +84,7 @@ type Worker struct {
 	base       context.Context // of all handlers
 	slots      int             // the concurrency, which Metrics may read during Start
 	stopHealth func()          // closes HealthAddress
+	backend    bridge.Backend  // serves the steps in penstocktest
 
 	wake   chan struct{} // there may be something to tell
 	keeper chan struct{} // something is due earlier than the keeper thinks
@@ -92,6 +94,7 @@ type Worker struct {
 	wakesAt   time.Duration      // when the keeper looks again
 	changed   chan struct{}      // closed when somebody who waits is to look again; nil: nobody waits
 	attempts  []metrics.Attempts // sorted by type
+	steps     *rpc.Caller        // nil until the first durable step
 	welcomes  int
 	connected bool
 	goodbye   bool // is to be said
@@ -445,6 +448,7 @@ func (w *Worker) Stop() {
 	w.mu.Unlock()
 	w.closing()
 	w.parts.Wait()
+	w.closeStepCaller()
 	defer close(w.ended)
 	defer w.stopHealth()
 	w.onStop(w.base)

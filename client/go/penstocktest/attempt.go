@@ -13,7 +13,7 @@ import (
 )
 
 // An Attempt has the arguments for calling a handler function directly, and records what the handler does with them.
-// Enqueued and AssertEnqueued show its follow-up tasks.
+// Enqueued and AssertEnqueued show its children and follow-up tasks. Step bodies run, and a wait returns ErrSuspended.
 type Attempt struct {
 	recorder
 	Context context.Context
@@ -35,19 +35,21 @@ type Reported struct {
 }
 
 // NewAttempt creates a fake handler context for a task. It needs neither a broker nor a worker.
-func NewAttempt(tb testing.TB, task penstock.NewTask) *Attempt {
+func NewAttempt(tb testing.TB, newTask penstock.NewTask) *Attempt {
 	tb.Helper()
-	spec, err := library.Encode(task)
+	spec, err := library.Encode(newTask)
 	if err != nil {
 		tb.Fatal(err)
 	}
 	base, cancel := context.WithCancelCause(tb.Context())
+	id, store := rand.Text(), newStore(false)
+	store.byID[id] = &task{Task: &pb.Task{TaskId: id, Spec: spec}}
 	ctx, take := library.NewTask(base, &pb.Delivery{
-		TaskId: rand.Text(), FencingToken: 1, Attempt: 1, MaxAttempts: maxAttempts(spec),
+		TaskId: id, FencingToken: 1, Attempt: 1, MaxAttempts: maxAttempts(spec),
 		CreateTime: timestamppb.Now(), Spec: spec, RunTimeout: spec.RunTimeout,
-	})
+	}, store)
 	attempt := &Attempt{Context: ctx, Task: penstock.TaskFrom(ctx), Cancel: cancel, take: take}
-	attempt.recorder = recorder{tb, func() []*pb.TaskSpec { return library.FollowUps(attempt.Task) }}
+	attempt.recorder = recorder{tb, func() []*pb.TaskSpec { return append(store.specs(), library.FollowUps(attempt.Task)...) }}
 	return attempt
 }
 

@@ -34,6 +34,7 @@ func (s *store) dueTasks() []*task {
 	var due []*task
 	heldKeys := map[[2]string]bool{}
 	for _, t := range s.open {
+		s.updateSteps(t)
 		if key := [2]string{t.Spec.Queue, t.Spec.Key}; t.Spec.Key != "" && t.firstDue <= s.advanced {
 			if heldKeys[key] {
 				continue
@@ -109,7 +110,11 @@ func (s *store) apply(request *pb.WorkRequest) error {
 		if outcome.GetSnoozed().GetCool() != 0 || outcome.GetFailed().GetCool() != 0 {
 			return bridge.Unsupported("cooldowns")
 		}
-		s.finishAttempt(s.byID[outcome.TaskId], outcome)
+		t := s.byID[outcome.TaskId]
+		s.finishAttempt(t, outcome)
+		if t.finished() && t.hasUnfinishedChildren() {
+			return bridge.Unsupported("the cancellation of children whose parent has ended")
+		}
 		if _, err := s.add(outcome.GetCompleted().GetEnqueue()); err != nil {
 			return err
 		}
@@ -118,6 +123,11 @@ func (s *store) apply(request *pb.WorkRequest) error {
 }
 
 func (s *store) finishAttempt(t *task, outcome *pb.TaskOutcome) {
+	if t.awaited = outcome.GetSnoozed().GetSteps(); len(t.awaited) > 0 {
+		t.State = pb.TaskState_TASK_STATE_BLOCKED
+		t.Attempt--
+		return
+	}
 	attempt := &pb.Attempt{Number: t.Attempt, EndTime: s.now()}
 	t.Attempts = append(t.Attempts, attempt)
 	t.State = pb.TaskState_TASK_STATE_AVAILABLE
@@ -128,7 +138,9 @@ func (s *store) finishAttempt(t *task, outcome *pb.TaskOutcome) {
 		t.Result, t.ResultContentType = outcome.Completed.Result, outcome.Completed.ContentType
 	case *pb.TaskOutcome_Failed_:
 		attempt.Outcome, attempt.Error = pb.AttemptOutcome_ATTEMPT_OUTCOME_FAILED, outcome.Failed.Error
-		if outcome.Failed.Reject {
+		if outcome.Failed.ChildFailed {
+			t.State, t.EndTime, t.DeadReason = pb.TaskState_TASK_STATE_DEAD, attempt.EndTime, pb.DeadReason_DEAD_REASON_CHILD_FAILED
+		} else if outcome.Failed.Reject {
 			t.State, t.EndTime, t.DeadReason = pb.TaskState_TASK_STATE_DEAD, attempt.EndTime, pb.DeadReason_DEAD_REASON_REJECTED
 		} else if t.Attempt >= t.MaxAttempts {
 			t.State, t.EndTime, t.DeadReason = pb.TaskState_TASK_STATE_DEAD, attempt.EndTime, pb.DeadReason_DEAD_REASON_ATTEMPTS_USED_UP

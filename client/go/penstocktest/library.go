@@ -15,8 +15,8 @@ var library = bridge.Library.(interface {
 
 	Encode(task penstock.NewTask) (*pb.TaskSpec, error)
 	NewClient(backend bridge.Backend) *penstock.Client
-	NewRunner(ctx context.Context, worker *penstock.Worker) (bridge.Runner, error)
+	NewRunner(ctx context.Context, worker *penstock.Worker, backend bridge.Backend) (bridge.Runner, error)
 	// NewTask returns a handler's context, and a function that takes the reports since its last call.
-	NewTask(ctx context.Context, delivery *pb.Delivery) (context.Context, func() *pb.WorkRequest)
+	NewTask(ctx context.Context, delivery *pb.Delivery, backend bridge.Backend) (context.Context, func() *pb.WorkRequest)
 	FollowUps(task *penstock.Task) []*pb.TaskSpec
 })

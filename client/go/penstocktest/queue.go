@@ -11,13 +11,13 @@ import (
 
 // QueueOptions configure a Queue.
 type QueueOptions struct {
-	// Inline runs due tasks before each enqueue returns. Default: tasks wait for RunUntilIdle.
+	// Inline runs due tasks before each enqueue or signal returns. Default: tasks wait for RunUntilIdle.
 	Inline bool
 }
 
 // A Queue replaces the broker in unit tests. It records enqueues and runs real handlers with real encoding, middleware,
-// hooks, follow-up tasks and retries. Retries skip their backoff. Features that it does not model return an error or fail
-// the test.
+// hooks, follow-up tasks, durable steps and retries. Retries skip their backoff. Features that it does not model return an
+// error or fail the test.
 type Queue struct {
 	recorder
 	store  *store
@@ -30,13 +30,13 @@ func NewQueue(tb testing.TB, options QueueOptions) *Queue {
 	return &Queue{recorder{tb, store.specs}, store, library.NewClient(store)}
 }
 
-// Client returns a client that can enqueue tasks and read their state, result and log.
+// Client returns a client that can enqueue and signal tasks, and read their state, steps, result and log.
 func (q *Queue) Client() *penstock.Client { return q.client }
 
 // Work adds the handlers of a worker, which does not connect. Its OnStart hook runs now, and OnStop when the test ends.
 func (q *Queue) Work(worker *penstock.Worker) {
 	q.tb.Helper()
-	runner, err := library.NewRunner(q.tb.Context(), worker)
+	runner, err := library.NewRunner(q.tb.Context(), worker, q.store)
 	if err != nil {
 		q.tb.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func (q *Queue) RunUntilIdle() {
 	}
 }
 
-// Advance moves the Queue's clock, so that delayed and snoozed tasks become due.
+// Advance moves the Queue's clock, so that delayed, snoozed and sleeping tasks become due.
 func (q *Queue) Advance(by time.Duration) {
 	q.store.mu.Lock()
 	defer q.store.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -42,6 +43,7 @@ type store struct {
 
 type task struct {
 	*pb.Task
+	journal
 	firstDue, due time.Duration // on the scale of store.advanced, so that real time decides nothing
 	log           []*pb.LogLine
 }
@@ -77,6 +79,9 @@ func (s *store) add(specs []*pb.TaskSpec) ([]*pb.EnqueueResult, error) {
 	tasks := s.tasks
 	var results []*pb.EnqueueResult
 	for _, spec := range specs {
+		if spec.Workflow != nil {
+			return nil, bridge.Unsupported("graphs")
+		}
 		if len(spec.Payload) > payloadBytesMax {
 			return nil, bridge.Unsupported("payloads above the default limits.payload of 1 MiB")
 		}
@@ -125,6 +130,13 @@ func holderOfKey(tasks []*task, spec *pb.TaskSpec) (*task, error) {
 }
 
 func (s *store) Call(method string, request, response proto.Message) error {
+	if strings.HasPrefix(method, "WorkflowService/") {
+		err := s.callWorkflow(method, request, response)
+		if err == nil && s.inline && method == "WorkflowService/SignalTask" {
+			return s.runUntilIdle()
+		}
+		return err
+	}
 	ofTask, ok := request.(interface{ GetTaskId() string })
 	if !ok || !slices.Contains([]string{"TaskService/GetTask", "TaskService/WaitTask", "TaskService/ListTaskLogLines"}, method) {
 		return bridge.Unsupported(method)

@@ -92,6 +92,20 @@ var calls = map[string]call{
 		return shown(c.Log(ctx, text(r, "task_id"), uint64(get(r, "after_position", 0))))
 	},
 
+	"signal": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		if r["task_id"] != nil {
+			return nothing(c.Signal(ctx, text(r, "task_id"), text(r, "name"), r["json"]))
+		}
+		_, err := c.SignalUnique(ctx, text(r, "queue"), text(r, "unique_key"), text(r, "name"), r["json"])
+		return nothing(err)
+	},
+	"workflow.get": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		return shown(c.GetWorkflow(ctx, text(r, "task_id")))
+	},
+	"workflow.retry": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		return nothing(c.RetryWorkflow(ctx, text(r, "task_id"), text(r, "from_step")))
+	},
+
 	"queue.create": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
 		return shown(c.Queues().Create(ctx, text(r, "queue"), get(r, "settings", penstock.QueueSettings{})))
 	},

@@ -20,6 +20,9 @@ func payloadOf(from object, field string) any {
 }
 
 func taskOf(spec object) penstock.NewTask {
+	if spec["workflow"] != nil {
+		return definitionOf(spec).With(payloadOf(spec, "payload"))
+	}
 	return penstock.NewTask{
 		Queue: get(spec, "queue", ""), Type: get(spec, "type", ""), Payload: payloadOf(spec, "payload"), Options: optionsOf(spec, false),
 	}
@@ -49,7 +52,7 @@ func optionsOf(spec object, update bool) []penstock.TaskOption {
 			if update {
 				add(penstock.NewPayload(payloadOf(spec, "payload")))
 			}
-		case "type":
+		case "type", "workflow":
 		case "content_type":
 			contentType = true // after the payload, which says what it is
 		case "headers":

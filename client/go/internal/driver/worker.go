@@ -21,10 +21,12 @@ type runs struct {
 
 // A run is a handler that asks the kit what to do.
 type run struct {
+	driver *driver
 	number int
 	ctx    context.Context
 	task   *penstock.Task
 	ended  bool
+	steps  []any // to execute after the end
 	result any
 	err    error
 }
@@ -36,7 +38,7 @@ func (r *runs) begin(runs []*run) chan object {
 	orders := make(chan object, 100)
 	for _, run := range runs {
 		r.next++
-		run.number = r.next
+		run.driver, run.number = r.driver, r.next
 		r.orders[run.number] = orders
 	}
 	return orders
@@ -118,7 +120,7 @@ func (r *run) show(worker string) any {
 		"fencing_token": task.FencingToken, "checkpoint": show(task.Checkpoint),
 		"spec": show(penstock.TaskSpec{
 			Queue: task.Queue, Type: task.Type, Payload: task.Payload.Bytes, ContentType: task.Payload.ContentType,
-			Headers: task.Headers, Tags: task.Tags, Key: task.Key, Group: task.Group,
+			Headers: task.Headers, Tags: task.Tags, Key: task.Key, Group: task.Group, Parent: task.Parent,
 		}),
 	}
 	if deadline, ok := r.ctx.Deadline(); ok {
@@ -145,7 +147,11 @@ func (r *run) obey(order object) error {
 			}
 		}
 		r.ended = true
-		r.result, r.err = outcomeOf(order)
+		if order["outcome"] == "steps" {
+			r.steps = order["steps"].([]any)
+		} else {
+			r.result, r.err = outcomeOf(order)
+		}
 	}
 	return nil
 }
@@ -183,6 +189,9 @@ func outcomeOf(order object) (any, error) {
 }
 
 func (r *run) finish() (any, error) {
+	if r.steps != nil {
+		return r.runSteps(r.ctx, r.steps)
+	}
 	if thrown, ok := r.err.(thrown); ok {
 		panic(thrown.error)
 	}

@@ -139,6 +139,9 @@ func sizeOf(message *pb.TaskOutcome) int {
 			size += 1 + protowire.SizeBytes(proto.Size(task))
 		}
 	}
+	for _, step := range message.GetSnoozed().GetSteps() {
+		size += 1 + protowire.SizeBytes(len(step))
+	}
 	if failure := message.GetFailed().GetError(); failure != nil {
 		size += len(failure.Type) + len(failure.Message) + len(failure.Detail)
 	}
