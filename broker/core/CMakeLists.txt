@@ -49,6 +49,7 @@ penstock_library(penstock_core
   UNIT
     quarantine/suspicion.cc
     tasks/lifecycle.cc
+    tasks/lifecycle_blocked.cc
     tasks/lifecycle_running.cc
     tasks/lifecycle_waiting.cc
     tasks/moments.cc
@@ -62,5 +63,23 @@ penstock_library(penstock_core
     dispatch/cooldowns.cc
     tenancy/producers.cc
     tenancy/shared_limit.cc
+  UNIT
+    flows/child_task.cc
+    flows/children.cc
+    flows/cleanup.cc
+    flows/env.cc
+    flows/explain.cc
+    flows/flows.cc
+    flows/graph.cc
+    flows/graph_inputs.cc
+    flows/graph_runner.cc
+    flows/handler_steps.cc
+    flows/journals.cc
+    flows/json_values.cc
+    flows/retry.cc
+    flows/signals.cc
+    flows/views.cc
+    flows/work_list.cc
   DEPENDS penstock_storage penstock_records penstock_status_details absl::btree absl::flat_hash_map absl::flat_hash_set
           absl::node_hash_map absl::span)
+target_include_directories(penstock_core SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})

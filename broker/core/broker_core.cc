@@ -16,6 +16,8 @@
 #include "broker/core/demand/count.h"
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/dispatch/sessions.h"
+#include "broker/core/flows/explain.h"
+#include "broker/core/flows/flows.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/state/epochs.h"
@@ -69,7 +71,12 @@ struct BrokerCore::Parts {
         schedules(context, enqueuer, lifecycle,
                   [this](TaskId task, const std::string& reason) { (void)CancelTask(task, reason); }),
         moments(context, timers, lifecycle),
+        workflows(context, lifecycle, enqueuer,
+                  [this](TaskId task, const std::string& reason) { return CancelTask(task, reason).status(); }),
         checkpointer(context) {
+    lifecycle.set_workflows(&workflows);
+    explainer.set_explain_blocked(
+        [this](const Lifecycle::StoredTask& task) { return flows::ExplainBlocked(workflows.env(), explainer, task); });
     dispatcher.set_sessions(&sessions);
     context.drop_lane = [this](Lane* lane) {
       dispatcher.Drop(lane);
@@ -88,6 +95,8 @@ struct BrokerCore::Parts {
   void Subscribe(const SubscribeCommand& command);
   // Answers what was asked for in this step, just before the dispatcher would do as it is said.
   void Explain();
+  // Before the dispatcher runs, so that the end of a step and the delivery of the next share a commit.
+  void AdvanceWorkflows();
   void Put(const PutRecordsCommand& command);
   // Who asks for a task reads its record in the store.
   void ShowRecord(TaskId task);
@@ -117,6 +126,7 @@ struct BrokerCore::Parts {
   Queries queries;
   Schedules schedules;
   Moments moments;
+  flows::Flows workflows;
   Checkpointer checkpointer;
 
   Applied applied;
@@ -166,6 +176,7 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
     return std::unique_ptr<BrokerCore>(new BrokerCore(std::move(parts)));
   }
   parts->janitor.Restore();
+  RETURN_IF_ERROR(parts->workflows.Restore());
   if (epoch == 0) epoch = NextEpoch(parts->applied.epoch, now.wall, options.numbers_begin);
   if (epoch <= parts->applied.epoch) {
     return absl::FailedPreconditionError(
@@ -198,6 +209,7 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   if (context.options.paused) {
     parts_->AnswerLists();
     parts_->Explain();
+    parts_->workflows.Flush();  // only trims the cache
     CoreBatch answers;
     answers.effects = parts_->TakeEffects();
     context.heads.Rest();
@@ -211,8 +223,10 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   if (!parts_->moments.Tick()) parts_->more_work = true;
   if (!parts_->timers.Advance()) parts_->more_work = true;
   if (!parts_->janitor.Tick()) parts_->more_work = true;
+  parts_->AdvanceWorkflows();
   parts_->Explain();
   if (!parts_->dispatcher.Run()) parts_->more_work = true;
+  parts_->workflows.Flush();
   parts_->timers.Flush();
   context.heads.Rest();
   return parts_->Seal();
@@ -272,6 +286,11 @@ void BrokerCore::Parts::Apply(Command& command) {
                  [&](FollowCoolingsCommand& follow) { coolings.Apply(follow); },
                  [&](CoolCommand& cool) { coolings.Apply(cool); },
                  [&](TakeStatsCommand& take) { context.ReplyTo(take.ticket, context.stats.Take(context.now.wall)); },
+                 [&](GetStepsCommand& get) { workflows.Apply(get); },
+                 [&](ListChildrenCommand& list) { workflows.Apply(list); },
+                 [&](ApplyStepCommand& step) { workflows.Apply(step); },
+                 [&](SignalCommand& signal) { workflows.Apply(signal); },
+                 [&](RetryWorkflowCommand& retry) { workflows.Apply(retry); },
                  [&](DemandCommand& step) {
                    context.ReplyTo(step.ticket,
                                    demand::Advance(context, dispatcher, *step.pool, std::move(step.count)));
@@ -297,6 +316,9 @@ absl::StatusOr<State> BrokerCore::Parts::CancelTask(TaskId task, const std::stri
 
 void BrokerCore::Parts::Cancel(const CancelTaskCommand& command) {
   auto state = CancelTask(command.task, command.reason);
+  // A workflow without running children is cancelled by the time of the reply.
+  if (state.ok() && *state == State::kCancelled && workflows.Tick() && lifecycle.Unfinished(command.task))
+    state = State::kBlocked;
   if (state.ok()) {
     context.ReplyTo(command.ticket, CancelReply{*state});
   } else {
@@ -353,6 +375,15 @@ void BrokerCore::Parts::Subscribe(const SubscribeCommand& command) {
   }
   watchers.Subscribe(command.ticket, queue->id, command.type);
   context.ReplyTo(command.ticket, absl::OkStatus());
+}
+
+void BrokerCore::Parts::AdvanceWorkflows() {
+  if (context.state.has_labelled_types()) {
+    enqueuer.CloseBlock();
+    dispatcher.Prepare();
+    dispatcher.StartGraphs();
+  }
+  if (workflows.Tick() && !timers.Advance()) more_work = true;
 }
 
 void BrokerCore::Parts::Explain() {
@@ -446,9 +477,10 @@ void BrokerCore::Committed() {
 CoreNow BrokerCore::next_deadline() const {
   if (parts_->context.options.paused) return {kNever, kNever};
   if (parts_->more_work || !parts_->started || parts_->checkpointer.unfinished()) return {0, 0};
-  return {std::min({parts_->timers.next_wake(), parts_->janitor.next_due(), parts_->schedules.next_due(),
-                    parts_->throttles.meters().next_wake(), parts_->queue_admin.next_due()}),
-          parts_->sessions.next_deadline()};
+  return {
+      std::min({parts_->timers.next_wake(), parts_->janitor.next_due(), parts_->schedules.next_due(),
+                parts_->throttles.meters().next_wake(), parts_->queue_admin.next_due(), parts_->workflows.next_due()}),
+      parts_->sessions.next_deadline()};
 }
 
 void BrokerCore::StopDispatch() { parts_->dispatcher.Stop(); }

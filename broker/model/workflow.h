@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <string>
 #include <string_view>
 
 #include "broker/model/types.h"
@@ -25,6 +26,13 @@ inline constexpr size_t kMaxSignalBytes = 64 << 10;
 inline constexpr std::string_view kGraphLabel = "~graph=yes";
 // Required by a task whose handler has stored a step, and given to sessions with Hello.durable_steps.
 inline constexpr std::string_view kStepsLabel = "~durable-steps=yes";
+
+// "~" sorts after every valid label, so the result is a LabelText too.
+inline std::string WithStepsLabel(std::string_view labels) {
+  std::string text(labels);
+  if (!text.ends_with(kStepsLabel)) text.append(text.empty() ? "" : "\n").append(kStepsLabel);
+  return text;
+}
 
 // The due time of a task that is blocked without a deadline. It is in the year 6536, and unlike kNever it is valid for
 // a timer and for the holder of a FIFO key.

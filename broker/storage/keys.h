@@ -44,6 +44,11 @@ class Keys {
   std::string Result(TaskId task) const { return Make(task.value(), 'O'); }
   std::string Spec(TaskId task) const { return Make(task.value(), 'S'); }
   std::string Checkpoint(TaskId task) const { return Make(task.value(), 'P'); }
+  std::string Journal(TaskId task) const { return Make(task.value(), 'J'); }
+  // A page of children, a chunk of results or a large value; see core/flows/journals.h.
+  std::string JournalPart(TaskId task, uint32_t owner, char kind, uint32_t number) const {
+    return Make(task.value(), 'M', owner, kind, number);
+  }
   std::string CompactedBlock(BlockId block) const { return Make(TaskId(partition_, block.value(), 0).value(), 'B'); }
 
   // Of kIndex.
@@ -62,6 +67,7 @@ class Keys {
   std::string Retention(Time forget, TaskId task) const { return Make('R', forget, task.value()); }
   std::string Finishes(BlockId block) const { return Make('F', block.value()); }
   std::string Producers(BlockId block) const { return Make('P', block.value()); }
+  std::string JournalWork(TaskId task) const { return Make('W', task.value()); }
   std::string ExpiryList(uint32_t bucket, uint64_t sequence) const { return Make('X', bucket, sequence); }
   std::string Segment(LaneId lane, uint64_t segment) const { return Make('S', lane.value(), segment); }
 

@@ -151,7 +151,7 @@ void QueueAdmin::Tick() {
 // The lanes leave at once, and with them the tasks; the janitor clears their blocks and records away afterwards.
 uint64_t QueueAdmin::Purge(QueueState* queue) {
   const QueueCounters& counters = queue->counters;
-  const uint64_t purged = counters.scheduled + counters.available + counters.retryable;
+  const uint64_t purged = counters.scheduled + counters.available + counters.retryable + counters.blocked;
   const std::vector<LaneId> lanes(queue->lanes.begin(), queue->lanes.end());
   for (LaneId id : lanes) {
     Lane* lane = context_.state.FindLane(id);
@@ -168,6 +168,7 @@ uint64_t QueueAdmin::Purge(QueueState* queue) {
   context_.state.Count(queue, Counter::kScheduled, -static_cast<int64_t>(counters.scheduled));
   context_.state.Count(queue, Counter::kAvailable, -static_cast<int64_t>(counters.available));
   context_.state.Count(queue, Counter::kRetryable, -static_cast<int64_t>(counters.retryable));
+  context_.state.Count(queue, Counter::kBlocked, -static_cast<int64_t>(counters.blocked));
   if (queue->waiting_bytes != 0) context_.state.SetBytes(queue, 0);
   lifecycle_.FailPurgedWatches();
   return purged;
@@ -211,11 +212,16 @@ void QueueAdmin::Apply(const ListKeysCommand& command) {
       --view.waiting;  // it waits itself
       view.due = lane->hold()->due;
       view.state = lane->hold()->due > context_.now.wall ? State::kRetryable : State::kAvailable;
+      if (view.state == State::kRetryable && queue->counters.blocked > 0) {
+        if (const auto holder = lifecycle_.Load(view.holder); holder.ok() && holder->blocked())
+          view.state = State::kBlocked;
+      }
+      if (view.due == flows::kIndefinite) view.due = 0;
     } else if (context_.state.FindLease(lane->hold()->task) == nullptr) {
       view.state = State::kDead;
     }
     view.pause = PauseOf(*queue, lane->key.name);
-    view.drained_in = estimator_.DrainedIn(*lane);
+    if (view.state != State::kBlocked) view.drained_in = estimator_.DrainedIn(*lane);
     reply.keys.push_back(view);
   }
   context_.ReplyTo(command.ticket, std::move(reply));
@@ -247,7 +253,7 @@ absl::Status QueueAdmin::Delete(QueueState* queue, bool force) {
         fmt::format("queue {} has {} running tasks; pause it, wait for them or cancel them, then delete it",
                     queue->name, counters.running));
   }
-  const uint64_t waiting = counters.scheduled + counters.available + counters.retryable;
+  const uint64_t waiting = counters.scheduled + counters.available + counters.retryable + counters.blocked;
   if (!force && waiting + counters.dead > 0) {
     return absl::FailedPreconditionError(
         fmt::format("queue {} has {} waiting and {} dead tasks; set force to delete them too", queue->name, waiting,
@@ -295,6 +301,7 @@ void QueueAdmin::Apply(const DeadTasksCommand& command) {
     if (!record.ok()) {
       context_.Unreadable(record.status(), "task " + task.ToString());
     } else if (type.empty() || context_.state.BaseType(TypeId(record->type_id())) == type) {
+      if (command.verb == DeadVerb::kRedrive && !lifecycle_.MayRedrive(task)) return true;
       chosen.emplace_back(task, *std::move(record));
     }
     return true;
@@ -306,8 +313,9 @@ void QueueAdmin::Apply(const DeadTasksCommand& command) {
       lifecycle_.Forget(task, record, Lifecycle::Forgetting::kPurged);
       ++changed;
     } else if (auto stored = lifecycle_.Load(task); stored.ok() && stored->block != nullptr) {
-      lifecycle_.Redrive(*std::move(stored));
-      ++changed;
+      // A child revives its ancestors, which may be among the chosen. One that its parent has given up stays dead.
+      const bool revived = static_cast<State>(stored->record->state()) != State::kDead;
+      if (revived || lifecycle_.Redrive(*std::move(stored)).ok()) ++changed;
     }
   }
   context_.effects.needs_sync = true;

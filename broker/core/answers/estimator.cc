@@ -166,7 +166,8 @@ Estimator::Place Estimator::PlaceOf(Lane* lane, const Lifecycle::StoredTask& tas
     if (!other.key.fifo || &other == lane || !other.has_waiting()) continue;
     ++keys;
     if (other.hold() == nullptr || other.is_ready() || !other.runs.has_front()) continue;
-    if (context_.state.FindLease(other.hold()->task) == nullptr && other.hold()->due == kNever) continue;  // dead
+    if (context_.state.FindLease(other.hold()->task) == nullptr && other.hold()->due >= flows::kIndefinite)
+      continue;  // dead
     const double ahead = static_cast<double>(Waiting(other)) * PartBefore(other, since, block);
     same += ahead;
     types_ahead[context_.state.BaseType(other.runs.front().type())] += ahead;
@@ -351,7 +352,7 @@ SpanEstimate Estimator::DrainedIn(const QueueState& queue) {
     const TaskPlace place = dispatcher_.deliverer().PlaceOf(lane, type);
     Span wait = std::max<Span>(dispatcher_.meters().LeftAloneUntil(place) - context_.now.wall, 0);
     if (lane.hold() != nullptr && context_.state.FindLease(lane.hold()->task) == nullptr) {
-      if (lane.hold()->due == kNever) return {};  // a dead task keeps its key until somebody does something
+      if (lane.hold()->due >= flows::kIndefinite) return {};  // a dead task keeps its key until somebody does something
       wait = std::max(wait, lane.hold()->due - context_.now.wall);
     }
     for (const Meters::Pace& pace : dispatcher_.meters().PacesOf(place)) {
@@ -442,7 +443,7 @@ SpanEstimate Estimator::DrainedIn(const Lane& lane) {
   const Lease* lease = context_.state.FindLease(lane.hold()->task);
   const bool runs = lease != nullptr;
   // A dead holder keeps it until somebody does something.
-  if (runs ? !IsUsual(*lease) : lane.hold()->due == kNever) return {};
+  if (runs ? !IsUsual(*lease) : lane.hold()->due >= flows::kIndefinite) return {};
   TypeId type = TypeOf(lane);
   if (type.empty() && runs) type = lease->type;
   if (type.empty()) return {};

@@ -114,10 +114,11 @@ absl::StatusOr<ExplainReply> Explainer::Explain(TaskId task) {
   // What came without a delay has waited since its block was made.
   const Time run_time = stored->record ? stored->record->run_time() : stored->extras().run_time;
   const Time since = run_time != 0 ? run_time : stored->block->create_time();
-  reply.state = since <= now ? State::kAvailable
-                : stored->record && stored->record->state() == static_cast<uint32_t>(State::kRetryable)
-                    ? State::kRetryable
-                    : State::kScheduled;
+  reply.state = since <= now ? State::kAvailable : stored->state_until_due();
+  if (reply.state == State::kBlocked) {
+    ASSIGN_OR_RETURN(reply.reasons, explain_blocked_(*stored));
+    return reply;
+  }
   reply.waits = true;
   dispatcher_.CountWorkers();
   const Estimator::Place place = estimator_.PlaceOf(lane, *stored, since);
@@ -186,7 +187,7 @@ std::vector<WaitReason> Explainer::Reasons(const Lifecycle::StoredTask& task, La
     reasons.push_back(Paused(fmt::format("queue {} is paused", queue.name), queue.pauses.at(QueuePart())));
   }
   const Dispatcher::WorkersFor workers = dispatcher_.FindWorkers(queue, task.type);
-  AddWorkers(task, queue, workers, &reasons);
+  if (!context_.state.IsGraph(task.type)) AddWorkers(task, queue, workers, &reasons);
   AddKey(task, lane, tasks_before, &reasons);
   AddMeters(task, *lane, &reasons);
   if (due > context_.now.wall) {
@@ -209,6 +210,11 @@ void Explainer::AddWorkers(const Lifecycle::StoredTask& task, const QueueState& 
   if (workers.fitting.connected == 0 && workers.without_labels == 0) {
     reasons->push_back(
         Reason(Code::kNoWorker, fmt::format("no connected worker handles type {} in queue {}", type, queue.name)));
+  } else if (workers.fitting.connected == 0 && workers.missing.front() == flows::kStepsLabel) {
+    reasons->push_back(
+        Reason(Code::kNoWorkerWithLabels,
+               fmt::format("no worker that handles type {} in queue {} supports durable steps; upgrade their library",
+                           type, queue.name)));
   } else if (workers.fitting.connected == 0) {
     reasons->push_back(
         Reason(Code::kNoWorkerWithLabels,
@@ -279,6 +285,10 @@ void Explainer::AddKey(const Lifecycle::StoredTask& task, Lane* lane, uint64_t t
     } else if (hold->due == kNever) {
       reason.until = kNever;
       reason.text += ", which is dead; redrive or delete that task, or release the key";
+    } else if (const auto stored = lifecycle_.Load(holder);
+               stored.ok() && stored->blocked() && hold->due > context_.now.wall) {
+      reason.until = kNever;
+      reason.text += ", which is a blocked workflow";
     } else if (hold->due > context_.now.wall) {
       // Its own reasons are not this task's; but it does not run before then.
       reason.until = hold->due;

@@ -1,7 +1,9 @@
 #ifndef PENSTOCK_BROKER_CORE_ANSWERS_EXPLAINER_H_
 #define PENSTOCK_BROKER_CORE_ANSWERS_EXPLAINER_H_
 
+#include <functional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "broker/core/answers/estimator.h"
@@ -22,6 +24,9 @@ class Explainer {
 
   // REQUIRES: Dispatcher::Prepare was called, and nothing has changed since.
   void Answer(const ExplainTaskCommand& command);
+  absl::StatusOr<ExplainReply> Explain(TaskId task);
+  using ExplainBlocked = std::function<absl::StatusOr<std::vector<WaitReason>>(const Lifecycle::StoredTask&)>;
+  void set_explain_blocked(ExplainBlocked explain) { explain_blocked_ = std::move(explain); }
   // The first reason that keeps a task that is available from being handed out, as text; empty: none.
   std::string WaitingReason(const Lifecycle::StoredTask& task);
   // Names the worker that holds a delivered task without having started it; empty once it has started.
@@ -29,7 +34,6 @@ class Explainer {
 
  private:
   void AddSuspect(const Lifecycle::StoredTask& task, std::vector<WaitReason>* reasons) const;
-  absl::StatusOr<ExplainReply> Explain(TaskId task);
   // All reasons but its turn. `tasks_before`: of its key, if it has one.
   std::vector<WaitReason> Reasons(const Lifecycle::StoredTask& task, Lane* lane, Time due, uint64_t tasks_before);
   void AddWorkers(const Lifecycle::StoredTask& task, const QueueState& queue, const Dispatcher::WorkersFor& workers,
@@ -46,6 +50,7 @@ class Explainer {
   Lifecycle& lifecycle_;
   Dispatcher& dispatcher_;
   Estimator& estimator_;
+  ExplainBlocked explain_blocked_;
 };
 
 }  // namespace penstock::broker

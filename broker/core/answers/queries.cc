@@ -71,9 +71,7 @@ TaskSnapshot Queries::Snapshot(TaskId task) {
     snapshot.state = State::kAvailable;
     snapshot.waiting_reason = explainer_.WaitingReason(*stored);
   } else {
-    snapshot.state = stored->record && stored->record->state() == static_cast<uint32_t>(State::kRetryable)
-                         ? State::kRetryable
-                         : State::kScheduled;
+    snapshot.state = stored->state_until_due();
   }
   return snapshot;
 }

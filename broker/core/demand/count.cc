@@ -94,8 +94,9 @@ class CountStep {
     const auto [entry, is_new] = handled_.try_emplace(type, false);
     if (is_new && (pool_.types.empty() || pool_.types.contains(context_.state.TypeName(type)))) {
       const std::vector<std::string_view> required = SplitLabels(context_.state.TypeLabels(type));
-      entry->second = std::all_of(required.begin(), required.end(),
-                                  [this](std::string_view label) { return pool_.labels.contains(label); });
+      entry->second = std::all_of(required.begin(), required.end(), [this](std::string_view label) {
+        return label == flows::kStepsLabel || pool_.labels.contains(label);
+      });
     }
     return entry->second;
   }

@@ -317,15 +317,47 @@ std::optional<TaskId> Deliverer::DropHead(Lane* lane) {
   timers_.Take(lane);
   if (!stored) return task;  // out of the way; it has been reported
   context_.state.TouchBlock(stored->block->id(), stored->block->slot_count());
-  context_.state.CountBytes(lane->queue, stored->id, -static_cast<int64_t>(stored->spec().size()));
+  context_.state.CountBytes(lane->queue, stored->id, -static_cast<int64_t>(stored->waiting_bytes()));
   lifecycle_.Drop(*stored);
   return task;
+}
+
+void Deliverer::TakeGraph(Lane* lane) {
+  const auto may_start = [&](TypeId type, const SlotExtras& extras) {
+    return context_.state.IsGraph(type) && !IsThrottled(*lane, type, extras);
+  };
+  const bool held = lane->hold() != nullptr;
+  const auto timer = held ? std::nullopt : timers_.Peek(lane);
+  std::optional<Lifecycle::StoredTask> task;
+  if (!held && LoadFront(lane) && (!timer || FrontIsBefore(*lane, timer->position))) {
+    const FreshRun& front = lane->runs.front();
+    const TaskBlock& block = *lane->head->block;
+    if (!may_start(block.entry(front.entry).type, block.extras(block.FreshSlots(front.entry)[front.position]))) return;
+    task = TakeFront(lane);
+  } else {
+    task = held ? DueHolder(lane) : timer ? LoadStored(timer->position.task) : std::nullopt;
+    if (task && !may_start(task->type, task->extras())) return;
+    if (timer) timers_.Take(lane);
+    if (!task) return;
+    if (held) timers_.Remove(lane, task->record->run_time(), task->id, TimerKind::kReturned);
+    context_.state.TouchBlock(task->block->id(), task->block->slot_count());
+    context_.state.CountBytes(lane->queue, task->id, -static_cast<int64_t>(task->waiting_bytes()));
+  }
+  const SlotExtras& extras = task->extras();
+  const Lifecycle::Deadline deadline = Lifecycle::DeadlineOf(extras, task->block->create_time(), task->record.get());
+  if (deadline.time <= context_.now.wall) return lifecycle_.Expire(*task, false, deadline.reason);
+  if (extras.unique_waiting) lifecycle_.ReleaseKeyOfWaiting(lane->queue->id, task->id, extras);
+  // A start counts in rate limits, but a blocked task occupies no concurrency.
+  const TaskPlace place = PlaceOf(*lane, task->type);
+  if (meters_.any() && !task->blocked() && meters_.Take(place, extras.cost)) meters_.GiveBack(place, extras.cost);
+  if (lane->key.fifo) context_.state.SetHold(lane, KeyHold{task->id});
+  lifecycle_.StartGraph(*task);
 }
 
 bool Deliverer::DeliverStored(Lane* lane, Lifecycle::StoredTask&& stored, Time due, Session* session,
                               SessionMessage& message) {
   context_.state.TouchBlock(stored.block->id(), stored.block->slot_count());
-  context_.state.CountBytes(lane->queue, stored.id, -static_cast<int64_t>(stored.spec().size()));
+  context_.state.CountBytes(lane->queue, stored.id, -static_cast<int64_t>(stored.waiting_bytes()));
   const records::TaskRecord* record = stored.record ? &*stored.record : nullptr;
   const Lifecycle::Deadline deadline = Lifecycle::DeadlineOf(stored.extras(), stored.block->create_time(), record);
   if (deadline.time <= context_.now.wall) {

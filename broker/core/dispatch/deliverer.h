@@ -52,6 +52,9 @@ class Deliverer {
   // or only others, or a throttle lets no more.
   uint32_t Deliver(Lane* lane, const Head& head, Session* session, uint32_t count);
 
+  // Starts or resumes the graph at the lane's head, unless a throttle prevents it.
+  void TakeGraph(Lane* lane);
+
   // The lane's head is dead, to make room. REQUIRES: the lane is not that of a FIFO key. Returns it; nullopt: there is
   // none.
   std::optional<TaskId> DropHead(Lane* lane);

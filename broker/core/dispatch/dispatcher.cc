@@ -12,6 +12,7 @@ namespace {
 
 // Dealt out in one batch at most, so that a batch stays small enough to commit quickly.
 constexpr uint32_t kTasksPerRun = 8'192;
+constexpr int kGraphsPerRun = 512;
 constexpr size_t kBytesPerRun = 4 << 20;
 // Given to a session in one go when no other priority or session waits.
 constexpr uint32_t kChunk = 256;
@@ -38,7 +39,8 @@ void Dispatcher::SessionConnected(Session* session) {
   for (const HandledType& type : session->types) types.push_back(type.type);
   std::sort(queues.begin(), queues.end());
   std::sort(types.begin(), types.end());
-  const std::string labels = LabelText(session->labels);
+  std::string labels = LabelText(session->labels);
+  if (session->durable_steps) labels = flows::WithStepsLabel(labels);
   const std::string key = fmt::format("{}|{}|{}", fmt::join(queues, ","), fmt::join(types, ","), labels);
   std::unique_ptr<Subscription>& subscription = subscriptions_[key];
   const bool added = subscription == nullptr;
@@ -221,7 +223,28 @@ std::vector<TaskId> Dispatcher::DropOldest(QueueState* queue, uint64_t tasks, ui
 
 void Dispatcher::Prepare() { RefreshChanged(QueueId()); }
 
+bool Dispatcher::StartGraphs() {
+  if (stopped_ || !ReadyIndex::HasReady(graphs_)) return false;
+  const int before = graphs_started_;
+  const auto choose = [this](const LaneClass& lane_class) { return ready_.FirstOf(lane_class); };
+  for (int urgency = 0; urgency < kUrgencies && graphs_started_ < kGraphsPerRun;) {
+    if (Lane* lane = FirstOpen(graphs_, urgency, choose)) {
+      deliverer_.TakeGraph(lane);
+      ++graphs_started_;
+      Refresh(lane);
+    } else {
+      ++urgency;
+    }
+  }
+  return graphs_started_ > before;
+}
+
 bool Dispatcher::Run() {
+  const bool done = Deal();
+  return std::exchange(graphs_started_, 0) < kGraphsPerRun && done;
+}
+
+bool Dispatcher::Deal() {
   workers_counted_ = false;
   Prepare();
   if (stopped_) return true;
@@ -232,7 +255,7 @@ bool Dispatcher::Run() {
   int unparked = 0;
   bool progress = true;
   while (progress) {
-    progress = false;
+    progress = StartGraphs();
     for (const auto& [key, subscription] : subscriptions_) {
       if (ServeOne(subscription.get())) progress = true;
     }
@@ -501,6 +524,7 @@ void Dispatcher::Describe(QueueState* of, QueueView* view) {
   cooldowns_.Describe(queue, waiting_types, view);
   for (TypeId type : waiting_types) {
     if (view->unhandled_types.size() == kUnhandledShown) break;
+    if (context_.state.IsGraph(type)) continue;
     const WorkersFor workers = FindWorkers(queue, type);
     if (workers.fitting.connected > 0) continue;
     std::string text(context_.state.TypeName(type));

@@ -45,7 +45,10 @@ class Dispatcher : public SessionObserver {
         meters_(meters),
         ready_(context.state),
         lifecycle_(lifecycle),
-        deliverer_(context, lifecycle, timers, meters, ready_) {}
+        deliverer_(context, lifecycle, timers, meters, ready_) {
+    graphs_.takes_graphs = true;
+    ready_.Add(&graphs_);
+  }
 
   void set_sessions(Sessions* sessions) { sessions_ = sessions; }
   void set_epoch(uint64_t epoch) { deliverer_.set_epoch(epoch); }
@@ -53,6 +56,8 @@ class Dispatcher : public SessionObserver {
   // After everything else in a batch: brings the lanes that changed up to date, then deals out until lanes or
   // credit are used up. Bounded work. False: there is more to do.
   bool Run();
+  // Hands the graphs whose turn it is to the workflows, up to a bound per batch. True: it took some.
+  bool StartGraphs();
   // After a recovery: which lanes have something to give.
   void Restore();
   // The queue was paused or resumed, or its settings changed.
@@ -119,6 +124,7 @@ class Dispatcher : public SessionObserver {
   void Stop() { stopped_ = true; }
 
  private:
+  bool Deal();
   void Refresh(Lane* lane);
   // Something keeps the lane's tasks from being ready: they wait all the same.
   void HoldBack(Lane* lane);
@@ -157,6 +163,8 @@ class Dispatcher : public SessionObserver {
   quarantine::Reservations reservations_;
   Sessions* sessions_ = nullptr;
   absl::btree_map<std::string, std::unique_ptr<Subscription>> subscriptions_;  // by queues and types
+  Subscription graphs_;
+  int graphs_started_ = 0;  // in this batch
   struct CutTurn {
     LaneId lane;
     uint32_t left = 0;

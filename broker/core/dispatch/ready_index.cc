@@ -51,6 +51,7 @@ uint64_t NewcomersName(const LaneClass& lane_class, Span floor) {
 // --- subscriptions ---
 
 Fit FitOf(const CoreState& state, const Subscription& subscription, const QueueState& queue, TypeId type) {
+  if (subscription.takes_graphs) return state.IsGraph(type) ? Fit::kYes : Fit::kNo;
   if (!subscription.queues.contains(queue.name) || !subscription.types.contains(ToAbsl(state.TypeName(type)))) {
     return Fit::kNo;
   }

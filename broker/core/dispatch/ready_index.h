@@ -171,6 +171,7 @@ struct Subscription {
   absl::flat_hash_set<std::string> queues;
   absl::flat_hash_set<std::string> types;
   absl::flat_hash_set<std::string> labels;  // lines of LabelText
+  bool takes_graphs = false;                // the core's own subscription, which takes nothing else
   uint32_t sessions = 0;                    // that belong to it, connected or within their grace
   // What it has: counted when somebody asks (Dispatcher::CountWorkers).
   struct Workers {

@@ -154,6 +154,7 @@ void Sessions::Resume(Session* session, const OpenSessionCommand& command) {
   session->pid = command.pid;
   session->version = command.version;
   session->labels = command.labels;
+  session->durable_steps = command.durable_steps;
   session->stuck_tasks.clear();
   session->credit = 0;
   session->type_credits.clear();
@@ -259,13 +260,21 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& outcome, Sessio
       lifecycle_.Complete(lease, session->worker_name, outcome.result, outcome.content_type);
       break;
     case OutcomeKind::kFailed:
-      lifecycle_.Fail(lease, session->worker_name, outcome.error, outcome.delay, false);
+      lifecycle_.Fail(lease, session->worker_name, outcome.error, outcome.delay);
       break;
     case OutcomeKind::kRejected:
-      lifecycle_.Fail(lease, session->worker_name, outcome.error, std::nullopt, true);
+      lifecycle_.Fail(lease, session->worker_name, outcome.error, std::nullopt,
+                      outcome.child_failed ? DeadReason::kChildFailed : DeadReason::kRejected);
       break;
     case OutcomeKind::kSnoozed:
-      lifecycle_.Snooze(lease, session->worker_name, outcome.delay.value_or(0));
+      if (outcome.steps == nullptr) {
+        lifecycle_.Snooze(lease, session->worker_name, outcome.delay.value_or(0));
+      } else if (const absl::Status status = lifecycle_.Suspend(lease, session->worker_name, *outcome.steps);
+                 !status.ok()) {
+        const std::string problem(status.message());
+        message.refusals.push_back({outcome.task, outcome.token, RefusalReason::kInvalid, problem});
+        lifecycle_.Fail(lease, session->worker_name, {"invalid outcome", problem, ""}, std::nullopt);
+      }
       break;
     case OutcomeKind::kReleased:
       lifecycle_.Release(lease, session->worker_name, true);
@@ -291,7 +300,7 @@ void Sessions::CompleteAndEnqueue(Lease* lease, const Session& session, const Ta
   }
   const std::string problem(status.message());
   message.refusals.push_back({outcome.task, outcome.token, RefusalReason::kInvalid, problem});
-  lifecycle_.Fail(lease, session.worker_name, {"enqueue refused", problem, ""}, std::nullopt, false);
+  lifecycle_.Fail(lease, session.worker_name, {"enqueue refused", problem, ""}, std::nullopt);
 }
 
 void Sessions::ApplyProgress(Session* session, const ProgressReport& report, SessionMessage& message) {

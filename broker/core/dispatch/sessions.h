@@ -36,12 +36,13 @@ struct Session {
   Time connect_time = 0;
   std::string newer_record;  // see IfNewer (storage/records.h)
 
-  Ticket stream;            // empty: not connected
-  Span last_heard = 0;      // elapsed
-  Span deadline = 0;        // elapsed: when its tasks go to others
-  Span noted_deadline = 0;  // its entry among the deadlines, at or before `deadline`; 0: none
-  bool draining = false;    // it said so, or an operator did
-  bool awaited = false;     // not heard of since the broker started
+  bool durable_steps = false;  // known while it is connected
+  Ticket stream;               // empty: not connected
+  Span last_heard = 0;         // elapsed
+  Span deadline = 0;           // elapsed: when its tasks go to others
+  Span noted_deadline = 0;     // its entry among the deadlines, at or before `deadline`; 0: none
+  bool draining = false;       // it said so, or an operator did
+  bool awaited = false;        // not heard of since the broker started
   std::vector<TaskId> stuck_tasks;
 
   // For the dispatcher:

@@ -80,6 +80,7 @@ struct CoreContext {
   }
   // For what a task needs until `due`: see CommitBuilder::PutYoung. False: it goes to the store.
   bool PutUntil(Time due, Family family, const std::string& key, std::string_view body, bool is_new) {
+    if (due == flows::kIndefinite) due = now.wall;  // most waits for children are short
     if (due - now.wall > YoungKeys::kYoungFor / 2 || state.young().memory_bytes() >= options.young_bytes ||
         kEnvelopeBytes + body.size() > YoungKeys::kValueBytesMax) {
       PutBody(family, key, body);

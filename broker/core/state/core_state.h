@@ -144,8 +144,10 @@ struct Lease {
   uint64_t lane_name = 0;  // as in its lane's key
   uint64_t group = 0;      // as Lane::group; 0 after a recovery
   Span charged = 0;        // of its group's account (ready_index.h), to be settled at its end; 0: nothing
+  flows::ParentLink parent;
 
   void SetTerms(const TaskTerms& terms) {
+    parent = terms.parent;
     details_known = true;
     result_retention = terms.result_retention.value_or(-1);
     keep_input = terms.keep_input;
@@ -187,14 +189,16 @@ enum class Counter : uint8_t {
   kFailedTotal,
   kCancelledTotal,
   kDeadTotal,
+  kBlocked,
 };
+// Without kBlocked, which has its own section in a delta.
 inline constexpr int kCounterCount = 10;
 // In the same order.
-inline constexpr uint64_t QueueCounters::*kCounters[kCounterCount] = {
+inline constexpr uint64_t QueueCounters::*kCounters[kCounterCount + 1] = {
     &QueueCounters::scheduled,       &QueueCounters::available,    &QueueCounters::running,
     &QueueCounters::retryable,       &QueueCounters::dead,         &QueueCounters::enqueued_total,
     &QueueCounters::completed_total, &QueueCounters::failed_total, &QueueCounters::cancelled_total,
-    &QueueCounters::dead_total};
+    &QueueCounters::dead_total,      &QueueCounters::blocked};
 inline uint64_t& CounterOf(QueueCounters& counters, Counter counter) {
   return counters.*kCounters[static_cast<size_t>(counter)];
 }
@@ -238,6 +242,8 @@ class CoreState {
   // The plain name.
   std::string_view TypeName(TypeId id) const;
   std::string_view TypeLabels(TypeId id) const;
+  bool has_labelled_types() const { return labelled_types_; }
+  bool IsGraph(TypeId id) const { return labelled_types_ && TypeLabels(id) == flows::kGraphLabel; }
   // The one that stands for all types of the same name where they count together: throttles, usual run times. The
   // oldest of them.
   TypeId BaseType(TypeId id) const { return labelled_types_ ? FindBaseType(TypeName(id)) : WithoutIsolation(id); }

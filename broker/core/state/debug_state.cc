@@ -17,6 +17,7 @@ std::string RenderState(const CoreState& state) {
         c.failed_total, c.cancelled_total, c.dead_total, queue->paused() ? " paused" : "",
         queue->draining ? " draining" : "",
         queue->settings.max_waiting_bytes != 0 ? fmt::format(" bytes={}", queue->waiting_bytes) : "");
+    if (c.blocked != 0) out += fmt::format("  blocked={}\n", c.blocked);
     for (const auto& [part, until] : queue->pauses) {
       if (part.scope == CoolScope::kQueue && until == kNever) continue;  // said above
       out += fmt::format("pause {}/{}/{} until={}\n", name, static_cast<int>(part.scope), part.name,

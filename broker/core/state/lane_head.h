@@ -18,6 +18,7 @@ enum class TimerKind : uint8_t {
   kRetryable = 1,
   kReturned = 2,   // available again: given back by its worker, or redriven
   kPostponed = 3,  // scheduled, with a record: changed since its enqueue
+  kBlocked = 4,    // a workflow; stored as a second varint, because the first has two bits for the kind
 };
 
 // Tasks in consecutive slots that are due together.
@@ -30,7 +31,8 @@ struct TimerRun {
 // The value of a timer's key.
 inline std::string EncodeTimer(uint32_t count, TimerKind kind) {
   std::string body;
-  PutVarint(&body, uint64_t{count} << 2 | static_cast<uint64_t>(kind));
+  PutVarint(&body, uint64_t{count} << 2 | (static_cast<uint64_t>(kind) & 3));
+  if (kind == TimerKind::kBlocked) PutVarint(&body, static_cast<uint64_t>(kind));
   return body;
 }
 inline bool DecodeTimer(std::string_view body, uint32_t* count, TimerKind* kind) {
@@ -38,6 +40,10 @@ inline bool DecodeTimer(std::string_view body, uint32_t* count, TimerKind* kind)
   const uint64_t value = decoder.Varint();
   *count = static_cast<uint32_t>(value >> 2);
   *kind = static_cast<TimerKind>(value & 3);
+  if (!decoder.done()) {
+    if (decoder.Varint() != static_cast<uint64_t>(TimerKind::kBlocked)) return false;
+    *kind = TimerKind::kBlocked;
+  }
   return decoder.ok() && *count > 0;
 }
 

@@ -33,6 +33,7 @@ enum Section : char {
   kRunTimes = 18,
   kYoungKeys = 19,
   kLane = 20,
+  kBlockedTasks = 21,
 };
 
 enum LeaseFlag : uint8_t {
@@ -72,6 +73,7 @@ void PutYoungKeys(std::string* out, std::string_view changes) {
 void PutQueue(std::string* out, QueueState& queue) {
   PutSection(out, kQueueCounters, queue.id.value());
   for (int i = 0; i < kCounterCount; ++i) PutVarint(out, CounterOf(queue.counters, static_cast<Counter>(i)));
+  if (queue.counters.blocked != 0) PutSection(out, kBlockedTasks, queue.id.value(), queue.counters.blocked);
   if (queue.bytes_noted) PutSection(out, kWaitingBytes, queue.id.value(), queue.waiting_bytes);
 }
 
@@ -529,6 +531,12 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
         QueueState* queue = state->FindQueue(QueueId(GetVarint32(decoder)));
         for (int i = 0; i < kCounterCount; ++i) CounterOf(counters, static_cast<Counter>(i)) = decoder.Varint();
         if (queue != nullptr) queue->counters = counters;  // else it was deleted later
+        break;
+      }
+      case kBlockedTasks: {
+        QueueState* queue = state->FindQueue(QueueId(GetVarint32(decoder)));
+        const uint64_t blocked = decoder.Varint();
+        if (queue != nullptr) queue->counters.blocked = blocked;
         break;
       }
       case kWaitingBytes: {

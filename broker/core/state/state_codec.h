@@ -32,6 +32,7 @@
 //                         or counted them
 //    18  run times        varint(type) varint(runs) varint(mean) varint(deviation)
 //    19  young keys       bytes(changes, see young_keys.h)
+//    21  blocked tasks    varint(queue) varint(count); follows the counters of a queue that has any
 //   and in checkpoints only:
 //    20  lane             varint(lane) lane-key varint(first segment) varint(end segment)
 //                         varint(deleted segments) runs(front, or none) packed(before the segments) packed(back) counts

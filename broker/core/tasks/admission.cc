@@ -11,6 +11,7 @@
 #include "common/status.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
+#include "penstock/v1/task.pb.h"
 
 namespace penstock::broker {
 namespace {
@@ -115,6 +116,7 @@ absl::Status Admission::Admit(const std::vector<NewTask>& tasks, TaskId ending) 
     candidate.place = place;
     candidate.bytes = task.spec.size();
     if (!task.unique_key.empty()) RETURN_IF_ERROR(LookAtKey(task, ending, &candidate));
+    if (task.labels == flows::kGraphLabel && !candidate.holder) RETURN_IF_ERROR(CheckStepQueues(task));
     if (!place.queue->limited()) continue;
     Need* need = NeedOf(place.queue);
     if (need == nullptr) need = &needs_.emplace_back(place.queue);
@@ -123,6 +125,24 @@ absl::Status Admission::Admit(const std::vector<NewTask>& tasks, TaskId ending) 
   }
   RETURN_IF_ERROR(CheckLanes());
   return CheckRoom(ending);
+}
+
+absl::Status Admission::CheckStepQueues(const NewTask& graph) {
+  v1::TaskSpec spec;
+  RETURN_IF_ERROR(ParseRecord(graph.spec, &spec));
+  std::vector<const v1::TaskSpec*> tasks = {&spec};
+  while (!tasks.empty()) {
+    const v1::TaskSpec& task = *tasks.back();
+    tasks.pop_back();
+    for (const v1::WorkflowStep& step : task.workflow().steps()) tasks.push_back(&step.task());
+    QueueState* queue = task.queue() == graph.queue ? nullptr : context_.state.FindQueue(task.queue());
+    if (queue == nullptr) continue;
+    RETURN_IF_ERROR(CheckTakesTasks(*queue));
+    Need need(queue);
+    need.tasks = need.bytes = 1;
+    RETURN_IF_ERROR(Judge(&need, /*may_drop=*/false));
+  }
+  return absl::OkStatus();
 }
 
 absl::Status Admission::LookAtKey(const NewTask& task, TaskId ending, Candidate* candidate) {
@@ -209,6 +229,7 @@ void Admission::MeasureExactly(TaskId ending) {
     const auto stored = lifecycle_.Load(ending);
     for (Need& need : needs_) {
       if (!stored.ok() || stored->block == nullptr || need.queue->id != stored->lane.queue) continue;
+      if (stored->blocked()) continue;
       --need.waiting;
       if (need.queue->counts_bytes_of(ending)) need.waiting_bytes -= stored->spec().size();
     }

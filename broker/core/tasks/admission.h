@@ -51,6 +51,7 @@ class Admission {
   absl::StatusOr<QueueState*> QueueFor(std::string_view name);
   // The same for a type.
   absl::StatusOr<TypeId> TypeFor(std::string_view name, std::string_view labels, std::string_view queue);
+  absl::StatusOr<Place> FindPlace(const NewTask& task);
   // The queue is going away.
   void Forget(std::string_view queue) {
     if (queue == last_queue_) last_.queue = nullptr;
@@ -73,7 +74,8 @@ class Admission {
     bool full() const;
   };
 
-  absl::StatusOr<Place> FindPlace(const NewTask& task);
+  // Every queue that a graph's steps name accepts a task now.
+  absl::Status CheckStepQueues(const NewTask& graph);
   absl::Status LookAtKey(const NewTask& task, TaskId ending, Candidate* candidate);
   // NotFound: the unique key is free, or will be once `ending` is over.
   absl::StatusOr<records::UniqueRecord> FindRecord(const std::string& unique_key, TaskId ending) const;

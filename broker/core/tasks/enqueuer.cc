@@ -162,6 +162,12 @@ EnqueueResult Enqueuer::Add(const NewTask& task, const Admission::Candidate& can
   return {id, false};
 }
 
+TaskId Enqueuer::AddChild(const NewTask& task, const Place& place) {
+  Admission::Candidate candidate;
+  candidate.place = place;
+  return Add(task, candidate).task;
+}
+
 bool Enqueuer::Replace(TaskId holder, const NewTask& task, const Place& place) {
   block_.Close();  // it may be in there
   const auto stored = lifecycle_.Load(holder);
@@ -203,6 +209,9 @@ absl::StatusOr<UpdateReply> Enqueuer::Change(const UpdateTaskCommand& command) {
     return absl::FailedPreconditionError("the task is finished");
   }
   if (stored.block == nullptr) return absl::DataLossError("the task's block is missing");
+  if (stored.record && stored.record->has_steps()) {
+    return absl::FailedPreconditionError("the workflow has started and can no longer be changed");
+  }
   const uint32_t revision = stored.record ? stored.record->revision() : 0;
   if (revision != command.revision) {
     return absl::AbortedError(
@@ -220,7 +229,7 @@ absl::StatusOr<UpdateReply> Enqueuer::Change(const UpdateTaskCommand& command) {
   // Last of all what may make a queue: a name that was misspelt in a wrong request leaves none behind.
   ASSIGN_OR_RETURN(change.place, admission_.AdmitChange(stored, task));
   if (command.redrive) {
-    lifecycle_.Redrive(std::move(stored));
+    RETURN_IF_ERROR(lifecycle_.Redrive(std::move(stored)));
     ASSIGN_OR_RETURN(stored, lifecycle_.Load(command.task));
   }
   return lifecycle_.Change(stored, change);

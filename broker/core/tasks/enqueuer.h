@@ -31,13 +31,19 @@ class Enqueuer {
   absl::Status Admit(const std::vector<NewTask>& tasks, TaskId ending) { return admission_.Admit(tasks, ending); }
   std::vector<EnqueueResult> Add(const std::vector<NewTask>& tasks);
 
+  // Enqueues a workflow's child, even if its queue is full or draining.
+  TaskId AddChild(const NewTask& task, const Place& place);
+  absl::StatusOr<Place> FindPlace(const NewTask& task) { return admission_.FindPlace(task); }
+
   // Called before anything else looks at lanes.
   void CloseBlock() { block_.Close(); }
   // After the last command of a batch.
   void FlushProducers() { producers_.Flush(); }
   // The queue, made if need be. ResourceExhausted: too many queues.
   absl::StatusOr<QueueState*> QueueFor(std::string_view name) { return admission_.QueueFor(name); }
-  absl::StatusOr<TypeId> TypeFor(std::string_view name) { return admission_.TypeFor(name, "", ""); }
+  absl::StatusOr<TypeId> TypeFor(std::string_view name, std::string_view labels = "", std::string_view queue = "") {
+    return admission_.TypeFor(name, labels, queue);
+  }
   // The queue is going away.
   void Forget(std::string_view queue) { admission_.Forget(queue); }
 

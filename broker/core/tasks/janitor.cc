@@ -46,8 +46,8 @@ void Janitor::Restore() {
 }
 
 Time Janitor::next_due() const {
-  return std::min(
-      {next_retention_, next_expiry_, next_bucket_, context_.state.blocks().empty() ? kNever : next_compaction_});
+  return std::min({next_retention_, next_expiry_, context_.retention_added, context_.expiry_added, next_bucket_,
+                   context_.state.blocks().empty() ? kNever : next_compaction_});
 }
 
 bool Janitor::Tick() {

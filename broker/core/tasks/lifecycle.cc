@@ -115,7 +115,7 @@ records::TaskRecord Lifecycle::TakeRecord(const Lease& lease) {
   return RecordOf(lease);
 }
 
-std::optional<FencingToken> Lifecycle::FinishedUnder(TaskId task) {
+std::optional<FencingToken> Lifecycle::FinishedUnder(TaskId task, std::string* past) {
   auto record = GetRecord<records::TaskRecord>(context_.commit, Family::kTasks, context_.keys.TaskRecord(task));
   if (record.ok()) return FencingToken(record->last_token());
   std::vector<HistoryAddress> addresses;
@@ -147,6 +147,7 @@ std::optional<FencingToken> Lifecycle::FinishedUnder(TaskId task) {
     if (!body.ok()) continue;
     (void)VisitHistory(*body, [&](const FinishedTask& finished) {
       if (finished.task == task) token = finished.token;
+      if (token && past != nullptr) *past = finished.record;
       return !token.has_value();
     });
     if (token) break;
@@ -309,6 +310,9 @@ void Lifecycle::Finish(TaskId task, QueueState* queue, const End& end) {
   if (ran) {
     context_.state.Count(queue, Counter::kRunning, -1);
     if (end.lease->is_settled_at_end()) context_.settle(*end.lease);
+    if (end.lease->parent.task != 0 && end.state == State::kCompleted) {
+      workflows_->ChildEnded(task, end.lease->parent, {true, end.result, end.content_type});
+    }
   }
   if (end.state) {
     if (dead) context_.state.Count(queue, Counter::kDead, 1);

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "broker/core/state/core_context.h"
@@ -38,7 +39,42 @@ class Lifecycle {
     std::string_view spec() const {
       return changed != nullptr ? std::string_view(changed->record.spec()) : block->spec(id.slot());
     }
+    // Also true once it is due, until it is delivered.
+    bool blocked() const { return record && static_cast<State>(record->state()) == State::kBlocked; }
+    // What it counts in QueueState::waiting_bytes while it waits.
+    uint64_t waiting_bytes() const { return block == nullptr || blocked() ? 0 : spec().size(); }
+    // Its state until it is due.
+    State state_until_due() const {
+      const bool retryable = record && static_cast<State>(record->state()) == State::kRetryable;
+      return blocked() ? State::kBlocked : retryable ? State::kRetryable : State::kScheduled;
+    }
   };
+
+  // How workflows (flows/flows.h) learn about tasks that have a parent or a journal.
+  class Workflows {
+   public:
+    virtual ~Workflows() = default;
+    // `data` and `type` are the result and its media type, or an error's message and type.
+    struct ChildEnd {
+      bool completed = false;
+      std::string_view data;
+      std::string_view type;
+    };
+    virtual void ChildEnded(TaskId child, const flows::ParentLink& parent, const ChildEnd& end) = 0;
+    // The task is about to end. True: it must be blocked until its children have ended.
+    virtual bool DeferEnd(TaskId task, State state, DeadReason reason, std::string_view result,
+                          std::string_view content_type, records::TaskRecord* record) = 0;
+    virtual void Deleted(TaskId task) = 0;
+    // The dead task is about to be redriven. An error prevents that.
+    virtual absl::Status Revive(const StoredTask& task) = 0;
+    virtual absl::Status CheckRevive(const StoredTask& task) = 0;
+    // A graph has left its lane, and is blocked.
+    virtual void GraphTaken(TaskId task, bool has_journal) = 0;
+    // Returns when a handler that suspends on these steps is due again.
+    virtual absl::StatusOr<Time> Await(TaskId task, const std::vector<std::string>& steps) = 0;
+  };
+  void set_workflows(Workflows* workflows) { workflows_ = workflows; }
+
   // NotFound: unknown, or finished and forgotten, or finished at its first attempt.
   absl::StatusOr<StoredTask> Load(TaskId task);
   // The same for a running task. `record`: of RecordOf.
@@ -47,7 +83,7 @@ class Lifecycle {
   // --- of a running task ---
   void Complete(Lease* lease, std::string_view worker, std::string_view result, std::string_view content_type);
   void Fail(Lease* lease, std::string_view worker, const ErrorText& error, std::optional<Span> retry_after,
-            bool reject);
+            DeadReason rejected = DeadReason::kNone);
   void Snooze(Lease* lease, std::string_view worker, Span delay);
   // Given back unfinished; not an attempt. `reported`: by its worker, under this lease; otherwise the broker takes it
   // back.
@@ -118,6 +154,7 @@ class Lifecycle {
   };
   static Deadline DeadlineOf(const SlotExtras& extras, Time create_time, const records::TaskRecord* record) {
     Deadline deadline;
+    if (record != nullptr && record->ending()) return deadline;
     if (extras.expire_time != kNever && MayExpire(record)) deadline.time = extras.expire_time;
     if (extras.life_timeout == 0) return deadline;
     const Time life_end = LifeEnd(extras, create_time, record);
@@ -127,8 +164,34 @@ class Lifecycle {
   // Scheduled or retryable, and due now; or dead, and redriven. FailedPrecondition for other states.
   absl::Status RunNow(TaskId task);
 
+  // --- of a workflow ---
+  // The running handler has stored a new step. From now on the task has `type`, which only capable workers take.
+  void NoteStep(Lease* lease, TypeId type);
+  // A signal has created the journal of an unfinished task.
+  absl::Status NoteJournal(const StoredTask& task);
+  // Blocks a running task without using an attempt.
+  absl::Status Suspend(Lease* lease, std::string_view worker, const std::vector<std::string>& steps);
+  // REQUIRES: the task has left its lane.
+  void StartGraph(const StoredTask& task);
+  // Changes when a blocked task is due.
+  absl::Status Reblock(const StoredTask& task, Time due);
+  struct WorkflowEnd {
+    State state = State::kCompleted;
+    DeadReason reason = DeadReason::kNone;
+    std::string_view result = {};
+    std::string_view content_type = {};
+    ErrorText error = {};
+    Time start_time = 0;
+  };
+  absl::Status EndBlocked(const StoredTask& task, const WorkflowEnd& end);
+
   // --- of a finished task ---
-  void Redrive(StoredTask task);
+  // FailedPrecondition: its parent has continued without it.
+  absl::Status Redrive(StoredTask task);
+  bool MayRedrive(TaskId task) {
+    const auto stored = Load(task);
+    return stored.ok() && workflows_->CheckRevive(*stored).ok();
+  }
   // Deletes the record and all that belongs to it. A unique key with a window outlives its task, unless that is purged.
   enum class Forgetting { kRetentionEnded, kPurged };
   void Forget(TaskId task, const records::TaskRecord& record, Forgetting why);
@@ -149,7 +212,8 @@ class Lifecycle {
   // As Load; FailedPrecondition for a completed task that only history knows.
   absl::StatusOr<StoredTask> LoadUnfinished(TaskId task);
   // Under which lease a task was finished, if it was and that is still known.
-  std::optional<FencingToken> FinishedUnder(TaskId task);
+  // `past` receives the record that a committed or sealed history has of it.
+  std::optional<FencingToken> FinishedUnder(TaskId task, std::string* past = nullptr);
 
  private:
   // Attempt records kept of a task: a handler that snoozes for ever must not fill the disk. As many as a task may have
@@ -243,6 +307,19 @@ class Lifecycle {
   static RetryPolicy PolicyOf(const QueueState& queue, const StoredTask& task);
   // A task that has its FIFO key waits again from now on.
   void MoveHold(Lane* lane, TaskId task, Time due);
+  // The attempt is in `record` already.
+  void StoreCompletion(Lease* lease, std::string_view worker, std::string_view result, std::string_view content_type,
+                       records::TaskRecord&& record);
+  // Counts a task that has left its lane as running, so that the core can block or end it like a worker. The lease is
+  // in no table.
+  Lease Borrow(const StoredTask& task, const records::TaskRecord& record);
+  // True: the task is blocked now, because it has unfinished children. The second form is for a task that has left its
+  // lane. REQUIRES: it has a journal.
+  bool DeferEnd(Lease* lease, const WorkflowEnd& end, records::TaskRecord* record);
+  bool DeferEnd(const StoredTask& task, State state, DeadReason reason, records::TaskRecord* record);
+  // `record` is final, and not completed.
+  void ReportFailure(TaskId child, const flows::ParentLink& parent, const records::TaskRecord& record);
+  void ReportDeletion(TaskId child, const TaskBlock& block);
   // Its spec waits in the queue from now on.
   void CountStored(QueueState* queue, const StoredTask& task);
   // Takes a waiting task out of its lane. FailedPrecondition if it doesn't wait.
@@ -251,6 +328,7 @@ class Lifecycle {
   CoreContext& context_;
   Timers& timers_;
   Watchers& watchers_;
+  Workflows* workflows_ = nullptr;
   records::AttemptRecord attempt_;  // AddAttempt keeps its strings from call to call
 };
 

@@ -29,12 +29,19 @@ void Lifecycle::Complete(Lease* lease, std::string_view worker, std::string_view
   if (!lease->exceptional && !lease->keep_input.value_or(queue->settings.keep_input)) {
     return EndInHistory(lease, queue, worker, result, content_type, nullptr);
   }
-  const TaskId task = lease->task;
   records::TaskRecord record = TakeRecord(*lease);
   quarantine::ClearSuspicion(&record);
   record.set_attempt(lease->attempt);
   record.set_last_token(lease->token.value());
   AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_COMPLETED, {}, &record);
+  StoreCompletion(lease, worker, result, content_type, std::move(record));
+}
+
+void Lifecycle::StoreCompletion(Lease* lease, std::string_view worker, std::string_view result,
+                                std::string_view content_type, records::TaskRecord&& record) {
+  if (record.has_journal() && DeferEnd(lease, {.result = result, .content_type = content_type}, &record)) return;
+  const TaskId task = lease->task;
+  QueueState* queue = context_.state.FindQueue(lease->queue);
   if (FitsHistory(record)) {
     KeepInput(*lease, queue, &record);
     DropCheckpoint(task, &record);
@@ -93,7 +100,8 @@ void Lifecycle::EndInHistory(Lease* lease, QueueState* queue, std::string_view w
 }
 
 void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& error, std::optional<Span> retry_after,
-                     bool reject) {
+                     DeadReason rejected) {
+  const bool reject = rejected != DeadReason::kNone;
   const TaskId task = lease->task;
   const uint32_t attempt = lease->attempt;
   QueueState* queue = context_.state.FindQueue(lease->queue);
@@ -112,8 +120,7 @@ void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& err
   const RetryPolicy policy = stored.ok() ? PolicyOf(*queue, *stored) : queue->settings.retry_policy;
   const uint32_t counted = attempt - record.attempt_base();
   if (reject || counted >= policy.max_attempts) {
-    return EndWithRecord(lease, std::move(record), State::kDead,
-                         reject ? DeadReason::kRejected : DeadReason::kAttemptsUsedUp);
+    return EndWithRecord(lease, std::move(record), State::kDead, reject ? rejected : DeadReason::kAttemptsUsedUp);
   }
   const Span wait = retry_after.value_or(BackoffAfter(policy, task, counted));
   Return(lease, stored.ok() ? &*stored : nullptr, std::move(record), context_.now.wall + wait, TimerKind::kRetryable);
@@ -281,9 +288,12 @@ void Lifecycle::BeginLife(const StoredTask& task, records::TaskRecord* record) {
 void Lifecycle::Return(Lease* lease, const StoredTask* stored, records::TaskRecord&& record, Time due, TimerKind kind) {
   const TaskId task = lease->task;
   const uint32_t attempt = record.attempt();
-  if (stored != nullptr && stored->block != nullptr) {
+  const bool blocked = kind == TimerKind::kBlocked;
+  const State state = blocked ? State::kBlocked : kind == TimerKind::kRetryable ? State::kRetryable : State::kAvailable;
+  if (stored != nullptr && stored->block != nullptr && !record.ending()) {
     const Time create_time = stored->block->create_time();
-    if (std::max(due, context_.now.wall) >= LifeEnd(stored->extras(), create_time, &record)) {
+    // A blocked task may wake before it is due, so the janitor decides.
+    if (!blocked && std::max(due, context_.now.wall) >= LifeEnd(stored->extras(), create_time, &record)) {
       return EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kTimedOut);
     }
     NoteDeadline(task, DeadlineOf(stored->extras(), create_time, &record).time);
@@ -292,7 +302,7 @@ void Lifecycle::Return(Lease* lease, const StoredTask* stored, records::TaskReco
   Lane* lane = LaneFor(LaneOf(record), lease->fifo ? 0 : lease->lane_name);
   if (lane->hold() != nullptr && lane->hold()->task == task) context_.state.SetHold(lane, KeyHold{task, due});
   context_.state.Count(lane->queue, Counter::kRunning, -1);
-  record.set_state(static_cast<uint32_t>(kind == TimerKind::kRetryable ? State::kRetryable : State::kAvailable));
+  record.set_state(static_cast<uint32_t>(state));
   record.set_lane_id(lane->id.value());
   record.set_run_time(due);
   const bool with_neighbours = !record.handed_out() && due - context_.now.wall <= kQuickRetry;
@@ -310,12 +320,12 @@ void Lifecycle::Return(Lease* lease, const StoredTask* stored, records::TaskReco
                       /*is_new=*/!lease->exceptional);
   }
   timers_.Add(lane, due, task, 1, kind);
-  if (lane->queue->counts_bytes_of(task)) {
+  if (!blocked && lane->queue->counts_bytes_of(task)) {
     if (auto returned = Load(task); returned.ok()) CountStored(lane->queue, *returned);
   }
   if (lease->is_settled_at_end()) context_.settle(*lease);
   context_.state.End(task, {true, false, 0}, nullptr, context_.sequence);
-  NotifyWatchers(task, kind == TimerKind::kRetryable ? State::kRetryable : State::kAvailable, attempt);
+  NotifyWatchers(task, blocked && due <= context_.now.wall ? State::kAvailable : state, attempt);
 }
 
 void Lifecycle::PutFinalRecord(TaskId task, QueueState* queue, State state, DeadReason reason, Span own_retention,
@@ -349,11 +359,13 @@ void Lifecycle::PutFinalRecord(TaskId task, QueueState* queue, State state, Dead
 
 void Lifecycle::EndWithRecord(Lease* lease, records::TaskRecord record, State state, DeadReason reason,
                               std::string_view result, std::string_view content_type) {
+  if (record.has_journal() && state != State::kCompleted && DeferEnd(lease, {state, reason}, &record)) return;
   QueueState* queue = context_.state.FindQueue(lease->queue);
   LoadDetails(lease);
   if (lease->has_unique_key) ReleaseUniqueKeyOf(lease);
   if (state != State::kDead) KeepInput(*lease, queue, &record);
   PutFinalRecord(lease->task, queue, state, reason, lease->result_retention, &record);
+  if (state != State::kCompleted) ReportFailure(lease->task, lease->parent, record);
   Finish(lease->task, queue,
          {.state = state,
           .reason = reason,

@@ -10,6 +10,7 @@ namespace penstock::broker {
 namespace {
 
 TimerKind KindOf(State waiting) {
+  if (waiting == State::kBlocked) return TimerKind::kBlocked;
   return waiting == State::kRetryable   ? TimerKind::kRetryable
          : waiting == State::kScheduled ? TimerKind::kPostponed
                                         : TimerKind::kReturned;
@@ -19,10 +20,11 @@ TimerKind KindOf(State waiting) {
 
 absl::Status Lifecycle::LeaveLane(const StoredTask& task) {
   Lane* lane = context_.state.FindLane(task.lane);
-  const auto size = [&] { return static_cast<int64_t>(task.block == nullptr ? 0 : task.spec().size()); };
+  const auto size = [&] { return static_cast<int64_t>(task.waiting_bytes()); };
   if (task.record) {
     const auto state = static_cast<State>(task.record->state());
-    if (state != State::kRetryable && state != State::kAvailable && state != State::kScheduled) {
+    if (state != State::kRetryable && state != State::kAvailable && state != State::kScheduled &&
+        state != State::kBlocked) {
       return absl::FailedPreconditionError("the task is finished");
     }
     if (lane == nullptr || lane->id.value() != task.record->lane_id()) {
@@ -66,18 +68,21 @@ absl::Status Lifecycle::CancelWaiting(TaskId task, std::string_view reason) {
   RETURN_IF_ERROR(LeaveLane(stored));
   context_.Promise(*queue);
   records::TaskRecord record = stored.record ? *stored.record : NewRecord(stored);
-  record.set_cancel_reason(std::string(reason));
+  if (!record.ending()) record.set_cancel_reason(std::string(reason));
+  if (record.has_journal() && DeferEnd(stored, State::kCancelled, DeadReason::kNone, &record)) return absl::OkStatus();
   ReleaseUniqueKeyOf(stored);
   KeepInput(stored, queue, &record);
   PutFinalRecord(task, queue, State::kCancelled, DeadReason::kNone,
                  stored.block != nullptr ? stored.extras().result_retention.value_or(-1) : -1, &record);
+  if (stored.block != nullptr) ReportFailure(task, stored.extras().parent, record);
   Finish(task, queue,
          {.state = State::kCancelled, .type = stored.type, .lane = stored.lane, .attempt = record.attempt()});
   return absl::OkStatus();
 }
 
 bool Lifecycle::MayExpire(const records::TaskRecord* record) {
-  return record == nullptr || (record->attempt() == 0 && !HasAttempts(*record) && !record->redriven());
+  return record == nullptr ||
+         (record->attempt() == 0 && !HasAttempts(*record) && !record->redriven() && !record->has_steps());
 }
 
 bool Lifecycle::WasPurged(TaskId task) {
@@ -105,6 +110,7 @@ void Lifecycle::FailPurgedWatches() {
 
 void Lifecycle::FinishPurged(TaskId task, const TaskBlock& block) {
   DropUniqueKey(task, block);
+  ReportDeletion(task, block);
   Finish(task, nullptr, {});
 }
 
@@ -122,8 +128,10 @@ void Lifecycle::Die(const StoredTask& task, DeadReason reason) {
   QueueState* queue = context_.state.FindQueue(task.lane.queue);
   context_.Promise(*queue);
   records::TaskRecord record = task.record ? *task.record : NewRecord(task);
+  if (record.has_journal() && DeferEnd(task, State::kDead, reason, &record)) return;
   ReleaseUniqueKeyOf(task);
   PutFinalRecord(task.id, queue, State::kDead, reason, -1, &record);
+  if (task.block != nullptr) ReportFailure(task.id, task.extras().parent, record);
   Finish(task.id, queue,
          {.state = State::kDead, .reason = reason, .type = task.type, .lane = task.lane, .attempt = record.attempt()});
 }
@@ -144,8 +152,7 @@ absl::Status Lifecycle::RunNow(TaskId task) {
   if (stored.record) {
     switch (static_cast<State>(stored.record->state())) {
       case State::kDead:
-        Redrive(std::move(stored));
-        return absl::OkStatus();
+        return Redrive(std::move(stored));
       case State::kRetryable:
       case State::kScheduled:
         break;
@@ -181,7 +188,8 @@ absl::Status Lifecycle::RunNow(TaskId task) {
 
 // --- finished tasks ---
 
-void Lifecycle::Redrive(StoredTask task) {
+absl::Status Lifecycle::Redrive(StoredTask task) {
+  RETURN_IF_ERROR(workflows_->Revive(task));
   records::TaskRecord& record = *task.record;
   QueueState* queue = context_.state.FindQueue(task.lane.queue);
   context_.Promise(*queue);
@@ -205,6 +213,7 @@ void Lifecycle::Redrive(StoredTask task) {
   CountStored(lane->queue, task);
   MoveHold(lane, task.id, due);
   NotifyWatchers(task.id, State::kAvailable, record.attempt());
+  return absl::OkStatus();
 }
 
 void Lifecycle::Forget(TaskId task, const records::TaskRecord& record, Forgetting why) {
@@ -218,6 +227,7 @@ void Lifecycle::Forget(TaskId task, const records::TaskRecord& record, Forgettin
   for (uint32_t i = 0; i < record.log_records(); ++i) {
     context_.commit.Delete(Family::kTasks, context_.keys.Log(task, i));
   }
+  if (record.has_journal()) workflows_->Deleted(task);
   if (record.has_result()) context_.commit.Delete(Family::kTasks, context_.keys.Result(task));
   if (record.has_checkpoint()) context_.commit.Delete(Family::kTasks, context_.keys.Checkpoint(task));
   if (IsFinal(state)) {
@@ -237,9 +247,10 @@ void Lifecycle::Forget(TaskId task, const records::TaskRecord& record, Forgettin
     context_.commit.Delete(Family::kTasks, context_.keys.Spec(task));
   }
   if (BlockState* state_of_block = TouchBlockOf(task)) {
-    if (why == Forgetting::kPurged && record.revision() == 0) {
+    if (why == Forgetting::kPurged) {
       auto block = context_.blocks.Load(state_of_block->id, state_of_block->compacted);
-      if (block.ok()) DropUniqueKey(task, **block);
+      if (block.ok() && record.revision() == 0) DropUniqueKey(task, **block);
+      if (block.ok() && state != State::kDead) ReportDeletion(task, **block);
     }
     FreeSlot(task, {false, true, 0}, state_of_block);
   }

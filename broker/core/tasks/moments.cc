@@ -94,7 +94,7 @@ bool Moments::LookAtLane(Lane* lane, int* budget) {
     // A run's tasks lie in one block.
     if (context_.commit.bytes() > bytes_limit_ || context_.blocks.reads() > reads_limit_) return false;
     from_ = {run.position.due, TaskId(run.position.task.value() + run.count - 1)};
-    if (run.kind == TimerKind::kReturned) continue;
+    if (run.kind == TimerKind::kReturned || run.kind == TimerKind::kBlocked) continue;
     for (uint32_t i = 0; i < run.count; ++i) LookAt(TaskId(run.position.task.value() + i));
   }
   return !more;
@@ -103,7 +103,7 @@ bool Moments::LookAtLane(Lane* lane, int* budget) {
 void Moments::LookAt(TaskId task) {
   if (context_.state.FindLease(task) != nullptr) return;
   auto stored = lifecycle_.Load(task);
-  if (!stored.ok() || stored->block == nullptr) return;
+  if (!stored.ok() || stored->block == nullptr || stored->blocked()) return;
   const std::optional<Time> run_time = RunTimeOf(stored->spec());
   if (!run_time) return;
   const Time before = stored->record ? Time{stored->record->run_time()} : stored->extras().run_time;

@@ -90,6 +90,8 @@ absl::StatusOr<UpdateReply> Lifecycle::Change(const StoredTask& stored, const Ta
 
   SlotExtras extras;
   extras.terms() = task;
+  extras.parent = stored.extras().parent;
+  extras.depth = stored.extras().depth;
   if (task.start_within > 0) extras.expire_time = due + task.start_within;
   if (!task.retry.empty()) extras.retry = RetryPolicyChange::To(task.retry.On(to->settings.retry_policy));
   // Its unique key stays, and for how long.

@@ -29,6 +29,8 @@ Counter CounterOf(TimerKind kind) {
       return Counter::kRetryable;
     case TimerKind::kReturned:
       return Counter::kAvailable;
+    case TimerKind::kBlocked:
+      return Counter::kBlocked;
   }
   std::abort();
 }
@@ -49,14 +51,14 @@ void Timers::Put(LaneId lane, const TimerRun& run, bool is_new) {
 
 void Timers::NoteStored(const TimerKey& timer) {
   Lane* lane = context_.state.FindLane(timer.lane);
-  if (lane == nullptr || lane->rest == nullptr) return;
+  if (lane == nullptr || lane->rest == nullptr || timer.due == flows::kIndefinite) return;
   Time& until = lane->rest->timers.stored_until;
   until = std::max(until, timer.due);
 }
 
 absl::Status Timers::Scan(const Lane& lane, const TimerPosition& from, StoreReader::Visit visit) const {
   const std::string begin = context_.keys.Timer(lane.id, from.due, from.task);
-  const std::string end = context_.keys.PastLane('T', lane.id);
+  const std::string end = context_.keys.Timer(lane.id, flows::kIndefinite, TaskId());
   if (lane.rest == nullptr || from.due <= lane.rest->timers.stored_until) {
     return context_.commit.Scan(Family::kIndex, begin, end, visit);
   }
@@ -105,7 +107,7 @@ void Timers::Add(Lane* lane, Time due, TaskId task, uint32_t count, TimerKind ki
   context_.state.ChangeTimed(lane, count, counted_as_due ? count : 0);
   if (!counted_as_due) {
     context_.state.Count(lane->queue, CounterOf(kind), count);
-    SetWake(lane, std::min(lane->wake(), due));
+    if (due != flows::kIndefinite) SetWake(lane, std::min(lane->wake(), due));
     return;
   }
   context_.state.Count(lane->queue, Counter::kAvailable, count);
@@ -124,6 +126,8 @@ void Timers::Remove(Lane* lane, Time due, TaskId task, TimerKind kind) {
   const bool was_due = position <= lane->due_cursor();
   context_.state.ChangeTimed(lane, -1, was_due ? -1 : 0);
   context_.state.Count(lane->queue, was_due ? Counter::kAvailable : CounterOf(kind), -1);
+  // Most timeouts never fire, and must not keep the lane in memory.
+  if (kind == TimerKind::kBlocked && lane->timed_count() == 0) SetWake(lane, kNever);
   if (DueTimers* known = KnownOf(lane)) {
     std::erase_if(known->runs, [&](const TimerRun& run) { return run.position == position; });
   }
@@ -207,7 +211,7 @@ bool Timers::Advance() {
     if (budget <= 0) return false;
     TimerPosition cursor = lane->due_cursor();
     Time wake = kNever;
-    int64_t scheduled = 0, retryable = 0, due = 0;
+    int64_t scheduled = 0, retryable = 0, blocked = 0, due = 0;
     absl::Status status = Scan(*lane, Behind(cursor), [&](std::string_view key, std::string_view value) {
       const TimerKey timer = ParseTimerKey(key);
       if (timer.due > context_.now.wall || budget-- <= 0) {
@@ -224,6 +228,7 @@ bool Timers::Advance() {
       const int64_t living = Living(run);
       if (run.kind == TimerKind::kScheduled || run.kind == TimerKind::kPostponed) scheduled += living;
       if (run.kind == TimerKind::kRetryable) retryable += living;
+      if (run.kind == TimerKind::kBlocked) blocked += living;
       due += living;
       cursor = LastOf(run);
       return true;
@@ -234,7 +239,8 @@ bool Timers::Advance() {
     }
     context_.state.Count(lane->queue, Counter::kScheduled, -scheduled);
     context_.state.Count(lane->queue, Counter::kRetryable, -retryable);
-    context_.state.Count(lane->queue, Counter::kAvailable, scheduled + retryable);
+    context_.state.Count(lane->queue, Counter::kBlocked, -blocked);
+    context_.state.Count(lane->queue, Counter::kAvailable, scheduled + retryable + blocked);
     context_.state.ChangeTimed(lane, 0, due);
     context_.state.SetDueCursor(lane, cursor);
     if (DueTimers* known = KnownOf(lane)) known->complete = false;

@@ -48,16 +48,17 @@ bool VisitWaiting(CoreContext& context, Lifecycle& lifecycle, const Lane& lane, 
   }
   if (!more || (due_only ? lane.timed_due() : lane.timed_count()) == 0) return more;
   std::vector<TimerRun> timers;
-  const absl::Status status =
-      context.commit.Scan(Family::kIndex, context.keys.FirstOfLane('T', lane.id), context.keys.PastLane('T', lane.id),
-                          [&](std::string_view key, std::string_view value) {
-                            const TimerKey timer = ParseTimerKey(key);
-                            TimerRun found{{timer.due, timer.task}, 1, TimerKind::kScheduled};
-                            if (due_only && found.position > lane.due_cursor()) return false;
-                            auto body = OpenValue(key, value);
-                            if (body.ok() && DecodeTimer(*body, &found.count, &found.kind)) timers.push_back(found);
-                            return true;
-                          });
+  const absl::Status status = context.commit.Scan(
+      Family::kIndex, context.keys.FirstOfLane('T', lane.id), context.keys.PastLane('T', lane.id),
+      [&](std::string_view key, std::string_view value) {
+        const TimerKey timer = ParseTimerKey(key);
+        TimerRun found{{timer.due, timer.task}, 1, TimerKind::kScheduled};
+        if (due_only && found.position > lane.due_cursor()) return false;
+        auto body = OpenValue(key, value);
+        if (body.ok() && DecodeTimer(*body, &found.count, &found.kind) && found.kind != TimerKind::kBlocked)
+          timers.push_back(found);
+        return true;
+      });
   if (!status.ok()) context.Unreadable(status, "timers");
   for (const TimerRun& timer : timers) {
     for (uint32_t i = 0; i < timer.count; ++i) {
@@ -80,7 +81,7 @@ void StartCountingBytes(CoreContext& context, Lifecycle& lifecycle, QueueState* 
   if (counts == (before != 0)) return;
   queue->bytes_from = 0;
   uint64_t bytes = 0;
-  if (counts && queue->waiting() > kTasksCounted) {
+  if (counts && queue->waiting() + queue->counters.blocked > kTasksCounted) {
     queue->bytes_from = context.state.next().block;
   } else if (counts) {
     for (LaneId id : queue->lanes) {

@@ -1,0 +1,34 @@
+#ifndef PENSTOCK_BROKER_CORE_FLOWS_CHILD_TASK_H_
+#define PENSTOCK_BROKER_CORE_FLOWS_CHILD_TASK_H_
+
+#include <string>
+
+#include "broker/core/flows/journals.h"
+
+namespace penstock::broker::flows {
+
+// Builds the children of one step from validated specs.
+class ChildBuilder {
+ public:
+  // REQUIRES: the flow has its definition.
+  ChildBuilder(const Flow& flow, const StepRecord& step, Span clock_offset);
+
+  // The result is valid until the next call, and while `spec` is unchanged.
+  const NewTask& Build(const v1::TaskSpec& spec, uint32_t index);
+
+ private:
+  const Flow& flow_;
+  const StepRecord& step_;
+  const Span clock_offset_;
+  // Serialized TaskSpecs with inherited headers. Concatenated messages are merged.
+  std::string trace_headers_;
+  std::string schedule_headers_;
+  v1::TaskSpec inherited_;
+  std::string bytes_;
+  std::string labels_;
+  NewTask task_;
+};
+
+}  // namespace penstock::broker::flows
+
+#endif  // PENSTOCK_BROKER_CORE_FLOWS_CHILD_TASK_H_

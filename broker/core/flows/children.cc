@@ -1,0 +1,218 @@
+#include "broker/core/flows/children.h"
+
+#include <algorithm>
+#include <string>
+
+#include "broker/core/flows/json_values.h"
+#include "common/name_hash.h"
+#include "common/status_details.h"
+#include "fmt/format.h"
+
+namespace penstock::broker::flows {
+namespace {
+
+bool HasRoom(const QueueState& queue, uint64_t bytes) {
+  const QueueSettings& limits = queue.settings;
+  if (limits.max_waiting != 0 && queue.waiting() >= limits.max_waiting) return false;
+  // An empty queue accepts any task, or a large one would wait forever.
+  return limits.max_waiting_bytes == 0 || queue.waiting_bytes == 0 ||
+         queue.waiting_bytes + bytes <= limits.max_waiting_bytes;
+}
+
+// Lifecycle::Workflows::Revive updates the step.
+bool RedriveIfDead(Env& env, TaskId child) {
+  if (child.empty()) return false;
+  env.Spend(4);
+  auto stored = env.lifecycle.Load(child);
+  return stored.ok() && stored->block != nullptr && IsDead(*stored) && env.lifecycle.Redrive(*std::move(stored)).ok();
+}
+
+// Fails the step if there is none.
+std::optional<Place> PlaceChild(Env& env, Flow* flow, StepRecord* step, const v1::TaskSpec& spec, const NewTask& task) {
+  env.Spend(1, task.spec.size());
+  const absl::Status valid = CheckChild(env, *flow, spec);
+  absl::StatusOr<Place> place = valid.ok() ? env.enqueuer.FindPlace(task) : valid;
+  CoreState& state = env.context.state;
+  if (place.ok() && IsMap(*step) && state.lane_count() >= env.context.options.max_lanes &&
+      state.FindLane(place->lane) == nullptr) {
+    place = absl::ResourceExhaustedError("its FIFO keys and groups exceed limits.lanes; use fewer, or raise the limit");
+  }
+  if (place.ok()) return *place;
+  env.FailStep(flow, step, "enqueue rejected", ToStd(place.status().message()));
+  return std::nullopt;
+}
+
+}  // namespace
+
+absl::Status CheckChild(Env& env, const Flow& flow, const v1::TaskSpec& spec) {
+  if (flow.definition->depth >= kMaxDepth) {
+    return absl::InvalidArgumentError(fmt::format("workflows can be nested at most {} levels deep", kMaxDepth));
+  }
+  if (spec.key().empty()) return absl::OkStatus();
+  const QueueState* queue =
+      env.context.state.FindQueue(spec.queue().empty() ? flow.definition->spec.queue() : spec.queue());
+  const Lane* lane =
+      queue == nullptr ? nullptr : env.context.state.FindLane(LaneKey::Fifo(queue->id, NameHash(spec.key())));
+  if (lane == nullptr) return absl::OkStatus();
+  for (TaskId id = flow.id; !id.empty();) {
+    const auto ancestor = env.lifecycle.Load(id);
+    if (!ancestor.ok() || ancestor->block == nullptr) break;  // deleted, so it holds no key
+    if (ancestor->lane == lane->key) {
+      return absl::InvalidArgumentError(fmt::format(
+          "the child could never run, because its ancestor {} holds the same FIFO key in queue {}; use another key",
+          id.ToString(), queue->name));
+    }
+    id = TaskId(ancestor->extras().parent.task);
+  }
+  return absl::OkStatus();
+}
+
+void StartCall(Env& env, Flow* flow, StepRecord* step, const v1::TaskSpec& spec) {
+  if (RedriveIfDead(env, TaskId(step->task_id()))) return;
+  env.StartStep(flow, step);
+  step->clear_task_id();
+  ChildBuilder builder(*flow, *step, env.context.clock.offset);
+  const NewTask& task = builder.Build(spec, 0);
+  if (const auto place = PlaceChild(env, flow, step, spec, task))
+    step->set_task_id(env.enqueuer.AddChild(task, *place).value());
+}
+
+absl::StatusOr<bool> StartNextChild(Env& env, Flow* flow, StepRecord* map, ChildBuilder& builder,
+                                    const v1::TaskSpec& spec) {
+  const uint32_t index = map->next_offset();
+  const uint32_t slot = index % kPageChildren;
+  const bool is_new = index == map->children();
+  ASSIGN_OR_RETURN(ChildPage * page, env.journals.ChangePage(flow, *map, index));
+  map->clear_full_queue();
+  if (!is_new && (page->states[slot] != v1::STEP_STATE_FAILED || RedriveIfDead(env, page->ids[slot]))) {
+    env.Spend(1);
+    map->set_next_offset(index + 1);
+    return true;
+  }
+  const NewTask& task = builder.Build(spec, index);
+  const auto place = PlaceChild(env, flow, map, spec, task);
+  if (!place) return false;
+  if (!HasRoom(*place->queue, task.spec.size())) {
+    map->set_full_queue(place->queue->id.value());
+    map->set_next_bytes(static_cast<uint32_t>(task.spec.size()));
+    return false;
+  }
+  if (is_new) {
+    page->ids.emplace_back();
+    page->states.push_back(0);
+    map->set_children(index + 1);
+  } else {
+    map->set_failed(map->failed() - 1);
+  }
+  page->ids[slot] = env.enqueuer.AddChild(task, *place);
+  page->states[slot] = v1::STEP_STATE_RUNNING;
+  map->set_next_offset(index + 1);
+  return true;
+}
+
+bool PollRoom(Env& env, const Flow& flow, const StepRecord& map) {
+  const QueueState* queue = env.context.state.FindQueue(QueueId(map.full_queue()));
+  if (queue == nullptr) return true;
+  // Waking a handler for every free place would replay it once per child.
+  const bool half_empty = (queue->settings.max_waiting == 0 || queue->waiting() <= queue->settings.max_waiting / 2) &&
+                          queue->waiting_bytes <= queue->settings.max_waiting_bytes / 2;
+  if (HasRoom(*queue, map.next_bytes()) && (half_empty || UnfinishedChildren(map) == 0)) return true;
+  env.work.AddAfter(kSecond, flow.id);
+  return false;
+}
+
+absl::Status CountChild(Env& env, Flow* flow, TaskId child, const ParentLink& link,
+                        const Lifecycle::Workflows::ChildEnd& end) {
+  StepRecord* step = flow->FindStep(link.step);
+  if (step == nullptr || !IsRunning(*step)) return absl::OkStatus();
+  env.work.Add(flow->id);
+  if (!IsMap(*step)) {
+    if (step->task_id() != child.value()) return absl::OkStatus();
+    if (end.completed) {
+      env.journals.SetValue(flow, end.data, end.type, step->mutable_value());
+      env.EndStep(flow, step, v1::STEP_STATE_COMPLETED);
+    } else {
+      env.FailStep(flow, step, end.type, end.data);
+    }
+    return absl::OkStatus();
+  }
+  if (link.index >= step->children()) return absl::OkStatus();
+  ASSIGN_OR_RETURN(ChildPage * page, env.journals.ChangePage(flow, *step, link.index));
+  const uint32_t slot = link.index % kPageChildren;
+  if (page->ids[slot] != child || page->states[slot] != v1::STEP_STATE_RUNNING) return absl::OkStatus();
+  page->states[slot] = end.completed ? v1::STEP_STATE_COMPLETED : v1::STEP_STATE_FAILED;
+  records::ResultChunkRecord::Result* result = page->ended.add_results();
+  result->set_index(link.index);
+  if (!end.type.empty()) result->set_type(std::string(end.type));
+  if (end.completed) {
+    step->set_completed(step->completed() + 1);
+    result->set_large(end.data.size() > kInlineValueBytes);
+    if (result->large()) {
+      env.context.PutBody(Family::kTasks, env.context.keys.JournalPart(flow->id, step->id(), kValuePart, link.index),
+                          end.data);
+    } else if (!end.data.empty()) {
+      result->set_data(std::string(end.data));
+    }
+  } else {
+    step->set_failed(step->failed() + 1);
+    result->set_data(Abbreviate(end.data));
+    if (step->task_id() == 0 && !step->broken()) {
+      step->set_task_id(child.value());
+      step->set_error_type(result->type());
+      step->set_error_message(result->data());
+    }
+  }
+  env.SettleMap(flow, step);
+  return absl::OkStatus();
+}
+
+void StopStep(Env& env, Flow* flow, StepRecord* step) {
+  if (!IsRunning(*step) || step->cancelling()) return;
+  step->set_cancelling(true);
+  step->clear_full_queue();
+  env.journals.Changed(flow);
+  if (IsMap(*step)) {
+    if (IsDoomed(*step)) step->set_broken(true);
+    env.SettleMap(flow, step);
+  } else if (step->kind() != v1::STEP_KIND_CALL) {
+    env.EndStep(flow, step, v1::STEP_STATE_CANCELLED);
+  }
+}
+
+void CancelChild(Env& env, const Flow& flow, TaskId child, std::string_view reason) {
+  env.Spend(4);
+  env.enqueuer.CloseBlock();
+  const absl::Status status = env.cancel(child, fmt::format("workflow {} {}", flow.id.ToString(), reason));
+  // A child that has finished or was purged needs nothing.
+  if (status.ok() || absl::IsNotFound(status) || absl::IsFailedPrecondition(status)) return;
+  env.context.Unreadable(status, "task " + child.ToString());
+  env.work.RecheckLater(flow.id);
+}
+
+absl::Status CancelChildren(Env& env, Flow* flow, StepRecord* step) {
+  const uint32_t count = IsMap(*step) ? step->children() : 1;
+  uint32_t index = step->cancel_offset();
+  if (!IsRunning(*step) || !step->cancelling() || index >= count) return absl::OkStatus();
+  const bool cancelled = static_cast<State>(flow->journal.ending().state()) == State::kCancelled;
+  const std::string_view reason = cancelled                    ? "was cancelled"
+                                  : flow->journal.has_ending() ? "is ending"
+                                                               : "has a failed step";
+  env.journals.Changed(flow);
+  if (!IsMap(*step)) {
+    step->set_cancel_offset(1);
+    CancelChild(env, *flow, TaskId(step->task_id()), reason);
+    return absl::OkStatus();
+  }
+  ASSIGN_OR_RETURN(const ChildPage page, env.journals.ReadPage(*flow, *step, index));
+  env.Spend(16);
+  for (size_t slot = index % kPageChildren; slot < page.ids.size(); ++slot) {
+    step->set_cancel_offset(++index);
+    if (page.states[slot] != v1::STEP_STATE_RUNNING) continue;
+    CancelChild(env, *flow, page.ids[slot], reason);
+    if (env.exhausted()) break;
+  }
+  if (index < count) env.work.Add(flow->id);
+  return absl::OkStatus();
+}
+
+}  // namespace penstock::broker::flows

@@ -1,0 +1,57 @@
+#ifndef PENSTOCK_BROKER_CORE_FLOWS_ENV_H_
+#define PENSTOCK_BROKER_CORE_FLOWS_ENV_H_
+
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "broker/core/flows/journals.h"
+#include "broker/core/flows/work_list.h"
+#include "broker/core/tasks/enqueuer.h"
+#include "broker/core/tasks/lifecycle.h"
+
+namespace penstock::broker::flows {
+
+using StoredTask = Lifecycle::StoredTask;
+
+inline Span ToSpan(const google::protobuf::Duration& duration) {
+  return duration.seconds() * kSecond + duration.nanos() / 1'000;
+}
+inline bool IsDead(const StoredTask& task) {
+  return task.record && static_cast<State>(task.record->state()) == State::kDead;
+}
+
+// What the parts of this directory share.
+struct Env {
+  using Cancel = std::function<absl::Status(TaskId, const std::string& reason)>;
+
+  CoreContext& context;
+  Lifecycle& lifecycle;
+  Enqueuer& enqueuer;
+  const Cancel cancel;
+  Journals journals{context};
+  WorkList work{context};
+  int64_t spent = 0;  // of CoreOptions::workflow_budget in this batch
+
+  Time now() const { return context.now.wall; }
+  // One unit is a small task, or 512 bytes.
+  void Spend(int64_t units, size_t bytes = 0) { spent += units + static_cast<int64_t>(bytes / 512); }
+  bool exhausted() const { return spent >= context.options.workflow_budget; }
+
+  // Returns the task's journal with its definition.
+  absl::StatusOr<Flow*> Define(const StoredTask& task);
+  absl::StatusOr<Flow*> Define(TaskId id);
+  // Aborted unless `token` is that of the task's lease.
+  absl::StatusOr<Lease*> CheckLease(TaskId task, FencingToken token);
+
+  void StartStep(Flow* flow, StepRecord* step);
+  void EndStep(Flow* flow, StepRecord* step, v1::StepState state);
+  // A fan-out fails only when its children have ended.
+  void FailStep(Flow* flow, StepRecord* step, std::string_view type, std::string_view message);
+  // Ends a fan-out if it has no unfinished children, and gets no more.
+  void SettleMap(Flow* flow, StepRecord* map);
+};
+
+}  // namespace penstock::broker::flows
+
+#endif  // PENSTOCK_BROKER_CORE_FLOWS_ENV_H_

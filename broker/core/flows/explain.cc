@@ -1,0 +1,97 @@
+#include "broker/core/flows/explain.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "common/units.h"
+#include "fmt/format.h"
+
+namespace penstock::broker::flows {
+namespace {
+
+using ReasonCode = WaitReason::Code;
+constexpr size_t kStepsExplained = 10;
+
+WaitReason MakeReason(ReasonCode code, std::string text, Time until = 0) {
+  return {code, std::move(text), {}, "", until};
+}
+
+absl::StatusOr<TaskId> FirstUnfinishedChild(Env& env, const Flow& flow, const StepRecord& step) {
+  if (!IsMap(step)) return TaskId(step.task_id());
+  for (uint32_t first = 0; UnfinishedChildren(step) > 0 && first < step.children(); first += kPageChildren) {
+    ASSIGN_OR_RETURN(const ChildPage page, env.journals.ReadPage(flow, step, first));
+    const size_t slot = page.states.find(static_cast<char>(v1::STEP_STATE_RUNNING));
+    if (slot != std::string::npos) return page.ids[slot];
+  }
+  return TaskId();
+}
+
+WaitReason ReasonOfStep(Env& env, const StepRecord& step, TaskId child) {
+  const std::string left = penstock::FormatDuration(ToDuration(std::max<Span>(step.wake_time() - env.now(), 0)));
+  if (step.kind() == v1::STEP_KIND_SLEEP) {
+    return MakeReason(ReasonCode::kSleep, fmt::format("step {} is sleeping for another {}", step.name(), left),
+                      step.wake_time());
+  }
+  if (step.kind() == v1::STEP_KIND_SIGNAL) {
+    return MakeReason(ReasonCode::kSignal,
+                      fmt::format("step {} is waiting for signal {}, {}", step.name(), step.type(),
+                                  step.wake_time() != 0 ? "and times out in " + left : "without a timeout"),
+                      step.wake_time());
+  }
+  if (const QueueState* full = env.context.state.FindQueue(QueueId(step.full_queue()))) {
+    return MakeReason(ReasonCode::kQueueFull,
+                      fmt::format("step {} has enqueued {} tasks and is waiting for room in queue {}", step.name(),
+                                  step.children(), full->name));
+  }
+  const std::string what = IsMap(step) ? fmt::format("{} of {} tasks", UnfinishedChildren(step), step.children())
+                                       : "task " + child.ToString();
+  return MakeReason(ReasonCode::kChildren, fmt::format("step {} is waiting for {} ({}){}", step.name(), what,
+                                                       step.type(), step.cancelling() ? " to stop" : ""));
+}
+
+absl::Status AddChildReasons(Explainer& explainer, TaskId child, std::vector<WaitReason>* reasons) {
+  auto reply = explainer.Explain(child);
+  if (absl::IsNotFound(reply.status())) return absl::OkStatus();  // purged; the janitor is about to report it
+  RETURN_IF_ERROR(reply.status());
+  if (reply->reasons.empty()) {
+    reply->reasons.push_back(
+        MakeReason(ReasonCode::kChildren, reply->state == State::kRunning ? "it is running" : "it is about to run"));
+  }
+  for (WaitReason& reason : reply->reasons) {
+    // The reasons of deeper descendants name their task already.
+    if (!reason.text.starts_with("task ")) reason.text = fmt::format("task {}: {}", child.ToString(), reason.text);
+    if (reason.tasks.empty()) reason.tasks = {child};
+    reasons->push_back(std::move(reason));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+absl::StatusOr<std::vector<WaitReason>> ExplainBlocked(Env& env, Explainer& explainer, const StoredTask& task) {
+  ASSIGN_OR_RETURN(const Flow* flow, env.Define(task));
+  const bool awaits_all = flow->definition->graph || flow->journal.has_ending();
+  std::vector<WaitReason> reasons;
+  size_t explained = 0;
+  bool descended = false;
+  for (const StepRecord& step : flow->journal.steps()) {
+    if (!IsRunning(step) || !(awaits_all || step.awaited()) || ++explained > kStepsExplained) continue;
+    ASSIGN_OR_RETURN(const TaskId child, FirstUnfinishedChild(env, *flow, step));
+    reasons.push_back(ReasonOfStep(env, step, child));
+    if (child.empty()) continue;
+    reasons.back().tasks = {child};
+    // Following only one nested workflow per level bounds the work.
+    const auto stored = env.lifecycle.Load(child);
+    if (stored.ok() && stored->blocked() && std::exchange(descended, true)) continue;
+    RETURN_IF_ERROR(AddChildReasons(explainer, child, &reasons));
+  }
+  if (explained > kStepsExplained) {
+    reasons.push_back(
+        MakeReason(ReasonCode::kChildren, fmt::format("other unfinished steps: {}", explained - kStepsExplained)));
+  }
+  if (reasons.empty()) reasons.push_back(MakeReason(ReasonCode::kTurn, "the broker is about to continue the workflow"));
+  return reasons;
+}
+
+}  // namespace penstock::broker::flows

@@ -1,0 +1,196 @@
+#include "broker/core/flows/flows.h"
+
+#include <algorithm>
+
+#include "broker/core/flows/children.h"
+#include "broker/core/flows/cleanup.h"
+#include "broker/core/flows/graph_runner.h"
+#include "broker/core/flows/handler_steps.h"
+#include "broker/core/flows/retry.h"
+#include "broker/core/flows/signals.h"
+#include "broker/core/flows/views.h"
+
+namespace penstock::broker::flows {
+namespace {
+
+template <class Response>
+void Respond(Env& env, Ticket ticket, const absl::StatusOr<Response>& response) {
+  if (!response.ok()) return env.context.ReplyTo(ticket, response.status());
+  env.context.ReplyTo(ticket, WorkflowReply{response->SerializeAsString()});
+}
+
+Time NextWakeTime(const Flow& flow) {
+  Time due = kIndefinite;
+  for (const StepRecord& step : flow.journal.steps()) {
+    if (IsRunning(step) && step.wake_time() != 0) due = std::min<Time>(due, step.wake_time());
+  }
+  return due;
+}
+
+// Returns whether the task has to wait for any of its steps.
+bool StopSteps(Env& env, Flow* flow, const records::TaskRecord& record) {
+  if (flow->definition->graph) return record.has_steps();
+  for (StepRecord& step : *flow->journal.mutable_steps()) {
+    if (IsPending(step)) env.EndStep(flow, &step, v1::STEP_STATE_CANCELLED);
+    StopStep(env, flow, &step);
+  }
+  return flow->journal.has_ending() || !flow->AllStepsEnded();
+}
+
+}  // namespace
+
+void Flows::Apply(const GetStepsCommand& command) {
+  if (command.token) return Respond(env_, command.ticket, ReadSteps(env_, command.task, *command.token));
+  auto response = FindWorkflow(env_, command.task);
+  if (!response.ok()) return env_.context.ReplyTo(command.ticket, response.status());
+  env_.context.ReplyTo(command.ticket, WorkflowReply{*std::move(response)});
+}
+
+void Flows::Apply(const ListChildrenCommand& command) { Respond(env_, command.ticket, ListChildren(env_, command)); }
+
+void Flows::Apply(const ApplyStepCommand& command) {
+  // The size of a batch of commands bounds this work, so it must not delay other workflows.
+  const int64_t spent = env_.spent;
+  Respond(env_, command.ticket, ApplyStep(env_, command));
+  env_.spent = spent;
+}
+
+void Flows::Apply(const SignalCommand& command) { Respond(env_, command.ticket, SendSignal(env_, command)); }
+
+void Flows::Apply(const RetryWorkflowCommand& command) { Respond(env_, command.ticket, RetryWorkflow(env_, command)); }
+
+bool Flows::Check(TaskId task, const absl::Status& status) {
+  if (status.ok()) return true;
+  env_.context.Unreadable(status, "the journal of task " + task.ToString());
+  env_.work.RecheckLater(task);
+  return false;
+}
+
+void Flows::ChildEnded(TaskId child, const ParentLink& parent, const ChildEnd& end) {
+  const TaskId task(parent.task);
+  const auto flow = env_.journals.Load(task);
+  Check(task, flow.ok() ? CountChild(env_, *flow, child, parent, end) : flow.status());
+}
+
+bool Flows::DeferEnd(TaskId task, State state, DeadReason reason, std::string_view result,
+                     std::string_view content_type, records::TaskRecord* record) {
+  record->clear_ending();
+  const auto loaded = env_.Define(task);
+  if (!Check(task, loaded.status())) return false;
+  Flow* flow = *loaded;
+  records::JournalRecord& journal = flow->journal;
+  env_.journals.Changed(flow);
+  if (!flow->finishing && StopSteps(env_, flow, *record)) {
+    if (!journal.has_ending()) {
+      journal.mutable_ending()->set_state(static_cast<uint32_t>(state));
+      journal.mutable_ending()->set_dead_reason(static_cast<uint32_t>(reason));
+      env_.journals.SetValue(flow, result, content_type, journal.mutable_ending()->mutable_result());
+    } else if (state == State::kCancelled) {
+      journal.mutable_ending()->set_forced(true);
+      for (StepRecord& step : *journal.mutable_steps()) step.clear_cancel_offset();
+    }
+    record->set_ending(true);
+    env_.work.Add(task);
+    return true;
+  }
+  DiscardValue(flow, journal.ending().result());
+  journal.clear_ending();
+  if (state == State::kDead) return false;
+  flow->summary = ShowWorkflow(env_, *flow);
+  record->set_workflow_summary(flow->summary);
+  record->clear_has_journal();
+  DiscardJournal(env_, flow);
+  return false;
+}
+
+void Flows::Deleted(TaskId task) {
+  const auto flow = env_.journals.Load(task);
+  if (Check(task, flow.status())) DiscardJournal(env_, *flow);
+}
+
+absl::Status Flows::Revive(const StoredTask& task) { return PrepareRedrive(env_, task); }
+
+absl::Status Flows::CheckRevive(const StoredTask& task) { return CheckRedrive(env_, task); }
+
+void Flows::GraphTaken(TaskId task, bool has_journal) {
+  if (!has_journal) env_.journals.Changed(env_.journals.Create(task));
+  env_.work.Add(task);
+}
+
+absl::StatusOr<Time> Flows::Await(TaskId task, const std::vector<std::string>& steps) {
+  return AwaitSteps(env_, task, steps);
+}
+
+bool Flows::Tick() {
+  if (next_due() > env_.now()) return false;
+  while (!env_.exhausted()) {
+    const auto item = env_.work.Take();
+    if (!item) break;
+    Check(item->task, Advance(*item));
+    env_.Spend(1);
+  }
+  env_.enqueuer.CloseBlock();
+  return true;
+}
+
+void Flows::Flush() {
+  env_.journals.Flush();
+  env_.work.Flush();
+  env_.spent = 0;
+}
+
+absl::Status Flows::Advance(const WorkList::Item& item) {
+  ASSIGN_OR_RETURN(Flow * flow, env_.journals.Load(item.task));
+  if (flow->journal.discarded()) return CollectGarbage(env_, flow);
+  const auto task = env_.lifecycle.Load(item.task);
+  if (!absl::IsNotFound(task.status())) RETURN_IF_ERROR(task.status());
+  if (!task.ok() || !task->record || !task->record->has_journal() || task->block == nullptr) {
+    DiscardJournal(env_, flow);
+    return absl::OkStatus();
+  }
+  if (item.recheck) RETURN_IF_ERROR(Reconcile(env_, flow));
+  RETURN_IF_ERROR(CollectGarbage(env_, flow));
+  const Lane* lane = env_.context.state.FindLane(task->lane);
+  const bool purged = lane == nullptr || lane->id.value() != task->record->lane_id();
+  if (!task->blocked() || purged || env_.context.state.FindLease(item.task) != nullptr) return absl::OkStatus();
+  RETURN_IF_ERROR(env_.Define(*task).status());
+  env_.Spend(flow->journal.steps_size() / 8, task->spec().size() / 8);
+  return AdvanceBlocked(flow, *task);
+}
+
+absl::Status Flows::AdvanceBlocked(Flow* flow, const StoredTask& task) {
+  ResolveWaits(env_, flow);
+  if (flow->definition->graph) {
+    RETURN_IF_ERROR(AdvanceGraph(env_, flow));
+  } else if (flow->journal.has_ending()) {
+    const int64_t spent_before = env_.spent;
+    for (StepRecord& step : *flow->journal.mutable_steps()) {
+      if (env_.exhausted() && env_.spent > spent_before) {
+        env_.work.Add(flow->id);
+        break;
+      }
+      RETURN_IF_ERROR(CancelChildren(env_, flow, &step));
+    }
+  } else {
+    if (task.record->run_time() <= env_.now()) return absl::OkStatus();
+    return env_.lifecycle.Reblock(task, HandlerDue(env_, *flow));
+  }
+  if (!flow->AllStepsEnded()) return env_.lifecycle.Reblock(task, NextWakeTime(*flow));
+  flow->finishing = true;
+  absl::Status status = Finish(flow, task);
+  flow->finishing = false;
+  return status;
+}
+
+absl::Status Flows::Finish(Flow* flow, const StoredTask& task) {
+  if (!flow->journal.has_ending()) return FinishGraph(env_, *flow, task);
+  const records::JournalRecord::Ending ending = flow->journal.ending();
+  ASSIGN_OR_RETURN(const std::string result, env_.journals.ReadValue(*flow, ending.result()));
+  return env_.lifecycle.EndBlocked(task, {.state = static_cast<State>(ending.state()),
+                                          .reason = static_cast<DeadReason>(ending.dead_reason()),
+                                          .result = result,
+                                          .content_type = ending.result().content_type(),
+                                          .start_time = flow->journal.start_time()});
+}
+
+}  // namespace penstock::broker::flows

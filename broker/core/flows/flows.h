@@ -1,0 +1,55 @@
+#ifndef PENSTOCK_BROKER_CORE_FLOWS_FLOWS_H_
+#define PENSTOCK_BROKER_CORE_FLOWS_FLOWS_H_
+
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "broker/core/flows/env.h"
+
+namespace penstock::broker::flows {
+
+// The entry point of workflows; README.md describes the design. Lifecycle's notifications only change journals. Tasks
+// are enqueued, cancelled and woken in Tick, where no other component is iterating over lanes.
+class Flows final : public Lifecycle::Workflows {
+ public:
+  Flows(CoreContext& context, Lifecycle& lifecycle, Enqueuer& enqueuer, Env::Cancel cancel)
+      : env_{context, lifecycle, enqueuer, std::move(cancel)} {}
+
+  Env& env() { return env_; }
+  absl::Status Restore() { return env_.work.Restore(); }
+  // Advances workflows within the batch's budget. False: there were none.
+  bool Tick();
+  Time next_due() const { return env_.work.next_due(); }
+  // At the end of each batch.
+  void Flush();
+
+  void Apply(const GetStepsCommand& command);
+  void Apply(const ListChildrenCommand& command);
+  void Apply(const ApplyStepCommand& command);
+  void Apply(const SignalCommand& command);
+  void Apply(const RetryWorkflowCommand& command);
+
+  void ChildEnded(TaskId child, const ParentLink& parent, const ChildEnd& end) override;
+  bool DeferEnd(TaskId task, State state, DeadReason reason, std::string_view result, std::string_view content_type,
+                records::TaskRecord* record) override;
+  void Deleted(TaskId task) override;
+  absl::Status Revive(const StoredTask& task) override;
+  absl::Status CheckRevive(const StoredTask& task) override;
+  void GraphTaken(TaskId task, bool has_journal) override;
+  absl::StatusOr<Time> Await(TaskId task, const std::vector<std::string>& steps) override;
+
+ private:
+  absl::Status Advance(const WorkList::Item& item);
+  absl::Status AdvanceBlocked(Flow* flow, const StoredTask& task);
+  absl::Status Finish(Flow* flow, const StoredTask& task);
+  // Reports an error of the store, and schedules another attempt. Returns whether there was none.
+  bool Check(TaskId task, const absl::Status& status);
+
+  Env env_;
+};
+
+}  // namespace penstock::broker::flows
+
+#endif  // PENSTOCK_BROKER_CORE_FLOWS_FLOWS_H_

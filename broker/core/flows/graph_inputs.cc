@@ -1,0 +1,126 @@
+#include "broker/core/flows/graph_inputs.h"
+
+#include <map>
+#include <utility>
+
+#include "broker/core/flows/json_values.h"
+#include "broker/core/flows/views.h"
+#include "fmt/format.h"
+
+namespace penstock::broker::flows {
+namespace {
+
+absl::Status TooLarge(std::string_view what, size_t max_bytes) {
+  return absl::InvalidArgumentError(fmt::format(
+      "{} exceeds the limit of {} bytes; store large data elsewhere and pass a reference", what, max_bytes));
+}
+
+absl::StatusOr<std::string> JoinResults(Env& env, const Flow& flow, const StepRecord& map, size_t max_bytes) {
+  std::string array = "[";
+  ListChildrenCommand page;
+  page.token = FencingToken();
+  do {
+    ASSIGN_OR_RETURN(const v1::ReadStepResultsResponse results, ReadChildren(env, flow, map, page));
+    env.Spend(results.children_size() / 4);
+    for (const v1::StepChild& child : results.children()) {
+      if (child.index() > 0) array += ',';
+      const absl::Status status = AppendAsJson(child.result().data(), child.result().content_type(), &array);
+      if (!status.ok()) return Annotate(status, fmt::format("result {} of step {}", child.index(), map.name()));
+    }
+    page.offset = results.next_offset();
+  } while (page.offset != 0 && array.size() <= max_bytes);
+  return array + ']';
+}
+
+std::string ErrorAsJson(const StepRecord* failure) {
+  if (failure == nullptr) return "null";
+  return fmt::format(R"({{"step":{},"task_id":"{}","type":{},"message":{}}})", QuoteJson(failure->name()),
+                     failure->task_id() != 0 ? TaskId(failure->task_id()).ToString() : "",
+                     QuoteJson(failure->error_type()), QuoteJson(failure->error_message()));
+}
+
+std::string SourceName(const std::string& source) {
+  return source.starts_with('$') ? source : "the result of step " + source;
+}
+
+}  // namespace
+
+const StepRecord* FirstFailure(const Flow& flow) {
+  const StepRecord* first = nullptr;
+  const auto time = [](const StepRecord& step) { return HasEnded(step) ? step.end_time() : kNever; };
+  for (const int i : flow.definition->graph->order) {
+    const StepRecord& step = flow.journal.steps(i);
+    const bool failed = step.state() == v1::STEP_STATE_FAILED || (IsRunning(step) && IsMap(step) && IsDoomed(step));
+    if (!failed || flow.definition->spec.workflow().steps(i).allow_failure()) continue;
+    if (first == nullptr || time(step) < time(*first)) first = &step;
+  }
+  return first;
+}
+
+absl::StatusOr<v1::StepValue> ReadSource(Env& env, const Flow& flow, const std::string& source, size_t max_bytes) {
+  v1::StepValue value;
+  value.set_content_type(std::string(kJsonType));
+  if (source == kInputSource) {
+    value.set_data(flow.definition->spec.payload());
+    value.set_content_type(flow.definition->spec.content_type());
+  } else if (source == kErrorSource) {
+    value.set_data(ErrorAsJson(FirstFailure(flow)));
+  } else if (const StepRecord& step = flow.journal.steps(flow.definition->graph->numbers.at(source));
+             step.state() != v1::STEP_STATE_COMPLETED) {
+    value.set_data("null");
+  } else if (IsMap(step)) {
+    ASSIGN_OR_RETURN(*value.mutable_data(), JoinResults(env, flow, step, max_bytes));
+  } else {
+    ASSIGN_OR_RETURN(*value.mutable_data(), env.journals.ReadValue(flow, step.value()));
+    value.set_content_type(step.value().content_type());
+  }
+  env.Spend(0, value.data().size());
+  if (value.data().size() > max_bytes) return TooLarge(SourceName(source), max_bytes);
+  return value;
+}
+
+absl::Status StepInput::Read(Env& env, const Flow& flow) {
+  if (node_.input().empty() && node_.inputs().empty() && node_.for_each().empty()) return absl::OkStatus();
+  spec_ = node_.task();
+  std::string content_type(kJsonType);
+  if (!node_.inputs().empty()) {
+    std::string object = spec_.payload().empty() ? "{}" : spec_.payload().substr(spec_.payload().find('{'));
+    object.resize(object.rfind('}'));
+    std::string_view separator = object.find('"') == std::string::npos ? "" : ",";
+    pieces_ = {std::move(object)};
+    size_t bytes = 0;
+    for (const auto& [field, source] :
+         std::map<std::string, std::string>(node_.inputs().begin(), node_.inputs().end())) {
+      pieces_.back().append(std::exchange(separator, ",")).append(QuoteJson(field)).append(":");
+      if (source == kItemSource) {
+        pieces_.emplace_back();
+        continue;
+      }
+      ASSIGN_OR_RETURN(const v1::StepValue value, ReadSource(env, flow, source, max_bytes_));
+      bytes += value.data().size();
+      if (bytes > max_bytes_) return TooLarge("the payload", max_bytes_);
+      const absl::Status status = AppendAsJson(value.data(), value.content_type(), &pieces_.back());
+      if (!status.ok()) return Annotate(status, SourceName(source));
+    }
+    pieces_.back() += '}';
+  } else if (!node_.for_each().empty()) {
+    pieces_.resize(2);
+  } else {
+    ASSIGN_OR_RETURN(v1::StepValue value, ReadSource(env, flow, node_.input(), max_bytes_));
+    pieces_.push_back(std::move(*value.mutable_data()));
+    content_type = value.content_type();
+  }
+  if (spec_.content_type().empty()) spec_.set_content_type(content_type);
+  return absl::OkStatus();
+}
+
+absl::StatusOr<const v1::TaskSpec*> StepInput::Task(std::string_view item) {
+  if (pieces_.empty()) return &node_.task();
+  std::string& payload = *spec_.mutable_payload();
+  payload = pieces_.front();
+  for (size_t i = 1; i < pieces_.size() && payload.size() <= max_bytes_; ++i) payload.append(item).append(pieces_[i]);
+  if (payload.size() > max_bytes_) return TooLarge("the payload", max_bytes_);
+  return &spec_;
+}
+
+}  // namespace penstock::broker::flows

@@ -1,0 +1,136 @@
+#include "broker/core/flows/signals.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "common/status_details.h"
+#include "common/units.h"
+#include "fmt/format.h"
+
+namespace penstock::broker::flows {
+namespace {
+
+void ResolveWait(Env& env, Flow* flow, StepRecord* step) {
+  if (!IsRunning(*step)) return;
+  const bool is_signal = step->kind() == v1::STEP_KIND_SIGNAL;
+  auto& unread = *flow->journal.mutable_signals();
+  const auto signal =
+      std::find_if(unread.begin(), unread.end(), [&](const auto& one) { return one.name() == step->type(); });
+  if (is_signal && signal != unread.end()) {
+    step->set_sender(signal->sender());
+    *step->mutable_value() = signal->value();
+    unread.erase(signal);
+    return env.EndStep(flow, step, v1::STEP_STATE_COMPLETED);
+  }
+  if (step->wake_time() == 0 || step->wake_time() > env.now()) return;
+  step->set_timed_out(is_signal);
+  if (!is_signal || !flow->definition->graph) return env.EndStep(flow, step, v1::STEP_STATE_COMPLETED);
+  env.FailStep(flow, step, "timed out",
+               fmt::format("signal {} did not arrive within {}", step->type(),
+                           penstock::FormatDuration(ToDuration(step->wake_time() - step->start_time()))));
+}
+
+absl::StatusOr<TaskId> FindReceiver(Env& env, const SignalCommand& command) {
+  if (!command.task.empty()) return command.task;
+  if (const QueueState* queue = env.context.state.FindQueue(command.queue)) {
+    const auto holder = GetRecord<records::UniqueRecord>(env.context.commit, Family::kIndex,
+                                                         env.context.keys.Unique(queue->id, command.unique_key));
+    if (holder.ok() && (holder->until() == 0 || holder->until() > env.now())) return TaskId(holder->task_id());
+    if (!absl::IsNotFound(holder.status())) RETURN_IF_ERROR(holder.status());
+  }
+  return absl::NotFoundError(
+      fmt::format("no task holds the unique key {} in queue {}", command.unique_key, command.queue));
+}
+
+// A graph would never read a signal that none of its remaining steps names.
+absl::Status CheckGraphWaits(const Flow& flow, const std::string& name) {
+  const v1::Workflow& workflow = flow.definition->spec.workflow();
+  bool named = false;
+  for (int i = 0; i < workflow.steps_size(); ++i) {
+    if (workflow.steps(i).signal() != name) continue;
+    if (flow.journal.steps().empty() || !HasEnded(flow.journal.steps(i))) return absl::OkStatus();
+    named = true;
+  }
+  return absl::FailedPreconditionError(fmt::format("workflow {} {} signal {}", workflow.name(),
+                                                   named ? "is no longer waiting for" : "has no step that waits for",
+                                                   name));
+}
+
+absl::StatusOr<TaskId> StoreSignal(Env& env, const SignalCommand& command) {
+  ASSIGN_OR_RETURN(const TaskId id, FindReceiver(env, command));
+  ASSIGN_OR_RETURN(const StoredTask task, env.lifecycle.LoadUnfinished(id));
+  if (env.lifecycle.WasPurged(id)) return absl::NotFoundError("the task was purged");
+  if (!env.lifecycle.Unfinished(id)) return absl::FailedPreconditionError("the task is finished");
+  ASSIGN_OR_RETURN(Flow * flow, env.Define(task));
+  // A timeout that is due wins, whether or not anybody has noticed it.
+  ResolveWaits(env, flow);
+  if (flow->changed) env.work.Add(id);
+  if (flow->definition->graph) {
+    RETURN_IF_ERROR(CheckGraphWaits(*flow, command.name));
+  } else if (flow->journal.has_ending()) {
+    return absl::FailedPreconditionError("the task is ending");
+  }
+  const auto& steps = flow->journal.steps();
+  const bool awaited = std::any_of(steps.begin(), steps.end(), [&](const StepRecord& step) {
+    return IsRunning(step) && step.kind() == v1::STEP_KIND_SIGNAL && step.type() == command.name;
+  });
+  if (!awaited && flow->journal.signals_size() >= kMaxUnreadSignals) {
+    return LimitReached(
+        "unread_signals",
+        fmt::format("the task already has {} unread signals; retry when it has read some", kMaxUnreadSignals));
+  }
+  RETURN_IF_ERROR(env.lifecycle.NoteJournal(task));
+  records::JournalRecord::Signal* signal = flow->journal.add_signals();
+  signal->set_name(command.name);
+  signal->set_sender(command.sender);
+  signal->set_send_time(env.now());
+  env.journals.SetValue(flow, command.data, command.content_type, signal->mutable_value());
+  env.journals.Changed(flow);
+  ResolveWaits(env, flow);
+  env.work.Add(id);
+  return id;
+}
+
+absl::StatusOr<TaskId> StoreSignalOnce(Env& env, const SignalCommand& command) {
+  const std::string key = env.context.keys.Request(command.request_id.high, command.request_id.low);
+  const auto earlier = GetRecord<records::RequestRecord>(env.context.commit, Family::kIndex, key);
+  if (earlier.ok() && earlier->until() > env.now()) {
+    if (earlier->content_hash() == command.content_hash && earlier->runs_size() == 1)
+      return TaskId(earlier->runs(0).first_task_id());
+    return InvalidField("request_id", "was used for a different signal within the last 10 minutes; use a new id");
+  }
+  if (!absl::IsNotFound(earlier.status())) RETURN_IF_ERROR(earlier.status());
+  ASSIGN_OR_RETURN(const TaskId id, StoreSignal(env, command));
+  records::RequestRecord record;
+  record.set_until(env.now() + env.context.options.request_window);
+  record.set_content_hash(command.content_hash);
+  record.add_runs()->set_first_task_id(id.value());
+  record.mutable_runs(0)->set_count(1);
+  env.context.Put(Family::kIndex, key, record);
+  env.context.forgotten[BucketOf(record.until())].push_back(key);
+  return id;
+}
+
+}  // namespace
+
+void ResolveWaits(Env& env, Flow* flow) {
+  for (StepRecord& step : *flow->journal.mutable_steps()) ResolveWait(env, flow, &step);
+}
+
+void StartWait(Env& env, Flow* flow, StepRecord* step, const google::protobuf::Duration* duration) {
+  env.StartStep(flow, step);
+  if (duration != nullptr) step->set_wake_time(env.now() + ToSpan(*duration));
+  ResolveWait(env, flow, step);
+}
+
+absl::StatusOr<v1::SignalTaskResponse> SendSignal(Env& env, const SignalCommand& command) {
+  ASSIGN_OR_RETURN(const TaskId id,
+                   command.request_id.empty() ? StoreSignal(env, command) : StoreSignalOnce(env, command));
+  env.context.effects.needs_sync = true;
+  v1::SignalTaskResponse response;
+  response.set_task_id(id.ToString());
+  return response;
+}
+
+}  // namespace penstock::broker::flows

@@ -1,0 +1,19 @@
+#ifndef PENSTOCK_BROKER_CORE_FLOWS_SIGNALS_H_
+#define PENSTOCK_BROKER_CORE_FLOWS_SIGNALS_H_
+
+// Steps that wait for a signal or a time.
+
+#include "broker/core/flows/env.h"
+
+namespace penstock::broker::flows {
+
+// Ends the sleeps and waits that are due, and gives unread signals to the steps that wait for them.
+// REQUIRES: the flow has its definition.
+void ResolveWaits(Env& env, Flow* flow);
+// Starts a sleep or a wait for a signal. `duration` is null for a wait without a timeout.
+void StartWait(Env& env, Flow* flow, StepRecord* step, const google::protobuf::Duration* duration);
+absl::StatusOr<v1::SignalTaskResponse> SendSignal(Env& env, const SignalCommand& command);
+
+}  // namespace penstock::broker::flows
+
+#endif  // PENSTOCK_BROKER_CORE_FLOWS_SIGNALS_H_

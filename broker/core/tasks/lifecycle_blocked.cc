@@ -1,0 +1,166 @@
+// The transitions into and out of the state `blocked`, and the reports of children. flows/ decides when they happen.
+
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_replace.h"
+#include "broker/core/quarantine/suspicion.h"
+#include "broker/core/tasks/lifecycle.h"
+#include "common/status.h"
+#include "penstock/v1/task.pb.h"
+
+namespace penstock::broker {
+
+void Lifecycle::NoteStep(Lease* lease, TypeId type) {
+  records::TaskRecord record = RecordOf(*lease);
+  if (record.has_steps() && record.attempt_base() == lease->attempt - 1u) return;
+  MakeExceptional(lease, &record);
+  record.set_has_journal(true);
+  record.set_has_steps(true);
+  record.set_attempt_base(lease->attempt - 1u);
+  record.set_type_id(WithIsolation(type, IsolationOf(lease->type)).value());
+  PutRecord(lease->task, record);
+}
+
+absl::Status Lifecycle::NoteJournal(const StoredTask& task) {
+  if (task.record && task.record->has_journal()) return absl::OkStatus();
+  Lease* lease = context_.state.FindLease(task.id);
+  records::TaskRecord record = lease != nullptr ? RecordOf(*lease) : task.record ? *task.record : NewRecord(task);
+  if (lease != nullptr) {
+    MakeExceptional(lease, &record);
+  } else if (!task.record) {
+    // A waiting task with a record needs its own timer.
+    RETURN_IF_ERROR(LeaveLane(task));
+    Lane* lane = LaneFor(task.lane, task.group);
+    record.set_run_time(FreeDue(task, *lane, record.run_time()));
+    const bool scheduled = record.run_time() > context_.now.wall;
+    record.set_state(static_cast<uint32_t>(scheduled ? State::kScheduled : State::kAvailable));
+    record.set_lane_id(lane->id.value());
+    timers_.Add(lane, record.run_time(), task.id, 1, scheduled ? TimerKind::kPostponed : TimerKind::kReturned);
+    CountStored(lane->queue, task);
+  }
+  record.set_has_journal(true);
+  PutRecord(task.id, record);
+  return absl::OkStatus();
+}
+
+absl::Status Lifecycle::Suspend(Lease* lease, std::string_view worker, const std::vector<std::string>& steps) {
+  if (lease->cancel_requested) {
+    FinishCancelled(lease, worker, true);
+    return absl::OkStatus();
+  }
+  records::TaskRecord record = RecordOf(*lease);
+  ASSIGN_OR_RETURN(const StoredTask stored, LoadRunning(*lease, record));
+  ASSIGN_OR_RETURN(const Time due, workflows_->Await(lease->task, steps));
+  context_.Promise(*context_.state.FindQueue(lease->queue));
+  record.set_attempt(lease->attempt - 1u);
+  record.set_last_token(lease->token.value());
+  quarantine::ClearSuspicion(&record);
+  Return(lease, &stored, std::move(record), due, TimerKind::kBlocked);
+  return absl::OkStatus();
+}
+
+Lease Lifecycle::Borrow(const StoredTask& task, const records::TaskRecord& record) {
+  QueueState* queue = context_.state.FindQueue(task.lane.queue);
+  context_.Promise(*queue);
+  context_.state.Count(queue, Counter::kRunning, 1);
+  Lease lease;
+  lease.task = task.id;
+  lease.token = FencingToken(record.last_token());
+  lease.queue = queue->id;
+  lease.type = WithoutIsolation(task.type);
+  lease.priority = task.priority;
+  lease.fifo = task.lane.fifo;
+  lease.lane_name = task.lane.name;
+  lease.attempt = static_cast<uint16_t>(record.attempt());
+  lease.exceptional = task.record != nullptr;
+  lease.create_time = record.create_time();
+  lease.SetTerms(task.block != nullptr ? task.extras() : SlotExtras());
+  return lease;
+}
+
+void Lifecycle::StartGraph(const StoredTask& task) {
+  records::TaskRecord record = task.record ? *task.record : NewRecord(task);
+  workflows_->GraphTaken(task.id, record.has_journal());
+  record.set_has_journal(true);
+  record.set_has_steps(true);
+  Lease lease = Borrow(task, record);
+  Return(&lease, &task, std::move(record), flows::kIndefinite, TimerKind::kBlocked);
+}
+
+absl::Status Lifecycle::Reblock(const StoredTask& task, Time due) {
+  if (due == task.record->run_time()) return absl::OkStatus();
+  RETURN_IF_ERROR(LeaveLane(task));
+  Lease lease = Borrow(task, *task.record);
+  Return(&lease, &task, records::TaskRecord(*task.record), due, TimerKind::kBlocked);
+  return absl::OkStatus();
+}
+
+absl::Status Lifecycle::EndBlocked(const StoredTask& task, const WorkflowEnd& end) {
+  RETURN_IF_ERROR(LeaveLane(task));
+  records::TaskRecord record = *task.record;
+  Lease lease = Borrow(task, record);
+  lease.start_time = end.start_time;
+  const bool completed = end.state == State::kCompleted;
+  if (!record.ending()) {
+    // The whole run of a graph is one attempt.
+    record.set_attempt(++lease.attempt);
+    AddAttempt(lease, "", completed ? v1::ATTEMPT_OUTCOME_COMPLETED : v1::ATTEMPT_OUTCOME_FAILED, end.error, &record);
+  }
+  ReleaseUniqueKeyOf(task);
+  if (completed) {
+    StoreCompletion(&lease, "", end.result, end.content_type, std::move(record));
+  } else {
+    EndWithRecord(&lease, std::move(record), end.state, end.reason);
+  }
+  return absl::OkStatus();
+}
+
+bool Lifecycle::DeferEnd(Lease* lease, const WorkflowEnd& end, records::TaskRecord* record) {
+  if (!workflows_->DeferEnd(lease->task, end.state, end.reason, end.result, end.content_type, record)) return false;
+  quarantine::EndIsolation(record);
+  Return(lease, nullptr, std::move(*record), flows::kIndefinite, TimerKind::kBlocked);
+  return true;
+}
+
+bool Lifecycle::DeferEnd(const StoredTask& task, State state, DeadReason reason, records::TaskRecord* record) {
+  if (!workflows_->DeferEnd(task.id, state, reason, "", "", record)) return false;
+  quarantine::EndIsolation(record);
+  Lease lease = Borrow(task, *record);
+  Return(&lease, &task, std::move(*record), flows::kIndefinite, TimerKind::kBlocked);
+  return true;
+}
+
+void Lifecycle::ReportFailure(TaskId child, const flows::ParentLink& parent, const records::TaskRecord& record) {
+  if (parent.task == 0) return;
+  if (static_cast<State>(record.state()) == State::kCancelled) {
+    const std::string_view reason = record.cancel_reason();
+    return workflows_->ChildEnded(child, parent,
+                                  {false, reason.empty() ? "the task was cancelled" : reason, "cancelled"});
+  }
+  absl::StatusOr<records::AttemptRecord> last = records::AttemptRecord();
+  if (!record.attempts().empty()) {
+    if (absl::Status status = ParseRecord(*record.attempts().rbegin(), &*last); !status.ok()) last = status;
+  } else if (record.attempt_records() > 0) {
+    last = GetRecord<records::AttemptRecord>(context_.commit, Family::kTasks,
+                                             context_.keys.Attempt(child, record.attempt_records() - 1));
+  }
+  if (!last.ok()) context_.Unreadable(last.status(), "the last attempt of task " + child.ToString());
+  const auto reason = static_cast<v1::DeadReason>(record.dead_reason());
+  const bool by_attempt = reason != v1::DEAD_REASON_TIMED_OUT && reason != v1::DEAD_REASON_DROPPED;
+  if (by_attempt && last.ok() && !(last->error_type().empty() && last->error_message().empty())) {
+    return workflows_->ChildEnded(child, parent, {false, last->error_message(), last->error_type()});
+  }
+  const std::string type =
+      absl::AsciiStrToLower(absl::StrReplaceAll(v1::DeadReason_Name(reason), {{"DEAD_REASON_", ""}, {"_", " "}}));
+  workflows_->ChildEnded(child, parent, {false, "the task is dead", type});
+}
+
+void Lifecycle::ReportDeletion(TaskId child, const TaskBlock& block) {
+  const flows::ParentLink& parent = block.extras(child.slot()).parent;
+  if (parent.task != 0) workflows_->ChildEnded(child, parent, {false, "the task was deleted or purged", "deleted"});
+}
+
+}  // namespace penstock::broker
