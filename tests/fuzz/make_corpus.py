@@ -64,6 +64,8 @@ def fill(message, depth=6):
         oneof = field.containing_oneof
         if oneof is not None and oneof.fields[0] is not field:
             continue
+        if field.full_name in ("penstock.v1.TaskSpec.workflow", "penstock.v1.TaskSpec.parent"):
+            continue  # either would make the task invalid
         repeated = field.label == Field.LABEL_REPEATED
         if field.message_type is not None:
             if field.message_type.GetOptions().map_entry:
@@ -136,6 +138,16 @@ def stories(classes):
                     call("UpdateTask", **task, spec={"delay": "10s", "priority": 1}), call("ExplainTask", **task),
                     call("RetryTask", **task), call("WaitTask", **task, timeout="1s"), call("CancelTask", **task),
                     call("DeleteTask", **task), call("GetTask", **task, include_payload=True), call("RerunTask", **task)],
+        "graph": [enqueue(type="", payload="WzEsMl0=", workflow={"name": "w", "steps": [
+                      {"name": "a", "task": {"type": "send"}, "for_each": "$input", "max_failures": 1},
+                      {"name": "b", "signal": "go", "timeout": "30s"},
+                      {"name": "c", "inputs": {"x": "a", "y": "b"}, "when": "WHEN_ALWAYS",
+                       "task": {"workflow": {"name": "n", "steps": [{"name": "d", "sleep": "1s"}]}}}]}),
+                  hello, work(frame_number=1, outcomes=[{"fencing_token": 0, "completed": {"result": "MQ=="}},
+                                                        {"fencing_token": 1, "failed": {"reject": True}}]),
+                  call("ExplainTask", **task), wait(60), wait(2), call("ListStepChildren", **task, step="a"),
+                  call("RetryWorkflow", **task, from_step="a"), call("SignalTask", **task, name="go"),
+                  call("GetWorkflow", **task), call("CancelTask", **task)],
         "queue": [call("CreateQueue", queue=mail), call("SubscribeTasks", queue="mail"), enqueue(), enqueue(priority=9),
                   call("PauseQueue", **mail), call("GetStatus"), call("ResumeQueue", **mail), call("DrainQueue", **mail),
                   call("UpdateQueue", queue={**mail, "settings": {"max_waiting": 1, "durability": "DURABILITY_RELAXED"}}),

@@ -107,9 +107,13 @@ class Broker:
         # A sanitizer ends it with another code.
         assert code == (0 if how == signal.SIGTERM else -how), "".join(self.log)
 
-    def close(self):
-        self.stop()
-        self._folder.cleanup()
+    def close(self, verify=False):
+        with self._folder:
+            self.stop()
+            if verify:
+                command = [BIN / "penstock-broker", "--data-dir", self.folder / "data", "--verify"]
+                verified = subprocess.run(command, capture_output=True, text=True)
+                assert verified.returncode == 0, verified.stdout + verified.stderr
 
     def write_access(self, rules, ends=None):
         """Each principal's token is its name; `ends` has other ends than the far one."""

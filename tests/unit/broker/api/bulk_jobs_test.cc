@@ -147,7 +147,7 @@ TEST_F(BulkJobsTest, ChangesWhatFitsAndNothingElse) {
   const auto started = Start();
   ASSERT_TRUE(started.ok()) << started.status();
   EXPECT_EQ(started->state(), v1::BULK_JOB_STATE_RUNNING);
-  EXPECT_EQ(started->spec().filter().states_size(), 4) << "those that can be cancelled";
+  EXPECT_EQ(started->spec().filter().states_size(), 5) << "those that can be cancelled";
   const v1::BulkJob ended = AwaitEnd(started->job_id());
   EXPECT_EQ(ended.state(), v1::BULK_JOB_STATE_DONE);
   EXPECT_EQ(ended.matched(), 333);

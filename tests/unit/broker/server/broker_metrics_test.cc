@@ -114,6 +114,7 @@ TEST(BrokerMetricsTest, SnapshotIsRenderedWhole) {
            "penstock_queue_tasks{queue=\"mail\",state=\"available\"} 2\n"
            "penstock_queue_tasks{queue=\"mail\",state=\"running\"} 3\n"
            "penstock_queue_tasks{queue=\"mail\",state=\"retryable\"} 4\n"
+           "penstock_queue_tasks{queue=\"mail\",state=\"blocked\"} 0\n"
            "penstock_queue_tasks{queue=\"mail\",state=\"dead\"} 5\n",
            "penstock_queue_oldest_age_seconds{queue=\"mail\"} 2.5\n",
            "penstock_queue_unhandled_types{queue=\"mail\"} 1\n",
