@@ -17,8 +17,9 @@
 namespace penstock::cli {
 namespace {
 
-enum class Shape { kChain, kFanOut, kSleep };
-constexpr const char* kShapeNames[] = {"chain", "fan-out", "sleep"};
+enum class Shape { kChain, kFanOut, kMap, kSleep };
+constexpr const char* kShapeNames[] = {"chain", "fan-out", "map", "sleep"};
+constexpr char kMapType[] = "bench.map";
 
 struct WorkflowBenchOptions : BenchOptions {
   Shape shape = Shape::kChain;
@@ -28,7 +29,7 @@ struct WorkflowBenchOptions : BenchOptions {
   bool keep = false;
 
   const char* ShapeName() const { return kShapeNames[static_cast<int>(shape)]; }
-  bool FansOut() const { return shape == Shape::kFanOut; }
+  bool FansOut() const { return shape == Shape::kFanOut || shape == Shape::kMap; }
   uint64_t Workflows() const { return workflows.value_or(FansOut() ? 1 : 20'000); }
   // Per workflow, without the join of a fan-out.
   uint64_t Steps() const {
@@ -41,6 +42,10 @@ struct WorkflowBenchOptions : BenchOptions {
 v1::TaskSpec MakeBenchWorkflow(const WorkflowBenchOptions& options) {
   v1::TaskSpec task;
   task.set_queue(options.queue);
+  if (options.shape == Shape::kMap) {
+    task.set_type(kMapType);
+    return task;
+  }
   v1::Workflow& graph = *task.mutable_workflow();
   graph.set_name(fmt::format("bench.{}", options.ShapeName()));
   const auto add_step = [&](const std::string& name) -> v1::WorkflowStep& {
@@ -70,6 +75,18 @@ v1::TaskSpec MakeBenchWorkflow(const WorkflowBenchOptions& options) {
     add_step("join").set_input("each");
   }
   return task;
+}
+
+// The durable handler of Shape::kMap. Payloads are slices of `noise`, so every run produces the same children.
+absl::Status MapAndReadResults(TaskContext& task, const WorkflowBenchOptions& options, const std::string& noise) {
+  uint64_t index = 0;
+  const TaskSource next = [&]() -> std::optional<NewTask> {
+    if (index == options.Steps()) return std::nullopt;
+    const size_t offset = index++ * options.payload_bytes % (noise.size() - options.payload_bytes);
+    return NewTask{.type = kBenchType, .payload = noise.substr(offset, options.payload_bytes)};
+  };
+  ASSIGN_OR_RETURN(const MapResults results, task.Map("each", next));
+  return results.ForEach([](const absl::StatusOr<std::string>& result) { return result.status(); });
 }
 
 // Measures from the first enqueue until every workflow has completed or is asleep.
@@ -110,6 +127,10 @@ class WorkflowBench {
 
   absl::Status StartWorkers() {
     RETURN_IF_ERROR(consumers_.StartWith(context_.MakeClientOptions(), [this](Worker& worker) {
+      worker.RegisterRaw(kMapType, [this](TaskContext& task, std::string_view) {
+        const absl::Status status = MapAndReadResults(task, options_, noise_);
+        return status.ok() ? Outcome::Done() : Outcome::FromStatus(status);
+      });
       worker.RegisterRaw(kBenchType, [this](TaskContext&, std::string_view) {
         ++handled_;
         return options_.FansOut() ? Outcome::Done("1", "application/json") : Outcome::Done();
@@ -207,6 +228,7 @@ class WorkflowBench {
 
   CommandContext& context_;
   const WorkflowBenchOptions& options_;
+  const std::string noise_ = MakePayload(4 << 20, {}, {});
   BenchQueue queue_;
   BenchResult result_;
   absl::Duration next_poll_;
@@ -219,7 +241,8 @@ absl::Status BenchWorkflows(CommandContext& context, const WorkflowBenchOptions&
   if (context.globals.format == Format::kName) return absl::InvalidArgumentError(kHasNoName);
   if (options.steps && options.shape != Shape::kChain)
     return absl::InvalidArgumentError("--steps requires --shape chain");
-  if (options.children && !options.FansOut()) return absl::InvalidArgumentError("--children requires --shape fan-out");
+  if (options.children && !options.FansOut())
+    return absl::InvalidArgumentError("--children requires --shape fan-out or map");
   const Interrupt interrupt;
   return WorkflowBench(context, options).Run();
 }
@@ -234,8 +257,8 @@ void AddWorkflowBenchCommand(const CommandGroup& group) {
                                       BenchWorkflows);
   options.batch = 100;
   options.producers = 4;
-  AddWord(command, "--shape", "chain|fan-out|sleep", &options.shape,
-          "Run steps in sequence, for_each with a join, or a sleep of 24 hours")
+  AddWord(command, "--shape", "chain|fan-out|map|sleep", &options.shape,
+          "Run steps in sequence, for_each with a join, a durable handler's map, or a sleep of 24 hours")
       ->default_str("chain");
   AddNumber(command, "--workflows", &options.workflows, 1, 100'000'000,
             "Start this many workflows [20000, or 1 fan-out]");
