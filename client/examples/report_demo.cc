@@ -1,11 +1,11 @@
-// What a service does with Penstock: enqueues tasks, waits for them, uses their results. Here: one HTML report for each
-// JUnit XML file, and one for all of them. A worker with the report plug-in makes them; deploy/demo runs it all.
+// Runs a workflow that fans out to one HTML report per JUnit XML file, and joins in one report for the whole run. It
+// needs a worker with the report plug-in; deploy/demo starts everything.
 //
 //   report_demo --broker 127.0.0.1:7420 --out reports results/*.xml
 
 #include <filesystem>
-#include <future>
 #include <iostream>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -20,20 +20,54 @@ namespace {
 
 using nlohmann::json;
 
+constexpr char kQueue[] = "reports";
+constexpr absl::Duration kReportTimeout = absl::Minutes(5);
+
 // `links`: other reports that the page shall link to.
-penstock::NewTask ReportTask(const ReportPage& page, const std::filesystem::path& out, const json& links) {
+json ReportRequest(const ReportPage& page, const std::filesystem::path& out, const json& links) {
   json files = json::array();
   for (const std::string& file : page.files) files.push_back(PathText(file));
-  penstock::NewTask task;
-  task.queue = "reports";
-  task.type = "report.generate";
-  task.payload =
-      json{{"title", page.title}, {"files", files}, {"output", PathText(out / page.name)}, {"links", links}}.dump();
-  task.options.content_type = "application/json";
-  return task;
+  return {{"title", page.title}, {"files", files}, {"output", PathText(out / page.name)}, {"links", links}};
 }
 
 json LinkTo(const ReportPage& page) { return {{"title", page.title}, {"page", page.name}}; }
+
+// The last of `pages` is the whole run.
+penstock::NewTask ReportWorkflow(const std::vector<ReportPage>& pages, const std::string& out) {
+  json suites = json::array();
+  json links = json::array();
+  for (size_t i = 0; i + 1 < pages.size(); ++i) {
+    suites.push_back(ReportRequest(pages[i], out, json::array({LinkTo(pages.back())})));
+    links.push_back(LinkTo(pages[i]));
+  }
+  // With keep_input, completed children can still be listed by their parent.
+  penstock::NewTask report{.type = "report.generate",
+                           .options = {.keep_input = true, .content_type = "application/json"}};
+  penstock::Workflow flow{.name = "test-report"};
+  flow.Add("suites", report, {.for_each = "$input"});
+  // The join reads the files itself, because their stack traces can exceed the size limit of a result.
+  report.payload = ReportRequest(pages.back(), out, links).dump();
+  flow.Add("whole-run", report, {.depends_on = {"suites"}});
+  return flow.ToTask(kQueue, suites.dump(), {.content_type = "application/json"});
+}
+
+// The result of each child of the workflow's fan-out, in input order.
+absl::StatusOr<std::vector<absl::StatusOr<std::string>>> SuiteResults(penstock::Client& client,
+                                                                      penstock::TaskId workflow, size_t suites) {
+  std::vector<absl::StatusOr<std::string>> results(suites, absl::NotFoundError("its task does not exist"));
+  std::string token;
+  do {
+    const absl::StatusOr<penstock::TaskPage> page =
+        client.ListTasks({.queue = kQueue, .parent = workflow}, 1'000, token);
+    if (!page.ok()) return page.status();
+    for (const penstock::TaskInfo& child : page->tasks) {
+      if (!child.parent || !child.parent->index) continue;
+      results.at(*child.parent->index) = client.Wait<std::string>(child.id, kReportTimeout);
+    }
+    token = page->next_page_token;
+  } while (!token.empty());
+  return results;
+}
 
 // Prints what became of a report. The result's fields stand in worker/examples/report/report_handler.h.
 bool Print(const std::string& title, const absl::StatusOr<std::string>& result) {
@@ -64,43 +98,33 @@ int Run(const std::string& broker, const std::string& out, const std::vector<std
     return 1;
   }
   const std::vector<ReportPage> pages = PagesOf(files);
-  const ReportPage& whole = pages.back();
-  json parts = json::array();
-  for (const ReportPage& page : pages) {
-    if (&page != &whole) parts.push_back(LinkTo(page));
+  const absl::StatusOr<penstock::EnqueueResult> workflow = (*client)->Enqueue(ReportWorkflow(pages, out));
+  if (!workflow.ok()) {
+    std::cerr << "report_demo: cannot enqueue: " << workflow.status().ToString() << std::endl;
+    return 1;
   }
-  // Futures, so that the tasks travel together instead of one by one.
-  std::vector<std::future<absl::StatusOr<penstock::EnqueueResult>>> enqueued;
-  for (const ReportPage& page : pages) {
-    const json links = &page == &whole ? parts : json::array({LinkTo(whole)});
-    enqueued.push_back((*client)->EnqueueFuture(ReportTask(page, out, links)));
-  }
-
-  std::vector<penstock::TaskId> ids;
-  for (auto& future : enqueued) {
-    const absl::StatusOr<penstock::EnqueueResult> result = future.get();
-    if (!result.ok()) {
-      std::cerr << "report_demo: cannot enqueue: " << result.status().ToString() << std::endl;
-      return 1;
-    }
-    ids.push_back(result->id);
-  }
-  std::cout << fmt::format("{} tasks are enqueued, from {} to {}", ids.size(), ids.front().ToString(),
-                           ids.back().ToString())
+  std::cout << fmt::format("workflow {} is enqueued for {} reports", workflow->id.ToString(), pages.size())
             << std::endl;
 
-  size_t made = 0;
-  for (size_t i = 0; i < ids.size(); ++i) {
-    if (Print(pages[i].title, (*client)->Wait<std::string>(ids[i], absl::Minutes(5)))) ++made;
+  const absl::StatusOr<std::string> whole = (*client)->Wait<std::string>(workflow->id, kReportTimeout * pages.size());
+  auto results = SuiteResults(**client, workflow->id, files.size());
+  if (!results.ok()) {
+    std::cerr << "report_demo: cannot list the reports: " << results.status().ToString() << std::endl;
+    return 1;
   }
-  std::cout << fmt::format("{} of {} reports were generated in {}", made, ids.size(), out) << std::endl;
-  return made == ids.size() ? 0 : 1;
+  results->push_back(whole);
+  size_t made = 0;
+  for (size_t i = 0; i < pages.size(); ++i) {
+    if (Print(pages[i].title, (*results)[i])) ++made;
+  }
+  std::cout << fmt::format("{} of {} reports were generated in {}", made, pages.size(), out) << std::endl;
+  return made == pages.size() ? 0 : 1;
 }
 
 }  // namespace
 
 int main(int argc, char** argv) {
-  CLI::App app("Enqueue report.generate tasks and wait for the reports.", "report_demo");
+  CLI::App app("Run a workflow of report.generate tasks and wait for the reports.", "report_demo");
   std::string broker = "127.0.0.1:7420";
   std::string out = "reports";
   std::vector<std::string> files;

@@ -2,6 +2,7 @@
 # The demo's job: reports from JUnit XML files.
 
 job_pid=''
+workflow_id=''
 
 # write_worker_config FILE BROKER PLUGIN
 write_worker_config() {
@@ -14,17 +15,17 @@ handlers:
 TEXT
 }
 
-# start_report_job PROGRAMS BROKER OUT RUN FILE...: starts the client; returns when its tasks are enqueued.
+# start_report_job PROGRAMS BROKER OUT RUN FILE...: starts the client; returns when its workflow is enqueued.
 start_report_job() {
   local log="$4/report_demo.log"
   : >"$log"
   "$1/report_demo" --broker "$2" --out "$3" "${@:5}" >>"$log" 2>&1 </dev/null &
   job_pid=$!
-  until grep -q 'tasks are enqueued' "$log"; do
+  until workflow_id=$(grep -aoP '^workflow \K\w+(?= is enqueued)' "$log"); do
     if ! kill -0 "$job_pid" 2>/dev/null; then
       job_pid=''
       indent <"$log" >&2
-      fail 'the tasks were not enqueued: see the error above.'
+      fail 'the workflow was not enqueued: see the error above.'
     fi
     sleep 0.05
   done
@@ -63,6 +64,9 @@ watch_report_job() {
   wait "$job_pid" || status=$?
   job_pid=''
   show_status "$1" "$2"
+  printf '\n'
+  "$1" --broker "$2" ${say_bold:+--color always} workflow get "$workflow_id" | indent || status=1
+  printf '\n'
   tail -n +2 -- "$log" | indent
   ((status == 0)) || fail 'some reports were not generated: see the error above.'
 }

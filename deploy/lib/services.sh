@@ -25,12 +25,12 @@ http_ready() {
 }
 
 # start_broker PROGRAM GRPC_PORT HTTP_PORT DATA LOG: returns when it is ready. A demo needs little of the disk, and asks
-# for no more to be free.
+# for no more to be free. The workflow's payload describes every file, so thousands of files need higher limits.
 start_broker() {
   local web=0
   if (($2 == 7420)) && [[ -z "$(port_owner 7423)" ]]; then web=7423; fi
   setsid "$1" --grpc.address "127.0.0.1:$2" --http.address "127.0.0.1:$3" --web.address "127.0.0.1:$web" \
-    --data-dir "$4" --disk.watermark 200MiB >"$5" 2>&1 </dev/null &
+    --data-dir "$4" --disk.watermark 200MiB --limits.payload 8MiB --limits.message 16MiB >"$5" 2>&1 </dev/null &
   broker_pid=$!
   local tries
   for ((tries = 0; tries < 600; tries++)); do

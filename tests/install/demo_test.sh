@@ -39,6 +39,7 @@ says() {
 run 0 --out 'my reports'
 says out ' are installed'
 says out 'Building what changed'
+says out test-report
 says out "$folder/my reports/The-whole-run.html"
 grep -qF '</html>' "$folder/my reports/The-whole-run.html"
 suites=$(find "$folder/my reports" -name '*.html' | wc -l)
