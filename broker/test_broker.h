@@ -42,9 +42,9 @@ class TestBroker {
 
   // The broker's time. It starts at the machine's.
   absl::Time now() const;
-  // Moves the broker's time: delayed tasks and retries become due, tasks expire, results past their retention go.
-  // Connected workers keep what they run: their leases are renewed by real time. So do the run timeouts of handlers and
-  // the timeouts of clients' calls count real time.
+  // Moves the broker's time: delayed tasks and retries become due, sleeps end, signals time out, tasks expire, results
+  // past their retention go. Connected workers keep what they run: their leases are renewed by real time. So do the run
+  // timeouts of handlers and the timeouts of clients' calls count real time.
   void Advance(absl::Duration by);
 
   // Stops the broker, so that calls fail with Unavailable, or wait, as the client's options say.

@@ -118,8 +118,12 @@ absl::Status TaskContext::SaveCheckpoint(std::string checkpoint) {
 }
 
 absl::Status TaskContext::Enqueue(std::string queue, std::string type, std::string payload, EnqueueOptions options) {
+  return Enqueue(NewTask{std::move(queue), std::move(type), std::move(payload), std::move(options)});
+}
+
+absl::Status TaskContext::Enqueue(NewTask task) {
   v1::TaskSpec spec;
-  RETURN_IF_ERROR(FillTaskSpec({std::move(queue), std::move(type), std::move(payload), std::move(options)}, &spec));
+  RETURN_IF_ERROR(FillTaskSpec(std::move(task), &spec));
   return EnqueueSpec(std::move(spec));
 }
 

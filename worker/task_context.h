@@ -140,6 +140,7 @@ class TaskContext {
                                      EnqueueOptions options = {});
   [[nodiscard]] absl::Status Enqueue(std::string queue, std::string type, const google::protobuf::MessageLite& payload,
                                      EnqueueOptions options = {});
+  [[nodiscard]] absl::Status Enqueue(NewTask task);
   // The same for the runtime's own, who have it in the API's form.
   [[nodiscard]] absl::Status EnqueueSpec(v1::TaskSpec spec);
 
@@ -170,6 +171,9 @@ class TaskContext {
   template <class Range, std::invocable<decltype(*std::begin(std::declval<Range&>()))> MakeChild>
   [[nodiscard]] absl::StatusOr<MapResults> Map(const std::string& name, Range&& items, MakeChild make_child,
                                                MapOptions options = {});
+  // Runs each branch on its own thread, so that one can wait while the others continue. Returns when all have returned:
+  // the first error if there is one, otherwise a suspension if any branch has to wait.
+  [[nodiscard]] absl::Status Parallel(const std::vector<std::function<absl::Status()>>& branches);
 
  private:
   absl::StatusOr<steps::Journal*> OpenJournal();

@@ -16,6 +16,7 @@
 #include "client/client.h"
 #include "common/mutex.h"
 #include "tests/languages/driver_json.h"
+#include "tests/languages/driver_steps.h"
 #include "worker/health_server.h"
 #include "worker/worker.h"
 
@@ -160,7 +161,7 @@ class Runs {
       answer["id"] = order.at("id");
       output_->Write(answer);
       if (!status.ok() || order.at("do") != "end") continue;
-      if (!std::exchange(ended[place], ToOutcome(order))) --left;
+      if (!std::exchange(ended[place], Finish(order, tasks[place].context))) --left;
     }
     std::vector<Outcome> outcomes;
     outcomes.reserve(ended.size());
@@ -197,6 +198,14 @@ class Runs {
     return first;
   }
 
+  Outcome Finish(const Json& order, TaskContext& context) {
+    if (order.value("outcome", "") != "steps") return ToOutcome(order);
+    return RunStepScript(order.at("steps"), context, [&](const char* event, const std::string& step) {
+      output_->Write(
+          {{"event", event}, {"run", order.at("run")}, {"task_id", context.id().ToString()}, {"step", step}});
+    });
+  }
+
   static absl::Status Obey(const Json& order, TaskContext& context) {
     const std::string what = order.at("do");
     if (what == "progress") {
@@ -209,7 +218,7 @@ class Runs {
       absl::SleepFor(ToDuration(order, "seconds", {}));
     } else {
       for (NewTask& task : ToNewTasks(order.value("enqueue", Json::array()))) {
-        const absl::Status status = context.Enqueue(task.queue, task.type, task.payload, task.options);
+        const absl::Status status = context.Enqueue(std::move(task));
         if (!status.ok()) return status;
       }
     }
@@ -349,6 +358,17 @@ const std::map<std::string, Call>& TaskCalls() {
        }},
       {"log",
        [](Client& c, const Json& r) { return Answer(c.ListTaskLogLines(IdOf(r), r.value("after_position", 0))); }},
+      {"signal",
+       [](Client& c, const Json& r) {
+         SignalTarget target = UniqueKeyHolder{r.value("queue", ""), r.value("unique_key", "")};
+         if (r.contains("task_id")) target = IdOf(r);
+         StepValue value;
+         ToContent(r, "payload", &value.data, &value.content_type);
+         return Answer(c.SignalTask(target, r.value("name", ""), value).status());
+       }},
+      {"workflow.get", [](Client& c, const Json& r) { return Answer(c.GetWorkflow(IdOf(r))); }},
+      {"workflow.retry",
+       [](Client& c, const Json& r) { return Answer(c.RetryWorkflow(IdOf(r), r.value("from_step", ""))); }},
       {"bulk.start", [](Client& c, const Json& r) { return Answer(c.Bulk().Start(ToBulkJobSpec(r.at("spec")))); }},
       {"bulk.get", [](Client& c, const Json& r) { return Answer(c.Bulk().Get(r.at("job_id"))); }},
       {"bulk.list", [](Client& c, const Json&) { return Answer("jobs", c.Bulk().List()); }},

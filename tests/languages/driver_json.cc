@@ -84,7 +84,24 @@ struct Words<WaitReason::Code> {
                                            "cooling",          "no_worker",    "no_worker_with_labels",
                                            "workers_draining", "workers_busy", "turn",
                                            "broker_stopping",  "reclaim",      "prefetched",
-                                           "suspect"};
+                                           "suspect",          "sleep",        "signal",
+                                           "children",         "queue_full"};
+};
+template <>
+struct Words<StepCondition> {
+  static constexpr int kFirst = 1;
+  static constexpr const char* kWords[] = {"success", "failure", "always"};
+};
+template <>
+struct Words<StepKind> {
+  static constexpr int kFirst = 0;
+  static constexpr const char* kWords[] = {"unspecified", "run", "sleep", "signal", "call", "map"};
+};
+template <>
+struct Words<StepState> {
+  static constexpr int kFirst = 0;
+  static constexpr const char* kWords[] = {"unspecified", "pending", "running",  "completed",
+                                           "failed",      "skipped", "cancelled"};
 };
 
 // --- from JSON ---
@@ -161,6 +178,32 @@ void TakeUniqueKey(const Json& from, EnqueueOptions* to) {
   Take(from, "conflict", &to->unique_conflict);
 }
 
+Workflow BuildWorkflow(const Json& from) {
+  Workflow flow;
+  Take(from, "name", &flow.name);
+  Take(from, "output", &flow.output);
+  Take(from, "fail_fast", &flow.fail_fast);
+  for (const Json& step : from.value("steps", Json::array())) {
+    const std::string name = step.at("name");
+    StepOptions options;
+    Take(step, "depends_on", &options.depends_on);
+    Take(step, "for_each", &options.for_each);
+    Take(step, "input", &options.input);
+    Take(step, "inputs", &options.inputs);
+    Take(step, "when", &options.when);
+    Take(step, "allow_failure", &options.allow_failure);
+    Take(step, "max_failures", &options.max_failures);
+    if (step.contains("task")) {
+      flow.Add(name, ToNewTask(step.at("task")), options);
+    } else if (step.contains("signal")) {
+      flow.AddSignal(name, {step.value("signal", ""), ToDuration(step, "timeout", absl::InfiniteDuration())}, options);
+    } else {
+      flow.AddSleep(name, ToDuration(step, "sleep", {}), options);
+    }
+  }
+  return flow;
+}
+
 // --- to JSON; what is empty is left out ---
 
 Json Show(const std::string& value) { return value; }
@@ -175,6 +218,9 @@ Json Show(TaskId value) { return value.ToString(); }
 Json Show(const NewTask& task);
 Json Show(const TaskRetryPolicy& policy);
 Json Show(const QueuePause& pause);
+Json Show(const TaskParent& parent);
+Json Show(const StepInfo& step);
+Json Show(const WorkflowInfo::UnreadSignal& unread) { return {{"name", unread.name}, {"sender", unread.sender}}; }
 template <class Enum, class = std::enable_if_t<std::is_enum_v<Enum>>>
 Json Show(Enum value) {
   return Words<Enum>::kWords[static_cast<int>(value) - Words<Enum>::kFirst];
@@ -261,6 +307,31 @@ Json Show(const QueuePause& pause) {
   return json;
 }
 
+Json Show(const TaskParent& parent) {
+  Json json = {{"task_id", parent.id.ToString()}, {"step", parent.step}};
+  Put("index", parent.index, &json);
+  return json;
+}
+
+Json Show(const StepInfo& step) {
+  Json json = {{"name", step.name}, {"sealed", step.sealed}};
+  Put("kind", step.kind, &json);
+  Put("state", step.state, &json);
+  Put("start_time", step.start_time, &json);
+  Put("end_time", step.end_time, &json);
+  Put("wake_time", step.wake_time, &json);
+  Put("depends_on", step.depends_on, &json);
+  Put("type", step.type, &json);
+  Put("timed_out", step.timed_out, &json);
+  Put("sender", step.sender, &json);
+  Put("children", step.children, &json);
+  Put("completed", step.completed, &json);
+  Put("failed", step.failed, &json);
+  Put("task_id", step.task, &json);
+  if (step.state == StepState::kFailed) json["error"] = {{"type", step.error_type}, {"message", step.error_message}};
+  return json;
+}
+
 }  // namespace
 
 std::string ToBytes(const Json& from, const char* field) {
@@ -321,6 +392,7 @@ NewTask ToNewTask(const Json& spec) {
   Take(spec, "headers", &options.headers);
   Take(spec, "tags", &options.tags);
   Take(spec, "worker_labels", &options.worker_labels);
+  if (spec.contains("workflow")) return BuildWorkflow(spec.at("workflow")).ToTask(task.queue, task.payload, options);
   return task;
 }
 
@@ -367,6 +439,8 @@ TaskFilter ToTaskFilter(const Json& filter) {
   Take(filter, "end_create_time", &out.end_create_time);
   Take(filter, "error", &out.error);
   Take(filter, "where", &out.where);
+  Take(filter, "workflows", &out.workflows);
+  out.parent = TaskId::Parse(filter.value("parent", ""));
   return out;
 }
 
@@ -501,6 +575,7 @@ Json ToJson(const TaskInfo& task) {
   Put("tags", task.tags, &spec);
   Put("key", task.key, &spec);
   Put("group", task.group, &spec);
+  Put("parent", task.parent, &spec);
   json["spec"] = std::move(spec);
   json["priority"] = task.priority;
   Put("attempt", task.attempt, &json);
@@ -508,6 +583,7 @@ Json ToJson(const TaskInfo& task) {
   Put("revision", task.revision, &json);
   Put("lost_runs", task.lost_runs, &json);
   Put("crashes", task.crashes, &json);
+  Put("is_workflow", task.is_workflow, &json);
   json["withheld"] = task.withheld;
   Put("run_time", task.run_time, &json);
   PutBytes("checkpoint", task.checkpoint, &json);
@@ -569,6 +645,7 @@ Json ToJson(const QueueInfo& queue) {
   Put("dead_total", queue.dead_total, &stats);
   Put("failed_total", queue.failed_total, &stats);
   Put("suspects", queue.suspects, &stats);
+  Put("blocked", queue.blocked, &stats);
   return {{"name", queue.name},         {"settings", Show(queue.settings)}, {"paused", queue.paused},
           {"draining", queue.draining}, {"pauses", Show(queue.pauses)},     {"stats", std::move(stats)}};
 }
@@ -625,6 +702,13 @@ Json ToJson(const BulkJobInfo& job) {
   return json;
 }
 
+Json ToJson(const WorkflowInfo& workflow) {
+  Json json = {{"steps", Show(workflow.steps)}, {"graph", workflow.graph}};
+  Put("unread_signals", workflow.unread_signals, &json);
+  Put("ending", workflow.ending, &json);
+  return json;
+}
+
 Json ToJson(const TaskContext& context, std::string_view payload) {
   Json spec = {{"queue", context.queue()}, {"type", context.type()}};
   PutBytes("payload", std::string(payload), &spec);
@@ -633,6 +717,7 @@ Json ToJson(const TaskContext& context, std::string_view payload) {
   Put("tags", context.tags(), &spec);
   Put("key", context.key(), &spec);
   Put("group", context.group(), &spec);
+  Put("parent", context.parent(), &spec);
   Json json = {{"task_id", context.id().ToString()},
                {"attempt", context.attempt()},
                {"max_attempts", context.max_attempts()},

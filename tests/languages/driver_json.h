@@ -45,6 +45,7 @@ Json ToJson(const QueueInfo& queue);
 Json ToJson(const ScheduleInfo& schedule);
 Json ToJson(const ThrottleInfo& throttle);
 Json ToJson(const BulkJobInfo& job);
+Json ToJson(const WorkflowInfo& workflow);
 // What a handler sees of its task.
 Json ToJson(const TaskContext& context, std::string_view payload);
 Json ToJson(absl::Time time);

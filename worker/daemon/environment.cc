@@ -41,6 +41,11 @@ nlohmann::ordered_json AboutTask(const TaskContext& context) {
       {"headers", context.headers()},
   };
   if (context.deadline() != absl::InfiniteFuture()) task["deadline"] = absl::ToUnixSeconds(context.deadline());
+  if (const std::optional<TaskParent>& parent = context.parent()) {
+    task["parent_task_id"] = parent->id.ToString();
+    task["parent_step"] = parent->step;
+    if (parent->index) task["parent_index"] = *parent->index;
+  }
   return task;
 }
 

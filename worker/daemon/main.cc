@@ -127,7 +127,9 @@ int main(int argc, char** argv) {
   penstock::LogForGrpc(spdlog::level::debug);
   // Before plug-ins initialize, so that heap profiles include their memory.
   auto profiles = penstock::profiling::SetUpRoutes(options.profiling, "profiling");
-  penstock::Worker worker(options.worker);
+  penstock::WorkerOptions worker_options = options.worker;
+  worker_options.durable_steps = false;  // programs and plug-ins cannot resume from stored steps
+  penstock::Worker worker(std::move(worker_options));
   for (const penstock::HandlerEntry& entry : options.handlers) {
     if (is_command(entry)) {
       worker.RegisterRaw(

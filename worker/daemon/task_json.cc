@@ -113,6 +113,7 @@ absl::StatusOr<v1::TaskSpec> ParseTaskJson(std::string_view text) {
   if (!payload.empty()) spec.set_payload(std::move(payload));
   if (spec.content_type().empty()) spec.set_content_type(content_type);
   if (const std::string problem = ProblemOfName(spec.queue()); !problem.empty()) return InvalidField("queue", problem);
+  if (spec.has_workflow()) return spec;  // a graph has no type
   if (const std::string problem = ProblemOfName(spec.type()); !problem.empty()) return InvalidField("type", problem);
   return spec;
 }

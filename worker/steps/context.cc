@@ -4,7 +4,9 @@
 
 #include <algorithm>
 #include <exception>
+#include <future>
 #include <utility>
+#include <variant>
 
 #include "client/proto_time.h"
 #include "client/task_spec.h"
@@ -39,15 +41,31 @@ absl::StatusOr<StepValue> AwaitValue(Journal& journal, v1::Step step) {
 
 // Calls the user's code, and tells the journal if it fails.
 template <class Body>
-auto RunBody(Journal& journal, const Body& body) {
+auto RunBody(Journal& journal, const Body& body) -> decltype(body()) {
   try {
     auto result = body();
     if (!result.ok() && !IsSuspended(result.status())) journal.OnBodyFailed(std::string(result.status().message()));
     return result;
+  } catch (const absl::BadStatusOrAccess& access) {
+    if (IsSuspended(access.status())) return access.status();
+    journal.OnBodyFailed(access.what());
+    throw;
   } catch (...) {
     journal.OnBodyFailed(internal::ExceptionMessage(std::current_exception()));
     throw;
   }
+}
+
+absl::Status RunBranch(Journal& journal, const std::function<absl::Status()>& branch, const TraceContext& trace) {
+  const TraceScope scope(trace);
+  const auto body = [&]() -> absl::StatusOr<std::monostate> {
+    const absl::Status status = branch();
+    // In case the branch has ignored a suspension, or wrapped it in another error.
+    RETURN_IF_ERROR(journal.CheckMayContinue());
+    RETURN_IF_ERROR(status);
+    return std::monostate();
+  };
+  return RunBody(journal, body).status();
 }
 
 absl::Status FillChild(NewTask task, const std::string& parent_queue, v1::TaskSpec* spec) {
@@ -172,6 +190,27 @@ absl::StatusOr<MapResults> TaskContext::Map(const std::string& name, const TaskS
   }
   RETURN_IF_ERROR(journal->Await(step));
   return MapResults(*journal, name, step.children(), step.failed());
+}
+
+absl::Status TaskContext::Parallel(const std::vector<std::function<absl::Status()>>& branches) {
+  ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
+  RETURN_IF_ERROR(journal->CheckMayContinue());
+  std::vector<std::future<absl::Status>> running;  // their destructors join the threads if a branch throws
+  for (const auto& branch : branches) {
+    running.push_back(
+        std::async(std::launch::async, steps::RunBranch, std::ref(*journal), std::cref(branch), CurrentTrace()));
+  }
+  absl::Status error;
+  bool suspended = false;
+  for (std::future<absl::Status>& branch : running) {
+    const absl::Status status = branch.get();
+    if (IsSuspended(status)) {
+      suspended = true;
+    } else {
+      error.Update(status);
+    }
+  }
+  return error.ok() && suspended ? journal->SuspendThread() : error;
 }
 
 absl::Status MapResults::ForEachValue(const std::function<absl::Status(absl::StatusOr<StepValue>)>& visit) const {

@@ -154,8 +154,15 @@ absl::StatusOr<v1::Step> Journal::Apply(const std::string& name, v1::ApplyStepRe
 absl::Status Journal::Await(const v1::Step& step) {
   if (step.state() == v1::STEP_STATE_COMPLETED) return absl::OkStatus();
   if (step.state() != v1::STEP_STATE_RUNNING) return ChildFailedStatus(step.name(), step.task_id(), step.error());
+  {
+    MutexLock lock(mu_);
+    awaited_.push_back(step.name());
+  }
+  return SuspendThread();
+}
+
+absl::Status Journal::SuspendThread() {
   MutexLock lock(mu_);
-  awaited_.push_back(step.name());
   suspended_threads_.insert(ThreadNumber());
   handler_suspended_ |= std::this_thread::get_id() == handler_thread_;
   return SuspendedStatus();

@@ -34,6 +34,10 @@ class Journal {
   absl::Status Await(const v1::Step& step);
   absl::StatusOr<v1::ReadStepResultsResponse> ReadResults(const std::string& name, uint32_t offset);
 
+  // Fails if the run is halted, or the calling thread is suspended.
+  absl::Status CheckMayContinue();
+  // Keeps the calling thread from starting further steps, and returns the suspension.
+  absl::Status SuspendThread();
   // Halts the run if its context is cancelled.
   absl::Status CheckCancelled();
   // Halts the run and rejects the task, unless `problem` is OK.
@@ -51,8 +55,6 @@ class Journal {
   auto Send(const std::string& name, Request request);
   absl::Status OnCallFailed(const std::string& name, const absl::Status& status);
   absl::Status Halt(absl::Status status, Outcome outcome);
-  // Fails if the run is halted, or the calling thread is suspended.
-  absl::Status CheckMayContinue();
   absl::StatusOr<v1::Step> TakeStored(const std::string& name);
 
   // Constant after construction.

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""handlers_doc_test.py SOURCE_FOLDER: the handler snippets in docs/guides/cpp.md come from compiled examples."""
+"""handlers_doc_test.py SOURCE_FOLDER: the handler snippets in the C++ guides come from compiled examples."""
 import pathlib
 import re
 import sys
@@ -13,6 +13,7 @@ def lines_of(text):
 def main():
     root = pathlib.Path(sys.argv[1])
     document = (root / "docs/guides/cpp.md").read_text().partition("\n## Handlers\n")[2]
+    document += (root / "docs/guides/cpp-workflows.md").read_text()
     compiled = ["\n".join(lines_of(path.read_text())) for path in sorted((root / "worker/examples").glob("*.cc"))]
     compiled += ["\n".join(lines_of(path.read_text())) for path in sorted((root / "worker/examples").glob("*.h"))]
     snippets = re.findall(r"```cpp\n(.*?)```", document, re.S)

@@ -1,0 +1,103 @@
+#include "tests/languages/driver_steps.h"
+
+#include "absl/time/clock.h"
+#include "common/status.h"
+#include "worker/json_handler.h"
+
+namespace penstock::languages {
+namespace {
+
+class StepScript {
+ public:
+  StepScript(TaskContext& context, const StepEventSink& emit) : context_(context), emit_(emit) {}
+
+  absl::StatusOr<Json> ExecuteAll(const Json& script) {
+    Json values = Json::array();
+    for (const Json& step : script) {
+      const absl::StatusOr<Json> value = Execute(step);
+      const std::string caught = step.value("catch", "");
+      if (value.ok()) {
+        values.push_back(*value);
+      } else if (caught == "all") {
+        values.push_back("caught");
+      } else if (caught == "child_failed" && ChildFailureOf(value.status())) {
+        values.push_back(std::string(value.status().message()));
+      } else {
+        return value.status();
+      }
+    }
+    return values;
+  }
+
+ private:
+  absl::StatusOr<Json> Execute(const Json& step) {
+    if (step.contains("run")) return Run(step.value("run", ""), step);
+    if (step.contains("call")) return context_.Call<Json>(step.value("call", ""), ToNewTask(step.at("task")));
+    if (step.contains("map")) return Map(step.value("map", ""), step);
+    if (step.contains("parallel")) return Parallel(step.at("parallel"));
+    if (step.contains("sleep")) {
+      RETURN_IF_ERROR(context_.Sleep(step.value("sleep", ""), ToDuration(step, "seconds", {})));
+      return Json();
+    }
+    const SignalOptions options{step.value("name", ""), ToDuration(step, "timeout", absl::InfiniteDuration())};
+    ASSIGN_OR_RETURN(const std::optional<Json> value, context_.WaitForSignal<Json>(step.value("signal", ""), options));
+    return value.value_or("timed out");
+  }
+
+  absl::StatusOr<Json> Run(const std::string& name, const Json& step) {
+    return context_.Step(name, [&]() -> absl::StatusOr<Json> {
+      emit_("step", name);
+      absl::SleepFor(ToDuration(step, "seconds", {}));
+      if (step.contains("error")) return absl::UnavailableError(step.value("error", ""));
+      return step.value("json", Json());
+    });
+  }
+
+  absl::StatusOr<Json> Map(const std::string& name, const Json& step) {
+    const bool listed = step.contains("items");
+    const size_t count = listed ? step.at("items").size() : step.at("count").get<size_t>();
+    NewTask child = ToNewTask(step.at("task"));
+    child.options.content_type = "application/json";
+    size_t index = 0;
+    const auto next = [&]() -> std::optional<NewTask> {
+      if (index == 0) emit_("items", name);
+      if (index == count) return std::nullopt;
+      child.payload = (listed ? step.at("items").at(index) : step.value("json", Json(index))).dump();
+      ++index;
+      return child;
+    };
+    ASSIGN_OR_RETURN(const MapResults results,
+                     context_.Map(name, next, {.max_failures = step.value("max_failures", 0U)}));
+    Json values = Json::array();
+    RETURN_IF_ERROR(results.ForEach<Json>([&](const absl::StatusOr<Json>& result) {
+      values.push_back(result.value_or("failed"));
+      return absl::OkStatus();
+    }));
+    return values;
+  }
+
+  absl::StatusOr<Json> Parallel(const Json& scripts) {
+    std::vector<Json> values(scripts.size());
+    std::vector<std::function<absl::Status()>> branches;
+    for (size_t i = 0; i < scripts.size(); ++i) {
+      branches.emplace_back([&, i]() -> absl::Status {
+        ASSIGN_OR_RETURN(values[i], ExecuteAll(scripts.at(i)));
+        return absl::OkStatus();
+      });
+    }
+    RETURN_IF_ERROR(context_.Parallel(branches));
+    return Json(values);
+  }
+
+  TaskContext& context_;
+  const StepEventSink& emit_;
+};
+
+}  // namespace
+
+Outcome RunStepScript(const Json& script, TaskContext& context, const StepEventSink& emit) {
+  const absl::StatusOr<Json> values = StepScript(context, emit).ExecuteAll(script);
+  return values.ok() ? Outcome::Done(values->dump(), "application/json") : Outcome::FromStatus(values.status());
+}
+
+}  // namespace penstock::languages
