@@ -101,6 +101,9 @@ class DefinitionReader {
   }
 
  private:
+  // The broker has the same limit, but cannot even parse a request that is far beyond it.
+  static constexpr int kDepthMax = 16;
+
   absl::Status ReadOptions(const YamlNode& map, const std::string& path, v1::TaskSpec* task) {
     RETURN_IF_ERROR(CheckExclusive(map, {"delay", "run_at"}));
     RETURN_IF_ERROR(CheckExclusive(map, {"payload", "payload_base64"}));
@@ -150,7 +153,10 @@ class DefinitionReader {
         RETURN_IF_ERROR(CheckKeys(entry.value, graph_keys_, {}));
         v1::Workflow* const nested = step->mutable_task()->mutable_workflow();
         nested->set_name(named.key);
+        if (++depth_ > kDepthMax)
+          return ErrorAtKey(entry, fmt::format("workflows can be nested at most {} levels deep", kDepthMax));
         RETURN_IF_ERROR(ReadGraph(entry.value, path + ".task.workflow", nested));
+        --depth_;
       } else if (HasKey(step_keys_, entry.key)) {
         RETURN_IF_ERROR(ReadStepField(entry, step));
         Record(path, entry.key == "type" ? "task.type" : entry.key, entry);
@@ -176,7 +182,7 @@ class DefinitionReader {
     for (size_t i = 0; i < value.items.size(); ++i)
       sources_.Add(fmt::format("{}[{}]", path, i), value.items[i].Where(), entry.key);
     for (const YamlEntry& pair : value.entries)
-      sources_.Add(fmt::format("{}[{}]", path, pair.key), pair.value.Where(), entry.key);
+      sources_.Add(fmt::format("{}.{}", path, pair.key), pair.value.Where(), entry.key);
   }
 
   const Keys graph_keys_ = {"name", "steps", "output", "fail_fast"};
@@ -184,6 +190,7 @@ class DefinitionReader {
                            "input", "inputs",   "for_each", "when",  "allow_failure", "max_failures"};
   SourceMap& sources_;
   TaskOptionReader options_;
+  int depth_ = 1;
 };
 
 absl::StatusOr<YamlNode> ReadDocument(CommandContext& context, const std::string& file) {

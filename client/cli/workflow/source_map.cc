@@ -6,8 +6,9 @@
 namespace penstock::cli::workflow {
 
 void SourceMap::Remove(const std::string& path) {
-  std::erase_if(sources_,
-                [&](const auto& source) { return source.first == path || source.first.starts_with(path + "["); });
+  std::erase_if(sources_, [&](const auto& source) {
+    return source.first == path || source.first.starts_with(path + "[") || source.first.starts_with(path + ".");
+  });
 }
 
 absl::Status SourceMap::Locate(const absl::Status& status) const {
