@@ -77,6 +77,7 @@ class Generator {
       return { ts: 'Buffer', init: 'Uint8Array | string', wire: 2, write: 'bytes', read: 'bytes', zero: 'noBytes' };
     }
     if (type === 'double') return { ts: 'number', init: 'number', wire: 1, write: 'double', read: 'double', zero: '0' };
+    if (type === 'fixed32') return { ts: 'number', init: 'number', wire: 5, write: type, read: type, zero: '0' };
     if (type === 'fixed64') return { ts: 'bigint', init: 'bigint', wire: 1, write: type, read: type, zero: '0n' };
     if (type in varint) {
       const ts = type === 'bool' ? 'boolean' : wide.has(field) ? 'Wide' : 'number';
@@ -198,7 +199,7 @@ class Generator {
         lines.push(`      case ${tag}: r.entry(m.${field.name}, () => ${read}, ${field.value.zero}); break;`);
       } else if (field.repeated) {
         // Numbers may come packed, one after the other.
-        if (field.value.wire === 0) {
+        if (field.value.wire !== 2) {
           lines.push(
             `      case ${(field.id << 3) | 2}: for (const last = r.uint32() + r.pos; r.pos < last; ) { const item = ${read}; if (item !== undefined) m.${field.name}.push(item); } break;`,
           );

@@ -1,7 +1,8 @@
 // Generates src/gen/schema.ts: the methods of the API and the types of the unary ones, as data for the generic call.
 
 /** Types that src/generic/scalars.ts converts. */
-const scalar = /^(string|bytes|bool|double|fixed64|u?int(32|64)|google\.protobuf\.(Duration|Timestamp|FieldMask))$/;
+const scalar =
+  /^(string|bytes|bool|double|fixed(32|64)|u?int(32|64)|google\.protobuf\.(Duration|Timestamp|FieldMask))$/;
 
 /**
  * @param {{ types: Map<string, object>, find: (name: string, from: string) => object }} api The parsed .proto files.

@@ -126,6 +126,12 @@ export class Writer {
     this.pos += 8;
   }
 
+  fixed32(value: number, field: string): void {
+    if (value >>> 0 !== value) throw invalidField(field, `must fit 32 unsigned bits, got ${shown(value)}`);
+    this.need(4);
+    this.pos = this.buffer.writeUInt32LE(value, this.pos);
+  }
+
   fixed64(value: bigint, field: string): void {
     if (BigInt.asUintN(64, value) !== value) throw invalidField(field, `must fit 64 unsigned bits, got ${value}`);
     this.need(8);
@@ -311,6 +317,11 @@ export class Reader {
   double(): number {
     for (let i = 0; i < 8; i++) f64Bytes[i] = this.buffer[this.pos++]!;
     return f64[0]!;
+  }
+
+  fixed32(): number {
+    this.pos += 4;
+    return this.buffer.readUInt32LE(this.pos - 4);
   }
 
   fixed64(): bigint {

@@ -16,6 +16,7 @@ const values: Record<string, { valid: unknown[]; invalid: unknown[] }> = {
   int32: { valid: [-(2 ** 31), 2 ** 31 - 1], invalid: [2 ** 31, 1.5, '', true] },
   uint32: { valid: [2 ** 32 - 1], invalid: [-1, 2 ** 32] },
   int64: { valid: ['-9223372036854775808', '-1'], invalid: ['9223372036854775808', 2 ** 53] },
+  fixed32: { valid: [2 ** 32 - 1, 0], invalid: [-1, 2 ** 32] },
   fixed64: { valid: ['18446744073709551615', '0'], invalid: ['18446744073709551616', -1] },
   uint64: { valid: ['18446744073709551615', '0'], invalid: ['18446744073709551616', -1] },
   'google.protobuf.Duration': {

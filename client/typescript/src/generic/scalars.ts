@@ -5,7 +5,7 @@ import type { Reader, Writer } from '../wire';
 import type { JsonValue } from './types';
 
 export interface ValueCodec {
-  wireType: 0 | 1 | 2;
+  wireType: 0 | 1 | 2 | 5;
   write(w: Writer, value: unknown, path: string): void;
   read(r: Reader): JsonValue;
 }
@@ -24,15 +24,16 @@ function integer(bits: 32 | 64, signed: boolean, fixed = false): ValueCodec {
   const wrap = (value: bigint): bigint => (signed ? BigInt.asIntN(bits, value) : BigInt.asUintN(bits, value));
   const expected = `${signed ? 'a' : 'an unsigned'} ${bits}-bit integer${bits === 64 ? ' (a bigint or string from 2^53 on)' : ''}`;
   return {
-    wireType: fixed ? 1 : 0,
+    wireType: fixed ? (bits === 64 ? 1 : 5) : 0,
     write(w, value, path) {
       const exact = typeof value === 'bigint' || Number.isSafeInteger(value);
       const number = BigInt(exact ? (value as bigint | number) : match(/^-?\d+$/, expected, value, path)[0]);
       if (wrap(number) !== number) throw mismatch(path, expected, value);
-      if (fixed) w.fixed64(number, path);
-      else w.long(number, path);
+      if (!fixed) w.long(number, path);
+      else if (bits === 64) w.fixed64(number, path);
+      else w.fixed32(Number(number), path);
     },
-    read: (r) => (bits === 64 ? String : Number)(fixed ? r.fixed64() : wrap(BigInt(r.wide()))),
+    read: (r) => (bits === 64 ? String : Number)(fixed ? r[`fixed${bits}`]() : wrap(BigInt(r.wide()))),
   };
 }
 
@@ -145,6 +146,7 @@ export const scalars: Record<string, ValueCodec> = {
   uint32: integer(32, false),
   int64: integer(64, true),
   uint64: integer(64, false),
+  fixed32: integer(32, false, true),
   fixed64: integer(64, false, true),
   'google.protobuf.Duration': duration,
   'google.protobuf.Timestamp': timestamp,
