@@ -21,6 +21,7 @@ namespace {
 std::string_view StateWord(State state) {
   if (state == State::kScheduled) return "scheduled";
   if (state == State::kRetryable) return "retryable";
+  if (state == State::kBlocked) return "blocked";
   return state == State::kDead ? "dead" : "available";
 }
 

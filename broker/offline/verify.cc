@@ -90,12 +90,12 @@ std::string ToText(const VerifyReport& report) {
   if (!audit.queues.empty()) {
     size_t width = 5;
     for (const QueueCensus& queue : audit.queues) width = std::max(width, queue.name.size());
-    out += fmt::format("\n{:<{}}  {:>10} {:>10} {:>10} {:>10} {:>10} {:>10} {:>10}\n", "QUEUE", width, "SCHEDULED",
-                       "AVAILABLE", "RUNNING", "RETRYABLE", "DEAD", "COMPLETED", "CANCELLED");
+    out += fmt::format("\n{:<{}}  {:>10} {:>10} {:>10} {:>10} {:>10} {:>10} {:>10} {:>10}\n", "QUEUE", width,
+                       "SCHEDULED", "AVAILABLE", "RUNNING", "RETRYABLE", "DEAD", "COMPLETED", "CANCELLED", "BLOCKED");
     for (const QueueCensus& queue : audit.queues) {
-      out += fmt::format("{:<{}}  {:>10} {:>10} {:>10} {:>10} {:>10} {:>10} {:>10}\n", queue.name, width,
+      out += fmt::format("{:<{}}  {:>10} {:>10} {:>10} {:>10} {:>10} {:>10} {:>10} {:>10}\n", queue.name, width,
                          queue.scheduled, queue.available, queue.running, queue.retryable, queue.dead,
-                         queue.completed_total, queue.cancelled_total);
+                         queue.completed_total, queue.cancelled_total, queue.blocked);
     }
   }
   if (!storage.damage.empty())
@@ -160,6 +160,7 @@ std::string ToJson(const VerifyReport& report) {
                               {"available", queue.available},
                               {"running", queue.running},
                               {"retryable", queue.retryable},
+                              {"blocked", queue.blocked},
                               {"dead", queue.dead},
                               {"completed", queue.completed_total},
                               {"cancelled", queue.cancelled_total}});

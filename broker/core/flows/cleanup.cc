@@ -131,13 +131,13 @@ absl::Status Reconcile(Env& env, Flow* flow) {
     if (absl::IsDataLoss(status)) {
       ResetStep(flow, &step);
       env.StartStep(flow, &step);
-      env.FailStep(flow, &step, "data loss", ToStd(status.message()));
+      env.FailStep(flow, &step, kDataLossError, ToStd(status.message()));
       continue;
     }
     RETURN_IF_ERROR(status);
     for (const auto& [child, index] : lost) {
       RETURN_IF_ERROR(CountChild(env, flow, child, {flow->id.value(), step.id(), index},
-                                 {false, "the task or its result was lost to corruption", "data loss"}));
+                                 {false, "the task or its result was lost to corruption", kDataLossError}));
     }
     if (IsMap(step)) env.SettleMap(flow, &step);
   }

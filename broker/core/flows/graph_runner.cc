@@ -92,7 +92,7 @@ class GraphPass {
     const bool invalid = absl::IsInvalidArgument(status);
     if (!invalid) env_.context.Unreadable(status, "the journal of task " + flow_->id.ToString());
     env_.StartStep(flow_, step);
-    env_.FailStep(flow_, step, invalid ? "invalid input" : "data loss", ToStd(status.message()));
+    env_.FailStep(flow_, step, invalid ? "invalid input" : kDataLossError, ToStd(status.message()));
   }
 
   absl::Status Start(const v1::WorkflowStep& node, StepRecord* step) {

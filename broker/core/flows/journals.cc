@@ -13,6 +13,16 @@ absl::StatusOr<ChildPage> ChildPage::Decode(std::string_view key, std::string_vi
   return page;
 }
 
+records::ChildPageRecord ChildPage::Encode() const {
+  records::ChildPageRecord record;
+  uint64_t previous = 0;
+  for (const TaskId id : ids)
+    record.add_id_deltas(static_cast<int64_t>(id.value() - std::exchange(previous, id.value())));
+  record.set_states(states);
+  record.set_chunks(chunks);
+  return record;
+}
+
 StepRecord* Flow::FindStep(std::string_view name) {
   for (StepRecord& step : *journal.mutable_steps()) {
     if (step.name() == name) return &step;
@@ -63,13 +73,7 @@ void Journals::WritePages(Flow* flow) {
       PutYoung(context_.keys.JournalPart(flow->id, owner, kChunkPart, ChunkNumber(number, page.chunks++)), page.ended,
                true);
     }
-    records::ChildPageRecord record;
-    uint64_t previous = 0;
-    for (const TaskId id : page.ids)
-      record.add_id_deltas(static_cast<int64_t>(id.value() - std::exchange(previous, id.value())));
-    record.set_states(page.states);
-    record.set_chunks(page.chunks);
-    PutYoung(context_.keys.JournalPart(flow->id, owner, kPagePart, number), record, !page.stored);
+    PutYoung(context_.keys.JournalPart(flow->id, owner, kPagePart, number), page.Encode(), !page.stored);
   }
   flow->pages.clear();
 }

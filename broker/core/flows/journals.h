@@ -25,6 +25,9 @@ inline uint32_t ChunkNumber(uint32_t page, uint32_t chunk) { return page << 22 |
 // A larger value has its own key, so that it is written only once.
 inline constexpr size_t kInlineValueBytes = 512;
 
+// The error type of a step whose data or child was lost to corruption.
+inline constexpr std::string_view kDataLossError = "data loss";
+
 using records::StepRecord;
 inline bool IsPending(const StepRecord& step) { return step.state() == v1::STEP_STATE_PENDING; }
 inline bool IsRunning(const StepRecord& step) { return step.state() == v1::STEP_STATE_RUNNING; }
@@ -46,6 +49,7 @@ struct ChildPage {
   bool stored = false;
 
   static absl::StatusOr<ChildPage> Decode(std::string_view key, std::string_view value);
+  records::ChildPageRecord Encode() const;
 };
 
 // What a workflow's task says. It cannot change once the workflow has steps.

@@ -53,7 +53,8 @@ void WorkList::Flush() {
       if (entry.stored.has_value()) context_.commit.Delete(Family::kIndex, context_.keys.JournalWork(task));
       entries_.erase(found);
     } else if (std::exchange(entry.stored, entry.recheck) != entry.recheck) {
-      context_.commit.Put(Family::kIndex, context_.keys.JournalWork(task), entry.recheck ? kRecheck : "");
+      const std::string key = context_.keys.JournalWork(task);
+      context_.commit.Put(Family::kIndex, key, entry.recheck ? SealValue(key, kRecheck) : "");
     }
   }
   changed_.clear();

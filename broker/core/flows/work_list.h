@@ -14,7 +14,7 @@
 namespace penstock::broker::flows {
 
 // The value of Keys::JournalWork that asks for a comparison of the journal with the stored children. Otherwise the
-// value is empty. Neither has an envelope.
+// value is empty.
 inline constexpr std::string_view kRecheck = "r";
 
 // The workflows that have to be advanced. Those that a batch leaves are stored, so a restart scans nothing else.

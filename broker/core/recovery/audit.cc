@@ -7,6 +7,7 @@
 #include <string_view>
 #include <utility>
 
+#include "broker/core/recovery/journal_audit.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/core/state/core_context.h"
@@ -58,6 +59,7 @@ class Audit {
     CheckIndexes();
     CheckExpiry();
     CheckNamed();
+    CheckWorkflows();
     CompareQueues();
     report_.types = context_.state.type_count();
     report_.sessions = sessions_.size();
@@ -177,6 +179,12 @@ class Audit {
         if (auto spec = Read<records::SpecRecord>(key, value, "a task's updated spec", task)) {
           changed_[task] = std::make_unique<ChangedTask>(*std::move(spec));
         }
+        return;
+      case 'J':
+        workflows_.journals.insert(task);
+        return;
+      case 'M':
+        workflows_.parts.emplace(key);
         return;
       case 'A':
         Read<records::AttemptRecord>(key, value, "an attempt", task);
@@ -335,13 +343,15 @@ class Audit {
     } else {
       const State expected = run.kind == TimerKind::kRetryable   ? State::kRetryable
                              : run.kind == TimerKind::kPostponed ? State::kScheduled
+                             : run.kind == TimerKind::kBlocked   ? State::kBlocked
                                                                  : State::kAvailable;
       if (record->state() != static_cast<uint32_t>(expected) || record->run_time() != run.position.due ||
           record->lane_id() != lane.id.value()) {
         ProblemOf(task, "the record of timed task {} disagrees with its timer");
       }
     }
-    if (const auto block = blocks_.find(BlockId(task.block())); block != blocks_.end()) {
+    if (const auto block = blocks_.find(BlockId(task.block()));
+        block != blocks_.end() && run.kind != TimerKind::kBlocked) {
       CountBytes(lane.key.queue, task, *block->second);
     }
     const bool due = run.position <= lane.due_cursor();
@@ -609,6 +619,30 @@ class Audit {
     });
   }
 
+  void CheckWorkflows() {
+    for (const auto& [task, place] : places_) {
+      const auto block = blocks_.find(BlockId(task.block()));
+      if (place.kind == Place::kFinished || block == blocks_.end() || task.slot() >= block->second->slot_count())
+        continue;
+      const records::TaskRecord* record = RecordOf(task);
+      if (record == nullptr) record = &records::TaskRecord::default_instance();
+      const flows::ParentLink& parent = ExtrasOf(task, *block->second).parent;
+      if (parent.task == 0 && !record->has_journal() && static_cast<State>(record->state()) != State::kBlocked)
+        continue;
+      const ChangedTask* changed = ChangeOf(task);
+      const bool dead = place.kind == Place::kDeadSet;
+      workflows_.tasks[task] = {
+          .record = record,
+          .lease = context_.state.FindLease(task),
+          .spec = changed != nullptr ? std::string_view(changed->record.spec()) : block->second->spec(task.slot()),
+          .parent = parent,
+          .dead = dead,
+          .purged = place.kind == Place::kPurgedLane || place.kind == Place::kPurgedTimers ||
+                    (dead && context_.state.FindQueue(QueueId(record->queue_id())) == nullptr)};
+    }
+    flows::AuditJournals(context_, std::move(workflows_), &report_);
+  }
+
   void CompareQueues() {
     for (const auto& [name, queue] : context_.state.queues()) {
       const QueueCounters& kept = queue->counters;
@@ -620,6 +654,7 @@ class Audit {
       compare("available", kept.available, c.available);
       compare("running", kept.running, c.running);
       compare("retryable", kept.retryable, c.retryable);
+      compare("blocked", kept.blocked, c.blocked);
       compare("dead", kept.dead, c.dead);
       if (queue->waiting_bytes != bytes_[queue->id]) {
         Problem("queue {} counts {} waiting bytes but has {}", name, queue->waiting_bytes, bytes_[queue->id]);
@@ -640,6 +675,7 @@ class Audit {
   std::map<TaskId, Place> places_;
   std::set<std::string> finished_;  // what indexes say of finished tasks, and no record
   std::map<QueueId, QueueCounters> counters_;
+  flows::WorkflowCensus workflows_;
   AuditReport report_;
 };
 

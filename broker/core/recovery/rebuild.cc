@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/core/recovery/journal_repair.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/state/epochs.h"
@@ -41,6 +42,7 @@ struct Facts : Lifecycle::StoredTask {
   std::vector<std::pair<std::string, std::string>> belongings;  // attempts, log lines, results, checkpoints
   uint32_t attempts = 0;
   bool checkpoint = false;
+  flows::JournalRepair::Journal journal;
 
   State state() const { return record ? static_cast<State>(record->state()) : State::kAvailable; }
   // Says where it belongs, and drops a change that its record does not speak of.
@@ -60,12 +62,21 @@ struct Facts : Lifecycle::StoredTask {
   }
 };
 
+// The rebuilt checkpoint has no young keys, so every timer must go to the store.
+CoreOptions WithoutYoungKeys(CoreOptions options) {
+  options.young_bytes = 0;
+  return options;
+}
+
 class Rebuilder {
  public:
   Rebuilder(const CoreOptions& options, const StoreReader& from, Time wall, Store* to, RebuildListener* listener)
-      : from_(from), wall_(wall), to_(*to), listener_(*listener), known_(options, from), new_(options, *to) {
-    new_.now.wall = -kHour;  // no time is near: every timer goes to the store
-  }
+      : from_(from),
+        wall_(wall),
+        to_(*to),
+        listener_(*listener),
+        known_(options, from),
+        new_(WithoutYoungKeys(options), *to) {}
 
   absl::StatusOr<RebuildReport> Run() {
     RETURN_IF_ERROR(LoadNames());
@@ -73,9 +84,13 @@ class Rebuilder {
     RETURN_IF_ERROR(LoadHistory());
     RETURN_IF_ERROR(LoadDone());
     RETURN_IF_ERROR(FindBlocks());
-    RETURN_IF_ERROR(ForEachBlock([this](const auto& block, bool) { return ChooseLanes(*block); }));
+    RETURN_IF_ERROR(ForEachBlock([this](const auto& block, bool) {
+      journals_.NoteParents(*block);
+      return ChooseLanes(*block);
+    }));
     RETURN_IF_ERROR(ForEachBlock([this](const auto& block, bool compacted) { return RebuildBlock(block, compacted); }));
     RETURN_IF_ERROR(SaveWithoutBlock());
+    RETURN_IF_ERROR(journals_.Finish([this] { return FlushIfFull(); }));
     RETURN_IF_ERROR(SaveKeys());
     RETURN_IF_ERROR(SaveProducers());
     RETURN_IF_ERROR(SaveSchedules());
@@ -172,6 +187,7 @@ class Rebuilder {
       QueueCounters& counters = queue->counters;
       counters = known_.state.FindQueue(queue->id)->counters;
       counters.scheduled = counters.available = counters.running = counters.retryable = counters.dead = 0;
+      counters.blocked = 0;
     }
     epoch_seen_ = report_.applied.epoch;
     time_seen_ = report_.applied.time_micros;
@@ -252,13 +268,15 @@ class Rebuilder {
       Decoder decoder(key.substr(1));
       const TaskId task(decoder.Big64());
       const char kind = static_cast<char>(decoder.Byte());
-      if (kind == 'B') return absl::OkStatus();
+      if (kind == 'B' || kind == 'M') return absl::OkStatus();
       if (task != facts.id) finish();
       facts.id = task;
       if (kind == 'R') {
         ASSIGN_OR_RETURN(records::TaskRecord record, OpenRecord<records::TaskRecord>(key, value));
         facts.record = std::make_unique<records::TaskRecord>(std::move(record));
         See(facts.record->last_token(), facts.record->end_time());
+      } else if (kind == 'J') {
+        ASSIGN_OR_RETURN(facts.journal, OpenRecord<records::JournalRecord>(key, value));
       } else if (kind == 'S') {
         ASSIGN_OR_RETURN(records::SpecRecord spec, OpenRecord<records::SpecRecord>(key, value));
         facts.changed = std::make_shared<const ChangedTask>(std::move(spec));
@@ -309,8 +327,13 @@ class Rebuilder {
     if (has_type) return;
     const TypeId type = WithoutIsolation(task.type);
     records::TypeRecord record;
-    record.set_name(spec.type());
+    record.set_name(flows::TypeOf(spec));
     *record.mutable_labels() = spec.worker_labels();
+    if (spec.has_workflow()) {
+      SetLabels(flows::kGraphLabel, record.mutable_labels());
+    } else if (task.record && task.record->has_steps() && type != task.block->lane_of(task.id.slot()).type) {
+      SetLabels(flows::kStepsLabel, record.mutable_labels());
+    }
     const std::string labels = LabelText(record.labels());
     if (record.name().empty() || !state.FindType(record.name(), labels).empty()) {
       record.set_name(fmt::format("recovered-{}", type.value()));
@@ -387,6 +410,7 @@ class Rebuilder {
   enum class Fate : uint8_t { kOver, kAlone, kInRun };
 
   Fate SaveDead(const Facts& facts, std::string_view note) {
+    journals_.Keep(facts, facts.journal, &note);
     SaveFinal(facts);
     new_.state.Count(new_.state.FindQueue(facts.lane.queue), Counter::kDead, 1);
     HoldKey(LaneOf(facts.lane, facts.group), facts.id, kNever);
@@ -435,7 +459,6 @@ class Rebuilder {
 
     NeedNames(facts);
     Lane* lane = LaneOf(facts.lane, facts.group);
-    new_.state.CountBytes(lane->queue, task, static_cast<int64_t>(facts.spec().size()));
     NoteUnique(facts);
     const records::TaskRecord* record = had_record ? &*facts.record : nullptr;
     *expiry = std::min(*expiry, Lifecycle::DeadlineOf(facts.extras(), block.create_time(), record).time);
@@ -443,27 +466,36 @@ class Rebuilder {
     if (running && note.empty()) note = "it was running and has been requeued";
     if (!had_record && !facts.belongings.empty()) note = "its record was corrupt; it restarts from the first attempt";
     const Time run_time = block.extras(slot).run_time;
-    if (!had_record && (lane->id != entry.lane || (running && entry.fifo && run_time != 0))) {
+    if (!had_record && (lane->id != entry.lane || (running && entry.fifo && run_time != 0) ||
+                        journals_.NeedsRecord(task, facts.journal))) {
       // The block names a lane that is no more, or the task has its key although others came before it: a record says
       // where it waits.
       facts.record = std::make_unique<records::TaskRecord>(
           MakeRecord(block, slot, run_time > time_seen_ ? State::kRetryable : State::kAvailable));
       facts.record->set_run_time(std::max(run_time, block.create_time()));
       facts.belongings.clear();
-    } else if (!had_record) {
-      Saved(task, entry.queue, run_time != 0 ? State::kScheduled : State::kAvailable, note);
-      return Fate::kInRun;
-    } else if (running) {
+    } else if (had_record && running) {
       facts.record->set_state(static_cast<uint32_t>(State::kAvailable));
       facts.record->set_handed_out(true);
+    }
+    journals_.Keep(facts, std::move(facts.journal), &note);
+    new_.state.CountBytes(lane->queue, task, static_cast<int64_t>(facts.waiting_bytes()));
+    if (!facts.record) {
+      Saved(task, entry.queue, run_time != 0 ? State::kScheduled : State::kAvailable, note);
+      return Fate::kInRun;
     }
     facts.record->set_lane_id(lane->id.value());
     SaveRecord(facts);
     const TimerKind kind = facts.state() == State::kRetryable   ? TimerKind::kRetryable
                            : facts.state() == State::kScheduled ? TimerKind::kPostponed
+                           : facts.blocked()                    ? TimerKind::kBlocked
                                                                 : TimerKind::kReturned;
     timers_.Add(lane, facts.record->run_time(), task, 1, kind);
-    if (had_record || running) HoldKey(lane, task, facts.record->run_time());
+    // A signal gives a task a record before its turn.
+    const bool only_signalled = facts.record->has_journal() && !Lifecycle::WasHandedOut(*facts.record);
+    if ((had_record && !only_signalled) || running || facts.record->has_steps()) {
+      HoldKey(lane, task, facts.record->run_time());
+    }
     Saved(task, facts.lane.queue, facts.state(), note);
     return Fate::kAlone;
   }
@@ -732,7 +764,8 @@ class Rebuilder {
     new_.state.ClearChanges();
     for (const auto& [name, queue] : new_.state.queues()) {
       QueueCounters& counters = queue->counters;
-      const uint64_t alive = counters.scheduled + counters.available + counters.retryable + counters.dead;
+      const uint64_t alive =
+          counters.scheduled + counters.available + counters.retryable + counters.blocked + counters.dead;
       counters.enqueued_total = std::max(counters.enqueued_total, alive);
     }
     Applied& applied = report_.applied;
@@ -765,6 +798,7 @@ class Rebuilder {
   CoreContext new_;
   const Keys& keys_ = new_.keys;
   Timers timers_{new_};
+  flows::JournalRepair journals_{known_, new_};
   RebuildReport report_;
 
   std::map<BlockId, bool> blocks_;  // that are stored; true: compacted
