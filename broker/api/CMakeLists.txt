@@ -81,6 +81,6 @@ penstock_library(penstock_api
     workflows/validate.cc
     workflows/workflow_calls.cc
   DEPENDS penstock_access penstock_common penstock_messages penstock_status_details absl::flat_hash_map absl::flat_hash_set
-  PRIVATE_DEPENDS penstock_api_json penstock_core penstock_storage penstock_records absl::strings fmt::fmt OpenSSL::Crypto
+  PRIVATE_DEPENDS penstock_core penstock_storage penstock_records absl::strings fmt::fmt OpenSSL::Crypto
                   PkgConfig::PENSTOCK_XXHASH)
 target_include_directories(penstock_api SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})

@@ -48,6 +48,17 @@ ScriptEdge& ApiWorld::edge() {
 }
 
 void ApiWorld::Post(Command command) {
+  // As in Work, small fencing tokens select a task that the worker has received.
+  const auto use_lease = [this](auto* step_call) {
+    if (step_call == nullptr) return;
+    const std::optional<FencingToken> token = step_call->token;
+    if (!token || token->value() >= lent_.size()) return;
+    step_call->task = lent_[token->value()].task;
+    step_call->token = lent_[token->value()].token;
+  };
+  use_lease(std::get_if<ApplyStepCommand>(&command));
+  use_lease(std::get_if<GetStepsCommand>(&command));
+  use_lease(std::get_if<ListChildrenCommand>(&command));
   std::visit(
       [&](auto& named) {
         if constexpr (requires { named.ticket; }) named.ticket = driver().NewTicket();

@@ -9,7 +9,6 @@
 #include "broker/api/tasks/convert.h"
 #include "broker/core/flows/graph.h"
 #include "broker/model/workflow.h"
-#include "common/json/syntax.h"
 #include "common/status.h"
 #include "fmt/format.h"
 
@@ -17,10 +16,6 @@ namespace penstock::broker::workflows {
 namespace {
 
 constexpr size_t kMaxNameBytes = 256;
-
-bool IsJsonObject(const std::string& text) {
-  return api_json::CheckSyntax(text).ok() && absl::StripLeadingAsciiWhitespace(text).front() == '{';
-}
 
 absl::Status CheckReferences(const FieldPath& at, const v1::WorkflowStep& step) {
   RETURN_IF_ERROR(CheckCount(FieldPath(at, "depends_on"), step.depends_on_size(), flows::kMaxSteps));
@@ -35,9 +30,6 @@ absl::Status CheckReferences(const FieldPath& at, const v1::WorkflowStep& step) 
     if (name.empty() || source.empty() || std::max(name.size(), source.size()) > kMaxNameBytes) {
       return BadField(inputs, fmt::format("field names and sources must be 1 to {} bytes", kMaxNameBytes));
     }
-  }
-  if (!step.inputs().empty() && !step.task().payload().empty() && !IsJsonObject(step.task().payload())) {
-    return BadField(inputs, "requires a payload that is empty or a JSON object");
   }
   return absl::OkStatus();
 }
@@ -94,7 +86,6 @@ class Validator {
       return BadField(at, fmt::format("workflows can be nested at most {} levels deep", flows::kMaxDepth));
     }
     RETURN_IF_ERROR(CheckName(FieldPath(at, "name"), workflow.name(), limits_.name));
-    if (workflow.steps().empty()) return BadField(FieldPath(at, "steps"), "is required");
     RETURN_IF_ERROR(CheckCount(FieldPath(at, "steps"), workflow.steps_size(), flows::kMaxSteps));
     if (ancestors_.empty() && workflow.ByteSizeLong() > flows::kMaxGraphBytes) {
       return BadField(at, fmt::format("must be at most {} bytes, got {}; pass large data as the workflow's input",
