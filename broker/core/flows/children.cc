@@ -19,6 +19,21 @@ bool HasRoom(const QueueState& queue, uint64_t bytes) {
          queue.waiting_bytes + bytes <= limits.max_waiting_bytes;
 }
 
+// Tasks behind the FIFO key of the workflow or an ancestor cannot run until the fan-out ends. They may be what fills
+// the queue, so the fan-out then continues with one child at a time.
+bool MayExceedLimit(Env& env, const Flow& flow, const StepRecord& map) {
+  if (UnfinishedChildren(map) > 0) return false;
+  for (TaskId id = flow.id; !id.empty();) {
+    const auto task = env.lifecycle.Load(id);
+    if (!task.ok() || task->block == nullptr) break;  // deleted, so it holds no key
+    const Lane* lane = task->lane.fifo ? env.context.state.FindLane(task->lane) : nullptr;
+    const uint64_t itself = env.context.state.FindLease(id) == nullptr ? 1 : 0;
+    if (lane != nullptr && lane->fresh_count + lane->timed_count() > itself) return true;
+    id = TaskId(task->extras().parent.task);
+  }
+  return false;
+}
+
 // Lifecycle::Workflows::Revive updates the step.
 bool RedriveIfDead(Env& env, TaskId child) {
   if (child.empty()) return false;
@@ -92,7 +107,7 @@ absl::StatusOr<bool> StartNextChild(Env& env, Flow* flow, StepRecord* map, Child
   const NewTask& task = builder.Build(spec, index);
   const auto place = PlaceChild(env, flow, map, spec, task);
   if (!place) return false;
-  if (!HasRoom(*place->queue, task.spec.size())) {
+  if (!HasRoom(*place->queue, task.spec.size()) && !MayExceedLimit(env, *flow, *map)) {
     map->set_full_queue(place->queue->id.value());
     map->set_next_bytes(static_cast<uint32_t>(task.spec.size()));
     return false;
@@ -117,6 +132,7 @@ bool PollRoom(Env& env, const Flow& flow, const StepRecord& map) {
   const bool half_empty = (queue->settings.max_waiting == 0 || queue->waiting() <= queue->settings.max_waiting / 2) &&
                           queue->waiting_bytes <= queue->settings.max_waiting_bytes / 2;
   if (HasRoom(*queue, map.next_bytes()) && (half_empty || UnfinishedChildren(map) == 0)) return true;
+  if (MayExceedLimit(env, flow, map)) return true;
   env.work.AddAfter(kSecond, flow.id);
   return false;
 }
@@ -168,11 +184,11 @@ absl::Status CountChild(Env& env, Flow* flow, TaskId child, const ParentLink& li
 
 void StopStep(Env& env, Flow* flow, StepRecord* step) {
   if (!IsRunning(*step) || step->cancelling()) return;
+  if (IsMap(*step) && IsDoomed(*step)) step->set_broken(true);
   step->set_cancelling(true);
   step->clear_full_queue();
   env.journals.Changed(flow);
   if (IsMap(*step)) {
-    if (IsDoomed(*step)) step->set_broken(true);
     env.SettleMap(flow, step);
   } else if (step->kind() != v1::STEP_KIND_CALL) {
     env.EndStep(flow, step, v1::STEP_STATE_CANCELLED);

@@ -183,6 +183,11 @@ absl::Status FinishGraph(Env& env, const Flow& flow, const StoredTask& task) {
                 fmt::format("step {}{} failed: {}{}{}", step->name(), child, step->error_type(),
                             step->error_type().empty() ? "" : ": ", step->error_message()));
   }
+  // A repair may have lost the reason for a cancellation.
+  for (const StepRecord& step : flow.journal.steps()) {
+    if (step.state() != v1::STEP_STATE_CANCELLED) continue;
+    return fail(DeadReason::kChildFailed, "child failed", fmt::format("step {} was cancelled", step.name()));
+  }
   absl::StatusOr<v1::StepValue> output = v1::StepValue();
   if (const int number = flow.definition->graph->output; number >= 0) {
     output = ReadSource(env, flow, flow.journal.steps(number).name(), env.context.options.max_result_bytes);

@@ -66,10 +66,14 @@ bool TakesChildBack(const Flow& flow, const StepRecord& step, bool parent_is_dea
     return NeedsRetry(flow, step) &&
            (reset.empty() || std::count(reset.begin(), reset.end(), NumberOf(flow, step)) == 0);
   }
-  if (!HasEnded(step)) return !step.cancelling();
+  const v1::Workflow& workflow = flow.definition->spec.workflow();
+  if (!HasEnded(step)) {
+    const bool failed_fast =
+        workflow.fail_fast() && IsMap(step) && IsDoomed(step) && !workflow.steps(NumberOf(flow, step)).allow_failure();
+    return !step.cancelling() && !failed_fast;
+  }
   // A handler may have caught the failure, and fail_fast has cancelled other steps because of it.
-  if (flow.journal.has_ending() || !flow.definition->graph || flow.definition->spec.workflow().fail_fast())
-    return false;
+  if (flow.journal.has_ending() || !flow.definition->graph || workflow.fail_fast()) return false;
   const std::vector<int> dependents = Dependents(flow, step);
   return NeedsRetry(flow, step) && !step.broken() && std::all_of(dependents.begin(), dependents.end(), [&](int i) {
            return flow.journal.steps(i).start_time() == 0;

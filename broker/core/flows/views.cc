@@ -145,7 +145,9 @@ absl::StatusOr<std::string> FindWorkflow(Env& env, TaskId id) {
   }
   if (!absl::IsNotFound(task.status())) RETURN_IF_ERROR(task.status());
   std::string past;
-  if (task.ok() || !env.lifecycle.FinishedUnder(id, &past))
+  // A task of a deleted queue has a record until the janitor reaches it.
+  const bool deleted = task.ok() || env.context.commit.Get(Family::kTasks, env.context.keys.TaskRecord(id)).ok();
+  if (deleted || !env.lifecycle.FinishedUnder(id, &past))
     return absl::NotFoundError(fmt::format("task {} not found", id.ToString()));
   if (past.empty()) {
     ASSIGN_OR_RETURN(const Flow* flow, env.journals.Load(id));

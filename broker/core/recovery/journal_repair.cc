@@ -65,7 +65,8 @@ bool JournalRepair::KeepJournal(const Lifecycle::StoredTask& task, records::Jour
   bool intact = !outcome_lost;
   const bool stopped = dead || journal->has_ending();
   for (StepRecord& step : *journal->mutable_steps()) {
-    const bool outdated = dead ? IsRunning(step) : stopped && !is_graph && !HasEnded(step) && !step.cancelling();
+    const bool unexpected = stopped ? !HasEnded(step) && !step.cancelling() : step.state() == v1::STEP_STATE_CANCELLED;
+    const bool outdated = dead ? IsRunning(step) : !is_graph && unexpected;
     if (!outdated && KeepStep(task.id, step)) continue;
     step = LostStep(step, is_graph, stopped);
     intact = false;
