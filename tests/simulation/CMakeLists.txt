@@ -15,3 +15,6 @@ penstock_test(simulation_test
 # From 2,000 seeds on, a coverage point that is never reached fails the run.
 penstock_check(simulation_seeds COMMAND penstock-sim --jobs 2 --shrink DEFAULT --seeds 2000 FULL --seeds 20000
   BUILDS penstock-sim LABELS reliability COST 40 PROCESSORS 2)
+
+set(PENSTOCK_AREA simulation)
+add_subdirectory(workflows)
