@@ -253,9 +253,12 @@ class GrpcStream(Stream):
 
     def __next__(self):
         try:
-            return json_format.MessageToDict(class_of(self._method.output_type).FromString(next(self._call)))
+            response = class_of(self._method.output_type).FromString(next(self._call))
         except grpc.RpcError as error:
             raise Refused(error.code().name.lower(), error.details()) from None
+        if self._method.name == "EnqueueStream":
+            response.ClearField("error_details")  # their google.rpc types are not in the pool
+        return json_format.MessageToDict(response)
 
     def close(self):
         self._requests.put(None)
@@ -268,7 +271,7 @@ class Case(unittest.TestCase):
         self.addCleanup(broker.close)
         return broker
 
-    def refused(self, code, call, *arguments, **more):
+    def refused(self, code, call, /, *arguments, **more):
         with self.assertRaises(Refused) as caught:
             call(*arguments, **more)
         self.assertEqual(caught.exception.code, code, caught.exception.message)
