@@ -21,6 +21,8 @@ const counts = {
   many: [400_000, 30_000],
   drain: [200_000, 20_000],
   latency: [550, 550],
+  chain: [50_000, 5000], // workflows of 3 steps
+  'fan-out': [10_000, 10_000], // children of one workflow
 };
 // Settings of BullMQ, of which the first round finds the best. Penstock has the defaults of load.mjs.
 const variants = {
@@ -31,6 +33,8 @@ const variants = {
   ],
   drain: [{ concurrency: 100 }, { concurrency: 500 }, { concurrency: 500, pipelining: true }],
   latency: [{}],
+  chain: [{ concurrency: 100 }, { concurrency: 500, pipelining: true }, { concurrency: 500, chainsPerCall: 100 }],
+  'fan-out': [{ concurrency: 100 }, { concurrency: 500 }, { concurrency: 500, pipelining: true }],
 };
 const wanted = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(counts);
 
@@ -122,7 +126,9 @@ for (const scenario of wanted) {
   }
   for (const figure of Object.keys(results.penstock[0])) {
     const [ours, theirs] = ['penstock', 'bullmq'].map((product) => median(results[product].map((one) => one[figure])));
-    const unit = { perSecond: ' a second', cpuMicros: ' µs of CPU a task' }[figure] ?? ` ms ${figure}`;
+    const unit =
+      { perSecond: ' a second', cpuMicros: ` µs of CPU a ${scenario === 'chain' ? 'chain' : 'task'}` }[figure] ??
+      ` ms ${figure}`;
     const show = (value) => value.toLocaleString('en', { maximumFractionDigits: figure === 'perSecond' ? 0 : 2 });
     const ratio = (ours / theirs).toFixed(2);
     console.log(`${scenario}: Penstock ${show(ours)}, BullMQ ${show(theirs)}${unit}: ${ratio} x`);

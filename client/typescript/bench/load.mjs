@@ -1,10 +1,11 @@
 // One process of a measurement: node load.mjs PRODUCT SCENARIO PORT COUNT [SETTINGS]. Prints a line of JSON.
+import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 
 const [product, scenario, port, countText, settings = '{}'] = process.argv.slice(2);
 const count = Number(countText);
 const inFlight = 1000;
-const { perCall = 1000, calls = 4, concurrency = 200, pipelining = false } = JSON.parse(settings);
+const { perCall = 1000, calls = 4, concurrency = 200, pipelining = false, chainsPerCall = 1 } = JSON.parse(settings);
 const rate = 100;
 
 const clock = () => Number(process.hrtime.bigint()) / 1e6; // of the machine, in milliseconds
@@ -14,8 +15,12 @@ const sleep = (millis) => new Promise((resolve) => setTimeout(resolve, millis));
 const pool = randomBytes(1 << 20).toString('base64url');
 const body = (n) => ({ n, time: clock(), text: pool.slice((n * 7919) % 1_000_000, ((n * 7919) % 1_000_000) + 208) });
 
+function* bodies() {
+  for (let n = 0; n < count; n++) yield body(n);
+}
+
 async function openPenstock() {
-  const { Client, Worker } = await import('../dist/index.mjs');
+  const { Client, Worker, Workflow } = await import('../dist/index.mjs');
   const endpoint = `127.0.0.1:${port}`;
   const client = new Client({ endpoint });
   return {
@@ -30,16 +35,33 @@ async function openPenstock() {
       worker.start();
       return () => worker.stop();
     },
+    addChains: (n) => {
+      const flow = new Workflow('chain', { queue: 'bench' });
+      const first = flow.add('first', 'work', body(n));
+      const second = flow.add('second', 'work', body(n), { dependsOn: [first] });
+      flow.add('third', 'work', body(n), { dependsOn: [second] });
+      return client.enqueueWorkflow(flow);
+    },
+    fanOuts: (onJoin) => {
+      const worker = new Worker({ endpoint, queues: ['bench'], concurrency });
+      worker.handle('child', async ({ n }) => n);
+      worker.handle('join', async (_, { step }) => onJoin(await step.map('all', 'child', bodies())));
+      worker.start();
+      return () => client.enqueue('bench', 'join');
+    },
   };
 }
 
 async function openBullmq() {
-  const { Queue, Worker } = await import('bullmq');
+  const { FlowProducer, Queue, Worker } = await import('bullmq');
   const { Redis } = await import('ioredis');
   const connect = () =>
     new Redis({ host: '127.0.0.1', port: Number(port), maxRetriesPerRequest: null, enableAutoPipelining: pipelining });
   const queue = new Queue('bench', { connection: connect() });
   const options = { removeOnComplete: true };
+  const flows = new FlowProducer({ connection: connect() });
+  const job = (name, data, children) => ({ name, queueName: 'bench', data, opts: options, children });
+  const chain = (n) => job('third', body(n), [job('second', body(n), [job('first', body(n))])]);
   await queue.waitUntilReady();
   return {
     add: (n) => queue.add('work', body(n), options),
@@ -48,6 +70,21 @@ async function openBullmq() {
     work: (handler, concurrency) => {
       const worker = new Worker('bench', async (job) => handler(job.data), { connection: connect(), concurrency });
       return () => worker.close();
+    },
+    addChains: (from, size) =>
+      size === 1 ? flows.add(chain(from)) : flows.addBulk(Array.from({ length: size }, (_, i) => chain(from + i))),
+    fanOuts: (onJoin) => {
+      const handler = async (job) =>
+        job.name === 'child' ? job.data.n : onJoin(Object.values(await job.getChildrenValues()));
+      new Worker('bench', handler, { connection: connect(), concurrency });
+      return () =>
+        flows.add(
+          job(
+            'join',
+            {},
+            Array.from(bodies(), (data) => job('child', data)),
+          ),
+        );
     },
   };
 }
@@ -78,7 +115,45 @@ async function drain(concurrency, onTask = () => undefined) {
   return clock() - first;
 }
 
-if (scenario === 'enqueue') {
+/** Returns a function that runs so many chains, from the first enqueue to the last step. */
+function chainRunner() {
+  let stepsLeft, finish;
+  queue.work(async () => void (--stepsLeft === 0 && finish()), concurrency);
+  return (chains) => {
+    stepsLeft = 3 * chains;
+    const add = (call) => queue.addChains(call * chainsPerCall, Math.min(chainsPerCall, chains - call * chainsPerCall));
+    return Promise.all([
+      new Promise((resolve) => (finish = resolve)),
+      inParallel(chains / chainsPerCall, inFlight / chainsPerCall, add),
+    ]);
+  };
+}
+
+/** Returns a function that runs one fan-out, from the enqueue until the parent has read all results. */
+function fanOutRunner() {
+  let finish;
+  const start = queue.fanOuts((results) => finish(results));
+  return async () => {
+    const [results] = await Promise.all([new Promise((resolve) => (finish = resolve)), start()]);
+    assert.equal(
+      results.reduce((sum, n) => sum + n, 0),
+      (count * (count - 1)) / 2,
+    );
+  };
+}
+
+let warmUpCpu;
+let repeats = 1;
+
+if (scenario === 'chain' || scenario === 'fan-out') {
+  const run = scenario === 'chain' ? chainRunner() : fanOutRunner();
+  if (scenario === 'fan-out') repeats = 3;
+  await run(Math.ceil(count / 10)); // warms up with a tenth of the chains, or with one fan-out
+  warmUpCpu = process.cpuUsage();
+  const begin = clock();
+  for (let i = 0; i < repeats; i++) await run(count);
+  result.perSecond = ((repeats * count) / (clock() - begin)) * 1000;
+} else if (scenario === 'enqueue') {
   await inParallel(inFlight, inFlight, (n) => queue.add(n)); // warm
   const begin = clock();
   await inParallel(count, inFlight, (n) => queue.add(n));
@@ -108,7 +183,7 @@ if (scenario === 'enqueue') {
   }
 }
 // What a busy machine changes least.
-const { user, system } = process.cpuUsage();
-result.cpuMicros = (user + system) / count;
+const { user, system } = process.cpuUsage(warmUpCpu);
+result.cpuMicros = (user + system) / (repeats * count);
 console.log(JSON.stringify(result));
 process.exit(0);

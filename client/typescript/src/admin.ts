@@ -27,6 +27,7 @@ import { protoName, specOf } from './task_spec';
 import type { CallSettings } from './task_types';
 import { hasCode, sameTimes, upsert } from './upsert';
 import type { Method } from './wire';
+import { checkFilterSupport } from './workflows/support';
 
 /** Pages of anything that the API lists. */
 function pagesOf<Response extends { nextPageToken: string }, Item>(
@@ -369,6 +370,7 @@ export class Bulk {
     checkConditions(spec.filter, 'filter.');
     if (spec.limit !== undefined && spec.limit < 1)
       throw invalidField('limit', 'must be at least 1; omit it for no limit');
+    await checkFilterSupport(this.#links.calls, spec.filter, this.#links.settings(options));
     const request = { spec, requestId: randomUUID() };
     return toJob((await this.#ask(api.bulkServiceStartBulkJob, request, options)).job!);
   }

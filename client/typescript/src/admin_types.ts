@@ -50,6 +50,8 @@ export interface QueueStats {
   available: number;
   running: number;
   retryable: number;
+  /** Workflows that are waiting for children, a sleep or a signal. */
+  blocked: number;
   dead: number;
   /** Waiting or running tasks that are suspected of crashing workers. */
   suspects: number;

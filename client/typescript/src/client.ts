@@ -18,13 +18,16 @@ import {
   taskServiceSubscribeTasks,
   taskServiceUpdateTask,
   taskServiceWatchTask,
+  workflowServiceGetWorkflow,
+  workflowServiceRetryWorkflow,
+  workflowServiceSignalTask,
   type EnqueueResult,
   type TaskSpecInit,
 } from './gen/messages';
 import { findUnaryMethod } from './generic/method';
 import type { JsonObject, JsonRequest } from './generic/types';
 import type { Links } from './links';
-import { checkOptions, type AnyShape } from './options';
+import { checkOptions, isRecord, type AnyShape } from './options';
 import { Pages, type PageOptions } from './pages';
 import { checkCodecs, decodeValue, encodeValue, Raw, type Codecs } from './payload';
 import { Calls, type CallOptions } from './rpc/calls';
@@ -42,6 +45,7 @@ import type {
   CallSettings,
   EnqueueOptions,
   Explanation,
+  Given,
   NewTask,
   PayloadOf,
   ResultLink,
@@ -57,6 +61,9 @@ import type {
 import { performance } from './timers';
 import { traceSend } from './tracing';
 import { Waits } from './waits';
+import { checkFilterSupport, unsupported } from './workflows/support';
+import type { SignalTarget, WorkflowStatus } from './workflows/types';
+import { Workflow, type WorkflowRunOptions } from './workflows/workflow';
 import { randomUUID } from 'node:crypto';
 
 export interface ClientOptions extends TokenOptions {
@@ -208,6 +215,62 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     });
   }
 
+  /** Starts a graph. The workflow is a task, so `result`, `cancel` and `explain` apply to it. */
+  enqueueWorkflow<Steps extends TaskMap<Steps>, Input extends TaskArguments, Result = unknown>(
+    workflow: Workflow<Steps, Input>,
+    ...rest: undefined extends Input
+      ? [options?: WorkflowRunOptions<Result> & CallSettings & { input?: Given<Input> }]
+      : [options: WorkflowRunOptions<Result> & CallSettings & { input: Given<Input> }]
+  ): Promise<EnqueuedTask<Result>>;
+  enqueueWorkflow(
+    workflow: Workflow,
+    options: WorkflowRunOptions & CallSettings & { input?: unknown } = {},
+  ): Promise<EnqueuedTask> {
+    return new Promise((resolve, reject) => {
+      if (!(workflow instanceof Workflow)) throw invalidField('workflow', `must be a Workflow, got ${shown(workflow)}`);
+      checkOptions(options, shapes.enqueueWorkflow);
+      const { input, timeout, signal, ...rest } = options;
+      const task = workflow.toTask(rest);
+      task.payload = input;
+      // An older broker sees only a task without a type.
+      const fail = (error: Error): void =>
+        reject(error instanceof PenstockError && error.field === 'type' ? unsupported(error) : error);
+      this.enqueueOne(task, { timeout, signal }, resolve, fail);
+    });
+  }
+
+  /**
+   * Sends a signal to an unfinished task, and returns that task's ID. The signal is buffered until a step waits for it.
+   * Calls with the same `requestId` within 10 minutes send it once.
+   */
+  async signal(
+    target: SignalTarget,
+    name: string,
+    value?: unknown,
+    options: CallSettings & { requestId?: string } = {},
+  ): Promise<string> {
+    const settings = this.settings(options, { ...shapes.call, requestId: true });
+    const { bytes: data, contentType } = encodeValue(value, undefined, 'value');
+    const request = {
+      ...recipientOf(target),
+      name,
+      value: { data, contentType },
+      requestId: options.requestId || randomUUID(),
+    };
+    return (await this.calls.ask(workflowServiceSignalTask, request, settings)).taskId;
+  }
+
+  /** Returns the steps of a graph or durable handler, without their results. */
+  async getWorkflow(taskId: string, options?: CallSettings): Promise<WorkflowStatus> {
+    return (await this.calls.ask(workflowServiceGetWorkflow, { taskId }, this.settings(options))) as WorkflowStatus;
+  }
+
+  /** Retries a dead workflow and keeps its completed steps. `fromStep` also runs that step and all after it again. */
+  async retryWorkflow(taskId: string, options: CallSettings & { fromStep?: string } = {}): Promise<void> {
+    const settings = { ...this.settings(options, { ...shapes.call, fromStep: true }), once: true };
+    await this.calls.ask(workflowServiceRetryWorkflow, { taskId, fromStep: options.fromStep }, settings);
+  }
+
   /** The typed result of a defined task. Rejects with `INVALID_ARGUMENT` if the task has another type. */
   result<Payload extends TaskArguments, Result>(
     definition: TaskDefinition<Payload, Result>,
@@ -289,7 +352,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     }
   }
 
-  /** Cancels a task: true if it is cancelled, false if it runs and was asked to stop. */
+  /** Cancels a task: true if it is cancelled, false if it or its children still run and were asked to stop. */
   async cancel(taskId: string, options: CallSettings & { reason?: string } = {}): Promise<boolean> {
     const request = { taskId, reason: options.reason };
     const settings = this.settings(options, { ...shapes.call, reason: true });
@@ -347,6 +410,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   list(filter: TaskFilter, options: PageOptions = {}): Pages<Task> {
     return new Pages(options, async ({ pageSize, pageToken }) => {
       checkOptions(filter, shapes.filter, 'filter');
+      await checkFilterSupport(this.calls, filter, this.settings(options, shapes.page));
       const request = { filter, pageSize, pageToken, includeLastError: true };
       const page = await this.calls.ask(taskServiceListTasks, request, this.settings(options, shapes.page));
       return { items: page.tasks.map((task) => toTask(task, this.codecs)), nextPageToken: page.nextPageToken };
@@ -447,7 +511,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     reject: (error: Error) => void,
     resolve: (results: readonly EnqueueResult[], first: number) => void,
   ): void {
-    const span = traceSend(specs[0]!.queue!, specs[0]!.type!, specs.length);
+    const span = traceSend(specs[0]!.queue!, specs[0]!.type ?? specs[0]!.workflow?.name ?? '', specs.length);
     if (span === undefined) return this.add(specs, options, reject, resolve);
     const fail = (error: Error): void => {
       span.end(error);
@@ -521,6 +585,13 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
 
 function isFinished(state: TaskState | undefined): boolean {
   return state === 'completed' || state === 'cancelled' || state === 'dead';
+}
+
+function recipientOf(target: SignalTarget): { taskId: string } | { queue: string; uniqueKey: string } {
+  if (typeof target === 'string') return { taskId: target };
+  if (isRecord(target) && 'id' in target) return { taskId: target.id };
+  checkOptions(target, ['queue', 'uniqueKey'], 'target');
+  return target;
 }
 
 /** An error about one of several tasks. */

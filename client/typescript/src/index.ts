@@ -9,6 +9,18 @@ export { Raw, type Codec, type Codecs } from './payload';
 export type { TlsOptions } from './rpc/endpoint';
 export type { TokenOptions } from './rpc/token';
 export type { Moment, Span } from './span';
+export { ChildFailed, Suspended } from './steps/errors';
+export type * from './steps/types';
 export { defineTask, type PreparedTask, type TaskArguments, type TaskDefinition } from './task_definition';
 export type * from './task_types';
 export * from './worker/index';
+export type * from './workflows/types';
+export {
+  Workflow,
+  type GraphStepOptions,
+  type StepPayload,
+  type StepRef,
+  type WorkflowError,
+  type WorkflowOptions,
+  type WorkflowRunOptions,
+} from './workflows/workflow';

@@ -1,6 +1,6 @@
 // The options of the client's calls at run time. The compiler keeps each shape in step with its type.
 import type * as admin from './admin_types';
-import type { Shape } from './options';
+import type { AnyShape, Shape } from './options';
 import type { PageOptions } from './pages';
 import type * as tasks from './task_types';
 
@@ -43,7 +43,31 @@ export const taskOptions: Shape<tasks.TaskOptions> = {
 
 export const enqueueOptions: Shape<tasks.EnqueueOptions> = { ...taskOptions, ...call };
 
-export const newTask: Shape<tasks.NewTask> = { queue: true, type: true, payload: true, ...taskOptions };
+/** A spec that was read from the broker also has the key `parent`. */
+export const newTask: Shape<tasks.NewTask & Pick<tasks.TaskSpec, 'parent'>> = {
+  queue: true,
+  type: true,
+  payload: true,
+  workflow: true,
+  parent: true,
+  ...taskOptions,
+};
+
+function taskOptionsWithout(...names: string[]): AnyShape {
+  return Object.fromEntries(Object.entries(taskOptions).filter(([name]) => !names.includes(name)));
+}
+
+export const childOptions: AnyShape = { queue: true, ...taskOptionsWithout('uniqueKey') };
+
+export const workflowOptions: AnyShape = {
+  queue: true,
+  failFast: true,
+  ...taskOptionsWithout('maxAttempts', 'retryPolicy', 'runTimeout', 'workerLabels'),
+};
+
+export const workflowRun: AnyShape = { ...workflowOptions, output: true };
+
+export const enqueueWorkflow: AnyShape = { ...workflowRun, ...call, input: true };
 
 export const taskChange: Shape<tasks.TaskChange> = {
   ...taskOptions,
@@ -64,6 +88,8 @@ export const filter: Shape<tasks.TaskFilter> = {
   endCreateTime: true,
   error: true,
   where: true,
+  parent: true,
+  workflows: true,
 };
 
 export const queueSettings: Shape<admin.QueueSettings> = {

@@ -28,9 +28,9 @@ export function toMillis(span: Span, field: string): number {
 }
 
 /** The milliseconds of a delay. A negative delay means now. */
-export function toDelay(delay: Span): number {
+export function toDelay(delay: Span, field = 'delay'): number {
   if (typeof delay === 'string' && delay.startsWith('-') && text.test(delay.slice(1))) return 0;
-  return Math.max(0, toMillis(delay, 'delay'));
+  return Math.max(0, toMillis(delay, field));
 }
 
 /** A span for people: `90s`, `2h`, `1.5s`. */

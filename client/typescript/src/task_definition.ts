@@ -2,7 +2,7 @@
 import { checkOptions, isRecord } from './options';
 import * as shapes from './shapes';
 import { checkDefinition } from './task_spec';
-import type { TaskOptions } from './task_types';
+import type { NewTask, TaskOptions, WorkflowGraph } from './task_types';
 
 /** The payload of a defined task: an object of named arguments, or `void` for none. */
 // eslint-disable-next-line @typescript-eslint/no-invalid-void-type -- makes the parameter of `with` optional
@@ -24,18 +24,22 @@ export class TaskDefinition<Payload extends TaskArguments = void, Result = unkno
   readonly queue: string;
   readonly type: string;
   readonly options: Readonly<TaskOptions>;
+  /** Set by `Workflow.define`. */
+  readonly workflow: WorkflowGraph | undefined;
 
   /** @internal */
-  constructor(queue: string, type: string, options: TaskOptions) {
+  constructor(queue: string, type: string, options: TaskOptions, workflow?: WorkflowGraph) {
     checkDefinition(queue, type, options);
     this.queue = queue;
     this.type = type;
+    this.workflow = workflow;
     this.options = Object.freeze({ ...options });
   }
 
   /** Prepares one task. `options` override the definition's; `headers` and `retryPolicy` are merged by key. */
   with(payload: Payload, options?: TaskOptions & { queue?: string | undefined }): PreparedTask<Result> {
-    const task = { queue: this.queue, type: this.type, payload, ...this.options };
+    const task: NewTask = { queue: this.queue, type: this.type, payload, ...this.options };
+    if (this.workflow !== undefined) task.workflow = this.workflow;
     if (options !== undefined) override(task, options);
     return task as PreparedTask<Result>;
   }
@@ -52,7 +56,8 @@ export function defineTask<Payload extends TaskArguments = void, Result = unknow
 
 const overrides = { ...shapes.taskOptions, queue: true } as const;
 
-function override(task: TaskOptions, options: TaskOptions): void {
+/** @internal */
+export function override(task: TaskOptions, options: TaskOptions): void {
   checkOptions(options, overrides);
   const { headers, retryPolicy } = task;
   // An override also replaces the default's other spelling.

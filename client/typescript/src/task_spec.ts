@@ -6,6 +6,7 @@ import {
   type Task as TaskMessage,
   type TaskSpecInit,
   type UniqueKeyInit,
+  type WorkflowStepInit,
 } from './gen/messages';
 import { checkOptions } from './options';
 import { decodeValue, encodeValue, type Codecs } from './payload';
@@ -48,7 +49,34 @@ export function checkIsTask(task: NewTask): void {
 /** The spec of a task that is given as one object. */
 export function specOf(task: NewTask, codecs: Codecs | undefined): TaskSpecInit {
   checkIsTask(task);
-  return toSpec(task.queue, task.type, task.payload, mayHaveOptions(task) ? task : undefined, codecs, shapes.newTask);
+  if (!mayHaveOptions(task)) return toSpec(task.queue, task.type, task.payload, undefined, codecs);
+  const spec = toSpec(task.queue, task.type, task.payload, task, codecs, shapes.newTask);
+  if ('parent' in task && task.parent !== undefined)
+    throw invalidField('parent', 'cannot be set; enqueue a child with step.call');
+  if (task.workflow === undefined) return spec;
+  spec.type = undefined;
+  spec.workflow = { ...task.workflow, steps: task.workflow.steps.map((step) => stepOf(step, codecs)) };
+  return spec;
+}
+
+/** A step of a graph. The builder leaves its task in `draft`, because only the sender knows the codecs. */
+export interface DraftStep extends WorkflowStepInit {
+  name: string;
+  draft?: NewTask;
+}
+
+function stepOf(step: DraftStep, codecs: Codecs | undefined): WorkflowStepInit {
+  const { name, draft, input, inputs } = step;
+  if (draft === undefined) return step;
+  if (inputs !== undefined && codecs?.[draft.type]?.payload !== undefined) {
+    throw invalidField(
+      'payload',
+      `the step '${name}' has a codec, so pass a result as its whole payload, not as a field`,
+    );
+  }
+  // The broker supplies the payload of a step with `input`, so there is nothing for its codec to encode.
+  const applicable = codecs && input !== undefined ? { ...codecs, [draft.type]: {} } : codecs;
+  return { ...step, task: specOf(draft, applicable) };
 }
 
 /** Most tasks of a large batch have none, and skip checking and copying them. */
@@ -100,7 +128,7 @@ export function checkName(value: unknown, field: string): void {
  */
 export function checkSpec(spec: TaskSpecInit, payloadMax: number): void {
   checkName(spec.queue, 'queue');
-  checkName(spec.type, 'type');
+  checkName(spec.workflow?.name ?? spec.type, 'type');
   const { payload, priority, cost, tags } = spec;
   const size = typeof payload === 'string' ? Buffer.byteLength(payload) : (payload?.length ?? 0);
   if (size > payloadMax) throw invalidField('payload', `must be at most ${payloadMax} bytes, got ${size}`);
@@ -128,6 +156,7 @@ export function toTask(message: TaskMessage, codecs: Codecs | undefined): Task {
       message.state === 'completed' ? valueOf(result, message.resultContentType, codecs?.[type]?.result) : undefined,
     error: message.attempts.findLast((attempt) => attempt.error !== undefined)?.error ?? lastError,
     spec,
+    parent: spec.parent,
     resultBytes: result,
     createTime: message.createTime!,
   };

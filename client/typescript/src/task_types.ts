@@ -21,6 +21,9 @@ export type ResultOf<Types, Type extends keyof Types> = Types[Type] extends { re
   ? Result
   : undefined;
 
+/** `NoInfer`, also for TypeScript before 5.4: the definition decides the types, not other arguments. */
+export type Given<Type> = [Type][Type extends unknown ? 0 : never];
+
 /** How long a call may take, and what ends it early. */
 export interface CallSettings {
   /** Default: the client's. */
@@ -30,7 +33,8 @@ export interface CallSettings {
 
 export type TaskState =
   'scheduled' | 'blocked' | 'available' | 'running' | 'retryable' | 'completed' | 'cancelled' | 'dead';
-export type DeadReason = 'attempts_used_up' | 'rejected' | 'expired' | 'dropped' | 'timed_out' | 'quarantined';
+export type DeadReason =
+  'attempts_used_up' | 'rejected' | 'expired' | 'dropped' | 'timed_out' | 'quarantined' | 'child_failed';
 export type AttemptOutcome = 'completed' | 'failed' | 'snoozed' | 'released' | 'lost' | 'cancelled';
 
 /** How failed attempts are repeated. What is left out is the queue's. */
@@ -97,12 +101,29 @@ export interface TaskOptions {
 
 export interface EnqueueOptions extends TaskOptions, CallSettings {}
 
+/** A graph of steps, as `Workflow` builds it. */
+export interface WorkflowGraph {
+  name: string;
+  steps: readonly { name: string }[];
+  output?: string | undefined;
+  failFast?: boolean | undefined;
+}
+
+/** The position of a child in its workflow. */
+export interface TaskParent {
+  taskId: string;
+  step: string;
+  /** The position in a fan-out, from 0. */
+  index?: number | undefined;
+}
+
 /** A task to enqueue with others. */
 export type NewTask<Types extends TaskMap<Types> = AnyTasks> = {
-  [Type in keyof Types & string]: TaskOptions & { queue: string; type: Type } & (undefined extends PayloadOf<
-      Types,
-      Type
-    >
+  [Type in keyof Types & string]: TaskOptions & {
+    queue: string;
+    type: Type;
+    workflow?: WorkflowGraph | undefined;
+  } & (undefined extends PayloadOf<Types, Type>
       ? { payload?: PayloadOf<Types, Type> }
       : { payload: PayloadOf<Types, Type> });
 }[keyof Types & string];
@@ -198,6 +219,8 @@ export interface TaskSpec {
   workerLabels: Record<string, string>;
   resultRetention?: number | undefined;
   keepInput?: boolean | undefined;
+  workflow?: WorkflowGraph | undefined;
+  parent?: TaskParent | undefined;
 }
 
 /** The whole story of a task. */
@@ -250,6 +273,10 @@ export interface Task {
   inputKept: boolean;
   /** Payload, headers, checkpoint and result are left out, for the client lacks the right read-payloads. */
   withheld: boolean;
+  /** Whether the task is a graph, or has durable steps or signals. */
+  isWorkflow: boolean;
+  /** The workflow that enqueued the task. */
+  parent?: TaskParent | undefined;
 }
 
 /** Where anybody may read a result, and until when. */
@@ -274,6 +301,10 @@ export interface TaskFilter {
   error?: string | undefined;
   /** A condition on payloads that are JSON: `payload.customer == 42`. */
   where?: string | undefined;
+  /** The direct children of the task with this ID. */
+  parent?: string | undefined;
+  /** Only tasks with `isWorkflow`. */
+  workflows?: boolean | undefined;
 }
 
 /** A time that is not known exactly, in milliseconds from now. */

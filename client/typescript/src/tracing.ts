@@ -121,16 +121,16 @@ function taskAttributes({ id, attempt }: Traced): Api.Attributes {
 }
 
 /** Calls a handler within a span that continues the trace of the enqueue. */
-export function traceRun(task: Traced, run: () => unknown): unknown {
+export function traceRun(task: Traced, run: (traced: boolean) => unknown): unknown {
   const otel = tracing();
-  if (otel === undefined) return run();
+  if (otel === undefined) return run(false);
   const { context, propagation, ROOT_CONTEXT, SpanKind, trace } = otel;
   const parent = propagation.extract(ROOT_CONTEXT, task.headers);
   const options = { kind: SpanKind.CONSUMER, attributes: { ...processAttributes(task), ...taskAttributes(task) } };
   const span = trace.getTracer('penstock', version).startSpan(`process ${task.queue}`, options, parent);
   return context.with(trace.setSpan(parent, span), async () => {
     try {
-      return await run();
+      return await run(true);
     } catch (error) {
       fail(otel, span, error);
       throw error;

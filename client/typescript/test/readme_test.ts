@@ -1,4 +1,4 @@
-// Every example of README.md and docs/ is checked by TypeScript, runs, and prints what it says.
+// Every example of README.md, docs/ and the migration guide is checked by TypeScript, runs, and prints what it says.
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -28,7 +28,11 @@ await worker.stop();
 await client.close();
 `;
 
-const pages = ['README.md', ...readdirSync(join(root, 'docs')).map((page) => `docs/${page}`)];
+const pages = [
+  'README.md',
+  '../../docs/guides/migrate.md',
+  ...readdirSync(join(root, 'docs')).map((page) => `docs/${page}`),
+];
 const examples = pages.flatMap((page) => {
   const text = readFileSync(join(root, page), 'utf8');
   return [...text.matchAll(/^```(js|ts)\n([^]*?)^```/gm)].map(({ 1: language, 2: code, index }) => ({

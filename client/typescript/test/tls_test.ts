@@ -46,7 +46,7 @@ test('client and worker show their certificate, and check that of the broker', a
   };
   await using client = new Client({ endpoint: broker.endpoint, tls });
   const worker = new Worker({ endpoint: broker.endpoint, tls, queues: ['mail'] });
-  worker.handle('a', () => 'safe').start();
+  worker.handle('a', (_, { step }) => step.run('also a step', () => 'safe')).start();
   assert.equal(await (await client.enqueue('mail', 'a')).result(), 'safe');
   await worker.stop();
 });

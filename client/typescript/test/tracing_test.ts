@@ -5,8 +5,8 @@ import { context, propagation, SpanKind, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
 import { CompositePropagator, W3CBaggagePropagator, W3CTraceContextPropagator } from '@opentelemetry/core';
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base';
-import { Client, Snooze, Worker } from '../src/index';
-import { TestBroker } from '../src/testing';
+import { Client, Snooze, Worker, Workflow } from '../src/index';
+import { TestBroker, waitForStep } from '../src/testing';
 
 const exporter = new InMemorySpanExporter();
 let broker: TestBroker;
@@ -107,4 +107,24 @@ test('a snooze is not an error, and a batch has one span that is linked to each 
     spans('process rows').map(({ links }) => links.map((link) => link.context.spanId)),
     [spans('enqueue rows').map((span) => span.spanContext().spanId)],
   );
+});
+
+test('a workflow stays in one trace, and a suspension ends its span without an error', async () => {
+  setUpTracing();
+  await using client = new Client({ endpoint: broker.endpoint });
+  await using worker = new Worker({ endpoint: broker.endpoint, queues: ['flow'] });
+  worker.handle('wait', (_, { step }) => step.waitForSignal('go')).start();
+  const flow = new Workflow('traced', { queue: 'flow' });
+  flow.add('child', 'wait');
+  const task = await client.enqueueWorkflow(flow);
+  const { taskId } = await waitForStep(client, task.id, 'child');
+  await waitForStep(client, taskId, 'go');
+  await client.signal(taskId, 'go');
+  await task.result();
+  const spans = exporter.getFinishedSpans().filter(({ name }) => name.endsWith(' flow'));
+  assert.deepEqual(
+    spans.map(({ status }) => status.code),
+    [0, 0, 0],
+  );
+  assert.equal(new Set(spans.map((span) => span.spanContext().traceId)).size, 1);
 });

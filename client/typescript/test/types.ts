@@ -1,5 +1,5 @@
 // What TypeScript accepts and refuses: `tsc` checks this file, and nobody runs it.
-import type { Client, Worker } from '../src/index';
+import { defineTask, Workflow, type Client, type StepRef, type TaskContext, type Worker } from '../src/index';
 
 interface Tasks {
   'mail.welcome': { payload: { to: string }; result: { sent: boolean } };
@@ -38,4 +38,49 @@ export async function untyped(client: Client, worker: Worker): Promise<void> {
   const result = (await task.result()) as { sent: boolean };
   result.sent satisfies boolean;
   worker.handle('anything', async ({ to }) => ({ sent: to as string }));
+}
+
+const listUsers = defineTask<{ limit: number }, string[]>('mail', 'users.list');
+
+export async function steps(task: TaskContext<Tasks>, plain: TaskContext): Promise<void> {
+  const { step } = task;
+  task satisfies TaskContext;
+  plain satisfies TaskContext<Tasks>;
+  (await step.call('a', 'mail.clean')) satisfies number;
+  (await step.call('a', listUsers.with({ limit: 1 }))) satisfies string[];
+  (await step.map('a', listUsers, [{ limit: 1 }])) satisfies string[][];
+  (await step.waitForSignal<number>('a')).value satisfies number;
+
+  // @ts-expect-error -- it may time out
+  (await step.waitForSignal<number>('a', { timeout: '1d' })).value satisfies number;
+  // @ts-expect-error -- a tolerated failure is null
+  (await step.map('a', listUsers, [], { maxFailures: 1 })) satisfies string[][];
+  // @ts-expect-error -- another payload
+  await step.map('a', 'mail.welcome', ['ada']);
+  // @ts-expect-error -- no payload
+  await step.call('a', 'mail.welcome');
+}
+
+export async function graphs(client: Client<Tasks>): Promise<void> {
+  const flow = new Workflow<Tasks, { to: string }>('a', { queue: 'mail' });
+  const limit = flow.add('a', 'mail.clean');
+  const users = flow.add('a', listUsers, { limit });
+  const output = flow.map('a', 'mail.welcome', users, { payload: (to) => ({ to }) });
+  (await (await client.enqueueWorkflow(flow, { input: { to: 'ada' }, output })).result()) satisfies { sent: boolean }[];
+  flow.add('a', flow.define({ output: limit }), flow.input) satisfies StepRef<number>;
+  flow.add('a', defineTask('mail', 'nothing'));
+  const optional = flow.add('a', 'mail.clean', undefined, { allowFailure: true });
+
+  // @ts-expect-error -- a tolerated failure is null
+  flow.add('a', listUsers, { limit: optional });
+  // @ts-expect-error -- another result
+  flow.add('a', 'mail.welcome', { to: limit });
+  // @ts-expect-error -- another result
+  flow.add('a', 'mail.welcome', limit);
+  // @ts-expect-error -- the elements are not payloads
+  flow.map('a', 'mail.welcome', users);
+  // @ts-expect-error -- no such type
+  flow.add('a', 'mail.goodbye');
+  // @ts-expect-error -- no input
+  await client.enqueueWorkflow(flow);
 }

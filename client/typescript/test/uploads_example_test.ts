@@ -133,6 +133,19 @@ test('an import survives a broker restart, a killed worker and a database restar
   ]);
 });
 
+test('a review survives a broker restart, and ends with an approval or after a week', limit, async () => {
+  const approve = async (id: string) => (await fetch(`${base}/${id}/approval`, { method: 'POST' })).status;
+  await until(async () => (await client.queues.get('uploads')).stats!.blocked === 2);
+  await broker.stop();
+  await broker.restart();
+  assert.deepEqual([await approve('large'), await approve('unknown')], [202, 409]);
+  await until(async () => (await upload('large')).review === 'approved');
+  await broker.advance('7d');
+  await until(async () => (await query("SELECT FROM prices WHERE upload_id = 'during-outage'")).length === 0);
+  assert.equal((await upload('during-outage')).review, 'expired');
+  assert.equal((await query('SELECT FROM prices')).length, 2000);
+});
+
 test('a retried upload is stored once, and an invalid file fails with its line', limit, async () => {
   assert.deepEqual([await put('bad', 'a,1\nb'), await put('bad', 'a,1\nb'), await put('bad', 'c,2')], [202, 202, 409]);
   await (

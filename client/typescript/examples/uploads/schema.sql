@@ -4,7 +4,8 @@ CREATE TABLE IF NOT EXISTS uploads (
   state text NOT NULL DEFAULT 'pending' CHECK (state IN ('pending', 'done', 'failed')),
   -- NULL until the broker has confirmed the task, which makes this table the outbox.
   task_id text,
-  error text
+  error text,
+  review text CHECK (review IN ('approved', 'expired'))
 );
 CREATE INDEX IF NOT EXISTS pending_uploads ON uploads (id) WHERE state = 'pending';
 

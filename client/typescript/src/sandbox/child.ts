@@ -1,8 +1,10 @@
 // A sandbox process as the worker sees it. It leads a process group, which is killed when it exits.
 import { spawn, type ChildProcess } from 'node:child_process';
+import type { PenstockError } from '../errors';
 import { clearTimeout, setTimeout } from '../timers';
 import type { Logger } from '../worker/logger';
-import type { ToThread } from '../worker/protocol';
+import type { StepRequest, ToThread } from '../worker/protocol';
+import type { TaskContext } from '../worker/task_context';
 import { sandboxArguments } from './bootstrap';
 import type { Envelope, Finished, FromChild, Ready, ToChild } from './protocol';
 
@@ -24,6 +26,7 @@ export class Child {
   private readonly process: ChildProcess;
   private pending: { resolve: (message: FromChild) => void; reject: (error: Error) => void } | undefined;
   private onReport: ((report: ToThread) => void) | undefined;
+  private task: TaskContext | undefined;
   private killTimer: NodeJS.Timeout | undefined;
   private problem: string | undefined;
 
@@ -61,8 +64,13 @@ export class Child {
   }
 
   /** Rejects if the process ends first. */
-  run(message: Extract<ToChild, { kind: 'run' }>, onReport: (report: ToThread) => void): Promise<Finished> {
+  run(
+    task: TaskContext,
+    message: Extract<ToChild, { kind: 'run' }>,
+    onReport: (report: ToThread) => void,
+  ): Promise<Finished> {
     this.tasks++;
+    this.task = task;
     this.onReport = onReport;
     this.send(message);
     return this.response() as Promise<Finished>;
@@ -107,9 +115,18 @@ export class Child {
 
   private onMessage(message: FromChild | undefined): void {
     if (message?.kind === 'report') this.onReport?.(message.report);
+    else if (message?.kind === 'step') void this.relayStep(message.id, message.request);
     // The application's own handler of uncaught errors may keep the process alive, with a task that never ends.
     else if (message?.kind === 'crash') this.killAfter(1000, (this.problem = message.text));
     else if (message !== undefined) this.pending?.resolve(message);
+  }
+
+  private async relayStep(id: number, request: StepRequest): Promise<void> {
+    const response = await this.task!.sendStep(request).catch((error: unknown) => {
+      const { code, message } = error as PenstockError;
+      return { code, message };
+    });
+    if (this.process.connected) this.send({ kind: 'step', id, response });
   }
 
   /** It can take another task. */

@@ -61,7 +61,7 @@ export class SandboxPool {
     task.signal.addEventListener('abort', cancel);
     const delivery = { ...task.delivery, runTimeout: task.timeLeft };
     const finished = await child
-      .run({ kind: 'run', delivery, index: task.index, limits }, tell)
+      .run(task, { kind: 'run', delivery, index: task.index, limits }, tell)
       .finally(() => task.signal.removeEventListener('abort', cancel));
     this.busy.delete(child);
     const { residentBytes } = finished;

@@ -3,11 +3,12 @@
 import type { Delivery } from '../gen/messages';
 import type { ErrorReport } from '../worker/error_report';
 import type { CancelReason } from '../worker/outcomes';
-import type { Limits, ToThread } from '../worker/protocol';
+import type { Limits, PlainError, StepRequest, ToThread } from '../worker/protocol';
 
 export type ToChild =
   | { kind: 'run'; delivery: Delivery; index: number; limits: Limits }
   | { kind: 'cancel'; reason: CancelReason }
+  | { kind: 'step'; id: number; response: Buffer | Omit<PlainError, 'field'> }
   | { kind: 'stop' };
 
 export interface Ready {
@@ -31,6 +32,8 @@ export type FromChild =
   | Finished
   /** Progress, a log line or a checkpoint. */
   | { kind: 'report'; report: ToThread }
+  /** The worker sends it on its own connection, and responds with the same `id`. */
+  | { kind: 'step'; id: number; request: StepRequest }
   /** An uncaught error, which is about to end the process. */
   | { kind: 'crash'; text: string };
 

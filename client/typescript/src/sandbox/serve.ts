@@ -1,9 +1,11 @@
 // The inside of a sandbox process: runs the worker's handlers, one task at a time.
+import { EventEmitter, once } from 'node:events';
+import { PenstockError } from '../errors';
 import { Writer } from '../wire';
 import { reportError, toError } from '../worker/error_report';
 import { Executor } from '../worker/executor';
 import { writeOutcome } from '../worker/outcome_bytes';
-import type { ContextLinks } from '../worker/protocol';
+import type { ContextLinks, StepRequest } from '../worker/protocol';
 import type { Registry } from '../worker/registry';
 import type { Settings } from '../worker/settings';
 import { TaskContext } from '../worker/task_context';
@@ -18,11 +20,27 @@ function send(message: FromChild): void {
   process.send!({ penstock: message }, (error: Error | null) => error && killOwnGroup());
 }
 
+const stepResponses = new EventEmitter();
+let lastStepRequest = 0;
+
+async function sendStep(request: StepRequest): Promise<Buffer> {
+  const id = ++lastStepRequest;
+  send({ kind: 'step', id, request });
+  const [{ response }] = (await once(stepResponses, String(id))) as [Extract<ToChild, { kind: 'step' }>];
+  if (Buffer.isBuffer(response)) return response;
+  throw new PenstockError(response.code, response.message);
+}
+
 export async function serveSandbox(registry: Registry, { codecs, logger }: Settings): Promise<void> {
   const executor = new Executor(registry, codecs);
   let current: TaskContext | undefined;
   const run = ({ delivery, index, limits }: Extract<ToChild, { kind: 'run' }>): void => {
-    const links: ContextLinks = { tell: (report) => send({ kind: 'report', report }), limits, codecs };
+    const links: ContextLinks = {
+      tell: (report) => send({ kind: 'report', report }),
+      limits,
+      codecs,
+      steps: { send: sendStep, logger },
+    };
     current = new TaskContext(delivery, index, links);
     executor.run(current, (task, returned, value) => {
       current = undefined;
@@ -47,6 +65,7 @@ export async function serveSandbox(registry: Registry, { codecs, logger }: Setti
     const message = (envelope as Envelope<ToChild>)?.penstock;
     if (message?.kind === 'run') run(message);
     else if (message?.kind === 'cancel') current?.cancel(message.reason);
+    else if (message?.kind === 'step') stepResponses.emit(String(message.id), message);
     else if (message?.kind === 'stop') void stop();
   });
   await registry.hooks.start();

@@ -35,6 +35,7 @@ export class TaskStore {
   /** Stores all tasks or none. */
   add(inits: readonly api.TaskSpecInit[]): api.EnqueueResult[] {
     const specs = inits.map((init) => {
+      if (init.workflow !== undefined) throw notModeled('workflows');
       checkSpec(init, payloadMax);
       return overTheWire(init, api.encodeTaskSpec, api.decodeTaskSpec);
     });

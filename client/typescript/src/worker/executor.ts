@@ -2,11 +2,12 @@
 import { AsyncResource } from 'node:async_hooks';
 import { shown } from '../errors';
 import { decodeValue, type Codecs } from '../payload';
+import { belongsToOtherTask } from '../steps/scheduler';
 import { traceBatch, traceRun } from '../tracing';
 import { taskStorage } from './current_task';
 import { isError, reportError } from './error_report';
 import type { BatchHandler, Middleware } from './handlers';
-import { RejectError } from './outcomes';
+import { RejectError, Snooze } from './outcomes';
 import type { Registry } from './registry';
 import type { TaskContext } from './task_context';
 
@@ -33,17 +34,22 @@ export class Executor {
   }
 
   run(task: TaskContext, settle: Settle): void {
+    let ended = false;
+    const end = (value: unknown, returned = true): void => {
+      if (ended) return task.scheduler?.reportLate('continued');
+      ended = true;
+      settleAfterSteps(settle, task, returned, value);
+    };
+    const fail = (task.interrupt = (error: unknown): void => end(error, false));
+    const call = (traced: boolean): unknown => (traced ? interruptible(task, this.call(task)) : this.call(task));
     let result: unknown;
     try {
-      result = this.isolated(task, () => adopted(traceRun(task, () => this.call(task))));
+      result = this.isolated(task, () => adopted(traceRun(task, call)));
     } catch (error) {
-      return settle(task, false, error);
+      return fail(error);
     }
-    if (!(result instanceof Promise)) return settle(task, true, result);
-    result.then(
-      (value) => settle(task, true, value),
-      (error: unknown) => settle(task, false, error),
-    );
+    if (result instanceof Promise) result.then(end, fail);
+    else end(result);
   }
 
   async runBatch(tasks: readonly TaskContext[], settle: Settle): Promise<void> {
@@ -65,8 +71,9 @@ export class Executor {
       ),
     ).catch((reason: unknown) => items.map(() => rejected(reason)));
     results.forEach((result, i) => {
-      if (result.status === 'fulfilled') settle(readable[i]!, true, result.value);
-      else settle(readable[i]!, false, result.reason);
+      const task = readable[i]!;
+      if (result.status === 'fulfilled') return settleAfterSteps(settle, task, true, result.value);
+      settleAfterSteps(settle, task, false, belongsToOtherTask(result.reason, task) ? new Snooze(0) : result.reason);
     });
   }
 
@@ -76,7 +83,7 @@ export class Executor {
     const payload = this.payloadOf(task);
     return middleware.length === 0
       ? handler(payload, task)
-      : callThrough(middleware, task, () => handler(payload, task));
+      : callThrough(middleware, task, () => interruptible(task, handler(payload, task)));
   }
 
   /** A retry would not make an unreadable payload readable, so its task is rejected. */
@@ -88,6 +95,30 @@ export class Executor {
       throw new RejectError(`the payload cannot be read: ${reportError(error).message}`, { cause: error });
     }
   }
+}
+
+function settleAfterSteps(settle: Settle, task: TaskContext, returned: boolean, value: unknown): void {
+  const { scheduler } = task;
+  if (scheduler === undefined) settle(task, returned, value);
+  else void scheduler.finish(returned, value).then((outcome) => settle(task, ...outcome));
+}
+
+/** Rejects when the handler is abandoned, so that the middleware and the span around it end too. */
+function interruptible(task: TaskContext, result: unknown): unknown {
+  if (!isThenable(result)) return result;
+  const outer = task.interrupt;
+  return new Promise((resolve, reject) => {
+    let left = false;
+    const leave = (settle: typeof resolve) => (value: unknown) => {
+      if (left) return task.scheduler?.reportLate('continued');
+      left = true;
+      task.interrupt = outer;
+      task.scheduler?.releaseWaits();
+      settle(value);
+    };
+    task.interrupt = leave(reject);
+    Promise.resolve(result).then(leave(resolve), leave(reject));
+  });
 }
 
 /** Calls `run` in a copy of the current async context. */

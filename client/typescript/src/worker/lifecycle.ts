@@ -6,6 +6,7 @@ import { Client } from '../client';
 import { PenstockError } from '../errors';
 import { sessionCode } from '../gen/session_code';
 import { SandboxPool } from '../sandbox/pool';
+import { StepConnection } from '../steps/connection';
 import { settlesWithin } from '../timers';
 import { version } from '../version';
 import { Claims, clockOrigin } from './claims';
@@ -31,6 +32,7 @@ export class Lifecycle {
   private failure: PenstockError | undefined;
   private thread: Thread | undefined;
   private scheduling: Promise<void> | undefined;
+  private steps: StepConnection | undefined;
   private readonly stopping = new AbortController();
   private readonly ended = new AbortController();
   private readonly session: SessionOptions;
@@ -71,6 +73,7 @@ export class Lifecycle {
       pool: this.pool,
       reporter: this.reporter,
       metrics: this.metrics,
+      steps: { send: (request, signal) => (this.steps ??= new StepConnection(settings)).send(request, signal), logger },
       claims,
       post: (message, move) => this.post(message, move),
       onTooManyStuck: () => {
@@ -103,6 +106,7 @@ export class Lifecycle {
       this.connected = false;
       this.ended.abort();
       this.runner.close();
+      this.steps?.close();
       await this.pool.close();
       await this.reporter.drain(hooksTimeout);
       await this.runStopHooks();
@@ -299,6 +303,7 @@ export class Lifecycle {
       labels: this.settings.labels,
       // Fewer messages. The session flushes an acknowledgement that something waits for.
       lateAcknowledgements: true,
+      durableSteps: true,
     };
   }
 }

@@ -2,6 +2,7 @@
 import { encodeTaskOutcome, type TaskOutcomeFailedInit } from '../gen/messages';
 import { encodeValue } from '../payload';
 import { toDelay } from '../span';
+import { ChildFailed, Suspended } from '../steps/errors';
 import type { Writer } from '../wire';
 import { formatReport, isError, isInstance, reportError, toError } from './error_report';
 import { oversizeProblem } from './outbox';
@@ -97,11 +98,16 @@ function writeFailure(w: Writer, task: TaskContext, thrown: unknown, limits: Lim
 
 function writeThrown(w: Writer, task: TaskContext, thrown: unknown, limits: Limits): Verdict {
   if (task.cancelReason !== undefined) {
-    encodeTaskOutcome(w, task.cancelReason === 'shutdown' ? { released: {} } : { cancelled: {} });
+    const released = task.cancelReason === 'shutdown' || task.cancelReason === 'lease_lost';
+    encodeTaskOutcome(w, released ? { released: {} } : { cancelled: {} });
     return { kind: outcomeOther };
   }
   const decision = decisionIn(thrown);
-  if (decision instanceof Release) {
+  if (isInstance(thrown, Suspended)) {
+    encodeTaskOutcome(w, { snoozed: { steps: thrown.steps } });
+  } else if (decision instanceof ChildFailed) {
+    return writeFailed(w, task, decision, { reject: true, childFailed: true }, limits);
+  } else if (decision instanceof Release) {
     encodeTaskOutcome(w, { released: {} });
   } else if (decision instanceof Snooze) {
     encodeTaskOutcome(w, { snoozed: { delay: toDelay(decision.delay ?? 0), cool: decision.cool } });
@@ -133,7 +139,8 @@ function writeFailed(
   const bytesMax = Math.min(limits.error, limits.message / 2);
   // The message leaves at least half of the room to the stack.
   const report = reportError(thrown, bytesMax >> 1);
-  const { type, message } = report;
+  const { message } = report;
+  const type = failed.childFailed ? 'child failed' : report.type;
   const room = bytesMax - Buffer.byteLength(message);
   const deliberate = (isInstance(thrown, RejectError) || isInstance(thrown, RetryError)) && report.cause === undefined;
   const detail = deliberate || !isError(thrown) || room <= 64 ? '' : cutMiddle(formatReport(report), room);

@@ -6,6 +6,7 @@ import type { Endpoint, TlsOptions } from '../rpc/endpoint';
 import type { TokenSource } from '../rpc/token';
 import type { Codecs } from '../payload';
 import type { ClaimsMemory } from './claims';
+import type { Logger } from './logger';
 import type { CancelReason } from './outcomes';
 
 /** How a handler ended, as far as the session cares. */
@@ -104,9 +105,23 @@ export type ToThread =
   | { kind: 'interrupt' }
   | { kind: 'stop' };
 
+/** An encoded request of WorkflowService. */
+export interface StepRequest {
+  path: string;
+  bytes: Uint8Array;
+  createsStep: boolean;
+}
+
+export interface StepLinks {
+  send: (request: StepRequest, signal: AbortSignal) => Promise<Buffer>;
+  logger: Logger;
+}
+
 /** What the context of a task needs of its worker. */
 export interface ContextLinks {
   tell: (message: ToThread) => void;
   limits: Limits;
   codecs: Codecs | undefined;
+  /** Absent in tests without a broker. */
+  steps?: StepLinks;
 }

@@ -12,7 +12,7 @@ import { toSchedule } from './periodic';
 import { checkCount, type Settings } from './settings';
 
 /** A task type, or a task definition. */
-export type Target = string | { queue: string; type: string; options: TaskOptions };
+export type Target = string | { queue: string; type: string; options: TaskOptions; workflow?: unknown };
 
 export interface Registered {
   type: string;
@@ -85,6 +85,7 @@ export class Registry {
     const definition = typeof target === 'object' ? target : undefined;
     const type = definition?.type ?? (target as string);
     checkName(type, 'type');
+    if (definition?.workflow) throw invalidField('type', `'${type}' is a graph; register the handlers of its steps`);
     if (this.handlers.has(type)) throw invalidField('type', `'${type}' already has a handler`);
     checkCount(concurrency, 'concurrency', 1, this.settings.concurrency);
     const { queues, codecs } = this.settings;

@@ -11,7 +11,7 @@ import type { Executor, Settle } from './executor';
 import { outcomeOfTag, type Metrics } from './metrics';
 import { timeoutVerdict, writeOutcome, type Verdict } from './outcome_bytes';
 import type { CancelReason } from './outcomes';
-import { defaultLimits, outcomeOther, type ContextLinks, type ToMain, type ToThread } from './protocol';
+import { defaultLimits, outcomeOther, type ContextLinks, type StepLinks, type ToMain, type ToThread } from './protocol';
 import { batchSize, type Registered } from './registry';
 import type { Reporter } from './reporter';
 import { TaskContext } from './task_context';
@@ -48,6 +48,7 @@ export interface RunnerOptions {
   reporter: Reporter;
   metrics: Metrics;
   codecs: Codecs | undefined;
+  steps: StepLinks;
   claims: Claims;
   post: (message: ToThread, move?: ArrayBuffer[]) => void;
   onTooManyStuck: () => void;
@@ -78,7 +79,7 @@ export class Runner {
 
   constructor(private readonly options: RunnerOptions) {
     this.slots = options.concurrency;
-    this.links = { tell: options.post, limits: defaultLimits, codecs: options.codecs };
+    this.links = { tell: options.post, limits: defaultLimits, codecs: options.codecs, steps: options.steps };
   }
 
   set limits(limits: ContextLinks['limits']) {
@@ -257,7 +258,7 @@ export class Runner {
     else this.running--;
     this.soon();
     if (abandoned === undefined) {
-      this.count(task, outcomeOfTag(this.writer.buffer[start]!));
+      this.count(task, task.cancelReason === 'lease_lost' ? 'lost' : outcomeOfTag(this.writer.buffer[start]!));
       return this.options.reporter.onVerdict(task, verdict);
     }
     clearTimeout(abandoned.timer);

@@ -1,13 +1,17 @@
 import { invalidField, PenstockError, shown } from '../errors';
 import { encodeTaskSpec, type Delivery, type TaskSpecInit } from '../gen/messages';
+import type { Scheduler } from '../steps/scheduler';
+import { TaskSteps } from '../steps/task_steps';
+import type { Steps } from '../steps/types';
 import { checkSpec, specOf, toSpec } from '../task_spec';
 import type { PreparedTask } from '../task_definition';
 import { performance } from '../timers';
-import type { AnyTasks, PayloadOf, TaskMap, TaskOptions } from '../task_types';
+import type { AnyTasks, PayloadOf, TaskMap, TaskOptions, TaskParent } from '../task_types';
 import { injectTrace } from '../tracing';
+import { hasCode } from '../upsert';
 import { Writer } from '../wire';
 import type { CancelReason } from './outcomes';
-import type { ContextLinks } from './protocol';
+import type { ContextLinks, StepRequest } from './protocol';
 import { cut } from './text';
 
 /** What a completion may enqueue. */
@@ -42,6 +46,13 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   #followUps: Writer | undefined;
   #followUpCount = 0;
   #ended = false;
+  #steps: TaskSteps | undefined;
+  #createdStep = false;
+  /**
+   * Abandons the handler, as if it had thrown `reason`.
+   * @internal
+   */
+  interrupt: ((reason: Error) => void) | undefined;
 
   /** @internal */
   constructor(delivery: Delivery, index: number, links: ContextLinks, begin = performance.now()) {
@@ -103,6 +114,16 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   get timeLeft(): number {
     const { runTimeout } = this.#delivery;
     return runTimeout === undefined ? Infinity : runTimeout - this.elapsed;
+  }
+
+  /** The workflow that enqueued this task. */
+  get parent(): TaskParent | undefined {
+    return this.#delivery.spec!.parent;
+  }
+
+  /** Durable steps: stored results, sleeps, signals and children. */
+  get step(): Steps<Types> {
+    return (this.#steps ??= new TaskSteps(this, this.#links)) as unknown as Steps<Types>;
   }
 
   /** Is aborted when the handler should end; its reason is a TaskCancelled. Pass it on to `fetch` and the like. */
@@ -197,7 +218,35 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
 
   /** @internal */
   get isLastAttempt(): boolean {
-    return this.attempt >= this.maxAttempts;
+    // A new step resets the count of attempts.
+    return (this.#createdStep ? 1 : this.attempt) >= this.maxAttempts;
+  }
+
+  /** @internal */
+  get scheduler(): Scheduler | undefined {
+    return this.#steps?.scheduler;
+  }
+
+  /** @internal */
+  async sendStep(request: StepRequest): Promise<Buffer> {
+    const { steps } = this.#links;
+    if (steps === undefined) throw new PenstockError('FAILED_PRECONDITION', 'steps need a broker; use TestBroker');
+    if (this.#ended) throw new PenstockError('FAILED_PRECONDITION', `the attempt of task ${this.id} has ended`);
+    try {
+      const response = await steps.send(request, this.signal);
+      this.#createdStep ||= request.createsStep;
+      return response;
+    } catch (error) {
+      if (hasCode(error, 'ABORTED')) this.cancel('lease_lost');
+      throw error;
+    }
+  }
+
+  /** @internal */
+  warn(problem: string): void {
+    const { id: taskId, queue, type } = this;
+    this.#links.steps?.logger.warn({ taskId, queue, type }, `task ${taskId} (${type}): ${problem}`);
+    this.log(problem);
   }
 
   /** @internal */
@@ -223,6 +272,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   /** @internal */
   end(): void {
     this.#ended = true;
+    this.interrupt = undefined;
   }
 
   /** @internal */

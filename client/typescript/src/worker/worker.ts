@@ -2,7 +2,7 @@ import { fileURLToPath } from 'node:url';
 import { invalidField, PenstockError } from '../errors';
 import { serveSandbox } from '../sandbox/serve';
 import type { TaskArguments, TaskDefinition } from '../task_definition';
-import type { AnyTasks, PayloadOf, ResultOf, TaskMap } from '../task_types';
+import type { AnyTasks, Given, PayloadOf, ResultOf, TaskMap } from '../task_types';
 import type { BatchHandler, BatchOptions, Handler, HandlerFor, HandlerOptions, Middleware } from './handlers';
 import type { WorkerHealth } from './health';
 import type { WorkerHooks } from './hooks';
@@ -13,9 +13,6 @@ import type { WorkerOptions } from './options';
 import { Registry, type Target } from './registry';
 import { defaultName, toSettings, type Settings } from './settings';
 import { onShutdownSignals } from './signals';
-
-/** `NoInfer`, also for TypeScript before 5.4: the definition decides the types, not the handler. */
-type Given<Type> = [Type][Type extends unknown ? 0 : never];
 
 /**
  * Takes tasks from queues and runs a handler for each. A thread of its own talks to the broker, so that a handler which
@@ -74,7 +71,7 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
 
   /** Wraps all handlers, the first middleware outermost. */
   use(middleware: Middleware<Types>): this {
-    this.#registry.use(middleware as Middleware);
+    this.#registry.use(middleware);
     return this;
   }
 

@@ -1,6 +1,7 @@
 // What the kit asks a client to do.
 import { Client, PenstockError, Raw, type EnqueuedTask, type Task, type TaskOptions } from '../../src/index';
 import { errorToKit, fromKit, tlsOption, toKit, type Json } from './json';
+import { buildWorkflow } from './workflows';
 
 type Send = (message: Json) => void;
 type Request = any;
@@ -62,7 +63,19 @@ export async function clientRequest(request: Request, send: Send): Promise<unkno
       clients.delete(r.client);
       await client.close();
       return {};
+    case 'signal':
+      await client.signal(r.taskId ?? { queue: r.queue, uniqueKey: r.uniqueKey }, r.name, r.json);
+      return {};
+    case 'workflow.get':
+      return toKit(await client.getWorkflow(id));
+    case 'workflow.retry':
+      await client.retryWorkflow(id, { fromStep: r.fromStep });
+      return {};
     case 'enqueue': {
+      if (r.task.workflow) {
+        const { flow, input, output } = buildWorkflow(r.task);
+        return enqueued(await client.enqueueWorkflow(flow, { input, output, ...options }));
+      }
       const { queue, type, payload, ...rest } = newTask(request.task);
       return enqueued(await client.enqueue(queue, type, payload, { ...rest, ...options }));
     }
@@ -197,6 +210,10 @@ async function adminRequest(client: Client, r: Request): Promise<unknown> {
 /** The task of a schedule has its payload as bytes there. */
 function scheduled(schedule: Request): Request {
   if (schedule.task === undefined) return schedule;
+  if (schedule.task.workflow) {
+    const { flow, input, output } = buildWorkflow(schedule.task);
+    return { ...schedule, task: flow.define({ output }).with(input) };
+  }
   const { payload, json, contentType, ...task } = schedule.task;
   return { ...schedule, task: { ...task, payload: json ?? (payload && new Raw(payload, contentType ?? '')) } };
 }

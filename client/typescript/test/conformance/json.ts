@@ -28,7 +28,8 @@ export function fromKit(value: unknown, name = ''): unknown {
   if (Array.isArray(value)) return value.map((item) => fromKit(item, name));
   if (typeof value === 'number' && durations.has(name)) return value * 1000;
   if (typeof value === 'string' && bytes.has(name)) return Buffer.from(value, 'base64');
-  if (value === null || typeof value !== 'object' || maps.has(name) || name === 'json') return value;
+  if (value === null || typeof value !== 'object' || maps.has(name) || name === 'json' || name === 'workflow')
+    return value;
   return Object.fromEntries(Object.entries(value).map(([key, part]) => [camel(key), fromKit(part, key)]));
 }
 

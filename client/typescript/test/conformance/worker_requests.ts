@@ -11,6 +11,7 @@ import {
 } from '../../src/index';
 import { newTask } from './client_requests';
 import { errorToKit, fromKit, tlsOption, toKit, type Json } from './json';
+import { runSteps } from './workflows';
 
 type Send = (message: Json) => void;
 type Request = any;
@@ -42,8 +43,8 @@ function begin(task: TaskContext, send: Send): { run: Json; ended: Promise<unkno
     send({ event: 'cancelled', run: number, reason: reason.reason });
   });
   const { id, attempt, maxAttempts, fencingToken, checkpoint, timeLeft } = task;
-  const { queue, type, payloadBytes, contentType, headers, tags, key, group } = task;
-  const spec = { queue, type, payload: payloadBytes, contentType, headers, tags, key, group };
+  const { queue, type, payloadBytes, contentType, headers, tags, key, group, parent } = task;
+  const spec = { queue, type, payload: payloadBytes, contentType, headers, tags, key, group, parent };
   const run = { run: number, taskId: id, attempt, maxAttempts, fencingToken, spec, checkpoint, timeLeft };
   return { run: toKit(run) as Json, ended };
 }
@@ -103,7 +104,7 @@ function work(request: Request, send: Send): Json {
   return {};
 }
 
-function end({ task, end: finish }: Run, request: Request): Json {
+function end({ task, end: finish }: Run, request: Request, send: Send): Json {
   const r = fromKit(request) as Request;
   const message: string = r.error?.message ?? 'the kit says so';
   switch (r.outcome) {
@@ -113,6 +114,9 @@ function end({ task, end: finish }: Run, request: Request): Json {
         task.enqueue(queue, type, payload, options);
       }
       finish(r.json ?? (r.result && new Raw(r.result, r.contentType ?? '')));
+      return {};
+    case 'steps':
+      finish(runSteps(task.step, request.steps, (event, step) => send({ event, step, run: r.run, task_id: task.id })));
       return {};
     case 'retry':
       finish(undefined, new RetryError(message, { delay: r.delay, cool: r.cool }));
@@ -153,6 +157,6 @@ export async function workerRequest(request: Request, send: Send): Promise<unkno
   else if (request.do === 'checkpoint') task.saveCheckpoint(r.checkpoint);
   else if (request.do === 'block') {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, request.seconds * 1000);
-  } else return end(run, request);
+  } else return end(run, request, send);
   return {};
 }

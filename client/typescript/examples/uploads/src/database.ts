@@ -5,6 +5,7 @@ export interface Upload {
   state: 'pending' | 'done' | 'failed';
   taskId: string | null;
   error: string | null;
+  review: 'approved' | 'expired' | null;
 }
 
 const connectionString = process.env.DATABASE_URL;
@@ -14,7 +15,7 @@ export const pool = new pg.Pool({ connectionString, connectionTimeoutMillis: 10_
 // A database restart breaks idle connections. Without a listener, that error would end the process.
 pool.on('error', (error) => console.error(`idle database connection lost: ${error.message}`));
 
-const columns = 'id, state, task_id AS "taskId", error';
+const columns = 'id, state, task_id AS "taskId", error, review';
 
 /** Stores an upload, or finds it if the request is a retry. Returns undefined if the id has different content. */
 export async function saveUpload(id: string, content: string): Promise<Upload | undefined> {

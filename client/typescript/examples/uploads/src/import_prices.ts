@@ -1,6 +1,7 @@
 // The import handler. It is idempotent, because a task can run more than once.
 import { RejectError, type TaskContext } from 'penstock-queue';
 import { failUpload, pool } from './database.js';
+import { reviewKey, reviewUpload } from './tasks.js';
 
 const batchSize = 500;
 const priceLine = /^[\w-]{1,64},\d{1,9}$/;
@@ -22,6 +23,7 @@ export async function importPrices({ uploadId }: { uploadId: string }, task: Tas
     task.progress((100 * done) / lines.length, `${done} of ${lines.length} rows`);
   }
   await pool.query("UPDATE uploads SET state = 'done', error = NULL WHERE id = $1", [uploadId]);
+  task.enqueue(reviewUpload.with({ uploadId }, { uniqueKey: reviewKey(uploadId) }));
   return { rows: lines.length };
 }
 

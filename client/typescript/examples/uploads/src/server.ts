@@ -4,6 +4,7 @@ import { promisify } from 'node:util';
 import express from 'express';
 import { findUpload, pool, saveUpload } from './database.js';
 import { client, enqueueImport, unlessNotFound } from './outbox.js';
+import { reviewKey, reviewUpload } from './tasks.js';
 
 const app = express();
 const progressStreams = new Set<AbortController>();
@@ -31,6 +32,13 @@ app.put('/uploads/:id', express.text({ type: 'text/csv', limit: '10mb' }), async
 app.get('/uploads/:id', async (request, response) => {
   const upload = await findUpload(request.params.id);
   return upload === undefined ? response.sendStatus(404) : response.json(upload);
+});
+
+app.post('/uploads/:id/approval', async (request, response) => {
+  const review = { queue: reviewUpload.queue, uniqueKey: reviewKey(request.params.id) };
+  const taskId = await client.signal(review, 'approved').catch(unlessNotFound);
+  if (taskId === undefined) return response.status(409).json({ error: 'this upload is not waiting for an approval' });
+  return response.sendStatus(202);
 });
 
 // Server-sent events. The last event has the upload's state; while that is 'pending', the browser reconnects.

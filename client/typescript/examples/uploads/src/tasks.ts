@@ -6,4 +6,9 @@ export const importUpload = defineTask<{ uploadId: string }, { rows: number }>('
   retryPolicy: { maxAttempts: 50, initialBackoff: '500ms', maxBackoff: '5m' },
 });
 
+export const reviewUpload = defineTask<{ uploadId: string }>('uploads', 'upload.review');
+export const reviewKey = (uploadId: string): string => `review:${uploadId}`;
+
+export const discardUpload = defineTask<{ uploadId: string }>('uploads', 'upload.discard');
+
 export const reconcileUploads = defineTask('uploads', 'upload.reconcile', { uniqueKey: 'reconcile', maxAttempts: 3 });

@@ -1,0 +1,50 @@
+// The connection on which a worker sends the step RPCs of its handlers.
+import { PenstockError } from '../errors';
+import { Calls, isRefusedForNow } from '../rpc/calls';
+import { Channel } from '../rpc/channel';
+import { Token } from '../rpc/token';
+import type { Method } from '../wire';
+import type { StepRequest } from '../worker/protocol';
+import type { Settings } from '../worker/settings';
+
+const callTimeout = 30_000;
+const retryDelay = 100;
+
+export class StepConnection {
+  readonly #channel: Channel;
+  readonly #calls: Calls;
+
+  /** Connects at the first request. */
+  constructor({ endpoints, tls, token }: Settings) {
+    this.#channel = new Channel({
+      endpoints,
+      tls,
+      token: token && new Token(token),
+      reconnect: { min: 50, max: 2000 },
+    });
+    this.#calls = new Calls(this.#channel, false);
+  }
+
+  /** Step RPCs are idempotent, so they are retried until `signal` ends the run. */
+  async send({ path, bytes }: StepRequest, signal: AbortSignal): Promise<Buffer> {
+    const method: Method<Uint8Array, Buffer> = {
+      path,
+      encode: (w, request) => w.copy(request),
+      decode: (r) => r.buffer,
+    };
+    for (;;) {
+      try {
+        return await this.#calls.ask(method, bytes, { timeout: callTimeout, signal });
+      } catch (error) {
+        if (!(error instanceof PenstockError && (error.code === 'DEADLINE_EXCEEDED' || isRefusedForNow(error))))
+          throw error;
+        await this.#calls.sleep(error.retryAfter ?? retryDelay, signal);
+      }
+    }
+  }
+
+  close(): void {
+    this.#calls.close();
+    this.#channel.close();
+  }
+}

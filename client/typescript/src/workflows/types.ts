@@ -1,0 +1,51 @@
+// The public types that graphs and durable handlers share. Fields are those of `proto/penstock/v1/workflow_service.proto`.
+import type { TaskError, TaskOptions, TaskState } from '../task_types';
+
+/** A child has one parent, so it cannot have a unique key. */
+export interface ChildOptions extends Omit<TaskOptions, 'uniqueKey'> {
+  /** Default: the queue of the task definition, or else the parent's. */
+  queue?: string | undefined;
+}
+
+/** The result of a failure that `allowFailure` or `maxFailures` tolerates. */
+export type Tolerated<Setting> = Setting extends 0 | false ? never : null;
+
+export type StepCondition = 'success' | 'failure' | 'always';
+
+/** A task ID, a task, or the unfinished task that holds a unique key. */
+export type SignalTarget = string | { id: string } | { queue: string; uniqueKey: string };
+
+export interface StepStatus {
+  name: string;
+  kind: 'run' | 'sleep' | 'signal' | 'call' | 'map';
+  state: 'pending' | 'running' | 'completed' | 'failed' | 'skipped' | 'cancelled';
+  startTime?: Date | undefined;
+  endTime?: Date | undefined;
+  /** When a sleep ends, or a wait for a signal times out. */
+  wakeTime?: Date | undefined;
+  dependsOn: string[];
+  /** The child of a call, or the first failed child of a fan-out. */
+  taskId: string;
+  /** The type of the children, or the name of the signal. */
+  type: string;
+  error?: TaskError | undefined;
+  timedOut: boolean;
+  sender: string;
+  /** The children of a fan-out so far, and how many of them have completed and failed. */
+  children: number;
+  completed: number;
+  failed: number;
+  /** Whether a fan-out has all its children. */
+  sealed: boolean;
+  when?: StepCondition | undefined;
+  allowFailure: boolean;
+}
+
+export interface WorkflowStatus {
+  steps: StepStatus[];
+  /** Whether the task is a graph, as opposed to a durable handler. */
+  graph: boolean;
+  unreadSignals: { name: string; sender: string; sendTime?: Date | undefined }[];
+  /** The state that the task will have once its children have ended, if that is already decided. */
+  ending?: TaskState | undefined;
+}

@@ -1,0 +1,82 @@
+// Runs the kit's scripts of durable steps, and builds its graphs.
+import { setTimeout } from 'node:timers/promises';
+import { ChildFailed, Workflow, type StepRef, type Steps } from '../../src/index';
+import { fromKit } from './json';
+
+type Request = any;
+type Emit = (event: string, step: string) => void;
+
+const millis = (seconds: number | undefined): number | undefined => seconds && seconds * 1000;
+
+export async function runSteps(step: Steps, script: Request[], emit: Emit): Promise<unknown[]> {
+  const values: unknown[] = [];
+  for (const each of script) {
+    try {
+      values.push((await runStep(step, each, emit)) ?? null);
+    } catch (error) {
+      if (each.catch === 'all') values.push('caught');
+      else if (each.catch === 'child_failed' && error instanceof ChildFailed) values.push(error.message);
+      else throw error;
+    }
+  }
+  return values;
+}
+
+async function runStep(step: Steps, r: Request, emit: Emit): Promise<unknown> {
+  if ('parallel' in r) return Promise.all(r.parallel.map((branch: Request[]) => runSteps(step, branch, emit)));
+  if ('sleep' in r) return step.sleep(r.sleep, millis(r.seconds)!);
+  if ('signal' in r) {
+    const signal = await step.waitForSignal(r.signal, { signalName: r.name, timeout: millis(r.timeout) });
+    return signal ? signal.value : 'timed out';
+  }
+  if ('run' in r) {
+    return step.run(r.run, async () => {
+      emit('step', r.run);
+      if (r.seconds) await setTimeout(millis(r.seconds));
+      if (r.error) throw new Error(r.error);
+      return r.json;
+    });
+  }
+  const { type, json, ...options } = fromKit(r.task) as Request;
+  if ('call' in r) return step.call(r.call, type as string, json, options);
+  const values: unknown[] = [];
+  const results = step.map(r.map, type as string, itemsOf(r, emit), { ...options, maxFailures: r.max_failures });
+  for await (const result of results.settled())
+    values.push(result.status === 'rejected' ? 'failed' : (result.value ?? null));
+  return values;
+}
+
+function* itemsOf(r: Request, emit: Emit): Iterable<unknown> {
+  emit('items', r.map);
+  if (r.items) yield* r.items;
+  else for (let i = 0; i < r.count; i++) yield r.json ?? i;
+}
+
+/** `task` has been through `fromKit`, which leaves its graph as it is. */
+export function buildWorkflow(task: Request): { flow: Workflow; input: Request; output: StepRef | undefined } {
+  const { workflow, json, ...options } = task;
+  const flow = new Workflow(workflow.name, { ...options, failFast: workflow.fail_fast });
+  const refs: Record<string, StepRef<any>> = { $input: flow.input, $error: flow.error };
+  for (const step of workflow.steps) refs[step.name] = addStep(flow, step, refs, task.queue);
+  return { flow, input: json, output: refs[workflow.output] };
+}
+
+function addStep(flow: Workflow, r: Request, refs: Record<string, StepRef<any>>, queue: string): StepRef {
+  const order = { dependsOn: r.depends_on?.map((name: string) => refs[name]), when: r.when };
+  if ('sleep' in r) return flow.sleep(r.name, millis(r.sleep)!, order);
+  const policy = { ...order, allowFailure: r.allow_failure };
+  if ('signal' in r) return flow.waitForSignal(r.name, { ...policy, signalName: r.signal, timeout: millis(r.timeout) });
+  const { type, workflow, json, ...options } = fromKit(r.task) as Request;
+  const nested = workflow && buildWorkflow({ workflow, queue });
+  const target = nested ? nested.flow.define({ output: nested.output }) : type;
+  const payload = (item?: StepRef): Request => {
+    const refOf = (source: unknown): unknown => (source === '$item' ? item : refs[source as string]);
+    if (r.inputs === undefined) return refOf(r.input) ?? item ?? json;
+    return {
+      ...json,
+      ...Object.fromEntries(Object.entries(r.inputs).map(([field, source]) => [field, refOf(source)])),
+    };
+  };
+  if (r.for_each === undefined) return flow.add(r.name, target, payload(), { ...options, ...policy });
+  return flow.map(r.name, target, refs[r.for_each]!, { ...options, ...policy, payload, maxFailures: r.max_failures });
+}
