@@ -110,7 +110,7 @@ class Names:
                 parsed = json.loads(data)
             except ValueError:
                 raise Problem(f"{where}: expected JSON, came {_show(data)}") from None
-            self._check(value, parsed, where, saved)
+            self._check(value, parsed, f"{where} as JSON", saved)
             return
         if came is _ABSENT or came is None:
             raise Problem(f"{where}: expected {_show(wanted)}, came nothing")
