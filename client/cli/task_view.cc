@@ -44,7 +44,7 @@ class Story : private Facts {
     const std::map<std::string, std::string> labels(spec.worker_labels().begin(), spec.worker_labels().end());
     Add("labels", Printable(absl::StrJoin(labels, ", ", absl::PairFormatter("="))));
     AddTimes();
-    Add("attempts", Attempts());
+    if (!spec.has_workflow()) Add("attempts", Attempts());
     Add("worker", Printable(task_.worker()));
     if (task_.has_progress()) {
       Add("progress", fmt::format("{}, reported {}", ProgressText(task_.progress()),
@@ -96,7 +96,7 @@ class Story : private Facts {
     }
     add("ended", task_.has_end_time(), task_.end_time());
     if (task_.has_forget_time()) Add("retention", "ends " + RelativeAndExact(FromProto(task_.forget_time()), now_));
-    if (task_.has_run_timeout() || task_.spec().has_run_timeout()) {
+    if (!task_.spec().has_workflow() && (task_.has_run_timeout() || task_.spec().has_run_timeout())) {
       const auto& timeout = task_.has_run_timeout() ? task_.run_timeout() : task_.spec().run_timeout();
       Add("timeout", penstock::FormatDuration(FromProto(timeout)) + " per attempt");
     }
