@@ -79,6 +79,13 @@ operate.enqueue> task update {waiting} --content-type application/json => not va
 task retry {waiting}
 task cancel {waiting}
 task delete {waiting}
+workflow run flow.yaml --dry-run => valid
+workflow run flow.yaml
+workflow signal {flow} go private-text
+workflow list -o json => {flow}
+workflow get {flow} -o json => approve
+workflow cancel {flow}
+workflow retry {dead_flow}
 dead list => {dead}
 dead show {dead} => withheld
 read-payloads> dead show {dead} => private-text
@@ -137,6 +144,7 @@ bench both --queue mail-3 --tasks 10
 bench fill --queue mail-4 --tasks 10
 bench idle --queue mail-5 --duration 100ms --workers 1
 bench latency --queue mail-6 --duration 100ms --rate 50
+bench workflow --queue mail-7 --workflows 2
 cluster status
 cluster begin
 cluster lead
@@ -203,6 +211,13 @@ class LeastPermission(CliCase):
         for name, option in (("job", "--rate=1/m"), ("dry_run", "--dry-run")):
             command = ("bulk", "cancel", "--queue", "mail-slow", option, "--yes", "--detach", "-o", "name")
             ids[name] = self.cli(*command, token=ROOT)[0].strip()
+        steps = "{send: {type: t, payload: private-text}, approve: {signal: go, depends_on: send}}"
+        (self.b.folder / "flow.yaml").write_text(f"name: flow\nqueue: mail-flow\nsteps: {steps}\n")
+        ids["dead_flow"] = self.cli("workflow", "run", "flow.yaml", token=ROOT)[0].strip()
+        self.process("mail-flow", {"failed": {"reject": True, "error": {"message": "mailbox full"}}})
+        self.cli("task", "wait", ids["dead_flow"], token=ROOT, code=1)
+        ids["flow"] = self.cli("workflow", "run", "flow.yaml", token=ROOT)[0].strip()
+        self.enterContext(self.b.worker("mail-flow", token=ROOT))
         return ids
 
     def first_screen_of_top(self, token: str) -> str:
