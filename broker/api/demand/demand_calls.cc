@@ -28,7 +28,6 @@ absl::StatusOr<WorkerPool> ToWorkerPool(const v1::GetDemandRequest& request, con
     pool.types.insert(request.types(i));
   }
   for (const auto& label : request.labels()) pool.labels.insert(label.first + "=" + label.second);
-  pool.labels.emplace(flows::kStepsLabel);  // a woken handler must be able to scale its workers up from zero
   return pool;
 }
 

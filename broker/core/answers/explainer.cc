@@ -17,7 +17,10 @@ constexpr size_t kTasksShown = 10;
 using Code = WaitReason::Code;
 
 // "gpu=yes, zone=eu"
-std::string LabelsShown(std::string_view labels) { return fmt::format("{}", fmt::join(SplitLabels(labels), ", ")); }
+std::string LabelsShown(std::string_view labels) {
+  if (labels.ends_with(flows::kStepsLabel)) labels.remove_suffix(flows::kStepsLabel.size());
+  return fmt::format("{}", fmt::join(SplitLabels(labels), ", "));
+}
 
 // "1 worker", "2 workers"
 std::string Counted(uint64_t count, std::string_view noun) {

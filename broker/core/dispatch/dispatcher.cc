@@ -486,6 +486,8 @@ Dispatcher::WorkersFor Dispatcher::FindWorkers(const QueueState& queue, TypeId t
     } else if (fit == Fit::kLabelsMissing) {
       std::vector<std::string> missing;
       for (std::string_view label : SplitLabels(context_.state.TypeLabels(type))) {
+        // The reserved label comes last, and is reported only if no other is missing.
+        if (label == flows::kStepsLabel && !missing.empty()) break;
         if (!subscription->labels.contains(ToAbsl(label))) missing.emplace_back(label);
       }
       if (found.without_labels == 0 || missing.size() < found.missing.size()) found.missing = std::move(missing);
@@ -528,7 +530,11 @@ void Dispatcher::Describe(QueueState* of, QueueView* view) {
     const WorkersFor workers = FindWorkers(queue, type);
     if (workers.fitting.connected > 0) continue;
     std::string text(context_.state.TypeName(type));
-    if (!workers.missing.empty()) text += fmt::format(" (no worker has {})", fmt::join(workers.missing, ", "));
+    if (!workers.missing.empty() && workers.missing.front() == flows::kStepsLabel) {
+      text += " (no worker supports durable steps)";
+    } else if (!workers.missing.empty()) {
+      text += fmt::format(" (no worker has {})", fmt::join(workers.missing, ", "));
+    }
     // Several sets of labels of one type may lack the same.
     const auto& known = view->unhandled_types;
     if (std::find(known.begin(), known.end(), text) == known.end()) view->unhandled_types.push_back(std::move(text));
