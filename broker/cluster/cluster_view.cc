@@ -283,7 +283,7 @@ class Describer {
     const Span behind = shown->behind_commits() == 0 ? 0 : now_ - peer->level_at;
     SetDuration(behind, shown->mutable_behind());
     // One of another version may be under way to an upgrade, whose order is the operator's.
-    const bool is_well = peer->problem.empty() && peer->warnings.empty() && !peer->short_of_space;
+    const bool is_well = peer->problem.empty() && peer->warnings.empty() && !peer->short_of_space && !peer->outdated;
     if (is_well && peer->version == kVersion && parts_.peers.IsLevel(card.id, now_)) view_.equals.push_back(card.name);
     if (!peer->problem.empty()) Add("broker {}: {}", card.name, peer->problem);
     for (const std::string& warning : peer->warnings) Add("broker {}: {}", card.name, warning);

@@ -304,7 +304,7 @@ absl::Status Member::TendTerm(Span now) {
   const bool is_well = replica_->trouble(now) == Replica::Trouble::kNone;
   if (is_well) term_->TrustUntil(ToDuration(now) + kTrust);
   if (const Peers::Peer* const next = short_of_space_ && !term_->recalled() ? peers_->Successor(now) : nullptr;
-      next != nullptr && !next->short_of_space) {
+      next != nullptr && !next->short_of_space && !next->outdated) {
     steering_->HandOver(next->card.name, now, [](const absl::Status& status) {
       if (!status.ok())
         LogFor("cluster").warn("low on disk space, but remaining the leader error=\"{}\"", ToStd(status.message()));

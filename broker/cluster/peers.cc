@@ -36,6 +36,7 @@ Peers::Peer* Peers::TakeReport(uint64_t stream, const wire::FromFollower::Report
   peer.card = card;
   peer.stream = stream;
   peer.version = report.version();
+  peer.outdated = report.settings().empty();  // format 4 has the same version number, but reports no settings
   peer.problem = report.problem();
   peer.warnings.assign(report.warnings().begin(), report.warnings().end());
   peer.notices.assign(report.notices().begin(), report.notices().end());
@@ -107,7 +108,8 @@ bool Peers::IsLevel(BrokerId id, Span now) const {
 const Peers::Peer* Peers::Successor(Span now) const {
   const Peer* best = nullptr;
   for (const auto& [id, peer] : all_) {
-    if (IsLevel(id, now) && peer.problem.empty() && (best == nullptr || best->short_of_space)) best = &peer;
+    if (!IsLevel(id, now) || !peer.problem.empty()) continue;
+    if (best == nullptr || best->outdated || (best->short_of_space && !peer.outdated)) best = &peer;
   }
   return best;
 }

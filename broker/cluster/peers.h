@@ -27,6 +27,7 @@ class Peers {
     std::vector<std::string> warnings;
     std::vector<std::string> notices;
     bool short_of_space = false;
+    bool outdated = false;  // its format is too old to lead after this broker
     Span clock_ahead = 0;
     // It has had the commits that counted at `level_at`, and is level again when it has `next_mark`.
     Span level_at = 0;

@@ -231,6 +231,10 @@ void Steering::HandOver(const std::string& name, Span now, Done done) {
                                                           name.empty() ? "all followers are" : "broker " + name + " is",
                                                           parts_.card.name)));
   }
+  if (const Peers::Peer* const peer = parts_.peers.Find(*next, now); peer->outdated) {
+    return done(absl::FailedPreconditionError(
+        fmt::format("broker {} is too old to lead with this data format; upgrade it first", peer->card.name)));
+  }
   successor_ = *next;
   successor_until_ = now + kLevelTime;
   const std::string& called = parts_.peers.Find(*next, now)->card.name;

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A rolling upgrade under load from a release to this build, with one and with two partitions.
 
-While versions are mixed, each version leads the other, takes over from it, and copies its store.
+While versions are mixed, each version leads the other and copies its store, and this build takes over after a crash.
 Without --bin, the release is built in build/upgrade, which takes about 15 CPU minutes the first time.
 """
 
@@ -60,17 +60,22 @@ class RollingUpgrade(ClusterCase):
             self.loads.append(SteadyLoad(cluster, queue_name=queue))
             self.addCleanup(self.loads[-1].close)
 
+        self.lead("a", "b")
         self.upgrade("c")
         status, demand = self.http("c", f"/demand?queue={queues[0]}.kept")
         self.assertTrue(status == 503 or '"tasks": 1,' in demand, f"an old leader must not yield 0: {demand}")
         self.exercise("c", BIN)
         self.upgrade("b")
-        self.lead("b", 0)
+        cluster.end("a")
+        self.await_flow()
+        self.start("a", self.old)
+        self.cluster.setup["programs"] = str(BIN)
+        self.lead("b", "c")
         poisoned = PoisonedQueue(self)
         poisoned.make_suspects()
         self.exercise("a", self.old)
-        self.lead("a", 0)
         self.upgrade("a")
+        self.lead("a", "b")
 
         self.has(*self.tasks)
         poisoned.assert_only_the_culprit_dies()
@@ -93,13 +98,8 @@ class RollingUpgrade(ClusterCase):
         copies = cluster.log(name).count(COPIED)
         self.start(name, programs)
         until(f"{name} has copied each store", lambda: cluster.log(name).count(COPIED) >= copies + len(self.queues))
-        for partition in range(len(self.queues)):
-            self.lead(name, partition)
-            for asked in cluster.brokers:
-                self.ok("task", "get", *self.tasks, "--timeout", "2m", at=asked)
-            cluster.end(name)
-            self.await_flow()
-            self.start(name, programs)
+        for asked in cluster.brokers:
+            self.ok("task", "get", *self.tasks, "--timeout", "2m", at=asked)
 
     def outgrow_logs(self):
         payload = self.cluster.folder / "payload"
@@ -115,17 +115,18 @@ class RollingUpgrade(ClusterCase):
         self.cluster.await_well()
         self.await_flow()
 
-    def lead(self, name, partition):
-        def has_served_as_leader():
-            # A broker that leads both partitions would hand one over.
-            for number in range(len(self.queues)):
-                leader = name if number == partition else self.others(name)[0]
-                if self.cluster.penstock("cluster", "lead", leader, "--partition", str(number)).returncode != 0:
+    def lead(self, *names):
+        """Each partition gets its own leader, because a broker that leads both would hand one over."""
+        leaders = dict(enumerate(names[: len(self.queues)]))
+
+        def have_served_as_leaders():
+            for number, name in leaders.items():
+                if self.cluster.penstock("cluster", "lead", name, "--partition", str(number)).returncode != 0:
                     return False
             self.await_flow()
-            return self.cluster.await_well(partition=partition) == name
+            return all(self.cluster.await_well(partition=number) == name for number, name in leaders.items())
 
-        until(f"{name} leads partition {partition}", has_served_as_leader)
+        until(f"the leaders are {leaders}", have_served_as_leaders)
 
     def await_flow(self):
         for load in self.loads:

@@ -15,8 +15,6 @@ namespace {
 constexpr uint32_t kPageMax = 256;
 // Of the tasks of a second, so many may be changed at once after a rest.
 constexpr double kBurst = 0.1;
-// Makes a stored page token invalid for a format 4 leader, which then skips the job instead of ignoring its filter.
-constexpr std::string_view kWorkflowTokenPrefix = "workflow:";
 
 void WriteGrant(const Grant& grant, records::BulkJobRecord* record) {
   record->set_principal(grant.name);
@@ -102,7 +100,6 @@ records::BulkJobRecord BulkJob::ToRecord() const {
     job.set_error(std::string(failure.message()));
   } else {
     record.set_page_token(next.phase == 0 ? std::string() : next.ToString());
-    if (FiltersByWorkflow(view.spec().filter())) record.mutable_page_token()->insert(0, kWorkflowTokenPrefix);
     if (grant) WriteGrant(*grant, &record);
     record.set_at_end(at_end);
     for (TaskId task : pending) record.add_pending_task_ids(task.value());
@@ -129,9 +126,7 @@ absl::StatusOr<std::shared_ptr<BulkJob>> FromRecord(const records::BulkJobRecord
     ASSIGN_OR_RETURN(job->end_time, CheckTime(FieldPath("end_time"), job->view.end_time()));
     return job;
   }
-  std::string token = job->selection_hash ? "" : record.page_token();
-  if (token.starts_with(kWorkflowTokenPrefix)) token.erase(0, kWorkflowTokenPrefix.size());
-  ASSIGN_OR_RETURN(job->next, PageToken::Parse(token));
+  ASSIGN_OR_RETURN(job->next, PageToken::Parse(job->selection_hash ? "" : record.page_token()));
   if (!record.principal().empty()) job->grant = ReadGrant(record);
   job->at_end = record.at_end();
   for (uint64_t task : record.pending_task_ids()) job->pending.push_back(TaskId(task));
