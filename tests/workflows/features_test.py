@@ -1,0 +1,287 @@
+#!/usr/bin/python3
+"""Workflows in combination with the other features. See also permissions_test, cluster_test and upgrade_test."""
+
+import json
+from typing import Any
+
+from broker import main, until
+from scrape import Scrape
+from workflow_case import WorkflowCase, child, graph, lease_of, page, step, word
+
+NO_DEADLINE = "6536-"  # the year of the internal due time, which must never be shown
+WAITS = graph(step("w", signal="go"))
+OTHER = {"queue": "other"}
+CHAIN = graph(step("a", task=OTHER), step("b", "a", task=OTHER))
+
+
+class WithClock(WorkflowCase):
+    def setUp(self) -> None:
+        self.with_clock()
+
+    def test_the_overlap_policy_of_a_schedule_covers_the_whole_run(self) -> None:
+        schedule = {"name": "s", "times": {"interval": "1h"}, "overlap": "skip", "task": {"queue": "q", **CHAIN}}
+        stored = self.call("CreateSchedule", schedule=schedule)["schedule"]["task"]
+        self.b.advance(3601)
+        run = self.take("a", "other")
+        self.assertEqual(run.spec["headers"]["penstock-schedule"], "s")
+        self.assertIn("penstock-tick", run.spec["headers"])
+        self.b.advance(3600)
+        until(lambda: "skippedTotal" in self.call("GetSchedule", name="s")["schedule"])
+        self.call("UpdateSchedule", name="s", overlap="OVERLAP_CANCEL_PREVIOUS", task=stored)
+        self.b.advance(3600)
+        run.obey_cancel()
+        self.ends(run.spec["parent"]["taskId"], "cancelled")
+        self.assertNotEqual(self.take("a", "other").spec["parent"], run.spec["parent"])
+
+    def test_deadlines_of_a_step_count_from_when_it_is_ready(self) -> None:
+        late = {"delay": "1h", "startWithin": "1h", "lifeTimeout": "3h"}
+        root = self.blocked(self.start(graph(step("nap", sleep="24h"), step("a", "nap", task=late)), startWithin="1h"))
+        self.assertIn("CODE_SLEEP", self.reasons(root))
+        self.b.advance(86_401)
+        self.assertEqual(self.state(self.child_of(root, "a")), "scheduled")
+        self.b.advance(3601)
+        self.take("a").complete(1)
+        self.assertEqual(self.result(root), 1)
+
+
+class OnDisk(WorkflowCase):
+    def setUp(self) -> None:
+        self.on_disk()
+
+    def found(self, **conditions: Any) -> set[str]:
+        listed, searched = (
+            {task["taskId"] for task in self.call(method, filter={"queue": "q", **conditions}).get("tasks", [])}
+            for method in ("ListTasks", "SearchTasks")
+        )
+        self.assertEqual(listed, searched)
+        return listed
+
+    def test_children_inherit_queue_group_priority_and_trace(self) -> None:
+        own = {"queue": "other", "group": "own", "priority": 0, "headers": {"traceparent": "own"}}
+        inherited = {"queue": "q", "group": "g", "priority": 8, "headers": {"traceparent": "trace"}}
+        self.start(graph(step("a"), step("b", task=own)), **inherited)
+        self.handler(**inherited).apply("s", call=child())
+        for run, expected in [(self.take("a"), inherited), (self.take("c"), inherited), (self.take("b", "other"), own)]:
+            self.assertEqual({name: run.spec[name] for name in expected}, expected)
+
+    def test_a_blocked_parent_holds_its_fifo_key(self) -> None:
+        first, second = self.blocked(self.start(WAITS, key="k")), self.start(graph(step("a")), key="k")
+        last = self.start(child(), key="k")
+        self.crash()
+        self.assert_steps(second, a="pending")
+        self.assertIn(first, json.dumps(self.call("ExplainTask", taskId=second)))
+        shown = [self.call("ListKeys", queue="q"), self.call("ExplainTask", taskId=last)]
+        self.assertNotIn(NO_DEADLINE, json.dumps(shown))
+        self.signal(first, "go")
+        self.take("a").complete()
+        self.assertEqual(self.take("c").id, last)
+        self.assertEqual(self.state(second), "completed")
+
+    def test_a_child_cannot_have_the_fifo_key_of_an_ancestor(self) -> None:
+        self.start(graph(step("h")), key="k")
+        run = self.take("h")
+        self.assertIn("FIFO key", self.refused("invalid_argument", run.apply, "s", call=child(key="k")))
+        inner = run.apply("inner", call={"queue": "q", **graph(step("a", task={"key": "k"}))})
+        self.assertIn("FIFO key", self.failure(inner["taskId"]))
+        elsewhere = run.apply("s", call=child(key="k", queue="other"))["taskId"]
+        self.refused("failed_precondition", self.call, "UpdateTask", taskId=elsewhere, spec={"queue": "q"})
+
+    def test_the_root_holds_its_unique_key_and_is_replaced_only_before_it_starts(self) -> None:
+        root = self.start(graph(step("old")), delay="24h", uniqueKey={"key": "u"})
+        self.assertEqual(self.start(WAITS, uniqueKey={"key": "u", "conflict": "replace"}), root)
+        if self.state(root) == "scheduled":
+            self.call("RetryTask", taskId=root)
+        self.blocked(root)
+        for conflict in ("keep", "replace", "debounce"):
+            task = {"queue": "q", "uniqueKey": {"key": "u", "conflict": conflict}, **CHAIN}
+            self.assertEqual(self.call("Enqueue", task=task)["result"], {"taskId": root, "duplicate": True})
+        self.assertEqual(self.call("SignalTask", queue="q", uniqueKey="u", name="go")["taskId"], root)
+        self.ends(root, "completed")
+        self.refused("not_found", self.call, "SignalTask", queue="q", uniqueKey="u", name="go")
+        self.assertNotEqual(self.start(WAITS, uniqueKey={"key": "u"}), root)
+
+    def test_the_retention_of_children_does_not_matter(self) -> None:
+        root = self.start(graph(step("a", task={"resultRetention": "0s"}), step("w", signal="go"), output="a"))
+        task = self.take("a").complete("kept")
+        self.refused("not_found", self.get, task)
+        self.crash()
+        self.signal(root, "go")
+        self.assertEqual(self.result(root), "kept")
+        self.assertEqual(self.steps(root)["a"]["taskId"], task)
+        self.assertLessEqual({"startTime", "endTime"}, self.steps(root)["a"].keys())
+        self.refused("failed_precondition", self.call, "ListStepChildren", taskId=root, step="a")
+
+    def test_a_start_needs_room_in_every_queue_but_later_steps_do_not(self) -> None:
+        self.configure("other", maxWaiting=1)
+        root = self.start(CHAIN)
+        run = self.take("a", "other")
+        self.start(child(queue="other"))
+        self.assertIn("other", self.refused("resource_exhausted", self.start, CHAIN))
+        self.call("DrainQueue", name="other")
+        run.complete()
+        self.take("b", "other").complete()
+        self.ends(root, "completed")
+        self.process("c", 1, queue="other")
+        self.assertIn("other", self.refused("failed_precondition", self.start, CHAIN))
+
+    def test_a_fan_out_waits_for_room_and_drops_nothing(self) -> None:
+        self.configure("other", maxWaiting=2, overflowPolicy="OVERFLOW_POLICY_DROP_OLDEST")
+        root = self.start(graph(step("c", forEach="$input", task=OTHER), output="c"), payloadJson=[1, 2, 3, 4, 5])
+        self.assertIn("CODE_QUEUE_FULL", self.reasons(self.blocked(root)))
+        self.crash()
+        self.process("c", 5, queue="other")
+        self.assertEqual(self.result(root), [1, 2, 3, 4, 5])
+        run = self.handler()
+        self.assertEqual(run.apply("m", map=page(range(3), queue="other"))["nextOffset"], 2)
+        self.blocked(run.suspend("m"))
+        self.process("c", 2, queue="other")
+        run = self.take("h")
+        self.assertEqual(run.delivery["attempt"], 1)
+        self.assertTrue(run.apply("m", map=page(range(3), 2, queue="other"))["sealed"])
+        self.assertEqual(self.count("deadTotal", "other"), 0)
+
+    def test_blocked_tasks_take_no_room_and_are_never_dropped(self) -> None:
+        self.configure("q", maxWaiting=1, maxWaitingBytes=300, overflowPolicy="OVERFLOW_POLICY_DROP_OLDEST")
+        roots = [self.blocked(self.start(WAITS, payloadText="x" * 150)) for _ in range(3)]
+        dropped = self.start(child())
+        self.start(child())
+        self.assertEqual([self.state(task) for task in [dropped, *roots]], ["dead"] + ["blocked"] * 3)
+
+    def removals(self, task: str, queue: str) -> dict[str, dict[str, Any]]:
+        by_id, by_name = {"taskId": task}, {"name": queue}
+        forced = by_name | {"force": True}
+        return {"CancelTask": by_id, "DeleteTask": by_id, "PurgeQueue": by_name, "DeleteQueue": forced}
+
+    def test_removing_a_child_fails_its_step(self) -> None:
+        for method in self.removals("", ""):
+            for options in ({}, {"delay": "24h"}, {"key": "k"}, WAITS):
+                with self.subTest(method=method, options=options):
+                    root = self.start(graph(step("a", task=OTHER | options), step("b", "a")))
+                    task = self.child_of(root, "a")
+                    self.call(method, **self.removals(task, "other")[method])
+                    self.assertIn(task, self.failure(root))
+                    self.assert_steps(root, a="failed", b="skipped")
+
+    def test_removing_a_parent_cancels_its_children(self) -> None:
+        for method in self.removals("", ""):
+            with self.subTest(method):
+                root = self.start(graph(step("a", task=OTHER), step("b", task=OTHER)))
+                running, waiting = self.take("a", "other"), self.child_of(root, "b")
+                self.call(method, **self.removals(root, "q")[method])
+                running.obey_cancel()
+                self.ends(waiting, "cancelled")
+
+    def test_a_purge_spares_steps_that_are_not_enqueued(self) -> None:
+        root = self.start(CHAIN)
+        run = self.take("a", "other")
+        self.call("PurgeQueue", name="other")
+        run.complete()
+        self.take("b", "other").complete()
+        self.ends(root, "completed")
+
+    def test_a_pause_applies_to_each_task(self) -> None:
+        for queue in ("q", "other"):
+            self.configure(queue)
+            self.call("PauseQueue", name=queue)
+        root = self.start(CHAIN)
+        self.assert_steps(root, a="pending", b="pending")
+        self.assertNotRegex(json.dumps([self.call("GetStatus"), self.reasons(root)]), "unhandledTypes|NO_WORKER|~")
+        self.call("ResumeQueue", name="q")
+        self.assertRegex(" ".join(self.reasons(self.blocked(root))), "CODE_CHILDREN .*PAUSED")
+
+    def test_a_blocked_task_does_not_count_as_running(self) -> None:
+        self.call("CreateThrottle", throttle={"name": "one", "queues": ["q"], "maxRunning": 1})
+        root = self.start(graph(step("h")))
+        run = self.take("h")
+        self.assertIn("CODE_THROTTLED", self.reasons(run.apply("s", call=child())["taskId"]))
+        run.suspend("s")
+        self.take("c").complete()
+        self.take("h").complete(1)
+        self.assertEqual(self.result(root), 1)
+
+    def test_lists_bulk_jobs_and_metrics_know_workflows(self) -> None:
+        plain, root = self.start(child()), self.blocked(self.start(graph(step("a"), step("b"))))
+        run = self.handler()
+        run.apply("w", signal={"name": "go"})
+        run.suspend("w")
+        self.assertEqual(self.found(states=["blocked"]), {root, run.id})
+        self.assertEqual(self.found(workflows=True), {root, run.id})
+        self.assertEqual(self.found(type="flow"), {root})
+        self.assertEqual(self.found(parent=root), {self.child_of(root, name) for name in "ab"})
+        self.assertNotIn("runTime", self.get(root))
+        self.assertEqual((self.count("blocked"), self.count("available"), self.count("retryable")), (2, 3, 0))
+        self.assertEqual(self.call("GetStatus")["totals"]["blocked"], "2")
+        self.assertEqual(Scrape(f"127.0.0.1:{self.b.http_port}").values("queue_tasks", state="blocked"), [2])
+        job = self.start_bulk("cancel", rate=1, parent=root)
+        self.crash()
+        self.assertEqual(self.await_bulk(job)["changed"], "2")
+        self.failure(root)
+        self.await_bulk(self.start_bulk("cancel", workflows=True))
+        self.assertNotIn(NO_DEADLINE, json.dumps(self.ends(run.id, "cancelled")))
+        self.assertEqual(self.found(workflows=True), {root, run.id})
+        self.blocked(self.start(WAITS))
+        self.assertEqual(self.await_bulk(self.start_bulk("delete", states=["blocked"]))["changed"], "1")
+        self.assertEqual(self.state(plain), "available")
+
+    def test_statistics_count_a_workflow_once_and_no_suspension_as_a_failure(self) -> None:
+        root = self.start(graph(step("h")))
+        run = self.take("h")
+        run.apply("s", sleep="0.001s")
+        run.suspend("s")
+        self.take("h").complete()
+        self.ends(root, "completed")
+        self.assertEqual((self.count("completedTotal"), self.count("failedTotal")), (2, 0))
+        rows = self.call("GetStats", queue="q", groupBy="type")["rows"]
+        self.assertEqual({row["type"]: row["stats"]["completed"] for row in rows}, {"flow": "1", "h": "1"})
+
+    def test_an_update_keeps_the_parent_and_rejects_a_started_workflow(self) -> None:
+        root = self.start(graph(step("h", input="$input")), delay="24h")
+        self.call("UpdateTask", taskId=root, spec={"payloadJson": "new", "delay": "0s"})
+        self.refused("failed_precondition", self.call, "UpdateTask", taskId=self.blocked(root), spec={"priority": 1})
+        self.call("UpdateTask", taskId=self.child_of(root, "h"), spec=OTHER)
+        run = self.take("h", "other")
+        self.assertEqual(run.spec["parent"], {"taskId": root, "step": "h"})
+        run.apply("s", run={})
+        run.end({"released": {}})
+        self.refused("failed_precondition", self.call, "UpdateTask", taskId=run.id, spec={"priority": 1})
+        self.process("h", 1, queue="other")
+        self.assertEqual(self.result(root), "new")
+
+    def test_follow_ups_and_reruns_have_no_parent(self) -> None:
+        self.configure("q", keepInput=True)
+        root = self.start(graph(step("a")))
+        task = self.take("a").end({"completed": {"enqueue": [child(), {"queue": "q", **graph(step("b"))}]}})
+        self.ends(root, "completed")
+        self.assertNotIn("parent", self.take("c").spec)
+        self.assertNotIn("parent", self.get(self.take("b").spec["parent"]["taskId"])["spec"])
+        self.call("RerunTask", taskId=task)
+        self.assertNotIn("parent", self.take("a").spec)
+        again = self.call("RerunTask", taskId=root)["taskId"]
+        self.assertEqual(self.take("a").spec["parent"]["taskId"], again)
+
+    def test_the_end_of_a_relaxed_child_is_synced_for_a_durable_parent(self) -> None:
+        self.configure("other", durability="relaxed")
+        self.start(graph(step("c", forEach="$input", task=OTHER)), payloadJson=list(range(21)))
+        for run in [self.take("c", "other") for _ in range(20)]:
+            before = int(self.call("GetStatus")["broker"]["syncCount"])
+            # Without goodbye, because the end of a session is synced anyway.
+            run.stream.say({"frameNumber": 1, "outcomes": [lease_of(run.delivery) | {"completed": {}}]})
+            next(frame for frame in run.stream if "acknowledgedFrame" in frame)
+            self.assertGreater(int(self.call("GetStatus")["broker"]["syncCount"]), before)
+
+    def test_a_worker_without_durable_steps_gets_graph_steps_but_no_journal(self) -> None:
+        run = self.handler()
+        run.apply("s", run={})
+        run.end({"released": {}})
+        self.assertEqual(self.call("GetDemand", queues=["q"])["startable"], "1")
+        root = self.start(graph(step("h")))
+        old = self.take("h", durableSteps=False)
+        self.assertEqual(old.id, self.child_of(root, "h"))
+        shown = [self.call("ExplainTask", taskId=run.id), self.get(run.id), self.get(root), self.call("GetStatus")]
+        again = self.take("h")
+        self.assertEqual((again.id, word(again.steps()["s"]["state"])), (run.id, "completed"))
+        self.assertNotIn("~", json.dumps([shown, again.spec, self.call("ListWorkers")]))
+
+
+if __name__ == "__main__":
+    main()
