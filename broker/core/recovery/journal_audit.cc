@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "broker/core/recovery/journal_parts.h"
+#include "broker/core/state/checkpoint.h"
 #include "fmt/format.h"
 
 namespace penstock::broker::flows {
