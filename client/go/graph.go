@@ -1,6 +1,7 @@
 package penstock
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -36,7 +37,7 @@ const (
 type StepOptions struct {
 	DependsOn    []string          // the steps that must end first
 	Input        Source            // becomes the payload
-	Inputs       map[string]Source // become fields of the JSON payload
+	Inputs       map[string]Source // set or replace fields of the JSON payload
 	ForEach      Source            // a JSON array; the step runs one task per element
 	When         When
 	AllowFailure bool // a failure counts as a null result
@@ -60,8 +61,26 @@ type Workflow struct {
 // Add adds a step that runs a task, which may be another workflow. A task without a queue uses the workflow's.
 func (w *Workflow) Add(name string, task NewTask, options ...StepOptions) string {
 	spec, err := task.spec()
+	if err == nil {
+		spec.Payload, err = withoutFields(spec.Payload, last(options).Inputs)
+	}
 	w.noteError(name, err)
 	return w.add(&pb.WorkflowStep{Name: name, Action: &pb.WorkflowStep_Task{Task: spec}}, options)
+}
+
+// withoutFields removes the fields that inputs will set. The broker rejects those, but a struct encodes all its fields.
+func withoutFields(payload []byte, inputs map[string]Source) ([]byte, error) {
+	if len(payload) == 0 || len(inputs) == 0 {
+		return payload, nil
+	}
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(payload, &fields); err != nil {
+		return nil, fmt.Errorf("with Inputs, the payload must be a JSON object: %w", err)
+	}
+	for name := range inputs {
+		delete(fields, name)
+	}
+	return json.Marshal(fields)
 }
 
 // Sleep adds a step that waits for a duration.
