@@ -21,6 +21,7 @@ from collections.abc import Callable
 from typing import Any
 
 import penstock
+from driver_workflows import Script, build_graph
 from penstock import Context, NewTask, errors
 
 ASYNC = "async" in sys.argv[1:]
@@ -60,7 +61,7 @@ def show(value: Any) -> Any:  # a value of JSON
 def show_task(task: Any) -> Json:
     shown: Json = show(task)
     shown["task_id"] = shown.pop("id")
-    names = ("queue", "type", "payload", "content_type", "headers", "tags", "key", "group")
+    names = ("queue", "type", "payload", "content_type", "headers", "tags", "key", "group", "parent")
     shown["spec"] = {name: shown.pop(name) for name in names if name in shown}
     if isinstance(task, penstock.TaskInfo):
         shown["error"] = show(task.error)
@@ -115,7 +116,9 @@ def options_of(spec: Json) -> Json:
 def new_task(spec: Json) -> NewTask:
     spec = dict(spec)
     payload = payload_of(spec)
-    return NewTask(spec.pop("queue", ""), spec.pop("type", ""), payload, **options_of(spec))
+    graph = spec.pop("workflow", None)
+    task: NewTask = NewTask(spec.pop("queue", ""), spec.pop("type", ""), payload, **options_of(spec))
+    return task if graph is None else build_graph(graph, task, new_task)
 
 
 def show_id(task: Any) -> Json:
@@ -176,7 +179,7 @@ class Conversation:
         self.ended: dict[int, Any] = {}
 
     def _show(self, worker: str, number: int, context: Context) -> Json:
-        names = ("queue", "type", "payload", "content_type", "headers", "tags", "key", "group")
+        names = ("queue", "type", "payload", "content_type", "headers", "tags", "key", "group", "parent")
         spec = {name: show(getattr(context, name)) for name in names}
         left = context.time_left
         return {
@@ -218,6 +221,9 @@ class Conversation:
             context.save_checkpoint(base64.b64decode(order.get("checkpoint", "")))
         elif what == "block":
             time.sleep(order["seconds"])
+        elif order["outcome"] == "steps":
+            origin = {"run": number, "task_id": context.id}
+            self.ended[number] = Script(context, order["steps"], lambda event: write(event | origin), new_task)
         else:
             for spec in order.get("enqueue", []):
                 context.enqueue(new_task(spec))
@@ -255,13 +261,15 @@ def handler_of(worker: str) -> Callable[..., Any]:
         talk = Conversation(worker, [context], False)
         while not talk.obey(talk.orders.get()):
             pass
-        return unwrap(talk)
+        answer = unwrap(talk)
+        return answer.run(answer.steps) if isinstance(answer, Script) else answer
 
     async def ahandle(context: Context, payload: bytes) -> Any:
         talk = Conversation(worker, [context], False)
         while not talk.obey(await talk.orders.aget()):
             pass
-        return unwrap(talk)
+        answer = unwrap(talk)
+        return await answer.arun(answer.steps) if isinstance(answer, Script) else answer
 
     return ahandle if ASYNC else handle
 
@@ -466,6 +474,14 @@ def start_job(client: Any, request: Json) -> Any:
     return show(now(client.bulk.start(spec.pop("action"), filter.pop("queue"), **spec, **filter)))
 
 
+def signal(client: Any, request: Json) -> Json:
+    if "task_id" in request:
+        now(client.signal(request["task_id"], request["name"], request.get("json")))
+    else:
+        now(client.signal_by_key(request["queue"], request["unique_key"], request["name"], request.get("json")))
+    return {}
+
+
 CALLS: dict[str, Callable[[Any, Json], Any]] = {
     "enqueue": lambda c, r: show_id(now(enqueue(c, r))),
     "enqueue_many": lambda c, r: [
@@ -489,6 +505,9 @@ CALLS: dict[str, Callable[[Any, Json], Any]] = {
         "told",
         show_update,
     ),
+    "signal": signal,
+    "workflow.get": lambda c, r: show(now(c.get_workflow(r["task_id"]))),
+    "workflow.retry": lambda c, r: now(c.retry_workflow(r["task_id"], from_step=r.get("from_step"))) or {},
     "queue.create": lambda c, r: show(now(c.queues.create(r["queue"], **r.get("settings", {})))),
     "queue.upsert": lambda c, r: show(now(c.queues.upsert(r["queue"], **r.get("settings", {})))),
     "queue.update": lambda c, r: show(now(c.queues.update(r["queue"], **r["settings"]))),

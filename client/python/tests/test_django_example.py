@@ -18,6 +18,7 @@ import httpx
 import pytest
 from aiosmtpd.smtp import SMTP
 
+from penstock import Client
 from services import TIMEOUT, Postgres, Program, Start, until
 
 EXAMPLE = Path(__file__).parents[1] / "examples" / "django_shop"
@@ -79,6 +80,12 @@ def endpoint(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
         yield address
 
 
+def start_broker(start_program: Start, directory: Path, endpoint: str) -> Program:
+    program = os.environ["PENSTOCK_BROKER_PROGRAM"]
+    flags = ("--http.address", "", "--sessions.grace=1s", "--disk.ballast=0", "--disk.watermark=0")
+    return start_program(program, f"--data-dir={directory}", f"--grpc.address={endpoint}", *flags)
+
+
 def test_its_unit_tests_pass(python: Start) -> None:
     assert python("-m", "pytest", "-q", "-p", "no:cacheprovider").finish() == 0
 
@@ -86,12 +93,7 @@ def test_its_unit_tests_pass(python: Start) -> None:
 def test_every_order_gets_its_receipt_despite_restarts(
     python: Start, start_program: Start, postgres: Postgres, mail: MailServer, endpoint: str, tmp_path: Path
 ) -> None:
-    def start_broker() -> Program:
-        program = os.environ["PENSTOCK_BROKER_PROGRAM"]
-        flags = ("--http.address", "", "--sessions.grace=1s", "--disk.ballast=0", "--disk.watermark=0")
-        return start_program(program, f"--data-dir={tmp_path}", f"--grpc.address={endpoint}", *flags)
-
-    broker = start_broker()
+    broker = start_broker(start_program, tmp_path, endpoint)
     assert python("manage.py", "migrate").finish() == 0
     worker = python("manage.py", "penstock_worker")
     web = python(
@@ -122,7 +124,7 @@ def test_every_order_gets_its_receipt_despite_restarts(
     lost = place_order()
     web.expect("enqueue failed after the commit")
     complete(order)
-    start_broker()
+    start_broker(start_program, tmp_path, endpoint)
     mail.expect(lost)
     complete(lost)
 
@@ -146,3 +148,45 @@ def test_every_order_gets_its_receipt_despite_restarts(
     assert worker.finish() == 0
     assert mail.received.empty()
     http.close()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("flags", [[], ["--processes"]], ids=["threads", "processes"])
+def test_workflows_continue_after_everything_has_restarted(
+    flags: list[str],
+    python: Start,
+    start_program: Start,
+    postgres: Postgres,
+    mail: MailServer,
+    endpoint: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parent / "django_project"), prepend=os.pathsep)
+    monkeypatch.setenv("DJANGO_SETTINGS_MODULE", "shop_workflows.settings")
+    broker = start_broker(start_program, tmp_path, endpoint)
+    assert python("manage.py", "migrate").finish() == 0
+    worker = python("manage.py", "penstock_worker", *flags)
+    order, trace = str(uuid.uuid4()), uuid.uuid4().hex
+    with Client(timeout=TIMEOUT) as client:
+        misuse = client.wait_task(client.enqueue("mail", "atomic_handler"), TIMEOUT)
+        assert (misuse.dead_reason, misuse.is_workflow) == ("rejected", False)
+        assert "open the transaction inside the step's function" in str(misuse.error)
+
+        headers = {"language": "de", "traceparent": f"00-{trace}-{'1' * 16}-01"}
+        client.enqueue("mail", "start", {"order": order}, headers=headers).wait(TIMEOUT)
+        (root,) = client.list("mail", type="support_case")
+        (correction,) = until(lambda: list(client.list("mail", type="orders.correct_address", states=["blocked"])))
+
+        for program in (broker, worker):
+            program.kill()
+            program.finish()
+        start_broker(start_program, tmp_path, endpoint)
+        worker = python("manage.py", "penstock_worker", *flags)
+        client.enqueue("mail", "orders.sweep_receipts").wait(TIMEOUT)  # opens a connection that the restart breaks
+        postgres.control("restart")
+        client.signal(correction.id, "approved")
+        mail.expect(order)
+        mail.release()
+        assert client.wait(root.id, TIMEOUT) == {"sent": 1, "receipt": "sent", "language": "de", "trace": trace}
+        assert mail.received.empty()

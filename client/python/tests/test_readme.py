@@ -1,4 +1,4 @@
-"""Every Python example in README.md and docs/ runs, and prints what its comments say."""
+"""Every Python example in README.md, docs/ and the migration guide runs, and prints what its comments say."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from penstock.testing import TestBroker
 ROOT = Path(__file__).parent.parent
 EXAMPLES = {
     page.name: re.findall(r"^```python\n(.*?)^```$", page.read_text(encoding="utf-8"), re.MULTILINE | re.DOTALL)
-    for page in [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))]
+    for page in [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md")), ROOT.parents[1] / "docs/guides/migrate.md"]
 }
 PAGES = [page for page, blocks in EXAMPLES.items() if blocks]
 

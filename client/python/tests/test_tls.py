@@ -8,10 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from penstock import Client, Tls, Worker, errors
+from penstock import Client, Context, Tls, Worker, errors
 from penstock.testing import TestBroker
 
 openssl = shutil.which("openssl")
+
+
+def stored(context: Context) -> str:
+    return context.step.run("over TLS", lambda: "done")
 
 
 @pytest.mark.skipif(openssl is None, reason="needs the program openssl, to make a certificate")
@@ -24,7 +28,7 @@ def test_clients_and_workers_show_and_check_certificates(tmp_path: Path, monkeyp
     with TestBroker("--tls.cert", cert, "--tls.key", key, "--tls.client-ca", cert) as broker:
         tls = Tls(cert, cert_file=cert, key_file=key)
         worker = Worker(queues=["mail"], endpoint=broker.endpoint, tls=tls)
-        worker.handler("t")(lambda: "done")
+        worker.handler("t")(stored)
         with worker, Client(broker.endpoint, tls=tls) as client:
             assert client.enqueue("mail", "t").wait() == "done"
         for wrong in (None, Tls(cert)):  # no TLS, and no certificate of the client's

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from penstock import Client, Context, NewTask, Reject, Worker
+from penstock import Client, Context, NewTask, Reject, Worker, Workflow
 from penstock.testing import TestBroker
 
 pytest.importorskip("opentelemetry.sdk")
@@ -86,3 +86,32 @@ def test_follow_up_tasks_get_the_trace_and_the_baggage_that_fits(
     headers = client.get(next(client.list("later")).id, include_payload=True).headers
     assert f"{request.get_span_context().trace_id:032x}" in headers["traceparent"]
     assert ("baggage" in headers) == (not padding)
+
+
+@pytest.mark.full
+def test_a_workflow_is_one_trace_in_which_suspensions_are_no_errors(
+    penstock_broker: TestBroker, provider: InMemorySpanExporter
+) -> None:
+    provider.clear()
+    worker = Worker(queues=["mail"])
+
+    @worker.task("child")
+    def child(number: int) -> int:
+        return number
+
+    @worker.task("parent")
+    async def parent(context: Context) -> None:
+        async with asyncio.TaskGroup() as group:
+            group.create_task(context.astep.call("one", child, 1))
+            group.create_task(context.astep.map("two", child, [2, 3]))
+
+    flow = Workflow("flow")
+    flow.add(parent)
+    with worker:
+        flow.enqueue().wait(120)
+    spans = provider.get_finished_spans()
+    types = [(span.attributes or {}).get("penstock.task.type") for span in spans]
+    assert types.count("child") == 3
+    assert types.count("parent") >= 2
+    assert len({span.context.trace_id for span in spans}) == 1
+    assert all(span.status.is_ok and not span.events for span in spans)

@@ -55,6 +55,7 @@ from penstock._models import (
     TaskError,
     TaskInfo,
     TaskLog,
+    TaskParent,
     TaskState,
     TimeEstimate,
     Update,
@@ -74,13 +75,21 @@ from penstock._tls import Tls
 from penstock._version import __version__
 from penstock._worker import Worker
 from penstock._worker_core import CancelReason
+from penstock._workflows.builder import Workflow
+from penstock._workflows.exceptions import ChildFailed, Suspended
+from penstock._workflows.graph import Step, StepOptions
+from penstock._workflows.models import Signal, StepInfo, UnreadSignal, WorkflowInfo
+from penstock._workflows.results import AsyncMapResults, MapResults
+from penstock._workflows.steps import AsyncSteps, Steps
 from penstock.errors import Error
 
 __all__ = [
     "AsyncBulk",
     "AsyncClient",
+    "AsyncMapResults",
     "AsyncQueues",
     "AsyncSchedules",
+    "AsyncSteps",
     "AsyncStream",
     "AsyncTaskId",
     "AsyncThrottles",
@@ -95,6 +104,7 @@ __all__ = [
     "Cancelled",
     "CatchUp",
     "Changed",
+    "ChildFailed",
     "Client",
     "Context",
     "DeadReason",
@@ -109,6 +119,7 @@ __all__ = [
     "Health",
     "HeldKey",
     "LogLine",
+    "MapResults",
     "NewTask",
     "Overlap",
     "Page",
@@ -131,8 +142,14 @@ __all__ = [
     "ScheduleTimes",
     "Schedules",
     "Seconds",
+    "Signal",
     "Snooze",
+    "Step",
+    "StepInfo",
+    "StepOptions",
+    "Steps",
     "Stream",
+    "Suspended",
     "Task",
     "TaskChange",
     "TaskError",
@@ -141,6 +158,7 @@ __all__ = [
     "TaskInfo",
     "TaskLog",
     "TaskLogFilter",
+    "TaskParent",
     "TaskState",
     "Throttle",
     "ThrottleMeter",
@@ -151,9 +169,12 @@ __all__ = [
     "TimeEstimate",
     "Times",
     "Tls",
+    "UnreadSignal",
     "Update",
     "WaitReason",
     "Worker",
+    "Workflow",
+    "WorkflowInfo",
     "__version__",
     "current_task",
     "default_client",

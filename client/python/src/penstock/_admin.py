@@ -12,7 +12,7 @@ from penstock._calls import Method
 from penstock._convert import assign, read
 from penstock._names import check_names
 from penstock._new_task import NewTask, require_new_task
-from penstock._operations import Operation, fill_filter, nothing
+from penstock._operations import Operation, fill_filter, nothing, probe_for
 from penstock._proto import admin_service_pb2 as admin_pb
 from penstock._proto import bulk_service_pb2 as bulk_pb
 from penstock._proto import schedule_service_pb2 as schedule_pb
@@ -306,7 +306,7 @@ def start_job(
     assign(request.spec, "action", action)
     _fill(request.spec, options)
     fill_filter(request.spec.filter, queue, filter, options)
-    return Operation(_START_JOB, request, _job)
+    return Operation(_START_JOB, request, _job, probe_for(request.spec.filter))
 
 
 def get_job(job: str) -> Operation[models.BulkJob]:

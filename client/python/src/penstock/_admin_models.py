@@ -80,6 +80,8 @@ class QueueStats:
     waiting_bytes: int
     suspects: int = 0
     """Waiting or running tasks that are suspected of crashing workers."""
+    blocked: int = 0
+    """Workflows that are waiting for children, a sleep or a signal."""
     drained_in: TimeEstimate | None
 
 

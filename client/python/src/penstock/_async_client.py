@@ -27,6 +27,8 @@ from penstock._times import Seconds
 from penstock._tls import TlsOption
 from penstock._token import FilePath, Token
 from penstock._waits import result_of
+from penstock._workflows import operations as workflows
+from penstock._workflows.models import WorkflowInfo
 from penstock.errors import DeadlineExceeded
 
 
@@ -183,7 +185,7 @@ class AsyncClient:
         return AsyncStream(operations.subscribe(self._core, queue, type, states))
 
     async def cancel(self, task: str, reason: str = "") -> bool:
-        """True: the task waited and is cancelled. False: it runs, and its handler was asked to stop."""
+        """True: the task waited and is cancelled. False: its handler or its children were asked to stop."""
         return await self._do(operations.cancel(task, reason))
 
     async def retry(self, task: str) -> None:
@@ -203,6 +205,27 @@ class AsyncClient:
         """Deletes a task that waits, is dead or is cancelled."""
         await self._do(operations.delete(task))
 
+    async def signal(self, task: str, name: str, value: Any = None, *, request_id: str | None = None) -> None:
+        """Sends a signal to an unfinished task, which keeps it until a step waits for it.
+
+        Calls with the same `request_id` within 10 minutes send one signal. The client's own retries always do.
+        """
+        await self._do(workflows.signal(name, value, request_id, task_id=task))
+
+    async def signal_by_key(
+        self, queue: str, unique_key: str, name: str, value: Any = None, *, request_id: str | None = None
+    ) -> str:
+        """Sends a signal to the task that holds a unique key, and returns its id."""
+        return await self._do(workflows.signal(name, value, request_id, queue=queue, unique_key=unique_key))
+
+    async def get_workflow(self, task: str) -> WorkflowInfo:
+        """Returns the steps and unread signals of a task."""
+        return await self._do(workflows.get(task))
+
+    async def retry_workflow(self, task: str, *, from_step: str | None = None) -> None:
+        """Retries a dead workflow. It keeps its completed steps, except `from_step` and all after it."""
+        await self._do(workflows.retry(task, from_step))
+
     async def call(
         self, method: str, request: Mapping[str, Any] | None = None, *, timeout: Seconds | None = None
     ) -> dict[str, Any]:
@@ -210,6 +233,9 @@ class AsyncClient:
         return await self._do(generic_call(method, request), timeout)
 
     async def _do(self, operation: Operation[T], timeout: Seconds | None = None) -> T:
+        if operation.probe is not None:
+            with operations.probing():
+                await self._do(operation.probe, timeout)
         future, done = waiter()
         call = self._core.calls.start(operation.method, operation.request, self._core.deadline(timeout), done)
         try:

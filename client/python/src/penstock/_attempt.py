@@ -37,6 +37,7 @@ def run_inline(handler: BoundHandler, contexts: list[Context]) -> list[Outcome]:
     if handler.where == "loop" and asyncio._get_running_loop() is None:
         with asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:
             return runner.run(run_inline_async(handler, contexts), context=contextvars.Context())
+    contexts[0]._blocked_loop = asyncio._get_running_loop()
     variables = contextvars.Context()
     with contextlib.closing(EventLoop()) as loop:
         outcomes = variables.run(_run, handler, contexts, loop)
@@ -87,6 +88,8 @@ def _run(handler: BoundHandler, contexts: list[Context], loop: EventLoop) -> lis
                 outcome = _call(handler, context, loop)
     except BaseException as error:
         outcome = of_error(error)
+    if context._journal is not None:
+        context._journal.close().result()
     return [settle(context, outcome or Outcome("done"))]  # none: a middleware suppressed the exception
 
 
@@ -120,6 +123,9 @@ async def _run_async(handler: BoundHandler, contexts: list[Context]) -> list[Out
                 outcome = await _call_async(handler, context)
     except BaseException as error:
         outcome = of_error(error)
+    if context._journal is not None and not (stored := context._journal.close()).done():
+        with contextlib.suppress(asyncio.CancelledError):  # the handler has ended, and `settle` sees the cancellation
+            await asyncio.shield(asyncio.wrap_future(stored))
     return [settle(context, outcome or Outcome("done"))]
 
 

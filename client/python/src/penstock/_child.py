@@ -15,6 +15,7 @@ from typing import Any, Literal, NamedTuple
 from penstock import _signals
 from penstock._attempt import run_on_thread
 from penstock._binding import BoundHandler
+from penstock._calls import Done
 from penstock._child_setup import ChildSetup
 from penstock._context import Context
 from penstock._event_loop import EventLoop
@@ -26,6 +27,7 @@ from penstock._references import resolve
 from penstock._signature import Signature
 from penstock._verdict import of_error
 from penstock._worker_core import CancelReason
+from penstock._workflows.transport import ReplyReader
 
 # The child sends it to its own main thread, to interrupt a handler that blocks.
 _INTERRUPT = getattr(signal, "SIGUSR1", signal.SIGINT)
@@ -40,14 +42,21 @@ class HandlerReference(NamedTuple):
     middleware: list[bytes]
 
 
-def serve(requests: Connection, reports: Connection, cancels: Connection, setup: ChildSetup, measure: bool) -> None:
+def serve(
+    requests: Connection,
+    reports: Connection,
+    cancels: Connection,
+    replies: Connection,
+    setup: ChildSetup,
+    measure: bool,
+) -> None:
     """`measure`: report the resident memory with each outcome."""
     if sys.platform != "win32":
         os.setsid()
-        for pipe in (requests, reports, cancels):
+        for pipe in (requests, reports, cancels, replies):
             os.set_inheritable(pipe.fileno(), False)
     _end_with_worker()
-    child = _Child(reports, setup)
+    child = _Child(reports, replies, setup)
     # A service manager may send SIGTERM to all processes. The worker drains then, so the child continues.
     with _signals.handled({*_signals.STOP, _INTERRUPT}, child.on_signal), contextlib.closing(child):
         threading.Thread(target=child.await_cancel, args=(cancels,), name="penstock-cancel", daemon=True).start()
@@ -64,12 +73,13 @@ def serve(requests: Connection, reports: Connection, cancels: Connection, setup:
 class _Child:
     """Also the `Reporter` of its contexts. A child runs no further attempt after its handler was interrupted."""
 
-    def __init__(self, reports: Connection, setup: ChildSetup) -> None:
+    def __init__(self, reports: Connection, replies: Connection, setup: ChildSetup) -> None:
         self._reports = reports
+        self._replies = ReplyReader(replies)
         self._setup = setup
         self._hooks: Hooks | None = None
         self._handlers: dict[str, BoundHandler] = {}
-        self._limits = Limits()
+        self.limits = Limits()
         self._loop = EventLoop()
         self._send_lock = threading.Lock()
         self._running: Context | None = None
@@ -80,7 +90,7 @@ class _Child:
     def run(self, data: bytes, reference: HandlerReference | None, limits: Limits | None) -> tuple[Outcome, State]:
         """Runs one attempt. An argument of None stands for the previous value."""
         context = Context(pb.Delivery.FromString(data), self)
-        self._limits = limits or self._limits
+        self.limits = limits or self.limits
         try:
             if reference is not None:
                 self._load(context.type, reference)
@@ -157,8 +167,14 @@ class _Child:
         self.send("log", line)
 
     def checkpoint(self, run: Any, data: bytes) -> None:
-        self._limits.check_checkpoint(data)
+        self.limits.check_checkpoint(data)
         self.send("checkpoint", data)
+
+    def step_call(self, run: Any, method: str, request: bytes, done: Done) -> None:
+        self.send("step_call", method, request, self._replies.expect(done))
+
+    def attempts_reset(self, run: Any) -> None:
+        self.send("attempts_reset")
 
 
 def _end_with_worker() -> None:

@@ -27,6 +27,8 @@ from penstock._times import Seconds
 from penstock._tls import TlsOption
 from penstock._token import FilePath, Token
 from penstock._waits import result_of
+from penstock._workflows import operations as workflows
+from penstock._workflows.models import WorkflowInfo
 from penstock.errors import DeadlineExceeded
 
 
@@ -213,7 +215,7 @@ class Client:
     # Changing.
 
     def cancel(self, task: str, reason: str = "") -> bool:
-        """True: the task waited and is cancelled. False: it runs, and its handler was asked to stop."""
+        """True: the task waited and is cancelled. False: its handler or its children were asked to stop."""
         return self._do(operations.cancel(task, reason))
 
     def retry(self, task: str) -> None:
@@ -233,6 +235,29 @@ class Client:
         """Deletes a task that waits, is dead or is cancelled."""
         self._do(operations.delete(task))
 
+    # Workflows.
+
+    def signal(self, task: str, name: str, value: Any = None, *, request_id: str | None = None) -> None:
+        """Sends a signal to an unfinished task, which keeps it until a step waits for it.
+
+        Calls with the same `request_id` within 10 minutes send one signal. The client's own retries always do.
+        """
+        self._do(workflows.signal(name, value, request_id, task_id=task))
+
+    def signal_by_key(
+        self, queue: str, unique_key: str, name: str, value: Any = None, *, request_id: str | None = None
+    ) -> str:
+        """Sends a signal to the task that holds a unique key, and returns its id."""
+        return self._do(workflows.signal(name, value, request_id, queue=queue, unique_key=unique_key))
+
+    def get_workflow(self, task: str) -> WorkflowInfo:
+        """Returns the steps and unread signals of a task."""
+        return self._do(workflows.get(task))
+
+    def retry_workflow(self, task: str, *, from_step: str | None = None) -> None:
+        """Retries a dead workflow. It keeps its completed steps, except `from_step` and all after it."""
+        self._do(workflows.retry(task, from_step))
+
     # Operator calls.
 
     def call(
@@ -247,5 +272,8 @@ class Client:
         return self._do(generic_call(method, request), timeout)
 
     def _do(self, operation: Operation[T], timeout: Seconds | None = None) -> T:
+        if operation.probe is not None:
+            with operations.probing():
+                self._do(operation.probe, timeout)
         deadline = self._core.deadline(timeout)
         return operation.read(self._core.calls.ask(operation.method, operation.request, deadline))

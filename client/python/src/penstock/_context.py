@@ -2,21 +2,28 @@
 
 from __future__ import annotations
 
+import asyncio
 import datetime
 import logging
 import threading
 from collections.abc import Callable, Mapping
-from typing import Any, Protocol, Unpack
+from typing import TYPE_CHECKING, Any, Protocol, Unpack, cast
 
 from penstock import _payload
 from penstock._clock import monotonic
+from penstock._convert import read
+from penstock._models import TaskParent
 from penstock._new_task import NewTask, explain_queue_option, new_task
 from penstock._options import EnqueueOptions
-from penstock._outcome import Cancelled
+from penstock._outcome import Cancelled, Limits
 from penstock._outgoing import write_follow_up
 from penstock._times import Seconds, to_datetime, to_seconds
 from penstock._worker_core import CancelReason
 from penstock.errors import ResourceExhausted
+
+if TYPE_CHECKING:
+    from penstock._workflows.journal import Journal
+    from penstock._workflows.steps import AsyncSteps, Steps
 
 _log = logging.getLogger("penstock.worker")
 # What a completion may enqueue.
@@ -31,14 +38,26 @@ class Reporter(Protocol):
     def log(self, run: Any, line: str) -> None: ...
     def checkpoint(self, run: Any, data: bytes) -> None: ...
 
+    def step_call(self, run: Any, method: str, request: bytes, done: Callable[[Any], None]) -> None:
+        """Starts a call of WorkflowService. `done` receives the serialized response or an Error, on any thread."""
+
+    def attempts_reset(self, run: Any) -> None:
+        """The run has stored a new step, so the broker counts it as the first attempt."""
+
+    @property
+    def limits(self) -> Limits: ...
+
 
 class Context:
     """A task as its handler sees it. All threads of the handler may use it until the handler returns."""
 
     __slots__ = (
+        "_attempts_reset",
         "_began",
+        "_blocked_loop",
         "_callbacks",
         "_delivery",
+        "_journal",
         "_reason",
         "_reporter",
         "_run",
@@ -47,6 +66,8 @@ class Context:
         "_tasks",
         "payload",
     )
+
+    _blocked_loop: asyncio.AbstractEventLoop | None  # set only by test helpers that call a handler from a coroutine
 
     def __init__(self, delivery: Any, reporter: Reporter, run: Any = None) -> None:
         self._delivery = delivery
@@ -58,6 +79,8 @@ class Context:
         self._callbacks: list[Callable[[], None]] = []
         self._tasks: list[bytes] | None = None
         self._task_bytes = 0
+        self._attempts_reset = False
+        self._journal: Journal | None = None
         self.payload: bytes = delivery.spec.payload
         """The task's payload as it came. A middleware may put another in its place, for instance decrypted."""
 
@@ -121,6 +144,30 @@ class Context:
         limit: float = timeout.seconds + timeout.nanos / 1e9
         return self._began + limit - monotonic() if limit > 0 else float("inf")
 
+    # Workflows.
+
+    @property
+    def parent(self) -> TaskParent | None:
+        """The workflow and step that enqueued this task."""
+        spec = self._delivery.spec
+        return read(TaskParent, spec.parent) if spec.HasField("parent") else None
+
+    @property
+    def step(self) -> Steps:
+        """Durable steps: run, sleep, wait_for_signal, call and map. In async code this is `astep`, so await them."""
+        from penstock._workflows.steps import Steps  # which imports this module
+
+        if asyncio._get_running_loop() in (None, getattr(self, "_blocked_loop", None)):
+            return Steps(self)
+        return cast(Steps, self.astep)
+
+    @property
+    def astep(self) -> AsyncSteps:
+        """`step` with the types that it has in async code."""
+        from penstock._workflows.steps import AsyncSteps
+
+        return AsyncSteps(self)
+
     # Ending early.
 
     @property
@@ -140,7 +187,9 @@ class Context:
 
     def sleep(self, seconds: Seconds) -> bool:
         """Waits; less if the handler should end. Returns `cancelled`."""
-        timeout, woken = to_seconds(seconds, "seconds"), threading.Event()
+        return self._wait(threading.Event(), to_seconds(seconds, "seconds"))
+
+    def _wait(self, woken: threading.Event, timeout: float | None) -> bool:
         self._sleepers.append(woken)
         try:
             return self._reason is not None or woken.wait(timeout)
@@ -207,6 +256,8 @@ class Context:
         self._add(write_follow_up(new_task(queue, type, payload, options)))
 
     def _add(self, spec: bytes) -> None:
+        if self._journal is not None:
+            self._journal.forbid_in_body("context.enqueue")
         if self._tasks is None:
             self._tasks = []
         if len(self._tasks) >= _TASKS_MAX:

@@ -22,6 +22,16 @@ def is_set_up() -> bool:
     return module is not None and hasattr(module, "apps") and bool(module.apps.ready)
 
 
+def in_atomic_block() -> bool:
+    """Whether this thread has a transaction open, other than the one that Django wraps around a test."""
+    if not is_set_up():
+        return False
+    from django.db import connections
+
+    blocks = (block for connection in connections.all(initialized_only=True) for block in connection.atomic_blocks)
+    return not all(getattr(block, "_from_testcase", False) for block in blocks)
+
+
 def around(function: Callable[..., R], *arguments: Any) -> R:
     """Calls the function, and closes the thread's broken or expired connections before and after."""
     if not is_set_up():

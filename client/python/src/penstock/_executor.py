@@ -49,7 +49,7 @@ def _log_end(run: Run, outcome: Outcome, level: int) -> None:
     _log.log(
         logging.ERROR if outcome.surprise else level,
         "attempt %s task=%s type=%s attempt=%d/%d duration=%.3fs%s",
-        "failed" if outcome.surprise else _VERBS.get(outcome.kind, outcome.kind),
+        "failed" if outcome.surprise else "suspended" if outcome.steps else _VERBS.get(outcome.kind, outcome.kind),
         run.id,
         run.type,
         context.attempt,

@@ -10,7 +10,7 @@ from penstock import _payload
 from penstock.errors import PermissionDenied
 
 TaskState = Literal["scheduled", "blocked", "available", "running", "retryable", "completed", "cancelled", "dead"]
-DeadReason = Literal["attempts_used_up", "rejected", "expired", "dropped", "timed_out", "quarantined"]
+DeadReason = Literal["attempts_used_up", "rejected", "expired", "dropped", "timed_out", "quarantined", "child_failed"]
 AttemptOutcome = Literal["completed", "failed", "snoozed", "released", "lost", "cancelled"]
 
 T = TypeVar("T")
@@ -52,6 +52,16 @@ class Progress:
     update_time: datetime | None
     remaining: timedelta | None
     """How long the rest will take if it goes on as it went."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class TaskParent:
+    """The position of a child in its workflow."""
+
+    task_id: str
+    step: str
+    index: int | None
+    """The position in a fan-out, from 0. None if the step has a single task."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -101,6 +111,9 @@ class TaskInfo:
     """Consecutive deliveries that were lost with their worker."""
     crashes: int = 0
     """How many of the lost runs count towards the queue's `max_crashes`."""
+    parent: TaskParent | None = field(default=None, metadata={"source": "spec.parent"})
+    is_workflow: bool = False
+    """Whether the task is a graph, or has durable steps or signals. `Client.get_workflow` shows them."""
     _listed_error: TaskError | None = field(default=None, repr=False, metadata={"source": "last_error"})
 
     @property

@@ -40,6 +40,10 @@ _ADVICE = {
     "bind": "add a first parameter of type penstock.Context instead",
     "acks_late": "a task is always acknowledged after its handler returns",
     "rate_limit": "use client.throttles.upsert(name, types=[...], rate=...) instead",
+    **dict.fromkeys(
+        ("step_name", "depends_on", "when", "allow_failure", "max_failures"),
+        "it applies only to a step of a graph, as in workflow.add(task.options(...))",
+    ),
 }
 
 

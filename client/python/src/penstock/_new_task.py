@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, cast
 
 from penstock._names import check_names, wrap_like
-from penstock._options import OPTION_NAMES, EnqueueOptions, write_task
+from penstock._options import GRAPH, OPTION_NAMES, EnqueueOptions, write_task
 
 if TYPE_CHECKING:
     import typing_extensions
@@ -26,7 +26,7 @@ class NewTask(Generic[R]):
 
     def __init__(self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]) -> None:
         if options:
-            check_names(options, OPTION_NAMES, "a task")
+            check_names(options.keys() - {GRAPH} if GRAPH in options else options, OPTION_NAMES, "a task")
         self.queue = queue
         self.type = type
         self.payload = payload
@@ -61,7 +61,7 @@ class NewTask(Generic[R]):
 
 def require_new_task(task: object) -> NewTask:
     if not isinstance(task, NewTask):
-        raise TypeError(f"expected task.with_args(...) or a penstock.NewTask, got {task!r:.80}")
+        raise TypeError(f"expected task.with_args(...), workflow.build(...) or a penstock.NewTask, got {task!r:.80}")
     return task
 
 

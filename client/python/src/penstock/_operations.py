@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+import contextlib
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Generic, Literal, TypedDict, TypeVar
 
 from penstock import _models as models
@@ -14,8 +15,10 @@ from penstock._names import check_names
 from penstock._options import EnqueueOptions, fill_spec
 from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
+from penstock._proto import workflow_service_pb2 as workflow_pb
 from penstock._streams import Stream
 from penstock._times import Seconds, to_datetime
+from penstock.errors import InvalidArgument, NotFound, PermissionDenied, Unimplemented
 
 T = TypeVar("T")
 
@@ -23,9 +26,12 @@ T = TypeVar("T")
 class Operation(Generic[T]):
     """One call and the value that it gives."""
 
-    __slots__ = ("method", "read", "request")
+    __slots__ = ("method", "probe", "read", "request")
 
-    def __init__(self, method: Method[Any], request: Any, read: Callable[[Any], T]) -> None:
+    def __init__(
+        self, method: Method[Any], request: Any, read: Callable[[Any], T], probe: Operation[None] | None = None
+    ) -> None:
+        self.probe = probe  # is called first, inside `probing()`
         self.method = method
         self.request: bytes = request.SerializeToString()
         self.read = read
@@ -58,6 +64,10 @@ class TaskFilter(TypedDict, total=False):
     """Tasks whose last attempt failed with an error that has this text."""
     where: str
     """A condition on payloads that are JSON: `payload.customer == 42`. docs/operations/bulk.md has the language."""
+    parent: str
+    """The direct children of this task. Completed and cancelled tasks match only if their input was kept."""
+    workflows: bool
+    """Only tasks with `is_workflow`."""
 
 
 def fill_filter(message: Any, queue: str, filter: Mapping[str, Any], options: Iterable[str]) -> None:
@@ -69,6 +79,24 @@ def fill_filter(message: Any, queue: str, filter: Mapping[str, Any], options: It
             assign(message, name, value)
 
 
+def probe_for(filter: task_pb.TaskFilter) -> Operation[None] | None:
+    """A broker without workflows would ignore these fields, and select every task."""
+    if not filter.parent and not filter.workflows:
+        return None
+    return Operation(GET_WORKFLOW, workflow_pb.GetWorkflowRequest(task_id=filter.parent or _ANY_TASK), nothing)
+
+
+@contextlib.contextmanager
+def probing() -> Iterator[None]:
+    try:
+        with contextlib.suppress(NotFound, InvalidArgument, PermissionDenied):  # the broker knows the method
+            yield
+    except Unimplemented:
+        raise Unimplemented("the broker does not support the filters parent and workflows; upgrade it") from None
+
+
+_ANY_TASK = "0000000000001"
+GET_WORKFLOW = Method("WorkflowService/GetWorkflow", workflow_pb.GetWorkflowResponse)
 _GET = Method("TaskService/GetTask", pb.GetTaskResponse)
 _LIST = Method("TaskService/ListTasks", pb.ListTasksResponse)
 _LINK = Method("TaskService/CreateResultLink", pb.CreateResultLinkResponse)
@@ -98,6 +126,7 @@ def list_page(
         lambda response: models.Page(
             [read(models.TaskInfo, task) for task in response.tasks], response.next_page_token
         ),
+        probe_for(request.filter),
     )
 
 

@@ -97,11 +97,16 @@ _RANGES = {
     "backoff_jitter": (0, 1),
 }
 OPTION_NAMES = frozenset(EnqueueOptions.__annotations__)
+# The internal option that holds the `Graph` of a workflow, so that every copy of its task keeps it.
+GRAPH = "_graph"
 
 
 def fill_spec(spec: task_pb.TaskSpec, options: Mapping[str, Any]) -> None:
     for name, value in options.items():
         if name not in OPTION_NAMES:
+            if name == GRAPH:
+                value.fill(spec)
+                continue
             check_names([name], OPTION_NAMES, "a task")
         if value is None or name == "timeout":
             continue

@@ -46,6 +46,7 @@ class Outcome:
     """As the worker reports it."""
 
     __slots__ = (
+        "child_failed",
         "content_type",
         "cool",
         "delay",
@@ -55,6 +56,7 @@ class Outcome:
         "kind",
         "message",
         "result",
+        "steps",
         "surprise",
         "tasks",
     )
@@ -72,6 +74,7 @@ class Outcome:
         delay: float | None = None,
         cool: CoolScope | None = None,
         surprise: bool = False,
+        steps: list[str] | None = None,
     ) -> None:
         self.kind = kind
         self.result = result
@@ -83,6 +86,8 @@ class Outcome:
         self.delay = delay
         self.cool = cool
         self.surprise = surprise  # a failure that the handler did not decide on
+        self.steps = steps  # turns a snooze into a suspension until one of them ends
+        self.child_failed = False
         self.error: BaseException | None = None
 
     @property

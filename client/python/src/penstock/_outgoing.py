@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, cast
 
 from penstock import _tracing
 from penstock._new_task import NewTask
-from penstock._options import EnqueueOptions, write_task
+from penstock._options import GRAPH, EnqueueOptions, write_task
 
 EnqueueMiddleware = Callable[[NewTask[Any]], NewTask[Any]]
 
@@ -44,10 +44,13 @@ def _apply_middleware(task: NewTask) -> NewTask:
     options["worker_labels"] = dict(options.get("worker_labels") or {})
     if not isinstance(tags := options.get("tags"), str):
         options["tags"] = list(tags or ())
+    graph = cast("dict[str, Any]", options).pop(GRAPH, None)
     for middleware in _middleware:
         task = middleware(task)
         if not isinstance(task, NewTask):
             raise TypeError(f"enqueue middleware {middleware!r} must return the task, but returned {task!r:.60}")
+    if graph is not None:
+        cast("dict[str, Any]", task.options)[GRAPH] = graph.map_tasks(task.queue, _apply_middleware)
     return task
 
 

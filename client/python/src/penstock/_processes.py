@@ -9,6 +9,7 @@ from __future__ import annotations
 import atexit
 import contextlib
 import copy
+import functools
 import logging
 import multiprocessing
 import os
@@ -26,6 +27,7 @@ from penstock._clock import monotonic
 from penstock._context import Context
 from penstock._outcome import Limits, Outcome
 from penstock._references import refer
+from penstock._workflows.transport import ReplyWriter
 from penstock.errors import InvalidArgument
 
 _log = logging.getLogger("penstock.worker")
@@ -152,14 +154,16 @@ class _Process:
         requests, self._requests = spawn.Pipe(duplex=False)
         self._reports, reports = spawn.Pipe(duplex=False)
         cancels, self._cancels = spawn.Pipe(duplex=False)
+        replies, reply_pipe = spawn.Pipe(duplex=False)
+        self._replies = ReplyWriter(reply_pipe)
         # A daemon in the sense of multiprocessing could not have children.
         self._process = spawn.Process(
             target=_child.serve,
-            args=(requests, reports, cancels, setup, measure),
+            args=(requests, reports, cancels, replies, setup, measure),
             name="penstock-handler",
             daemon=False,
         )
-        with requests, reports, cancels:
+        with requests, reports, cancels, replies:
             self._process.start()
         assert self._process.pid is not None
         self.pid = self._process.pid
@@ -184,6 +188,9 @@ class _Process:
                 kind, values = self._reports.recv()
                 if kind == "ended":
                     return Outcome.unpack(values[0]), values[1], values[2]
+                if kind == "step_call":
+                    method, request, call_id = values
+                    values = (method, request, functools.partial(self._replies.send, call_id))
                 getattr(context._reporter, kind)(context._run, *values)
         except (EOFError, OSError):
             self.end(_POLL)
@@ -249,3 +256,4 @@ class _Process:
     def close_pipes(self) -> None:
         for pipe in (self._requests, self._reports, self._cancels):
             pipe.close()
+        self._replies.close()

@@ -18,17 +18,19 @@ from typing import Any
 import grpc
 
 from penstock import _timer
+from penstock._calls import Calls, Done
 from penstock._clock import monotonic
 from penstock._connection import Connection, Way
 from penstock._executor import Executor
 from penstock._health import Health
 from penstock._hooks import FailureHooks
 from penstock._metrics import Snapshot
-from penstock._outcome import clean
+from penstock._outcome import Limits, clean
 from penstock._proto import worker_service_pb2 as pb
 from penstock._times import to_timedelta
 from penstock._version import __version__
 from penstock._worker_core import Cancel, Run, WorkerCore
+from penstock._workflows.transport import call_broker
 from penstock.errors import (
     Error,
     InvalidArgument,
@@ -85,6 +87,7 @@ class _Requests:
 class Session:
     def __init__(self, connection: Connection, options: SessionOptions, core: WorkerCore) -> None:
         self._connection = connection
+        self._step_calls = Calls(connection, fail_fast=False)
         self._options = options
         self.core = core
         self.lock = threading.Lock()
@@ -200,6 +203,7 @@ class Session:
             pid=os.getpid(),
             version=f"penstock {__version__} python",
             late_acknowledgements=True,
+            durable_steps=True,
             labels=options.labels,
         )
         hello.lease.seconds, hello.lease.nanos = int(options.lease), int(options.lease % 1 * 1e9)
@@ -415,6 +419,17 @@ class Session:
         with self.lock:
             self.core.on_checkpoint(run, data)
             self.told(monotonic())
+
+    def step_call(self, run: Run, method: str, request: bytes, done: Done) -> None:
+        call_broker(self._step_calls, method, request, done, lambda: run.ours)
+
+    def attempts_reset(self, run: Run) -> None:
+        if (context := run.context) is not None:  # a child process has set this only on its own context
+            context._attempts_reset = True
+
+    @property
+    def limits(self) -> Limits:
+        return self.core.limits
 
     # The end.
 

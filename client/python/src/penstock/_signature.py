@@ -38,21 +38,68 @@ _EMPTY = inspect.Parameter.empty
 _OWN_NAMES = {"Context": Context, "penstock": types.SimpleNamespace(Context=Context)}
 
 
-class Signature:
-    def __init__(self, function: Callable[..., Any], *, fields: bool, batch: bool = False) -> None:
-        """With `fields`, the parameters are the fields of a JSON object. Otherwise one parameter is the whole payload."""
+class ReturnType:
+    """Encodes and decodes the results of any callable by its return annotation."""
+
+    def __init__(self, function: Callable[..., Any], *, batch: bool = False) -> None:
         self._name = getattr(function, "__qualname__", repr(function))
         self._definition = _definition_of(function)
         self._batch = batch
         self._warned = False
+        try:
+            self._returns = _inspect(function).return_annotation
+        except ValueError:  # a built-in function without a signature
+            self._returns = _EMPTY
+        if isinstance(function, type):
+            self._returns = function
+
+    def _evaluate(self, annotation: Any, *, extras: bool = False) -> Any:
+        if annotation is _EMPTY:
+            return Any
+        names = _OWN_NAMES | getattr(self._definition, "__globals__", {})
+        variables = {each.__name__: each for each in getattr(self._definition, "__type_params__", ())}
+        holder = types.SimpleNamespace(__annotations__={"value": annotation})
+        return typing.get_type_hints(holder, names, variables, include_extras=extras)["value"]
+
+    def _item(self, hint: Any) -> Any:
+        return (typing.get_args(hint) or (Any,))[0] if self._batch else hint
+
+    @functools.cached_property
+    def result(self) -> Any:
+        """How to decode the result. A return type that is unsupported or unavailable at run time counts as Any."""
+        try:
+            hint = self._item(self._evaluate(self._returns))
+            return hint if _payload.is_read_directly(hint) else codec_for(hint)
+        except (NameError, AttributeError, TypeError):
+            return Any
+
+    def encode_result(self, value: Any) -> tuple[bytes, str]:
+        """Returns the data and its content type. Raises PayloadError only if the value has no JSON form at all."""
+        try:
+            # Empty data would be read as None.
+            raw = isinstance(value, _payload.BINARY) and value != b""
+            if isinstance(self.result, Codec) and not raw:
+                return dumps(self.result.encode(value, "result"), "result"), _payload.JSON
+            return _payload.encode(value, "result")
+        except (TypeError, RecursionError) as error:
+            # The work is done, so an inaccurate annotation does not fail the task.
+            data = dumps(to_plain(value, "result", lossy=True), "result")
+            if not self._warned:
+                self._warned = True
+                _log.warning("%s: the result is stored, but cannot be read back unchanged: %s", self._name, error)
+            return data, _payload.JSON
+
+
+class Signature(ReturnType):
+    def __init__(self, function: Callable[..., Any], *, fields: bool, batch: bool = False) -> None:
+        """With `fields`, the parameters are the fields of a JSON object. Otherwise one parameter is the whole payload."""
+        super().__init__(function, batch=batch)
         self.fields = fields
         self.periodic: list[Declaration] = []
         self.is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__)
         if inspect.isasyncgenfunction(function) or (inspect.isgeneratorfunction(function) and not batch):
             raise TypeError(f"{self._name}: a generator cannot be a handler; return a list instead of yielding")
-        declared = _inspect(function)
-        self._returns = declared.return_annotation
-        parameters = list(declared.parameters.values())
+        parameters = list(_inspect(function).parameters.values())
         first = self._hint(parameters[0]) if parameters else None
         self.wants_context = first is Context or (batch and typing.get_args(first) == (Context,))
         self.parameters = parameters[self.wants_context :]
@@ -67,14 +114,6 @@ class Signature:
             self._resolve_fields()
         elif self.parameters:
             self._resolve_payload()
-
-    def _evaluate(self, annotation: Any, *, extras: bool = False) -> Any:
-        if annotation is _EMPTY:
-            return Any
-        names = _OWN_NAMES | getattr(self._definition, "__globals__", {})
-        variables = {each.__name__: each for each in getattr(self._definition, "__type_params__", ())}
-        holder = types.SimpleNamespace(__annotations__={"value": annotation})
-        return typing.get_type_hints(holder, names, variables, include_extras=extras)["value"]
 
     def _hint(self, parameter: inspect.Parameter) -> Any:
         try:
@@ -114,41 +153,22 @@ class Signature:
         hint = self._item(self._hint(first))
         self.payload = hint if _payload.is_read_directly(hint) else self._codec(first.name, hint)
 
-    def _item(self, hint: Any) -> Any:
-        return (typing.get_args(hint) or (Any,))[0] if self._batch else hint
-
-    @functools.cached_property
-    def result(self) -> Any:
-        """How to decode the result. A return type that is unsupported or unavailable at run time counts as Any."""
-        try:
-            hint = self._item(self._evaluate(self._returns))
-            return hint if _payload.is_read_directly(hint) else codec_for(hint)
-        except (NameError, AttributeError, TypeError):
-            return Any
-
-    def encode_result(self, value: Any) -> tuple[bytes, str]:
-        """Returns the data and its content type. Raises PayloadError only if the value has no JSON form at all."""
-        try:
-            # Empty data would be read as None.
-            raw = isinstance(value, _payload.BINARY) and value != b""
-            if isinstance(self.result, Codec) and not raw:
-                return dumps(self.result.encode(value, "result"), "result"), _payload.JSON
-            return _payload.encode(value, "result")
-        except (TypeError, RecursionError) as error:
-            # The work is done, so an inaccurate annotation does not fail the task.
-            data = dumps(to_plain(value, "result", lossy=True), "result")
-            if not self._warned:
-                self._warned = True
-                _log.warning("%s: the result is stored, but cannot be read back unchanged: %s", self._name, error)
-            return data, _payload.JSON
-
     def write(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
         """Returns the payload for a call of the function."""
+        return self.encode(self.bind(args, kwargs))
+
+    def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
+        """Returns the arguments by name."""
         codecs = self._codecs
         payload = dict(zip(codecs, args))  # noqa: B905 - `strict` doubles the cost, and the lengths may differ
         if kwargs or len(args) != len(codecs):
             self._check_call(args, kwargs)
             payload.update(kwargs)
+        return payload
+
+    def encode(self, payload: dict[str, Any]) -> dict[str, Any]:
+        """Converts named arguments in place."""
+        codecs = self._codecs
         for name, value in payload.items():
             codec = codecs.get(name, self._other_fields)
             if codec is not None and type(value) is not codec.native:

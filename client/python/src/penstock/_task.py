@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, SupportsIndex, TypeVar, Unpack
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, SupportsIndex, TypeVar, Unpack, cast
 
 from penstock import _payload
 from penstock._admin import ScheduleSettings
@@ -18,14 +18,20 @@ from penstock._periodic import Declaration
 from penstock._proto import task_pb2 as task_pb
 from penstock._signature import Signature
 from penstock._task_id import AsyncTaskId, TaskId
+from penstock._workflows.graph import STEP_OPTIONS, StepOptions
 from penstock.errors import InvalidArgument
 
 P = ParamSpec("P")
 R = TypeVar("R")
 
-_OPTIONS = OPTION_NAMES | {"queue"}
-_DECORATOR_OPTIONS = _OPTIONS | {"type", "max_concurrency", "processes", "kill_grace"}
+_OPTIONS = OPTION_NAMES | STEP_OPTIONS | {"queue", "step_name"}
+_DECORATOR_OPTIONS = OPTION_NAMES | {"queue", "type", "max_concurrency", "processes", "kill_grace"}
 _CELERY_METHODS = {"delay": "enqueue(...)", "apply_async": "options(...).enqueue(...)", "s": "with_args(...)"}
+
+
+class _Options(EnqueueOptions, StepOptions, total=False):
+    step_name: str
+    """The name of the step in a `Workflow`. Default: the name of the function."""
 
 
 class Task(Generic[P, R]):
@@ -82,11 +88,13 @@ class Task(Generic[P, R]):
         vars(copy).update(vars(self))
         return copy
 
-    def options(self, *, queue: str | None = None, **options: Unpack[EnqueueOptions]) -> Task[P, R]:
+    def options(self, *, queue: str | None = None, **options: Unpack[_Options]) -> Task[P, R]:
         """Returns a copy with another queue or options: `welcome.options(delay=60).enqueue("ada@example.org")`."""
         check_names(options, _OPTIONS, "a task")
         copy = self._copy()
-        copy._options = _reusable({**self._options, **options})
+        if isinstance(options.get("depends_on"), Iterator):
+            options["depends_on"] = list(options["depends_on"])
+        copy._options = _reusable(cast(EnqueueOptions, {**self._options, **options}))
         if queue is not None:
             name = check_name(queue, "queue")
             copy._queue = lambda: name

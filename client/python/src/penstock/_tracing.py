@@ -128,15 +128,17 @@ def _process(context: Context, attributes: dict[str, Any], links: Sequence[trace
             yield
         except BaseException as error:
             if span.is_recording():
-                _record_failure(span, error)
+                _record_failure(span, context, error)
             raise
 
 
-def _record_failure(span: trace.Span, error: BaseException) -> None:
-    """A snooze or a release is not a failure."""
+def _record_failure(span: trace.Span, context: Context, error: BaseException) -> None:
+    """A snooze, a suspension or a release is not a failure."""
     from penstock._verdict import of_error  # which imports this module through Context
 
     outcome = of_error(error)
+    if context._journal is not None:
+        outcome = context._journal.decide(outcome)
     if outcome.kind in ("retry", "reject"):
         message = clean_middle(outcome.message, 4096)
         details = {"type": outcome.error_type, "message": message, "stacktrace": clean_middle(outcome.detail, 16_384)}

@@ -10,6 +10,7 @@ from typing import Any
 from penstock._context import Context
 from penstock._handlers import Handler, _WrongPayload
 from penstock._outcome import Cancelled, Decision, Outcome, Reject, Release, Result, Retry, Snooze, clean_middle
+from penstock._workflows.exceptions import ChildFailed, Suspended
 
 _CONTENT_TYPE_MAX = 128
 # For each frame and each message in a traceback, so that no message displaces the frames.
@@ -56,6 +57,10 @@ def of_error(raised: BaseException) -> Outcome:
     outcome.error = raised
     if isinstance(error, _WrongPayload):
         outcome.error_type, outcome.surprise = "payload", True
+    elif isinstance(error, ChildFailed):
+        outcome.error_type, outcome.child_failed = "child failed", True
+    elif isinstance(error, Suspended):  # `settle` replaces the outcome, unless no step has raised this
+        outcome.surprise = True
     elif not isinstance(error, Decision):
         outcome.detail, outcome.surprise = _trace(raised), True
     else:
@@ -72,6 +77,8 @@ def of_error(raised: BaseException) -> Outcome:
 
 def settle(context: Context, outcome: Outcome) -> Outcome:
     """Adds the follow-up tasks. A handler that was asked to stop counts as cancelled unless it finished its work."""
+    if context._journal is not None:
+        outcome = context._journal.decide(outcome)
     if outcome.kind == "done":
         outcome.tasks = context._tasks
         return outcome
@@ -85,7 +92,11 @@ def _decisive(group: BaseExceptionGroup[BaseException]) -> BaseException:
     """The member that decides for a group: a Reject, else a Retry, else an ordinary exception, else the first."""
     return min(
         _leaves(group),
-        key=lambda each: (not isinstance(each, Reject), not isinstance(each, Retry), isinstance(each, Decision)),
+        key=lambda each: (
+            not isinstance(each, Reject),
+            not isinstance(each, Retry),
+            isinstance(each, Decision | Suspended),
+        ),
     )
 
 

@@ -52,8 +52,11 @@ def _fill(report: pb.TaskOutcome, outcome: Outcome, limits: Limits) -> None:
         error.message = clean_middle(outcome.message, room - len(clean(outcome.detail, room // 2).encode()))
         error.detail = clean_middle(outcome.detail, room - len(error.message.encode()))
         report.failed.reject = outcome.kind == "reject"
+        report.failed.child_failed = outcome.child_failed
         if outcome.delay is not None:
             _set_delay(report.failed.retry_after, report.failed, outcome)
+    elif outcome.steps:
+        report.snoozed.steps.extend(outcome.steps)
     elif outcome.kind == "snooze":
         _set_delay(report.snoozed.delay, report.snoozed, outcome)
     elif outcome.kind == "release":

@@ -1,4 +1,5 @@
 import smtplib
+from datetime import timedelta
 from itertools import islice
 from uuid import UUID
 
@@ -57,3 +58,23 @@ def sweep_receipts() -> None:
 
 
 sweep_receipts.periodic(interval=settings.RECEIPT_SWEEP_SECONDS)
+
+
+@tasks.task("orders.correct_address")
+def correct_address(context: penstock.Context, old: str, new: str) -> int:
+    """A durable handler: once the correction is approved, sends the undeliverable receipts and returns their number."""
+    step = context.step
+    if step.wait_for_signal("approved", timeout=timedelta(days=2)) is None:
+        return 0
+    # Two steps, because a repeated update would no longer find the orders by their old address.
+    orders = step.run("find", _undeliverable, old)
+    step.run("update", _readdress, orders, new)
+    return len(step.map("send", send_receipt, orders))
+
+
+def _undeliverable(email: str) -> list[UUID]:
+    return list(Order.objects.filter(email=email, receipt=Receipt.UNDELIVERABLE).values_list("pk", flat=True))
+
+
+def _readdress(orders: list[UUID], email: str) -> None:
+    Order.objects.filter(pk__in=orders, receipt=Receipt.UNDELIVERABLE).update(email=email, receipt=Receipt.PENDING)

@@ -30,7 +30,9 @@ def enqueue_on_commit(task: NewTask[Any], *, using: str | None = None, robust: b
     instead of raised; the transaction stays committed either way.
     """
     if not isinstance(task, NewTask):
-        raise TypeError(f"enqueue_on_commit expects task.with_args(...) or a penstock.NewTask, got {task!r}")
+        raise TypeError(
+            f"enqueue_on_commit expects task.with_args(...), workflow.build(...) or a penstock.NewTask, got {task!r}"
+        )
     task.write()  # an invalid task fails while the transaction can still roll back
     enqueue = functools.partial(_enqueue, task._client, copy.deepcopy(task), robust)
     databases = [connections[using]] if using is not None else connections.all(initialized_only=True)

@@ -7,19 +7,22 @@ import importlib.util
 import os
 import shutil
 import subprocess
+import threading
 from typing import Any
 
 import grpc
 
 from penstock._client import Client
-from penstock._clock import GrpcTimeout
+from penstock._clock import GrpcTimeout, monotonic
 from penstock._convert import assign
 from penstock._names import suggest_names
 from penstock._proto import dev_service_pb2 as pb
 from penstock._status import error_of
-from penstock._times import Seconds, to_datetime
+from penstock._times import Seconds, to_datetime, to_seconds
+from penstock.errors import DeadlineExceeded, FailedPrecondition
 
 _PROGRAM = "penstock-broker"
+_POLL = 0.005
 
 
 def _packaged_program() -> str | None:
@@ -75,6 +78,27 @@ class TestBroker:
         request = pb.AdvanceClockRequest()
         assign(request, "by", by)
         return to_datetime(pb.AdvanceClockResponse.FromString(self._call("AdvanceClock", request)).time)
+
+    def wait_for_step(self, task: str, step: str, *, timeout: Seconds = 30.0, client: Client | None = None) -> None:
+        """Waits until a workflow has started a step, so that `advance` counts towards that step's sleep or timeout.
+
+        Pass `client` if the broker requires TLS or a token.
+        """
+        if client is None:
+            with Client(self.endpoint, tls=False) as own:
+                return self.wait_for_step(task, step, timeout=timeout, client=own)
+        deadline = monotonic() + to_seconds(timeout, "timeout")
+        while True:
+            info = client.get(task)
+            steps = client.get_workflow(task).steps
+            started = [each.name for each in steps if each.start_time is not None and each.state != "pending"]
+            if step in started:
+                return None
+            if info.finished or monotonic() >= deadline:
+                error = f"; its last error: {info.error.type}: {info.error.message}" if info.error else ""
+                problem = f"task {task} is {info.state} and has not started step {step!r}, only {started}{error}"
+                raise (FailedPrecondition if info.finished else DeadlineExceeded)(problem)
+            threading.Event().wait(_POLL)  # the test may have patched time.sleep
 
     def stop(self) -> None:
         """The broker goes away, as if its machine had been switched off. What it acknowledged is kept for `start`."""

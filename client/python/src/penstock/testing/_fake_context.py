@@ -13,15 +13,13 @@ from penstock._options import EnqueueOptions, fill_spec
 from penstock._outcome import Limits
 from penstock._proto import worker_service_pb2 as worker_pb
 from penstock._worker_core import CancelReason
+from penstock.testing._steps import MemorySteps
 
 
-class _Nobody:
+class _Nobody(MemorySteps):
     def progress(self, run: Any, percent: float, text: str) -> None: ...
     def log(self, run: Any, line: str) -> None: ...
     def checkpoint(self, run: Any, data: bytes) -> None: ...
-
-
-_NOBODY = _Nobody()
 
 
 @suggest_names
@@ -52,7 +50,7 @@ class FakeContext(Context):
         fill_spec(delivery.spec, {"headers": headers, "key": key, "group": group, "tags": tags})
         if checkpoint is not None:
             delivery.checkpoint = _payload.encode(checkpoint, "checkpoint")[0]
-        super().__init__(delivery, _NOBODY)
+        super().__init__(delivery, _Nobody("FakeContext"))
         self.reports: list[tuple[float, str]] = []
         """What `progress` was called with."""
         self.lines: list[str] = []

@@ -28,7 +28,8 @@ from penstock._proto import task_service_pb2 as service_pb
 from penstock._registry import Handlers
 from penstock._waits import result_of
 from penstock.errors import DeadlineExceeded, TaskDead
-from penstock.testing._store import NotModeled, Store
+from penstock.testing._steps import NotModeled
+from penstock.testing._store import Store
 
 _ATTEMPTS_MAX = 10_000
 _GET = "TaskService/GetTask"
@@ -124,6 +125,8 @@ class Runner:
         if not runnable:
             return None
         type_ = runnable[0].spec.type
+        if runnable[0].spec.HasField("workflow"):
+            raise NotModeled(f"running a graph ({type_})")
         preferred = (handlers._resolve().get(type_) for handlers in self.handlers)
         handler = next(filter(None, preferred), None) or _registry.find_handler(type_)
         if handler is None:

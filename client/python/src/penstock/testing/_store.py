@@ -17,6 +17,7 @@ from penstock._proto import task_service_pb2 as service_pb
 from penstock._proto import worker_service_pb2 as worker_pb
 from penstock._times import to_datetime
 from penstock.errors import InvalidArgument, NotFound
+from penstock.testing._steps import MemorySteps, NotModeled
 
 _log = logging.getLogger("penstock.testing")
 
@@ -27,15 +28,11 @@ _RUN_TIMEOUT = datetime.timedelta(minutes=30)
 _PAYLOAD_BYTES_MAX = 1 << 20
 
 
-class NotModeled(NotImplementedError):
-    def __init__(self, what: str) -> None:
-        super().__init__(f"TestQueue does not model {what}; use TestBroker or the penstock_broker fixture")
-
-
-class Store:
+class Store(MemorySteps):
     """Thread-safe. Also the `Reporter` of the contexts that it creates."""
 
     def __init__(self) -> None:
+        super().__init__("TestQueue")
         self._lock = threading.RLock()
         self._offset = datetime.timedelta()
         self._tasks: dict[str, pb.Task] = {}
@@ -230,6 +227,8 @@ class Store:
 
 def _set_spec(task: pb.Task, spec: pb.TaskSpec) -> None:
     task.spec.CopyFrom(spec)
+    if spec.HasField("workflow"):
+        task.spec.type, task.is_workflow = spec.workflow.name, True
     task.priority = spec.priority if spec.HasField("priority") else DEFAULT_PRIORITY
     task.max_attempts = spec.retry_policy.max_attempts or _MAX_ATTEMPTS
     task.run_timeout.FromTimedelta(spec.run_timeout.ToTimedelta() or _RUN_TIMEOUT)

@@ -1,0 +1,1 @@
+"""Workflows: durable steps in handlers, and graphs that the broker runs."""

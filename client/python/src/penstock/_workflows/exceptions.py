@@ -1,0 +1,23 @@
+"""The exceptions that steps raise in a handler."""
+
+from __future__ import annotations
+
+from penstock._models import TaskError
+from penstock._outcome import Reject
+
+
+class Suspended(BaseException):
+    """Unwinds a handler that has to wait for a step. It is not a failure, and catching it does not resume the task."""
+
+
+class ChildFailed(Reject):
+    """A child of `step.call` or `step.map` is dead, cancelled or deleted. If uncaught, the parent is dead at once."""
+
+    def __init__(self, step: str, task_id: str, error: TaskError) -> None:
+        super().__init__(step, task_id, error)
+        self.step = step
+        self.task_id = task_id
+        self.error = error
+
+    def __str__(self) -> str:
+        return f"step {self.step} (task {self.task_id}) failed: {self.error.type}: {self.error.message}"

@@ -1,0 +1,74 @@
+"""The immutable form of a `Workflow`, which travels among the options of its root task."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from copy import deepcopy
+from dataclasses import dataclass, replace
+from typing import Any, Generic, TypedDict, TypeVar, cast
+
+from penstock._new_task import NewTask
+from penstock._options import write_task
+from penstock._proto import task_pb2 as pb
+from penstock._workflows.models import When
+
+R = TypeVar("R", covariant=True)
+
+
+class Step(Generic[R]):
+    """A step of a `Workflow`. As an argument of another step, it stands for its result and adds a dependency."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self._owner: object = None
+        self._result: Any = Any
+
+    def __repr__(self) -> str:
+        return f"<penstock.Step {self.name}>"
+
+    @property
+    def result(self) -> R:
+        """This same placeholder, typed as the result, so that a type checker compares it with the parameter."""
+        return cast(R, self)
+
+
+class StepOptions(TypedDict, total=False):
+    """When a step of a `Workflow` runs, and which of its failures are tolerated."""
+
+    depends_on: Iterable[Step[Any] | str]
+    """The steps that must end first, besides those among the arguments."""
+    when: When
+    """Default `success`. A step whose condition is not met is skipped."""
+    allow_failure: bool
+    """Whether the workflow continues as if a failure of this step were the result None."""
+    max_failures: int
+    """How many tasks of a fan-out may fail. Their results are None."""
+
+
+STEP_OPTIONS = frozenset(StepOptions.__annotations__)
+
+
+@dataclass(frozen=True)
+class Graph:
+    steps: tuple[tuple[bytes, NewTask | None], ...]
+    """Each serialized WorkflowStep, and separately its task, which enqueue middleware may still change."""
+    output: str
+    fail_fast: bool
+
+    def map_tasks(self, queue: str, change: Callable[[NewTask], NewTask]) -> Graph:
+        steps = tuple(
+            (step, task and change(NewTask(task.queue or queue, task.type, deepcopy(task.payload), **task.options)))
+            for step, task in self.steps
+        )
+        return replace(self, steps=steps)
+
+    def fill(self, spec: pb.TaskSpec) -> None:
+        """Replaces the type, so that a broker without workflows rejects the task."""
+        workflow = spec.workflow
+        workflow.name, workflow.output, workflow.fail_fast = spec.type, self.output, self.fail_fast
+        spec.ClearField("type")
+        for data, task in self.steps:
+            step = workflow.steps.add()
+            step.MergeFromString(data)
+            if task is not None:
+                step.task.MergeFromString(write_task(task.queue or spec.queue, task.type, task.payload, task.options))

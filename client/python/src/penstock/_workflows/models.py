@@ -1,0 +1,71 @@
+"""The state of a workflow. Fields have the names and meanings of proto/penstock/v1/workflow_service.proto."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Generic, Literal, TypeVar
+
+from penstock._models import TaskError, TaskState
+
+T = TypeVar("T", covariant=True)
+
+When = Literal["success", "failure", "always"]
+
+
+@dataclass(frozen=True)
+class Signal(Generic[T]):
+    """A signal that a handler has received."""
+
+    value: T
+    sender: str
+    """The principal that sent it. Empty if the broker has no access file."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class StepInfo:
+    """The progress of one step."""
+
+    name: str
+    kind: Literal["run", "sleep", "signal", "call", "map"]
+    state: Literal["pending", "running", "completed", "failed", "skipped", "cancelled"]
+    start_time: datetime | None
+    end_time: datetime | None
+    wake_time: datetime | None
+    """When a sleep ends, or a wait for a signal times out."""
+    depends_on: list[str]
+    when: When | None
+    allow_failure: bool
+    task_id: str
+    """The child of a call, or the first failed child of a fan-out."""
+    type: str
+    """The type of the children, or the name of the signal."""
+    error: TaskError | None
+    timed_out: bool
+    sender: str
+    children: int
+    completed: int
+    failed: int
+    sealed: bool
+    """Whether all children of a fan-out have been enqueued."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class UnreadSignal:
+    """A signal that no step has received."""
+
+    name: str
+    sender: str
+    send_time: datetime | None
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class WorkflowInfo:
+    """The steps of a task, without their results."""
+
+    steps: list[StepInfo]
+    graph: bool
+    """Whether the task is a graph, as opposed to a durable handler."""
+    unread_signals: list[UnreadSignal]
+    ending: TaskState | None
+    """The state that the task will have once its children have ended, if that is already decided."""

@@ -1,0 +1,31 @@
+"""The workflow calls of both clients."""
+
+from __future__ import annotations
+
+import uuid
+from typing import Any
+
+from penstock import _payload
+from penstock._calls import Method
+from penstock._convert import read
+from penstock._operations import GET_WORKFLOW, Operation, nothing
+from penstock._proto import workflow_service_pb2 as pb
+from penstock._workflows.models import WorkflowInfo
+
+_SIGNAL = Method("WorkflowService/SignalTask", pb.SignalTaskResponse)
+_RETRY = Method("WorkflowService/RetryWorkflow", pb.RetryWorkflowResponse, once=True)
+
+
+def signal(name: str, value: Any, request_id: str | None, **target: Any) -> Operation[str]:
+    request = pb.SignalTaskRequest(name=name, request_id=request_id or uuid.uuid4().hex, **target)
+    if value is not None:
+        request.value.data, request.value.content_type = _payload.encode(value, "value")
+    return Operation(_SIGNAL, request, lambda response: str(response.task_id))
+
+
+def get(task: str) -> Operation[WorkflowInfo]:
+    return Operation(GET_WORKFLOW, pb.GetWorkflowRequest(task_id=task), lambda response: read(WorkflowInfo, response))
+
+
+def retry(task: str, from_step: str | None) -> Operation[None]:
+    return Operation(_RETRY, pb.RetryWorkflowRequest(task_id=task, from_step=from_step), nothing)

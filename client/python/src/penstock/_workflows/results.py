@@ -1,0 +1,66 @@
+"""The results of a fan-out, which are read from the broker one page at a time."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterator
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+
+from penstock._proto import workflow_service_pb2 as pb
+from penstock._workflows.exceptions import ChildFailed
+from penstock._workflows.runtime import Runtime, block_on, child_failed, decode
+
+R = TypeVar("R", covariant=True)
+
+
+class _Results(Generic[R]):
+    def __init__(self, runtime: Runtime, step: pb.Step, wanted: Any) -> None:
+        self._runtime = runtime
+        self._step = step
+        self._wanted = wanted
+        self.failed: int = step.failed
+        """The number of failures that `max_failures` has tolerated."""
+
+    def __len__(self) -> int:
+        return self._step.children
+
+    def _values(self, page: pb.ReadStepResultsResponse) -> Iterator[R | ChildFailed]:
+        name = self._step.name
+        for child in page.children:
+            completed = child.state == pb.STEP_STATE_COMPLETED
+            yield decode(name, child.result, self._wanted) if completed else child_failed(name, child)
+
+
+class MapResults(_Results[R]):
+    """Yields the results in input order, with None for each tolerated failure. Valid until the handler returns."""
+
+    def __iter__(self) -> Iterator[R]:
+        return (cast(R, None) if isinstance(value, ChildFailed) else value for value in self.with_errors())
+
+    def with_errors(self) -> Iterator[R | ChildFailed]:
+        """Yields a `ChildFailed` for each tolerated failure instead."""
+        offset = 0
+        while offset < len(self):
+            page = block_on(self._runtime.read_page(self._step.name, offset))
+            yield from self._values(page)
+            offset = page.next_offset or len(self)
+
+
+class AsyncMapResults(_Results[R]):
+    """`MapResults` for `async for`."""
+
+    if not TYPE_CHECKING:
+
+        def __iter__(self) -> None:
+            raise TypeError("an async handler must read the results of step.map with `async for`")
+
+    def __aiter__(self) -> AsyncIterator[R]:
+        return (cast(R, None) if isinstance(value, ChildFailed) else value async for value in self.with_errors())
+
+    async def with_errors(self) -> AsyncIterator[R | ChildFailed]:
+        """Yields a `ChildFailed` for each tolerated failure instead."""
+        offset = 0
+        while offset < len(self):
+            page = await self._runtime.read_page(self._step.name, offset)
+            for value in self._values(page):
+                yield value
+            offset = page.next_offset or len(self)

@@ -1,0 +1,175 @@
+"""The typed interfaces behind `context.step` and `context.astep`."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterable, Awaitable, Callable, Iterable
+from typing import Any, Concatenate, ParamSpec, TypeVar, overload
+
+from penstock._context import Context
+from penstock._current import running
+from penstock._names import suggest_names
+from penstock._new_task import NewTask
+from penstock._outcome import Reject
+from penstock._task import Task
+from penstock._times import Seconds
+from penstock._workflows.children import child_factory
+from penstock._workflows.journal import Journal, journal_of
+from penstock._workflows.models import Signal
+from penstock._workflows.results import AsyncMapResults, MapResults
+from penstock._workflows.runtime import Awaiting, Blocking, block_on
+
+P = ParamSpec("P")
+R = TypeVar("R")
+T = TypeVar("T")
+
+_Items = Iterable[T] | AsyncIterable[T]
+
+
+def _open(context: Context) -> Journal:
+    if isinstance(running.get(), list):
+        raise Reject("a batch handler cannot use steps; register it with task or handler instead")
+    return journal_of(context)
+
+
+def _result_type(task: object, given: Any) -> Any:
+    return task._signature.result if given is Any and isinstance(task, Task) else given
+
+
+@suggest_names
+class Steps:
+    """Durable steps. A woken or retried handler runs from the top, and each stored step returns at once."""
+
+    def __init__(self, context: Context) -> None:
+        self._queue = context.queue
+        self._runtime = Blocking(_open(context))
+
+    def run(self, name: str, function: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+        """Calls the function unless its result is stored. Returns the stored value, decoded by the return annotation."""
+        result: R = block_on(self._runtime.run(name, function, args, kwargs))
+        return result
+
+    def sleep(self, name: str, duration: Seconds) -> None:
+        """Waits without a worker slot. A negative duration counts as zero."""
+        block_on(self._runtime.sleep(name, duration))
+
+    @overload
+    def wait_for_signal(self, name: str, *, signal: str | None = ..., type: type[T]) -> Signal[T]: ...
+    @overload
+    def wait_for_signal(self, name: str, *, signal: str | None = ..., type: Any = ...) -> Signal[Any]: ...
+    @overload
+    def wait_for_signal(
+        self, name: str, *, signal: str | None = ..., timeout: Seconds | None, type: type[T]
+    ) -> Signal[T] | None: ...
+    @overload
+    def wait_for_signal(
+        self, name: str, *, signal: str | None = ..., timeout: Seconds | None, type: Any = ...
+    ) -> Signal[Any] | None: ...
+    def wait_for_signal(
+        self, name: str, *, signal: str | None = None, timeout: Seconds | None = None, type: Any = Any
+    ) -> Signal[Any] | None:
+        """Takes the oldest unread signal, or waits for one. Returns None after the timeout.
+
+        `signal` defaults to the name of the step. The signal's value is decoded as `type`.
+        """
+        return block_on(self._runtime.wait_for_signal(name, signal, timeout, type))
+
+    @overload
+    def call(self, name: str, task: Task[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    @overload
+    def call(self, name: str, task: NewTask[R], /) -> R: ...
+    def call(self, name: str, task: Any, /, *args: Any, **kwargs: Any) -> Any:
+        """Enqueues a child task and returns its result, or raises `ChildFailed`."""
+        return block_on(self._runtime.call(name, task, args, kwargs))
+
+    @overload
+    def map(self, name: str, task: Task[Concatenate[T, ...], R], items: Iterable[T]) -> MapResults[R]: ...
+    @overload
+    def map(
+        self, name: str, task: Task[Concatenate[T, ...], R], items: Iterable[T], *, max_failures: int
+    ) -> MapResults[R | None]: ...
+    @overload
+    def map(
+        self,
+        name: str,
+        task: Callable[[T], NewTask[Any]],
+        items: Iterable[T],
+        *,
+        max_failures: int = ...,
+        type: Any = ...,
+    ) -> MapResults[Any]: ...
+    def map(
+        self, name: str, task: Any, items: Iterable[Any], *, max_failures: int = 0, type: Any = Any
+    ) -> MapResults[Any]:
+        """Enqueues one child per item and waits for all. Raises `ChildFailed` if more than `max_failures` fail.
+
+        `task` receives the item as its first argument. It may also be a function that returns the `NewTask` for an item,
+        whose results are then decoded as `type`. Every run must produce the same items in the same order.
+        """
+        step = block_on(self._runtime.map(name, child_factory(task, self._queue), items, max_failures))
+        return MapResults(self._runtime, step, _result_type(task, type))
+
+
+@suggest_names
+class AsyncSteps:
+    """`Steps` for async handlers."""
+
+    def __init__(self, context: Context) -> None:
+        self._queue = context.queue
+        self._runtime = Awaiting(_open(context))
+
+    @overload
+    async def run(self, name: str, function: Callable[P, Awaitable[R]], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    @overload
+    async def run(self, name: str, function: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    async def run(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        """Calls the function on the event loop, and awaits its result if that is awaitable."""
+        return await self._runtime.run(name, function, args, kwargs)
+
+    async def sleep(self, name: str, duration: Seconds) -> None:
+        await self._runtime.sleep(name, duration)
+
+    @overload
+    async def wait_for_signal(self, name: str, *, signal: str | None = ..., type: type[T]) -> Signal[T]: ...
+    @overload
+    async def wait_for_signal(self, name: str, *, signal: str | None = ..., type: Any = ...) -> Signal[Any]: ...
+    @overload
+    async def wait_for_signal(
+        self, name: str, *, signal: str | None = ..., timeout: Seconds | None, type: type[T]
+    ) -> Signal[T] | None: ...
+    @overload
+    async def wait_for_signal(
+        self, name: str, *, signal: str | None = ..., timeout: Seconds | None, type: Any = ...
+    ) -> Signal[Any] | None: ...
+    async def wait_for_signal(
+        self, name: str, *, signal: str | None = None, timeout: Seconds | None = None, type: Any = Any
+    ) -> Signal[Any] | None:
+        return await self._runtime.wait_for_signal(name, signal, timeout, type)
+
+    @overload
+    async def call(self, name: str, task: Task[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    @overload
+    async def call(self, name: str, task: NewTask[R], /) -> R: ...
+    async def call(self, name: str, task: Any, /, *args: Any, **kwargs: Any) -> Any:
+        return await self._runtime.call(name, task, args, kwargs)
+
+    @overload
+    async def map(self, name: str, task: Task[Concatenate[T, ...], R], items: _Items[T]) -> AsyncMapResults[R]: ...
+    @overload
+    async def map(
+        self, name: str, task: Task[Concatenate[T, ...], R], items: _Items[T], *, max_failures: int
+    ) -> AsyncMapResults[R | None]: ...
+    @overload
+    async def map(
+        self,
+        name: str,
+        task: Callable[[T], NewTask[Any]],
+        items: _Items[T],
+        *,
+        max_failures: int = ...,
+        type: Any = ...,
+    ) -> AsyncMapResults[Any]: ...
+    async def map(
+        self, name: str, task: Any, items: _Items[Any], *, max_failures: int = 0, type: Any = Any
+    ) -> AsyncMapResults[Any]:
+        step = await self._runtime.map(name, child_factory(task, self._queue), items, max_failures)
+        return AsyncMapResults(self._runtime, step, _result_type(task, type))

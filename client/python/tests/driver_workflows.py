@@ -1,0 +1,119 @@
+"""The driver's scripts of durable steps and its graphs, as tests/languages/README.md defines them."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import threading
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from typing import Any
+
+from penstock import ChildFailed, Context, NewTask, Signal, Step, Workflow
+
+Json = dict[str, Any]
+ToTask = Callable[[Json], NewTask[Any]]
+
+
+def build_graph(graph: Json, root: NewTask, to_task: ToTask) -> NewTask:
+    flow = Workflow(graph["name"], queue=root.queue or None, fail_fast=graph.get("fail_fast", False))
+    for step in graph["steps"]:
+        options = {name: step[name] for name in ("depends_on", "when", "allow_failure", "max_failures") if name in step}
+        if "sleep" in step:
+            flow.sleep(step["name"], step["sleep"], **options)
+        elif "signal" in step:
+            flow.wait_for_signal(step["name"], signal=step["signal"], timeout=step.get("timeout"), **options)
+        else:
+            task = to_task({"json": None, **step["task"]})
+            if "input" in step:
+                task.payload = Step(step["input"])
+            if "inputs" in step:
+                task.payload = (task.payload or {}) | {name: Step(source) for name, source in step["inputs"].items()}
+            if "for_each" in step:
+                options["for_each"] = Step(step["for_each"])
+            flow.call(step["name"], task, **options)
+    return flow.build(root.payload, output=Step[Any](graph["output"]) if "output" in graph else None, **root.options)
+
+
+@dataclass
+class Script:
+    context: Context
+    steps: list[Json]
+    emit: Callable[[Json], None]
+    to_task: ToTask
+
+    def run(self, steps: list[Json]) -> list[Any]:
+        values: list[Any] = []
+        for step in steps:
+            with _catching(step, values):
+                if "parallel" in step:
+                    values.append(self._on_threads(step["parallel"]))
+                else:
+                    value = self._start(step, self._body)
+                    values.append(_shown(step, list(value.with_errors()) if "map" in step else value))
+        return values
+
+    async def arun(self, steps: list[Json]) -> list[Any]:
+        values: list[Any] = []
+        for step in steps:
+            with _catching(step, values):
+                if "parallel" in step:
+                    values.append(await asyncio.gather(*map(self.arun, step["parallel"])))
+                else:
+                    value = await self._start(step, lambda step: asyncio.to_thread(self._body, step))
+                    values.append(_shown(step, [x async for x in value.with_errors()] if "map" in step else value))
+        return values
+
+    def _on_threads(self, branches: list[list[Json]]) -> list[Any]:
+        started = threading.Barrier(len(branches))
+        with ThreadPoolExecutor(len(branches), initializer=started.wait) as pool:
+            return list(pool.map(self.run, branches))
+
+    def _start(self, step: Json, body: Callable[[Json], Any]) -> Any:
+        steps: Any = self.context.step
+        if "run" in step:
+            return steps.run(step["run"], body, step)
+        if "sleep" in step:
+            return steps.sleep(step["sleep"], step["seconds"])
+        if "signal" in step:
+            return steps.wait_for_signal(step["signal"], signal=step.get("name"), timeout=step.get("timeout"))
+        if "call" in step:
+            return steps.call(step["call"], self.to_task(step["task"]))
+        return steps.map(
+            step["map"],
+            lambda item: self.to_task({**step["task"], "json": item}),
+            self._items(step),
+            max_failures=step.get("max_failures", 0),
+        )
+
+    def _body(self, step: Json) -> Any:
+        self.emit({"event": "step", "step": step["run"]})
+        time.sleep(step.get("seconds", 0))
+        if "error" in step:
+            raise RuntimeError(step["error"])
+        return step.get("json")
+
+    def _items(self, step: Json) -> Iterator[Any]:
+        self.emit({"event": "items", "step": step["map"]})
+        yield from step["items"] if "items" in step else (step.get("json", index) for index in range(step["count"]))
+
+
+def _shown(step: Json, value: Any) -> Any:
+    if "signal" in step:
+        return value.value if isinstance(value, Signal) else "timed out"
+    return ["failed" if isinstance(each, ChildFailed) else each for each in value] if "map" in step else value
+
+
+@contextlib.contextmanager
+def _catching(step: Json, values: list[Any]) -> Iterator[None]:
+    try:
+        yield
+    except BaseException as error:
+        if step.get("catch") == "all":
+            values.append("caught")
+        elif step.get("catch") == "child_failed" and isinstance(error, ChildFailed):
+            values.append(str(error))
+        else:
+            raise
