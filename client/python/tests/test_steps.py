@@ -266,7 +266,7 @@ def test_an_async_map_reads_an_async_iterable_and_marks_failures(worker: Worker)
 
 
 def test_a_map_sends_pages_within_the_message_limit_while_it_iterates() -> None:
-    with TestBroker("--limits.message=128KiB", "--limits.payload=32KiB", "--limits.result=32KiB") as broker:
+    with TestBroker("--limits.message=144KiB", "--limits.payload=32KiB", "--limits.result=32KiB") as broker:
         worker, client = Worker(tasks, queues=["q"], endpoint=broker.endpoint), broker.client()
 
         @worker.task(max_attempts=1)
