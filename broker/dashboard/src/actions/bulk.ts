@@ -1,7 +1,7 @@
 // Actions on many tasks: those that the user selected, or those that match a filter when the dialog counts them.
 import { countBatch, isRunning, sizeOf, startBatch, waitForJob, type Batch } from '../api/bulk_jobs';
 import { call } from '../api/connect';
-import { isWaiting, num, stateOf, toTaskState, type State } from '../api/values';
+import { isUnfinished, num, stateOf, toTaskState, type State } from '../api/values';
 import type { BulkAction, BulkJob, Queue, Task, TaskFilter } from '../gen/api';
 import { searchOptions, toParams } from '../rules/filter';
 import type { Right } from '../rules/rights';
@@ -36,16 +36,16 @@ const kinds: Record<
   cancel: {
     action: 'BULK_ACTION_CANCEL',
     participle: 'cancelled',
-    states: ['scheduled', 'available', 'running', 'retryable'],
+    states: ['scheduled', 'available', 'running', 'blocked', 'retryable'],
     rights: ['operate'],
-    text: 'Waiting tasks will not run, and running tasks are asked to stop.',
+    text: 'Waiting tasks will not run, and running tasks are asked to stop. Workflows cancel their children.',
   },
   delete: {
     action: 'BULK_ACTION_DELETE',
     participle: 'deleted',
-    states: ['scheduled', 'available', 'retryable', 'cancelled', 'dead'],
+    states: ['scheduled', 'available', 'blocked', 'retryable', 'cancelled', 'dead'],
     rights: ['administer'],
-    text: 'The tasks are permanently deleted, including their payloads, attempts and logs.',
+    text: 'The tasks are permanently deleted, including their payloads, attempts and logs. The children of deleted workflows are cancelled.',
   },
 };
 
@@ -57,7 +57,13 @@ const permitted = (verb: BulkVerb, queue = '') => kinds[verb].rights.every((righ
 export const bulkCommand = (verb: BulkVerb, batches: Omit<Batch, 'size'>[], values: Values = {}): string =>
   batches
     .map(({ filter, taskIds }) =>
-      command(`bulk ${verb}`, [], { ...toParams(filter), ...searchOptions(filter), ...values, id: taskIds }),
+      command(`bulk ${verb}`, [], {
+        ...toParams(filter),
+        ...searchOptions(filter),
+        workflows: filter.workflows,
+        ...values,
+        id: taskIds,
+      }),
     )
     .join('\n');
 
@@ -163,9 +169,8 @@ export function selectionAction(verb: BulkVerb, tasks: Task[]): Action {
     shown.add(stateOf(state));
   }
   // Unfinished tasks change state by themselves and stay selected. Dead tasks that someone redrives in the meantime do not.
-  const unfinished = (state: State) => isWaiting(state) || state === 'running';
   const states = kinds[verb].states.filter((state) =>
-    unfinished(state) ? [...shown].some(unfinished) : shown.has(state),
+    isUnfinished(state) ? [...shown].some(isUnfinished) : shown.has(state),
   );
   const batches = [...idsByQueue].map(([queue, taskIds]) => ({
     filter: { queue, states: states.map(toTaskState) },

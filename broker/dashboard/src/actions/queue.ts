@@ -1,7 +1,8 @@
+import { sizeOf } from '../api/bulk_jobs';
 import { asCallError, call } from '../api/connect';
 import { countTasks } from '../api/lists';
-import { num, toDuration, waitingOf } from '../api/values';
-import type { HeldKey, Queue, QueuePause, QueueStats, TaskFilter, TaskState } from '../gen/api';
+import { num, toDuration, toTaskState, waitingOf } from '../api/values';
+import type { HeldKey, Queue, QueuePause, QueueStats, TaskFilter } from '../gen/api';
 import { partOf } from '../rules/troubles';
 import { href, taskHref } from '../state/route';
 import { mayChange, session } from '../state/session';
@@ -85,26 +86,27 @@ export const drainQueue = ({ name = '', draining }: Queue): Action => ({
   },
 });
 
-const waitingStates: TaskState[] = ['TASK_STATE_SCHEDULED', 'TASK_STATE_AVAILABLE', 'TASK_STATE_RETRYABLE'];
+const purgedStates = (['scheduled', 'available', 'blocked', 'retryable'] as const).map(toTaskState);
 
 export const purgeQueue = ({ name = '' }: Queue): Action => ({
-  ...matchingAction('delete', { queue: name, states: waitingStates }),
+  ...matchingAction('delete', { queue: name, states: purgedStates }),
   verb: 'Purge',
   title: `Purge queue ${name}`,
-  text: 'The scheduled, available and retryable tasks counted above are permanently deleted. Tasks enqueued after the count are not affected.',
+  text: 'The scheduled, available, blocked and retryable tasks counted above are permanently deleted. Tasks enqueued after the count are not affected. Deleting a workflow cancels its children, and deleting a child fails its step.',
   fields: [],
 });
 
 export function deleteQueue({ name = '' }: Queue): Action {
-  const filter = { queue: name, states: [...waitingStates, 'TASK_STATE_DEAD' as const] };
+  const filter: TaskFilter = { queue: name, states: [...purgedStates, 'TASK_STATE_DEAD'] };
   const deleteTasks = matchingAction('delete', filter);
   // Completed and cancelled tasks are deleted with the queue, so they are counted too.
   const finished: TaskFilter = { queue: name, states: ['TASK_STATE_COMPLETED', 'TASK_STATE_CANCELLED'] };
-  const everFinished = (stats: QueueStats = {}) => num(stats.completedTotal) + num(stats.cancelledTotal);
-  let counted = { everFinished: 0, retained: 0 };
-  const checkIdle = async () => {
+  let counted: { stats?: QueueStats; retained: number } = { retained: 0 };
+  const checkIdle = async (maxCancelled = 0) => {
     const stats = await statsOf(name);
-    if (stats?.running || everFinished(stats) !== counted.everFinished) {
+    const growth = (total: 'completedTotal' | 'cancelledTotal') =>
+      Math.abs(num(stats?.[total]) - num(counted.stats?.[total]));
+    if (stats?.running || growth('completedTotal') > 0 || growth('cancelledTotal') > maxCancelled) {
       throw new Error(
         'The queue was kept because tasks are running or have finished since the count. Pause the queue, and reopen this dialog when no tasks are running',
       );
@@ -121,20 +123,21 @@ export function deleteQueue({ name = '' }: Queue): Action {
       const stats = await statsOf(name, signal);
       const { values } = await countTasks(finished, Infinity, signal);
       counted = {
-        everFinished: everFinished(stats),
+        stats,
         retained: num(values.get('completed')) + num(values.get('cancelled')),
       };
       return deleteTasks.count(signal, report);
     },
     concerns: (total) =>
       counted.retained > 0
-        ? `${some(total, 'waiting or dead task')} and ${some(counted.retained, 'finished task')} will be deleted.`
+        ? `${some(total, 'unfinished or dead task')} and ${some(counted.retained, 'finished task')} will be deleted.`
         : `${some(total, 'task')} will be deleted.`,
     line: () => `${bulkCommand('delete', [{ filter }])} &&\n${command('queue delete', [name])}`,
     async run(run) {
       await checkIdle();
       const { text } = await deleteTasks.run(run);
-      await checkIdle();
+      // Deleting a workflow cancels its children, which were counted too.
+      await checkIdle(counted.stats?.blocked ? sizeOf(run.batches) : 0);
       try {
         await call('AdminService/DeleteQueue', { name });
       } catch (cause) {

@@ -3,14 +3,15 @@ import type { Schedule } from '../gen/api';
 import { href, taskHref } from '../state/route';
 import { mayChange } from '../state/session';
 import { command } from '../text/command';
+import { typeOf } from '../text/task';
 import type { Action } from './action';
 
-export const runSchedule = ({ name = '', task: { queue = '', type = '' } = {} }: Schedule): Action => ({
-  offered: mayChange('operate', queue),
+export const runSchedule = ({ name = '', task = {} }: Schedule): Action => ({
+  offered: mayChange('operate', task.queue),
   verb: 'Run now',
   title: `Run ${name} now`,
   text: 'The next scheduled run is not affected.',
-  concerns: () => `1 task of type ${type} will be enqueued in ${queue}.`,
+  concerns: () => `1 task of type ${typeOf(task)} will be enqueued in ${task.queue ?? ''}.`,
   line: () => command('schedule run', [name]),
   async run() {
     const { taskId } = await call('ScheduleService/RunScheduleNow', { name });

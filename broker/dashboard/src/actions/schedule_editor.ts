@@ -67,9 +67,9 @@ function policyFields({ overlap, catchUp, note }: Schedule): Field[] {
   ];
 }
 
-const taskFields = ({ task: { queue, type, priority = 5 } = {} }: Schedule): Field[] => [
+const taskFields = ({ task: { queue, type, workflow, priority = 5 } = {} }: Schedule): Field[] => [
   { name: 'queue', label: 'Queue', initial: queue, required: true },
-  { name: 'type', label: 'Task type', initial: type, required: true },
+  ...(workflow ? [] : [{ name: 'type', label: 'Task type', initial: type, required: true }]),
   { name: 'priority', label: 'Priority (9 is highest)', initial: String(priority), required: true },
 ];
 
@@ -142,6 +142,7 @@ export function editSchedule(schedule: Schedule): Action {
   // An update replaces the whole task, which would erase a withheld payload.
   const readable = may('read-payloads', task.queue);
   const restriction = 'Editing the task requires the read-payloads permission.';
+  const graphNote = task.workflow ? 'To replace the steps, add --workflow FILE to the command below. ' : '';
   const editor = payloadEditor(task, readable);
   const fields = [
     ...timeFields(times),
@@ -153,7 +154,7 @@ export function editSchedule(schedule: Schedule): Action {
     offered: mayChange('administer', task.queue),
     verb: 'Edit',
     title: `Edit schedule ${name}`,
-    text: `Changes apply to future runs. ${readable ? editor.note : restriction}`,
+    text: `Changes apply to future runs. ${graphNote}${readable ? editor.note : restriction}`,
     fields,
     preview,
     line(values) {

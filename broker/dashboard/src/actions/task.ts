@@ -1,12 +1,13 @@
 import { call } from '../api/connect';
-import { isWaiting, stateOf, toDuration } from '../api/values';
-import type { Task } from '../gen/api';
+import { isUnfinished, isWaiting, stateOf, toDuration } from '../api/values';
+import type { GetWorkflowResponse, Task } from '../gen/api';
 import { queueHref, taskHref } from '../state/route';
 import { may, mayChange } from '../state/session';
 import { command, keepingEmpty } from '../text/command';
 import { ifGiven, parseSpan } from '../text/parse';
 import { changed, requireChange, type Action } from './action';
 import { payloadEditor, specChanges } from './payload';
+import { retryWorkflow, signalWorkflow } from './workflow';
 
 function editTask({ taskId = '', spec = {}, state, priority = 5, revision = 0, withheld }: Task): Action {
   const retry = stateOf(state) === 'dead';
@@ -39,19 +40,35 @@ function editTask({ taskId = '', spec = {}, state, priority = 5, revision = 0, w
   };
 }
 
-export function taskActions(task: Task): Action[] {
-  const { taskId = '', spec: { queue = '', type = '' } = {} } = task;
+function cancelText({ state }: Task, workflow: GetWorkflowResponse | undefined): string {
+  if (workflow?.ending)
+    return 'The workflow is already ending. Cancelling it again also stops the steps that always run.';
+  if (workflow?.graph) return 'Unfinished steps and their children are cancelled. Steps with "when: always" still run.';
+  if (workflow) return 'The handler does not continue, and its unfinished children are cancelled.';
+  return stateOf(state) === 'running' ? 'The handler is asked to stop.' : 'The task will not run.';
+}
+
+export function taskActions(task: Task, workflow?: GetWorkflowResponse): Action[] {
+  const { taskId = '', spec: { queue = '', type = '', parent } = {} } = task;
   const state = stateOf(task.state);
   const operates = mayChange('operate', queue);
+  const started = workflow?.steps?.some((step) => step.state !== 'STEP_STATE_PENDING') ?? false;
+  const noun = workflow ? 'Workflow' : 'Task';
+  const failsParent =
+    parent && isUnfinished(state) ? ` This counts as a failure in step ${parent.step ?? ''} of its parent.` : '';
+  const revivesParent = parent ? ' If its parent workflow is dead, the workflow continues too.' : '';
   const concerns = () => `This affects 1 task of type ${type} in ${queue}.`;
   const dead = state === 'dead';
 
   return [
+    ...(workflow ? [signalWorkflow(task, workflow), retryWorkflow(task)] : []),
     {
-      offered: operates && (dead || state === 'scheduled' || state === 'retryable'),
+      offered: operates && ((dead && !workflow) || state === 'scheduled' || state === 'retryable'),
       verb: dead ? 'Redrive' : 'Run now',
       title: dead ? `Redrive ${taskId}` : `Run ${taskId} now`,
-      text: dead ? 'The task becomes available with a new set of attempts.' : 'The task becomes available immediately.',
+      text: dead
+        ? `The task becomes available with a new set of attempts.${revivesParent}`
+        : 'The task becomes available immediately.',
       concerns,
       line: () => command('task retry', [taskId]),
       async run() {
@@ -59,12 +76,16 @@ export function taskActions(task: Task): Action[] {
         return { text: 'The task is available.' };
       },
     },
-    { ...editTask(task), concerns },
+    // Stored steps depend on the input, so the broker rejects changes to a started workflow.
+    ...(started ? [] : [{ ...editTask(task), concerns }]),
     {
       offered: operates && mayChange('enqueue', queue) && (dead || task.inputKept === true),
       verb: 'Rerun',
       title: `Rerun ${taskId}`,
-      text: 'A new task with the same input is enqueued. The original is not changed.',
+      text:
+        'A new task with the same input is enqueued. The original is not changed.' +
+        (workflow ? ' All steps run again.' : '') +
+        (parent ? ' The new task has no parent, so the workflow does not receive its result.' : ''),
       concerns,
       line: () => command('task rerun', [taskId]),
       async run({ requestId }) {
@@ -87,25 +108,28 @@ export function taskActions(task: Task): Action[] {
       },
     },
     {
-      offered: operates && (isWaiting(state) || (state === 'running' && !task.cancelRequested)),
+      offered: operates && (isWaiting(state) || state === 'blocked' || (state === 'running' && !task.cancelRequested)),
       // Beside "Close", a bare "Cancel" would look like the way out of the dialog.
-      verb: 'Cancel task',
+      verb: `Cancel ${noun.toLowerCase()}`,
       title: `Cancel ${taskId}`,
-      text: state === 'running' ? 'The handler is asked to stop.' : 'The task will not run.',
+      text: cancelText(task, workflow) + failsParent,
       danger: true,
       fields: [{ name: 'reason', label: 'Reason', hint: 'Optional' }],
       concerns,
       line: (values) => command('task cancel', [taskId], values),
       async run({ values }) {
         const after = await call('TaskService/CancelTask', { taskId, reason: values.reason });
-        return { text: stateOf(after.state) === 'running' ? 'Cancellation requested.' : 'Task cancelled.' };
+        return { text: isUnfinished(stateOf(after.state)) ? 'Cancellation requested.' : `${noun} cancelled.` };
       },
     },
     {
       offered: operates && state !== 'running' && state !== 'completed',
       verb: 'Delete',
       title: `Delete ${taskId}`,
-      text: 'The task is permanently deleted, including its payload, attempts and log.',
+      text:
+        'The task is permanently deleted, including its payload, attempts and log.' +
+        (started ? ' Its unfinished children are cancelled.' : '') +
+        failsParent,
       danger: true,
       concerns,
       line: () => command('task delete', [taskId]),

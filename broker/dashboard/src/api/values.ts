@@ -11,7 +11,16 @@ export const toDuration = (seconds: number): string => `${seconds.toFixed(9).rep
 export const enumWords = (value: string | undefined, prefix: string): string =>
   (value ?? '').replace(`${prefix}_`, '').toLowerCase().replaceAll('_', ' ');
 
-export const states = ['scheduled', 'available', 'running', 'retryable', 'completed', 'cancelled', 'dead'] as const;
+export const states = [
+  'scheduled',
+  'available',
+  'running',
+  'blocked',
+  'retryable',
+  'completed',
+  'cancelled',
+  'dead',
+] as const;
 export type State = (typeof states)[number];
 
 export const stateOf = (state: TaskState | undefined) => enumWords(state, 'TASK_STATE') as State;
@@ -19,6 +28,11 @@ export const stateOf = (state: TaskState | undefined) => enumWords(state, 'TASK_
 export const toTaskState = (state: State) => `TASK_STATE_${state.toUpperCase()}` as TaskState;
 
 export const isWaiting = (state: State) => state === 'scheduled' || state === 'available' || state === 'retryable';
+
+export const isUnfinished = (state: State) => isWaiting(state) || state === 'running' || state === 'blocked';
+
+/** Unlike a dead task, such a task never changes again. */
+export const isFinal = (state: State) => state === 'completed' || state === 'cancelled';
 
 export const waitingOf = (stats: QueueStats | undefined): number =>
   num(stats?.scheduled) + num(stats?.available) + num(stats?.retryable);

@@ -152,7 +152,7 @@ export function Lanes({ queue, workers, waiting }: { queue: Queue; workers: numb
                 id={({ task }) => task.taskId}
               />
             ) : (
-              <p class="muted">No due tasks are blocked.</p>
+              <p class="muted">No due tasks are waiting.</p>
             )
           }
         </Loading>

@@ -14,6 +14,7 @@ import { useLoad } from '../state/load';
 import { href, queueHref, taskHref } from '../state/route';
 import { may } from '../state/session';
 import { count, duration, sentence } from '../text/format';
+import { typeOf } from '../text/task';
 
 const pollMs = 5000;
 
@@ -48,9 +49,7 @@ const columns: Column<Schedule>[] = [
           <a href={href('schedules', schedule.name)}>{schedule.name}</a>
           <Badges schedule={schedule} />
         </span>
-        <small class="clipped">
-          {schedule.error ?? `${schedule.task?.type ?? ''} in ${schedule.task?.queue ?? ''}`}
-        </small>
+        <small class="clipped">{schedule.error ?? `${typeOf(schedule.task)} in ${schedule.task?.queue ?? ''}`}</small>
       </>
     ),
   },
@@ -80,7 +79,7 @@ export function Schedules() {
     },
     [],
   );
-  const shown = found(schedules.data ?? [], ({ name, task }) => [name, task?.queue, task?.type]);
+  const shown = found(schedules.data ?? [], ({ name, task }) => [name, task?.queue, typeOf(task)]);
   return (
     <>
       <Heading title="Schedules">
@@ -119,7 +118,13 @@ function Details({ schedule }: { schedule: Schedule }) {
           ['Starts', times.startTime && <When time={times.startTime} />],
           ['Ends', times.endTime && <When time={times.endTime} />],
           ['Queue', <a href={queueHref(task.queue)}>{task.queue}</a>],
-          ['Type', task.type],
+          [task.workflow ? 'Workflow' : 'Type', typeOf(task)],
+          [
+            'Steps',
+            task.workflow?.steps && (
+              <span class="clipped">{task.workflow.steps.map(({ name }) => name).join(', ')}</span>
+            ),
+          ],
           ['Note', schedule.note],
           ['Catch up', enumWords(schedule.catchUp, 'CATCH_UP')],
           ['Overlap', enumWords(schedule.overlap, 'OVERLAP')],

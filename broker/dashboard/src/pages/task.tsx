@@ -1,7 +1,7 @@
 import { taskActions } from '../actions/task';
 import { call } from '../api/connect';
-import { isWaiting, seconds, stateOf } from '../api/values';
-import type { ExplainTaskResponse, Task } from '../gen/api';
+import { isFinal, isUnfinished, isWaiting, seconds, stateOf } from '../api/values';
+import type { ExplainTaskResponse, GetWorkflowResponse, Task, WaitReasonCode } from '../gen/api';
 import { Actions, Badge, Bar, Card, Copyable, Empty, Facts, Heading, Note, StateBadge } from '../parts/bits';
 import { Content } from '../parts/content';
 import { Loading } from '../parts/loading';
@@ -14,12 +14,15 @@ import { stripAnsi } from '../text/ansi';
 import { command } from '../text/command';
 import { count, duration, estimate, sentence, some } from '../text/format';
 import { deadHeadline } from '../text/task';
+import { ParentLink } from '../workflow/parent_link';
+import { WorkflowView } from '../workflow/view';
 import { Attempts, Failure } from './task_attempts';
 import { Log } from './task_log';
 
 interface Story {
   task: Task;
   why?: ExplainTaskResponse;
+  workflow?: GetWorkflowResponse;
 }
 
 // A larger payload is read again only when the task's state, attempt or revision has changed.
@@ -29,29 +32,57 @@ async function readStory(taskId: string, { signal, before, fresh }: Turn<Story>)
   const get = async (includePayload: boolean) =>
     (await call('TaskService/GetTask', { taskId, includePayload }, signal)).task ?? {};
   const old = before?.task;
-  const small = (old?.spec?.payload?.length ?? 0) < payloadPolled;
+  const small = JSON.stringify(old?.spec ?? {}).length < payloadPolled;
   const whole = !!old && may('read-payloads', old.spec?.queue) && (small || fresh);
   let task = await get(whole);
   if (!whole && may('read-payloads', task.spec?.queue)) {
     const same = old && old.state === task.state && old.attempt === task.attempt && old.revision === task.revision;
     task = same ? { ...task, spec: old.spec, checkpoint: old.checkpoint } : await get(true);
   }
-  if (!isWaiting(stateOf(task.state))) return { task };
-  return { task, why: await call('TaskService/ExplainTask', { taskId }, signal) };
+  const state = stateOf(task.state);
+  // Polling slows or stops once the task has finished, so the last steps must not come from the broker's response cache.
+  const stepsSignal = !isUnfinished(state) ? undefined : signal;
+  const [why, workflow] = await Promise.all([
+    isWaiting(state) || state === 'blocked' ? call('TaskService/ExplainTask', { taskId }, signal) : undefined,
+    task.isWorkflow ? call('WorkflowService/GetWorkflow', { taskId }, stepsSignal) : undefined,
+  ]);
+  return { task, why, workflow };
 }
 
 function pollFor({ task }: Story): number | undefined {
   const state = stateOf(task.state);
-  if (state === 'completed' || state === 'cancelled') return undefined;
+  if (isFinal(state)) return undefined;
   return { running: 1000, dead: 10_000 }[state as string] ?? 2000;
 }
 
-function Waits({ task, why: { reasons = [], position, startsIn } }: Required<Story>) {
+const routineReasons: (WaitReasonCode | undefined)[] = [
+  'CODE_NOT_DUE',
+  'CODE_TURN',
+  'CODE_WORKERS_BUSY',
+  'CODE_SLEEP',
+  'CODE_SIGNAL',
+  'CODE_CHILDREN',
+];
+
+const waitTone = ({ reasons = [] }: ExplainTaskResponse) =>
+  reasons.every(({ code }) => routineReasons.includes(code)) ? 'plain' : 'warn';
+
+const Blocked = ({ task, why = {}, workflow }: Story) => (
+  <section class={`verdict ${waitTone(why)}`} aria-label="What this workflow is waiting for">
+    <h2>What this workflow is waiting for</h2>
+    {workflow?.ending && <p>The workflow will be {stateOf(workflow.ending)} once its remaining steps have ended.</p>}
+    <div class="workflow-waits" tabIndex={0}>
+      <Reasons reasons={why.reasons ?? []} queue={task.spec?.queue ?? ''} />
+    </div>
+  </section>
+);
+
+function Waits({ task, why = {} }: Story) {
+  const { reasons = [], position, startsIn } = why;
   const exact = position?.low === position?.high;
   const range = `about ${count(position?.expected)} (${count(position?.low)} to ${count(position?.high)})`;
-  const expected = reasons.every(({ code }) => ['CODE_NOT_DUE', 'CODE_TURN', 'CODE_WORKERS_BUSY'].includes(code ?? ''));
   return (
-    <section class={`verdict ${expected ? 'plain' : 'warn'}`} aria-label="Why this task is waiting">
+    <section class={`verdict ${waitTone(why)}`} aria-label="Why this task is waiting">
       <h2>Why this task is waiting</h2>
       {reasons.length > 0 ? (
         <Reasons reasons={reasons} queue={task.spec?.queue ?? ''} />
@@ -104,7 +135,7 @@ function Dead({ task }: { task: Task }) {
   );
 }
 
-function Details({ task }: { task: Task }) {
+function Details({ task, workflow }: Story) {
   const { spec: { queue, type, key, group, tags, headers = {}, workerLabels = {}, ...spec } = {} } = task;
   const when = (time: string | undefined) => time && <When time={time} />;
   const among = (name: string, value: string | undefined) =>
@@ -122,6 +153,7 @@ function Details({ task }: { task: Task }) {
         rows={[
           ['Queue', <a href={queueHref(queue)}>{queue}</a>],
           ['Type', among('type', type)],
+          ['Children', task.isWorkflow && <a href={tasksHref({ parent: task.taskId })}>View children</a>],
           ['Priority', task.priority],
           ['FIFO key', among('key', key)],
           ['Group', among('group', group)],
@@ -129,8 +161,8 @@ function Details({ task }: { task: Task }) {
           ['Unique key', spec.uniqueKey?.key],
           ['Worker labels', pairs(workerLabels)],
           ['Cost', spec.cost],
-          ['Attempts', `${task.attempt ?? 0}${task.maxAttempts ? ` of ${task.maxAttempts}` : ''}`],
-          ['Run timeout', task.runTimeout && duration(task.runTimeout)],
+          ['Attempts', !workflow?.graph && `${task.attempt ?? 0}${task.maxAttempts ? ` of ${task.maxAttempts}` : ''}`],
+          ['Run timeout', !workflow?.graph && task.runTimeout && duration(task.runTimeout)],
           ['Life timeout', spec.lifeTimeout && duration(spec.lifeTimeout)],
           ['Created', when(task.createTime)],
           ['Due', !task.endTime && when(task.runTime)],
@@ -143,7 +175,7 @@ function Details({ task }: { task: Task }) {
           ['Headers', pairs(headers)],
         ]}
       />
-      <Copyable text={command('task get', [task.taskId])} />
+      <Copyable text={command(task.isWorkflow ? 'workflow get' : 'task get', [task.taskId])} />
     </Card>
   );
 }
@@ -186,6 +218,9 @@ function Contents({ task }: { task: Task }) {
 export function OneTask({ id }: { id: string }) {
   const story = useLoad<Story>({ load: (turn) => readStory(id, turn), every: pollFor }, [id]);
   const task = story.data?.task;
+  const above = task?.isWorkflow
+    ? { href: href('workflows'), text: 'Workflows' }
+    : { href: tasksHref({ queue: task?.spec?.queue }), text: 'Tasks' };
   const badges = task && (
     <>
       <StateBadge state={stateOf(task.state)} />
@@ -194,8 +229,8 @@ export function OneTask({ id }: { id: string }) {
   );
   return (
     <>
-      <Heading title={id} above={{ href: tasksHref({ queue: task?.spec?.queue }), text: 'Tasks' }} badges={badges}>
-        {task && <Actions of={taskActions(task)} />}
+      <Heading title={id} above={above} badges={badges}>
+        {task && <Actions of={taskActions(task, story.data?.workflow)} />}
       </Heading>
       {story.error?.code === 'not_found' ? (
         <div class="card">
@@ -205,19 +240,29 @@ export function OneTask({ id }: { id: string }) {
         </div>
       ) : (
         <Loading of={story}>
-          {({ task, why }) => (
+          {({ task, why, workflow }) => (
             <>
-              {why && <Waits task={task} why={why} />}
+              {task.spec?.parent && (
+                <p>
+                  <ParentLink parent={task.spec.parent} />
+                </p>
+              )}
+              {task.state === 'TASK_STATE_BLOCKED' ? (
+                <Blocked {...{ task, why, workflow }} />
+              ) : (
+                why && <Waits task={task} why={why} />
+              )}
               {task.state === 'TASK_STATE_RUNNING' && <Runs task={task} />}
               {task.state === 'TASK_STATE_DEAD' && <Dead task={task} />}
               {task.cancelReason && <Note tone="plain">{sentence(`Cancellation reason: ${task.cancelReason}`)}</Note>}
+              {workflow && <WorkflowView task={task} workflow={workflow} />}
               <div class="columns uneven">
                 <div class="stack">
-                  <Attempts task={task} />
-                  {!!task.attempt && <Log task={task} />}
+                  {!workflow?.graph && <Attempts task={task} />}
+                  {(workflow ? !workflow.graph : !!task.attempt) && <Log task={task} />}
                   <Contents task={task} />
                 </div>
-                <Details task={task} />
+                <Details task={task} workflow={workflow} />
               </div>
             </>
           )}

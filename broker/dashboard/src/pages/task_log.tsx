@@ -20,7 +20,8 @@ export function Log({ task: { taskId, state, attempt } }: { task: Task }) {
         const news = await call('TaskService/ListTaskLogLines', { taskId, afterPosition }, signal);
         return { ...before, ...news, lines: [...(before?.lines ?? []), ...(news.lines ?? [])] };
       },
-      every: running ? 1000 : undefined,
+      // A blocked handler can run and suspend again between two polls of its task.
+      every: running ? 1000 : state === 'TASK_STATE_BLOCKED' ? 5000 : undefined,
     },
     [taskId],
   );

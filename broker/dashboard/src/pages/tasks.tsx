@@ -30,17 +30,20 @@ interface Props {
   live: boolean;
 }
 
+const nounOf = ({ workflows }: Params) => (workflows ? 'workflow' : 'task');
+
 function totalOf(params: Params, counts: Counts): string {
   const counted = (params.state ? statesOf(params) : states).map(counts.of);
   if (counted.includes(undefined)) return counts.error ? 'Count unavailable' : 'Counting…';
   const total = counted.reduce((sum, one) => sum + (one?.value ?? 0), 0);
-  return (counted.some((one) => one?.partial) ? 'At least ' : '') + some(total, 'task');
+  return (counted.some((one) => one?.partial) ? 'At least ' : '') + some(total, nounOf(params));
 }
 
 const listCommand = (params: Params) =>
   command('task list', [], {
     newest: true,
     ...params,
+    workflows: !!params.workflows,
     ...searchOptions(toFilter({ queue: params.queue, search: params.search })),
     'created-after': withZone(params['created-after'], usesUtc()),
     'created-before': withZone(params['created-before'], usesUtc()),
@@ -69,7 +72,7 @@ function Results({ params, status, counts, live }: Props) {
   const paused = list.extended ? 'older tasks loaded' : pauseReason();
   return (
     <Card
-      title="Matching tasks"
+      title={`Matching ${nounOf(params)}s`}
       tools={
         <>
           <Refresh of={list} note={live ? (paused ? `Paused: ${paused}` : 'Updating live') : undefined} />
@@ -96,19 +99,21 @@ function Results({ params, status, counts, live }: Props) {
               <TaskTable
                 tasks={items}
                 selection={selection}
-                summary={`${next ? totalOf(params, counts) : some(items.length, 'task')}, newest first`}
+                summary={`${next ? totalOf(params, counts) : some(items.length, nounOf(params))}, newest first`}
                 actions={bulkVerbs.map((verb) => matchingAction(verb, toFilter(params), status.queues))}
                 more={list.more}
                 busy={list.busy}
               />
             ) : next ? (
-              <Empty title="No matching tasks so far">
+              <Empty title={`No matching ${nounOf(params)}s so far`}>
                 <button type="button" disabled={list.busy} onClick={list.more}>
                   Continue searching
                 </button>
               </Empty>
             ) : (
-              <Empty title="No matching tasks">
+              <Empty title={`No matching ${nounOf(params)}s`}>
+                {params.workflows &&
+                  'A workflow is a graph of steps, or a task whose handler has stored a durable step. '}
                 {searchesCompleted(toFilter(params)) &&
                   'Payloads of completed tasks are searched only if the queue keeps input.'}
               </Empty>
@@ -121,13 +126,14 @@ function Results({ params, status, counts, live }: Props) {
   );
 }
 
-export function Tasks({ status }: { status: Status }) {
+export function Tasks({ status, workflows }: { status: Status; workflows?: boolean }) {
   const params = Object.fromEntries(filterNames.map((name) => [name, route.value.params[name]]));
+  if (workflows) params.workflows = 'yes';
   const live = route.value.params.live === 'yes';
   const counts = useCounts(params, status, live);
   return (
     <>
-      <Heading title="Tasks" />
+      <Heading title={workflows ? 'Workflows' : 'Tasks'} />
       <FilterBar {...{ params, status, counts }} />
       <Results key={tasksHref(params)} {...{ params, status, counts, live }} />
     </>

@@ -17,7 +17,7 @@ const tileCount = (value: string | undefined) => (num(value) < 1e6 ? count(value
 
 export const Counts = ({ queue, stats }: Props) => (
   <div class="counts">
-    {(['available', 'running', 'scheduled', 'retryable'] as const).map((state) => (
+    {(['available', 'running', 'blocked', 'scheduled', 'retryable'] as const).map((state) => (
       <a key={state} href={tasksHref({ queue, state })}>
         <b>{tileCount(stats[state])}</b> {state}
       </a>

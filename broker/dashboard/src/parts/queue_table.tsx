@@ -41,7 +41,7 @@ const columnsWith = (rate: (perSecond?: number) => string): Column<Queue>[] => [
       </span>
     ),
   },
-  ...(['available', 'running', 'scheduled', 'retryable', 'dead'] as const).map((state) =>
+  ...(['available', 'running', 'blocked', 'scheduled', 'retryable', 'dead'] as const).map((state) =>
     figure(
       state.charAt(0).toUpperCase() + state.slice(1),
       (stats) => num(stats[state]),
@@ -74,7 +74,8 @@ const columnsWith = (rate: (perSecond?: number) => string): Column<Queue>[] => [
 export function QueueTable({ queues }: { queues: Queue[] }) {
   const rates = queues.flatMap(({ stats }) => [stats?.enqueueRate ?? 0, stats?.finishRate ?? 0]);
   const columns = columnsWith(rateFormatFor(rates.filter((value) => value >= negligible)));
-  return <Table label="Queues" columns={columns} rows={queues} id={(queue) => queue.name} />;
+  const shown = columns.filter(({ title }) => title !== 'Blocked' || queues.some(({ stats }) => stats?.blocked));
+  return <Table label="Queues" columns={shown} rows={queues} id={(queue) => queue.name} />;
 }
 
 export const NoQueues = () => (

@@ -3,11 +3,13 @@ import type { WaitReason } from '../gen/api';
 import { href, queueHref, taskHref } from '../state/route';
 import { sentence } from '../text/format';
 
-function remedy({ code, throttle }: WaitReason, queue: string): [href: string, text: string] | undefined {
+function remedy({ code, throttle }: WaitReason, queue: string | undefined): [href: string, text: string] | undefined {
   switch (code) {
     case 'CODE_QUEUE_PAUSED':
     case 'CODE_COOLING':
-      return [queueHref(queue), 'View queue'];
+      return [queueHref(queue), queue ? 'View queue' : 'View queues'];
+    case 'CODE_QUEUE_FULL':
+      return [href('queues'), 'View queues'];
     case 'CODE_THROTTLED':
       return [href('throttles', throttle), 'View throttle'];
     case 'CODE_NO_WORKER':
@@ -23,7 +25,9 @@ function remedy({ code, throttle }: WaitReason, queue: string): [href: string, t
 export const Reasons = ({ reasons, queue }: { reasons: WaitReason[]; queue: string }) => (
   <ul class="reasons">
     {reasons.map((reason, at) => {
-      const link = remedy(reason, queue);
+      // Later reasons are those of a child, which may be in another queue.
+      const ofChild = reasons.slice(0, at).some(({ code }) => code === 'CODE_CHILDREN');
+      const link = remedy(reason, ofChild ? undefined : queue);
       return (
         <li key={at}>
           {sentence(reason.text ?? '')}

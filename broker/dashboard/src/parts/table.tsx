@@ -23,6 +23,7 @@ interface Props<T> {
   /** Reads more rows, if the list may have more. */
   more?: () => void;
   busy?: boolean;
+  pageSize?: number;
 }
 
 export const rowsAtOnce = 100;
@@ -35,19 +36,19 @@ function sorted<T>(rows: T[], order: Column<T>['order'], reverse: boolean): T[] 
   });
 }
 
-export function Table<T>({ label, columns, rows, id, more, busy }: Props<T>) {
+export function Table<T>({ label, columns, rows, id, more, busy, pageSize = rowsAtOnce }: Props<T>) {
   const [wanted, setPage] = useState(0);
   const top = useRef<HTMLDivElement>(null);
   const { sort, reverse } = route.value.params;
   const sortedBy = columns.find((column) => column.order && column.title.toLowerCase() === sort);
-  const lastPage = Math.max(0, Math.ceil(rows.length / rowsAtOnce) - 1);
+  const lastPage = Math.max(0, Math.ceil(rows.length / pageSize) - 1);
   const page = Math.min(wanted, lastPage);
-  const first = page * rowsAtOnce;
-  const shown = sorted(rows, sortedBy?.order, !!reverse).slice(first, first + rowsAtOnce);
+  const first = page * pageSize;
+  const shown = sorted(rows, sortedBy?.order, !!reverse).slice(first, first + pageSize);
 
   const turnTo = (next: number) => {
     if (next > lastPage) more?.();
-    setPage(shown.length < rowsAtOnce ? Math.min(next, lastPage) : next);
+    setPage(shown.length < pageSize ? Math.min(next, lastPage) : next);
     top.current?.scrollIntoView({ block: 'start' });
   };
   const sortBy = (column: Column<T>) => {
@@ -105,7 +106,7 @@ export function Table<T>({ label, columns, rows, id, more, busy }: Props<T>) {
             Previous
           </button>
           <button type="button" disabled={page === lastPage && (!more || busy)} onClick={() => turnTo(page + 1)}>
-            {more && shown.length < rowsAtOnce ? 'Continue searching' : 'Next'}
+            {more && shown.length < pageSize ? 'Continue searching' : 'Next'}
           </button>
         </div>
       )}

@@ -19,6 +19,7 @@ export const filterNames = [
   'created-after',
   'created-before',
   'where',
+  'parent',
 ] as const;
 
 export function statesOf(params: Params): State[] {
@@ -28,12 +29,13 @@ export function statesOf(params: Params): State[] {
 
 /** Throws if a state or a time is wrong. A time such as "2h" counts back from now. */
 export function toFilter(params: Params): TaskFilter {
-  const { queue, type, error, tag, key, group, where, search: text } = params;
+  const { queue, type, error, tag, key, group, where, parent, search: text } = params;
   const readsPayloads = queue ? may('read-payloads', queue) : maySomewhere('read-payloads');
   const unknown = params.state?.split(',').find((name) => name && !states.some((state) => state === name));
   if (unknown) throw new Error(`Invalid state "${unknown}". Use one of: ${states.join(', ')}`);
   return {
-    ...{ queue, type, error, tag, key, group, where, text },
+    ...{ queue, type, error, tag, key, group, where, parent, text },
+    workflows: params.workflows ? true : undefined,
     searchPayloads: !!text && readsPayloads,
     states: statesOf(params).map(toTaskState),
     startCreateTime: ifGiven(params['created-after'], (time) => parseTime(time, brokerNow(), usesUtc())),
@@ -45,8 +47,9 @@ export function toFilter(params: Params): TaskFilter {
 export const searchOptions = ({ text, searchPayloads }: TaskFilter) => ({ 'skip-payloads': !!text && !searchPayloads });
 
 export function toParams(filter: TaskFilter): Params {
-  const { queue, type, error, tag, key, group, where } = filter;
+  const { queue, type, error, tag, key, group, where, parent } = filter;
+  const workflows = filter.workflows ? 'yes' : undefined;
   const state = filter.states?.map(stateOf).join(',');
   const times = { 'created-after': filter.startCreateTime, 'created-before': filter.endCreateTime };
-  return { queue, state, type, error, tag, key, group, ...times, where, search: filter.text };
+  return { queue, state, type, error, tag, key, group, ...times, where, parent, workflows, search: filter.text };
 }

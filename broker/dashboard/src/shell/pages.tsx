@@ -45,6 +45,15 @@ export const pages: Page[] = [
     draw: (status, id) => (id ? <OneTask id={id} /> : <Tasks status={status} />),
   },
   {
+    ...{
+      path: 'workflows',
+      title: 'Workflows',
+      key: 'f',
+      icon: 'M9 3h6v5H9zM3 16h6v5H3zM15 16h6v5h-6zM12 8v4M6 16v-4h12v4',
+    },
+    draw: (status, id) => (id ? <OneTask id={id} /> : <Tasks workflows status={status} />),
+  },
+  {
     ...{ path: 'types', title: 'Task types', key: 'y', icon: 'M5 20V10M12 20V4M19 20v-7' },
     draw: (status, type) => <TaskTypes {...{ status, type }} />,
   },

@@ -35,7 +35,8 @@ export function href(page: string, name = '', params: Params = {}): string {
 
 export const queueHref = (name: string | undefined) => href('queues', name);
 export const taskHref = (id: string | undefined) => href('tasks', id);
-export const tasksHref = (filter: Params) => href('tasks', '', filter);
+export const workflowHref = (id: string | undefined, step?: string) => href('workflows', id, { step });
+export const tasksHref = ({ workflows, ...filter }: Params) => href(workflows ? 'workflows' : 'tasks', '', filter);
 
 export function go(address: string): void {
   location.hash = address;

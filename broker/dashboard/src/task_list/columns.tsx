@@ -3,11 +3,12 @@ import type { Task } from '../gen/api';
 import { Bar, StateBadge } from '../parts/bits';
 import type { Column } from '../parts/table';
 import { Ago } from '../parts/time';
-import { queueHref, taskHref } from '../state/route';
+import { queueHref, taskHref, workflowHref } from '../state/route';
 import { stripAnsi } from '../text/ansi';
 import { textOf } from '../text/content';
 import { duration, size } from '../text/format';
 import { deadReasonOf, lastErrorOf } from '../text/task';
+import { ParentLink } from '../workflow/parent_link';
 import type { Selection } from './selection';
 
 function Preview({ task }: { task: Task }) {
@@ -94,12 +95,12 @@ export const selectColumn = (selection: Selection): Column<Task> => ({
 export const taskColumns: Column<Task>[] = [
   {
     title: 'Task',
-    cell: ({ taskId, spec }) => (
+    cell: ({ taskId, spec, isWorkflow }) => (
       <>
         <b class="clipped" title={spec?.type}>
           {spec?.type}
         </b>
-        <a class="id" href={taskHref(taskId)}>
+        <a class="id" href={isWorkflow ? workflowHref(taskId) : taskHref(taskId)}>
           {taskId}
         </a>
       </>
@@ -112,6 +113,11 @@ export const taskColumns: Column<Task>[] = [
       <>
         <Preview task={task} />
         <Detail task={task} />
+        {task.spec?.parent && (
+          <small class="one-line">
+            <ParentLink parent={task.spec.parent} />
+          </small>
+        )}
       </>
     ),
   },

@@ -2,7 +2,7 @@ import { states } from '../api/values';
 import { stateTones } from '../parts/bits';
 import { Input } from '../parts/field';
 import { FilterForm } from '../parts/filter_form';
-import { statesOf } from '../rules/filter';
+import { filterNames, statesOf } from '../rules/filter';
 import { route, tasksHref, type Params } from '../state/route';
 import { maySomewhere } from '../state/session';
 import type { Status } from '../state/status';
@@ -10,7 +10,7 @@ import { count, shortCount } from '../text/format';
 import type { Counts, StateCount } from './counts';
 
 const dates = ['created-after', 'created-before'];
-const advanced = ['error', 'tag', 'key', 'group', 'where', ...dates];
+const advanced = ['error', 'tag', 'key', 'group', 'where', 'parent', ...dates];
 
 const written = ({ value, partial }: StateCount) =>
   (value < 1e6 ? count(value) : shortCount(value)) + (partial ? '+' : '');
@@ -56,7 +56,9 @@ export function FilterBar({ params, status, counts }: { params: Params; status: 
         <Input field={field('type', 'Type', 'All types')} offers={types} />
         <div class="buttons">
           <button class="main">Search</button>
-          {Object.values(params).some(Boolean) && <a href={tasksHref({ live })}>Clear</a>}
+          {filterNames.some((name) => params[name]) && (
+            <a href={tasksHref({ live, workflows: params.workflows })}>Clear</a>
+          )}
         </div>
       </div>
       <details open={advanced.some((name) => params[name])}>
@@ -68,6 +70,7 @@ export function FilterBar({ params, status, counts }: { params: Params; status: 
           <Input field={field('tag', 'Tag')} />
           <Input field={field('key', 'FIFO key')} />
           <Input field={field('group', 'Group')} />
+          <Input field={field('parent', 'Parent workflow', 'Task ID')} />
           {payloads && <Input wide field={field('where', 'Payload condition', 'e.g. payload.customer == 42')} />}
         </div>
       </details>

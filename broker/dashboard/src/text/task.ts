@@ -1,5 +1,5 @@
 // Short descriptions of what happened to a task.
-import type { DeadReason, Task } from '../gen/api';
+import type { DeadReason, Task, TaskSpec } from '../gen/api';
 import { stripAnsi } from './ansi';
 import { some } from './format';
 
@@ -11,7 +11,11 @@ const deadReasons: Record<DeadReason, string> = {
   DEAD_REASON_DROPPED: 'Dropped from a full queue',
   DEAD_REASON_TIMED_OUT: 'Life timeout exceeded',
   DEAD_REASON_QUARANTINED: 'Quarantined after crashing workers',
+  DEAD_REASON_CHILD_FAILED: 'Child failed',
 };
+
+/** In a schedule, a graph has a name but no type. */
+export const typeOf = ({ type = '', workflow }: TaskSpec = {}): string => workflow?.name ?? type;
 
 export const deadReasonOf = (task: Task): string => deadReasons[task.deadReason ?? 'DEAD_REASON_UNSPECIFIED'];
 

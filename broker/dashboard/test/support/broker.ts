@@ -69,7 +69,7 @@ export class Broker {
   }
 
   private spawn(program: string, words: string[], env: NodeJS.ProcessEnv): ChildProcess {
-    const child = spawn(join(bin, program), words, { cwd: this.folder, env, stdio: ['ignore', 'ignore', 'pipe'] });
+    const child = spawn(resolve(bin, program), words, { cwd: this.folder, env, stdio: ['ignore', 'ignore', 'pipe'] });
     children.add(child);
     child.on('exit', () => children.delete(child));
     return child;
@@ -150,6 +150,13 @@ export class Broker {
       return (await this.call('AdminService/ListWorkers', {})).workers?.some(({ pid }) => pid === worker.pid);
     });
     return worker;
+  }
+
+  /** Starts a Node.js program that connects to this broker. */
+  node(file: string): void {
+    const child = this.spawn(process.execPath, [file], this.clientEnvironment);
+    child.stderr!.pipe(process.stderr);
+    this.workers.push(child);
   }
 
   /** A line of shell that waits until the test calls `open`. */
