@@ -8,8 +8,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from broker import BIN, main
-from local_cluster import until
+from broker import BIN, main, until
 from upgrade import RELEASE, build, git
 from workflow_case import WorkflowCase, child, graph, step
 from workflow_cluster import TWO_PARTITIONS, WorkflowCluster
@@ -60,7 +59,7 @@ class OldBroker(WorkflowCluster):
         handover = self.refused("failed_precondition", self.call, "HandOverCluster", broker="a", partition=0)
         self.assertIn("upgrade it first", handover)
         cluster.end("c")
-        until("the old brokers decline to lead", lambda: "format" in str(cluster.view("a").get("problems")))
+        until(lambda: "format" in str(cluster.view("a").get("problems")))
         cluster.start("c")
         for name in "ab":
             self.upgrade(name)
