@@ -6,7 +6,8 @@ absl::Status WorkList::Restore() {
   return context_.commit.Scan(Family::kIndex, context_.keys.First('W'), context_.keys.Past('W'),
                               [this](std::string_view key, std::string_view value) {
                                 const TaskId task(Decoder(key.substr(2)).Big64());
-                                entries_[task] = {.ready = true, .recheck = !value.empty(), .stored = !value.empty()};
+                                const bool recheck = value != SealValue(key, "");
+                                entries_[task] = {.ready = true, .recheck = recheck, .stored = recheck};
                                 ready_.push_back(task);
                                 return true;
                               });
@@ -54,7 +55,7 @@ void WorkList::Flush() {
       entries_.erase(found);
     } else if (std::exchange(entry.stored, entry.recheck) != entry.recheck) {
       const std::string key = context_.keys.JournalWork(task);
-      context_.commit.Put(Family::kIndex, key, entry.recheck ? SealValue(key, kRecheck) : "");
+      context_.commit.Put(Family::kIndex, key, SealValue(key, entry.recheck ? kRecheck : ""));
     }
   }
   changed_.clear();

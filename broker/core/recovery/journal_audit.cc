@@ -70,7 +70,8 @@ class JournalAudit {
     if (!work.ok() && (journal_.discarded() || !journal_.garbage().empty())) Problem("its cleanup is not scheduled");
     for (const auto& signal : journal_.signals()) Claim(signal.value(), "signal " + signal.name());
     Claim(journal_.ending().result(), "its result");
-    for (const StepRecord& step : journal_.steps()) CheckChildren(step, work.ok() && !work->empty());
+    const bool recheck = work.ok() && *work != SealValue(context_.keys.JournalWork(id_), "");
+    for (const StepRecord& step : journal_.steps()) CheckChildren(step, recheck);
 
     const Task* task = Find(id_);
     if (task == nullptr || !task->record->has_journal()) {
