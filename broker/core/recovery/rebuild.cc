@@ -41,6 +41,7 @@ struct BlockHistory {
 struct Facts : Lifecycle::StoredTask {
   std::vector<std::pair<std::string, std::string>> belongings;  // attempts, log lines, results, checkpoints
   uint32_t attempts = 0;
+  uint32_t log_records = 0;
   bool checkpoint = false;
   flows::JournalRepair::Journal journal;
 
@@ -283,6 +284,7 @@ class Rebuilder {
       } else {
         facts.belongings.emplace_back(key, value);
         facts.attempts += kind == 'A' ? 1 : 0;
+        if (kind == 'L') facts.log_records = decoder.Big32() + 1;
         facts.checkpoint = facts.checkpoint || kind == 'P';
       }
       return absl::OkStatus();
@@ -451,6 +453,7 @@ class Rebuilder {
       facts.record->set_dead_reason(static_cast<uint32_t>(DeadReason::kAttemptsUsedUp));
       facts.record->set_attempt(facts.attempts);
       facts.record->set_attempt_records(facts.attempts);
+      facts.record->set_log_records(facts.log_records);
       facts.record->set_forget_time(end + new_.state.FindQueue(entry.queue)->settings.dead_retention);
       facts.record->set_has_checkpoint(facts.checkpoint);
       return SaveDead(facts, "its record was corrupt; the failure reason is unknown");

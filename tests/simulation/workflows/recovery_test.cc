@@ -175,5 +175,17 @@ TEST_F(WorkflowRecoveryTest, RepairFailsOrRepeatsAStepWithoutItsResults) {
   EXPECT_EQ(StepOf(handler_, 0).state(), v1::STEP_STATE_PENDING);
 }
 
+TEST_F(WorkflowRecoveryTest, LogsOfADeadTaskAreDeletedWithItsRebuiltRecord) {
+  SessionInput input;
+  input.stream = stream_;
+  input.log_reports.push_back({child_, tokens_.at(child_), {{0, "a line"}}});
+  Do(input);
+  End(child_, OutcomeKind::kRejected);
+  Write(Family::kTasks, keys_.TaskRecord(child_), "");
+  Repair();
+  EXPECT_TRUE(Do(DeleteTaskCommand{ticket_, child_}).status.ok());
+  EXPECT_EQ(driver_.Recount(), "");
+}
+
 }  // namespace
 }  // namespace penstock::broker::flowsim
