@@ -83,8 +83,11 @@ void Oracle::NoteTouched() {
   }
   // Redrives and deletions have no events.
   for (const ModelTask* task : list_) {
-    const ModelTask* parent = task->parent;
-    const bool retrying = redriven || (parent != nullptr && parent->status == ModelTask::kOpen && parent->redrives > 0);
+    // A retry can descend several levels in one batch.
+    bool retrying = redriven;
+    for (const ModelTask* ancestor = task->parent; ancestor != nullptr; ancestor = ancestor->parent) {
+      retrying = retrying || (ancestor->status == ModelTask::kOpen && ancestor->redrives > 0);
+    }
     if (task->status == ModelTask::kDead ? retrying : purged && task->status == ModelTask::kOpen) Refresh(task->id);
   }
 }
