@@ -100,6 +100,22 @@ class OnDisk(WorkflowCase):
         self.refused("not_found", self.call, "SignalTask", queue="q", uniqueKey="u", name="go")
         self.assertNotEqual(self.start(WAITS, uniqueKey={"key": "u"}), root)
 
+    def test_a_handler_that_returns_early_holds_its_unique_key_until_its_children_end(self) -> None:
+        run = self.handler(uniqueKey={"key": "u"})
+        run.apply("c", call=child())
+        running = self.take("c")
+        self.blocked(run.complete())
+        self.assertEqual(self.start({"type": "h"}, uniqueKey={"key": "u"}), run.id)
+        running.obey_cancel()
+        self.ends(run.id, "completed")
+        self.assertNotEqual(self.start({"type": "h"}, uniqueKey={"key": "u"}), run.id)
+
+    def test_a_large_fan_out_does_not_push_its_workflow_off_the_first_page(self) -> None:
+        root = self.start(graph(step("c", forEach="$input")), payloadJson=[0] * 30_000)
+        until(lambda: self.count("available") == 30_000)
+        found = self.call("SearchTasks", filter={"workflows": True}).get("tasks", [])
+        self.assertEqual([task["taskId"] for task in found], [root])
+
     def test_the_retention_of_children_does_not_matter(self) -> None:
         root = self.start(graph(step("a", task={"resultRetention": "0s"}), step("w", signal="go"), output="a"))
         task = self.take("a").complete("kept")

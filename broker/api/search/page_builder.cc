@@ -135,8 +135,9 @@ absl::Status PageBuilder::VisitCompleted(uint64_t block, const HistoryAddress& a
   std::vector<FinishedTask> found;
   RETURN_IF_ERROR(VisitHistory(body, [&](const FinishedTask& finished) {
     ++cost_;
+    const bool wanted = !query_.filter.fields().workflows() || !finished.record.empty();  // a workflow has a record
     if (finished.task.block() == block && FirstVisit(finished.task) && Reach(reader.ToWall(finished.create_time)) &&
-        first_lanes_.contains(finished.queue)) {
+        wanted && first_lanes_.contains(finished.queue)) {
       found.push_back(finished);
     }
     return true;
@@ -161,6 +162,10 @@ absl::Status PageBuilder::VisitUnstarted(uint64_t id, const BlockParts& parts, T
     if (visited_[slot] || (parts.finished != nullptr && BlockState::Test(*parts.finished, slot))) continue;
     const bool is_due = reader.ToWall(block->extras(slot).run_time) <= reader.wall_now();
     const TaskBlock::Entry& entry = block->lane_of(slot);
+    if (query_.filter.fields().workflows()) {
+      ASSIGN_OR_RETURN(const bool is_graph, reader.IsGraph(entry.type));
+      if (!is_graph) continue;
+    }
     if (query_.filter.MayFit(is_due ? v1::TASK_STATE_AVAILABLE : v1::TASK_STATE_SCHEDULED) &&
         IsLiveLane(entry.queue, entry.lane)) {
       RETURN_IF_ERROR(ConsiderStored(TaskId(reader.keys().partition(), id, slot), reader));

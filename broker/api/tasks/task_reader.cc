@@ -320,6 +320,11 @@ void TaskReader::FillEnd(const TaskSnapshot& snapshot, const TaskParts& parts, v
   }
 }
 
+absl::StatusOr<bool> TaskReader::IsGraph(TypeId type) {
+  ASSIGN_OR_RETURN(const records::TypeRecord* record, Type(type));
+  return LabelText(record->labels()) == flows::kGraphLabel;
+}
+
 absl::Status TaskReader::FillNames(QueueId queue, TypeId type, uint32_t priority, v1::Task* out) {
   ASSIGN_OR_RETURN(const records::QueueRecord* record, Queue(queue));
   out->mutable_spec()->set_queue(record->name());

@@ -63,6 +63,9 @@ class TaskReader {
   // NotFound if it is gone: all its tasks are finished.
   absl::StatusOr<std::shared_ptr<const TaskBlock>> Block(BlockId block);
 
+  // Whether tasks of this type are the roots of graphs.
+  absl::StatusOr<bool> IsGraph(TypeId type);
+
   const StoreReader& store() const { return *store_; }
   const Keys& keys() const { return keys_; }
   Time wall_now() const { return ToWall(time_.now); }

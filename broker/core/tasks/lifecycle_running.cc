@@ -25,8 +25,8 @@ void Lifecycle::Complete(Lease* lease, std::string_view worker, std::string_view
   QueueState* queue = context_.state.FindQueue(lease->queue);
   context_.Promise(*queue);
   LoadDetails(lease);
-  if (lease->has_unique_key) ReleaseUniqueKeyOf(lease);
   if (!lease->exceptional && !lease->keep_input.value_or(queue->settings.keep_input)) {
+    if (lease->has_unique_key) ReleaseUniqueKeyOf(lease);
     return EndInHistory(lease, queue, worker, result, content_type, nullptr);
   }
   records::TaskRecord record = TakeRecord(*lease);
@@ -40,6 +40,7 @@ void Lifecycle::Complete(Lease* lease, std::string_view worker, std::string_view
 void Lifecycle::StoreCompletion(Lease* lease, std::string_view worker, std::string_view result,
                                 std::string_view content_type, records::TaskRecord&& record) {
   if (record.has_journal() && DeferEnd(lease, {.result = result, .content_type = content_type}, &record)) return;
+  if (lease->has_unique_key) ReleaseUniqueKeyOf(lease);
   const TaskId task = lease->task;
   QueueState* queue = context_.state.FindQueue(lease->queue);
   if (FitsHistory(record)) {
