@@ -76,6 +76,7 @@ penstock_library(penstock_core
     flows/handler_steps.cc
     flows/journals.cc
     flows/json_values.cc
+    flows/key_deadlock.cc
     flows/retry.cc
     flows/signals.cc
     flows/views.cc

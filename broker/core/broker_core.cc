@@ -97,6 +97,7 @@ struct BrokerCore::Parts {
   void Explain();
   // Before the dispatcher runs, so that the end of a step and the delivery of the next share a commit.
   void AdvanceWorkflows();
+  void AdvanceTimers();
   void Put(const PutRecordsCommand& command);
   // Who asks for a task reads its record in the store.
   void ShowRecord(TaskId task);
@@ -221,7 +222,7 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   if (!parts_->schedules.Tick()) parts_->more_work = true;
   if (!parts_->sessions.Tick()) parts_->more_work = true;
   if (!parts_->moments.Tick()) parts_->more_work = true;
-  if (!parts_->timers.Advance()) parts_->more_work = true;
+  parts_->AdvanceTimers();
   if (!parts_->janitor.Tick()) parts_->more_work = true;
   parts_->AdvanceWorkflows();
   parts_->Explain();
@@ -383,7 +384,14 @@ void BrokerCore::Parts::AdvanceWorkflows() {
     dispatcher.Prepare();
     dispatcher.StartGraphs();
   }
-  if (workflows.Tick() && !timers.Advance()) more_work = true;
+  if (workflows.Tick()) AdvanceTimers();
+}
+
+// A due graph needs no worker, so it does not wait in its lane for a throttle.
+void BrokerCore::Parts::AdvanceTimers() {
+  std::vector<TaskId> unblocked;
+  if (!timers.Advance(&unblocked)) more_work = true;
+  for (const TaskId task : unblocked) workflows.env().work.Add(task);
 }
 
 void BrokerCore::Parts::Explain() {

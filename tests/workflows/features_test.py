@@ -18,6 +18,30 @@ class WithClock(WorkflowCase):
     def setUp(self) -> None:
         self.with_clock()
 
+    def test_a_tick_that_cancels_a_workflow_takes_its_unique_key(self) -> None:
+        task = {"queue": "q", "uniqueKey": {"key": "u"}, **WAITS}
+        schedule = {"name": "s", "times": {"interval": "1h"}, "overlap": "OVERLAP_CANCEL_PREVIOUS", "task": task}
+        self.call("CreateSchedule", schedule=schedule)
+        self.b.advance(3601)
+        until(lambda: self.count("blocked"))
+        self.b.advance(3600)
+        until(lambda: self.count("cancelledTotal"))
+        self.assertEqual(self.count("enqueuedTotal"), 2)
+
+    def test_a_full_throttle_does_not_delay_a_timeout(self) -> None:
+        self.call("CreateThrottle", throttle={"name": "one", "queues": ["q"], "maxRunning": 1})
+        root = self.blocked(self.start(graph(step("w", signal="go", timeout="1h"))))
+        self.handler()
+        self.b.advance(3601)
+        self.assert_steps(root, w="failed")
+
+    def test_a_signal_does_not_reorder_scheduled_tasks(self) -> None:
+        results = self.call("BatchEnqueue", tasks=[child("h", key="k", delay="1h")] * 3)["results"]
+        tasks = [result["taskId"] for result in results]
+        self.signal(tasks[1], "go")
+        self.b.advance(3601)
+        self.assertEqual([self.take("h").complete() for _ in tasks], tasks)
+
     def test_the_overlap_policy_of_a_schedule_covers_the_whole_run(self) -> None:
         schedule = {"name": "s", "times": {"interval": "1h"}, "overlap": "skip", "task": {"queue": "q", **CHAIN}}
         stored = self.call("CreateSchedule", schedule=schedule)["schedule"]["task"]
@@ -109,6 +133,68 @@ class OnDisk(WorkflowCase):
         running.obey_cancel()
         self.ends(run.id, "completed")
         self.assertNotEqual(self.start({"type": "h"}, uniqueKey={"key": "u"}), run.id)
+
+    def test_an_ending_handler_passes_its_unique_key_to_its_successor(self) -> None:
+        run = self.handler(uniqueKey={"key": "u"})
+        run.apply("c", call=child())
+        running = self.take("c")
+        run.end({"completed": {"enqueue": [child("h", uniqueKey={"key": "u"})]}})
+        running.obey_cancel()
+        self.ends(run.id, "completed")
+        self.assertEqual(self.count("available"), 1)
+        self.assertEqual(self.take("h").id, self.start({"type": "h"}, uniqueKey={"key": "u"}))
+
+    def test_a_retried_workflow_has_its_unique_key_again(self) -> None:
+        root = self.start(graph(step("a"), step("w", "a", signal="go")), uniqueKey={"key": "u"})
+        self.take("a").reject()
+        self.failure(root)
+        self.call("RetryTask", taskId=root)
+        self.assertEqual(self.call("SignalTask", queue="q", uniqueKey="u", name="go")["taskId"], root)
+
+    def test_a_retry_keeps_a_failure_that_the_handler_compensated_for(self) -> None:
+        run = self.handler()
+        run.apply("ship", call=child())
+        shipment = self.take("c").reject()
+        run.apply("refund", call=child())
+        self.take("c").complete()
+        run.reject()
+        self.refused("failed_precondition", self.call, "RetryTask", taskId=shipment)
+        self.call("RetryTask", taskId=run.id)
+        self.assert_steps(run.id, ship="failed", refund="completed")
+
+    def test_cancelling_a_parent_spares_the_cleanup_of_a_cancelled_child(self) -> None:
+        root = self.start(graph(step("n", task=graph(step("a"), step("clean", "a", when="WHEN_ALWAYS")))))
+        nested = self.blocked(self.child_of(root, "n"))
+        for task in (nested, root):
+            self.call("CancelTask", taskId=task)
+        self.assert_steps(nested, a="cancelled", clean="running")
+        self.call("CancelTask", taskId=root)
+        self.ends(root, "cancelled")
+
+    def test_workflows_that_need_each_others_keys_do_not_deadlock(self) -> None:
+        first, second = (
+            self.blocked(self.start(graph(step("w", signal="go"), step("c", "w", task={"key": other})), key=own))
+            for own, other in ("ab", "ba")
+        )
+        self.signal(first, "go")
+        self.signal(second, "go")
+        self.assert_steps(second, w="completed", c="failed")
+        self.assertIn(f"deadlock: workflow {first}", self.failure(second))
+        self.take("c").complete()
+        self.ends(first, "completed")
+
+    def test_a_join_over_several_commits_is_complete_and_in_order(self) -> None:
+        items = list(range(20_000))
+        each = step("j", forEach="pair", inputs={"all": "c", "one": "$item"})
+        root = self.start(graph(step("c", forEach="$input"), step("pair"), each, output="c"), payloadJson=items)
+        self.process("c", len(items))
+        self.take("pair").complete([0, 1])
+        self.crash()
+        for number in (0, 1):
+            run = self.take("j")
+            self.assertEqual(run.input, {"all": items, "one": number})
+            run.complete()
+        self.assertEqual(self.result(root), items)
 
     def test_a_large_fan_out_does_not_push_its_workflow_off_the_first_page(self) -> None:
         root = self.start(graph(step("c", forEach="$input")), payloadJson=[0] * 30_000)

@@ -44,14 +44,14 @@ template <class Body>
 auto RunBody(Journal& journal, const Body& body) -> decltype(body()) {
   try {
     auto result = body();
-    if (!result.ok() && !IsSuspended(result.status())) journal.OnBodyFailed(std::string(result.status().message()));
+    if (!result.ok() && !IsSuspended(result.status())) journal.OnBodyFailed();
     return result;
   } catch (const absl::BadStatusOrAccess& access) {
     if (IsSuspended(access.status())) return access.status();
-    journal.OnBodyFailed(access.what());
+    journal.OnBodyFailed();
     throw;
   } catch (...) {
-    journal.OnBodyFailed(internal::ExceptionMessage(std::current_exception()));
+    journal.OnBodyFailed();
     throw;
   }
 }

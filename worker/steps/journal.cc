@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/strip.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -176,20 +177,18 @@ absl::StatusOr<v1::ReadStepResultsResponse> Journal::ReadResults(const std::stri
   return Send(name, std::move(request));
 }
 
-void Journal::OnBodyFailed(std::string message) {
+void Journal::OnBodyFailed() {
   MutexLock lock(mu_);
-  body_errors_.push_back(std::move(message));
+  body_failed_ = true;
 }
 
 Outcome Journal::Finish(Outcome outcome) {
   MutexLock lock(mu_);
   if (halt_outcome_) return *halt_outcome_;
   if (awaited_.empty() || outcome.child_failed()) return outcome;
-  if (outcome.kind() == Outcome::Kind::kRetry || outcome.kind() == Outcome::Kind::kReject) {
-    for (const std::string& error : body_errors_) {
-      if (outcome.error().message.find(error) != std::string::npos) return outcome;
-    }
-  }
+  const bool failed = outcome.kind() == Outcome::Kind::kRetry || outcome.kind() == Outcome::Kind::kReject;
+  if (failed && body_failed_ && !absl::StrContains(outcome.error().message, SuspendedStatus().message()))
+    return outcome;
   Outcome suspension(Outcome::Kind::kSnooze);
   suspension.awaited_steps_ = awaited_;
   return suspension;

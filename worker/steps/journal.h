@@ -42,8 +42,8 @@ class Journal {
   absl::Status CheckCancelled();
   // Halts the run and rejects the task, unless `problem` is OK.
   absl::Status RejectIf(const std::string& name, const absl::Status& problem);
-  // Records the error of a step's body. If the handler reports it, it takes precedence over a suspension.
-  void OnBodyFailed(std::string message);
+  // Records that a step's body failed. If the handler fails too, that takes precedence over a suspension.
+  void OnBodyFailed();
 
   // The outcome of the run, given the handler's.
   Outcome Finish(Outcome outcome);
@@ -71,7 +71,7 @@ class Journal {
   std::vector<std::string> awaited_ ABSL_GUARDED_BY(mu_);
   std::set<uint64_t> suspended_threads_ ABSL_GUARDED_BY(mu_);
   bool handler_suspended_ ABSL_GUARDED_BY(mu_) = false;
-  std::vector<std::string> body_errors_ ABSL_GUARDED_BY(mu_);
+  bool body_failed_ ABSL_GUARDED_BY(mu_) = false;
   absl::Status halt_status_ ABSL_GUARDED_BY(mu_);
   std::optional<Outcome> halt_outcome_ ABSL_GUARDED_BY(mu_);
 };

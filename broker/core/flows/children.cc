@@ -4,7 +4,7 @@
 #include <string>
 
 #include "broker/core/flows/json_values.h"
-#include "common/name_hash.h"
+#include "broker/core/flows/key_deadlock.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
 
@@ -63,23 +63,7 @@ absl::Status CheckChild(Env& env, const Flow& flow, const v1::TaskSpec& spec) {
   if (flow.definition->depth >= kMaxDepth) {
     return absl::InvalidArgumentError(fmt::format("workflows can be nested at most {} levels deep", kMaxDepth));
   }
-  if (spec.key().empty()) return absl::OkStatus();
-  const QueueState* queue =
-      env.context.state.FindQueue(spec.queue().empty() ? flow.definition->spec.queue() : spec.queue());
-  const Lane* lane =
-      queue == nullptr ? nullptr : env.context.state.FindLane(LaneKey::Fifo(queue->id, NameHash(spec.key())));
-  if (lane == nullptr) return absl::OkStatus();
-  for (TaskId id = flow.id; !id.empty();) {
-    const auto ancestor = env.lifecycle.Load(id);
-    if (!ancestor.ok() || ancestor->block == nullptr) break;  // deleted, so it holds no key
-    if (ancestor->lane == lane->key) {
-      return absl::InvalidArgumentError(fmt::format(
-          "the child could never run, because its ancestor {} holds the same FIFO key in queue {}; use another key",
-          id.ToString(), queue->name));
-    }
-    id = TaskId(ancestor->extras().parent.task);
-  }
-  return absl::OkStatus();
+  return spec.key().empty() ? absl::OkStatus() : CheckKeyDeadlock(env, flow, spec);
 }
 
 void StartCall(Env& env, Flow* flow, StepRecord* step, const v1::TaskSpec& spec) {
@@ -198,7 +182,9 @@ void StopStep(Env& env, Flow* flow, StepRecord* step) {
 void CancelChild(Env& env, const Flow& flow, TaskId child, std::string_view reason) {
   env.Spend(4);
   env.enqueuer.CloseBlock();
+  env.keep_cleanup = !flow.journal.ending().forced();
   const absl::Status status = env.cancel(child, fmt::format("workflow {} {}", flow.id.ToString(), reason));
+  env.keep_cleanup = false;
   // A child that has finished or was purged needs nothing.
   if (status.ok() || absl::IsNotFound(status) || absl::IsFailedPrecondition(status)) return;
   env.context.Unreadable(status, "task " + child.ToString());

@@ -9,7 +9,7 @@
 
 namespace penstock::broker::flows {
 
-// InvalidArgument if the child would be nested too deeply, or could never run because an ancestor holds its FIFO key.
+// InvalidArgument if the child would be nested too deeply, or could never run because of its FIFO key.
 absl::Status CheckChild(Env& env, const Flow& flow, const v1::TaskSpec& spec);
 
 // Enqueues the child of a pending step, or redrives the dead one that it has.

@@ -31,7 +31,8 @@ struct Env {
   const Cancel cancel;
   Journals journals{context};
   WorkList work{context};
-  int64_t spent = 0;  // of CoreOptions::workflow_budget in this batch
+  int64_t spent = 0;          // of CoreOptions::workflow_budget in this batch
+  bool keep_cleanup = false;  // the cancellation in progress never counts as a second one
 
   Time now() const { return context.now.wall; }
   // One unit is a small task, or 512 bytes.

@@ -4,6 +4,7 @@
 
 #include "broker/core/flows/children.h"
 #include "broker/core/flows/cleanup.h"
+#include "broker/core/flows/graph_inputs.h"
 #include "broker/core/flows/graph_runner.h"
 #include "broker/core/flows/handler_steps.h"
 #include "broker/core/flows/retry.h"
@@ -85,7 +86,7 @@ bool Flows::DeferEnd(TaskId task, State state, DeadReason reason, std::string_vi
       journal.mutable_ending()->set_state(static_cast<uint32_t>(state));
       journal.mutable_ending()->set_dead_reason(static_cast<uint32_t>(reason));
       env_.journals.SetValue(flow, result, content_type, journal.mutable_ending()->mutable_result());
-    } else if (state == State::kCancelled) {
+    } else if (state == State::kCancelled && !env_.keep_cleanup) {
       journal.mutable_ending()->set_forced(true);
       for (StepRecord& step : *journal.mutable_steps()) step.clear_cancel_offset();
     }
@@ -141,6 +142,7 @@ void Flows::Flush() {
 
 absl::Status Flows::Advance(const WorkList::Item& item) {
   ASSIGN_OR_RETURN(Flow * flow, env_.journals.Load(item.task));
+  flow->joining = false;
   if (flow->journal.discarded()) return CollectGarbage(env_, flow);
   const auto task = env_.lifecycle.Load(item.task);
   if (!absl::IsNotFound(task.status())) RETURN_IF_ERROR(task.status());
@@ -176,6 +178,8 @@ absl::Status Flows::AdvanceBlocked(Flow* flow, const StoredTask& task) {
     return env_.lifecycle.Reblock(task, HandlerDue(env_, *flow));
   }
   if (!flow->AllStepsEnded()) return env_.lifecycle.Reblock(task, NextWakeTime(*flow));
+  const int output = flow->definition->graph && !flow->journal.has_ending() ? flow->definition->graph->output : -1;
+  if (output >= 0 && !PrepareSource(env_, flow, flow->journal.steps(output).name())) return absl::OkStatus();
   flow->finishing = true;
   absl::Status status = Finish(flow, task);
   flow->finishing = false;

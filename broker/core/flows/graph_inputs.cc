@@ -1,5 +1,6 @@
 #include "broker/core/flows/graph_inputs.h"
 
+#include <algorithm>
 #include <map>
 #include <utility>
 
@@ -15,21 +16,29 @@ absl::Status TooLarge(std::string_view what, size_t max_bytes) {
       "{} exceeds the limit of {} bytes; store large data elsewhere and pass a reference", what, max_bytes));
 }
 
-absl::StatusOr<std::string> JoinResults(Env& env, const Flow& flow, const StepRecord& map, size_t max_bytes) {
-  std::string array = "[";
+absl::Status JoinPage(Env& env, const Flow& flow, const StepRecord& map, Join* join) {
   ListChildrenCommand page;
   page.token = FencingToken();
-  do {
-    ASSIGN_OR_RETURN(const v1::ReadStepResultsResponse results, ReadChildren(env, flow, map, page));
-    env.Spend(results.children_size() / 4);
-    for (const v1::StepChild& child : results.children()) {
-      if (child.index() > 0) array += ',';
-      const absl::Status status = AppendAsJson(child.result().data(), child.result().content_type(), &array);
-      if (!status.ok()) return Annotate(status, fmt::format("result {} of step {}", child.index(), map.name()));
-    }
-    page.offset = results.next_offset();
-  } while (page.offset != 0 && array.size() <= max_bytes);
-  return array + ']';
+  page.offset = join->count;
+  ASSIGN_OR_RETURN(const v1::ReadStepResultsResponse results, ReadChildren(env, flow, map, page));
+  std::string elements;
+  for (const v1::StepChild& child : results.children()) {
+    if (child.index() > 0) elements += ',';
+    const absl::Status status = AppendAsJson(child.result().data(), child.result().content_type(), &elements);
+    if (!status.ok()) return Annotate(status, fmt::format("result {} of step {}", child.index(), map.name()));
+  }
+  env.Spend(results.children_size() / 2, elements.size());
+  join->array += elements;
+  join->count = results.next_offset() != 0 ? results.next_offset() : map.children();
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::string> JoinResults(Env& env, const Flow& flow, const StepRecord& map, size_t max_bytes) {
+  const auto prepared = flow.joins.find(map.id());
+  Join join = prepared != flow.joins.end() ? prepared->second : Join();
+  while (join.count < map.children() && join.array.size() <= max_bytes)
+    RETURN_IF_ERROR(JoinPage(env, flow, map, &join));
+  return std::move(join.array) + ']';
 }
 
 std::string ErrorAsJson(const StepRecord* failure) {
@@ -55,6 +64,22 @@ const StepRecord* FirstFailure(const Flow& flow) {
     if (first == nullptr || time(step) < time(*first)) first = &step;
   }
   return first;
+}
+
+bool PrepareSource(Env& env, Flow* flow, const std::string& source) {
+  if (source.empty() || source.starts_with('$')) return true;
+  const StepRecord& map = flow->journal.steps(flow->definition->graph->numbers.at(source));
+  if (map.state() != v1::STEP_STATE_COMPLETED || map.children() <= kPageChildren) return true;
+  const size_t max_bytes = std::max(env.context.options.max_payload_bytes, env.context.options.max_result_bytes);
+  Join& join = flow->joins[map.id()];
+  // ReadSource meets an error again, and reports it.
+  while (join.count < map.children() && join.array.size() <= max_bytes && JoinPage(env, *flow, map, &join).ok()) {
+    if (!env.exhausted()) continue;
+    flow->joining = true;
+    env.work.Add(flow->id);
+    return false;
+  }
+  return true;
 }
 
 absl::StatusOr<v1::StepValue> ReadSource(Env& env, const Flow& flow, const std::string& source, size_t max_bytes) {

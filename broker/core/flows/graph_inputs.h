@@ -13,6 +13,8 @@ namespace penstock::broker::flows {
 
 // The step whose failure came first and is not tolerated, or null.
 const StepRecord* FirstFailure(const Flow& flow);
+// Joins the results of a large fan-out ahead of ReadSource. False: the workflow continues with that in a later batch.
+bool PrepareSource(Env& env, Flow* flow, const std::string& source);
 // Reads a step's result, $input or $error.
 absl::StatusOr<v1::StepValue> ReadSource(Env& env, const Flow& flow, const std::string& source, size_t max_bytes);
 

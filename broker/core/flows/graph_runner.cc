@@ -1,6 +1,7 @@
 #include "broker/core/flows/graph_runner.h"
 
 #include <algorithm>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -61,7 +62,15 @@ class GraphPass {
   bool Postponed() {
     if (!env_.exhausted() || env_.spent == spent_before_) return false;
     env_.work.Add(flow_->id);
+    flow_->joining = !flow_->joins.empty();
     return true;
+  }
+
+  bool PrepareInputs(const v1::WorkflowStep& node) {
+    std::set<std::string> sources;  // in a deterministic order
+    for (const auto& [field, source] : node.inputs()) sources.insert(source);
+    const auto prepare = [this](const std::string& source) { return PrepareSource(env_, flow_, source); };
+    return prepare(node.input()) && std::all_of(sources.begin(), sources.end(), prepare);
   }
 
   absl::Status Visit(int number) {
@@ -75,14 +84,15 @@ class GraphPass {
       const bool runs = always || (RunsOnSuccess(node) ? upstream.succeeded : upstream.failed);
       if (!runs || stop) {
         env_.EndStep(flow_, step, runs ? v1::STEP_STATE_CANCELLED : v1::STEP_STATE_SKIPPED);
-      } else if (!Postponed()) {
+      } else if (!Postponed() && PrepareSource(env_, flow_, node.for_each()) && PrepareInputs(node)) {
         if (const absl::Status status = Start(node, step); !status.ok()) RejectInput(step, status);
       }
     }
     if (stop) StopStep(env_, flow_, step);
     if (!IsRunning(*step)) return absl::OkStatus();
     if (step->cancelling()) return Postponed() ? absl::OkStatus() : CancelChildren(env_, flow_, step);
-    if (!IsMap(*step) || step->sealed() || step->broken() || !PollRoom(env_, *flow_, *step) || Postponed())
+    if (!IsMap(*step) || step->sealed() || step->broken() || !PollRoom(env_, *flow_, *step) || Postponed() ||
+        !PrepareInputs(node))
       return absl::OkStatus();
     if (const absl::Status status = StartPage(node, step); !status.ok()) RejectInput(step, status);
     return absl::OkStatus();

@@ -101,12 +101,14 @@ void Journals::Flush() {
     const size_t entries = flow->journal.steps().size() + flow->journal.signals().size();
     flow->bytes = sizeof(Flow) + entries * (sizeof(StepRecord) + kInlineValueBytes) +
                   (flow->definition ? flow->definition->bytes : 0);
+    for (const auto& [step, join] : flow->joins) flow->bytes += join.array.size();
     bytes_ += flow->bytes;
   }
   used_.clear();
   if (bytes_ <= context_.options.journal_cache_bytes) return;
-  flows_.clear();
+  absl::erase_if(flows_, [](const auto& entry) { return !entry.second.joining; });
   bytes_ = 0;
+  for (const auto& [task, flow] : flows_) bytes_ += flow.bytes;
 }
 
 absl::StatusOr<ChildPage> Journals::ReadPage(const Flow& flow, const StepRecord& map, uint32_t index) const {

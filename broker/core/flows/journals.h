@@ -60,6 +60,12 @@ struct Definition {
   size_t bytes = 0;  // in memory, about
 };
 
+// The first results of a completed fan-out, as an unclosed JSON array.
+struct Join {
+  std::string array = "[";
+  uint32_t count = 0;
+};
+
 // A workflow in memory.
 struct Flow {
   TaskId id;
@@ -68,6 +74,8 @@ struct Flow {
   std::map<std::pair<uint32_t, uint32_t>, ChildPage> pages;  // changed in this batch, by step id and number
   bool finishing = false;                                    // its children have ended, and it is ending now
   std::string summary;                                       // if it completed in this batch
+  std::map<uint32_t, Join> joins;                            // of large fan-outs, by step id
+  bool joining = false;  // a join continues in a later batch, so this must stay in memory
 
   // For Journals:
   bool stored = false;

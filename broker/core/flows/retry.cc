@@ -35,6 +35,28 @@ bool NeedsRetry(const Flow& flow, const StepRecord& step) {
   return !flow.definition->graph || !flow.definition->spec.workflow().steps(NumberOf(flow, step)).allow_failure();
 }
 
+// A handler that continued after a failed step, and died of something else, may have compensated for that step.
+bool WasHandled(const Flow& flow, const StoredTask& dead, const StepRecord& step) {
+  if (flow.definition->graph || step.state() != v1::STEP_STATE_FAILED ||
+      static_cast<DeadReason>(dead.record->dead_reason()) == DeadReason::kChildFailed)
+    return false;
+  const auto& steps = flow.journal.steps();
+  return std::any_of(steps.begin(), steps.end(), [&](const StepRecord& other) {
+    return other.id() > step.id() && other.start_time() >= step.end_time();
+  });
+}
+
+// Signals address a workflow by its unique key, which it released when it died.
+void RetakeUniqueKey(Env& env, const StoredTask& task) {
+  const SlotExtras& extras = task.extras();
+  if (extras.unique_key.empty() || extras.unique_window != 0 || extras.unique_waiting) return;
+  const std::string key = env.context.keys.Unique(task.lane.queue, extras.unique_key);
+  if (!absl::IsNotFound(env.context.commit.Get(Family::kIndex, key).status())) return;
+  records::UniqueRecord record;
+  record.set_task_id(task.id.value());
+  env.context.Put(Family::kIndex, key, record);
+}
+
 std::vector<int> DependentsOfRetried(const Flow& flow) {
   std::vector<bool> marked;
   for (const StepRecord& step : flow.journal.steps()) marked.push_back(NeedsRetry(flow, step));
@@ -60,10 +82,10 @@ void ReopenStep(Env& env, Flow* flow, StepRecord* step) {
 }
 
 // Whether the step can count one of its failed children as running again.
-bool TakesChildBack(const Flow& flow, const StepRecord& step, bool parent_is_dead) {
-  if (parent_is_dead) {
+bool TakesChildBack(const Flow& flow, const StepRecord& step, const StoredTask& parent) {
+  if (IsDead(parent)) {
     const std::vector<int> reset = DependentsOfRetried(flow);
-    return NeedsRetry(flow, step) &&
+    return NeedsRetry(flow, step) && !WasHandled(flow, parent, step) &&
            (reset.empty() || std::count(reset.begin(), reset.end(), NumberOf(flow, step)) == 0);
   }
   const v1::Workflow& workflow = flow.definition->spec.workflow();
@@ -125,7 +147,7 @@ absl::Status CheckRedrive(Env& env, const StoredTask& task) {
   RETURN_IF_ERROR(parent.status());
   RETURN_IF_ERROR(env.Define(*parent).status());
   ASSIGN_OR_RETURN(const TaskId child, ChildAt(env, *flow, *step, link.index));
-  if (child != task.id || !TakesChildBack(*flow, *step, IsDead(*parent))) return too_late();
+  if (child != task.id || !TakesChildBack(*flow, *step, *parent)) return too_late();
   return IsDead(*parent) ? CheckRedrive(env, *parent) : absl::OkStatus();
 }
 
@@ -140,8 +162,9 @@ absl::Status PrepareRedrive(Env& env, const StoredTask& task) {
   if (flow == nullptr) return absl::OkStatus();
   for (const int number : DependentsOfRetried(*flow)) ResetStep(flow, flow->journal.mutable_steps(number));
   for (StepRecord& step : *flow->journal.mutable_steps()) {
-    if (NeedsRetry(*flow, step)) ReopenStep(env, flow, &step);
+    if (NeedsRetry(*flow, step) && !WasHandled(*flow, task, step)) ReopenStep(env, flow, &step);
   }
+  RetakeUniqueKey(env, task);
   flow->journal.set_start_time(env.now());
   env.journals.Changed(flow);
   env.work.Add(flow->id);

@@ -108,6 +108,7 @@ absl::Status Admission::Admit(const std::vector<NewTask>& tasks, TaskId ending) 
   needs_.clear();
   keys_.clear();
   holders_may_change_ = !ending.empty();
+  ending_ = ending;
   candidates_.reserve(tasks.size());
   for (const NewTask& task : tasks) {
     ASSIGN_OR_RETURN(const Place place, FindPlace(task));
@@ -171,7 +172,9 @@ absl::StatusOr<records::UniqueRecord> Admission::FindRecord(const std::string& u
 
 std::optional<TaskId> Admission::HolderOf(const Candidate& candidate) const {
   if (!candidate.key_repeats && !holders_may_change_) return candidate.holder;
-  const auto record = FindRecord(candidate.unique_key, TaskId());
+  // A workflow that only waits for its children to end passes its key to its successor.
+  const bool has_stopped = !ending_.empty() && context_.state.FindLease(ending_) == nullptr;
+  const auto record = FindRecord(candidate.unique_key, has_stopped ? ending_ : TaskId());
   return record.ok() ? std::optional(TaskId(record->task_id())) : std::nullopt;
 }
 

@@ -96,6 +96,7 @@ class Admission {
   std::vector<Need> needs_;
   absl::flat_hash_set<std::string> keys_;  // unique keys that were asked for
   bool holders_may_change_ = false;
+  TaskId ending_;
   // Waiting tasks that have unique keys of the candidates, and how many bytes more these need without them.
   absl::flat_hash_map<TaskId, uint64_t> held_;
   // The place of the task before, without its lane: most tasks are of the same queue and type.

@@ -206,29 +206,33 @@ bool Janitor::ExpireTasks() {
   return next_expiry_ > context_.now.wall;
 }
 
-bool Janitor::FinishPurgedRun(const FreshRun& run) {
+uint32_t Janitor::FinishPurgedRun(const FreshRun& run) {
   const BlockState* known = context_.state.FindBlock(run.block);
   auto block = context_.blocks.Load(run.block, known != nullptr && known->compacted);
-  if (!block.ok()) return false;
+  if (!block.ok()) return 0;
   const auto slots = (*block)->FreshSlots(run.entry);
   BlockState* state = context_.state.TouchBlock(run.block, (*block)->slot_count());
+  uint32_t children = 0;
   for (size_t position = run.position; position < slots.size(); ++position) {
     if (state->is_gone(slots[position])) continue;
+    if ((*block)->extras(slots[position]).parent.task != 0) ++children;
     const bool last = state->alive == 1;
     lifecycle_.FinishPurged(TaskId(context_.state.partition(), run.block.value(), slots[position]), **block);
-    if (last) return true;  // the block's state is gone
+    if (last) break;  // the block's state is gone
   }
-  return true;
+  return children;
 }
 
 bool Janitor::ClearPurged() {
   // A lane that was purged in this batch is written to its delta as it is now.
   if (context_.state.changes().purged_lanes != 0) return false;
-  for (int i = 0; i < kPurgedRunsPerTick && !context_.state.purged_lanes().empty(); ++i) {
+  uint32_t costly_tasks = 0;
+  for (int i = 0;
+       i < kPurgedRunsPerTick && costly_tasks < flows::kPageChildren && !context_.state.purged_lanes().empty(); ++i) {
     const CoreState::PurgedLane& purged = context_.state.purged_lanes().back();
     const LaneId lane = purged.lane;
     if (!purged.runs.empty()) {
-      FinishPurgedRun(purged.runs.back());
+      costly_tasks += FinishPurgedRun(purged.runs.back());
       context_.state.PopPurgedRun();
       continue;
     }
@@ -253,7 +257,8 @@ bool Janitor::ClearPurged() {
                                if (auto body = OpenValue(key, value); body.ok())
                                  DecodeTimer(*body, &run.count, &run.kind);
                                timers.emplace_back(key, run);
-                               return timers.size() < kTasksPerTick;
+                               costly_tasks += run.count;
+                               return timers.size() < kTasksPerTick && costly_tasks < flows::kPageChildren;
                              });
     if (!status.ok()) context_.Unreadable(status, "timers");
     if (timers.empty()) {

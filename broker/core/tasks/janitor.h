@@ -30,7 +30,8 @@ class Janitor {
   bool ClearPurged();
   bool ClearDeletedQueues();
   void CompactBlock();
-  bool FinishPurgedRun(const FreshRun& run);
+  // Returns how many of its tasks had a parent to report to.
+  uint32_t FinishPurgedRun(const FreshRun& run);
   Time FirstTime(char kind);
 
   CoreContext& context_;

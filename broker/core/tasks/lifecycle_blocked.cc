@@ -34,8 +34,12 @@ absl::Status Lifecycle::NoteJournal(const StoredTask& task) {
     // A waiting task with a record needs its own timer.
     RETURN_IF_ERROR(LeaveLane(task));
     Lane* lane = LaneFor(task.lane, task.group);
-    record.set_run_time(FreeDue(task, *lane, record.run_time()));
     const bool scheduled = record.run_time() > context_.now.wall;
+    if (scheduled) {
+      timers_.CutFromRun(lane->id, record.run_time(), task.id);  // so that it keeps its position
+    } else {
+      record.set_run_time(FreeDue(task, *lane, record.run_time()));
+    }
     record.set_state(static_cast<uint32_t>(scheduled ? State::kScheduled : State::kAvailable));
     record.set_lane_id(lane->id.value());
     timers_.Add(lane, record.run_time(), task.id, 1, scheduled ? TimerKind::kPostponed : TimerKind::kReturned);

@@ -203,7 +203,7 @@ uint32_t Timers::Living(const TimerRun& run) {
   return living;
 }
 
-bool Timers::Advance() {
+bool Timers::Advance(std::vector<TaskId>* unblocked) {
   int budget = kRunsPerAdvance;
   while (!wakes_.empty() && wakes_.begin()->first <= context_.now.wall) {
     Lane* lane = context_.state.FindLane(wakes_.begin()->second);
@@ -228,7 +228,11 @@ bool Timers::Advance() {
       const int64_t living = Living(run);
       if (run.kind == TimerKind::kScheduled || run.kind == TimerKind::kPostponed) scheduled += living;
       if (run.kind == TimerKind::kRetryable) retryable += living;
-      if (run.kind == TimerKind::kBlocked) blocked += living;
+      if (run.kind == TimerKind::kBlocked) {
+        blocked += living;
+        if (unblocked != nullptr && (lane->key.fifo || context_.state.IsGraph(lane->key.type)))
+          unblocked->push_back(timer.task);
+      }
       due += living;
       cursor = LastOf(run);
       return true;

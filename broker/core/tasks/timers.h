@@ -36,7 +36,8 @@ class Timers {
   void DropBlock(const BlockState& block);
 
   // Moves the cursors of lanes whose next timer is due; bounded work. False: there is more to do at this moment.
-  bool Advance();
+  // `unblocked` receives the blocked tasks that became due and may be graphs.
+  bool Advance(std::vector<TaskId>* unblocked = nullptr);
   // When Advance next has work, or kNever.
   Time next_wake() const { return wakes_.empty() ? kNever : wakes_.begin()->first; }
 
