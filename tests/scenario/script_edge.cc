@@ -31,7 +31,7 @@ void ScriptEdge::Search(const TaskFilter& filter, const PageToken& from, uint32_
 
 void ScriptEdge::Rerun(TaskId task, RequestId request, std::function<void(absl::StatusOr<TaskId>)> done) {
   static const ApiLimits limits;
-  broker::Rerun(shared_from_this(), limits, task, request, std::move(done));
+  broker::Rerun(shared_from_this(), limits, task, request, std::nullopt, std::move(done));
 }
 
 void ScriptEdge::StartJob(BulkOrder order, BulkCore::Done done) {

@@ -22,6 +22,14 @@ std::string CodeText(WaitReason::Code code) {
       return "throttled";
     case WaitReason::Code::kCooling:
       return "cooling";
+    case WaitReason::Code::kSleep:
+      return "sleep";
+    case WaitReason::Code::kSignal:
+      return "signal";
+    case WaitReason::Code::kChildren:
+      return "children";
+    case WaitReason::Code::kQueueFull:
+      return "queue full";
     case WaitReason::Code::kNoWorker:
       return "no worker";
     case WaitReason::Code::kNoWorkerWithLabels:

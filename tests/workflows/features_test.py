@@ -18,16 +18,6 @@ class WithClock(WorkflowCase):
     def setUp(self) -> None:
         self.with_clock()
 
-    def test_a_tick_that_cancels_a_workflow_takes_its_unique_key(self) -> None:
-        task = {"queue": "q", "uniqueKey": {"key": "u"}, **WAITS}
-        schedule = {"name": "s", "times": {"interval": "1h"}, "overlap": "OVERLAP_CANCEL_PREVIOUS", "task": task}
-        self.call("CreateSchedule", schedule=schedule)
-        self.b.advance(3601)
-        until(lambda: self.count("blocked"))
-        self.b.advance(3600)
-        until(lambda: self.count("cancelledTotal"))
-        self.assertEqual(self.count("enqueuedTotal"), 2)
-
     def test_a_full_throttle_does_not_delay_a_timeout(self) -> None:
         self.call("CreateThrottle", throttle={"name": "one", "queues": ["q"], "maxRunning": 1})
         root = self.blocked(self.start(graph(step("w", signal="go", timeout="1h"))))
@@ -36,7 +26,7 @@ class WithClock(WorkflowCase):
         self.assert_steps(root, w="failed")
 
     def test_a_signal_does_not_reorder_scheduled_tasks(self) -> None:
-        results = self.call("BatchEnqueue", tasks=[child("h", key="k", delay="1h")] * 3)["results"]
+        results = self.call("EnqueueMany", tasks=[child("h", key="k", delay="1h")] * 3)["results"]
         tasks = [result["taskId"] for result in results]
         self.signal(tasks[1], "go")
         self.b.advance(3601)

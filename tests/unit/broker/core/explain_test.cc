@@ -504,6 +504,11 @@ class World {
 
   void Resolve(TaskId task, const WaitReason& reason) {
     switch (reason.code) {
+      case Code::kSleep:
+      case Code::kSignal:
+      case Code::kChildren:
+      case Code::kQueueFull:
+        FAIL() << "this model has no workflows";
       case Code::kQueuePaused:
         if (reason.until == 0 || Draw(2) == 0) return ResumeAll(tasks_[task].queue);
         Take(driver_.Advance(reason.until - driver_.now().wall));
