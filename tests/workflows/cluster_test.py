@@ -2,6 +2,7 @@
 """Workflows through a follower, across failovers and with partitions."""
 
 from broker import main
+
 from workflow_case import child, encode, graph, page, step
 from workflow_cluster import TWO_PARTITIONS, WorkflowCluster
 

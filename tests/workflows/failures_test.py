@@ -2,6 +2,7 @@
 """Failure policies, cancellation and retries of workflows."""
 
 from broker import b64, main
+
 from workflow_case import REJECTED, WorkflowCase, child, completed, graph, page, step, word
 
 CLEANUP = graph(

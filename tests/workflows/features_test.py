@@ -6,6 +6,7 @@ from typing import Any
 
 from broker import main, until
 from scrape import Scrape
+
 from workflow_case import WorkflowCase, child, graph, lease_of, page, step, word
 
 NO_DEADLINE = "6536-"  # the year of the internal due time, which must never be shown
@@ -177,7 +178,8 @@ class OnDisk(WorkflowCase):
         items = list(range(20_000))
         each = step("j", forEach="pair", inputs={"all": "c", "one": "$item"})
         root = self.start(graph(step("c", forEach="$input"), step("pair"), each, output="c"), payloadJson=items)
-        self.process("c", len(items))
+        for _ in range(2):
+            self.process("c", len(items) // 2)
         self.take("pair").complete([0, 1])
         self.crash()
         for number in (0, 1):

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from broker import b64, main
+
 from workflow_case import Json, WorkflowCase, child, graph, page, step
 
 ACCESS: list[Json] = [

@@ -2,6 +2,7 @@
 """Situations from bug reports of other workflow systems. Each docstring names its report."""
 
 from broker import main, until
+
 from workflow_case import REJECTED, WorkflowCase, completed, decode, graph, lease_of, page, step, word
 
 FAN_OUT = graph(step("c", forEach="$input"), step("join", input="c"))

@@ -2,6 +2,7 @@
 """The step RPCs, signals, and the limits that depend on stored state."""
 
 from broker import main
+
 from workflow_case import JSON_TYPE, WorkflowCase, child, decode, encode, graph, page, step
 
 

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from broker import BIN, main, until
 from upgrade import RELEASE, build, git
+
 from workflow_case import WorkflowCase, child, graph, step
 from workflow_cluster import TWO_PARTITIONS, WorkflowCluster
 

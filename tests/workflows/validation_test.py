@@ -4,6 +4,7 @@
 import json
 
 from broker import b64, main, path_of
+
 from workflow_case import Json, WorkflowCase, child, graph, page, step
 
 CYCLE = child(type="") | graph(step("a", "b"), step("b", "a"))

@@ -7,6 +7,7 @@ import grpc
 from broker import Broker, path_of
 from cluster_case import PATIENT, ClusterCase
 from local_cluster import WEB, LocalCluster, until
+
 from workflow_case import WorkflowCase
 
 TWO_PARTITIONS = ("--cluster.partitions", "apart*")

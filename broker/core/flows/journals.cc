@@ -83,7 +83,13 @@ void Journals::Write(Flow* flow) {
   const bool keep = !flow->journal.discarded() || !flow->journal.garbage().empty();
   const bool stored = std::exchange(flow->stored, keep);
   if (keep) {
-    PutYoung(context_.keys.Journal(flow->id), flow->journal, !stored);
+    // A workflow that only sleeps or waits for signals is unlikely to change before its next deadline.
+    Time next_change = flow->AllStepsEnded() ? context_.now.wall : kNever;
+    for (const StepRecord& step : flow->journal.steps()) {
+      if (IsRunning(step)) next_change = std::min(next_change, std::max<Time>(step.wake_time(), context_.now.wall));
+    }
+    context_.PutUntil(next_change, Family::kTasks, context_.keys.Journal(flow->id), flow->journal.SerializeAsString(),
+                      !stored);
   } else if (stored) {
     context_.commit.Delete(Family::kTasks, context_.keys.Journal(flow->id));
   }

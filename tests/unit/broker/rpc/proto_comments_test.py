@@ -70,6 +70,8 @@ def messages_of(paths):
                 open_blocks += [] if line.endswith("}") else [block.groups()]
                 if block[1] == "message":
                     messages[block[2]], sent = [], True
+            elif (rpc := RPC.match(line)) and line.endswith("{"):
+                open_blocks.append(("rpc", rpc[1]))
             elif line == "}":
                 open_blocks.pop()
             elif (field := FIELD.match(line)) and sent:
