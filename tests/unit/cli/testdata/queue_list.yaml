@@ -36,6 +36,7 @@ items:
       unhandled_types: []
       waiting_bytes: "0"
       suspects: "0"
+      blocked: "0"
       oldest_age: "125s"
     pauses: []
     create_time: "2027-01-03T18:13:20Z"
@@ -76,6 +77,7 @@ items:
       unhandled_types: []
       waiting_bytes: "0"
       suspects: "0"
+      blocked: "0"
     pauses: []
     create_time: "2027-01-14T04:13:20Z"
 next_page_token: ""
