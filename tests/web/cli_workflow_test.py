@@ -6,6 +6,8 @@ import os
 import subprocess
 from typing import Any
 
+import yaml
+
 from broker import BIN, LIMIT, b64, main, until
 from cli import CliCase
 
@@ -99,6 +101,15 @@ class Commands(WorkflowCase):
         self.write("ok: {signal: go, timeout: 1ms}")
         workflow = json.loads(self.cli("workflow", "run", "w.yaml", "--wait", "-o", "json", code=1)[0])["task_id"]
         self.assertIn("step ok", self.cli("workflow", "retry", workflow, "--wait", code=1)[1])
+
+    def test_every_command_prints_every_format(self) -> None:
+        self.write("ok: {signal: go}", "a: {type: t}")
+        for output, parse in (("json", json.loads), ("jsonl", json.loads), ("yaml", yaml.safe_load)):
+            workflow = parse(self.cli("workflow", "run", "w.yaml", "-o", output)[0])["task_id"]
+            self.reject()
+            for command in (("signal", workflow, "go"), ("retry", workflow), ("get", workflow), ("cancel", workflow)):
+                self.assertIn(workflow, str(parse(self.cli("workflow", *command, "-o", output)[0])), command)
+            self.assertIn(workflow, str(parse(self.cli("workflow", "list", "--limit=1", "-o", output)[0])))
 
     def test_a_second_cancel_ends_cleanup_steps(self) -> None:
         self.write("a: {sleep: 1d}", "clean: {type: t, depends_on: a, when: always}")

@@ -98,13 +98,31 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
       "completion",  // prints a script
       "top",         // is a screen
       "stats",       // needs a real broker; tested in cli_formats
-      "bench enqueue", "bench drain",
+      "bench enqueue",
+      "bench drain",
       "bench both",  // load a real broker; their output is tested in bench_test
-      "bench latency", "bench fill", "bench idle",
+      "bench latency",
+      "bench fill",
+      "bench idle",
       // These need an access file or write keys; web_commands tests their output.
-      "access token", "access token create", "access token list", "access token revoke", "access check",
-      "access whoami", "audit", "task link", "tls init",
+      "access token",
+      "access token create",
+      "access token list",
+      "access token revoke",
+      "access check",
+      "access whoami",
+      "audit",
+      "task link",
+      "tls init",
       "debug profile",  // needs a metrics port; see tests/profiling
+      // These need a real broker; see cli_workflow_test.py.
+      "workflow run",
+      "workflow list",
+      "workflow get",
+      "workflow signal",
+      "workflow cancel",
+      "workflow retry",
+      "bench workflow",
   };
   // What else the others need to be called with. Commands that are not here need nothing.
   const std::string job = "b00063f4e1a2b3c";
