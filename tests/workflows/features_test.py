@@ -153,6 +153,19 @@ class OnDisk(WorkflowCase):
         self.call("RetryTask", taskId=run.id)
         self.assert_steps(run.id, ship="failed", refund="completed")
 
+    def test_a_caught_failure_of_a_step_function_survives_retries(self) -> None:
+        run, error = self.handler(), {"type": "OSError", "message": "no carrier"}
+        run.apply("ship", run={"error": error})
+        self.call("RetryTask", taskId=run.reject())
+        self.crash()
+        self.assertEqual(self.take("h").steps()["ship"]["error"], error)
+
+    def test_explain_shows_a_failing_step_among_many_sleeps(self) -> None:
+        sleeps = [step(f"s{number}", sleep="1h") for number in range(12)]
+        root = self.start(graph(*sleeps, step("a")))
+        self.take("a").end({"failed": {"retryAfter": "3600s", "error": {"type": "Boom", "message": "it broke"}}})
+        self.assertIn("the last one failed: Boom: it broke", str(self.call("ExplainTask", taskId=root)))
+
     def test_cancelling_a_parent_spares_the_cleanup_of_a_cancelled_child(self) -> None:
         root = self.start(graph(step("n", task=graph(step("a"), step("clean", "a", when="WHEN_ALWAYS")))))
         nested = self.blocked(self.child_of(root, "n"))

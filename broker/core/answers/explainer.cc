@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/flows/json_values.h"
+#include "broker/core/tasks/last_attempt.h"
 #include "broker/model/labels.h"
 #include "common/status.h"
 #include "common/units.h"
@@ -60,6 +62,15 @@ bool CanIsolate(CoreState& state, const Dispatcher& dispatcher, const Dispatcher
     if (IsolationOf(type) != Isolation::kAlone) return leases.suspects == 0;
     return leases.count == 0 && !dispatcher.sessions().MayBeDown(session);
   });
+}
+
+// Describes the error of the task's last attempt, if it had one.
+std::string LastErrorText(CoreContext& context, const Lifecycle::StoredTask& task) {
+  const records::AttemptRecord last = ReadLastAttempt(context, task.id, *task.record);
+  if (last.error_type().empty() && last.error_message().empty()) return "";
+  const std::string_view message = last.error_message();
+  return fmt::format("; the last one failed: {}: {}", last.error_type(),
+                     flows::Abbreviate(message.substr(0, message.find('\n'))));
 }
 
 }  // namespace
@@ -198,6 +209,8 @@ std::vector<WaitReason> Explainer::Reasons(const Lifecycle::StoredTask& task, La
     reasons.push_back(Reason(
         Code::kNotDue,
         fmt::format("{} in {}", retry ? "the next attempt is due" : "the task is scheduled to run", After(due)), due));
+    if (retry && (task.record->has_steps() || task.extras().parent.task != 0))
+      reasons.back().text += LastErrorText(context_, task);
   }
   if (IsSuspect(task.type) &&
       !CanIsolate(context_.state, dispatcher_, workers, task.type, dispatcher_.deliverer().PlaceOf(*lane, task.type))) {

@@ -41,8 +41,8 @@ WaitReason ReasonOfStep(Env& env, const StepRecord& step, TaskId child) {
   }
   if (const QueueState* full = env.context.state.FindQueue(QueueId(step.full_queue()))) {
     return MakeReason(ReasonCode::kQueueFull,
-                      fmt::format("step {} has enqueued {} tasks and is waiting for room in queue {}", step.name(),
-                                  step.children(), full->name));
+                      fmt::format("step {} has enqueued {} tasks and is waiting for room in queue {}{}", step.name(),
+                                  step.children(), full->name, full->paused() ? ", which is paused" : ""));
   }
   const std::string what = IsMap(step) ? fmt::format("{} of {} tasks", UnfinishedChildren(step), step.children())
                                        : "task " + child.ToString();
@@ -73,12 +73,26 @@ absl::StatusOr<std::vector<WaitReason>> ExplainBlocked(Env& env, Explainer& expl
   ASSIGN_OR_RETURN(const Flow* flow, env.Define(task));
   const bool awaits_all = flow->definition->graph || flow->journal.has_ending();
   std::vector<WaitReason> reasons;
-  size_t explained = 0;
   bool descended = false;
+  std::vector<const StepRecord*> steps;
   for (const StepRecord& step : flow->journal.steps()) {
-    if (!IsRunning(step) || !(awaits_all || step.awaited()) || ++explained > kStepsExplained) continue;
+    if (IsRunning(step) && (awaits_all || step.awaited())) steps.push_back(&step);
+  }
+  if (steps.size() > kStepsExplained) {
+    // Steps that will end on their own must not hide those that are stuck.
+    std::stable_partition(steps.begin(), steps.end(), [&](const StepRecord* step) {
+      return step->wake_time() == 0 && env.context.state.FindLease(TaskId(step->task_id())) == nullptr;
+    });
+  }
+  for (size_t i = 0; i < std::min(steps.size(), kStepsExplained); ++i) {
+    const StepRecord& step = *steps[i];
     ASSIGN_OR_RETURN(const TaskId child, FirstUnfinishedChild(env, *flow, step));
     reasons.push_back(ReasonOfStep(env, step, child));
+    if (step.kind() == v1::STEP_KIND_SIGNAL && !flow->journal.signals().empty()) {
+      reasons.back().text += fmt::format("; signal {} is unread", flow->journal.signals(0).name());
+    }
+    if (flow->journal.has_ending() && !step.cancelling())
+      reasons.back().text += "; the workflow is ending, but this step always runs";
     if (child.empty()) continue;
     reasons.back().tasks = {child};
     // Following only one nested workflow per level bounds the work.
@@ -86,9 +100,9 @@ absl::StatusOr<std::vector<WaitReason>> ExplainBlocked(Env& env, Explainer& expl
     if (stored.ok() && stored->blocked() && std::exchange(descended, true)) continue;
     RETURN_IF_ERROR(AddChildReasons(explainer, child, &reasons));
   }
-  if (explained > kStepsExplained) {
+  if (steps.size() > kStepsExplained) {
     reasons.push_back(
-        MakeReason(ReasonCode::kChildren, fmt::format("other unfinished steps: {}", explained - kStepsExplained)));
+        MakeReason(ReasonCode::kChildren, fmt::format("other unfinished steps: {}", steps.size() - kStepsExplained)));
   }
   if (reasons.empty()) reasons.push_back(MakeReason(ReasonCode::kTurn, "the broker is about to continue the workflow"));
   return reasons;

@@ -39,7 +39,9 @@ absl::Status CheckPage(const StepRecord& map, const StepRequest::Map& page) {
                        page.fingerprints(static_cast<int>(known - 1 - page.offset())) != map.fingerprint();
   if (!differs && !(page.last() && end < known) && !(map.sealed() && end > known)) return absl::OkStatus();
   return absl::FailedPreconditionError(
-      fmt::format("the items of step {} have changed since an earlier run; compute them inside a step", map.name()));
+      fmt::format("the items of step {} have changed since an earlier run; compute them inside a step, or start the "
+                  "step over with `workflow retry --from`",
+                  map.name()));
 }
 
 // `step` is null if it is new.
@@ -79,6 +81,8 @@ void StartHandlerStep(Env& env, Flow* flow, StepRecord* step, const StepRequest&
   if (request.has_run()) {
     const v1::StepValue& result = request.run().result();
     step->set_start_time(std::max<Time>(env.now() - ToSpan(request.run().duration()), 1));
+    if (request.run().has_error())
+      return env.FailStep(flow, step, request.run().error().type(), request.run().error().message());
     env.journals.SetValue(flow, result.data(), result.content_type(), step->mutable_value());
     env.EndStep(flow, step, v1::STEP_STATE_COMPLETED);
   } else if (request.has_sleep()) {

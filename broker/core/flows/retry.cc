@@ -37,6 +37,7 @@ bool NeedsRetry(const Flow& flow, const StepRecord& step) {
 
 // A handler that continued after a failed step, and died of something else, may have compensated for that step.
 bool WasHandled(const Flow& flow, const StoredTask& dead, const StepRecord& step) {
+  if (step.kind() == v1::STEP_KIND_RUN) return step.state() == v1::STEP_STATE_FAILED;  // stored only if it was caught
   if (flow.definition->graph || step.state() != v1::STEP_STATE_FAILED ||
       static_cast<DeadReason>(dead.record->dead_reason()) == DeadReason::kChildFailed)
     return false;

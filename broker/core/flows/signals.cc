@@ -47,14 +47,16 @@ absl::StatusOr<TaskId> FindReceiver(Env& env, const SignalCommand& command) {
 absl::Status CheckGraphWaits(const Flow& flow, const std::string& name) {
   const v1::Workflow& workflow = flow.definition->spec.workflow();
   bool named = false;
+  std::string hint;
   for (int i = 0; i < workflow.steps_size(); ++i) {
+    if (workflow.steps(i).task().has_workflow()) hint = "; to signal a nested workflow, use its own ID";
     if (workflow.steps(i).signal() != name) continue;
     if (flow.journal.steps().empty() || !HasEnded(flow.journal.steps(i))) return absl::OkStatus();
     named = true;
   }
-  return absl::FailedPreconditionError(fmt::format("workflow {} {} signal {}", workflow.name(),
+  return absl::FailedPreconditionError(fmt::format("workflow {} {} signal {}{}", workflow.name(),
                                                    named ? "is no longer waiting for" : "has no step that waits for",
-                                                   name));
+                                                   name, hint));
 }
 
 absl::StatusOr<TaskId> StoreSignal(Env& env, const SignalCommand& command) {

@@ -7,6 +7,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_replace.h"
 #include "broker/core/quarantine/suspicion.h"
+#include "broker/core/tasks/last_attempt.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "common/status.h"
 #include "penstock/v1/task.pb.h"
@@ -144,18 +145,11 @@ void Lifecycle::ReportFailure(TaskId child, const flows::ParentLink& parent, con
     return workflows_->ChildEnded(child, parent,
                                   {false, reason.empty() ? "the task was cancelled" : reason, "cancelled"});
   }
-  absl::StatusOr<records::AttemptRecord> last = records::AttemptRecord();
-  if (!record.attempts().empty()) {
-    if (absl::Status status = ParseRecord(*record.attempts().rbegin(), &*last); !status.ok()) last = status;
-  } else if (record.attempt_records() > 0) {
-    last = GetRecord<records::AttemptRecord>(context_.commit, Family::kTasks,
-                                             context_.keys.Attempt(child, record.attempt_records() - 1));
-  }
-  if (!last.ok()) context_.Unreadable(last.status(), "the last attempt of task " + child.ToString());
+  const records::AttemptRecord last = ReadLastAttempt(context_, child, record);
   const auto reason = static_cast<v1::DeadReason>(record.dead_reason());
   const bool by_attempt = reason != v1::DEAD_REASON_TIMED_OUT && reason != v1::DEAD_REASON_DROPPED;
-  if (by_attempt && last.ok() && !(last->error_type().empty() && last->error_message().empty())) {
-    return workflows_->ChildEnded(child, parent, {false, last->error_message(), last->error_type()});
+  if (by_attempt && !(last.error_type().empty() && last.error_message().empty())) {
+    return workflows_->ChildEnded(child, parent, {false, last.error_message(), last.error_type()});
   }
   const std::string type =
       absl::AsciiStrToLower(absl::StrReplaceAll(v1::DeadReason_Name(reason), {{"DEAD_REASON_", ""}, {"_", " "}}));
