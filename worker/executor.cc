@@ -401,9 +401,15 @@ void Executor::Shared::Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::ve
   }
   const absl::Duration ran = ElapsedNow() - begin;
   for (size_t i = 0; i < tasks.size(); ++i) {
+    steps::Journal* journal = nullptr;
     {
       MutexLock lock(runs[i]->mu);
-      if (runs[i]->journal != nullptr) outcomes[i] = runs[i]->journal->Finish(std::move(outcomes[i]));
+      journal = runs[i]->journal.get();
+    }
+    // Without the lock, because it may call the broker.
+    if (journal != nullptr) outcomes[i] = journal->Finish(std::move(outcomes[i]));
+    {
+      MutexLock lock(runs[i]->mu);
       if (outcomes[i].kind() == Outcome::Kind::kDone) {
         outcomes[i].follow_ups_ = std::move(runs[i]->follow_ups);
       } else if (runs[i]->reason != CancelReason::kNone) {

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <exception>
 #include <future>
+#include <stdexcept>
 #include <utility>
 #include <variant>
 
@@ -16,6 +17,7 @@
 #include "common/status.h"
 #include "fmt/format.h"
 #include "worker/exception_message.h"
+#include "worker/report_text.h"
 #include "worker/steps/journal.h"
 #include "worker/task_context.h"
 
@@ -26,6 +28,8 @@ namespace {
 constexpr int kPageTasksMax = 1'000;
 constexpr size_t kPageBytesMax = 2 << 20;
 constexpr size_t kTaskOverheadBytes = 16;  // its tag, length and fingerprint
+constexpr size_t kErrorBytesMax = 4 << 10;
+constexpr char kExceptionType[] = "exception";
 
 bool IsPending(const v1::Step& step) { return step.state() == v1::STEP_STATE_PENDING; }
 
@@ -54,6 +58,43 @@ auto RunBody(Journal& journal, const Body& body) -> decltype(body()) {
     journal.OnBodyFailed();
     throw;
   }
+}
+
+// Calls the body of a run step, and passes its error to the journal.
+absl::StatusOr<StepValue> RunStepBody(Journal& journal, const TaskContext& context, const std::string& name,
+                                      const std::function<absl::StatusOr<StepValue>()>& body) {
+  const absl::Duration start = ElapsedNow();
+  const auto defer_failure = [&](const std::string& type, std::string message) {
+    if (context.cancelled() || !journal.CheckMayContinue().ok()) return;
+    CleanErrorText(kErrorBytesMax, &message);
+    v1::ApplyStepRequest request;
+    request.set_name(name);
+    SetProto(ElapsedNow() - start, request.mutable_run()->mutable_duration());
+    request.mutable_run()->mutable_error()->set_type(type);
+    request.mutable_run()->mutable_error()->set_message(std::move(message));
+    journal.DeferFailure(std::move(request));
+  };
+  try {
+    absl::StatusOr<StepValue> value = RunBody(journal, body);
+    if (!value.ok() && !absl::IsCancelled(value.status())) {
+      defer_failure(absl::StatusCodeToString(value.status().code()), std::string(value.status().message()));
+    }
+    return value;
+  } catch (...) {
+    defer_failure(kExceptionType, internal::ExceptionMessage(std::current_exception()));
+    throw;
+  }
+}
+
+// Returns or throws the stored error of a run step.
+absl::Status ReplayFailure(Journal& journal, const v1::TaskError& error) {
+  journal.OnBodyFailed();
+  if (error.type() == kExceptionType) throw std::runtime_error(error.message());
+  for (int number = 1; number <= static_cast<int>(absl::StatusCode::kUnauthenticated); ++number) {
+    const auto code = static_cast<absl::StatusCode>(number);
+    if (absl::StatusCodeToString(code) == error.type()) return {code, error.message()};
+  }
+  return absl::UnknownError(error.message());
 }
 
 absl::Status RunBranch(Journal& journal, const std::function<absl::Status()>& branch, const TraceContext& trace) {
@@ -129,9 +170,10 @@ absl::StatusOr<StepValue> TaskContext::RunStep(const std::string& name,
                                                const std::function<absl::StatusOr<StepValue>()>& body) {
   ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
   ASSIGN_OR_RETURN(v1::Step step, journal->Begin(name, v1::STEP_KIND_RUN));
+  if (step.state() == v1::STEP_STATE_FAILED) return steps::ReplayFailure(*journal, step.error());
   if (!steps::IsPending(step)) return steps::AwaitValue(*journal, std::move(step));
   const absl::Duration start = ElapsedNow();
-  ASSIGN_OR_RETURN(StepValue value, steps::RunBody(*journal, body));
+  ASSIGN_OR_RETURN(StepValue value, steps::RunStepBody(*journal, *this, name, body));
   RETURN_IF_ERROR(journal->RejectIf(name, RequireUtf8("content_type", value.content_type)));
   v1::ApplyStepRequest request;
   SetProto(ElapsedNow() - start, request.mutable_run()->mutable_duration());

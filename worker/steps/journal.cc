@@ -182,7 +182,26 @@ void Journal::OnBodyFailed() {
   body_failed_ = true;
 }
 
+void Journal::DeferFailure(v1::ApplyStepRequest request) {
+  MutexLock lock(mu_);
+  failures_.push_back(std::move(request));
+}
+
 Outcome Journal::Finish(Outcome outcome) {
+  Outcome decided = Decide(std::move(outcome));
+  if (decided.awaited_steps_.empty()) return decided;
+  std::vector<v1::ApplyStepRequest> failures;
+  {
+    MutexLock lock(mu_);
+    failures.swap(failures_);
+  }
+  for (const v1::ApplyStepRequest& request : failures) {
+    if (!Send(request.name(), request).ok()) return Decide(std::move(decided));  // the failed call has halted the run
+  }
+  return decided;
+}
+
+Outcome Journal::Decide(Outcome outcome) {
   MutexLock lock(mu_);
   if (halt_outcome_) return *halt_outcome_;
   if (awaited_.empty() || outcome.child_failed()) return outcome;

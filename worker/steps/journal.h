@@ -44,8 +44,10 @@ class Journal {
   absl::Status RejectIf(const std::string& name, const absl::Status& problem);
   // Records that a step's body failed. If the handler fails too, that takes precedence over a suspension.
   void OnBodyFailed();
+  // Keeps the request that stores a failed run step, in case the handler catches the error and is then suspended.
+  void DeferFailure(v1::ApplyStepRequest request);
 
-  // The outcome of the run, given the handler's.
+  // The outcome of the run, given the handler's. Stores the deferred failures before it returns a suspension.
   Outcome Finish(Outcome outcome);
 
   size_t message_bytes_max() const { return transport_.message_bytes_max(); }
@@ -54,6 +56,7 @@ class Journal {
   template <class Request>
   auto Send(const std::string& name, Request request);
   absl::Status OnCallFailed(const std::string& name, const absl::Status& status);
+  Outcome Decide(Outcome outcome);
   absl::Status Halt(absl::Status status, Outcome outcome);
   absl::StatusOr<v1::Step> TakeStored(const std::string& name);
 
@@ -69,6 +72,7 @@ class Journal {
   Mutex mu_;
   std::set<std::string> used_names_ ABSL_GUARDED_BY(mu_);
   std::vector<std::string> awaited_ ABSL_GUARDED_BY(mu_);
+  std::vector<v1::ApplyStepRequest> failures_ ABSL_GUARDED_BY(mu_);
   std::set<uint64_t> suspended_threads_ ABSL_GUARDED_BY(mu_);
   bool handler_suspended_ ABSL_GUARDED_BY(mu_) = false;
   bool body_failed_ ABSL_GUARDED_BY(mu_) = false;
