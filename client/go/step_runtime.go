@@ -2,11 +2,13 @@ package penstock
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"penstock.internal/penstock/internal/durable"
 	"penstock.internal/penstock/internal/pb"
@@ -57,6 +59,20 @@ func (s stepScope) check(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
+// deferFailure passes the error of a step's body to the journal, unless it is a cancellation or selects an outcome.
+func (s stepScope) deferFailure(name string, err error, duration time.Duration) {
+	kind, cancelled := "error", false
+	if !wrapsEndlessly(err, 0) {
+		catch(func() { kind, cancelled = typeOf(err), errors.Is(err, context.Canceled) })
+	}
+	if cancelled || findError[*decision](err) != nil || findError[*suspension](err) != nil {
+		return
+	}
+	text, _ := errorText(err)
+	run := &pb.ApplyStepRequest_Run{Error: &pb.TaskError{Type: kind, Message: session.Abridge(text)}, Duration: durationpb.New(duration)}
+	s.journal.DeferFailure(&pb.ApplyStepRequest{Name: name, Action: &pb.ApplyStepRequest_Run_{Run: run}})
+}
+
 // runStep lets advance create or extend a step, and succeeds if the step is then completed.
 func runStep(ctx context.Context, name string, kind pb.StepKind, advance func(stepScope, *pb.Step) (*pb.Step, error)) (*durable.Journal, *pb.Step, error) {
 	scope, err := scopeOf(ctx)
@@ -80,6 +96,9 @@ func runStep(ctx context.Context, name string, kind pb.StepKind, advance func(st
 			scope.branch.Await(name)
 			return ErrSuspended
 		}
+		if kind == pb.StepKind_STEP_KIND_RUN {
+			return errors.New(step.GetError().GetMessage())
+		}
 		return newChildError(name, step.GetTaskId(), step.GetError())
 	})
 	return scope.journal, step, err
@@ -92,6 +111,9 @@ func settleSteps(journal *durable.Journal, returned error) error {
 		return err
 	}
 	if journal.Root.Suspended() {
+		if err := journal.StoreFailures(); err != nil {
+			return err
+		}
 		return &decision{kind: suspend, steps: journal.Root.Awaited()}
 	}
 	return returned

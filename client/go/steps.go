@@ -27,12 +27,14 @@ type suspension struct{}
 func (*suspension) Error() string { return "penstock: the task is suspended until a step ends" }
 
 // Step runs body and stores its result, unless an earlier run of the task has done so. It always returns the decoded stored
-// value. An error of body is returned unchanged and is not stored. The name must be unique within the task.
+// value. An error of body is returned unchanged. If the handler continues and is suspended, later runs get an error with the
+// same message instead of running body. The name must be unique within the task.
 func Step[T any](ctx context.Context, name string, body func(ctx context.Context) (T, error)) (T, error) {
 	return stepResult[T](runStep(ctx, name, pb.StepKind_STEP_KIND_RUN, func(scope stepScope, _ *pb.Step) (*pb.Step, error) {
 		start := time.Now()
 		value, err := body(context.WithValue(ctx, stepBodyKey{}, scope.task))
 		if err != nil {
+			scope.deferFailure(name, err, time.Since(start))
 			return nil, err
 		}
 		result, err := encodeResult(value)

@@ -119,6 +119,9 @@ func (s *store) applyStep(t *task, request *pb.ApplyStepRequest) error {
 	switch action := request.Action.(type) {
 	case *pb.ApplyStepRequest_Run_:
 		one.Kind, one.State, one.Result = pb.StepKind_STEP_KIND_RUN, stepCompleted, action.Run.Result
+		if action.Run.Error != nil {
+			one.State, one.Error = stepFailed, action.Run.Error
+		}
 	case *pb.ApplyStepRequest_Sleep:
 		one.Kind, one.wake = pb.StepKind_STEP_KIND_SLEEP, penstock.Ptr(s.advanced+action.Sleep.AsDuration())
 	case *pb.ApplyStepRequest_Signal_:

@@ -8,6 +8,7 @@ import gc
 import logging
 import os
 import queue
+import subprocess
 import threading
 import time
 import uuid
@@ -231,6 +232,67 @@ def test_a_failure_waits_for_the_body_of_a_sibling(worker: Worker) -> None:
     with worker:
         death_of(task := parent.enqueue())
         assert [step.name for step in default_client().get_workflow(task).steps] == ["slow"]
+
+
+def local_error() -> Exception:
+    class Local(Exception):
+        pass
+
+    return Local("no courier")
+
+
+@pytest.mark.parametrize(
+    ("error", "replayed"),
+    [
+        (ConnectionRefusedError(111, "no courier"), ConnectionRefusedError),
+        (KeyError("courier"), KeyError),
+        (subprocess.CalledProcessError(1, "ship"), subprocess.CalledProcessError),
+        (local_error(), penstock.StepFailed),
+    ],
+)
+def test_a_caught_error_is_replayed_with_its_class(error: Exception, replayed: type[Exception], worker: Worker) -> None:
+    caught: list[Exception] = []
+
+    def ship() -> None:
+        raise error
+
+    @worker.task(max_attempts=1)
+    def order(context: Context) -> None:
+        try:
+            context.step.run("ship", ship)
+        except Exception as raised:
+            caught.append(raised)
+            context.step.call("refund", double, 1)
+
+    with worker:
+        order.enqueue().wait(PATIENCE)
+    first, second = caught
+    assert first is error
+    assert second is not error
+    assert isinstance(second, replayed)
+    assert str(second) == str(error)
+
+
+def test_a_signal_of_another_type_rejects_the_task(worker: Worker) -> None:
+    @worker.task(max_attempts=1)
+    def order(context: Context) -> None:
+        context.step.wait_for_signal("due", type=date)
+
+    with worker:
+        task = order.enqueue()
+        default_client().signal(task, "due", "soon")
+        death_of(task)
+    assert default_client().get(task).dead_reason == "rejected"
+
+
+def test_a_step_can_return_empty_bytes(worker: Worker) -> None:
+    @worker.task(max_attempts=1)
+    def order(context: Context) -> None:
+        assert context.step.run("empty", lambda: b"") == b""
+        context.step.call("replay", double, 1)
+
+    with worker:
+        order.enqueue().wait(PATIENCE)
 
 
 def test_the_first_of_two_signals_wins(worker: Worker) -> None:

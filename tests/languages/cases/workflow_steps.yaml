@@ -71,6 +71,40 @@
   then:
     - {do: wait, task_id: $task, ok: {state: completed, result: !json [null, 1, 2]}}
 
+- rule: a caught error of a step body is stored at a suspension, and replays raise it without running the body
+  slow: true
+  given:
+    - handlers: {outcome: steps, steps: [{run: ship, error: no courier, catch: all}, {signal: refunded}]}
+    - {do: work}
+    - {do: enqueue, task: {retry_policy: {max_attempts: 1}}, ok: {task_id: !as task}}
+    - *blocked
+    - do: workflow.get
+      task_id: $task
+      ok: {steps: !any-order [{name: ship, kind: run, state: failed, error: {message: no courier}}, {name: refunded}]}
+  when:
+    - handlers: {outcome: steps, steps: [{run: ship, json: shipped}]}
+    - {do: signal, task_id: $task, name: refunded, json: 1}
+    - {do: wait, task_id: $task, ok: {state: dead, dead_reason: !not child_failed, error: {message: !has no courier}}}
+    - handlers: {outcome: steps, steps: [{run: ship, json: shipped, catch: all}, {signal: refunded}]}
+    - {do: workflow.retry, task_id: $task}
+  then:
+    - {do: wait, task_id: $task, ok: {state: completed, result: !json [caught, 1]}}
+    - {event: step, step: ship}
+    - none: {event: step}
+
+- rule: an uncaught error of a step body fails the attempt although a concurrent branch waits
+  slow: true
+  given:
+    - handlers: {outcome: steps, steps: [{parallel: [[{run: ship, seconds: 0.2, error: no courier}], [{signal: never}]]}]}
+    - {do: work}
+    - {do: enqueue, task: {retry_policy: {max_attempts: 1}}, ok: {task_id: !as task}}
+    - {do: wait, task_id: $task, ok: {state: dead, error: {message: !has no courier}}}
+  when:
+    - handlers: {outcome: steps, steps: [{run: ship, json: shipped}]}
+    - {do: workflow.retry, task_id: $task}
+  then:
+    - {do: wait, task_id: $task, ok: {state: completed, result: !json [shipped]}}
+
 - rule: a suspension counts as snoozed in the metrics
   slow: true
   given:

@@ -38,10 +38,11 @@ type Journal struct {
 	inFlight   sync.WaitGroup
 	abortOnce  sync.Once
 
-	mu      sync.Mutex
-	used    map[string]bool
-	closed  bool
-	aborted error
+	mu       sync.Mutex
+	used     map[string]bool
+	closed   bool
+	aborted  error
+	failures []*pb.ApplyStepRequest
 }
 
 // NewJournal creates a Journal, which reads the stored steps when the first step begins.
@@ -153,6 +154,23 @@ func (j *Journal) Apply(request *pb.ApplyStepRequest) (*pb.Step, error) {
 		j.progressed.Store(true)
 	}
 	return response.Step, nil
+}
+
+// DeferFailure keeps the request that stores a failed run step, in case the handler continues and is then suspended.
+func (j *Journal) DeferFailure(request *pb.ApplyStepRequest) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.failures = append(j.failures, request)
+}
+
+// StoreFailures applies the deferred requests. It requires that Close has returned.
+func (j *Journal) StoreFailures() error {
+	for _, request := range j.failures {
+		if _, err := j.Apply(request); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Result returns the value of a completed step other than a fan-out.

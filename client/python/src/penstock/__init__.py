@@ -76,7 +76,7 @@ from penstock._version import __version__
 from penstock._worker import Worker
 from penstock._worker_core import CancelReason
 from penstock._workflows.builder import Workflow
-from penstock._workflows.exceptions import ChildFailed, Suspended
+from penstock._workflows.exceptions import ChildFailed, StepFailed, Suspended
 from penstock._workflows.graph import Step, StepOptions
 from penstock._workflows.models import Signal, StepInfo, UnreadSignal, WorkflowInfo
 from penstock._workflows.results import AsyncMapResults, MapResults
@@ -145,6 +145,7 @@ __all__ = [
     "Signal",
     "Snooze",
     "Step",
+    "StepFailed",
     "StepInfo",
     "StepOptions",
     "Steps",

@@ -17,6 +17,7 @@ from penstock._current import running
 from penstock._event_loop import EventLoop
 from penstock._outcome import Outcome
 from penstock._verdict import of_error, of_result, settle
+from penstock._workflows.runtime import Awaiting, Blocking, block_on
 
 
 def run_on_thread(handler: BoundHandler, contexts: list[Context], loop: EventLoop) -> list[Outcome]:
@@ -90,6 +91,10 @@ def _run(handler: BoundHandler, contexts: list[Context], loop: EventLoop) -> lis
         outcome = of_error(error)
     if context._journal is not None:
         context._journal.close().result()
+        try:
+            block_on(Blocking(context._journal).store_caught_failures(outcome or Outcome("done")))
+        except BaseException as error:
+            outcome = of_error(error)
     return [settle(context, outcome or Outcome("done"))]  # none: a middleware suppressed the exception
 
 
@@ -126,6 +131,11 @@ async def _run_async(handler: BoundHandler, contexts: list[Context]) -> list[Out
     if context._journal is not None and not (stored := context._journal.close()).done():
         with contextlib.suppress(asyncio.CancelledError):  # the handler has ended, and `settle` sees the cancellation
             await asyncio.shield(asyncio.wrap_future(stored))
+    if context._journal is not None:
+        try:
+            await Awaiting(context._journal).store_caught_failures(outcome or Outcome("done"))
+        except BaseException as error:
+            outcome = of_error(error)
     return [settle(context, outcome or Outcome("done"))]
 
 

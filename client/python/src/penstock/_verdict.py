@@ -10,7 +10,7 @@ from typing import Any
 from penstock._context import Context
 from penstock._handlers import Handler, _WrongPayload
 from penstock._outcome import Cancelled, Decision, Outcome, Reject, Release, Result, Retry, Snooze, clean_middle
-from penstock._workflows.exceptions import ChildFailed, Suspended
+from penstock._workflows.exceptions import ChildFailed, Suspended, UndecodableValue
 
 _CONTENT_TYPE_MAX = 128
 # For each frame and each message in a traceback, so that no message displaces the frames.
@@ -50,12 +50,12 @@ def of_error(raised: BaseException) -> Outcome:
     if isinstance(error, Cancelled):
         return Outcome("cancelled")
     outcome = Outcome(
-        "reject" if isinstance(error, Reject) else "retry",
+        "reject" if isinstance(error, Reject | UndecodableValue) else "retry",
         error_type=type(error).__qualname__,
         message=_message(error),
     )
     outcome.error = raised
-    if isinstance(error, _WrongPayload):
+    if isinstance(error, _WrongPayload | UndecodableValue):
         outcome.error_type, outcome.surprise = "payload", True
     elif isinstance(error, ChildFailed):
         outcome.error_type, outcome.child_failed = "child failed", True
@@ -93,7 +93,7 @@ def _decisive(group: BaseExceptionGroup[BaseException]) -> BaseException:
     return min(
         _leaves(group),
         key=lambda each: (
-            not isinstance(each, Reject),
+            not isinstance(each, Reject | UndecodableValue),
             not isinstance(each, Retry),
             isinstance(each, Decision | Suspended),
         ),

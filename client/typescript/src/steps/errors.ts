@@ -1,5 +1,6 @@
 import type { TaskError } from '../task_types';
-import { RejectError, Snooze } from '../worker/outcomes';
+import { isInstance, nameOf, reportError } from '../worker/error_report';
+import { RejectError, Release, RetryError, Snooze } from '../worker/outcomes';
 
 /** A child of `step.call` or `step.map` did not complete. If the handler does not catch it, the task is dead. */
 export class ChildFailed extends RejectError {
@@ -23,4 +24,18 @@ export class Suspended extends Snooze {
     super(0);
     this.message = `the task is suspended until one of these steps ends: ${steps.join(', ')}`;
   }
+}
+
+/** Whether the error selects an outcome for the task. A step never stores such an error. */
+export function isControlError(thrown: unknown): boolean {
+  return [RejectError, Release, RetryError, Snooze].some((type) => isInstance<Error>(thrown, type));
+}
+
+/** The stored form of what a step's body threw. */
+export function encodeError(thrown: unknown): TaskError {
+  return { type: nameOf(thrown), message: reportError(thrown).message, detail: '' };
+}
+
+export function restoreError(stored: TaskError | undefined): Error {
+  return Object.assign(new Error(stored?.message), { name: stored?.type ?? 'Error' });
 }

@@ -8,7 +8,7 @@
 // winner in every run.
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { PenstockError } from '../errors';
-import type { Step } from '../gen/messages';
+import type { ApplyStepRequestInit, Step } from '../gen/messages';
 import { setImmediate } from '../timers';
 import { isInstance, reportError } from '../worker/error_report';
 import { RejectError, Snooze } from '../worker/outcomes';
@@ -60,6 +60,7 @@ export function belongsToOtherTask(thrown: unknown, task: TaskContext): boolean 
 export class Scheduler {
   private readonly pending = new Set<Operation>();
   private readonly failures = new Map<Operation, unknown>();
+  private readonly deferred = new Map<string, ApplyStepRequestInit>();
   /** The outcome of the run, whatever the handler does. */
   private halt: Error | undefined;
   /** Set once the handler has ended or was abandoned. */
@@ -106,6 +107,11 @@ export class Scheduler {
     this.stale = true;
   }
 
+  /** Keeps the request that stores a failed run step, in case the handler catches the error and is then suspended. */
+  deferFailure(name: string, request: ApplyStepRequestInit): void {
+    this.deferred.set(name, request);
+  }
+
   /** The handler has ended, so the losers of its races must not suspend its middleware. */
   releaseWaits(): void {
     for (const operation of this.pending) operation.blocksHandler = false;
@@ -122,6 +128,7 @@ export class Scheduler {
       this.onFinished = resolve;
       this.schedule();
     });
+    if (this.halt instanceof Suspended) await this.storeCaughtFailures();
     if (this.halt !== undefined) return [false, this.halt];
     const missed = [...this.failures].find(([{ observed }]) => !observed);
     return returned && missed ? [false, missed[1]] : [returned, value];
@@ -129,6 +136,19 @@ export class Scheduler {
 
   private get stopped(): boolean {
     return this.halt !== undefined || this.onFinished !== undefined;
+  }
+
+  private async storeCaughtFailures(): Promise<void> {
+    for (const operation of this.failures.keys()) {
+      const request = this.deferred.get(operation.name);
+      if (request === undefined || !operation.observed || this.pending.has(operation)) continue;
+      try {
+        await this.journal.apply(operation.name, request);
+      } catch (error) {
+        this.halt = this.own(this.outcomeOf(operation.name, error));
+        return;
+      }
+    }
   }
 
   private async execute(

@@ -13,7 +13,7 @@ import type { ContextLinks } from '../worker/protocol';
 import type { TaskContext } from '../worker/task_context';
 import { checkStepName, childTask, type ChildTarget } from '../workflows/child';
 import type { ChildOptions } from '../workflows/types';
-import { ChildFailed } from './errors';
+import { ChildFailed, encodeError, isControlError, restoreError } from './errors';
 import { FanOut, needsItems } from './fan_out';
 import { Journal } from './journal';
 import { mapResults } from './map_results';
@@ -41,6 +41,10 @@ export class TaskSteps {
       try {
         value = await body();
       } catch (cause) {
+        if (!this.task.signal.aborted && !isControlError(cause)) {
+          const duration = Math.round(performance.now() - start);
+          this.scheduler.deferFailure(name, { run: { error: encodeError(cause), duration } });
+        }
         throw new ApplicationError('the step body threw', { cause });
       }
       const result = this.encodeResult(value);
@@ -114,9 +118,11 @@ export class TaskSteps {
       if (step.state !== 'running') this.scheduler.invalidateWaits();
       return step;
     };
-    return this.scheduler.start(typeof name === 'string' ? name : shown(name), begin, (step) =>
-      step.state === 'completed' ? read(step) : Promise.reject(failureOf(name, step)),
-    );
+    return this.scheduler.start(typeof name === 'string' ? name : shown(name), begin, (step) => {
+      if (step.state === 'completed') return read(step);
+      if (kind !== 'run') return Promise.reject(failureOf(name, step));
+      return Promise.reject(new ApplicationError('the step body threw', { cause: restoreError(step.error) }));
+    });
   }
 
   private applying(name: string, action: api.ApplyStepRequestInit): Apply {

@@ -58,6 +58,12 @@ function typeOf(error: Error): string {
   return ['', 'Error', 'DOMException'].includes(className) ? error.name : className;
 }
 
+/** The `name` of an error, which may differ from the name of its class. */
+export function nameOf(thrown: unknown): string {
+  const name = textOf(() => (isError(thrown) ? thrown.name : 'Error'));
+  return cut(name, typeBytesMax);
+}
+
 function fieldsOf(error: Error): ErrorReport['fields'] {
   const fields: ErrorReport['fields'] = {};
   for (const [key, value] of Object.entries(error).slice(0, fieldsMax) as [string, unknown][]) {

@@ -4,10 +4,19 @@ from __future__ import annotations
 
 from penstock._models import TaskError
 from penstock._outcome import Reject
+from penstock.errors import PayloadError
 
 
 class Suspended(BaseException):
     """Unwinds a handler that has to wait for a step. It is not a failure, and catching it does not resume the task."""
+
+
+class StepFailed(Exception):
+    """Replaces the stored error of `step.run` in a replay if its class cannot be restored."""
+
+
+class UndecodableValue(PayloadError):
+    """A stored result or signal does not match its type. If uncaught, it rejects the task."""
 
 
 class ChildFailed(Reject):

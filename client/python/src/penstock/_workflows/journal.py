@@ -35,6 +35,11 @@ def journal_of(context: Context) -> Journal:
         return context._journal
 
 
+def _stopped_in_thread_pool(error: Exception) -> bool:
+    trace = error.__traceback__
+    return trace is not None and trace.tb_frame.f_globals.get("__name__") == "concurrent.futures.thread"
+
+
 class Journal:
     def __init__(self, context: Context) -> None:
         self.context = context
@@ -49,6 +54,7 @@ class Journal:
         self._closed = False
         self._outcome: Outcome | None = None  # replaces the handler's own
         self._body_errors: list[BaseException] = []
+        self._failures: list[tuple[pb.ApplyStepRequest, Exception, int]] = []  # with the number of steps begun by then
         self.started = 0
         """Counts activities, so that a parked caller notices those that began and ended while it paused."""
         self.threads: set[int] = set()
@@ -76,7 +82,9 @@ class Journal:
             message = f"the broker does not support durable steps; upgrade it. Snoozing for {_OLD_BROKER_SNOOZE:g} s"
             _log.warning("step not started task=%s: %s", self.context.id, message)
             self.context.log(message)
-        self.check()
+        self.context.check()
+        if self._outcome is not None:
+            self.check()
         raise result
 
     def read(self) -> Response:
@@ -172,6 +180,28 @@ class Journal:
             listener()
 
     # The end of the run.
+
+    def defer_failure(self, request: pb.ApplyStepRequest, error: Exception) -> None:
+        if not self.context.cancelled:
+            self._failures.append((request, error, len(self._names)))
+
+    def caught_failures(self, outcome: Outcome) -> list[pb.ApplyStepRequest]:
+        """Returns the failed steps to store if the run ends in a suspension."""
+        if not self.decide(outcome).steps:
+            return []
+        # `pool.map` raises the suspension of an earlier branch, and leaves the error of a later one unread.
+        return [
+            request
+            for request, error, begun in self._failures
+            if begun < len(self._names) or not _stopped_in_thread_pool(error)
+        ]
+
+    @contextlib.contextmanager
+    def before_suspension(self) -> Iterator[None]:
+        """Abandons the suspension if the block raises."""
+        suspension, self._outcome = self._outcome, None
+        yield
+        self._outcome = suspension
 
     def suspend_if_idle_since(self, started: int) -> None:
         with self._lock:

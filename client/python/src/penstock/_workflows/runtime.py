@@ -19,17 +19,18 @@ from penstock._current import running
 from penstock._loop import waiter
 from penstock._models import TaskError
 from penstock._new_task import NewTask
-from penstock._outcome import Result
+from penstock._outcome import Decision, Outcome, Result
 from penstock._outgoing import write_follow_up
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._signature import ReturnType
 from penstock._times import Seconds, set_duration, to_seconds
 from penstock._workflows.children import child_task
-from penstock._workflows.exceptions import ChildFailed, Suspended
+from penstock._workflows.exceptions import ChildFailed, Suspended, UndecodableValue
+from penstock._workflows.failures import encode_error, restore_error
 from penstock._workflows.fan_out import PAGE_TASKS, FanOut
 from penstock._workflows.journal import Journal
 from penstock._workflows.models import Signal
-from penstock.errors import InvalidArgument
+from penstock.errors import InvalidArgument, PayloadError
 
 T = TypeVar("T")
 
@@ -43,7 +44,12 @@ _CANCEL_GRACE = 0.5
 
 
 def decode(name: str, value: pb.StepValue, wanted: Any) -> Any:
-    return _payload.decode(value.data, value.content_type, wanted, f"steps[{name!r}]")
+    if wanted is Any and value.content_type == _payload.BYTES:  # even if it is empty
+        return value.data
+    try:
+        return _payload.decode(value.data, value.content_type, wanted, f"steps[{name!r}]")
+    except PayloadError as error:
+        raise UndecodableValue(str(error), field=error.field) from None
 
 
 def child_failed(name: str, child: pb.Step | pb.StepChild) -> ChildFailed:
@@ -79,7 +85,7 @@ class Runtime(ABC):
             returns = ReturnType(function)
             if step is None:
                 request, start = pb.ApplyStepRequest(name=name), monotonic()
-                with self._journal.body(name):
+                with self._journal.body(name), self._deferring_failure(name, start):
                     value = function(*args, **kwargs)
                     while inspect.isawaitable(value):
                         value = await self._await(name, value)
@@ -93,7 +99,16 @@ class Runtime(ABC):
                 await self._apply(request)
                 # The step did not exist, and only this run holds the lease, so these are the stored bytes.
                 return decode(name, result, returns.result)
+            if step.state == pb.STEP_STATE_FAILED:
+                with self._journal.body(name):
+                    raise restore_error(step.error)
             return await self._result(step, returns.result)
+
+    async def store_caught_failures(self, outcome: Outcome) -> None:
+        """Requires that the journal is closed. `outcome` is the handler's own."""
+        for request in self._journal.caught_failures(outcome):
+            with self._journal.before_suspension():
+                await self._apply(request)
 
     async def sleep(self, name: str, duration: Seconds) -> None:
         def fill(request: pb.ApplyStepRequest) -> None:
@@ -202,6 +217,17 @@ class Runtime(ABC):
         response = self._journal.send(method, request)
         await self._wait(response)
         return self._journal.unwrap(name, response)
+
+    @contextlib.contextmanager
+    def _deferring_failure(self, name: str, start: float) -> Iterator[None]:
+        try:
+            yield
+        except Exception as error:
+            if not isinstance(error, Decision):
+                request = pb.ApplyStepRequest(name=name, run=pb.ApplyStepRequest.Run(error=encode_error(error)))
+                set_duration(request.run.duration, monotonic() - start, "duration")
+                self._journal.defer_failure(request, error)
+            raise
 
     @contextlib.contextmanager
     def _validating(self, name: str) -> Iterator[None]:
