@@ -192,6 +192,7 @@ def reset_etcd(from_backup, faults, episode):
     witness, first, second = episode.any_order()
     if "corrupt" in faults:
         episode.flush(second)
+    stale_leader = "stale" in faults and cluster.await_healthy() == first
     if "stale" in faults:
         # No commit follows before the backup, so this broker matches the restored record.
         cluster.end(*cluster.members)
@@ -211,6 +212,12 @@ def reset_etcd(from_backup, faults, episode):
     if episode.chance(0.3):
         cluster.end(witness)
         cluster.start(witness)
+    if from_backup and stale_leader:
+        # The restored record lets its leader resume until the witness has reconnected to etcd and halted the cluster.
+        cluster.until(
+            f"{witness} notices the rollback",
+            lambda: cluster.view(witness).get("data", {}).get("state", "").startswith("STATE_RECORD_"),
+        )
     cluster.start()
     if not from_backup:
         cluster.until(
