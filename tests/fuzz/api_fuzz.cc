@@ -67,7 +67,7 @@ void Check(const NewTask& task) {
   Touch(task.group);
   v1::TaskSpec spec;
   FUZZ_CHECK(spec.ParseFromArray(task.spec.data(), static_cast<int>(task.spec.size())));
-  FUZZ_CHECK(spec.queue() == task.queue && spec.type() == task.type);
+  FUZZ_CHECK(spec.queue() == task.queue && (spec.has_workflow() ? spec.workflow().name() : spec.type()) == task.type);
   FUZZ_CHECK(spec.payload().size() <= kLimits.payload);
 }
 

@@ -527,7 +527,7 @@ TEST_F(CompletionTest, BashOffersWhatFits) {
             "penstock queue get --broker = host : 1 o => other\n"
             "penstock task list --state r => running retryable\n"
             "penstock task list --state = r => running retryable\n"
-            "penstock task list --state = => scheduled available running retryable completed cancelled dead\n"
+            "penstock task list --state = => scheduled available running retryable blocked completed cancelled dead\n"
             "penstock task list --no- => --no-headers\n"
             "penstock -o j => json jsonl\n"
             "penstock completion  => bash zsh fish\n"

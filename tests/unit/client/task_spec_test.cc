@@ -55,9 +55,10 @@ TEST(TaskSpecTest, WhatWasAskedForComesBack) {
          keep_input: false)",
       &spec));
   // A new field of the API fails here until it stands above. Only delay and start_within come below.
+  // `parent` is output only, and `workflow` has its own builder.
   std::vector<const google::protobuf::FieldDescriptor*> given;
   v1::TaskSpec::GetReflection()->ListFields(spec, &given);
-  EXPECT_EQ(static_cast<int>(given.size()) + 2, v1::TaskSpec::descriptor()->field_count());
+  EXPECT_EQ(static_cast<int>(given.size()) + 4, v1::TaskSpec::descriptor()->field_count());
   v1::TaskSpec again;
   ASSERT_TRUE(FillTaskSpec(ToNewTask(spec), &again).ok());
   EXPECT_EQ(again.DebugString(), spec.DebugString());
@@ -131,7 +132,8 @@ TEST(TaskSpecTest, EveryFieldThatTheApiLetsChangeCanBeChanged) {
   std::set<std::string> named(request.update_mask().paths().begin(), request.update_mask().paths().end());
   for (int i = 0; i < v1::TaskSpec::descriptor()->field_count(); ++i) {
     const std::string field(v1::TaskSpec::descriptor()->field(i)->name());
-    const bool fixed = field == "type" || field == "unique_key" || field == "key";
+    const bool fixed =
+        field == "type" || field == "unique_key" || field == "key" || field == "workflow" || field == "parent";
     EXPECT_EQ(named.count(field) == 0, fixed || field == "run_time") << field;
   }
 }
