@@ -216,7 +216,7 @@ def reset_etcd(from_backup, faults, episode):
         # The restored record lets its leader resume until the witness has reconnected to etcd and halted the cluster.
         cluster.until(
             f"{witness} notices the rollback",
-            lambda: cluster.view(witness).get("data", {}).get("state", "").startswith("STATE_RECORD_"),
+            lambda: cluster.view(witness).get("data", {}).get("state") == "STATE_RECORD_LOST",
         )
     cluster.start()
     if not from_backup:
