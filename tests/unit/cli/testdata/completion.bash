@@ -22,6 +22,7 @@ _penstock_offer() {
     '='*) _penstock_words "${1#=}" ;;
     file) compopt -o default ;;
     type) _penstock_words "$(_penstock_ask status -o jsonl | grep -o 'types":\[[^]]*' | cut -d '[' -f 2 | tr -d '"' | tr , '\n' | sort -u)" ;;
+    workflow) _penstock_words "$(_penstock_ask workflow list -o name)" ;;
     *) _penstock_words "$(_penstock_ask "$1" list -o name --limit 0)" ;;
   esac
 }
@@ -51,13 +52,13 @@ _penstock() {
     fi
     before=''
     case "$command|$word" in
-      *'|-h' | *'|--help' | *'|--version' | *'|--no-headers' | *'|--tls' | ' stats|--history' | ' enqueue|--stdin-lines' | ' enqueue|--all-or-none' | ' enqueue|--wait' | ' enqueue|--unique-while-waiting' | ' task get|--payload' | ' task list|--skip-payloads' | ' task list|--newest' | ' task update|--retry' | ' task result|--wait' | ' queue purge|--yes' | ' queue delete|--yes' | ' queue delete|--force' | ' dead list|--skip-payloads' | ' dead list|--newest' | ' dead redrive|--skip-payloads' | ' dead redrive|--all' | ' dead purge|--skip-payloads' | ' dead purge|--all' | ' dead purge|--yes' | ' bulk cancel|--skip-payloads' | ' bulk cancel|--dry-run' | ' bulk cancel|--wait' | ' bulk cancel|--detach' | ' bulk cancel|--yes' | ' bulk retry|--skip-payloads' | ' bulk retry|--dry-run' | ' bulk retry|--wait' | ' bulk retry|--detach' | ' bulk delete|--skip-payloads' | ' bulk delete|--dry-run' | ' bulk delete|--wait' | ' bulk delete|--detach' | ' bulk delete|--yes' | ' bulk rerun|--skip-payloads' | ' bulk rerun|--dry-run' | ' bulk rerun|--wait' | ' bulk rerun|--detach' | ' bulk rerun|--yes' | ' schedule create|--paused' | ' schedule create|--unique-while-waiting' | ' schedule update|--no-end' | ' schedule update|--unique-while-waiting' | ' throttle update|--no-max-running' | ' throttle update|--no-rate' | ' throttle update|--all-queues' | ' throttle update|--all-types' | ' throttle update|--all-groups' | ' throttle update|--all-keys' | ' backup delete|--yes' | ' cluster status|--own-view' | ' cluster begin|--if-needed' | ' cluster begin|--anew' | ' cluster begin|--accept-loss' | ' cluster rebuild|--accept-loss' | ' cluster salvage|--accept-loss' | ' access token revoke|--all' | ' audit|-f' | ' audit|--follow' | ' bench enqueue|--skewed' | ' bench enqueue|--relaxed' | ' bench enqueue|--force' | ' bench drain|--skewed' | ' bench drain|--relaxed' | ' bench drain|--force' | ' bench both|--skewed' | ' bench both|--relaxed' | ' bench both|--force' | ' bench fill|--skewed' | ' bench fill|--relaxed' | ' bench fill|--force' | ' bench idle|--relaxed' | ' bench idle|--force' | ' bench latency|--skewed' | ' bench latency|--relaxed' | ' bench latency|--force') ;;
+      *'|-h' | *'|--help' | *'|--version' | *'|--no-headers' | *'|--tls' | ' stats|--history' | ' enqueue|--stdin-lines' | ' enqueue|--all-or-none' | ' enqueue|--wait' | ' enqueue|--unique-while-waiting' | ' task get|--payload' | ' task list|--workflows' | ' task list|--skip-payloads' | ' task list|--newest' | ' task update|--retry' | ' task result|--wait' | ' workflow run|--wait' | ' workflow run|--dry-run' | ' workflow run|--unique-while-waiting' | ' workflow list|--skip-payloads' | ' workflow retry|--wait' | ' queue purge|--yes' | ' queue delete|--yes' | ' queue delete|--force' | ' dead list|--workflows' | ' dead list|--skip-payloads' | ' dead list|--newest' | ' dead redrive|--workflows' | ' dead redrive|--skip-payloads' | ' dead redrive|--all' | ' dead purge|--workflows' | ' dead purge|--skip-payloads' | ' dead purge|--all' | ' dead purge|--yes' | ' bulk cancel|--workflows' | ' bulk cancel|--skip-payloads' | ' bulk cancel|--dry-run' | ' bulk cancel|--wait' | ' bulk cancel|--detach' | ' bulk cancel|--yes' | ' bulk retry|--workflows' | ' bulk retry|--skip-payloads' | ' bulk retry|--dry-run' | ' bulk retry|--wait' | ' bulk retry|--detach' | ' bulk delete|--workflows' | ' bulk delete|--skip-payloads' | ' bulk delete|--dry-run' | ' bulk delete|--wait' | ' bulk delete|--detach' | ' bulk delete|--yes' | ' bulk rerun|--workflows' | ' bulk rerun|--skip-payloads' | ' bulk rerun|--dry-run' | ' bulk rerun|--wait' | ' bulk rerun|--detach' | ' bulk rerun|--yes' | ' schedule create|--paused' | ' schedule create|--unique-while-waiting' | ' schedule update|--no-end' | ' schedule update|--unique-while-waiting' | ' throttle update|--no-max-running' | ' throttle update|--no-rate' | ' throttle update|--all-queues' | ' throttle update|--all-types' | ' throttle update|--all-groups' | ' throttle update|--all-keys' | ' backup delete|--yes' | ' cluster status|--own-view' | ' cluster begin|--if-needed' | ' cluster begin|--anew' | ' cluster begin|--accept-loss' | ' cluster rebuild|--accept-loss' | ' cluster salvage|--accept-loss' | ' access token revoke|--all' | ' audit|-f' | ' audit|--follow' | ' bench enqueue|--skewed' | ' bench enqueue|--relaxed' | ' bench enqueue|--force' | ' bench drain|--skewed' | ' bench drain|--relaxed' | ' bench drain|--force' | ' bench both|--skewed' | ' bench both|--relaxed' | ' bench both|--force' | ' bench fill|--skewed' | ' bench fill|--relaxed' | ' bench fill|--force' | ' bench idle|--relaxed' | ' bench idle|--force' | ' bench latency|--skewed' | ' bench latency|--relaxed' | ' bench latency|--force' | ' bench workflow|--relaxed' | ' bench workflow|--force' | ' bench workflow|--keep') ;;
       *'|--endpoint='* | *'|--broker='*) endpoint=(--endpoint "${word#*=}") ;;
       *'|-'*=*) ;;
       *'|-'?*) before=$word ;;
       *)
         case "$command $word" in
-          ' status' | ' top' | ' stats' | ' enqueue' | ' task' | ' task get' | ' task list' | ' task cancel' | ' task retry' | ' task rerun' | ' task update' | ' task delete' | ' task wait' | ' task result' | ' task link' | ' task tail' | ' task payload' | ' task checkpoint' | ' explain' | ' queue' | ' queue list' | ' queue get' | ' queue watch' | ' queue create' | ' queue update' | ' queue pause' | ' queue resume' | ' queue drain' | ' queue purge' | ' queue delete' | ' dead' | ' dead list' | ' dead show' | ' dead redrive' | ' dead purge' | ' bulk' | ' bulk cancel' | ' bulk retry' | ' bulk delete' | ' bulk rerun' | ' bulk list' | ' bulk get' | ' bulk wait' | ' bulk stop' | ' schedule' | ' schedule list' | ' schedule get' | ' schedule create' | ' schedule update' | ' schedule pause' | ' schedule resume' | ' schedule run' | ' schedule delete' | ' schedule preview' | ' throttle' | ' throttle list' | ' throttle get' | ' throttle create' | ' throttle update' | ' throttle delete' | ' key' | ' key list' | ' key release' | ' worker' | ' worker list' | ' worker drain' | ' backup' | ' backup create' | ' backup list' | ' backup verify' | ' backup delete' | ' cluster' | ' cluster status' | ' cluster begin' | ' cluster lead' | ' cluster forget' | ' cluster copies' | ' cluster rebuild' | ' cluster salvage' | ' cluster check-partitions' | ' access' | ' access token' | ' access token create' | ' access token list' | ' access token revoke' | ' access check' | ' access whoami' | ' audit' | ' tls' | ' tls init' | ' limits' | ' bench' | ' bench enqueue' | ' bench drain' | ' bench both' | ' bench fill' | ' bench idle' | ' bench latency' | ' debug' | ' debug profile' | ' completion' | ' version') command+=" $word" ;;
+          ' status' | ' top' | ' stats' | ' enqueue' | ' task' | ' task get' | ' task list' | ' task cancel' | ' task retry' | ' task rerun' | ' task update' | ' task delete' | ' task wait' | ' task result' | ' task link' | ' task tail' | ' task payload' | ' task checkpoint' | ' explain' | ' workflow' | ' workflow run' | ' workflow list' | ' workflow get' | ' workflow signal' | ' workflow cancel' | ' workflow retry' | ' queue' | ' queue list' | ' queue get' | ' queue watch' | ' queue create' | ' queue update' | ' queue pause' | ' queue resume' | ' queue drain' | ' queue purge' | ' queue delete' | ' dead' | ' dead list' | ' dead show' | ' dead redrive' | ' dead purge' | ' bulk' | ' bulk cancel' | ' bulk retry' | ' bulk delete' | ' bulk rerun' | ' bulk list' | ' bulk get' | ' bulk wait' | ' bulk stop' | ' schedule' | ' schedule list' | ' schedule get' | ' schedule create' | ' schedule update' | ' schedule pause' | ' schedule resume' | ' schedule run' | ' schedule delete' | ' schedule preview' | ' throttle' | ' throttle list' | ' throttle get' | ' throttle create' | ' throttle update' | ' throttle delete' | ' key' | ' key list' | ' key release' | ' worker' | ' worker list' | ' worker drain' | ' backup' | ' backup create' | ' backup list' | ' backup verify' | ' backup delete' | ' cluster' | ' cluster status' | ' cluster begin' | ' cluster lead' | ' cluster forget' | ' cluster copies' | ' cluster rebuild' | ' cluster salvage' | ' cluster check-partitions' | ' access' | ' access token' | ' access token create' | ' access token list' | ' access token revoke' | ' access check' | ' access whoami' | ' audit' | ' tls' | ' tls init' | ' limits' | ' bench' | ' bench enqueue' | ' bench drain' | ' bench both' | ' bench fill' | ' bench idle' | ' bench latency' | ' bench workflow' | ' debug' | ' debug profile' | ' completion' | ' version') command+=" $word" ;;
           *) ((++argument)) ;;
         esac
         ;;
@@ -69,14 +70,14 @@ _penstock() {
     cur=${cur#*=}
   fi
   case $command in
-    '') rest='=status top stats enqueue task explain queue dead bulk schedule throttle key worker backup cluster access audit tls limits bench debug completion version' ;;
+    '') rest='=status top stats enqueue task explain workflow queue dead bulk schedule throttle key worker backup cluster access audit tls limits bench debug completion version' ;;
     ' status') options='--watch --max-queues --max-workers' arguments=() ;;
     ' top') options='--every --sort' arguments=() ;;
     ' stats') options='--queue --type --since --until --by --limit --history' arguments=() ;;
     ' enqueue') options='--file --stdin-lines --all-or-none --wait --request-id --delay --run-at --expire-at --expire-in --start-within --priority --run-timeout --life-timeout --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --unique-key --unique-window --unique-while-waiting --on-conflict --key --group --cost --retention --keep-input --header --worker-label --tag --content-type' arguments=('queue' 'type' '') ;;
     ' task') options='' rest='=get list cancel retry rerun update delete wait result link tail payload checkpoint' ;;
     ' task get') options='--payload' arguments=('') rest='' ;;
-    ' task list') options='--state -q --queue --type --tag --key --group --created-after --created-before --error --search --skip-payloads --where --newest --limit --page-token' arguments=() ;;
+    ' task list') options='--state -q --queue --type --tag --key --group --parent --workflows --created-after --created-before --error --search --skip-payloads --where --newest --limit --page-token' arguments=() ;;
     ' task cancel') options='--reason' arguments=('') rest='' ;;
     ' task retry') options='' arguments=('') rest='' ;;
     ' task rerun') options='' arguments=('') rest='' ;;
@@ -89,6 +90,13 @@ _penstock() {
     ' task payload') options='--out' arguments=('') ;;
     ' task checkpoint') options='--out' arguments=('') ;;
     ' explain') options='' arguments=('') rest='' ;;
+    ' workflow') options='' rest='=run list get signal cancel retry' ;;
+    ' workflow run') options='--file -q --queue --wait --dry-run --request-id --delay --run-at --expire-at --start-within --priority --life-timeout --unique-key --unique-window --unique-while-waiting --on-conflict --key --group --cost --retention --keep-input --header --tag --content-type' arguments=('file' '') ;;
+    ' workflow list') options='--state -q --queue --type --tag --key --group --parent --created-after --created-before --error --search --skip-payloads --where --limit --page-token' arguments=() ;;
+    ' workflow get') options='--step --state --limit --page-token' arguments=('workflow') ;;
+    ' workflow signal') options='--file --content-type -q --queue --request-id' arguments=('workflow' '' '') ;;
+    ' workflow cancel') options='--reason' arguments=('workflow') rest='workflow' ;;
+    ' workflow retry') options='--from --wait' arguments=('workflow') rest='workflow' ;;
     ' queue') options='' rest='=list get watch create update pause resume drain purge delete' ;;
     ' queue list') options='--limit --page-token' arguments=() ;;
     ' queue get') options='' arguments=('queue') ;;
@@ -101,15 +109,15 @@ _penstock() {
     ' queue purge') options='--yes' arguments=('queue') ;;
     ' queue delete') options='--yes --force' arguments=('queue') ;;
     ' dead') options='' rest='=list show redrive purge' ;;
-    ' dead list') options='-q --queue --type --tag --key --group --created-after --created-before --error --search --skip-payloads --where --newest --limit --page-token' arguments=() ;;
+    ' dead list') options='-q --queue --type --tag --key --group --parent --workflows --created-after --created-before --error --search --skip-payloads --where --newest --limit --page-token' arguments=() ;;
     ' dead show') options='' arguments=('') rest='' ;;
-    ' dead redrive') options='-q --queue --type --tag --key --group --created-after --created-before --error --search --skip-payloads --where --all --limit --rate' arguments=('') rest='' ;;
-    ' dead purge') options='-q --queue --type --tag --key --group --created-after --created-before --error --search --skip-payloads --where --all --limit --yes' arguments=() ;;
+    ' dead redrive') options='-q --queue --type --tag --key --group --parent --workflows --created-after --created-before --error --search --skip-payloads --where --all --limit --rate' arguments=('') rest='' ;;
+    ' dead purge') options='-q --queue --type --tag --key --group --parent --workflows --created-after --created-before --error --search --skip-payloads --where --all --limit --yes' arguments=() ;;
     ' bulk') options='' rest='=cancel retry delete rerun list get wait stop' ;;
-    ' bulk cancel') options='--state -q --queue --type --tag --key --group --created-after --created-before --error --search --skip-payloads --where --id --ids-from --rate --limit --reason --dry-run --wait --detach --yes' arguments=() ;;
-    ' bulk retry') options='--state -q --queue --type --tag --key --group --created-after --created-before --error --search --skip-payloads --where --id --ids-from --rate --limit --dry-run --wait --detach' arguments=() ;;
-    ' bulk delete') options='--state -q --queue --type --tag --key --group --created-after --created-before --error --search --skip-payloads --where --id --ids-from --rate --limit --dry-run --wait --detach --yes' arguments=() ;;
-    ' bulk rerun') options='--state -q --queue --type --tag --key --group --created-after --created-before --error --search --skip-payloads --where --id --ids-from --rate --limit --dry-run --wait --detach --yes' arguments=() ;;
+    ' bulk cancel') options='--state -q --queue --type --tag --key --group --parent --workflows --created-after --created-before --error --search --skip-payloads --where --id --ids-from --rate --limit --reason --dry-run --wait --detach --yes' arguments=() ;;
+    ' bulk retry') options='--state -q --queue --type --tag --key --group --parent --workflows --created-after --created-before --error --search --skip-payloads --where --id --ids-from --rate --limit --dry-run --wait --detach' arguments=() ;;
+    ' bulk delete') options='--state -q --queue --type --tag --key --group --parent --workflows --created-after --created-before --error --search --skip-payloads --where --id --ids-from --rate --limit --dry-run --wait --detach --yes' arguments=() ;;
+    ' bulk rerun') options='--state -q --queue --type --tag --key --group --parent --workflows --created-after --created-before --error --search --skip-payloads --where --id --ids-from --rate --limit --dry-run --wait --detach --yes' arguments=() ;;
     ' bulk list') options='' arguments=() ;;
     ' bulk get') options='' arguments=('') rest='' ;;
     ' bulk wait') options='' arguments=('') rest='' ;;
@@ -117,8 +125,8 @@ _penstock() {
     ' schedule') options='' rest='=list get create update pause resume run delete preview' ;;
     ' schedule list') options='--limit --page-token' arguments=() ;;
     ' schedule get') options='' arguments=('schedule') ;;
-    ' schedule create') options='--file --cron --zone --every --start --end --start-within --catch-up --overlap --note --paused --priority --run-timeout --life-timeout --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --unique-key --unique-window --unique-while-waiting --on-conflict --key --group --cost --retention --keep-input --header --worker-label --tag --content-type' arguments=('schedule' 'queue' 'type' '') ;;
-    ' schedule update') options='--cron --zone --every --start --end --no-end --start-within --catch-up --overlap --note --queue --type --payload --file --priority --run-timeout --life-timeout --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --unique-key --unique-window --unique-while-waiting --on-conflict --key --group --cost --retention --keep-input --header --worker-label --tag --content-type' arguments=('schedule') ;;
+    ' schedule create') options='--file --workflow --payload --cron --zone --every --start --end --start-within --catch-up --overlap --note --paused --priority --run-timeout --life-timeout --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --unique-key --unique-window --unique-while-waiting --on-conflict --key --group --cost --retention --keep-input --header --worker-label --tag --content-type' arguments=('schedule' 'queue' 'type' '') ;;
+    ' schedule update') options='--cron --zone --every --start --end --no-end --start-within --catch-up --overlap --note --queue --type --workflow --payload --file --priority --run-timeout --life-timeout --max-attempts --backoff --initial-backoff --multiplier --max-backoff --jitter --unique-key --unique-window --unique-while-waiting --on-conflict --key --group --cost --retention --keep-input --header --worker-label --tag --content-type' arguments=('schedule') ;;
     ' schedule pause') options='' arguments=('schedule') rest='schedule' ;;
     ' schedule resume') options='' arguments=('schedule') rest='schedule' ;;
     ' schedule run') options='' arguments=('schedule') rest='schedule' ;;
@@ -161,13 +169,14 @@ _penstock() {
     ' tls') options='' rest='=init' ;;
     ' tls init') options='--name --client --for' arguments=('') ;;
     ' limits') options='' arguments=() ;;
-    ' bench') options='' rest='=enqueue drain both fill idle latency' ;;
+    ' bench') options='' rest='=enqueue drain both fill idle latency workflow' ;;
     ' bench enqueue') options='--tasks --batch --in-flight --callers --keys --keyed --groups --skewed --priorities --payload --producers --queues --relaxed --retention --queue --force --fsync-dir' arguments=() ;;
     ' bench drain') options='--tasks --batch --in-flight --callers --keys --keyed --groups --skewed --priorities --payload --producers --failing --backoff --slow --run-time --workers --slots --queues --relaxed --retention --queue --force --fsync-dir' arguments=() ;;
     ' bench both') options='--tasks --batch --in-flight --callers --keys --keyed --groups --skewed --priorities --payload --producers --failing --backoff --slow --run-time --workers --slots --queues --relaxed --retention --queue --force --fsync-dir' arguments=() ;;
     ' bench fill') options='--tasks --batch --in-flight --callers --delay --keys --keyed --groups --skewed --priorities --payload --producers --queues --relaxed --retention --queue --force --fsync-dir' arguments=() ;;
     ' bench idle') options='--duration --workers --slots --queues --relaxed --retention --queue --force --fsync-dir' arguments=() ;;
     ' bench latency') options='--rate --duration --keys --keyed --groups --skewed --priorities --payload --producers --failing --backoff --slow --run-time --workers --slots --queues --relaxed --retention --queue --force --fsync-dir' arguments=() ;;
+    ' bench workflow') options='--shape --workflows --steps --children --payload --batch --producers --workers --slots --relaxed --retention --queue --force --keep' arguments=() ;;
     ' debug') options='' rest='=profile' ;;
     ' debug profile') options='--address --duration --file' arguments=('=cpu heap') ;;
     ' completion') options='' arguments=('=bash zsh fish') ;;
@@ -181,24 +190,27 @@ _penstock() {
       ' schedule create|--overlap' | ' schedule update|--overlap') _penstock_offer '=allow skip cancel' ;;
       *'|--color') _penstock_offer '=auto always never' ;;
       ' stats|--by') _penstock_offer '=both queue type' ;;
+      ' bench workflow|--shape') _penstock_offer '=chain fan-out map sleep' ;;
       ' queue watch|--state' | ' bulk rerun|--state') _penstock_offer '=completed cancelled dead' ;;
       ' enqueue|--backoff' | ' task update|--backoff' | ' queue create|--backoff' | ' queue update|--backoff' | ' schedule create|--backoff' | ' schedule update|--backoff') _penstock_offer '=exponential linear fixed' ;;
       ' task update|--clear') _penstock_offer '=headers tags worker-labels retry-policy expire-at' ;;
-      ' enqueue|--on-conflict' | ' schedule create|--on-conflict' | ' schedule update|--on-conflict') _penstock_offer '=keep replace debounce' ;;
+      ' enqueue|--on-conflict' | ' workflow run|--on-conflict' | ' schedule create|--on-conflict' | ' schedule update|--on-conflict') _penstock_offer '=keep replace debounce' ;;
       ' schedule create|--catch-up' | ' schedule update|--catch-up') _penstock_offer '=none one all' ;;
       ' top|--sort') _penstock_offer '=oldest available running dead in out name' ;;
       ' queue create|--overflow-policy' | ' queue update|--overflow-policy') _penstock_offer '=reject drop-oldest' ;;
       ' queue create|--dead-key-policy' | ' queue update|--dead-key-policy') _penstock_offer '=release block' ;;
-      ' bulk delete|--state') _penstock_offer '=scheduled available retryable dead cancelled' ;;
-      ' bulk cancel|--state') _penstock_offer '=scheduled available running retryable' ;;
-      ' task list|--state') _penstock_offer '=scheduled available running retryable completed cancelled dead' ;;
+      ' workflow get|--state') _penstock_offer '=running completed failed' ;;
+      ' bulk delete|--state') _penstock_offer '=scheduled available retryable blocked dead cancelled' ;;
+      ' bulk cancel|--state') _penstock_offer '=scheduled available running retryable blocked' ;;
+      ' task list|--state' | ' workflow list|--state') _penstock_offer '=scheduled available running retryable blocked completed cancelled dead' ;;
       ' bulk retry|--state') _penstock_offer '=scheduled retryable dead' ;;
       ' queue create|--durability' | ' queue update|--durability') _penstock_offer '=sync relaxed' ;;
       *'|-o' | *'|--output') _penstock_offer '=table json jsonl yaml name' ;;
-      ' enqueue|--keep-input' | ' task update|--keep-input' | ' queue create|--keep-input' | ' queue update|--keep-input' | ' schedule create|--keep-input' | ' schedule update|--keep-input') _penstock_offer '=yes no' ;;
-      *'|--tls-ca' | *'|--tls-cert' | *'|--tls-key' | *'|--token-file' | ' enqueue|--file' | ' task update|--file' | ' task result|--out' | ' task payload|--out' | ' task checkpoint|--out' | ' bulk cancel|--ids-from' | ' bulk retry|--ids-from' | ' bulk delete|--ids-from' | ' bulk rerun|--ids-from' | ' schedule create|--file' | ' schedule update|--file' | ' access token create|--file' | ' access token list|--file' | ' access token revoke|--file' | ' access check|--file' | ' debug profile|--file') _penstock_offer 'file' ;;
-      ' stats|--queue' | ' task list|-q' | ' task list|--queue' | ' task update|--queue' | ' dead list|-q' | ' dead list|--queue' | ' dead redrive|-q' | ' dead redrive|--queue' | ' dead purge|-q' | ' dead purge|--queue' | ' bulk cancel|-q' | ' bulk cancel|--queue' | ' bulk retry|-q' | ' bulk retry|--queue' | ' bulk delete|-q' | ' bulk delete|--queue' | ' bulk rerun|-q' | ' bulk rerun|--queue' | ' schedule update|--queue' | ' throttle create|--queue' | ' throttle update|--queue' | ' audit|--queue' | ' bench enqueue|--queue' | ' bench drain|--queue' | ' bench both|--queue' | ' bench fill|--queue' | ' bench idle|--queue' | ' bench latency|--queue') _penstock_offer 'queue' ;;
-      ' stats|--type' | ' task list|--type' | ' queue watch|--type' | ' queue pause|--type' | ' queue resume|--type' | ' dead list|--type' | ' dead redrive|--type' | ' dead purge|--type' | ' bulk cancel|--type' | ' bulk retry|--type' | ' bulk delete|--type' | ' bulk rerun|--type' | ' schedule update|--type' | ' throttle create|--type' | ' throttle update|--type') _penstock_offer 'type' ;;
+      ' enqueue|--keep-input' | ' task update|--keep-input' | ' workflow run|--keep-input' | ' queue create|--keep-input' | ' queue update|--keep-input' | ' schedule create|--keep-input' | ' schedule update|--keep-input') _penstock_offer '=yes no' ;;
+      *'|--tls-ca' | *'|--tls-cert' | *'|--tls-key' | *'|--token-file' | ' enqueue|--file' | ' task update|--file' | ' task result|--out' | ' task payload|--out' | ' task checkpoint|--out' | ' workflow run|--file' | ' workflow signal|--file' | ' bulk cancel|--ids-from' | ' bulk retry|--ids-from' | ' bulk delete|--ids-from' | ' bulk rerun|--ids-from' | ' schedule create|--file' | ' schedule create|--workflow' | ' schedule update|--workflow' | ' schedule update|--file' | ' access token create|--file' | ' access token list|--file' | ' access token revoke|--file' | ' access check|--file' | ' debug profile|--file') _penstock_offer 'file' ;;
+      ' stats|--queue' | ' task list|-q' | ' task list|--queue' | ' task update|--queue' | ' workflow run|-q' | ' workflow run|--queue' | ' workflow list|-q' | ' workflow list|--queue' | ' workflow signal|-q' | ' workflow signal|--queue' | ' dead list|-q' | ' dead list|--queue' | ' dead redrive|-q' | ' dead redrive|--queue' | ' dead purge|-q' | ' dead purge|--queue' | ' bulk cancel|-q' | ' bulk cancel|--queue' | ' bulk retry|-q' | ' bulk retry|--queue' | ' bulk delete|-q' | ' bulk delete|--queue' | ' bulk rerun|-q' | ' bulk rerun|--queue' | ' schedule update|--queue' | ' throttle create|--queue' | ' throttle update|--queue' | ' audit|--queue' | ' bench enqueue|--queue' | ' bench drain|--queue' | ' bench both|--queue' | ' bench fill|--queue' | ' bench idle|--queue' | ' bench latency|--queue' | ' bench workflow|--queue') _penstock_offer 'queue' ;;
+      ' stats|--type' | ' task list|--type' | ' workflow list|--type' | ' queue watch|--type' | ' queue pause|--type' | ' queue resume|--type' | ' dead list|--type' | ' dead redrive|--type' | ' dead purge|--type' | ' bulk cancel|--type' | ' bulk retry|--type' | ' bulk delete|--type' | ' bulk rerun|--type' | ' schedule update|--type' | ' throttle create|--type' | ' throttle update|--type') _penstock_offer 'type' ;;
+      ' task list|--parent' | ' workflow list|--parent' | ' dead list|--parent' | ' dead redrive|--parent' | ' dead purge|--parent' | ' bulk cancel|--parent' | ' bulk retry|--parent' | ' bulk delete|--parent' | ' bulk rerun|--parent') _penstock_offer 'workflow' ;;
     esac
   else
     _penstock_offer "${arguments[argument]-$rest}"
