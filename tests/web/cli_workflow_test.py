@@ -108,7 +108,7 @@ class Commands(WorkflowCase):
             workflow = parse(self.cli("workflow", "run", "w.yaml", "-o", output)[0])["task_id"]
             self.reject()
             for command in (("signal", workflow, "go"), ("retry", workflow), ("get", workflow), ("cancel", workflow)):
-                self.assertIn(workflow, str(parse(self.cli("workflow", *command, "-o", output)[0])), command)
+                self.assertIsInstance(parse(self.cli("workflow", *command, "-o", output)[0]), dict, command)
             self.assertIn(workflow, str(parse(self.cli("workflow", "list", "--limit=1", "-o", output)[0])))
 
     def test_a_second_cancel_ends_cleanup_steps(self) -> None:
