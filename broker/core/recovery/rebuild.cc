@@ -283,7 +283,7 @@ class Rebuilder {
         facts.changed = std::make_shared<const ChangedTask>(std::move(spec));
       } else {
         facts.belongings.emplace_back(key, value);
-        facts.attempts += kind == 'A' ? 1 : 0;
+        if (kind == 'A') facts.attempts = decoder.Big32() + 1;
         if (kind == 'L') facts.log_records = decoder.Big32() + 1;
         facts.checkpoint = facts.checkpoint || kind == 'P';
       }
@@ -370,6 +370,8 @@ class Rebuilder {
     if (!lane->key.fifo || lane->hold() != nullptr) return;
     if (const Lane* known = known_.state.FindLane(lane->key); known != nullptr) {
       if (known->hold() == nullptr || known->hold()->task != task) return;
+      // The old state may be from before the task died.
+      if (due == kNever && known->hold()->due != kNever && !lane->queue->settings.dead_blocks_key) return;
     } else if (due == kNever && !lane->queue->settings.dead_blocks_key) {
       return;
     }
@@ -465,7 +467,9 @@ class Rebuilder {
     NoteUnique(facts);
     const records::TaskRecord* record = had_record ? &*facts.record : nullptr;
     *expiry = std::min(*expiry, Lifecycle::DeadlineOf(facts.extras(), block.create_time(), record).time);
-    const bool running = known_.state.FindLease(task) != nullptr;
+    // The old state may be from before the task was suspended.
+    const bool suspended = had_record && facts.record->run_time() == flows::kIndefinite;
+    const bool running = !suspended && known_.state.FindLease(task) != nullptr;
     if (running && note.empty()) note = "it was running and has been requeued";
     if (!had_record && !facts.belongings.empty()) note = "its record was corrupt; it restarts from the first attempt";
     const Time run_time = block.extras(slot).run_time;
