@@ -82,6 +82,7 @@ absl::Status PrepareDev(const DevFlags& flags, const OptionSet& set, BrokerOptio
   }
   if (is_default("grpc.address")) options->grpc.address = "127.0.0.1:0";
   if (is_default("http.address")) options->http.address = "";
+  if (is_default("sqs.address")) options->sqs.address = "127.0.0.1:0";
   if (is_default("log.level")) options->log.level = "warn";
   return absl::OkStatus();
 }
@@ -93,6 +94,7 @@ int RunDev(const DevFlags& flags, const BrokerOptions& options, const sigset_t& 
     return ExitCodeOf(status);
   }
   const std::string web_url = broker.web_url();
+  const std::string sqs_url = broker.sqs_url();
   DevControl control(&broker);
   int control_port = 0;
   grpc::ServerBuilder builder;
@@ -106,6 +108,7 @@ int RunDev(const DevFlags& flags, const BrokerOptions& options, const sigset_t& 
   // As variables, so that a shell and a library read them alike.
   out << "PENSTOCK_ENDPOINT=" << broker.address() << "\nPENSTOCK_DEV_ENDPOINT=127.0.0.1:" << control_port << "\n";
   if (!web_url.empty()) out << "PENSTOCK_WEB=" << web_url << "\n";
+  if (!sqs_url.empty()) out << "PENSTOCK_SQS=" << sqs_url << "\n";
   out.flush();
   if (flags.until_input_ends) {
     std::thread([] {

@@ -21,15 +21,17 @@ enum class BulkAction {
   kRetry = 2,   // scheduled and retryable ones run now, dead ones are redriven
   kDelete = 3,  // tasks that wait, are dead or are cancelled
   kRerun = 4,   // finished tasks, see Client::RerunTask; those without their input are skipped
+  kMove = 5,    // waiting tasks, to target_queue
 };
 
 struct BulkJobSpec {
   BulkAction action = BulkAction::kCancel;
-  TaskFilter filter = {};   // its states: those that the action is for; empty: all of these
-  double rate = 0;          // tasks a second; 0: as fast as the broker's other work allows
-  uint64_t limit = 0;       // done when so many have fitted; 0: all
-  std::string reason = {};  // kept with the tasks that it cancels
-  bool dry_run = false;     // only count what fits
+  TaskFilter filter = {};         // its states: those that the action is for; empty: all of these
+  double rate = 0;                // tasks a second; 0: as fast as the broker's other work allows
+  uint64_t limit = 0;             // done when so many have fitted; 0: all
+  std::string reason = {};        // kept with the tasks that it cancels
+  bool dry_run = false;           // only count what fits
+  std::string target_queue = {};  // of a move; empty: where each task was dead-lettered from
 };
 
 enum class BulkJobState { kUnknown = 0, kRunning = 1, kDone = 2, kStopped = 3, kFailed = 4 };

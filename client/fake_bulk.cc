@@ -21,6 +21,9 @@ std::vector<TaskState> StatesOf(BulkAction action) {
 }  // namespace
 
 absl::StatusOr<BulkJobInfo> FakeBulk::Start(BulkJobSpec spec, const std::string& request_id) {
+  if (spec.action == BulkAction::kMove || !spec.target_queue.empty()) {
+    return absl::UnimplementedError("FakeClient cannot move tasks; use TestBroker");
+  }
   const std::vector<TaskState> valid = StatesOf(spec.action);
   if (spec.filter.states.empty()) spec.filter.states = valid;
   for (TaskState state : spec.filter.states) {

@@ -36,6 +36,7 @@ BulkJobInfo ToBulkJobInfo(const v1::BulkJob& job) {
   info.spec.rate = job.spec().rate();
   info.spec.limit = job.spec().limit();
   info.spec.reason = job.spec().reason();
+  info.spec.target_queue = job.spec().target_queue();
   info.spec.dry_run = job.spec().dry_run();
   info.state = static_cast<BulkJobState>(job.state());
   info.create_time = FromProto(job.create_time());
@@ -61,6 +62,7 @@ class GrpcBulk final : public BulkClient {
     out->set_rate(spec.rate);
     out->set_limit(spec.limit);
     out->set_reason(spec.reason);
+    out->set_target_queue(spec.target_queue);
     out->set_dry_run(spec.dry_run);
     request.set_request_id(request_id.empty() ? RandomHexId() : request_id);
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::StartBulkJob, request));

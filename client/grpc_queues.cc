@@ -38,6 +38,7 @@ absl::StatusOr<v1::UpdateQueueRequest> ToRequest(const std::string& name, const 
        [&](const auto& to) { out->mutable_group_weights()->insert(to.begin(), to.end()); });
   fill("max_crashes", settings.max_crashes, [&](auto to) { out->set_max_crashes(to); });
   fill("late_threshold", settings.late_threshold, [&](auto to) { SetProto(to, out->mutable_late_threshold()); });
+  fill("dead_letter_queue", settings.dead_letter_queue, [&](const auto& to) { out->set_dead_letter_queue(to); });
   fill("keep_input", settings.keep_input, [&](auto to) { out->set_keep_input(to); });
   return request;
 }
@@ -56,6 +57,7 @@ QueueSettings ToSettings(const v1::QueueSettings& settings) {
   out.dead_key_policy = static_cast<DeadKeyPolicy>(settings.dead_key_policy());
   if (settings.max_crashes() != 0) out.max_crashes = settings.max_crashes();
   if (settings.has_late_threshold()) out.late_threshold = FromProto(settings.late_threshold());
+  if (!settings.dead_letter_queue().empty()) out.dead_letter_queue = settings.dead_letter_queue();
   out.keep_input = settings.keep_input();
   out.group_weights.emplace(settings.group_weights().begin(), settings.group_weights().end());
   return out;
@@ -137,6 +139,11 @@ class GrpcQueues final : public QueueClient {
     v1::CreateQueueRequest request;
     request.mutable_queue()->Swap(filled.mutable_queue());
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::CreateQueue, request));
+    if (request.queue().settings().dead_letter_queue() != response.queue().settings().dead_letter_queue()) {
+      return absl::FailedPreconditionError(
+          "the queue was created without dead_letter_queue, which this broker does not support; upgrade the broker, "
+          "then update the queue");
+    }
     if (request.queue().settings().has_late_threshold() && !response.queue().settings().has_late_threshold()) {
       return absl::FailedPreconditionError(
           "the queue was created without late_threshold, which this broker does not support; upgrade the broker, then "

@@ -48,6 +48,8 @@ struct QueueSettings {
   std::optional<uint32_t> max_crashes = {};  // of workers, before a suspect is quarantined: 1 to 100
   // The queue is reported as late when a task has been available for this long; 0: never.
   std::optional<absl::Duration> late_threshold = {};
+  // Tasks that run out of attempts move to this queue instead of becoming dead; empty: none.
+  std::optional<std::string> dead_letter_queue = {};
 };
 
 // All of a queue, or those of its tasks that are of one type, group or FIFO key: set one at most, and not to nothing.

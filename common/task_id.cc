@@ -2,6 +2,8 @@
 
 #include <array>
 
+#include "common/random.h"
+
 namespace penstock {
 namespace {
 
@@ -15,7 +17,34 @@ constexpr std::array<int8_t, 256> kValues = [] {
   return values;
 }();
 
+// Each i is a hexadecimal digit of the id, and each x is one of the checksum.
+constexpr std::string_view kUuidPattern = "xxxxxxxx-xxxx-4xxi-8iii-iiiiiiiiiiii";
+
+std::optional<TaskId> ParseTaskUuid(std::string_view text) {
+  if (text.size() != kUuidPattern.size()) return std::nullopt;
+  uint64_t value = 0;
+  for (size_t i = 0; i < text.size(); ++i) {
+    if (kUuidPattern[i] != 'i') continue;
+    value = value << 4 | static_cast<uint64_t>(kValues[static_cast<unsigned char>(text[i])] & 15);
+  }
+  if (TaskId(value).ToUuid() != text) return std::nullopt;
+  return TaskId(value);
+}
+
 }  // namespace
+
+std::string TaskId::ToUuid() const {
+  std::string text(kUuidPattern);
+  uint64_t id = value_;
+  uint64_t checksum = MixBits(value_);
+  for (char& c : text) {
+    if (c != 'i' && c != 'x') continue;
+    uint64_t& rest = c == 'i' ? id : checksum;
+    c = kDigits[rest >> 60];
+    rest <<= 4;
+  }
+  return text;
+}
 
 std::string TaskId::ToString() const {
   std::string text(kLength, '0');
@@ -25,7 +54,7 @@ std::string TaskId::ToString() const {
 }
 
 std::optional<TaskId> TaskId::Parse(std::string_view text) {
-  if (text.size() != kLength) return std::nullopt;
+  if (text.size() != kLength) return ParseTaskUuid(text);
   uint64_t value = 0;
   for (char c : text) {
     const int digit = kValues[static_cast<unsigned char>(c)];

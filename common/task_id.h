@@ -35,7 +35,9 @@ class TaskId {
   constexpr bool empty() const { return value_ == 0; }
 
   std::string ToString() const;
-  // nullopt unless `text` is exactly what ToString gives.
+  // The id and a checksum in the form of a version 4 UUID. This is the MessageId in SQS.
+  std::string ToUuid() const;
+  // nullopt unless `text` is exactly what ToString or ToUuid gives.
   static std::optional<TaskId> Parse(std::string_view text);
 
   friend constexpr auto operator<=>(TaskId, TaskId) = default;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 #include <cstdint>
+#include <cstring>
 #include <string_view>
 
 namespace penstock {
@@ -29,6 +30,13 @@ size_t CharacterSize(std::string_view text) {
 
 bool IsUtf8(std::string_view text) {
   while (!text.empty()) {
+    if (uint64_t word = 0; text.size() >= sizeof(word)) {
+      std::memcpy(&word, text.data(), sizeof(word));
+      if ((word & 0x8080808080808080) == 0) {  // eight ASCII characters
+        text.remove_prefix(sizeof(word));
+        continue;
+      }
+    }
     const size_t size = CharacterSize(text);
     if (size == 0) return false;
     text.remove_prefix(size);

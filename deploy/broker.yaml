@@ -132,6 +132,42 @@ log:
   # which capture standard error.
   file: ""
 
+# The Amazon SQS-compatible endpoint. The port uses TLS if gRPC does.
+sqs:
+  # Listen address of the SQS port, as host:port, such as 127.0.0.1:9324. Empty disables it; --dev
+  # uses a free port. A non-loopback address requires TLS or insecure_allow_plaintext.
+  address: ""
+
+  # Base of the queue URLs in responses. Empty uses the Host of each request. Set it behind a proxy
+  # that terminates TLS.
+  url: ""
+
+  # The 12-digit account ID in queue URLs and ARNs. Set it if applications compare these with their
+  # configuration.
+  account: 000000000000
+
+  # The region in ARNs if a request is not signed. Signed requests use the region of their
+  # signature.
+  region: us-east-1
+
+  # Create a queue on first use instead of returning QueueDoesNotExist. Enable it for development
+  # and tests.
+  auto_create: false
+
+  # File with the master key from which secret access keys are derived, read at startup. Set it with
+  # access.file to verify signatures. Use the same key on all brokers, and keep it secret.
+  key_file: ""
+
+  # Maximum number of concurrent connections to the SQS port; additional ones are closed
+  # immediately. Each long poll uses one. The open file limit (LimitNOFILE) also caps it.
+  # Valid: 4 to 1000000.
+  connections: 10000
+
+  # How long a request waits for a cluster to elect a leader before it fails with HTTP 503. Keep it
+  # above cluster.failover_after and below the SDK's read timeout.
+  # Valid: 0s to 5m.
+  failover_timeout: 15s
+
 # Leases (visibility timeouts): how long an unresponsive worker keeps its tasks.
 sessions:
   # Reassign a worker's tasks after this long without a heartbeat, unless the worker requests a
@@ -304,6 +340,16 @@ limits:
   # larger fleets, along with the service's open file limit (LimitNOFILE).
   # Valid: 1 to 100000.
   sessions: 4096
+
+  # Maximum number of waiting long polls, and of distinct workers that poll. Raise it for more pull
+  # workers or SQS consumers, along with the connection limit of their port.
+  # Valid: 1 to 1000000.
+  polls: 20000
+
+  # Maximum number of tasks per queue that are leased to pull workers and SQS consumers. All queues
+  # together may have four times as many. Each lease uses memory.
+  # Valid: 1 to 1000000.
+  pull_leases: 120000
 
   # Maximum number of concurrent calls that wait for a task, watch a task, or subscribe to a queue.
   # Each uses memory; raise it if many callers wait for results.

@@ -41,6 +41,7 @@ penstock_generate(link_service_sources GRPC PROTOS penstock/internal/v1/link.pro
 penstock_generate(error_sources PROTOS ${error_protos})
 penstock_generate(backup_sources PROTOS penstock/internal/v1/backup_peer.proto)
 penstock_generate(backup_service_sources GRPC PROTOS penstock/internal/v1/backup_peer.proto)
+penstock_generate(sqs_sources PROTOS penstock/internal/v1/sqs.proto)
 # The contract with its comments, of which the broker makes its OpenAPI document.
 list(TRANSFORM api_protos PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/ OUTPUT_VARIABLE api_files)
 add_custom_command(
@@ -52,7 +53,8 @@ add_custom_target(penstock_api_descriptors DEPENDS ${out}/api.descriptors)
 if(PROJECT_IS_TOP_LEVEL)
   # For tools that read the code without building it.
   add_custom_target(generated_sources DEPENDS ${api_sources} ${service_sources} ${record_sources} ${error_sources}
-                                              ${link_sources} ${link_service_sources} ${backup_sources} ${backup_service_sources})
+                                              ${link_sources} ${link_service_sources} ${backup_sources} ${backup_service_sources}
+                                              ${sqs_sources})
 endif()
 
 set(PENSTOCK_UNITY_LOCAL_NAMES schemas file_default_instances file_message_globals _static_init2_)
@@ -73,9 +75,11 @@ penstock_generated_library(penstock_proto ${service_sources})
 penstock_generated_library(penstock_records ${record_sources})
 penstock_generated_library(penstock_link_proto ${link_sources} ${link_service_sources})
 penstock_generated_library(penstock_backup_proto ${backup_sources} ${backup_service_sources})
+penstock_generated_library(penstock_sqs_proto ${sqs_sources})
 penstock_cold_code(penstock_proto)
 target_link_libraries(penstock_backup_proto PUBLIC penstock_messages gRPC::grpc++)
 target_link_libraries(penstock_messages PUBLIC protobuf::libprotobuf)
 target_link_libraries(penstock_proto PUBLIC penstock_messages gRPC::grpc++)
 target_link_libraries(penstock_records PUBLIC protobuf::libprotobuf)
 target_link_libraries(penstock_link_proto PUBLIC protobuf::libprotobuf gRPC::grpc++)
+target_link_libraries(penstock_sqs_proto PUBLIC protobuf::libprotobuf)

@@ -44,6 +44,7 @@ penstock_library(penstock_api
   UNIT
     bulk/bulk_calls.cc
     bulk/bulk_core.cc
+    bulk/bulk_move.cc
     bulk/bulk_job.cc
     bulk/bulk_jobs.cc
     bulk/task_selection.cc
@@ -76,6 +77,8 @@ penstock_library(penstock_api
     stats/stats_calls.cc
     stats/type_totals.cc
   UNIT
+    pull/poll_call.cc
+    pull/pull_calls.cc
     workflows/commands.cc
     workflows/permissions.cc
     workflows/validate.cc

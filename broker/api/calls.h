@@ -35,6 +35,7 @@ std::vector<Method> AccessMethods();
 std::vector<Method> ClusterMethods();
 std::vector<Method> StatsMethods();
 std::vector<Method> WorkflowMethods();
+std::vector<Method> PullMethods();
 
 // Calls that have a file of their own.
 void RerunTask(Api& api, const v1::RerunTaskRequest& request, v1::RerunTaskResponse* response, Call& call);

@@ -59,10 +59,21 @@ penstock_library(penstock_core
     tasks/waiting_bytes.cc
     tasks/watchers.cc
   UNIT
+    dead_letter/exhaust.cc
+    dead_letter/mover.cc
+    dead_letter/relocate.cc
+    dead_letter/targets.cc
+    state/queue_metadata.cc
     demand/count.cc
     dispatch/cooldowns.cc
     tenancy/producers.cc
     tenancy/shared_limit.cc
+  UNIT
+    dispatch/dispatcher_pull.cc
+    pull/lease_table.cc
+    pull/leases.cc
+    pull/polls.cc
+    tasks/lifecycle_pull.cc
   UNIT
     flows/child_task.cc
     flows/children.cc

@@ -13,11 +13,14 @@
 #include "broker/core/answers/estimator.h"
 #include "broker/core/answers/explainer.h"
 #include "broker/core/answers/queries.h"
+#include "broker/core/dead_letter/mover.h"
 #include "broker/core/demand/count.h"
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/dispatch/sessions.h"
 #include "broker/core/flows/explain.h"
 #include "broker/core/flows/flows.h"
+#include "broker/core/pull/leases.h"
+#include "broker/core/pull/polls.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/state/epochs.h"
@@ -78,6 +81,7 @@ struct BrokerCore::Parts {
     explainer.set_explain_blocked(
         [this](const Lifecycle::StoredTask& task) { return flows::ExplainBlocked(workflows.env(), explainer, task); });
     dispatcher.set_sessions(&sessions);
+    dispatcher.set_serve_poll([this](Session* poller) { return polls.Serve(poller); });
     context.drop_lane = [this](Lane* lane) {
       dispatcher.Drop(lane);
       timers.Drop(lane);
@@ -129,6 +133,8 @@ struct BrokerCore::Parts {
   Moments moments;
   flows::Flows workflows;
   Checkpointer checkpointer;
+  pull::Leases pull_leases{context, lifecycle, sessions};
+  pull::Polls polls{context, sessions, dispatcher, pull_leases};
 
   Applied applied;
   std::vector<ExplainTaskCommand> explains;  // of this step
@@ -171,6 +177,7 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
   parts->queue_admin.Restore();
   context.stats.Restore();
   parts->dispatcher.Restore();
+  parts->polls.Restore();
   RETURN_IF_ERROR(parts->schedules.Restore(store));
   if (options.paused) {
     parts->started = true;
@@ -200,7 +207,10 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   context.sequence = parts_->applied.sequence + 1;
   if (!context.options.paused) {
     if (parts_->new_clock) parts_->TakeClock();
-    if (now.follows_skip) parts_->sessions.RenewConnected();
+    if (now.follows_skip) {
+      parts_->sessions.RenewConnected();
+      parts_->pull_leases.Tick();
+    }
     parts_->queue_admin.Tick();
   }
   for (Command& command : commands) {
@@ -221,12 +231,15 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   parts_->more_work = !parts_->AnswerLists();
   if (!parts_->schedules.Tick()) parts_->more_work = true;
   if (!parts_->sessions.Tick()) parts_->more_work = true;
+  if (!parts_->pull_leases.Tick()) parts_->more_work = true;
   if (!parts_->moments.Tick()) parts_->more_work = true;
   parts_->AdvanceTimers();
   if (!parts_->janitor.Tick()) parts_->more_work = true;
   parts_->AdvanceWorkflows();
   parts_->Explain();
-  if (!parts_->dispatcher.Run()) parts_->more_work = true;
+  const bool dispatch_done = parts_->dispatcher.Run();
+  if (!dispatch_done) parts_->more_work = true;
+  parts_->polls.Tick(dispatch_done);
   parts_->workflows.Flush();
   parts_->timers.Flush();
   context.heads.Rest();
@@ -263,6 +276,9 @@ void BrokerCore::Parts::Apply(Command& command) {
                  [&](RetryTaskCommand& retry) { Retry(retry); },
                  [&](UpdateTaskCommand& update) { enqueuer.Update(update); },
                  [&](DeleteTaskCommand& gone) { Delete(gone); },
+                 [&](MoveTaskCommand& move) {
+                   dead_letter::Mover(context, lifecycle, enqueuer, dispatcher.deliverer()).Apply(move);
+                 },
                  [&](ExplainTaskCommand& explain) { explains.push_back(explain); },
                  [&](SubscribeCommand& subscribe) { Subscribe(subscribe); },
                  [&](PutRecordsCommand& put) { Put(put); },
@@ -275,7 +291,10 @@ void BrokerCore::Parts::Apply(Command& command) {
                  [&](RecentBlocksCommand& list) {
                    lists.push_back({context.state.young().next_number(), list});
                  },
-                 [&](QueueCommand& queue) { queue_admin.Apply(queue); },
+                 [&](QueueCommand& queue) {
+                   pull_leases.Prepare(queue);
+                   queue_admin.Apply(queue);
+                 },
                  [&](DeadTasksCommand& dead) { queue_admin.Apply(dead); },
                  [&](ListKeysCommand& list) { queue_admin.Apply(list); },
                  [&](ReleaseKeyCommand& release) { queue_admin.Apply(release); },
@@ -292,6 +311,12 @@ void BrokerCore::Parts::Apply(Command& command) {
                  [&](ApplyStepCommand& step) { workflows.Apply(step); },
                  [&](SignalCommand& signal) { workflows.Apply(signal); },
                  [&](RetryWorkflowCommand& retry) { workflows.Apply(retry); },
+                 [&](pull::PollCommand& poll) { polls.Apply(poll); },
+                 [&](pull::AbandonCommand& abandon) {
+                   abandon.tasks.empty() ? polls.Withdraw(abandon.poll) : pull_leases.Apply(abandon);
+                 },
+                 [&](pull::ReportCommand& report) { pull_leases.Apply(report); },
+                 [&](pull::ReceiptsCommand& receipts) { pull_leases.Apply(receipts); },
                  [&](DemandCommand& step) {
                    context.ReplyTo(step.ticket,
                                    demand::Advance(context, dispatcher, *step.pool, std::move(step.count)));
@@ -485,10 +510,10 @@ void BrokerCore::Committed() {
 CoreNow BrokerCore::next_deadline() const {
   if (parts_->context.options.paused) return {kNever, kNever};
   if (parts_->more_work || !parts_->started || parts_->checkpointer.unfinished()) return {0, 0};
-  return {
-      std::min({parts_->timers.next_wake(), parts_->janitor.next_due(), parts_->schedules.next_due(),
-                parts_->throttles.meters().next_wake(), parts_->queue_admin.next_due(), parts_->workflows.next_due()}),
-      parts_->sessions.next_deadline()};
+  return {std::min({parts_->timers.next_wake(), parts_->janitor.next_due(), parts_->schedules.next_due(),
+                    parts_->throttles.meters().next_wake(), parts_->queue_admin.next_due(),
+                    parts_->workflows.next_due(), parts_->pull_leases.next_deadline()}),
+          std::min(parts_->sessions.next_deadline(), parts_->polls.next_deadline())};
 }
 
 void BrokerCore::StopDispatch() { parts_->dispatcher.Stop(); }

@@ -5,6 +5,7 @@
 // wait for the effect that carries its ticket. Text is viewed, not copied: `keepalive` owns the bytes behind the views.
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -13,8 +14,11 @@
 #include <variant>
 #include <vector>
 
+#include "absl/status/status.h"
+#include "broker/core/pull/commands.h"
 #include "broker/model/cooling.h"
 #include "broker/model/demand.h"
+#include "broker/model/queue_metadata.h"
 #include "broker/model/queue_settings.h"
 #include "broker/model/task_terms.h"
 #include "broker/model/types.h"
@@ -45,6 +49,8 @@ struct EnqueueCommand {
   // The authenticated caller, whose request IDs are separate from those of others. Null: none.
   std::shared_ptr<const std::string> principal = nullptr;
   bool is_producer = true;  // the principal may wait for the tasks
+  // For tasks of one queue: it must exist (NotFound) and have this QueueMetadata::version (Aborted).
+  std::optional<uint64_t> queue_version = std::nullopt;
   static bool read_only() { return false; }
 };
 
@@ -220,6 +226,19 @@ struct DeleteTaskCommand {
   static bool read_only() { return false; }
 };
 
+// Replaces a waiting task of `queue` with a new task in another queue; see dead_letter/mover.h.
+struct MoveTaskCommand {
+  Ticket ticket;
+  TaskId task;
+  std::string queue;
+  std::string target;  // empty: the queue from which the task was dead-lettered
+  // A pure function that checks the caller's permission for the target. Null: any queue is allowed.
+  std::function<absl::Status(std::string_view target)> authorize = nullptr;
+  // If an earlier task of the same FIFO key is waiting, move the first of them instead.
+  bool in_key_order = false;
+  static bool read_only() { return false; }
+};
+
 // See ExplainReply.
 struct ExplainTaskCommand {
   Ticket ticket;
@@ -292,10 +311,12 @@ struct QueueCommand {
   Ticket ticket;
   QueueVerb verb = QueueVerb::kCreate;
   std::string queue;
-  QueueSettingsChange settings;  // create, update
-  bool force = false;            // delete
-  QueuePart part = {};           // pause, resume
-  Span duration = 0;             // pause; 0: until it is resumed
+  QueueSettingsChange settings;                                   // create, update
+  bool force = false;                                             // delete
+  QueuePart part = {};                                            // pause, resume
+  Span duration = 0;                                              // pause; 0: until it is resumed
+  std::shared_ptr<const QueueMetadataChange> metadata = nullptr;  // create, update
+  bool end_pull_leases = false;  // purge, forced delete: also delete the tasks that pollers hold
   bool read_only() const { return verb == QueueVerb::kGet; }
 };
 
@@ -466,14 +487,14 @@ struct RetryWorkflowCommand {
 };
 
 // Every command must declare read_only(): true if it changes no stored data. A paused fork accepts only such commands.
-using Command =
-    std::variant<EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
-                 WatchTaskCommand, UnwatchCommand, CancelTaskCommand, RetryTaskCommand, UpdateTaskCommand,
-                 DeleteTaskCommand, ExplainTaskCommand, SubscribeCommand, PutRecordsCommand, ListLanesCommand,
-                 ListRunningCommand, RecentBlocksCommand, QueueCommand, DeadTasksCommand, ListKeysCommand,
-                 ReleaseKeyCommand, StatusCommand, ScheduleCommand, ListSchedulesCommand, ThrottleCommand,
-                 ListThrottlesCommand, FollowCoolingsCommand, CoolCommand, TakeStatsCommand, DemandCommand,
-                 GetStepsCommand, ListChildrenCommand, ApplyStepCommand, SignalCommand, RetryWorkflowCommand>;
+using Command = std::variant<
+    EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
+    WatchTaskCommand, UnwatchCommand, CancelTaskCommand, RetryTaskCommand, UpdateTaskCommand, DeleteTaskCommand,
+    MoveTaskCommand, ExplainTaskCommand, SubscribeCommand, PutRecordsCommand, ListLanesCommand, ListRunningCommand,
+    RecentBlocksCommand, QueueCommand, DeadTasksCommand, ListKeysCommand, ReleaseKeyCommand, StatusCommand,
+    ScheduleCommand, ListSchedulesCommand, ThrottleCommand, ListThrottlesCommand, FollowCoolingsCommand, CoolCommand,
+    TakeStatsCommand, DemandCommand, GetStepsCommand, ListChildrenCommand, ApplyStepCommand, SignalCommand,
+    RetryWorkflowCommand, pull::PollCommand, pull::AbandonCommand, pull::ReportCommand, pull::ReceiptsCommand>;
 
 }  // namespace penstock::broker
 

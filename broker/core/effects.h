@@ -74,6 +74,10 @@ struct RetryReply {
   Time run_time = 0;
 };
 
+struct MoveReply {
+  TaskId task;  // the one that was deleted
+};
+
 struct UpdateReply {
   uint32_t revision = 0;
   Time run_time = 0;
@@ -209,6 +213,7 @@ struct QueueView {
   QueueId id;
   std::string name;
   QueueSettings settings;
+  std::shared_ptr<const QueueMetadata> metadata = QueueMetadata::Empty();
   bool paused = false;  // as a whole, by an operator
   std::vector<PauseView> pauses;
   bool draining = false;
@@ -240,6 +245,8 @@ struct WorkerView {
   std::vector<TaskId> stuck_tasks;
   Span oldest_run = 0;
   std::map<std::string, std::string> labels;
+  bool pull = false;
+  uint32_t waiting_polls = 0;
 };
 
 // A throttle that exists, and how many of the queues, types, groups or keys that it counts apart it keeps waiting now.
@@ -265,6 +272,7 @@ struct StatusReply {
 struct QueueReply {
   QueueView queue;
   uint64_t purged = 0;
+  std::vector<std::string> dead_letter_sources = {};  // get: the queues that dead-letter into it, sorted
 };
 
 // A FIFO key that a task holds. The key itself stands in that task's spec.
@@ -320,19 +328,6 @@ struct WorkflowReply {
   std::string response;  // serialized, with wall times
 };
 
-// The answer to the command with this ticket. With a status that is not OK, `value` is monostate.
-struct Reply {
-  Ticket ticket;
-  absl::Status status;
-  std::variant<std::monostate, EnqueueReply, TaskReply, CancelReply, RetryReply, UpdateReply, ExplainReply, LanesReply,
-               RunningReply, RecentBlocksReply, QueueReply, DeadTasksReply, KeysReply, StatusReply, ScheduleReply,
-               SchedulesReply, ThrottleReply, ThrottlesReply, CoolingsReply, stats::Sample, demand::Count,
-               WorkflowReply>
-      value;
-};
-
-// --- to workers ---
-
 struct Delivery {
   TaskId task;
   FencingToken token;
@@ -355,6 +350,55 @@ struct Refusal {
   std::string message = {};  // invalid: what is wrong
 };
 
+// For the audit log.
+struct StartedCooldown {
+  std::string queue;
+  QueuePart part;
+  Span duration = 0;
+};
+
+namespace pull {
+
+struct LeasedTask {
+  Delivery delivery;  // its attempt is SQS's receive count
+  Time deadline = 0;
+  Time first_receive_time = 0;  // by an SQS consumer
+};
+
+struct PollReply {
+  std::vector<LeasedTask> tasks;
+};
+
+struct ReportReply {
+  struct Extended {
+    TaskId task;
+    Time deadline = 0;
+    bool cancel_requested = false;
+  };
+  std::vector<Extended> extended;
+  std::vector<Refusal> refusals;
+  std::vector<StartedCooldown> cooldowns;
+};
+
+struct ReceiptsReply {
+  std::vector<ReceiptResult> results;  // one per entry
+};
+
+}  // namespace pull
+
+// The answer to the command with this ticket. With a status that is not OK, `value` is monostate.
+struct Reply {
+  Ticket ticket;
+  absl::Status status;
+  std::variant<std::monostate, EnqueueReply, TaskReply, CancelReply, RetryReply, UpdateReply, MoveReply, ExplainReply,
+               LanesReply, RunningReply, RecentBlocksReply, QueueReply, DeadTasksReply, KeysReply, StatusReply,
+               ScheduleReply, SchedulesReply, ThrottleReply, ThrottlesReply, CoolingsReply, stats::Sample,
+               demand::Count, WorkflowReply, pull::PollReply, pull::ReportReply, pull::ReceiptsReply>
+      value;
+};
+
+// --- to workers ---
+
 struct SessionWelcome {
   SessionNumber number;
   std::string session_id;
@@ -362,13 +406,6 @@ struct SessionWelcome {
   Span lease = 0;
   std::vector<TaskId> lost_tasks;
   std::vector<TaskId> cancelled_tasks;
-};
-
-// For the audit log.
-struct StartedCooldown {
-  std::string queue;
-  QueuePart part;
-  Span duration = 0;
 };
 
 // What a batch has for one stream; at most one a stream and batch.

@@ -34,6 +34,8 @@ struct CoreOptions {
   uint32_t max_sessions = 4'096;
   uint32_t max_tasks_per_worker = 1'000;
   uint32_t max_watchers = 100'000;
+  uint32_t max_polls = 20'000;         // waiting polls, and separately pollers
+  uint32_t max_pull_leases = 120'000;  // per queue
   uint64_t max_log_bytes_per_task = 64 << 10;
   // For the inputs and the output of a graph, which the core assembles.
   size_t max_payload_bytes = 1 << 20;

@@ -14,6 +14,20 @@ void ToPartitionTime(Span offset, NewTask* task) {
   if (task->expire_time != kNever) task->expire_time -= offset;
 }
 
+void ToPartitionTime(Span offset, SessionInput* input) {
+  for (TaskOutcome& outcome : input->outcomes) {
+    if (outcome.enqueue == nullptr) continue;
+    // Their texts belong to whoever owns the first list.
+    struct Moved {
+      std::shared_ptr<const std::vector<NewTask>> from;
+      std::vector<NewTask> tasks;
+    };
+    auto moved = std::make_shared<Moved>(Moved{outcome.enqueue, *outcome.enqueue});
+    for (NewTask& task : moved->tasks) ToPartitionTime(offset, &task);
+    outcome.enqueue = {moved, &moved->tasks};
+  }
+}
+
 // Adds the offset to every time that it is shown. 0 and kNever are none.
 class Shifter {
  public:
@@ -22,12 +36,24 @@ class Shifter {
   void operator()(std::monostate&) const {}
   void operator()(EnqueueReply&) const {}
   void operator()(CancelReply&) const {}
+  void operator()(MoveReply&) const {}
   void operator()(LanesReply&) const {}
   void operator()(DeadTasksReply&) const {}
   void operator()(CoolingsReply&) const {}
   void operator()(stats::Sample&) const {}
   void operator()(demand::Count&) const {}
   void operator()(WorkflowReply&) const {}
+  void operator()(pull::ReceiptsReply&) const {}
+  void operator()(pull::PollReply& reply) const {
+    for (pull::LeasedTask& task : reply.tasks) {
+      Shift(&task.delivery.create_time);
+      Shift(&task.deadline);
+      Shift(&task.first_receive_time);
+    }
+  }
+  void operator()(pull::ReportReply& reply) const {
+    for (pull::ReportReply::Extended& lease : reply.extended) Shift(&lease.deadline);
+  }
   void operator()(TaskReply& reply) const { Shift(&reply.snapshot); }
   void operator()(RetryReply& reply) const { Shift(&reply.run_time); }
   void operator()(UpdateReply& reply) const { Shift(&reply.run_time); }
@@ -97,17 +123,9 @@ void ToPartitionTime(Span offset, Command* command) {
   } else if (auto* update = std::get_if<UpdateTaskCommand>(command)) {
     ToPartitionTime(offset, &update->changed);
   } else if (auto* input = std::get_if<SessionInput>(command)) {
-    for (TaskOutcome& outcome : input->outcomes) {
-      if (outcome.enqueue == nullptr) continue;
-      // Their texts belong to whoever owns the first list.
-      struct Moved {
-        std::shared_ptr<const std::vector<NewTask>> from;
-        std::vector<NewTask> tasks;
-      };
-      auto moved = std::make_shared<Moved>(Moved{outcome.enqueue, *outcome.enqueue});
-      for (NewTask& task : moved->tasks) ToPartitionTime(offset, &task);
-      outcome.enqueue = {moved, &moved->tasks};
-    }
+    ToPartitionTime(offset, input);
+  } else if (auto* report = std::get_if<pull::ReportCommand>(command); report != nullptr && report->input != nullptr) {
+    ToPartitionTime(offset, report->input.get());
   }
 }
 

@@ -36,7 +36,9 @@ Ticket TicketOf(const Command& command) {
 
 Mailbox::Class Mailbox::ClassOf(const Command& command) {
   if (std::holds_alternative<SessionInput>(command) || std::holds_alternative<OpenSessionCommand>(command) ||
-      std::holds_alternative<SessionBroken>(command)) {
+      std::holds_alternative<SessionBroken>(command) || std::holds_alternative<pull::PollCommand>(command) ||
+      std::holds_alternative<pull::AbandonCommand>(command) || std::holds_alternative<pull::ReportCommand>(command) ||
+      std::holds_alternative<pull::ReceiptsCommand>(command)) {
     return kWorkers;
   }
   return std::holds_alternative<EnqueueCommand>(command) ? kProducers : kOperators;
@@ -159,11 +161,12 @@ void Mailbox::TakeFront(Class of, absl::Duration now, size_t* got, Taken* taken)
   lane.bytes -= item.bytes;
   bytes_ -= item.bytes;
   --count_;
+  // Expired commands count too, or CoreClock would wait for them forever.
+  if (of == kWorkers) ++taken->worker_commands;
   if (item.deadline <= now) {
     taken->expired.push_back(TicketOf(item.command));
   } else {
     *got += item.bytes;
-    if (of == kWorkers) ++taken->worker_commands;
     taken->commands.push_back(std::move(item.command));
   }
   lane.items.pop_front();

@@ -28,6 +28,7 @@ struct QueueSettings {
   bool keep_input = false;                  // of completed and cancelled tasks
   uint32_t max_crashes = 3;                 // of workers, before a suspect is quarantined
   Span late_threshold = kMinute;            // for display only; 0: never late
+  std::string dead_letter_queue;            // receives tasks that run out of attempts; empty: none
 
   friend bool operator==(const QueueSettings&, const QueueSettings&) = default;
 };
@@ -48,6 +49,7 @@ struct QueueSettingsChange {
   std::optional<bool> keep_input;
   std::optional<uint32_t> max_crashes;
   std::optional<Span> late_threshold;
+  std::optional<std::string> dead_letter_queue;
 };
 
 // What is left alone for a while; the numbers equal penstock.v1.CoolScope.

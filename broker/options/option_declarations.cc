@@ -126,6 +126,38 @@ void DeclareServing(BrokerOptions* o, OptionSet* set) {
             &o->log.file);
 }
 
+void DeclareSqs(sqs::Options* o, OptionSet* set) {
+  set->Section("sqs", "The Amazon SQS-compatible endpoint. The port uses TLS if gRPC does.");
+  set->Text({"sqs.address",
+             "Listen address of the SQS port, as host:port, such as 127.0.0.1:9324. Empty disables it; --dev uses a "
+             "free port.",
+             "A non-loopback address requires TLS or insecure_allow_plaintext."},
+            &o->address);
+  set->Text({"sqs.url", "Base of the queue URLs in responses. Empty uses the Host of each request.",
+             "Set it behind a proxy that terminates TLS."},
+            &o->url);
+  set->Text({"sqs.account", "The 12-digit account ID in queue URLs and ARNs.",
+             "Set it if applications compare these with their configuration."},
+            &o->account);
+  set->Text({"sqs.region", "The region in ARNs if a request is not signed.",
+             "Signed requests use the region of their signature."},
+            &o->region);
+  set->Bool({"sqs.auto_create", "Create a queue on first use instead of returning QueueDoesNotExist.",
+             "Enable it for development and tests."},
+            &o->auto_create);
+  set->Text({"sqs.key_file", "File with the master key from which secret access keys are derived, read at startup.",
+             "Set it with access.file to verify signatures. Use the same key on all brokers, and keep it secret."},
+            &o->key_file);
+  set->Integer({"sqs.connections",
+                "Maximum number of concurrent connections to the SQS port; additional ones are closed immediately.",
+                "Each long poll uses one. The open file limit (LimitNOFILE) also caps it."},
+               &o->connections_max, 4, 1'000'000);
+  set->Duration({"sqs.failover_timeout",
+                 "How long a request waits for a cluster to elect a leader before it fails with HTTP 503.",
+                 "Keep it above cluster.failover_after and below the SDK's read timeout."},
+                &o->failover_timeout, absl::ZeroDuration(), absl::Minutes(5));
+}
+
 void DeclareTasks(BrokerOptions* o, OptionSet* set) {
   QueueSettings& queues = o->core.queue_defaults;
   set->Section("sessions", "Leases (visibility timeouts): how long an unresponsive worker keeps its tasks.");
@@ -252,6 +284,12 @@ void DeclareLimits(BrokerOptions* o, OptionSet* set) {
   count("sessions", &o->core.max_sessions, 1, 100'000,
         "Maximum number of workers, including disconnected ones within their grace period.",
         "Raise it for larger fleets, along with the service's open file limit (LimitNOFILE).");
+  count("polls", &o->core.max_polls, 1, 1'000'000,
+        "Maximum number of waiting long polls, and of distinct workers that poll.",
+        "Raise it for more pull workers or SQS consumers, along with the connection limit of their port.");
+  count("pull_leases", &o->core.max_pull_leases, 1, 1'000'000,
+        "Maximum number of tasks per queue that are leased to pull workers and SQS consumers.",
+        "All queues together may have four times as many. Each lease uses memory.");
   count("watchers", &o->core.max_watchers, 1, 10'000'000,
         "Maximum number of concurrent calls that wait for a task, watch a task, or subscribe to a queue.",
         "Each uses memory; raise it if many callers wait for results.");
@@ -408,6 +446,7 @@ void DeclareCluster(ClusterOptions* o, OptionSet* set) {
 
 void DeclareOptions(BrokerOptions* options, OptionSet* set) {
   DeclareServing(options, set);
+  DeclareSqs(&options->sqs, set);
   DeclareTasks(options, set);
   DeclareLimits(options, set);
   DeclareStorage(options, set);

@@ -8,6 +8,7 @@
 #include "broker/cluster/etcd/password.h"
 #include "broker/web/trusted_proxies.h"
 #include "common/access/access_file.h"
+#include "common/access/sqs_keys.h"
 #include "common/clock.h"
 #include "common/config/render.h"
 #include "common/config/value_text.h"
@@ -35,6 +36,7 @@ class Validator {
     if (options_.data_dir.empty()) Add("data_dir", "is empty; specify the directory that stores the tasks");
     Listening();
     Web();
+    Sqs();
     Tls();
     Access();
     if (options_.cluster.on()) Cluster();
@@ -128,15 +130,47 @@ class Validator {
     if (!address.ok()) {
       return Add("web.address", "{}; or use auto, or \"\" to disable the web port", ToStd(address.status().message()));
     }
-    if (!address->IsLoopback() && !options_.UsesTls() && !options_.insecure_allow_plaintext) {
-      Add("web.address",
+    RequireTlsIfRemote("web.address", web.address, *address);
+    if (address->port != 0 && (web.address == options_.grpc.address || web.address == options_.http.address)) {
+      Add("web.address", "{} is already used by grpc.address or http.address; choose another port", web.address);
+    }
+  }
+
+  void RequireTlsIfRemote(std::string option, const std::string& text, const ListenAddress& address) {
+    if (!address.IsLoopback() && !options_.UsesTls() && !options_.insecure_allow_plaintext) {
+      Add(std::move(option),
           "{} can be reached from other machines, but TLS is not configured. Set tls.cert and tls.key, listen on "
           "127.0.0.1, or, if the network is trusted, pass --insecure-allow-plaintext (in a container, set "
           "PENSTOCK_INSECURE_ALLOW_PLAINTEXT=true)",
-          web.address);
+          text);
     }
-    if (address->port != 0 && (web.address == options_.grpc.address || web.address == options_.http.address)) {
-      Add("web.address", "{} is already used by grpc.address or http.address; choose another port", web.address);
+  }
+
+  void Sqs() {
+    const sqs::Options& given = options_.sqs;
+    if (const auto url = ParseWebUrl(given.url); !given.url.empty() && !url.ok()) {
+      Add("sqs.url", "{}", ToStd(url.status().message()));
+    }
+    if (given.account.size() != 12 || given.account.find_first_not_of("0123456789") != std::string::npos) {
+      Add("sqs.account", "invalid account ID '{}'; expected 12 digits, such as \"123456789012\"", given.account);
+    }
+    if (!sqs::IsRegionName(given.region))
+      Add("sqs.region", "invalid region '{}'; expected a name such as us-east-1", given.region);
+    if (!given.key_file.empty()) {
+      const absl::Status key = sqs_keys::ReadMasterKey(given.key_file).status();
+      if (!key.ok()) Add("sqs.key_file", "{}", ToStd(key.message()));
+      if (options_.access_file.empty()) Add("sqs.key_file", "has no effect without access.file; set that as well");
+    }
+    if (given.address.empty()) return;
+    const absl::StatusOr<ListenAddress> address = ParseListenAddress(given.address);
+    if (!address.ok())
+      return Add("sqs.address", "{}; or use \"\" to disable the SQS port", ToStd(address.status().message()));
+    RequireTlsIfRemote("sqs.address", given.address, *address);
+    const bool taken = given.address == options_.grpc.address || given.address == options_.http.address ||
+                       given.address == options_.WebAddress();
+    if (address->port != 0 && taken) {
+      Add("sqs.address", "{} is already used by grpc.address, http.address or web.address; choose another port",
+          given.address);
     }
   }
 

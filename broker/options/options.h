@@ -19,6 +19,7 @@
 #include "broker/engine/mailbox.h"
 #include "broker/http/http_server.h"
 #include "broker/rpc/grpc_server.h"
+#include "broker/sqs/options.h"
 #include "broker/web/web_options.h"
 #include "common/config/option_set.h"
 #include "common/logging.h"
@@ -42,6 +43,7 @@ struct BrokerOptions {
   HttpOptions http;  // no address: no HTTP server
   GrpcServerOptions grpc = {.memory_max = 1 << 30};
   WebOptions web;
+  sqs::Options sqs;
   AuditOptions audit = {.retention = 90 * 24 * kHour};
   ClusterOptions cluster;
   CoreOptions core;

@@ -227,7 +227,8 @@ std::function<void()> Forwarder::Ask(const std::string& address, const Method& m
   if (method.of_leader && method.route.kind != RouteRule::Kind::kPartitionField)
     passed->leader_calls = &CallsTo(address, caller);
   passed->harmless = !method.changes;
-  if (method.changes) {
+  // A shutdown does not wait for idle polls.
+  if (method.changes && !method.long_poll) {
     done = [this, respond = std::move(done)](const absl::Status& status) {
       respond(status);
       MutexLock lock(mu_);

@@ -231,14 +231,13 @@ void PartitionRouter::RunIn(uint8_t partition, const Method& method, const Messa
                                        }));
 }
 
-void PartitionRouter::RunInAll(const Message& request, const Caller& caller, absl::Duration patience, bool here,
-                               AllDone done) {
+void PartitionRouter::RunInAll(const Method& method, const Message& request, const Caller& caller,
+                               absl::Duration patience, bool here, AllDone done) {
   struct Gathered {
     std::vector<PartAnswer> answers;
     std::atomic<size_t> missing;
     AllDone done;
   };
-  const Method& method = MethodFor(request);
   const size_t partitions = apis_.size();
   const auto gathered = std::make_shared<Gathered>();
   gathered->answers.resize(partitions);
@@ -269,7 +268,7 @@ void PartitionRouter::Gather(const Method& method, const Message& request, Messa
     }
     call.End(rule.merge(request, answers, front().context.limits, response));
   };
-  RunInAll(request, call.caller(), rule.partial ? std::min(call.Patience(), kStatusPatience) : call.Patience(),
+  RunInAll(method, request, call.caller(), rule.partial ? std::min(call.Patience(), kStatusPatience) : call.Patience(),
            /*here=*/rule.is_local != nullptr && rule.is_local(request), merge);
 }
 
@@ -301,7 +300,8 @@ void PartitionRouter::Search(const Destination& destination, const Method& metho
     }
     RunIn(destination.partition, method, request, response, call);
   };
-  RunInAll(*destination.search, {.address = caller.address, .via = caller.via, .vouched = true}, call.Patience(),
+  RunInAll(MethodFor(*destination.search), *destination.search,
+           {.address = caller.address, .via = caller.via, .vouched = true}, call.Patience(),
            /*here=*/false, go_on);
 }
 

@@ -78,8 +78,8 @@ class PartitionRouter final : public Router, public StreamForwarder {
   void RunIn(uint8_t partition, const Method& method, const google::protobuf::Message& request,
              google::protobuf::Message* response, Call& call);
   // `request` lives until `done` is called. `here`: by this broker's members.
-  void RunInAll(const google::protobuf::Message& request, const Caller& caller, absl::Duration patience, bool here,
-                AllDone done);
+  void RunInAll(const Method& method, const google::protobuf::Message& request, const Caller& caller,
+                absl::Duration patience, bool here, AllDone done);
   void Gather(const Method& method, const google::protobuf::Message& request, google::protobuf::Message* response,
               Call& call);
   void Search(const Destination& destination, const Method& method, const google::protobuf::Message& request,

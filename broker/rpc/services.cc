@@ -1,5 +1,6 @@
 #include "broker/rpc/services.h"
 
+#include <algorithm>
 #include <cstdlib>
 #include <deque>
 #include <functional>
@@ -210,7 +211,8 @@ MethodHandler* Serve(const Entrance& entrance, const Method& method) {
 // In place of what protoc would make, which has a function for every method.
 class ApiService final : public grpc::Service {
  public:
-  ApiService(const Entrance& entrance, const google::protobuf::ServiceDescriptor& service) {
+  ApiService(const Entrance& entrance, const google::protobuf::ServiceDescriptor& service,
+             absl::Span<const Method> rows) {
     for (int i = 0; i < service.method_count(); ++i) {
       const google::protobuf::MethodDescriptor& method = *service.method(i);
       const RpcMethod::RpcType type = method.client_streaming()   ? RpcMethod::BIDI_STREAMING
@@ -218,7 +220,8 @@ class ApiService final : public grpc::Service {
                                                                   : RpcMethod::NORMAL_RPC;
       const std::string& path = paths_.emplace_back(fmt::format("/{}/{}", service.full_name(), method.name()));
       AddMethod(new grpc::internal::RpcServiceMethod(path.c_str(), type, nullptr));
-      MarkMethodRawCallback(i, Serve(entrance, *FindMethod(method.full_name())));
+      const auto is_row = [&method](const Method& row) { return row.name == method.full_name(); };
+      MarkMethodRawCallback(i, Serve(entrance, *std::find_if(rows.begin(), rows.end(), is_row)));
     }
   }
 
@@ -239,10 +242,15 @@ ApiServices MakeApiServices(Api& api, CallerReader caller_of, StreamForwarder* f
     const std::string name(method.name.substr(0, method.name.rfind('.')));
     if (!made.names.empty() && made.names.back() == name) continue;
     const auto* service = google::protobuf::DescriptorPool::generated_pool()->FindServiceByName(name);
-    made.services.push_back(std::make_unique<ApiService>(Entrance{api, caller_of, forwarder}, *service));
+    made.services.push_back(std::make_unique<ApiService>(Entrance{api, caller_of, forwarder}, *service, Methods()));
     made.names.push_back(name);
   }
   return made;
+}
+
+std::unique_ptr<grpc::Service> MakeService(absl::Span<const Method> methods, Api& api, CallerReader caller_of) {
+  const auto* service = methods.front().request->GetDescriptor()->file()->service(0);
+  return std::make_unique<ApiService>(Entrance{api, caller_of, nullptr}, *service, methods);
 }
 
 absl::StatusOr<std::shared_ptr<GrpcServer>> ServeApi(const GrpcServerOptions& options, Api& api,

@@ -7,6 +7,7 @@
 
 #include "absl/status/statusor.h"
 #include "broker/api/api.h"
+#include "broker/api/methods.h"
 #include "broker/rpc/grpc_server.h"
 #include "grpcpp/impl/codegen/service_type.h"
 #include "grpcpp/server_context.h"
@@ -23,8 +24,10 @@ struct ApiServices {
   std::vector<std::string> names;
 };
 ApiServices MakeApiServices(Api& api, CallerReader caller_of, StreamForwarder* forwarder);
+// A service that is not in Methods(). `methods` has all its methods, which are unary.
+std::unique_ptr<grpc::Service> MakeService(absl::Span<const Method> methods, Api& api, CallerReader caller_of);
 
-// Those, and the server that listens for clients. The API outlives it. Errors as
+// The services of MakeApiServices, and the server that listens for clients. The API outlives it. Errors as
 // GrpcServer::Start.
 absl::StatusOr<std::shared_ptr<GrpcServer>> ServeApi(const GrpcServerOptions& options, Api& api,
                                                      StreamForwarder* forwarder = nullptr);

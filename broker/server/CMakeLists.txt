@@ -20,5 +20,6 @@ penstock_library(penstock_server
     self_probe.cc
     server.cc
     serving_check.cc
+    sqs_port.cc
     web_edge.cc
-  DEPENDS penstock_backup penstock_broker_options penstock_engine penstock_http penstock_member penstock_rocksdb_store penstock_routing penstock_rpc penstock_web prometheus-cpp::core)
+  DEPENDS penstock_backup penstock_broker_options penstock_engine penstock_http penstock_member penstock_rocksdb_store penstock_routing penstock_rpc penstock_sqs_http penstock_web prometheus-cpp::core)

@@ -249,7 +249,8 @@ void AddBulk(const BulkJobs::Figures& bulk, Families* out) {
   // All that there may be, so that a first one is a change from 0.
   for (const auto& [action, word] :
        {std::pair(v1::BULK_ACTION_CANCEL, "cancel"), std::pair(v1::BULK_ACTION_DELETE, "delete"),
-        std::pair(v1::BULK_ACTION_RERUN, "rerun"), std::pair(v1::BULK_ACTION_RETRY, "retry")}) {
+        std::pair(v1::BULK_ACTION_MOVE, "move"), std::pair(v1::BULK_ACTION_RERUN, "rerun"),
+        std::pair(v1::BULK_ACTION_RETRY, "retry")}) {
     const auto found = bulk.tasks.find(action);
     const BulkJobs::Figures::Tasks tasks = found == bulk.tasks.end() ? BulkJobs::Figures::Tasks() : found->second;
     out->Add({{"action", word}, {"outcome", "changed"}}, tasks.changed);
@@ -436,6 +437,16 @@ void AddWebPort(const web::Metrics& metrics, Families* out) {
            metrics.connections_rejected);
 }
 
+void AddSqsPort(const web::Metrics& metrics, Families* out) {
+  out->Start("penstock_sqs_requests_total", "Requests to the SQS port, by action and HTTP status code.");
+  for (const auto& [key, count] : metrics.responses) {
+    out->Add({{"action", std::string(key.first)}, {"code", std::to_string(key.second)}}, count);
+  }
+  out->Set("penstock_sqs_connections", "Open connections on the SQS port.", metrics.connections);
+  out->Set("penstock_sqs_connections_rejected_total", "Connections that the SQS port rejected because of a limit.",
+           metrics.connections_rejected);
+}
+
 std::vector<MetricFamily> OfProcess(const MetricsSnapshot& snapshot) {
   const v1::BrokerStatus& broker = snapshot.broker;
   Families out;
@@ -451,6 +462,7 @@ std::vector<MetricFamily> OfProcess(const MetricsSnapshot& snapshot) {
   }
   if (snapshot.access) AddAccess(*snapshot.access, &out);
   if (snapshot.web_port) AddWebPort(*snapshot.web_port, &out);
+  if (snapshot.sqs_port) AddSqsPort(*snapshot.sqs_port, &out);
   if (snapshot.probe) AddProbe(*snapshot.probe, &out);
   AddProcess(snapshot.process, &out);
   out.Start("penstock_calls_total", "API calls finished, by method, status code and transport.");

@@ -68,6 +68,7 @@ struct MetricsSnapshot {
   std::optional<ScrubFigures> scrub;
   std::optional<AccessFigures> access;
   std::optional<web::Metrics> web_port;
+  std::optional<web::Metrics> sqs_port;
 };
 
 // Makes metrics of snapshots, each newer than the one before. From one thread.

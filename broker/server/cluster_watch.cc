@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "broker/cluster/health/settings.h"
+#include "common/access/sqs_keys.h"
 
 namespace penstock::broker {
 
@@ -18,6 +19,11 @@ ClusterWatch::ClusterWatch(const BrokerOptions& options, bool has_web_port,
   bound.grpc_reflection = options.ServesReflection();
   bound.cluster.partitions = {options.cluster.placement().text()};
   settings_ = health::ComparableSettings(declarations);
+  if (!options.sqs.key_file.empty()) {
+    const absl::StatusOr<std::string> key = sqs_keys::ReadMasterKey(options.sqs.key_file);
+    Set("sqs.key_file",
+        key.ok() ? "fingerprint " + sqs_keys::DeriveSecret(*key, "fingerprint").substr(0, 12) : "unreadable");
+  }
   Update(policy);
 }
 

@@ -22,6 +22,7 @@ absl::Status MemoryBroker::Start() {
     return address.substr(0, address.rfind(':') + 1) + std::to_string(port);
   };
   options_.web.address = server_->web_port() == 0 ? "" : with_port(options_.WebAddress(), server_->web_port());
+  if (server_->sqs_port() != 0) options_.sqs.address = with_port(options_.sqs.address, server_->sqs_port());
   options_.grpc.address = with_port(options_.grpc.address, server_->grpc_port());
   return absl::OkStatus();
 }

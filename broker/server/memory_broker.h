@@ -32,6 +32,8 @@ class MemoryBroker {
   const std::string& address() const { return options_.grpc.address; }
   // Empty: it has no web port. REQUIRES: it runs.
   const std::string& web_url() const { return server_->web_url(); }
+  // Empty: it has no SQS port. REQUIRES: it runs.
+  std::string sqs_url() const { return server_->sqs_url(); }
 
   absl::Time now() const { return clock_.Read().wall; }
   void Advance(absl::Duration by);

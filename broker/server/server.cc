@@ -23,7 +23,9 @@
 #include "broker/server/process_usage.h"
 #include "broker/server/self_probe.h"
 #include "broker/server/serving_check.h"
+#include "broker/server/sqs_port.h"
 #include "broker/server/web_edge.h"
+#include "broker/sqs/actions/actions.h"
 #include "broker/storage/applied.h"
 #include "broker/storage/disk/rocksdb_store.h"
 #include "broker/storage/disk/storage_files.h"
@@ -52,10 +54,24 @@ size_t OtherFiles(const BrokerOptions& options) {
   return options.cluster.placement().partitions() * static_cast<size_t>(RocksDbStoreOptions().open_files) + 128;
 }
 
+// If the open file limit is too low for all ports, the SQS port gets at least a third of it.
+size_t SqsConnections(const BrokerOptions& options) {
+  if (options.sqs.address.empty()) return 0;
+  const size_t others = options.grpc.connections_max + options.web.connections_max;
+  const size_t all = ConnectionsThatFit(others + options.sqs.connections_max, OtherFiles(options));
+  return std::min(options.sqs.connections_max, std::max(all / 3, all - std::min(all, others)));
+}
+
+Caller ForwardedSqsCaller(const grpc::CallbackServerContext& context, const Api& api) {
+  Caller caller = CallerPassedOn(context, api);
+  caller.via = "sqs";
+  return caller;
+}
+
 // Where files are too few for both ports, the web port gets up to a quarter of them.
 size_t WebConnections(const BrokerOptions& options) {
-  const size_t both =
-      ConnectionsThatFit(options.grpc.connections_max + options.web.connections_max, OtherFiles(options));
+  const size_t both = ConnectionsThatFit(options.grpc.connections_max + options.web.connections_max,
+                                         OtherFiles(options) + SqsConnections(options));
   return std::min(options.web.connections_max, std::max(both / 4, both - std::min(both, options.grpc.connections_max)));
 }
 
@@ -63,7 +79,8 @@ GrpcServerOptions MakeGrpcOptions(const BrokerOptions& options, size_t web_conne
   GrpcServerOptions grpc = options.grpc;
   if (options.UsesTls()) grpc.tls = options.tls;
   grpc.reflection = options.ServesReflection();
-  grpc.connections_max = ConnectionsThatFit(grpc.connections_max, OtherFiles(options) + web_connections);
+  grpc.connections_max =
+      ConnectionsThatFit(grpc.connections_max, OtherFiles(options) + SqsConnections(options) + web_connections);
   // Half of what the broker may use: the rest is the mailbox's, the store's and the core's.
   grpc.buffer_bytes_max = grpc.memory_max / 2;
   return grpc;
@@ -157,6 +174,7 @@ struct Server::Parts final : public PartitionKeeper::Host {
   std::unique_ptr<LinkServer> link;         // null: standalone
   std::unique_ptr<WebEdge> web;             // null: no web port
   std::string web_url;                      // constant once a call can come
+  std::unique_ptr<SqsPort> sqs_port;        // null: no SQS port
   std::shared_ptr<GrpcServer> rpc;
   BrokerMetrics metrics;
   std::unique_ptr<HttpServer> http;
@@ -196,6 +214,7 @@ absl::Status Server::Parts::Start() {
   }
   ASSIGN_OR_RETURN(web, WebEdge::Open(options, WebConnections(options)));
   if (web != nullptr) web_url = web->url();
+  ASSIGN_OR_RETURN(sqs_port, SqsPort::Open(options, SqsConnections(options), front()));
   const GrpcServerOptions grpc_options = MakeGrpcOptions(options, web != nullptr ? WebConnections(options) : 0);
   if (grpc_options.connections_max < options.grpc.connections_max) {
     LogFor("server").info("the open file limit is too low for limits.connections={}: connections={}",
@@ -209,6 +228,7 @@ absl::Status Server::Parts::Start() {
   TellHealth();
   for (const auto& partition : partitions) RETURN_IF_ERROR(partition->Start(link.get(), rpc->port()));
   if (web != nullptr) web->Serve(front(), [this] { return GetHealth(); });
+  if (sqs_port != nullptr) sqs_port->Serve();
   if (!options.http.address.empty()) {
     HttpOptions http_options = options.http;
     http_options.web_url = web_url;
@@ -219,6 +239,12 @@ absl::Status Server::Parts::Start() {
   if (probe != nullptr) probe->Start();
   watcher = std::thread([this] { Watch(); });
   if (web != nullptr) LogFor("server").info("dashboard {}", web_url);
+  if (sqs_port != nullptr) {
+    LogFor("server").info("SQS endpoint {}", sqs_port->url());
+    LogFor("server").info("ready grpc={} http={} web={} version={} sqs={}", rpc->port(), http ? http->port() : 0,
+                          web ? web->port() : 0, kVersion, sqs_port->port());
+    return absl::OkStatus();
+  }
   LogFor("server").info("ready grpc={} http={} web={} version={}", rpc->port(), http ? http->port() : 0,
                         web ? web->port() : 0, kVersion);
   return absl::OkStatus();
@@ -254,6 +280,8 @@ absl::Status Server::Parts::StartLink() {
   backups.reserve(partitions.size());
   for (const auto& partition : partitions) backups.push_back(partition->cluster_backups());
   passed_on.api.services.push_back(backup::MakePeerService(std::move(backups)));
+  // Also without an SQS port, because another broker may have one.
+  passed_on.api.services.push_back(MakeService(sqs::Actions(), front(), ForwardedSqsCaller));
   ASSIGN_OR_RETURN(const ListenAddress address, LinkAddress(options.cluster, options.grpc.address));
   ASSIGN_OR_RETURN(
       link, LinkServer::Start(JoinAddress(address.host, address.port), options.cluster.tls, std::move(passed_on)));
@@ -276,6 +304,7 @@ void Server::Parts::Stop() {
   if (probe != nullptr) probe->Stop();
   for (const auto& partition : partitions) partition->StopWork();
   if (rpc != nullptr) rpc->SetServing(false);
+  if (sqs_port != nullptr) sqs_port->StopRetries();
   for (const auto& partition : partitions) {
     if (partition->api() != nullptr) partition->api()->StopCalls();
   }
@@ -283,12 +312,14 @@ void Server::Parts::Stop() {
   if (router != nullptr) router->Stop(options.shutdown_grace);
   if (rpc != nullptr) rpc->Stop(std::max(grace_ends - ElapsedNow(), absl::ZeroDuration()));
   if (web != nullptr) web->Stop(grace_ends - ElapsedNow());
+  if (sqs_port != nullptr) sqs_port->Stop(grace_ends - ElapsedNow());
   http.reset();
   for (const auto& partition : partitions) partition->StopEngine();
   link.reset();
   router.reset();
   rpc.reset();
   web.reset();
+  sqs_port.reset();
   for (const auto& partition : partitions) partition->Close();
   cluster_watch.reset();
   if (started) LogFor("server").info("stopped");
@@ -454,6 +485,7 @@ std::string Server::Parts::MetricsText() {
   MetricsSnapshot& first = snapshots.front();
   first.connections = rpc->connections();
   if (web != nullptr) first.web_port = web->metrics();
+  if (sqs_port != nullptr) first.sqs_port = sqs_port->metrics();
   first.calls = {{"grpc", front().grpc_calls.Read()}, {"web", front().web_calls.Read()}};
   first.process = ReadProcessUsage();
   if (certificate != nullptr) first.certificate_left = certificate->figures().until - WallNow();
@@ -505,6 +537,10 @@ int Server::http_port() const { return parts_->http ? parts_->http->port() : 0; 
 int Server::web_port() const { return parts_->web ? parts_->web->port() : 0; }
 
 const std::string& Server::web_url() const { return parts_->web_url; }
+
+int Server::sqs_port() const { return parts_->sqs_port ? parts_->sqs_port->port() : 0; }
+
+std::string Server::sqs_url() const { return parts_->sqs_port ? parts_->sqs_port->url() : ""; }
 
 void Server::LookAtClock() {
   for (const auto& partition : parts_->partitions) partition->LookAtClock();

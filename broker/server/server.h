@@ -40,6 +40,8 @@ class Server {
   int http_port() const;  // 0: no HTTP server
   int web_port() const;   // 0: none
   const std::string& web_url() const;
+  int sqs_port() const;  // 0: none
+  std::string sqs_url() const;
 
   // To be called when the clock of StartOn was moved: what is due by it happens now. Any thread.
   void LookAtClock();

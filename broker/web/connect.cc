@@ -50,6 +50,7 @@ std::string CodecOf(const HttpRequest& request, bool streams) {
   if (request.method == "GET")
     return request.query.contains("encoding") ? std::string(QueryValue(request, "encoding")) : "json";
   const std::string_view header = request.Header("content-type");
+  if (!streams && header == "application/json") return "json";
   const std::string type =
       absl::AsciiStrToLower(absl::StripAsciiWhitespace(ToAbsl(header.substr(0, header.find(';')))));
   return type.starts_with(TypePrefix(streams)) ? type.substr(TypePrefix(streams).size()) : "";
@@ -290,7 +291,7 @@ void ConnectHandler::Handle(std::string_view path, const std::shared_ptr<Exchang
     return call->FinishNow(read);
   }
   call->Go(*timeout);
-  method.serve(call);
+  exchange->Defer([&method, call] { method.serve(call); });
 }
 
 }  // namespace penstock::broker

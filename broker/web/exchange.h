@@ -16,7 +16,8 @@ using HttpHeaders = std::vector<std::pair<std::string, std::string>>;
 
 struct HttpRequest {
   std::string method;
-  std::string path;  // decoded
+  std::string path;    // decoded
+  std::string target;  // the path and query as sent; only with WebServerOptions::raw_target
   std::multimap<std::string, std::string> query;
   HttpHeaders headers;  // their names in small letters
   std::string body;
@@ -53,6 +54,9 @@ class Exchange {
 
   // Any thread: has the server's thread do it. False: the server has stopped.
   virtual bool Post(std::function<void()> work) = 0;
+  // Runs `work` once the server has read all requests that are ready. Calls that start back to back share a commit.
+  // It must respond through Post.
+  virtual void Defer(std::function<void()> work) = 0;
   // Unless the exchange is over by then.
   virtual void After(absl::Duration time, std::function<void()> work) = 0;
   // Called once, soon, if the caller leaves or has left before the answer is whole. From now on it counts as leaving

@@ -6,6 +6,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
+#include "broker/web/fast_writer.h"
 #include "common/json/rewrite.h"
 #include "common/json/syntax.h"
 #include "common/status.h"
@@ -40,8 +41,11 @@ absl::Status DecodeBytes(const google::protobuf::Descriptor&, std::vector<api_js
 
 absl::StatusOr<std::string> WriteJson(const google::protobuf::Message& message, bool plain_bytes) {
   std::string json;
-  if (const auto status = google::protobuf::util::MessageToJsonString(message, &json); !status.ok()) {
-    return absl::InternalError("cannot encode the response as JSON: " + std::string(status.message()));
+  if (!web::TryWriteFast(message, &json)) {
+    json.clear();
+    if (const auto status = google::protobuf::util::MessageToJsonString(message, &json); !status.ok()) {
+      return absl::InternalError("cannot encode the response as JSON: " + std::string(status.message()));
+    }
   }
   if (!plain_bytes) return json;
   std::string plain;

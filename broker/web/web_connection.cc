@@ -12,6 +12,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "broker/web/web_tls.h"
+#include "common/clock.h"
 #include "common/peer.h"
 #include "common/text.h"
 
@@ -47,6 +48,9 @@ class WebConnection::Current final : public Exchange {
   explicit Current(WebConnection* its_connection) : connection(its_connection), loop_(connection->port_.loop) {}
 
   bool Post(std::function<void()> work) override { return loop_->Post(std::move(work)); }
+  void Defer(std::function<void()> work) override {
+    connection == nullptr ? work() : connection->port_.deferred.push_back(std::move(work));
+  }
   void After(absl::Duration time, std::function<void()> work) override {
     if (connection != nullptr) timers_.push_back(loop_->After(time, std::move(work)));
   }
@@ -56,7 +60,7 @@ class WebConnection::Current final : public Exchange {
       return;
     }
     // The library does not look at a connection that waits.
-    if (gone_.empty()) loop_->Watch(connection->fd_, EPOLLRDHUP | EPOLLONESHOT, [to = connection] { to->Cut(); });
+    if (gone_.empty()) loop_->Watch(connection->fd_, EPOLLRDHUP | EPOLLONESHOT, [this] { OnHangUp(); });
     gone_.push_back(std::move(gone));
   }
 
@@ -107,6 +111,11 @@ class WebConnection::Current final : public Exchange {
   std::function<void(bool ok)> written;
 
  private:
+  // Tells at once, so that a poll is withdrawn before the server reads a later request that could complete it.
+  void OnHangUp() {
+    connection->Cut();
+    for (const std::function<void()>& gone : std::exchange(gone_, {})) gone();
+  }
   // Not within a call of the library's, unless the server has stopped.
   void Soon(const std::function<void()>& work) {
     if (!loop_->Post(work)) work();
@@ -133,6 +142,10 @@ WebConnection::WebConnection(WebPort& port, MHD_Connection* connection, WebTls* 
     : port_(port),
       connection_(connection),
       fd_(MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd) {
+  sockaddr_storage address{};
+  socklen_t size = sizeof(address);
+  getpeername(fd_, reinterpret_cast<sockaddr*>(&address), &size);
+  address_ = Peer::From(address).HostText();
   Allow(port_.options.handshake_time_max);
   if (tls == nullptr) return;
   credentials_ = tls->SetUp(TlsSessionOf(connection_));
@@ -145,8 +158,16 @@ WebConnection::~WebConnection() {
 }
 
 void WebConnection::Allow(absl::Duration time) {
+  deadline_ = ElapsedNow() + time;
+  if (deadline_ >= limit_.first) return;
   port_.loop->Cancel(limit_);
-  limit_ = port_.loop->After(time, [this] { Cut(); });
+  limit_ = port_.loop->After(time, [this] { OnLimitTimer(); });
+}
+
+void WebConnection::OnLimitTimer() {
+  limit_ = {absl::InfiniteDuration(), 0};
+  const absl::Duration left = deadline_ - ElapsedNow();
+  left > absl::ZeroDuration() ? Allow(left) : Cut();
 }
 
 bool WebConnection::Hold(size_t bytes) {
@@ -180,16 +201,19 @@ bool WebConnection::OnHead(std::string_view method, std::string_view path) {
   HttpRequest& request = current_->request;
   request.method = method;
   request.path = path;
-  ForEachValue(connection_, MHD_HEADER_KIND, [&request](const std::string& name, std::string value) {
-    request.headers.emplace_back(absl::AsciiStrToLower(name), std::move(value));
+  request.headers.reserve(16);
+  ForEachValue(connection_, MHD_HEADER_KIND, [&request](std::string name, std::string value) {
+    absl::AsciiStrToLower(&name);
+    request.headers.emplace_back(std::move(name), std::move(value));
   });
-  ForEachValue(connection_, MHD_GET_ARGUMENT_KIND, [&request](const std::string& name, std::string value) {
-    request.query.emplace(name, std::move(value));
-  });
-  sockaddr_storage address{};
-  socklen_t size = sizeof(address);
-  getpeername(fd_, reinterpret_cast<sockaddr*>(&address), &size);
-  request.address = Peer::From(address).HostText();
+  if (port_.options.raw_target) {
+    request.target = std::exchange(target_, {});
+  } else {
+    ForEachValue(connection_, MHD_GET_ARGUMENT_KIND, [&request](const std::string& name, std::string value) {
+      request.query.emplace(name, std::move(value));
+    });
+  }
+  request.address = address_;
   request.tls = credentials_ != nullptr;
   if (request.tls) request.certificate_names = WebTls::NamesOfClient(TlsSessionOf(connection_));
   Allow(port_.options.body_time_max);
@@ -225,7 +249,7 @@ bool WebConnection::OnBody(std::string_view part) {
 bool WebConnection::OnWhole() {
   if (!cut_ && current_->stage == Current::Stage::kReading) {
     current_->stage = Current::Stage::kHandled;
-    port_.loop->Cancel(limit_);
+    deadline_ = absl::InfiniteDuration();
     port_.handler(current_);
     current_->request.body = std::string();
   }

@@ -2,9 +2,11 @@
 #define PENSTOCK_BROKER_WEB_WEB_CONNECTION_H_
 
 #include <cstddef>
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "broker/web/event_loop.h"
 #include "broker/web/web_server.h"
@@ -21,7 +23,8 @@ struct WebPort {
   const std::shared_ptr<EventLoop> loop = std::make_shared<EventLoop>();
   WebServer::Handler handler = nullptr;
   size_t buffer_bytes = 0;
-  size_t exchanges = 0;  // under way
+  size_t exchanges = 0;                              // under way
+  std::vector<std::function<void()>> deferred = {};  // see Exchange::Defer
 
   mutable Mutex metrics_mu = {};
   web::Metrics metrics ABSL_GUARDED_BY(metrics_mu) = {};
@@ -37,6 +40,9 @@ class WebConnection {
   WebConnection(const WebConnection&) = delete;
   WebConnection& operator=(const WebConnection&) = delete;
 
+  void OnTarget(std::string_view target) {
+    if (port_.options.raw_target) target_ = target;
+  }
   bool OnHead(std::string_view method, std::string_view path);
   bool OnBody(std::string_view part);
   bool OnWhole();
@@ -49,6 +55,7 @@ class WebConnection {
 
   // Cuts the connection unless this is called again within the time.
   void Allow(absl::Duration time);
+  void OnLimitTimer();
   // Sets what this connection holds of the port's buffers. False: so much is not left, and it holds nothing.
   bool Hold(size_t bytes);
   void Suspend();
@@ -60,7 +67,11 @@ class WebConnection {
   MHD_Connection* const connection_;
   const int fd_;
   std::shared_ptr<const void> credentials_;  // of its TLS session, which only points to them
-  EventLoop::Timer limit_;
+  std::string address_;
+  std::string target_;
+  // Every request moves the deadline several times, so the timer follows only when it fires too early.
+  absl::Duration deadline_ = absl::InfiniteDuration();
+  EventLoop::Timer limit_ = {absl::InfiniteDuration(), 0};
   size_t held_ = 0;
   bool suspended_ = false;
   bool cut_ = false;

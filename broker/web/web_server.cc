@@ -8,8 +8,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <list>
 #include <thread>
+#include <unordered_map>
 #include <utility>
 
 #include "broker/rpc/guard/listener.h"
@@ -20,9 +20,6 @@
 
 namespace penstock::broker {
 namespace {
-
-// Of a request's head, with what the library needs to read and to answer it.
-constexpr size_t kConnectionBytes = 48 << 10;
 
 // A peer whose machine is gone is noticed in half a minute, as on the gRPC port.
 void KeepAlive(int fd) {
@@ -57,12 +54,13 @@ class WebServerImpl final : public WebServer {
     MHD_OptionItem more[] = {
         {tls_ ? MHD_OPTION_HTTPS_CERT_CALLBACK : MHD_OPTION_END, 0, reinterpret_cast<void*>(no_certificate)},
         {MHD_OPTION_END, 0, nullptr}};
-    daemon_ = MHD_start_daemon(tls_ ? flags | MHD_USE_TLS : flags, 0, nullptr, nullptr, Handle, this,
-                               MHD_OPTION_CONNECTION_LIMIT, static_cast<unsigned int>(2 * options.connections_max),
-                               MHD_OPTION_CONNECTION_MEMORY_LIMIT, kConnectionBytes, MHD_OPTION_CONNECTION_TIMEOUT,
-                               static_cast<unsigned int>(absl::ToInt64Seconds(options.idle_time_max)) + 1,
-                               MHD_OPTION_STRICT_FOR_CLIENT, 1, MHD_OPTION_NOTIFY_CONNECTION, Connected, this,
-                               MHD_OPTION_NOTIFY_COMPLETED, Completed, this, MHD_OPTION_ARRAY, more, MHD_OPTION_END);
+    daemon_ = MHD_start_daemon(
+        tls_ ? flags | MHD_USE_TLS : flags, 0, nullptr, nullptr, Handle, this, MHD_OPTION_CONNECTION_LIMIT,
+        static_cast<unsigned int>(2 * options.connections_max), MHD_OPTION_CONNECTION_MEMORY_LIMIT,
+        options.connection_bytes, MHD_OPTION_CONNECTION_TIMEOUT,
+        static_cast<unsigned int>(absl::ToInt64Seconds(options.idle_time_max)) + 1, MHD_OPTION_STRICT_FOR_CLIENT, 1,
+        MHD_OPTION_NOTIFY_CONNECTION, Connected, this, MHD_OPTION_NOTIFY_COMPLETED, Completed, this,
+        MHD_OPTION_URI_LOG_CALLBACK, Targeted, this, MHD_OPTION_ARRAY, more, MHD_OPTION_END);
     if (daemon_ == nullptr || !port_.loop->ok()) return absl::UnavailableError("out of file descriptors");
     port_.loop->Watch(MHD_get_daemon_info(daemon_, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd, EPOLLIN, [] {});
     return absl::OkStatus();
@@ -107,9 +105,12 @@ class WebServerImpl final : public WebServer {
       if (MHD_get_timeout(daemon_, &millis) == MHD_YES) time = std::min(time, absl::Milliseconds(millis));
       port_.loop->RunOnce(time);
       MHD_run(daemon_);
+      while (!port_.deferred.empty()) {
+        for (const std::function<void()>& work : std::exchange(port_.deferred, {})) work();
+      }
     }
     // The library must not stop with a connection that is suspended.
-    for (WebConnection& connection : connections_) connection.Cut();
+    for (auto& [handle, connection] : connections_) connection.Cut();
     MHD_run(daemon_);
     MHD_stop_daemon(std::exchange(daemon_, nullptr));
     port_.loop->Close();
@@ -131,15 +132,22 @@ class WebServerImpl final : public WebServer {
   static void Connected(void* self, MHD_Connection* connection, void** context, MHD_ConnectionNotificationCode what) {
     auto& server = *static_cast<WebServerImpl*>(self);
     if (what == MHD_CONNECTION_NOTIFY_STARTED) {
-      *context = &server.connections_.emplace_front(server.port_, connection, server.tls_.get());
+      *context =
+          &server.connections_.try_emplace(connection, server.port_, connection, server.tls_.get()).first->second;
     } else {
-      server.connections_.remove_if([context](const WebConnection& each) { return &each == *context; });
+      server.connections_.erase(connection);
     }
   }
 
   static WebConnection& Of(MHD_Connection* connection) {
     return *static_cast<WebConnection*>(
         MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context);
+  }
+
+  // Called with the request line, before the library decodes it.
+  static void* Targeted(void*, const char* target, MHD_Connection* connection) {
+    Of(connection).OnTarget(target == nullptr ? "" : target);
+    return nullptr;
   }
 
   // Called once a request's head is there, for each part of its body, when all of it is there, and after a wait.
@@ -161,7 +169,7 @@ class WebServerImpl final : public WebServer {
   WebPort port_;
   std::unique_ptr<WebTls> tls_;  // null: plain text
   MHD_Daemon* daemon_ = nullptr;
-  std::list<WebConnection> connections_;
+  std::unordered_map<MHD_Connection*, WebConnection> connections_;
   std::optional<absl::Duration> stop_by_;
 };
 

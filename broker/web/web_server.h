@@ -23,6 +23,10 @@ struct WebServerOptions {
   std::optional<TlsOptions> tls = std::nullopt;
   size_t connections_max = 1'000;
   size_t connections_per_address_max = 1'000;
+  // For a request's headers and I/O buffers. libmicrohttpd clears this memory after every request.
+  size_t connection_bytes = 48 << 10;
+  // Fill HttpRequest::target instead of HttpRequest::query.
+  bool raw_target = false;
   size_t body_bytes_max = 8 << 20;
   // Of all large bodies that are on their way in or out; small ones always have room.
   size_t buffer_bytes_max = 128 << 20;

@@ -73,6 +73,10 @@ void AddBulkAction(const CommandGroup& group, v1::BulkAction action, const std::
       "Process at most this many tasks [all]");
   if (action == v1::BULK_ACTION_CANCEL)
     AddField(command, spec, "--reason TEXT", "reason", "Record this reason on each task");
+  if (action == v1::BULK_ACTION_MOVE) {
+    AddField(command, spec, "--to QUEUE", "target_queue",
+             "Move the tasks to this queue [the queue from which each was dead-lettered]");
+  }
   AddField(command, spec, "--dry-run", "dry_run", "Count the matching tasks without changing them");
   command.add_flag("--wait", arguments.wait, "Show progress until the job finishes (the default)");
   command.add_flag("--detach", arguments.detach, "Print the job ID and exit while the job runs on the broker");
@@ -105,6 +109,7 @@ std::string RenderJob(const CommandContext& context, const v1::BulkJob& job) {
   facts.Add("error", Printable(job.error()));
   facts.Add("action", ActionWord(spec.action()) + (spec.dry_run() ? " (dry run: no tasks are changed)" : ""));
   facts.Add("queue", Printable(spec.filter().queue()));
+  facts.Add("target", Printable(spec.target_queue()));
   facts.Add("tasks", Describe(spec.filter()));
   if (spec.rate() > 0) facts.Add("rate", RateText(spec.rate()));
   if (spec.limit() > 0) facts.Add("limit", CountOf(spec.limit(), "task"));
@@ -167,7 +172,7 @@ absl::StatusOr<int> StopJobs(CommandContext& context, const Ids& ids) {
 
 void AddBulkCommands(const CommandGroup& root) {
   const CommandGroup group =
-      root.AddGroup("bulk", "Cancel, retry, delete or rerun all tasks that match a filter",
+      root.AddGroup("bulk", "Cancel, retry, delete, rerun or move all tasks that match a filter",
                     "penstock bulk cancel --queue mail --where 'payload.customer == 42' --dry-run\n"
                     "penstock bulk retry --queue mail --state dead --error timeout --rate 100/s\n"
                     "penstock bulk list");
@@ -189,6 +194,10 @@ void AddBulkCommands(const CommandGroup& root) {
   AddBulkAction(group, v1::BULK_ACTION_RERUN, "Enqueue new tasks with the input of finished tasks",
                 {v1::TASK_STATE_COMPLETED, v1::TASK_STATE_CANCELLED, v1::TASK_STATE_DEAD},
                 "penstock bulk rerun --queue mail --where 'payload.customer == 42' --created-after 1h --dry-run");
+  AddBulkAction(group, v1::BULK_ACTION_MOVE, "Move waiting tasks to another queue, or back from a dead-letter queue",
+                {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RETRYABLE},
+                "penstock bulk move --queue mail-failed --rate 100/s --yes\n"
+                "penstock bulk move --queue mail --type mail.digest --to digests --yes");
 
   group.Add("list", "List running jobs and jobs that finished in the last 24 hours, newest first", "penstock bulk list",
             ListJobs);

@@ -29,6 +29,8 @@ std::string_view DoneWord(v1::BulkAction action) {
       return "retried";
     case v1::BULK_ACTION_RERUN:
       return "re-enqueued";
+    case v1::BULK_ACTION_MOVE:
+      return "moved";
     default:
       return "deleted";
   }

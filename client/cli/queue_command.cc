@@ -39,6 +39,8 @@ void AddSettingFields(CLI::App& command, v1::UpdateQueueRequest* out) {
   AddRetryFields(command, FieldsOf::kQueue, settings, given);
   AddField(command, settings, "--max-crashes NUMBER", "max_crashes",
            "Quarantine a suspect task after it has crashed this many workers", 1, 100, given);
+  add("--dead-letter-queue QUEUE", "dead_letter_queue",
+      "Move tasks that run out of attempts to this existing queue instead of marking them as dead; '' turns this off");
   add("--result-retention DURATION", "result_retention", "Keep completed tasks for this long");
   add("--dead-retention DURATION", "dead_retention", "Keep dead tasks for this long");
   add("--cancelled-retention DURATION", "cancelled_retention",
@@ -145,6 +147,8 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
   facts.Add("attempts",
             fmt::format("at most {}; backoff {} up to {}, jitter {}", policy.max_attempts(), WaitsOf(policy),
                         penstock::FormatDuration(FromProto(policy.max_backoff())), policy.jitter()));
+  if (!settings.dead_letter_queue().empty())
+    facts.Add("dead letter", "to queue " + Printable(settings.dead_letter_queue()));
   if (settings.max_crashes() != 0) {
     facts.Add("max crashes", fmt::format("{}; {} now", settings.max_crashes(), CountOf(stats.suspects(), "suspect")));
   }
@@ -209,6 +213,11 @@ absl::Status CreateQueue(CommandContext& context, const v1::UpdateQueueRequest& 
   v1::CreateQueueRequest request;
   *request.mutable_queue() = given.queue();
   ASSIGN_OR_RETURN(const v1::CreateQueueResponse response, Call(context, &AdminStub::CreateQueue, request));
+  if (request.queue().settings().dead_letter_queue() != response.queue().settings().dead_letter_queue()) {
+    return absl::FailedPreconditionError(
+        "the queue was created without --dead-letter-queue, which this broker does not support; upgrade the broker, "
+        "then update the queue");
+  }
   if (request.queue().settings().has_late_threshold() && !response.queue().settings().has_late_threshold()) {
     return absl::FailedPreconditionError(
         "the queue was created without --late-threshold, which this broker does not support; upgrade the broker, then "

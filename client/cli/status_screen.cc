@@ -56,6 +56,7 @@ Row StatusRow(const v1::Worker& worker) {
   if (worker.draining()) notes.push_back("draining");
   if (stuck > 0) notes.push_back(fmt::format("{} stuck", stuck));
   const Style style = notes.empty() ? Style::kDim : Style::kYellow;
+  if (worker.pull()) notes.push_back("polling");
   // Tasks that were delivered ahead of time.
   const int prefetched = worker.running() - worker.started();
   if (prefetched > 0) notes.push_back(fmt::format("{} prefetched", prefetched));
@@ -63,10 +64,13 @@ Row StatusRow(const v1::Worker& worker) {
           {{.title = "ID"}, worker.worker_id()},
           {{.title = "SLOTS", .right = true}, fmt::format("{}/{}", worker.started() + stuck, worker.concurrency())},
           {{.title = "LAST SEEN", .right = true},
-           {penstock::FormatDuration(silence) + " ago", silence > kQuiet ? Style::kYellow : Style::kPlain}},
-          {{.title = "HOST:PID", .shrink_to = 10, .optional = 1}, fmt::format("{}:{}", worker.host(), worker.pid())},
+           {penstock::FormatDuration(silence) + " ago",
+            silence > kQuiet && !worker.pull() ? Style::kYellow : Style::kPlain}},
+          {{.title = "HOST:PID", .shrink_to = 10, .optional = 1},
+           worker.pull() ? "-" : fmt::format("{}:{}", worker.host(), worker.pid())},
           {{.title = "QUEUES", .shrink_to = 10}, absl::StrJoin(worker.queues(), ",")},
-          {{.title = "TYPES", .shrink_to = 10}, absl::StrJoin(worker.types(), ",")},
+          {{.title = "TYPES", .shrink_to = 10},
+           worker.pull() && worker.types().empty() ? "*" : absl::StrJoin(worker.types(), ",")},
           {{.title = "NOTES"}, {absl::StrJoin(notes, ", "), style}}};
 }
 

@@ -16,6 +16,7 @@
 #include "client/cli/commands.h"
 #include "client/proto_time.h"
 #include "common/access/access_file.h"
+#include "common/access/sqs_keys.h"
 #include "common/grpc/certificates.h"
 #include "common/text.h"
 #include "fmt/format.h"
@@ -29,6 +30,7 @@ namespace {
 struct TokenArguments {
   std::string who;
   std::string file;
+  std::string sqs_key_file;
   absl::Duration life = absl::Hours(90 * 24);
 };
 
@@ -73,10 +75,36 @@ absl::StatusOr<AccessPolicy> EditAccessFile(const std::string& given,
   return ParseAccessFile(text, given);
 }
 
+// link(2) never replaces a file, so concurrent commands agree on one complete key.
+absl::StatusOr<std::string> ReadOrCreateMasterKey(CommandContext& context, const std::string& path) {
+  if (access(path.c_str(), F_OK) == 0 || errno != ENOENT) return sqs_keys::ReadMasterKey(path);
+  std::string temporary = path + ".XXXXXX";
+  const int fd = mkstemp(temporary.data());
+  if (fd < 0) return CannotWrite(path);
+  const absl::Cleanup remove_temporary = [fd, &temporary] {
+    close(fd);
+    unlink(temporary.c_str());
+  };
+  const std::string key = sqs_keys::NewMasterKey() + "\n";
+  if (write(fd, key.data(), key.size()) != static_cast<ssize_t>(key.size()) || fsync(fd) != 0) return CannotWrite(path);
+  if (link(temporary.c_str(), path.c_str()) == 0) {
+    context.Note(fmt::format("created the master key {}; set it as sqs.key_file on every broker", path));
+  } else if (errno != EEXIST) {
+    return CannotWrite(path);
+  }
+  return sqs_keys::ReadMasterKey(path);
+}
+
 absl::Status CreateToken(CommandContext& context, const TokenArguments& arguments) {
   RETURN_IF_ERROR(CheckTokenOwner(arguments.who));
   if (arguments.life > absl::Hours(3'650 * 24)) return absl::InvalidArgumentError("--for: must be at most 3650d");
-  const std::string token = NewToken();
+  std::string token = NewToken();
+  std::string access_key_id;
+  if (!arguments.sqs_key_file.empty()) {
+    ASSIGN_OR_RETURN(const std::string master_key, ReadOrCreateMasterKey(context, arguments.sqs_key_file));
+    access_key_id = sqs_keys::NewAccessKeyId();
+    token = sqs_keys::DeriveSecret(master_key, access_key_id);
+  }
   const KnownToken known = {arguments.who, HashOfToken(token),
                             absl::FromUnixSeconds(absl::ToUnixSeconds(context.Now() + arguments.life))};
   if (arguments.file.empty()) {
@@ -94,14 +122,19 @@ absl::Status CreateToken(CommandContext& context, const TokenArguments& argument
                       known.who));
     }
   }
-  const nlohmann::ordered_json json = {
-      {"token", token},
-      {"who", known.who},
-      {"id", known.id()},
-      {"sha256", known.hash},
-      {"ends", absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", known.ends, absl::UTCTimeZone())}};
-  return PrintObject(context, json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace), token,
-                     [&] { return token + "\n"; });
+  nlohmann::ordered_json json = {{"token", token},
+                                 {"who", known.who},
+                                 {"id", known.id()},
+                                 {"sha256", known.hash},
+                                 {"ends", absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", known.ends, absl::UTCTimeZone())}};
+  std::string text = token;
+  if (!access_key_id.empty()) {
+    json["access_key_id"] = access_key_id;
+    json["secret_access_key"] = token;
+    text = fmt::format("AWS_ACCESS_KEY_ID={}\nAWS_SECRET_ACCESS_KEY={}", access_key_id, token);
+  }
+  return PrintObject(context, json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace), text,
+                     [&] { return text + "\n"; });
 }
 
 struct ListTokensArguments {
@@ -194,6 +227,8 @@ void AddTokenCommands(const CommandGroup& group) {
                                       CreateToken);
   AddText(create, "WHO", &created.who, "WHO", "The principal, as named in the rules")->required();
   AddText(create, "--file", &created.file, "FILE", "Edit this access file instead of printing the line to add");
+  AddText(create, "--sqs", &created.sqs_key_file, "KEY_FILE",
+          "Print AWS credentials for the SQS port, derived from this sqs.key_file (created if missing)");
   AddDuration(create, "--for", &created.life, "Expire the token after this duration", absl::Seconds(1))
       ->default_str("90d");
 

@@ -22,6 +22,7 @@ const (
 	BulkRetry  BulkAction = "retry"  // scheduled and retryable ones run now, dead ones run again
 	BulkDelete BulkAction = "delete" // tasks that wait, are dead or are cancelled
 	BulkRerun  BulkAction = "rerun"  // finished ones that kept their input
+	BulkMove   BulkAction = "move"   // waiting ones, to TargetQueue
 )
 
 // A BulkSpec says what a bulk job is to do.
@@ -32,6 +33,9 @@ type BulkSpec struct {
 	Limit  int     // done when so many have fitted; 0: all
 	Reason string  // kept with the tasks that it cancels
 	DryRun bool    // only count what fits
+
+	// TargetQueue is the target of a move. Default: the queue from which each task was dead-lettered.
+	TargetQueue string
 }
 
 // A BulkJob changes all tasks that a filter names. It runs in the broker, also over restarts.
@@ -46,6 +50,9 @@ type BulkJob struct {
 	Changed    int // of those, that were changed
 	Skipped    int // of those, that could not be
 	Error      string
+
+	// InitialBacklog is the number of tasks that were waiting when a move started.
+	InitialBacklog int
 }
 
 // Ended says whether the job is done, stopped or failed.

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
@@ -55,6 +56,8 @@ type QueueSettings struct {
 	MaxCrashes         int   // how often a task may crash workers before it is quarantined
 	// LateThreshold is how long a task may wait before the queue is reported as late. Default: 1 min; 0: never.
 	LateThreshold *time.Duration
+	// DeadLetterQueue receives the tasks that run out of attempts, which otherwise become dead. "" removes it.
+	DeadLetterQueue *string
 }
 
 // A QueuePart is the tasks of a queue that are of one type, group or FIFO key. The zero value is the whole queue.
@@ -127,6 +130,9 @@ func queueOf(queue *pb.Queue, err error) (*Queue, error) {
 	}
 	made := &Queue{}
 	shape.Read(queue, made)
+	if queue.GetSettings().GetDeadLetterQueue() == "" {
+		made.Settings.DeadLetterQueue = nil // an older broker would reject it in an update
+	}
 	return made, nil
 }
 
@@ -138,6 +144,10 @@ func (q Queues) Create(ctx context.Context, name string, settings QueueSettings)
 		return nil, err
 	}
 	response, err := ask[pb.CreateQueueResponse](ctx, q.client, "AdminService/CreateQueue", &pb.CreateQueueRequest{Queue: queue})
+	if err == nil && response.GetQueue().GetSettings().GetDeadLetterQueue() != queue.Settings.DeadLetterQueue {
+		const message = "the queue was created without DeadLetterQueue, which this broker does not support; upgrade the broker, then update the queue"
+		return nil, &Error{Message: message, code: codes.FailedPrecondition, kind: ErrState}
+	}
 	return queueOf(response.GetQueue(), err)
 }
 

@@ -8,6 +8,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/strip.h"
+#include "common/json/fast_reader.h"
 #include "common/json/rewrite.h"
 #include "common/json/syntax.h"
 #include "common/json/values.h"
@@ -179,6 +180,8 @@ absl::Status ReadMessage(std::string_view json, google::protobuf::Message* messa
     return absl::InvalidArgumentError(fmt::format("invalid {}: {}", type.name(), Excerpt(problem)));
   };
   if (!object.starts_with('{')) return invalid("expected a JSON object");
+  if (object.size() <= kValuesMax && TryReadFast(object, message)) return absl::OkStatus();
+  message->Clear();
   std::string canonical;
   RETURN_IF_ERROR(Rewrite(type, object, CanonicalizeMembers, &canonical));
   if (canonical.size() > kValuesMax && CountValues(canonical) > kValuesMax) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 #include <cstdint>
+#include <cstring>
 #include <optional>
 
 #include "absl/strings/ascii.h"
@@ -19,6 +20,19 @@ bool Consume(std::string_view* text, std::string_view prefix) {
   return true;
 }
 
+// Counts the bytes before the first quote, backslash or control character, eight at a time.
+size_t PlainPrefixSize(std::string_view text) {
+  constexpr uint64_t kOnes = 0x0101010101010101;
+  const auto below = [](uint64_t word, uint64_t limit) { return (word - kOnes * limit) & ~word & kOnes * 0x80; };
+  size_t at = 0;
+  for (uint64_t word = 0; at + sizeof(word) <= text.size(); at += sizeof(word)) {
+    std::memcpy(&word, text.data() + at, sizeof(word));
+    if ((below(word, ' ') | below(word ^ kOnes * '"', 1) | below(word ^ kOnes * '\\', 1)) != 0) break;
+  }
+  while (at < text.size() && static_cast<unsigned char>(text[at]) >= ' ' && text[at] != '"' && text[at] != '\\') ++at;
+  return at;
+}
+
 std::optional<uint32_t> TakeCodeUnit(std::string_view* text) {
   uint32_t unit = 0;
   if (!Consume(text, "\\u") || text->size() < 4) return std::nullopt;
@@ -28,7 +42,7 @@ std::optional<uint32_t> TakeCodeUnit(std::string_view* text) {
 }
 
 // Returns the code point of the escape sequence at the start of `text`, if it is valid.
-std::optional<uint32_t> TakeEscape(std::string_view* text) {
+std::optional<uint32_t> TakeEscape(std::string_view* text, Surrogates surrogates) {
   constexpr std::string_view kLetters = "\"\\/bfnrt";
   constexpr std::string_view kCharacters = "\"\\/\b\f\n\r\t";
   if (text->size() < 2) return std::nullopt;
@@ -38,8 +52,13 @@ std::optional<uint32_t> TakeEscape(std::string_view* text) {
   }
   const std::optional<uint32_t> high = TakeCodeUnit(text);
   if (!high || *high < 0xD800 || *high > 0xDFFF) return high;
+  const std::string_view after_high = *text;
   const std::optional<uint32_t> low = TakeCodeUnit(text);
-  if (*high > 0xDBFF || !low || *low < 0xDC00 || *low > 0xDFFF) return std::nullopt;
+  if (*high > 0xDBFF || !low || *low < 0xDC00 || *low > 0xDFFF) {
+    if (surrogates == Surrogates::kPaired) return std::nullopt;
+    *text = after_high;
+    return high;
+  }
   return 0x10000 + ((*high - 0xD800) << 10) + (*low - 0xDC00);
 }
 
@@ -53,7 +72,7 @@ void AppendCodePoint(uint32_t point, std::string* out) {
 // Iterative, so that deep nesting cannot overflow the stack.
 class Validator {
  public:
-  explicit Validator(std::string_view text) : rest_(text) {}
+  Validator(std::string_view text, Surrogates surrogates) : rest_(text), surrogates_(surrogates) {}
 
   // Returns what was expected at rest(), or null if the text is valid.
   const char* Run() {
@@ -100,9 +119,9 @@ class Validator {
 
   bool StringBody() {
     while (true) {
-      Skip([](unsigned char c) { return c >= ' ' && c != '"' && c != '\\'; });
+      rest_.remove_prefix(PlainPrefixSize(rest_));
       if (!rest_.starts_with('\\')) return Consume(&rest_, "\"");
-      if (!TakeEscape(&rest_)) return false;
+      if (!TakeEscape(&rest_, surrogates_)) return false;
     }
   }
 
@@ -117,16 +136,17 @@ class Validator {
   }
 
   std::string_view rest_;
+  const Surrogates surrogates_;
 };
 
 }  // namespace
 
-absl::Status CheckSyntax(std::string_view text) {
+absl::Status CheckSyntax(std::string_view text, Surrogates surrogates) {
   if (text.find('\0') != std::string_view::npos) {
     return absl::InvalidArgumentError("invalid JSON: the input is UTF-16 or binary; encode it as UTF-8");
   }
   if (!IsUtf8(text)) return absl::InvalidArgumentError("invalid JSON: the input is not UTF-8");
-  Validator validator(text);
+  Validator validator(text, surrogates);
   const char* const expected = validator.Run();
   if (expected == nullptr) return absl::OkStatus();
   const std::string_view before = text.substr(0, text.size() - validator.rest().size());
@@ -136,17 +156,28 @@ absl::Status CheckSyntax(std::string_view text) {
                                                 1 + before.size() - line_start, expected));
 }
 
-std::string Quote(std::string_view text) {
-  std::string literal = "\"";
-  for (const char c : text) {
-    if (c == '"' || c == '\\') literal += '\\';
-    if (static_cast<unsigned char>(c) >= ' ') {
-      literal += c;
+void AppendQuoted(std::string_view text, std::string* out) {
+  *out += '"';
+  while (true) {
+    const size_t plain = PlainPrefixSize(text);
+    *out += text.substr(0, plain);
+    if (plain == text.size()) break;
+    const char c = text[plain];
+    *out += '\\';
+    if (c >= ' ') {
+      *out += c;
     } else {
-      literal += fmt::format("\\u{:04x}", static_cast<int>(c));
+      *out += c < 0x10 ? "u000" : "u001";
+      *out += "0123456789abcdef"[c & 0xF];
     }
+    text.remove_prefix(plain + 1);
   }
-  literal += '"';
+  *out += '"';
+}
+
+std::string Quote(std::string_view text) {
+  std::string literal;
+  AppendQuoted(text, &literal);
   return literal;
 }
 
@@ -156,7 +187,7 @@ std::string Unquote(std::string_view literal) {
     const std::string_view plain = rest.substr(0, rest.find('\\'));
     text += plain;
     rest.remove_prefix(plain.size());
-    const std::optional<uint32_t> point = TakeEscape(&rest);
+    const std::optional<uint32_t> point = TakeEscape(&rest, Surrogates::kAny);
     if (!point) break;
     AppendCodePoint(*point, &text);
   }
@@ -177,7 +208,8 @@ std::string_view TakeValue(std::string_view* contents) {
     if (c == '{' || c == '[') ++depth;
     if (c == '}' || c == ']') --depth;
     if (c != '"') continue;
-    for (++at; text[at] != '"'; ++at) at += text[at] == '\\' ? 1 : 0;
+    at += 1 + PlainPrefixSize(text.substr(at + 1));
+    while (text[at] != '"') at += 2 + PlainPrefixSize(text.substr(at + 2));
   }
   contents->remove_prefix(std::min(at + 1, text.size()));
   return ToStd(absl::StripAsciiWhitespace(ToAbsl(text.substr(0, at))));

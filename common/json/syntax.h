@@ -11,11 +11,15 @@
 
 namespace penstock::api_json {
 
+// With kAny, Unquote turns an unpaired surrogate into three bytes that are not valid UTF-8.
+enum class Surrogates { kPaired, kAny };
+
 // Checks RFC 8259. INVALID_ARGUMENT names the line and column.
-absl::Status CheckSyntax(std::string_view text);
+absl::Status CheckSyntax(std::string_view text, Surrogates surrogates = Surrogates::kPaired);
 
 // Returns a JSON string literal.
 std::string Quote(std::string_view text);
+void AppendQuoted(std::string_view text, std::string* out);
 
 // The remaining functions require parts of a text that passed CheckSyntax.
 

@@ -19,12 +19,13 @@ services:
   broker:
     <<: *penstock
     build: ../..
-    command: [penstock-broker, --config, /etc/penstock/broker.yaml, --web.hosts, broker]
+    command: [penstock-broker, --config, /etc/penstock/broker.yaml, --web.hosts, broker, --sqs.address, "0.0.0.0:9324"]
     environment:
       PENSTOCK_INSECURE_ALLOW_PLAINTEXT: "true"
     ports:
       - 127.0.0.1:7420:7420 # gRPC
       - 127.0.0.1:7423:7423 # dashboard and HTTP API
+      - 127.0.0.1:9324:9324 # SQS
     volumes:
       - broker-data:/var/lib/penstock
     healthcheck:

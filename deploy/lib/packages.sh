@@ -40,6 +40,11 @@ test_packages=(
 # Caches, load balancers and the example applications' database; install them with ensure_proxies.
 proxy_packages=(haproxy nginx libnginx-mod-stream varnish postgresql)
 
+# The PHP and Java clients of tests/sqs.
+sqs_client_packages=(php-cli php-symfony-amazon-sqs-messenger php-symfony-event-dispatcher)
+command -v javac >/dev/null || sqs_client_packages+=(default-jdk-headless)
+command -v mvn >/dev/null || sqs_client_packages+=(maven)
+
 # For deploy/package.
 # shellcheck disable=SC2034
 {

@@ -102,7 +102,8 @@ TEST(DestinationTest, EveryMethodNamesWhatItIsAboutOrHasARule) {
     }
   }
   // The empty requests of the others name no queue.
-  EXPECT_THAT(of_partition_0, ElementsAre("EnqueueMany", "FollowAudit", "GetDemand", "ListAuditEntries", "Work"));
+  EXPECT_THAT(of_partition_0,
+              ElementsAre("EnqueueMany", "FollowAudit", "GetDemand", "Lease", "ListAuditEntries", "Work"));
 }
 
 TEST(MergingTest, EveryFanOutKeepsTheDataOfItsPartitions) {

@@ -33,6 +33,8 @@ def programs_of(root):
             programs[name] = tests_of([source for source in sources if source.exists()])
         for name in re.findall(r"penstock_check\((\S+)", text):
             programs.setdefault(name, set())
+        for name in re.findall(r"penstock_sqs_check\((\S+)", text):
+            programs.setdefault(f"sqs_{name}", set())
     return programs
 
 

@@ -59,6 +59,12 @@ void ApiWorld::Post(Command command) {
   use_lease(std::get_if<ApplyStepCommand>(&command));
   use_lease(std::get_if<GetStepsCommand>(&command));
   use_lease(std::get_if<ListChildrenCommand>(&command));
+  if (auto* report = std::get_if<pull::ReportCommand>(&command)) {
+    for (pull::Extension& extension : report->extensions) use_lease(&extension);
+    if (report->input != nullptr) {
+      for (TaskOutcome& outcome : report->input->outcomes) use_lease(&outcome);
+    }
+  }
   std::visit(
       [&](auto& named) {
         if constexpr (requires { named.ticket; }) named.ticket = driver().NewTicket();
@@ -76,6 +82,12 @@ void ApiWorld::Hear(Effects effects) {
   }
   for (Reply& reply : effects.replies) {
     CheckAnswer(reply.status);
+    if (const auto* poll = std::get_if<pull::PollReply>(&reply.value)) {
+      for (const pull::LeasedTask& task : poll->tasks) {
+        fuzz::Touch(task.delivery.spec);
+        lent_.push_back({task.delivery.task, task.delivery.token});
+      }
+    }
     if (edge_ == nullptr || !edge_->Hear(&reply)) Show(reply);
   }
 }

@@ -148,6 +148,10 @@ def stories(classes):
                   call("ExplainTask", **task), wait(60), wait(2), call("ListStepChildren", **task, step="a"),
                   call("RetryWorkflow", **task, from_step="a"), call("SignalTask", **task, name="go"),
                   call("GetWorkflow", **task), call("CancelTask", **task)],
+        "pull": [call("Lease", queues=["mail"], wait="20s", request_id="r"), enqueue(), enqueue(key="k"),
+                 call("Lease", queues=["mail"], request_id="r"), call("Lease", queues=["mail"], max_tasks=5),
+                 call("Extend", queue="mail", leases=[{**task, "checkpoint": "eA=="}]), call("GetStatus"),
+                 call("Finish", queue="mail", outcomes=[{**task, "completed": {}}]), wait(60), wait(60)],
         "steps": [enqueue(), hello, call("ReadSteps", **task), call("ApplyStep", **task, name="r", run={}),
                   call("ApplyStep", **task, name="w", signal={"name": "go", "timeout": "30s"}),
                   call("ApplyStep", **task, name="c", call={"queue": "mail", "type": "send"}),
@@ -197,6 +201,10 @@ def write_requests(classes):
         "update": '{"taskId": "t", "spec": {"payload": "eA==", "delay": "1.5s", "runTime": null}, "updateMask": "delay,runTimeout"}',
         "access": "rules:\n  - {who: [ann], queues: ['a-*'], rights: [read]}\ntokens:\n"
                   f"- who: ann\n  sha256: {'a' * 64}\n  ends: 2030-01-01\n",
+        "fast": '{"tasks": [{"queue": "q", "priority": -2, "delay": "90m", "runTimeout": "1.5s", "payload": "eHk=", '
+                '"tags": ["a", "\\"b"], "headers": {"a": "", "b": "c"}}, {"payloadText": "x", "contentType": ""}]}',
+        "outcomes": '{"goodbye": true, "credit": 2, "outcomes": [{"taskId": "t", "fencingToken": "7", "completed": {}}]}',
+        "doubles": '{"tasks": [{"runTime": "2030-03-01T10:00:00.5Z", "retryPolicy": {"multiplier": 1.1000000000000003}}]}',
         "range": "bytes=10-20",
         "values": '{"tasks": [{"delay": "1h 30m", "payload": null, "payloadText": "a", "retryPolicy": {"backoff": "fixed"}}]}',
         "time": '{"spec": {"runTime": "2030-03-01 10:00+0100", "priority": "x"}, "revision": "1,000"}',
@@ -364,6 +372,24 @@ def write_texts():
         write("junit", document.name, b"\x07" + document.read_bytes())
 
 
+def write_sqs():
+    scope = "AKID/19700101/us-east-1/sqs/aws4_request"
+    for name, text in {
+        "json_send": '{"QueueUrl": "q", "MessageBody": "a\\r\\ud83d\\ude00", "DelaySeconds": 5, "context": {"account": "1"}, '
+                     '"MessageAttributes": {"a": {"DataType": "Binary", "BinaryValue": "AP8=", "StringListValues": []}}}',
+        "json_batch": '{"Entries": [{"Id": "a", "MessageBody": "\\ud83d\\u00e4", "VisibilityTimeout": "0"}, null, {}]}',
+        "json_queue": '{"QueueName": "q", "Attributes": {"FifoQueue": true}, "tags": [], "AttributeNames": ["All"]}',
+        "query_batch": "SendMessageBatchRequestEntry.10.MessageBody=a+%0D%3C&SendMessageBatchRequestEntry.2.DelaySeconds=1"
+                       "&SendMessageBatchRequestEntry.2.MessageAttribute.1.Value.BinaryValue=AP8%3D&context.account=1",
+        "query_queue": "QueueName=q&Attribute.1.Name=a&Attribute.1.Value=&Tag.Key=k&AttributeName.1=All&TagKey=",
+        "signed": f"authorization=AWS4-HMAC-SHA256 Credential={scope}, SignedHeaders=host;x-amz-date, Signature=00"
+                  "&x-amz-date=19700101T000000Z&host=a  b&target=/a/../../b//%2520/?c",
+        "presigned": f"X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential={scope}&X-Amz-SignedHeaders=host"
+                     f"&X-Amz-Date=19700101T000000Z&X-Amz-Expires=60&X-Amz-Signature={'0' * 64}",
+    }.items():
+        write("sqs", name, text.encode())
+
+
 def main():
     with tempfile.TemporaryDirectory() as folder:
         classes = messages(folder)
@@ -371,6 +397,7 @@ def main():
         write_records(classes)
     kinds = write_stored()
     write_texts()
+    write_sqs()
     print({kind: len(bodies) for kind, bodies in kinds.items()})
 
 

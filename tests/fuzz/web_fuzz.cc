@@ -14,6 +14,7 @@
 #include "broker/web/trusted_proxies.h"
 #include "broker/web/web_options.h"
 #include "common/access/access_file.h"
+#include "common/json/fast_reader.h"
 #include "common/json/reader.h"
 #include "common/json/syntax.h"
 #include "common/text.h"
@@ -21,6 +22,7 @@
 #include "google/protobuf/util/json_util.h"
 #include "nlohmann/json.hpp"
 #include "penstock/v1/task_service.pb.h"
+#include "penstock/v1/worker_service.pb.h"
 #include "tests/fuzz/fuzz_input.h"
 
 namespace penstock::broker {
@@ -36,6 +38,18 @@ void TryJson(std::string_view text) {
   // What Protobuf's parser accepts keeps its meaning.
   if (Request expected; google::protobuf::util::JsonStringToMessage(std::string(text), &expected).ok()) {
     FUZZ_CHECK(request.DebugString() == expected.DebugString());
+  }
+  // The fast reader accepts nothing that the full one rejects or reads differently. Long input takes the full one.
+  if (Request fast; api_json::TryReadFast(api_json::Trim(text), &fast)) {
+    Request full;
+    FUZZ_CHECK(api_json::ReadMessage(std::string(api_json::Trim(text)).insert(1, 250'000, ' '), &full).ok());
+    FUZZ_CHECK(fast.DebugString() == full.DebugString());
+  }
+  // A parsed copy, so that both writers see its maps in the same order.
+  Request copy;
+  FUZZ_CHECK(copy.ParseFromString(request.SerializeAsString()));
+  if (std::string expected; google::protobuf::util::MessageToJsonString(copy, &expected).ok()) {
+    FUZZ_CHECK(WriteJson(copy, /*plain_bytes=*/false).value_or("") == expected);
   }
   // Protobuf reads some values that it does not write, such as a path with capitals in a mask.
   const absl::StatusOr<std::string> standard = WriteJson(request, /*plain_bytes=*/false);
@@ -118,6 +132,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string_view text = penstock::fuzz::TextOf(data, size);
   TryJson<penstock::v1::EnqueueManyRequest>(text);
   TryJson<penstock::v1::UpdateTaskRequest>(text);
+  TryJson<penstock::v1::WorkRequest>(text);
   TrySyntax(text);
   TryParameters<penstock::v1::EnqueueRequest>(text);
   TryParameters<penstock::v1::ListTasksRequest>(text);

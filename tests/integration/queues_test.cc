@@ -81,6 +81,8 @@ TEST_F(QueuesTest, EverySettingOfTheApiCanBeGivenChangedAndRead) {
   settings.keep_input = true;
   settings.max_crashes = 5;
   settings.late_threshold = absl::ZeroDuration();
+  settings.dead_letter_queue = "failed";
+  ASSERT_TRUE(queues().Create("failed").ok());
   const auto created = queues().Create("created", settings);
   ASSERT_TRUE(created.ok()) << created.status();
   const v1::QueueSettings wanted = Read("created");

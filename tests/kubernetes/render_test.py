@@ -15,7 +15,7 @@ from tools import BIN, CHART, ROOT, CommandError, Json, render, run, settings
 
 EVERYTHING = (
     *("cluster", "secure", "workers", "cluster.tls.secretName=peers", "backup.enabled=true", "restore.enabled=true"),
-    *("workers.mail.autoscaling.enabled=true", "metrics.podMonitor.enabled=true"),
+    *("workers.mail.autoscaling.enabled=true", "metrics.podMonitor.enabled=true", "sqs.enabled=true"),
 )
 OWN_ETCD = ("cluster.etcd.endpoints={a:2379,b:2379}", "cluster.etcd.user=ann", "cluster.etcd.passwordSecretName=etcd")
 
@@ -41,6 +41,7 @@ def check_config(objects: dict[str, Json], workload: str, flag: str = "--check-c
         pems = {"ca.crt": "ca.pem", "tls.crt": "broker.pem", "tls.key": "broker.key"}
         secret = {key: (directory / file).read_text() for key, file in pems.items()}
         secret |= {"access.yaml": "rules: [{who: [a], queues: [b], rights: [all]}]", "token": "x", "password": "x"}
+        secret["sqs.key"] = "x" * 32
         files = dict(objects[f"ConfigMap/{sources[0]['configMap']['name']}"]["data"])
         files |= {item["path"]: secret[item["key"]] for source in sources[1:] for item in source["secret"]["items"]}
 
@@ -71,6 +72,14 @@ class Traps(unittest.TestCase):
         for spec in self.stateful_sets():
             self.assertEqual(spec["podManagementPolicy"], "Parallel")
             self.assertTrue(self.objects[f"Service/{spec['serviceName']}"]["spec"]["publishNotReadyAddresses"])
+
+    def test_the_sqs_port_is_configured_and_reachable_only_when_enabled(self) -> None:
+        default = render()
+        for kind in ("ConfigMap", "StatefulSet", "Service", "NetworkPolicy"):
+            self.assertRegex(str(self.objects[f"{kind}/penstock"]), r"\b9324\b")
+            self.assertNotRegex(str(default[f"{kind}/penstock"]), r"\b9324\b")
+        for kind in ("ConfigMap", "StatefulSet"):
+            self.assertIn("access/sqs.key", str(self.objects[f"{kind}/penstock"]))
 
     def test_followers_become_ready(self) -> None:
         [broker] = pod_templates(self.objects)["StatefulSet/penstock"]["spec"]["containers"]

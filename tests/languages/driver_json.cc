@@ -69,7 +69,7 @@ struct Words<ThrottlePer> {
 template <>
 struct Words<BulkAction> {
   static constexpr int kFirst = 1;
-  static constexpr const char* kWords[] = {"cancel", "retry", "delete", "rerun"};
+  static constexpr const char* kWords[] = {"cancel", "retry", "delete", "rerun", "move"};
 };
 template <>
 struct Words<BulkJobState> {
@@ -286,6 +286,7 @@ Json Show(const QueueSettings& settings) {
   Put("result_retention", settings.result_retention, &json);
   Put("cancelled_retention", settings.cancelled_retention, &json);
   Put("dead_retention", settings.dead_retention, &json);
+  Put("dead_letter_queue", settings.dead_letter_queue, &json);
   Put("late_threshold", settings.late_threshold, &json);
   Put("max_waiting", settings.max_waiting, &json);
   Put("max_waiting_bytes", settings.max_waiting_bytes, &json);
@@ -459,6 +460,7 @@ QueueSettings ToQueueSettings(const Json& settings) {
   Take(settings, "result_retention", &out.result_retention);
   Take(settings, "cancelled_retention", &out.cancelled_retention);
   Take(settings, "dead_retention", &out.dead_retention);
+  Take(settings, "dead_letter_queue", &out.dead_letter_queue);
   Take(settings, "late_threshold", &out.late_threshold);
   Take(settings, "max_waiting", &out.max_waiting);
   Take(settings, "max_waiting_bytes", &out.max_waiting_bytes);

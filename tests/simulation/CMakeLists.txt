@@ -18,3 +18,4 @@ penstock_check(simulation_seeds COMMAND penstock-sim --jobs 2 --shrink DEFAULT -
 
 set(PENSTOCK_AREA simulation)
 add_subdirectory(workflows)
+add_subdirectory(pull)

@@ -93,6 +93,22 @@ void CoreDriver::MoveWallClock(Span by) {
   core_->SetClock({0, 0, wall_offset_});
 }
 
+void CoreDriver::RestartFrom(const StoreReader& data) {
+  CommitBatch batch;
+  for (int i = 0; i < kFamilyCount; ++i) {
+    const auto family = static_cast<Family>(i);
+    batch.DeleteRange(family, std::string(1, '\0'), "\xff");
+    const auto copy = [&](std::string_view key, std::string_view value) {
+      batch.Put(family, key, value);
+      return true;
+    };
+    ASSERT_TRUE(data.Scan(family, "", "", copy).ok());
+  }
+  ASSERT_TRUE(store().Commit(batch, true).ok());
+  EXPECT_EQ(Recount(), "");
+  Crash();
+}
+
 void CoreDriver::Crash(size_t commits_kept) {
   for (; !in_flight_.empty(); in_flight_.pop_front()) {
     if (!in_flight_.front().writes_something) continue;

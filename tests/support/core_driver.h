@@ -35,6 +35,8 @@ class CoreDriver {
   // The broker dies and comes back: of the batches in flight the first `commits_kept` reached the store, the others are
   // lost, and the effects of all of them. The elapsed clock starts anew.
   void Crash(size_t commits_kept = 0);
+  // Replaces the contents of the store, checks them and restarts the core.
+  void RestartFrom(const StoreReader& data);
 
   // From now on a step leaves this many batches in flight, as the engine does while it syncs.
   void set_pipeline_depth(size_t depth) { depth_ = depth; }

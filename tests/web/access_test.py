@@ -28,6 +28,9 @@ NEEDS = {
         "its",
         {"hello": {"workerName": "w", "queues": ["mail-a"], "types": [{"type": "x"}], "concurrency": 1}},
     ),
+    "Lease": ("work", "its", {"queues": ["mail-a"], "types": ["x"]}),
+    "Extend": ("work", "its", IN_QUEUE | {"leases": [TASK]}),
+    "Finish": ("work", "its", IN_QUEUE | {"outcomes": [TASK | {"completed": {}}]}),
     "ValidateWorkflow": (
         "enqueue",
         "its",

@@ -125,6 +125,7 @@ worker list => mailer
 worker drain mailer
 queue create mail-new
 queue list => mail-new
+bulk move --queue mail-new --to mail --yes
 queue get mail
 queue watch mail --timeout 500ms
 queue update mail --max-attempts 3

@@ -1,6 +1,7 @@
 #include "broker/api/access/claims.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "common/status.h"
@@ -9,6 +10,9 @@
 namespace penstock::broker {
 namespace {
 
+// The other permissions include read.
+constexpr std::array kBasicRights = {Right::kEnqueue, Right::kWork, Right::kRead};
+
 void FindQueuesOfTask(Api& api, const std::string& id, absl::Duration max_age, FoundQueues done) {
   v1::GetTaskRequest request;
   request.set_task_id(id);
@@ -16,7 +20,20 @@ void FindQueuesOfTask(Api& api, const std::string& id, absl::Duration max_age, F
       api, request, max_age, [](auto& found) { return QueueNames{found.task().spec().queue()}; }, std::move(done));
 }
 
+absl::Status CheckAnyRight(const Grant& grant, const Claim& claim) {
+  for (const std::string& queue : claim.queues) {
+    if (!HasAnyRight(grant, queue)) return grant.Check(claim.rights.front(), queue);
+  }
+  const auto allowed = [&](Right right) { return grant.AllowsSomewhere(right); };
+  if (std::any_of(kBasicRights.begin(), kBasicRights.end(), allowed)) return absl::OkStatus();
+  return grant.Lacks(claim.rights.front(), "any queue");
+}
+
 }  // namespace
+
+bool HasAnyRight(const Grant& grant, std::string_view queue) {
+  return std::any_of(kBasicRights.begin(), kBasicRights.end(), [&](Right right) { return grant.Allows(right, queue); });
+}
 
 const ResourceType kTaskResource = {"task", FindQueuesOfTask};
 
@@ -27,6 +44,7 @@ Claim ClaimOf(const Method& method, const google::protobuf::Message& request) {
 }
 
 absl::Status CheckClaim(const Grant& grant, const Claim& claim, const QueueNames* of_subject) {
+  if (claim.any_right) return CheckAnyRight(grant, claim);
   for (const Right right : claim.rights) {
     for (const std::string& queue : claim.queues) RETURN_IF_ERROR(grant.Check(right, queue));
     const auto allowed = [&](const std::string& queue) { return grant.Allows(right, queue); };
@@ -43,6 +61,12 @@ absl::Status CheckClaim(const Grant& grant, const Claim& claim, const QueueNames
       RETURN_IF_ERROR(grant.Check(Right::kReadPayloads, queue));
   }
   return claim.enqueues_into ? grant.Check(Right::kEnqueue, *claim.enqueues_into) : absl::OkStatus();
+}
+
+void ClaimDeadLetterQueue(const std::string& source, const std::string& target, Claim* claim) {
+  if (target.empty()) return;
+  claim->extra.emplace(Right::kReadPayloads, source);
+  claim->enqueues_into = target;
 }
 
 void ClaimTaskFilter(const v1::TaskFilter& filter, Claim* claim) {

@@ -47,7 +47,10 @@ struct Claim {
   std::set<std::pair<Right, std::string>> extra = {};
   // Queues whose results go to the subject. Each needs read-payloads, unless it is the subject's own.
   std::set<std::string> result_queues = {};
+  bool any_right = false;  // the call needs nothing but some permission for each of `queues`
 };
+
+bool HasAnyRight(const Grant& grant, std::string_view queue);
 
 // REQUIRES: `request` has the type of method.request.
 Claim ClaimOf(const Method& method, const google::protobuf::Message& request);
@@ -58,6 +61,9 @@ absl::Status CheckClaim(const Grant& grant, const Claim& claim, const std::vecto
 
 // Claims the filter's queue. A condition on payloads reveals their content, so it also needs read-payloads.
 void ClaimTaskFilter(const v1::TaskFilter& filter, Claim* claim);
+
+// Dead-lettering enqueues into `target` (empty: none), where the payloads of `source` can then be read.
+void ClaimDeadLetterQueue(const std::string& source, const std::string& target, Claim* claim);
 
 // Implements ResourceType::find_queues with a request that reads the resource. `queues_of` returns at least one name.
 template <class Response>

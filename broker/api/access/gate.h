@@ -19,7 +19,7 @@ namespace penstock::broker {
 // Who calls, as far as the transport knows.
 struct Caller {
   std::string address;
-  std::string_view via;  // "grpc" or "web"
+  std::string_view via;  // "grpc", "web" or "sqs"
   Credentials credentials = {};
   bool read_only = false;                         // the port changes nothing
   absl::Duration max_age = absl::ZeroDuration();  // of an answer that is good enough, where the method has shared ones

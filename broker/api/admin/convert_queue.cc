@@ -93,6 +93,18 @@ struct CountUpTo {
   }
 };
 
+struct DeadLetterTarget {
+  absl::Status Read(const GivenSetting& given, std::string* out) const {
+    *out = given.all.dead_letter_queue();
+    if (out->empty()) return absl::OkStatus();
+    RETURN_IF_ERROR(CheckName(given.at, *out, given.limits.name));
+    return CheckPartition(given.at, *out, given.limits);
+  }
+  void Show(const std::string& value, const FieldDescriptor*, v1::QueueSettings* out) const {
+    out->set_dead_letter_queue(value);
+  }
+};
+
 struct Retries {
   absl::Status Read(const GivenSetting& given, RetryPolicy* out) const {
     ASSIGN_OR_RETURN(const auto policy, ToRetryPolicyChange(given.at, given.all.retry_policy(), given.limits));
@@ -151,6 +163,7 @@ void VisitSettings(Visit visit) {
   visit("keep_input", &S::keep_input, &C::keep_input, AnyValue<bool>{&M::keep_input, &M::set_keep_input});
   visit("max_crashes", &S::max_crashes, &C::max_crashes, CountUpTo{100});
   visit("late_threshold", &S::late_threshold, &C::late_threshold, SpanWithin{0, &ApiLimits::postpone_max});
+  visit("dead_letter_queue", &S::dead_letter_queue, &C::dead_letter_queue, DeadLetterTarget());
 }
 
 const FieldDescriptor* SettingField(const char* name) { return v1::QueueSettings::descriptor()->FindFieldByName(name); }
@@ -393,6 +406,8 @@ void ToProto(const WorkerView& worker, v1::Worker* out) {
   out->set_draining(worker.draining);
   for (TaskId task : worker.stuck_tasks) out->add_stuck_task_ids(task.ToString());
   SetDuration(worker.oldest_run, out->mutable_oldest_run());
+  out->set_pull(worker.pull);
+  out->set_waiting_polls(static_cast<int32_t>(worker.waiting_polls));
   out->mutable_labels()->insert(worker.labels.begin(), worker.labels.end());
 }
 

@@ -84,7 +84,10 @@ void ListKeys(Api& api, const v1::ListKeysRequest& request, v1::ListKeysResponse
 // --- scopes and routes ---
 
 constexpr auto kClaimQueueName = [](const auto& request, Claim* claim) { claim->queues = {request.name()}; };
-constexpr auto kClaimQueueMessage = [](const auto& request, Claim* claim) { claim->queues = {request.queue().name()}; };
+constexpr auto kClaimQueueMessage = [](const auto& request, Claim* claim) {
+  claim->queues = {request.queue().name()};
+  ClaimDeadLetterQueue(request.queue().name(), request.queue().settings().dead_letter_queue(), claim);
+};
 
 void FilterQueues(const Grant& grant, v1::ListQueuesResponse* response) {
   KeepItems(response->mutable_queues(),

@@ -10,6 +10,7 @@
 #include "broker/api/access/withhold.h"
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
+#include "broker/api/tasks/convert.h"
 #include "common/status.h"
 #include "fmt/format.h"
 
@@ -38,6 +39,15 @@ absl::Status CheckStates(const v1::BulkJobSpec& spec) {
                     WordsOf({state}), WordsOf(valid)));
   }
   return absl::OkStatus();
+}
+
+absl::Status CheckTargetQueue(const v1::BulkJobSpec& spec, const ApiLimits& limits) {
+  const FieldPath at("spec.target_queue");
+  if (spec.target_queue().empty()) return absl::OkStatus();
+  if (spec.action() != v1::BULK_ACTION_MOVE) return BadField(at, "applies only when moving tasks; omit it");
+  if (spec.target_queue() == spec.filter().queue()) return BadField(at, "must differ from the filter's queue");
+  RETURN_IF_ERROR(CheckName(at, spec.target_queue(), limits.name));
+  return CheckPartition(at, spec.target_queue(), limits);
 }
 
 // Answers with the job, once it comes.
@@ -147,6 +157,10 @@ void ClaimStartBulkJob(const v1::StartBulkJobRequest& request, Claim* claim) {
     claim->rights = {Right::kAdminister};
   } else if (spec.action() == v1::BULK_ACTION_RERUN) {
     claim->rights.push_back(Right::kEnqueue);
+  } else if (spec.action() == v1::BULK_ACTION_MOVE) {
+    // Without a target, the job checks the enqueue permission for each task's source queue.
+    claim->rights.push_back(Right::kReadPayloads);
+    if (!spec.target_queue().empty()) claim->enqueues_into = spec.target_queue();
   }
   ClaimTaskFilter(spec.filter(), claim);
 }
@@ -183,6 +197,8 @@ std::vector<v1::TaskState> StatesOf(v1::BulkAction action) {
               v1::TASK_STATE_DEAD,      v1::TASK_STATE_CANCELLED, v1::TASK_STATE_BLOCKED};
     case v1::BULK_ACTION_RERUN:
       return {v1::TASK_STATE_COMPLETED, v1::TASK_STATE_CANCELLED, v1::TASK_STATE_DEAD};
+    case v1::BULK_ACTION_MOVE:
+      return {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RETRYABLE};
     default:
       return {};
   }
@@ -201,6 +217,8 @@ absl::StatusOr<std::shared_ptr<const TaskFilter>> ToBulkFilter(const v1::BulkJob
   // What a retry did not help is not retried again and again by the same job, and a task that dies later is not
   // deleted. One that failed meanwhile is cancelled all the same.
   if (spec.action() != v1::BULK_ACTION_CANCEL) filter.set_settled_by(begin);
+  // A moved task that fails again returns to the dead-letter queue, and must stay there.
+  if (spec.action() == v1::BULK_ACTION_MOVE) filter.set_created_by(begin);
   return std::make_shared<const TaskFilter>(std::move(filter));
 }
 
@@ -210,9 +228,9 @@ absl::StatusOr<BulkOrder> ToOrder(const v1::StartBulkJobRequest& request, const 
   order.spec = request.spec();
   v1::BulkJobSpec& spec = order.spec;
   if (StatesOf(spec.action()).empty()) {
-    return BadField(FieldPath(at, "action"),
-                    "must be BULK_ACTION_CANCEL, BULK_ACTION_RETRY, BULK_ACTION_DELETE or "
-                    "BULK_ACTION_RERUN");
+    return BadField(
+        FieldPath(at, "action"),
+        "must be BULK_ACTION_CANCEL, BULK_ACTION_RETRY, BULK_ACTION_DELETE, BULK_ACTION_RERUN or BULK_ACTION_MOVE");
   }
   if (!spec.has_filter()) return BadField(FieldPath(at, "filter"), "is required");
   if (spec.keep_selection() && !spec.dry_run()) return BadField(FieldPath(at, "keep_selection"), "requires dry_run");
@@ -225,6 +243,7 @@ absl::StatusOr<BulkOrder> ToOrder(const v1::StartBulkJobRequest& request, const 
   // First what is wrong with the filter itself.
   RETURN_IF_ERROR(ToBulkFilter(spec, limits, now).status());
   RETURN_IF_ERROR(CheckStates(spec));
+  RETURN_IF_ERROR(CheckTargetQueue(spec, limits));
   if (spec.filter().states().empty()) {
     for (v1::TaskState state : StatesOf(spec.action())) spec.mutable_filter()->add_states(state);
   }

@@ -90,6 +90,7 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
     same->second->starting.push_back(std::move(done));
     return;
   }
+  if (const absl::Status sole = CheckSoleMove(order); !sole.ok()) return refuse(sole);
   if (!HasRoomFor(order.spec.filter().queue())) {
     return refuse(LimitReached(
         "limits.bulk_jobs",
@@ -113,13 +114,14 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
   job->view.set_state(v1::BULK_JOB_STATE_RUNNING);
   SetTimestamp(wall, job->view.mutable_create_time());
   job->request = order.request;
-  if (order.spec.action() == v1::BULK_ACTION_RERUN) job->grant = std::move(order.grant);
+  if (order.spec.action() == v1::BULK_ACTION_RERUN || job->moves()) job->grant = std::move(order.grant);
   job->filter = std::move(order.filter);
   job->selection = std::move(order.selection);
   job->selection_hash = order.selection_hash;
   if (order.spec.keep_selection()) job->counted = std::make_shared<TaskSelection>();
   job->starting.push_back(std::move(done));
   jobs_.emplace(job->view.job_id(), job);
+  if (job->moves()) return PrepareMove(job, !order.spec.target_queue().empty(), effects);
   // The core tells whether there is such a queue.
   ListLanesCommand queue;
   queue.queue = order.spec.filter().queue();
@@ -345,7 +347,9 @@ absl::Duration BulkCore::Change(const Now& now, const Job& job, BulkEffects* eff
     }
     return kLookEvery;
   }
-  size_t count = std::min(job->pending.size(), kWindow - std::min(kWindow, job->in_flight));
+  // A move that is rejected and retried must not be overtaken.
+  const size_t window = job->moves() ? 1 : kWindow;
+  size_t count = std::min(job->pending.size(), window - std::min(window, job->in_flight));
   absl::Duration wait = kLookEvery;
   if (job->rate() > 0) {
     job->Allow(now.elapsed);
@@ -361,6 +365,10 @@ absl::Duration BulkCore::Change(const Now& now, const Job& job, BulkEffects* eff
     const TaskId task = job->pending.front();
     job->pending.pop_front();
     ++job->in_flight;
+    if (job->moves()) {
+      PostMove(job, task, effects);
+      continue;
+    }
     if (job->view.spec().action() == v1::BULK_ACTION_RERUN) {
       // The same after a restart: what was run anew already is found by it.
       const RequestId request = HashId("r" + job->view.job_id() + task.ToString());

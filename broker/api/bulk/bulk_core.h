@@ -182,6 +182,11 @@ class BulkCore {
   void OnEnded(const Now& now, const Job& job, const absl::Status& status, BulkEffects* effects);
   void OnPage(const Job& job, absl::StatusOr<TaskPage> page);
   bool OnChanged(const Job& job, TaskId task, const absl::Status& status);
+  // For moves, in bulk_move.cc. FailedPrecondition if the order is a second move of its queue.
+  absl::Status CheckSoleMove(const BulkOrder& order) const;
+  // Looks up the queue and, if that is the target, the source. Then stores the job.
+  void PrepareMove(const Job& job, bool target, BulkEffects* effects);
+  void PostMove(const Job& job, TaskId task, BulkEffects* effects);
   void OnSnapshot(const Job& job, const std::shared_ptr<BulkInquiry>& inquiry, size_t index, Reply reply,
                   BulkEffects* effects);
   void Check(const Job& job, BulkEffects* effects);

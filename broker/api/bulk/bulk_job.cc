@@ -150,7 +150,8 @@ bool IsToChange(const v1::BulkJobSpec& spec, const v1::Task& task) {
 }
 
 BulkFate FateOf(const v1::BulkJobSpec& spec, const v1::Task* task, bool fits) {
-  if (task == nullptr) return spec.action() == v1::BULK_ACTION_DELETE ? BulkFate::kChanged : BulkFate::kSkipped;
+  const bool deletes = spec.action() == v1::BULK_ACTION_DELETE || spec.action() == v1::BULK_ACTION_MOVE;
+  if (task == nullptr) return deletes ? BulkFate::kChanged : BulkFate::kSkipped;
   if (fits && IsToChange(spec, *task)) return BulkFate::kToChange;
   switch (spec.action()) {
     case v1::BULK_ACTION_CANCEL:

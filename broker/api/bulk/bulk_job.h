@@ -47,7 +47,7 @@ struct BulkJob {
   v1::BulkJob view;
   RequestId request;
   std::shared_ptr<const TaskFilter> filter;
-  std::optional<Grant> grant;  // of the caller who started a rerun, for the steps of graphs
+  std::optional<Grant> grant;  // of the caller who started a rerun or a move
   Step step = Step::kNew;
   PageToken next;
   bool at_end = false;
@@ -78,6 +78,7 @@ struct BulkJob {
 
   double rate() const { return view.spec().rate(); }
   bool LimitReached() const { return view.spec().limit() != 0 && view.matched() >= view.spec().limit(); }
+  bool moves() const { return view.spec().action() == v1::BULK_ACTION_MOVE && !view.spec().dry_run(); }
   bool over() const { return step == Step::kEnded; }
   // Tasks of its next page: so many as it can change in about a second, so that what it does was read just before.
   uint32_t PageSize() const;

@@ -356,6 +356,12 @@ absl::StatusOr<Sized<EnqueueCommand>> ToUpdatedTask(const FieldPath& field, cons
   return ConvertTasks(field, false, 1, &specs, limits, now, /*allow_parent=*/true);
 }
 
+void AllowStoredHeaders(const v1::TaskSpec& stored, ApiLimits* limits) {
+  size_t size = 0;
+  for (const auto& [key, value] : stored.headers()) size += key.size() + value.size();
+  limits->headers = std::max<size_t>(limits->headers, size);
+}
+
 absl::Status CheckTaskOptions(const FieldPath& at, const v1::TaskSpec& spec, const ApiLimits& limits, Time now) {
   if (spec.has_parent()) return RejectParent(at);
   RETURN_IF_ERROR(CheckLimit(FieldPath(at, "payload"), spec.payload(), limits.payload, "limits.payload"));

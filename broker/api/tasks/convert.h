@@ -53,6 +53,9 @@ absl::StatusOr<Sized<EnqueueCommand>> ToTasks(const FieldPath& field,
 // Like ToTasks, for the updated spec of a stored task, which may have a parent.
 absl::StatusOr<Sized<EnqueueCommand>> ToUpdatedTask(const FieldPath& field, const v1::TaskSpec& spec,
                                                     const ApiLimits& limits, Time now);
+// Raises limits.headers to the size of a stored task's headers. SQS attributes and the broker's own headers can exceed
+// it.
+void AllowStoredHeaders(const v1::TaskSpec& stored, ApiLimits* limits);
 // Checks all fields of a new task except its queue, type and workflow.
 absl::Status CheckTaskOptions(const FieldPath& at, const v1::TaskSpec& spec, const ApiLimits& limits, Time now);
 

@@ -58,7 +58,7 @@ absl::StatusOr<TaskId> TaskOf(const Reply& reply) {
 
 absl::StatusOr<Sized<EnqueueCommand>> ToRerun(v1::Task task, ApiLimits limits) {
   ASSIGN_OR_RETURN(const v1::TaskSpec spec, SpecToRerun(std::move(task)));
-  limits.headers += sizeof(kHeader) + 16;
+  AllowStoredHeaders(spec, &limits);
   auto sized = ToTasks(FieldPath("task"), spec, limits, /*now=*/0);
   // The caller has not sent these fields.
   if (!sized.ok()) {

@@ -105,6 +105,7 @@ absl::StatusOr<bool> TaskFilter::Fits(const v1::Task& task, TaskReader* reader) 
   if (!fields_.tag().empty() && std::find(spec.tags().begin(), spec.tags().end(), fields_.tag()) == spec.tags().end()) {
     return false;
   }
+  if (created_by_ && TimeUtil::TimestampToMicroseconds(task.create_time()) > reader->ToWall(*created_by_)) return false;
   if (settled_by_ && task.has_end_time() &&
       TimeUtil::TimestampToMicroseconds(task.end_time()) > reader->ToWall(*settled_by_))
     return false;

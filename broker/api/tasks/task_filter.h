@@ -57,6 +57,8 @@ class TaskFilter {
   // Only tasks that have been as they are since this partition time: for whoever changes what fits, and must not meet
   // again what failed a second time. Counts for retryable and dead tasks.
   void set_settled_by(Time time) { settled_by_ = time; }
+  // Excludes tasks that were enqueued after this partition time.
+  void set_created_by(Time time) { created_by_ = time; }
   // Whether the tasks that fit are shown with their last error.
   bool shows_last_error() const { return shows_last_error_; }
   void set_shows_last_error(bool shows) { shows_last_error_ = shows; }
@@ -77,6 +79,7 @@ class TaskFilter {
   uint64_t group_ = 0;
   uint64_t hash_ = 0;
   std::optional<Time> settled_by_;
+  std::optional<Time> created_by_;
   bool shows_last_error_ = false;
 };
 

@@ -153,6 +153,8 @@ absl::StatusOr<std::vector<std::string>> ChangedFields(const v1::UpdateTaskReque
 absl::StatusOr<Sized<UpdateTaskCommand>> ToCommand(const v1::UpdateTaskRequest& request,
                                                    const std::vector<std::string>& fields, v1::TaskSpec spec,
                                                    const ApiLimits& limits, Time now) {
+  ApiLimits allowed = limits;
+  AllowStoredHeaders(spec, &allowed);
   google::protobuf::FieldMask mask;
   bool starts_anew = false;
   for (const std::string& field : fields) {
@@ -177,7 +179,7 @@ absl::StatusOr<Sized<UpdateTaskCommand>> ToCommand(const v1::UpdateTaskRequest& 
   options.set_replace_repeated_fields(true);
   google::protobuf::util::FieldMaskUtil::MergeMessageTo(request.spec(), mask, options, &spec);
   workflows::ClearShownType(&spec);
-  ASSIGN_OR_RETURN(const Sized<EnqueueCommand> converted, ToUpdatedTask(FieldPath("spec"), spec, limits, now));
+  ASSIGN_OR_RETURN(const Sized<EnqueueCommand> converted, ToUpdatedTask(FieldPath("spec"), spec, allowed, now));
   Sized<UpdateTaskCommand> sized;
   sized.command.changed = converted.command.tasks.front();
   sized.command.redrive = request.retry();

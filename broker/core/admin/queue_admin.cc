@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "broker/core/dead_letter/targets.h"
+#include "broker/core/state/queue_metadata.h"
 #include "broker/core/tasks/waiting_bytes.h"
 #include "common/name_hash.h"
 #include "common/status.h"
@@ -30,6 +32,7 @@ void ApplySettings(const QueueSettingsChange& change, QueueSettings* settings) {
   if (change.drop_oldest) settings->drop_oldest = *change.drop_oldest;
   if (change.max_crashes) settings->max_crashes = *change.max_crashes;
   if (change.late_threshold) settings->late_threshold = *change.late_threshold;
+  if (change.dead_letter_queue) settings->dead_letter_queue = *change.dead_letter_queue;
   if (change.keep_input) settings->keep_input = *change.keep_input;
 }
 
@@ -58,6 +61,7 @@ QueueView QueueAdmin::View(QueueState* of) {
   view.id = queue.id;
   view.name = queue.name;
   view.settings = queue.settings;
+  view.metadata = queue.metadata;
   view.paused = queue.paused();
   for (const auto& [part, until] : queue.pauses) view.pauses.push_back({part, until});
   view.draining = queue.draining;
@@ -86,7 +90,10 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
   if (command.verb == QueueVerb::kCreate) {
     if (queue != nullptr) return absl::AlreadyExistsError(fmt::format("queue {} already exists", command.queue));
     RETURN_IF_ERROR(CheckSettings(command.settings, context_.options.queue_defaults));
+    RETURN_IF_ERROR(dead_letter::CheckTarget(context_.state, command));
+    ASSIGN_OR_RETURN(auto metadata, ChangeMetadata(QueueMetadata::Empty(), command, context_.WallNow()));
     ASSIGN_OR_RETURN(queue, enqueuer_.QueueFor(command.queue));
+    queue->metadata = std::move(metadata);
     ApplySettings(command.settings, &queue->settings);
     SetWeights(queue);
     StartCountingBytes(context_, lifecycle_, queue, 0);
@@ -101,9 +108,12 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
     case QueueVerb::kGet:
       reply->queue = View(queue);
       dispatcher_.cooldowns().DescribeShared(*queue, &reply->queue);
+      reply->dead_letter_sources = dead_letter::SourcesOf(context_.state, queue->name);
       return absl::OkStatus();
     case QueueVerb::kUpdate: {
       RETURN_IF_ERROR(CheckSettings(command.settings, queue->settings));
+      RETURN_IF_ERROR(dead_letter::CheckTarget(context_.state, command));
+      ASSIGN_OR_RETURN(queue->metadata, ChangeMetadata(queue->metadata, command, context_.WallNow()));
       const uint64_t bytes_before = queue->settings.max_waiting_bytes;
       const bool dropped_before = queue->settings.drop_oldest;
       ApplySettings(command.settings, &queue->settings);
@@ -160,10 +170,11 @@ uint64_t QueueAdmin::Purge(QueueState* queue) {
     // A key whose task runs stays its own, or the next of that key would run beside it.
     const LaneKey key = lane->key;
     const uint64_t group = lane->group;
-    std::optional<KeyHold> hold;
-    if (lane->hold() != nullptr && context_.state.FindLease(lane->hold()->task) != nullptr) hold = *lane->hold();
+    const std::vector<KeyHold> holds = lane->CopyHolds();
     context_.state.PurgeLane(lane);
-    if (hold) context_.state.SetHold(context_.state.CreateLane(key, group), hold);
+    for (const KeyHold& hold : holds) {
+      if (context_.state.FindLease(hold.task) != nullptr) context_.state.PutHold(lifecycle_.LaneFor(key, group), hold);
+    }
   }
   context_.state.Count(queue, Counter::kScheduled, -static_cast<int64_t>(counters.scheduled));
   context_.state.Count(queue, Counter::kAvailable, -static_cast<int64_t>(counters.available));
@@ -178,8 +189,10 @@ uint64_t QueueAdmin::Purge(QueueState* queue) {
 void QueueAdmin::ReleaseDeadKeys(const QueueState& queue) {
   for (LaneId id : queue.lanes) {
     Lane* lane = context_.state.FindLane(id);
-    if (lane->hold() == nullptr || lane->hold()->due != kNever) continue;
-    if (context_.state.FindLease(lane->hold()->task) == nullptr) context_.state.SetHold(lane, std::nullopt);
+    for (const KeyHold& hold : lane->CopyHolds()) {
+      if (hold.due == kNever && context_.state.FindLease(hold.task) == nullptr)
+        context_.state.RemoveHold(lane, hold.task);
+    }
   }
 }
 
@@ -240,7 +253,7 @@ void QueueAdmin::Apply(const ReleaseKeyCommand& command) {
         command.ticket, absl::FailedPreconditionError(fmt::format(
                             "task {} holds this key and is running; cancel it to release the key", holder.ToString())));
   }
-  context_.state.SetHold(lane, std::nullopt);
+  context_.state.RemoveHold(lane, holder);
   context_.effects.needs_sync = true;
   context_.Fact(LogFact::Kind::kKeyReleased, FormatLogMessage("queue={} task={}", queue->name, holder.ToString()));
   context_.ReplyTo(command.ticket, absl::OkStatus());

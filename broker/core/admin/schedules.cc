@@ -296,7 +296,7 @@ absl::StatusOr<TaskId> Schedules::MakeTask(Schedule* schedule, Time tick) {
   TaskId replaced;
   if (definition.overlap != Overlap::kAllow && !view.last_task.empty()) {
     enqueuer_.CloseBlock();  // the task may be in it
-    if (lifecycle_.Unfinished(view.last_task)) {
+    if (lifecycle_.Unfinished(view.last_task) && !lifecycle_.WasDeadLettered(view.last_task)) {
       if (definition.overlap == Overlap::kSkip) {
         return absl::AlreadyExistsError(
             fmt::format("task {} of schedule {} is not finished, and its overlap policy is skip",

@@ -58,6 +58,7 @@ bool CanIsolate(CoreState& state, const Dispatcher& dispatcher, const Dispatcher
     const auto& fitting = workers.subscriptions;
     if (std::find(fitting.begin(), fitting.end(), session.subscription) == fitting.end()) return false;
     if (dispatcher.WhyNot(session, place) != Unwilling::kNo) return false;
+    if (session.pull) return true;
     const LeaseList& leases = state.LeasesOf(session.number);
     if (IsolationOf(type) != Isolation::kAlone) return leases.suspects == 0;
     return leases.count == 0 && !dispatcher.sessions().MayBeDown(session);
@@ -248,6 +249,7 @@ void Explainer::AddBusy(const Lifecycle::StoredTask& task, const Lane& lane, con
                         std::vector<WaitReason>* reasons) {
   const TaskPlace place = dispatcher_.deliverer().PlaceOf(lane, task.type);
   uint32_t busy = 0, slots = 0, held = 0, isolating = 0;
+  const Session* poller = nullptr;  // the most recently active one
   for (const auto& [number, session] : dispatcher_.sessions().all()) {
     const auto& fitting = workers.subscriptions;
     if (std::find(fitting.begin(), fitting.end(), session->subscription) == fitting.end()) continue;
@@ -261,10 +263,22 @@ void Explainer::AddBusy(const Lifecycle::StoredTask& task, const Lane& lane, con
         ++isolating;
         [[fallthrough]];
       default:
+        if (session->pull) {
+          if (poller == nullptr || session->last_heard > poller->last_heard) poller = session.get();
+          continue;
+        }
         ++busy;
         slots += session->concurrency;
         held += context_.state.LeasesOf(number).count;
     }
+  }
+  if (poller != nullptr) {
+    const Span silence = context_.now.begin() - poller->last_heard;
+    reasons->push_back(Reason(
+        Code::kWorkersBusy,
+        fmt::format("no poll is waiting on queue {}; worker {} was last active {} ago and holds {}", lane.queue->name,
+                    poller->worker_name, penstock::FormatDuration(ToDuration(silence / kSecond * kSecond)),
+                    Counted(context_.state.LeasesOf(poller->number).count, "task"))));
   }
   if (busy == 0) return;
   reasons->push_back(
@@ -297,6 +311,9 @@ void Explainer::AddKey(const Lifecycle::StoredTask& task, Lane* lane, uint64_t t
                                    After(reason.until));
       } else {
         reason.text += ", which is running";
+        if (const pull::LeaseTerms* terms = context_.state.pull_leases().Find(holder)) {
+          reason.text += fmt::format(" under a lease that expires in {}", After(terms->deadline));
+        }
       }
     } else if (hold->due == kNever) {
       reason.until = kNever;
@@ -312,9 +329,14 @@ void Explainer::AddKey(const Lifecycle::StoredTask& task, Lane* lane, uint64_t t
     } else {
       reason.text += ", which is waiting to run again";
     }
+    for (size_t i = 1; lane->hold_at(i) != nullptr && lane->hold_at(i)->task != task.id; ++i) {
+      reason.tasks.push_back(lane->hold_at(i)->task);
+    }
+    if (reason.tasks.size() > 1) reason.text += fmt::format(" (and by {} more of its batch)", reason.tasks.size() - 1);
     reasons->push_back(std::move(reason));
   }
-  const auto first = dispatcher_.deliverer().FirstOf(lane);
+  // The order of timers says nothing about the order of holders.
+  const auto first = lane->has_several_holds() ? std::nullopt : dispatcher_.deliverer().FirstOf(lane);
   uint64_t before = tasks_before;
   if (before == 0 && hold == nullptr && first && *first != task.id) before = 1;  // nobody has counted; one at least
   if (before > 0 && hold != nullptr && hold->due != kNever) --before;            // it waits itself

@@ -123,8 +123,13 @@ CountEstimate CountFresh(CoreContext& context, const Lane& lane, const Lifecycle
 
 CountEstimate CountBefore(CoreContext& context, Timers& timers, Lane* lane, const Lifecycle::StoredTask& task,
                           Time since) {
-  // A task that holds its key is next, whatever else waits.
-  if (lane->hold() != nullptr && lane->hold()->task == task.id) return {};
+  // A task that holds its key waits only for earlier holders.
+  const std::vector<KeyHold> holds = lane->CopyHolds();
+  uint64_t earlier = 0;
+  for (const KeyHold& hold : holds) {
+    if (hold.task == task.id) return {earlier, earlier, earlier};
+    if (hold.due != kNever) ++earlier;
+  }
   const bool is_fresh = !task.record && task.extras().run_time == 0;
   CountEstimate before = CountFresh(context, *lane, task, since, is_fresh);
   // A timer that is due goes before what came then or later.
@@ -136,8 +141,8 @@ CountEstimate CountBefore(CoreContext& context, Timers& timers, Lane* lane, cons
   before.high += complete ? timed : others;
   before.expected += complete ? timed : (timed + others) / 2;
   // The holder's turn comes first, wherever its timer stands.
-  if (lane->hold() != nullptr && lane->hold()->due != kNever &&
-      TimerPosition{lane->hold()->due, lane->hold()->task} >= end) {
+  for (const KeyHold& hold : holds) {
+    if (hold.due == kNever || TimerPosition{hold.due, hold.task} < end) continue;
     ++before.low;
     ++before.expected;
     ++before.high;

@@ -181,9 +181,20 @@ void Queries::Answer(const ListRunningCommand& command) {
       reply.more = true;
       break;
     }
-    looked_at += 1 + leases.count;
+    const bool pulled = leases.count > 0 && context_.state.LeaseAt(leases.first).pulled;
     found.clear();
-    for (uint32_t index = leases.first; index != kNoLease; index = context_.state.LeaseAt(index).next) {
+    if (pulled) {
+      // A poller can hold too many leases to walk. One more than the page needs shows that more follow.
+      const auto& positions = context_.state.pull_leases().by_position();
+      const FencingToken after = session == command.after.session ? command.after.token : FencingToken();
+      const auto end = positions.upper_bound({queue->id, session, FencingToken(UINT64_MAX)});
+      for (auto it = positions.upper_bound({queue->id, session, after}); it != end && found.size() <= command.limit;
+           ++it) {
+        found.push_back(context_.state.FindLease(it->second));
+      }
+    }
+    looked_at += 1 + (pulled ? static_cast<uint32_t>(found.size()) : leases.count);
+    for (uint32_t index = leases.first; !pulled && index != kNoLease; index = context_.state.LeaseAt(index).next) {
       const Lease& lease = context_.state.LeaseAt(index);
       const bool listed = session == command.after.session && lease.token <= command.after.token;
       if (lease.queue == queue->id && !listed) found.push_back(&lease);
@@ -267,7 +278,9 @@ WorkerView Queries::ViewOf(SessionNumber number, const Session& session) const {
   view.running = leases.count;
   view.started = leases.started;
   view.connect_time = session.connect_time;
-  view.silence = context_.now.begin() - session.last_heard;
+  view.silence = session.waiting_polls > 0 ? 0 : context_.now.begin() - session.last_heard;
+  view.pull = session.pull;
+  view.waiting_polls = session.waiting_polls;
   view.connected = session.connected();
   view.draining = session.draining;
   view.stuck_tasks = session.stuck_tasks;
@@ -275,6 +288,7 @@ WorkerView Queries::ViewOf(SessionNumber number, const Session& session) const {
   for (uint32_t index = leases.first; index != kNoLease; index = context_.state.LeaseAt(index).next) {
     const Lease& lease = context_.state.LeaseAt(index);
     if (lease.started) view.oldest_run = std::max(view.oldest_run, context_.now.wall - lease.start_time);
+    if (session.pull) break;
   }
   return view;
 }

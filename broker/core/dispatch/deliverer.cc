@@ -27,12 +27,12 @@ std::optional<Lifecycle::StoredTask> Deliverer::LoadStored(TaskId task) {
 }
 
 std::optional<Lifecycle::StoredTask> Deliverer::DueHolder(Lane* lane) {
-  const KeyHold hold = *lane->hold();
+  const KeyHold hold = *NextHold(*lane);
   if (hold.due == kNever || TimerPosition{hold.due, hold.task} > lane->due_cursor()) return std::nullopt;
   auto stored = LoadStored(hold.task);
   // A record that is damaged must not stop its key for ever: it has been reported.
   if (!stored || !stored->record) {
-    context_.state.SetHold(lane, std::nullopt);
+    context_.state.RemoveHold(lane, hold.task);
     return std::nullopt;
   }
   return stored;
@@ -51,9 +51,10 @@ void Deliverer::DropEmptyRuns(Lane* lane) {
 
 std::optional<Deliverer::Head> Deliverer::HeadOf(Lane* lane) {
   if (lane->key.fifo || lane->fresh_count == 0) DropEmptyRuns(lane);
-  if (lane->hold() != nullptr) {
-    if (auto stored = DueHolder(lane)) return Head{stored->type, stored->priority, lane->hold()->due};
-    if (lane->hold() != nullptr) return std::nullopt;
+  while (lane->key.fifo && NextHold(*lane) != nullptr) {
+    const KeyHold hold = *NextHold(*lane);
+    if (auto stored = DueHolder(lane)) return Head{stored->type, stored->priority, hold.due};
+    if (lane->FindHold(hold.task) != nullptr) return std::nullopt;
   }
   std::optional<Head> head;
   if (lane->fresh_count > 0) {
@@ -174,9 +175,8 @@ TaskPlace Deliverer::PlaceOf(const Lane& lane, TypeId type) const {
   return {lane.key.queue, context_.state.BaseType(type), lane.group, lane.key.fifo ? lane.key.name : 0};
 }
 
-uint32_t Deliverer::Deliver(Lane* lane, const Head& head, Session* session, uint32_t count) {
+uint32_t Deliverer::Deliver(Lane* lane, const Head& head, Session* session, SessionMessage& message, uint32_t count) {
   lane->runs.ExpectMore();
-  SessionMessage& message = context_.MessageFor(session->stream);
   context_.Promise(*lane->queue);
   if (lane->key.fifo) count = std::min<uint32_t>(count, 1);
   // Room for all at once, but where many take turns not a little more each time.
@@ -194,6 +194,17 @@ uint32_t Deliverer::Deliver(Lane* lane, const Head& head, Session* session, uint
   return given;
 }
 
+uint32_t Deliverer::DeliverBehind(Lane* lane, Session* session, SessionMessage& message, uint32_t count,
+                                  absl::FunctionRef<bool(TypeId)> accepts) {
+  if (IsSuspect(context_.state.FindLease(lane->hold()->task)->type)) return 0;
+  for (batch_size_ = 1; batch_size_ <= count && batch_size_ < kKeyHoldersMax; ++batch_size_) {
+    const std::optional<Head> head = HeadOf(lane);
+    if (!head || IsSuspect(head->type) || context_.state.IsGraph(head->type) || !accepts(head->type)) break;
+    if (Deliver(lane, *head, session, message, 1) == 0) break;
+  }
+  return static_cast<uint32_t>(std::exchange(batch_size_, 0) - 1);
+}
+
 uint32_t Deliverer::DeliverNext(Lane* lane, const Head& head, Session* session, SessionMessage& message, uint32_t count,
                                 bool* others) {
   // In a FIFO key's lane the next task may be of another type, which this session may not take.
@@ -205,7 +216,7 @@ uint32_t Deliverer::DeliverNext(Lane* lane, const Head& head, Session* session, 
     *others = IsThrottled(*lane, head.type, extras);
     return *others;
   };
-  if (lane->hold() != nullptr) {
+  if (lane->key.fifo && NextHold(*lane) != nullptr) {
     auto stored = DueHolder(lane);
     if (!stored || is_other(stored->type, stored->priority)) {
       *others = true;
@@ -288,7 +299,7 @@ uint32_t Deliverer::DeliverFresh(Lane* lane, Session* session, SessionMessage& m
     const SlotExtras& extras = block->extras(slot);
     *others = IsThrottled(*lane, type, extras);
     if (*others) break;
-    const Lifecycle::Deadline deadline = Lifecycle::DeadlineOf(extras, block->create_time(), nullptr);
+    const Lifecycle::Deadline deadline = Lifecycle::DeadlineOf(extras, block->create_time(), nullptr, lane->queue);
     if (deadline.time <= context_.now.wall) {
       if (lent > 0) break;  // it is the front then, next time
       lifecycle_.Expire(TakeFront(lane), false, deadline.reason);
@@ -350,7 +361,7 @@ void Deliverer::TakeGraph(Lane* lane) {
   // A start counts in rate limits, but a blocked task occupies no concurrency.
   const TaskPlace place = PlaceOf(*lane, task->type);
   if (meters_.any() && !task->blocked() && meters_.Take(place, extras.cost)) meters_.GiveBack(place, extras.cost);
-  if (lane->key.fifo) context_.state.SetHold(lane, KeyHold{task->id});
+  if (lane->key.fifo) context_.state.PutHold(lane, KeyHold{task->id});
   lifecycle_.StartGraph(*task);
 }
 
@@ -359,7 +370,8 @@ bool Deliverer::DeliverStored(Lane* lane, Lifecycle::StoredTask&& stored, Time d
   context_.state.TouchBlock(stored.block->id(), stored.block->slot_count());
   context_.state.CountBytes(lane->queue, stored.id, -static_cast<int64_t>(stored.waiting_bytes()));
   const records::TaskRecord* record = stored.record ? &*stored.record : nullptr;
-  const Lifecycle::Deadline deadline = Lifecycle::DeadlineOf(stored.extras(), stored.block->create_time(), record);
+  const Lifecycle::Deadline deadline =
+      Lifecycle::DeadlineOf(stored.extras(), stored.block->create_time(), record, lane->queue);
   if (deadline.time <= context_.now.wall) {
     lifecycle_.Expire(stored, false, deadline.reason);
     return false;
@@ -401,7 +413,7 @@ void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, cons
   }
   context_.state.AddLease(lease);
   context_.state.Count(lane->queue, Counter::kRunning, 1);
-  if (lane->key.fifo) context_.state.SetHold(lane, KeyHold{loan.task});
+  if (lane->key.fifo) context_.state.PutHold(lane, KeyHold{loan.task});
 
   Delivery& delivery = message.deliveries.emplace_back();
   delivery.task = loan.task;
@@ -412,7 +424,7 @@ void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, cons
   delivery.create_time = lease.create_time;
   delivery.run_timeout = extras.run_timeout != 0 ? extras.run_timeout : queue.settings.run_timeout;
   if (extras.life_timeout != 0) {
-    const Time life_end = Lifecycle::LifeEnd(extras, lease.create_time, record);
+    const Time life_end = Lifecycle::LifeEnd(extras, lease.create_time, record, &queue);
     delivery.run_timeout = std::min(delivery.run_timeout, life_end - context_.now.wall);
   }
   if (record != nullptr && record->has_checkpoint()) {

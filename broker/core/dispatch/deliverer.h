@@ -50,7 +50,13 @@ class Deliverer {
 
   // Lends up to `count` tasks, all of the head's type and priority. Returns how many; fewer when the lane has no more,
   // or only others, or a throttle lets no more.
-  uint32_t Deliver(Lane* lane, const Head& head, Session* session, uint32_t count);
+  uint32_t Deliver(Lane* lane, const Head& head, Session* session, SessionMessage& message, uint32_t count);
+
+  // Continues a Deliver that has just leased the head of a FIFO lane: leases up to `count` more in order, which all
+  // hold the key. Stops at a task that is leased, not due, throttled, a suspect, a graph or not accepted. Returns how
+  // many.
+  uint32_t DeliverBehind(Lane* lane, Session* session, SessionMessage& message, uint32_t count,
+                         absl::FunctionRef<bool(TypeId)> accepts);
 
   // Starts or resumes the graph at the lane's head, unless a throttle prevents it.
   void TakeGraph(Lane* lane);
@@ -63,6 +69,7 @@ class Deliverer {
   uint64_t taken() const { return taken_; }
   // How much more may be delivered in this batch.
   void set_bytes_limit(size_t limit) { bytes_limit_ = limit; }
+  size_t bytes_limit() const { return bytes_limit_; }
   bool full() const { return context_.delivered_bytes >= bytes_limit_; }
 
  private:
@@ -102,6 +109,7 @@ class Deliverer {
   // The lane's FIFO key is held by a task that is due; nullopt if it is not, or cannot be read.
   std::optional<Lifecycle::StoredTask> DueHolder(Lane* lane);
   std::optional<Lifecycle::StoredTask> LoadStored(TaskId task);
+  const KeyHold* NextHold(const Lane& lane) const { return lane.hold_at(batch_size_); }
 
   CoreContext& context_;
   Lifecycle& lifecycle_;
@@ -114,6 +122,7 @@ class Deliverer {
   Span expected_ = 0;
   uint32_t charged_ = 0;
   uint64_t taken_ = 0;
+  size_t batch_size_ = 0;   // in DeliverBehind: the holders that are leased already, so that the head is behind them
   size_t bytes_limit_ = 0;  // of context_.delivered_bytes
 };
 

@@ -41,12 +41,15 @@ void Dispatcher::SessionConnected(Session* session) {
   std::sort(types.begin(), types.end());
   std::string labels = LabelText(session->labels);
   if (session->durable_steps) labels = flows::WithStepsLabel(labels);
-  const std::string key = fmt::format("{}|{}|{}", fmt::join(queues, ","), fmt::join(types, ","), labels);
+  // The prefix sorts pull subscriptions last.
+  const std::string key =
+      fmt::format("{}{}|{}|{}", session->pull ? "~" : "", fmt::join(queues, ","), fmt::join(types, ","), labels);
   std::unique_ptr<Subscription>& subscription = subscriptions_[key];
   const bool added = subscription == nullptr;
   if (added) {
     subscription = std::make_unique<Subscription>();
     subscription->id = next_subscription_++;
+    subscription->pull = session->pull;
     subscription->queues = {queues.begin(), queues.end()};
     subscription->types = {types.begin(), types.end()};
     for (std::string_view label : SplitLabels(labels)) subscription->labels.emplace(label);
@@ -81,6 +84,7 @@ void Dispatcher::SessionChanged(Session* session) {
 
 Unwilling Dispatcher::WhyNot(const Session& session, const LeaseList& leases) const {
   if (!session.connected() || session.subscription == nullptr) return Unwilling::kAway;
+  if (session.pull) return session.credit == 0 ? Unwilling::kNoCredit : Unwilling::kNo;
   if (session.draining) return Unwilling::kDraining;
   if (leases.alone > 0) return Unwilling::kIsolating;
   if (session.credit == 0) return Unwilling::kNoCredit;
@@ -110,6 +114,7 @@ void Dispatcher::Enlist(Session* session) {
   session->turn = next_turn_++;
   session->subscription->takers.insert({session->tier, session->load, session->turn, session->number});
   if (session->tier == 0) ++session->subscription->free_takers;
+  if (session->pull) ready_.pull_candidates().emplace(session->subscription->id, session->subscription);
 }
 
 void Dispatcher::Delist(Session* session) {
@@ -256,7 +261,10 @@ bool Dispatcher::Deal() {
   bool progress = true;
   while (progress) {
     progress = StartGraphs();
+    // Polls go first, because a streaming worker might only prefetch the task.
+    if (!ready_.pull_candidates().empty() && ServePolls()) progress = true;
     for (const auto& [key, subscription] : subscriptions_) {
+      if (subscription->pull) break;
       if (ServeOne(subscription.get())) progress = true;
     }
     if (deliverer_.taken() - taken_before >= kTasksPerRun || deliverer_.full()) return !progress;
@@ -297,6 +305,7 @@ Lane* Dispatcher::FirstOpen(const Subscription& subscription, int urgency, Ready
 }
 
 bool Dispatcher::TakesSuspect(const Session& session, const LaneClass& lane_class) const {
+  if (session.pull) return true;
   const LeaseList& leases = context_.state.LeasesOf(session.number);
   if (leases.suspects > 0) return false;
   if (IsolationOf(lane_class.type) != Isolation::kAlone) return true;
@@ -415,7 +424,8 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
       if (limited != session->type_credits.end()) count = std::min(count, limited->second);
     }
     count = std::min<uint64_t>(count, context_.options.max_tasks_per_worker - running);
-    const uint32_t given = deliverer_.Deliver(lane, head, session, static_cast<uint32_t>(count));
+    const uint32_t given =
+        deliverer_.Deliver(lane, head, session, context_.MessageFor(session->stream), static_cast<uint32_t>(count));
     if (!lower_turn && lane->queue->shared && given > 0 && given < turn) cut_turn_ = {lane->id, turn - given};
     session->credit -= given;
     if (limited != session->type_credits.end()) limited->second -= given;

@@ -1,8 +1,10 @@
 #ifndef PENSTOCK_BROKER_CORE_DISPATCH_DISPATCHER_H_
 #define PENSTOCK_BROKER_CORE_DISPATCH_DISPATCHER_H_
 
+#include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/container/btree_map.h"
@@ -51,6 +53,8 @@ class Dispatcher : public SessionObserver {
   }
 
   void set_sessions(Sessions* sessions) { sessions_ = sessions; }
+  // Called with a poller whose turn it is; it calls FillPoll. False: nothing changed.
+  void set_serve_poll(std::function<bool(Session*)> serve) { serve_poll_ = std::move(serve); }
   void set_epoch(uint64_t epoch) { deliverer_.set_epoch(epoch); }
 
   // After everything else in a batch: brings the lanes that changed up to date, then deals out until lanes or
@@ -58,6 +62,8 @@ class Dispatcher : public SessionObserver {
   bool Run();
   // Hands the graphs whose turn it is to the workflows, up to a bound per batch. True: it took some.
   bool StartGraphs();
+  // Leases ready tasks to one poll, adding them to `message`. False: it found no lane to serve.
+  bool FillPoll(Session* poller, uint32_t max_tasks, size_t max_bytes, SessionMessage& message);
   // After a recovery: which lanes have something to give.
   void Restore();
   // The queue was paused or resumed, or its settings changed.
@@ -133,6 +139,8 @@ class Dispatcher : public SessionObserver {
   void RefreshChanged(QueueId only);
   // Gives one session tasks of one lane. False: it takes nothing that is ready.
   bool ServeOne(Subscription* subscription);
+  // Serves one poll of each pull subscription. False: nothing changed.
+  bool ServePolls();
   // How many tasks the next turn of a group has. It may be the rest of another lane's, which then replaces `lane`.
   uint32_t ResumeTurn(Lane** lane);
   // The lane to serve next; null: none that the session takes. `lower_turn`: it is the turn of a lower priority.
@@ -175,6 +183,7 @@ class Dispatcher : public SessionObserver {
   bool stopped_ = false;
   bool workers_counted_ = false;
   Cooldowns cooldowns_{context_, lifecycle_, meters_};
+  std::function<bool(Session*)> serve_poll_;
 };
 
 }  // namespace penstock::broker

@@ -52,9 +52,9 @@ uint64_t NewcomersName(const LaneClass& lane_class, Span floor) {
 
 Fit FitOf(const CoreState& state, const Subscription& subscription, const QueueState& queue, TypeId type) {
   if (subscription.takes_graphs) return state.IsGraph(type) ? Fit::kYes : Fit::kNo;
-  if (!subscription.queues.contains(queue.name) || !subscription.types.contains(ToAbsl(state.TypeName(type)))) {
-    return Fit::kNo;
-  }
+  if (!subscription.queues.contains(queue.name)) return Fit::kNo;
+  const bool any_type = subscription.pull && subscription.types.empty();
+  if (!any_type && !subscription.types.contains(ToAbsl(state.TypeName(type)))) return Fit::kNo;
   for (std::string_view label : SplitLabels(state.TypeLabels(type))) {
     if (!subscription.labels.contains(ToAbsl(label))) return Fit::kLabelsMissing;
   }
@@ -89,6 +89,7 @@ void ReadyIndex::Add(Subscription* subscription) {
 
 void ReadyIndex::Remove(Subscription* subscription) {
   subscriptions_.erase(subscription->id);
+  pull_candidates_.erase(subscription->id);
   for (const auto& [key, lane_class] : classes_) {
     std::erase_if(lane_class->shares, [&](const Share* share) { return share->subscription == subscription; });
   }
@@ -242,7 +243,11 @@ void ReadyIndex::Publish(Share* share) {
   if (!share->classes.empty()) rank = {share->classes.first().since, share->queue, share};
   if (rank == share->rank) return;
   auto& level = share->subscription->levels[static_cast<size_t>(share->urgency)];
-  if (share->rank) level.Erase(*share->rank);
+  if (share->rank) {
+    level.Erase(*share->rank);
+  } else if (share->subscription->pull) {
+    pull_candidates_.emplace(share->subscription->id, share->subscription);
+  }
   if (rank) level.Insert(*rank);
   share->rank = rank;
 }

@@ -172,6 +172,7 @@ struct Subscription {
   absl::flat_hash_set<std::string> types;
   absl::flat_hash_set<std::string> labels;  // lines of LabelText
   bool takes_graphs = false;                // the core's own subscription, which takes nothing else
+  bool pull = false;                        // of pollers; without types, it takes any type
   uint32_t sessions = 0;                    // that belong to it, connected or within their grace
   // What it has: counted when somebody asks (Dispatcher::CountWorkers).
   struct Workers {
@@ -249,6 +250,9 @@ class ReadyIndex {
   void VisitLanes(const LaneClass& lane_class, absl::FunctionRef<bool(Lane* lane)> visit) const;
   static bool HasReady(const Subscription& subscription) { return HasLower(subscription, -1); }
   static bool HasLower(const Subscription& subscription, int urgency);
+  // By ID, the pull subscriptions that may have both a waiting poll and a ready lane. The index adds those that get a
+  // ready lane; the dispatcher adds those that get a poll, and removes entries.
+  absl::btree_map<uint32_t, Subscription*>& pull_candidates() { return pull_candidates_; }
 
   // --- groups ---
   // What a task of the type will use, as far as is known. Never 0.
@@ -292,7 +296,7 @@ class ReadyIndex {
   // After a change of a group's lanes or account: its place, its class's, its shares'.
   void Update(ReadyGroup* group);
   void Publish(LaneClass* lane_class);
-  static void Publish(Share* share);
+  void Publish(Share* share);
   void MoveAccount(GroupAccount* account, Span used);
   // Puts the class's first group where its account belongs now, and the next, until the first is the right one.
   static void SortFirst(LaneClass* lane_class);
@@ -304,6 +308,7 @@ class ReadyIndex {
   absl::btree_map<ClassKey, std::unique_ptr<LaneClass>> classes_;
   absl::btree_map<QueueId, std::unique_ptr<QueueGroups>> groups_;
   absl::flat_hash_map<TypeId, Span> usual_run_;
+  absl::btree_map<uint32_t, Subscription*> pull_candidates_;
 };
 
 }  // namespace penstock::broker

@@ -48,7 +48,7 @@ void Sessions::Renew(Session* session) {
 
 void Sessions::RenewConnected() {
   for (const auto& [number, session] : sessions_) {
-    if (session->connected()) Renew(session.get());
+    if (!session->stream.empty()) Renew(session.get());
   }
 }
 
@@ -74,6 +74,9 @@ void Sessions::Record(const Session& session) {
   record.set_version(session.version);
   record.set_connect_time(session.connect_time);
   record.mutable_labels()->insert(session.labels.begin(), session.labels.end());
+  record.set_pull(session.pull);
+  record.set_sqs(session.sqs);
+  record.set_durable_steps(session.pull && session.durable_steps);
   context_.Put(Family::kMeta, context_.keys.Session(session.number), record);
   context_.effects.needs_sync = true;
 }
@@ -94,11 +97,41 @@ void Sessions::Restore(const records::SessionRecord& record, SessionNumber numbe
   session->connect_time = record.connect_time();
   session->newer_record = IfNewer(record);
   session->last_heard = context_.now.elapsed;
-  session->awaited = true;
+  session->pull = record.pull();
+  session->sqs = record.sqs();
+  session->durable_steps = record.durable_steps();
   Session* added = session.get();
-  by_id_[added->id] = added;
   sessions_[number] = std::move(session);
+  if (added->pull) return;
+  added->awaited = true;
+  by_id_[added->id] = added;
   SetDeadline(added, context_.now.elapsed + context_.options.reclaim_window);
+}
+
+Session* Sessions::Add() {
+  auto session = std::make_unique<Session>();
+  // Operators name a worker by its number, whichever partition has it.
+  constexpr uint64_t kNumbersOfPartition = 1'000'000'000;
+  uint64_t& next = context_.state.next().session;
+  next = std::max(next, context_.state.partition() * kNumbersOfPartition + 1);
+  session->number = SessionNumber(next++);
+  session->connect_time = context_.now.wall;
+  Session* added = session.get();
+  sessions_[added->number] = std::move(session);
+  return added;
+}
+
+Session* Sessions::AddPoller() {
+  Session* added = Add();
+  added->pull = true;
+  return added;
+}
+
+void Sessions::RemovePoller(Session* session) {
+  const SessionNumber number = session->number;
+  observer_.SessionEnds(session);
+  context_.state.ForgetSession(number);
+  sessions_.erase(number);
 }
 
 void Sessions::Open(const OpenSessionCommand& command) {
@@ -112,26 +145,18 @@ void Sessions::Open(const OpenSessionCommand& command) {
     return Resume(found->second, command);
   }
   const auto usage = [this](tenancy::SharedLimit::Count count) {
-    for (const auto& [number, other] : sessions_) count(tenancy::FirstQueue(other->queues), 1);
+    for (const auto& [id, other] : by_id_) count(tenancy::FirstQueue(other->queues), 1);
   };
-  if (!count_limit_.Admits(tenancy::FirstQueue(command.queues), sessions_.size(), 1, usage)) {
+  if (!count_limit_.Admits(tenancy::FirstQueue(command.queues), by_id_.size(), 1, usage)) {
     return refuse(LimitReached("limits.sessions",
-                               fmt::format("the limit of {} worker sessions has been reached", sessions_.size()),
+                               fmt::format("the limit of {} worker sessions has been reached", by_id_.size()),
                                absl::Seconds(5)));
   }
-  auto session = std::make_unique<Session>();
-  // Operators name a worker by its number, whichever partition has it.
-  constexpr uint64_t kNumbersOfPartition = 1'000'000'000;
-  uint64_t& next = context_.state.next().session;
-  next = std::max(next, context_.state.partition() * kNumbersOfPartition + 1);
-  session->number = SessionNumber(next++);
-  session->id = command.session_id;
-  Session* added = session.get();
+  Session* added = Add();
+  added->id = command.session_id;
   by_id_[added->id] = added;
-  sessions_[added->number] = std::move(session);
   context_.Fact(LogFact::Kind::kSessionOpened,
                 FormatLogMessage("worker={} session=w{}", command.worker_name, added->number.value()));
-  added->connect_time = context_.now.wall;
   Resume(added, command);
 }
 
@@ -220,6 +245,20 @@ void Sessions::Start(Lease* lease, Time start_time) {
   context_.state.Start(lease, start_time);
   QueueState* queue = context_.state.FindQueue(lease->queue);
   NoteWait(*lease, &queue->times, &context_.stats.Of(queue, lease->type));
+}
+
+void Sessions::StartNow(const Session& session, Lease* lease) {
+  Start(lease, context_.now.wall);
+  if (watchers_.Watched(lease->task)) {
+    TaskSnapshot snapshot;
+    snapshot.task = lease->task;
+    snapshot.place = TaskSnapshot::Place::kRunning;
+    snapshot.state = State::kRunning;
+    snapshot.attempt = lease->attempt;
+    snapshot.worker = session.worker_name;
+    snapshot.start_time = lease->start_time;
+    watchers_.Notify(snapshot);
+  }
 }
 
 void Sessions::NoteWait(const Lease& lease, QueueTimes* times, stats::Tally* tally) {
@@ -352,18 +391,7 @@ void Sessions::Input(const SessionInput& input) {
     if (Lease* lease = CurrentLease(*session, start.task, start.token, message)) {
       // Workers wait for this acknowledgement before they run a last attempt.
       if (input.frame_number != 0) context_.Promise(*context_.state.FindQueue(lease->queue));
-      if (lease->started) continue;
-      Start(lease, context_.now.wall);
-      if (watchers_.Watched(start.task)) {
-        TaskSnapshot snapshot;
-        snapshot.task = start.task;
-        snapshot.place = TaskSnapshot::Place::kRunning;
-        snapshot.state = State::kRunning;
-        snapshot.attempt = lease->attempt;
-        snapshot.worker = session->worker_name;
-        snapshot.start_time = lease->start_time;
-        watchers_.Notify(snapshot);
-      }
+      if (!lease->started) StartNow(*session, lease);
     }
   }
   for (const ProgressReport& report : input.progress_reports) ApplyProgress(session, report, message);
@@ -493,6 +521,12 @@ void Sessions::Drain(const DrainWorkerCommand& command) {
                                         "{} workers are named {}; specify the worker id", matches, command.worker)));
     return;
   }
+  if (chosen->pull) {
+    return context_.ReplyTo(
+        command.ticket,
+        absl::FailedPreconditionError(fmt::format(
+            "worker {} polls for tasks and cannot be drained; stop it, or pause its queues", command.worker)));
+  }
   chosen->draining = true;
   if (chosen->connected()) context_.MessageFor(chosen->stream).drain = true;
   observer_.SessionChanged(chosen);
@@ -501,7 +535,7 @@ void Sessions::Drain(const DrainWorkerCommand& command) {
 
 void Sessions::SendCancel(const Lease& lease) {
   const Session* session = Find(lease.session);
-  if (session != nullptr && session->connected()) {
+  if (session != nullptr && !session->stream.empty()) {
     context_.MessageFor(session->stream).cancelled_tasks.push_back(lease.task);
   }
 }

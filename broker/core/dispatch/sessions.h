@@ -54,7 +54,12 @@ struct Session {
   int tier = 0;
   uint32_t load = 0;
 
-  bool connected() const { return !stream.empty(); }
+  // A poller (core/pull/README.md) has no ID, stream or deadline, and counts as connected while it exists.
+  bool pull = false;
+  bool sqs = false;
+  uint32_t waiting_polls = 0;
+
+  bool connected() const { return !stream.empty() || pull; }
 };
 
 // What the sessions tell the dispatcher; it is one of them that has something to tell.
@@ -104,11 +109,22 @@ class Sessions {
   // Asks the session that runs a task to cancel it.
   void SendCancel(const Lease& lease);
 
+  // --- for core/pull/ ---
+  Session* AddPoller();
+  // REQUIRES: it has no leases.
+  void RemovePoller(Session* session);
+  // Starts the attempt and notifies watchers.
+  void StartNow(const Session& session, Lease* lease);
+  void Record(const Session& session);
+  void ApplyOutcome(Session* session, const TaskOutcome& outcome, SessionMessage& message);
+  void ApplyLog(Session* session, const LogReport& report, SessionMessage& message);
+  void ApplyProgress(Session* session, const ProgressReport& report, SessionMessage& message);
+
  private:
+  Session* Add();
   void SetDeadline(Session* session, Span deadline);
   void Renew(Session* session);
   void ForgetDeadline(const Session& session);
-  void Record(const Session& session);
   void Resume(Session* session, const OpenSessionCommand& command);
   void End(Session* session, bool goodbye);
   // The lease if it is the session's current one; otherwise null, and the refusal is noted.
@@ -117,11 +133,8 @@ class Sessions {
   void Start(Lease* lease, Time start_time);
   // It was started: how long it had waited.
   static void NoteWait(const Lease& lease, QueueTimes* times, stats::Tally* tally);
-  void ApplyOutcome(Session* session, const TaskOutcome& outcome, SessionMessage& message);
   // A completion that brings tasks: both, or neither; then it is a failure.
   void CompleteAndEnqueue(Lease* lease, const Session& session, const TaskOutcome& outcome, SessionMessage& message);
-  void ApplyLog(Session* session, const LogReport& report, SessionMessage& message);
-  void ApplyProgress(Session* session, const ProgressReport& report, SessionMessage& message);
 
  public:
   // Progress of running tasks, which lives no longer than they run.

@@ -127,8 +127,10 @@ class Audit {
       Need(RestoreQueue(key, value, &context_.state), "queue");
     });
     Each(Family::kMeta, 's', [&](std::string_view key, std::string_view value) {
-      Read<records::SessionRecord>(key, value, "session");
-      sessions_.insert(SessionNumber(Decoder(key.substr(2)).Big64()));
+      const auto record = Read<records::SessionRecord>(key, value, "session");
+      const SessionNumber number(Decoder(key.substr(2)).Big64());
+      sessions_.insert(number);
+      if (record && record->pull()) pollers_.insert(number);
     });
     const absl::Status status = Checkpointer(context_).Recover(store_, applied->sequence);
     Need(status, "recovery");
@@ -239,6 +241,9 @@ class Audit {
       if (!tokens.insert(lease.token).second) Problem("two leases have the same token");
       const std::string task = lease.task.ToString();
       if (!sessions_.contains(lease.session)) Problem("lease of a session that is not recorded: {}", task);
+      if (lease.pulled != pollers_.contains(lease.session)) {
+        Problem("lease of {} has {} deadline, but its session disagrees", task, lease.pulled ? "a" : "no");
+      }
       if (lease.exceptional != (RecordOf(lease.task) != nullptr)) {
         Problem("lease of {} is {}exceptional, but its record disagrees", task, lease.exceptional ? "" : "not ");
       }
@@ -269,8 +274,7 @@ class Audit {
   }
 
   // A FIFO key is held by a task of its lane that runs, waits to run again, or is dead and blocks it.
-  void CheckHold(const Lane& lane) {
-    const KeyHold& hold = *lane.hold();
+  void CheckHold(const Lane& lane, const KeyHold& hold) {
     const auto problem = [&](std::string_view what) {
       ProblemOf(hold.task, "lane {1} is held by task {0}{2}", lane.id.value(), what);
     };
@@ -316,7 +320,8 @@ class Audit {
       lane.runs.VisitFirst(count);
       VisitSegments(id, lane.runs.segment_begin(), lane.runs.segment_end(), lane.key.fifo, count);
       lane.runs.VisitBack(count);
-      if (lane.hold() != nullptr) CheckHold(lane);
+      for (const KeyHold& hold : lane.CopyHolds()) CheckHold(lane, hold);
+      if (lane.hold_at(kKeyHoldersMax) != nullptr) Problem("lane {} has too many holders", id.value());
       if (fresh != lane.fresh_count) {
         Problem("lane {} counts {} fresh tasks but has {}", id.value(), lane.fresh_count, fresh);
       }
@@ -570,7 +575,9 @@ class Audit {
       const Time deadline = Lifecycle::DeadlineOf(extras, block->second->create_time(), RecordOf(task)).time;
       if (deadline == kNever) continue;
       const auto found = known.find(block->first);
-      if (found == known.end() || found->second > deadline) ProblemOf(task, "task {} would never expire");
+      // A change of the retention does not rewrite the index.
+      if (found == known.end() || (found->second > deadline && !extras.follows_retention))
+        ProblemOf(task, "task {} would never expire");
     }
   }
 
@@ -666,6 +673,7 @@ class Audit {
   const StoreReader& store_;
   CoreContext context_;
   std::set<SessionNumber> sessions_;
+  std::set<SessionNumber> pollers_;
   std::map<BlockId, std::shared_ptr<const TaskBlock>> blocks_;
   std::map<TaskId, records::TaskRecord> records_;
   std::map<TaskId, std::unique_ptr<ChangedTask>> changed_;

@@ -367,15 +367,29 @@ class Rebuilder {
   // Whether a task of a FIFO key that has had its turn has the key: until it is done, no other of the key runs. Where
   // the old state is lost, the first such task.
   void HoldKey(Lane* lane, TaskId task, Time due) {
-    if (!lane->key.fifo || lane->hold() != nullptr) return;
-    if (const Lane* known = known_.state.FindLane(lane->key); known != nullptr) {
-      if (known->hold() == nullptr || known->hold()->task != task) return;
-      // The old state may be from before the task died.
-      if (due == kNever && known->hold()->due != kNever && !lane->queue->settings.dead_blocks_key) return;
-    } else if (due == kNever && !lane->queue->settings.dead_blocks_key) {
+    if (!lane->key.fifo) return;
+    const Lane* known = known_.state.FindLane(lane->key);
+    if (known == nullptr) {
+      const bool holds = due != kNever || lane->queue->settings.dead_blocks_key;
+      if (holds && lane->hold() == nullptr) new_.state.PutHold(lane, KeyHold{task, due});
       return;
     }
-    new_.state.SetHold(lane, KeyHold{task, due});
+    const KeyHold* held = known->FindHold(task);
+    if (held == nullptr) return;
+    // The old state may be from before the task died.
+    if (due == kNever && held->due != kNever && !lane->queue->settings.dead_blocks_key) return;
+    new_.state.PutHold(lane, KeyHold{task, due});
+    // Tasks are restored by id, which is not always their delivery order.
+    for (const KeyHold& old : known->CopyHolds()) {
+      if (lane->FindHold(old.task) == nullptr) continue;
+      const KeyHold restored = *lane->FindHold(old.task);
+      new_.state.RemoveHold(lane, restored.task);
+      new_.state.PutHold(lane, restored);
+    }
+  }
+  bool HadSeveralHolders(const LaneKey& key) {
+    const Lane* known = known_.state.FindLane(key);
+    return known != nullptr && known->has_several_holds();
   }
 
   // With all that belongs to it.
@@ -473,8 +487,9 @@ class Rebuilder {
     if (running && note.empty()) note = "it was running and has been requeued";
     if (!had_record && !facts.belongings.empty()) note = "its record was corrupt; it restarts from the first attempt";
     const Time run_time = block.extras(slot).run_time;
-    if (!had_record && (lane->id != entry.lane || (running && entry.fifo && run_time != 0) ||
-                        journals_.NeedsRecord(task, facts.journal))) {
+    if (!had_record &&
+        (lane->id != entry.lane || (running && entry.fifo && (run_time != 0 || HadSeveralHolders(lane->key))) ||
+         journals_.NeedsRecord(task, facts.journal))) {
       // The block names a lane that is no more, or the task has its key although others came before it: a record says
       // where it waits.
       facts.record = std::make_unique<records::TaskRecord>(

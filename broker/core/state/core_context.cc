@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "broker/core/state/queue_metadata.h"
 #include "broker/storage/task_records.h"
 #include "common/name_hash.h"
 
@@ -41,6 +42,8 @@ records::QueueRecord MakeQueueRecord(const QueueState& queue) {
     cooldown->set_scope(static_cast<uint32_t>(part.scope));
     cooldown->set_name(part.name);
   }
+  record.set_dead_letter_queue(queue.settings.dead_letter_queue);
+  WriteMetadata(*queue.metadata, &record);
   record.set_draining(queue.draining);
   record.set_create_time(queue.create_time);
   return record;
@@ -83,6 +86,8 @@ void ReadQueueRecord(const records::QueueRecord& record, QueueState* queue) {
   for (const records::QueueRecord::Pause& cooldown : record.cooldowns()) {
     queue->cooldowns.push_back({static_cast<CoolScope>(cooldown.scope()), cooldown.name()});
   }
+  queue->settings.dead_letter_queue = record.dead_letter_queue();
+  queue->metadata = ReadMetadata(record);
   queue->draining = record.draining();
   queue->create_time = record.create_time();
   queue->newer_record = IfNewer(record);

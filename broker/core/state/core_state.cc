@@ -199,9 +199,14 @@ void CoreState::SetDueCursor(Lane* lane, const TimerPosition& cursor) {
   lane->MakeRest().timers.cursor = cursor;
 }
 
-void CoreState::SetHold(Lane* lane, const std::optional<KeyHold>& hold) {
+void CoreState::PutHold(Lane* lane, const KeyHold& hold) {
   MarkDirty(lane);
-  lane->SetHold(hold.value_or(KeyHold()));
+  lane->PutHold(hold);
+}
+
+void CoreState::RemoveHold(Lane* lane, TaskId task) {
+  MarkDirty(lane);
+  lane->RemoveHold(task);
 }
 
 // --- purged lanes ---
@@ -336,6 +341,9 @@ void CoreState::RemoveLease(uint32_t index) {
     if (IsolationOf(lease.type) == Isolation::kAlone) --list.alone;
     if (--running_suspects_[lease.queue] == 0) running_suspects_.erase(lease.queue);
   }
+  if (lease.pulled) [[unlikely]] {
+    pull_leases_.Remove(lease);
+  }
   lease_index_.erase(lease.task);
   if (lease.exceptional) records_.erase(lease.task);
   if (last_lease_ == index) last_lease_ = kNoLease;
@@ -362,6 +370,12 @@ void CoreState::Start(Lease* lease, Time start_time) {
 void CoreState::MakeExceptional(Lease* lease) {
   lease->exceptional = true;
   changes_.updated_leases.push_back(lease->task);
+}
+
+void CoreState::SetPullTerms(Lease* lease, const pull::LeaseTerms& terms) {
+  pull_leases_.Set(*lease, terms);
+  lease->pulled = true;
+  changes_.pull_terms.push_back(lease->task);
 }
 
 void CoreState::RequestCancel(Lease* lease) {
@@ -414,6 +428,7 @@ void CoreState::Changes::Clear() {
   compacted_blocks.clear();
   leased.clear();
   updated_leases.clear();
+  pull_terms.clear();
   endings.clear();
   purge_operations.clear();
   purged_lanes = 0;
@@ -423,8 +438,8 @@ void CoreState::Changes::Clear() {
 
 bool CoreState::Changes::empty() const {
   return queues.empty() && lanes.empty() && removed_lanes.empty() && touched_blocks.empty() && gone.empty() &&
-         compacted_blocks.empty() && leased.empty() && updated_leases.empty() && endings.empty() &&
-         purge_operations.empty() && purged_lanes == 0 && meters.empty() && run_sketches.empty();
+         compacted_blocks.empty() && leased.empty() && updated_leases.empty() && pull_terms.empty() &&
+         endings.empty() && purge_operations.empty() && purged_lanes == 0 && meters.empty() && run_sketches.empty();
 }
 
 void CoreState::ClearChanges() {

@@ -24,6 +24,7 @@
 #include "absl/hash/hash.h"
 #include "broker/core/cache/young_keys.h"
 #include "broker/core/effects.h"
+#include "broker/core/pull/lease_table.h"
 #include "broker/core/state/id_map.h"
 #include "broker/core/state/lane.h"
 #include "broker/core/state/run_sketch.h"
@@ -81,6 +82,8 @@ struct QueueState {
     auto found = weights.find(group);
     return found == weights.end() ? 1'000 : found->second;
   }
+
+  std::shared_ptr<const QueueMetadata> metadata = QueueMetadata::Empty();
 };
 
 // A block of which something has been taken, and which still holds living tasks. In this order its members fill two
@@ -139,6 +142,7 @@ struct Lease {
   bool has_unique_key = false;
   Span result_retention = -1;  // -1: the queue's
   std::optional<bool> keep_input;
+  bool pulled = false;  // it has pull::LeaseTerms
   uint32_t previous = kNoLease;
   uint32_t next = kNoLease;
   uint64_t lane_name = 0;  // as in its lane's key
@@ -287,8 +291,9 @@ class CoreState {
   std::vector<FreshRun> SpillBack(Lane* lane);
   // The next stored segment has been read.
   void LoadSegment(Lane* lane, const std::vector<FreshRun>& runs);
-  // Who has the lane's FIFO key; nullopt: nobody.
-  void SetHold(Lane* lane, const std::optional<KeyHold>& hold);
+  // The holders of the lane's FIFO key; see Lane.
+  void PutHold(Lane* lane, const KeyHold& hold);
+  void RemoveHold(Lane* lane, TaskId task);
 
   // --- blocks ---
   BlockState* FindBlock(BlockId id) { return blocks_.Find(id); }
@@ -316,6 +321,9 @@ class CoreState {
   // The same for a lease that ends in this step: nobody will read of its start.
   void StartEnding(Lease* lease, Time start_time);
   void RequestCancel(Lease* lease);
+  // Makes it a pull lease, or changes its terms. They end with the lease.
+  void SetPullTerms(Lease* lease, const pull::LeaseTerms& terms);
+  const pull::LeaseTable& pull_leases() const { return pull_leases_; }
   // The task has a TaskRecord from now on.
   void MakeExceptional(Lease* lease);
   // The record that a running task was delivered with, as long as nothing was written to it; null: it is to be read.
@@ -393,6 +401,7 @@ class CoreState {
     std::vector<BlockId> compacted_blocks;
     std::vector<uint32_t> leased;        // for LeaseAt: nothing ends in the batch that delivers it
     std::vector<TaskId> updated_leases;  // started, asked to cancel, made exceptional
+    std::vector<TaskId> pull_terms;
     std::vector<std::pair<TaskId, Ending>> endings;
     // Purge: lane and operation, as in LaneChange::operations; an empty list of operations: the lane was removed.
     std::string purge_operations;
@@ -469,6 +478,7 @@ class CoreState {
   YoungKeys young_;
   Changes changes_;
   std::map<std::string, uint64_t> types_by_queue_;
+  pull::LeaseTable pull_leases_;
 };
 
 // Everything that a recovery restores, as text, a line for each queue, lane, block and lease; for tests and diagnoses.

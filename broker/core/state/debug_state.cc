@@ -35,9 +35,9 @@ std::string RenderState(const CoreState& state) {
     lane->runs.VisitBack([&](const FreshRun& run) { out += fmt::format("{} ", run.block.value()); });
     if (lane->key.fifo) out += fmt::format("key={:016x} ", lane->key.name);
     if (lane->group != 0) out += fmt::format("group={:016x} ", lane->group);
-    if (lane->hold() != nullptr) {
-      out += fmt::format("held by {}{} ", lane->hold()->task.ToString(),
-                         lane->hold()->due == kNever ? "" : fmt::format(" due {}", lane->hold()->due));
+    for (const KeyHold& hold : lane->CopyHolds()) {
+      out += fmt::format("held by {}{} ", hold.task.ToString(),
+                         hold.due == kNever ? "" : fmt::format(" due {}", hold.due));
     }
     out.back() = '\n';
   }
@@ -67,6 +67,9 @@ std::string RenderState(const CoreState& state) {
                        lease->session.value(), lease->token.value() >> 40, lease->token.value() & ((1ull << 40) - 1),
                        lease->attempt, lease->started ? " started" : "", lease->exceptional ? " record" : "",
                        lease->cancel_requested ? " cancel" : "");
+    if (const pull::LeaseTerms* terms = state.pull_leases().Find(lease->task)) {
+      out += fmt::format("  deadline={} limit={} request={:x}\n", terms->deadline, terms->limit, terms->request);
+    }
   }
   return out;
 }

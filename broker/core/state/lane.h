@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <memory>
 #include <utility>
+#include <vector>
 
 #include "broker/core/state/lane_runs.h"
 #include "broker/model/lane_key.h"
@@ -48,10 +49,14 @@ struct KeyHold {
   friend bool operator==(const KeyHold&, const KeyHold&) = default;
 };
 
+// A batched pull leases several tasks of a key at once, and all of them hold it.
+inline constexpr size_t kKeyHoldersMax = 10;
+
 // What few lanes have.
 struct LaneRest {
   LaneTimers timers;
-  KeyHold hold;  // without a task: none
+  KeyHold hold;                                       // without a task: none
+  std::unique_ptr<std::vector<KeyHold>> later_holds;  // in delivery order; null instead of empty
   // Of a FIFO key's lane: a task left it out of turn, perhaps the last of the front run, which tells the next task's
   // type.
   bool left_out_of_turn = false;
@@ -87,10 +92,28 @@ struct Lane {
   uint64_t timed_due() const { return rest == nullptr ? 0 : rest->timers.due; }
   TimerPosition due_cursor() const { return rest == nullptr ? TimerPosition() : rest->timers.cursor; }
   Time wake() const { return rest == nullptr ? kNever : rest->timers.wake; }
-  // Null: nobody has its key.
+  // The first holder. Null: nobody has its key.
   const KeyHold* hold() const { return rest == nullptr || rest->hold.task.empty() ? nullptr : &rest->hold; }
   LaneRest& MakeRest();
+  bool has_several_holds() const { return rest != nullptr && rest->later_holds != nullptr; }
+  // The holders in delivery order. Null past the last one.
+  const KeyHold* hold_at(size_t index) const {
+    if (index == 0) return hold();
+    return has_several_holds() && index <= rest->later_holds->size() ? &(*rest->later_holds)[index - 1] : nullptr;
+  }
+  const KeyHold* FindHold(TaskId task) const {
+    for (size_t i = 0; const KeyHold* held = hold_at(i); ++i) {
+      if (held->task == task) return held;
+    }
+    return nullptr;
+  }
+  std::vector<KeyHold> CopyHolds() const;
+  // Replaces all holders with this one, or with none if it has no task.
   void SetHold(const KeyHold& hold);
+  // Updates the task's hold, or appends it.
+  void PutHold(const KeyHold& hold);
+  // REQUIRES: the task is a holder.
+  void RemoveHold(TaskId task);
   bool has_waiting() const { return fresh_count > 0 || timed_count() > 0; }
   // Nothing is left that it is needed for. Runs of which every task left out of turn may remain; with them the lane.
   bool is_over() const { return !has_waiting() && runs.empty() && wake() == kNever && hold() == nullptr; }

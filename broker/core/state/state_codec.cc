@@ -34,6 +34,7 @@ enum Section : char {
   kYoungKeys = 19,
   kLane = 20,
   kBlockedTasks = 21,
+  kPullLease = 22,
 };
 
 enum LeaseFlag : uint8_t {
@@ -107,15 +108,25 @@ LaneKey GetLaneKey(Decoder& decoder, uint64_t* group) {
   return key;
 }
 
+// In place of a task id, which is never this small: a list of holders follows.
+constexpr uint64_t kHolderList = 1;
+
+KeyHold GetHold(Decoder& decoder, uint64_t task) {
+  const uint64_t due = task == 0 ? 0 : decoder.Varint();
+  return {TaskId(task), due == 0 ? kNever : static_cast<Time>(due - 1)};
+}
+
 void PutLaneCounts(std::string* out, const Lane& lane) {
   PutVarints(out, lane.fresh_count, lane.timed_count(), lane.timed_due());
   const TimerPosition cursor = lane.due_cursor();
   PutSigned(out, cursor.due);
   PutVarints(out, cursor.task.value(), lane.runs.has_front() ? lane.runs.front().position : uint16_t{0});
   if (!lane.key.fifo) return;
-  const KeyHold hold = lane.hold() == nullptr ? KeyHold{} : *lane.hold();
-  PutVarint(out, hold.task.value());
-  if (!hold.task.empty()) PutVarint(out, hold.due == kNever ? 0 : static_cast<uint64_t>(hold.due) + 1);
+  if (lane.hold() == nullptr) return PutVarint(out, 0);
+  if (lane.has_several_holds()) PutVarints(out, kHolderList, 1 + lane.rest->later_holds->size());
+  for (size_t i = 0; const KeyHold* hold = lane.hold_at(i); ++i) {
+    PutVarints(out, hold->task.value(), hold->due == kNever ? 0 : static_cast<uint64_t>(hold->due) + 1);
+  }
 }
 
 void GetLaneCounts(Decoder& decoder, Lane* lane) {
@@ -125,10 +136,13 @@ void GetLaneCounts(Decoder& decoder, Lane* lane) {
   if (lane->runs.has_front()) lane->runs.front().position = static_cast<uint16_t>(position);
   if (lane->rest != nullptr || timers != LaneTimers()) lane->MakeRest().timers = timers;
   if (!lane->key.fifo) return;
-  KeyHold hold{TaskId(decoder.Varint())};
-  const uint64_t due = hold.task.empty() ? 0 : decoder.Varint();
-  if (due != 0) hold.due = static_cast<Time>(due - 1);
-  lane->SetHold(hold);
+  const uint64_t first = decoder.Varint();
+  if (first != kHolderList) return lane->SetHold(GetHold(decoder, first));
+  lane->SetHold(KeyHold());
+  for (uint64_t left = decoder.Varint(); left > 0 && decoder.ok(); --left) {
+    const KeyHold hold = GetHold(decoder, decoder.Varint());
+    if (hold.task.value() > kHolderList) lane->PutHold(hold);
+  }
 }
 
 void PutRuns(std::string* out, absl::Span<const FreshRun> runs, bool fifo) {
@@ -281,6 +295,13 @@ class LeaseWriter {
   const Lease none_{};
   const Lease* last_ = &none_;
 };
+
+// Writes nothing if the lease has ended.
+void PutPullLease(std::string* out, const CoreState& state, TaskId task) {
+  const pull::LeaseTerms* terms = state.pull_leases().Find(task);
+  if (terms == nullptr) return;
+  PutSection(out, kPullLease, task.value(), ZigZag(terms->deadline), ZigZag(terms->limit), terms->request);
+}
 
 void GetLeases(Decoder& decoder, CoreState* state) {
   const uint64_t count = decoder.Varint();
@@ -449,6 +470,7 @@ std::string EncodeDelta(CoreState& state) {
     PutSection(&out, kLeasesUpdated, update_count);
     out += updates;
   }
+  for (TaskId task : changes.pull_terms) PutPullLease(&out, state, task);
   for (const MeterKey& key : changes.meters) PutMeter(&out, key, state.TimesOf(key));
   for (TypeId type : changes.run_sketches) PutRunTimes(&out, state, type);
   PutYoungKeys(&out, state.young().changes());
@@ -471,6 +493,7 @@ std::string EncodePiece(CoreState& state, bool first) {
   for (const auto& purged : state.purged_lanes()) PutPurgedLane(&out, purged);
   LeaseWriter leases(&out, state.lease_count());
   state.ForEachLease([&](const Lease& lease) { leases.Put(lease); });
+  for (const auto& [position, task] : state.pull_leases().by_position()) PutPullLease(&out, state, task);
   for (const auto& [key, times] : state.meter_times()) PutMeter(&out, key, times);
   for (const auto& [type, texts] : state.types()) PutRunTimes(&out, state, type);
   return out;
@@ -592,6 +615,13 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
       case kLeases:
         GetLeases(decoder, state);
         break;
+      case kPullLease: {
+        Lease* lease = state->FindLease(TaskId(decoder.Varint()));
+        const pull::LeaseTerms terms{decoder.Signed(), decoder.Signed(), decoder.Varint()};
+        if (lease == nullptr) return absl::DataLossError("a delta sets the deadline of a lease that does not exist");
+        state->SetPullTerms(lease, terms);
+        break;
+      }
       case kLeasesUpdated: {
         const uint64_t count = decoder.Varint();
         TaskDifferences tasks;

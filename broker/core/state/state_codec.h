@@ -9,8 +9,8 @@
 //     1  queue counters   varint(queue) 10 x varint(counter)
 //     2  lane changed     varint(lane) lane-key bytes(run operations) alive:1 [counts]
 //                         counts: varint(fresh) varint(timed) varint(due) signed(cursor due) varint(cursor task)
-//                         varint(front position), of a FIFO key: varint(task that holds it, or 0)
-//                         [varint(0: it runs or blocks; else 1 + when it is due)]
+//                         varint(front position), of a FIFO key: varint(0) | holder | varint(1) varint(n) n x holder
+//                         holder: varint(task) varint(0: it runs or blocks; else 1 + when it is due)
 //     3  lane removed     varint(lane)
 //     4  block touched    varint(block) varint(slots)
 //     5  slots gone       varint(n) n x signed(task - task before)
@@ -33,6 +33,7 @@
 //    18  run times        varint(type) varint(runs) varint(mean) varint(deviation)
 //    19  young keys       bytes(changes, see young_keys.h)
 //    21  blocked tasks    varint(queue) varint(count); follows the counters of a queue that has any
+//    22  pull lease       varint(task) signed(deadline) signed(limit) varint(request); follows the lease
 //   and in checkpoints only:
 //    20  lane             varint(lane) lane-key varint(first segment) varint(end segment)
 //                         varint(deleted segments) runs(front, or none) packed(before the segments) packed(back) counts

@@ -356,4 +356,15 @@ absl::StatusOr<Place> Admission::AdmitChange(const Lifecycle::StoredTask& stored
   return place;
 }
 
+absl::Status Admission::AdmitDeadLetter(const Place& place, uint64_t bytes) {
+  RETURN_IF_ERROR(CheckTakesTasks(*place.queue));
+  Need need(place.queue);
+  need.tasks = 1;
+  need.bytes = bytes;
+  RETURN_IF_ERROR(Judge(&need, /*may_drop=*/false));
+  candidates_.clear();
+  candidates_.emplace_back().place = place;
+  return CheckLanes();
+}
+
 }  // namespace penstock::broker

@@ -40,6 +40,8 @@ class Admission {
   absl::Status Admit(const std::vector<NewTask>& tasks, TaskId ending);
   // Whether a task that waits can become `task`, and its place then.
   absl::StatusOr<Place> AdmitChange(const Lifecycle::StoredTask& stored, const NewTask& task);
+  // Whether a dead-letter queue has room for a task, without dropping others.
+  absl::Status AdmitDeadLetter(const Place& place, uint64_t bytes);
 
   // Gives up what has to go for the tasks of the last Admit, of which these are the notes. REQUIRES: nothing has
   // happened since but the end of `ending`.

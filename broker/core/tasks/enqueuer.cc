@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/state/queue_metadata.h"
 #include "common/name_hash.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -38,6 +39,14 @@ Time StartOf(const Lifecycle::StoredTask& stored) {
 absl::Status ExpiresTooEarly(std::string_view field, Span wait) {
   return InvalidField(field, fmt::format("must be after the task's earliest run time, which is in {}",
                                          penstock::FormatDuration(ToDuration(wait))));
+}
+
+absl::Status CheckQueueVersion(CoreState& state, const EnqueueCommand& command) {
+  if (command.tasks.empty()) return absl::OkStatus();
+  const std::string_view name = command.tasks.front().queue;
+  const QueueState* queue = state.FindQueue(name);
+  if (queue == nullptr) return absl::NotFoundError(fmt::format("queue {} not found", name));
+  return CheckMetadataVersion(*queue->metadata, *command.queue_version);
 }
 
 void AddRuns(const std::vector<EnqueueResult>& results, records::RequestRecord* record) {
@@ -109,6 +118,7 @@ void Enqueuer::Enqueue(const EnqueueCommand& command) {
     }
   }
   absl::Status status = CheckDelays(command.tasks, command.single ? "" : "tasks");
+  if (command.queue_version) status.Update(CheckQueueVersion(context_.state, command));
   if (status.ok()) status = admission_.Admit(command.tasks, TaskId());
   if (!status.ok()) {
     context_.ReplyTo(command.ticket, std::move(status));

@@ -21,7 +21,10 @@ class Enqueuer {
       : context_(context),
         lifecycle_(lifecycle),
         block_(context, timers, lifecycle),
-        admission_(context, lifecycle, dispatcher, block_) {}
+        admission_(context, lifecycle, dispatcher, block_) {
+    lifecycle.set_admit_dead_letter(
+        [this](const Place& place, uint64_t bytes) { return admission_.AdmitDeadLetter(place, bytes); });
+  }
 
   void Enqueue(const EnqueueCommand& command);
   void Update(const UpdateTaskCommand& command);

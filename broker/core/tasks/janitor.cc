@@ -191,7 +191,8 @@ bool Janitor::ExpireTasks() {
       if (stored->block == nullptr) continue;
       if (stored->record && IsFinal(static_cast<State>(stored->record->state()))) continue;
       const Lifecycle::Deadline deadline =
-          Lifecycle::DeadlineOf(stored->extras(), (*block)->create_time(), stored->record ? &*stored->record : nullptr);
+          Lifecycle::DeadlineOf(stored->extras(), (*block)->create_time(), stored->record.get(),
+                                context_.state.FindQueue(stored->lane.queue));
       if (deadline.time > context_.now.wall) {
         next = std::min(next, deadline.time);
       } else {

@@ -179,8 +179,7 @@ Lane* Lifecycle::LaneFor(const LaneKey& key, uint64_t group) {
 void Lifecycle::ReleaseKey(const LaneKey& key, TaskId task) {
   if (!key.fifo) return;
   Lane* lane = context_.state.FindLane(key);
-  if (lane != nullptr && lane->hold() != nullptr && lane->hold()->task == task)
-    context_.state.SetHold(lane, std::nullopt);
+  if (lane != nullptr && lane->FindHold(task) != nullptr) context_.state.RemoveHold(lane, task);
 }
 
 records::TaskRecord Lifecycle::NewRecord(const StoredTask& task) {
@@ -300,11 +299,11 @@ void Lifecycle::EndSubscriptions(const QueueState& queue) {
 void Lifecycle::Finish(TaskId task, QueueState* queue, const End& end) {
   const bool dead = end.state == State::kDead;
   Lane* lane = end.lane.fifo ? context_.state.FindLane(end.lane) : nullptr;
-  if (lane != nullptr && lane->hold() != nullptr && lane->hold()->task == task) {
+  if (lane != nullptr && lane->FindHold(task) != nullptr) {
     // A dead task that had its turn may keep its key until it is redriven or deleted.
     const bool had_turn = end.lease != nullptr || end.reason == DeadReason::kTimedOut;
     const bool keeps = dead && had_turn && queue->settings.dead_blocks_key;
-    context_.state.SetHold(lane, keeps ? std::optional(KeyHold{task}) : std::nullopt);
+    keeps ? context_.state.PutHold(lane, KeyHold{task}) : context_.state.RemoveHold(lane, task);
   }
   const bool ran = end.lease != nullptr;
   if (ran) {

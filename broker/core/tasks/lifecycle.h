@@ -2,6 +2,7 @@
 #define PENSTOCK_BROKER_CORE_TASKS_LIFECYCLE_H_
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -74,6 +75,8 @@ class Lifecycle {
     virtual absl::StatusOr<Time> Await(TaskId task, const std::vector<std::string>& steps) = 0;
   };
   void set_workflows(Workflows* workflows) { workflows_ = workflows; }
+  using AdmitDeadLetter = std::function<absl::Status(const Place& place, uint64_t bytes)>;
+  void set_admit_dead_letter(AdmitDeadLetter admit) { admit_dead_letter_ = std::move(admit); }
 
   // NotFound: unknown, or finished and forgotten, or finished at its first attempt.
   absl::StatusOr<StoredTask> Load(TaskId task);
@@ -129,6 +132,8 @@ class Lifecycle {
   }
   // It waits or runs.
   bool Unfinished(TaskId task);
+  // The unfinished task has moved to a dead-letter queue.
+  bool WasDeadLettered(TaskId task);
   // Its queue was purged while it waited; the janitor may not have cleared it away yet.
   bool WasPurged(TaskId task);
   // Tells whoever watches a task that was purged.
@@ -141,28 +146,43 @@ class Lifecycle {
   static bool WasHandedOut(const records::TaskRecord& record);
   // Whether a task that waits is still to expire: not once it was started or redriven.
   static bool MayExpire(const records::TaskRecord* record);
-  // When its life_timeout passes; kNever: it has none. `record`: null if it has none yet.
-  static Time LifeEnd(const SlotExtras& extras, Time create_time, const records::TaskRecord* record) {
+  // When its life_timeout passes; kNever: it has none. `record`: null if it has none yet. With `queue`, a task that
+  // follows_retention uses the current retention.
+  static Time LifeEnd(const SlotExtras& extras, Time create_time, const records::TaskRecord* record,
+                      const QueueState* queue) {
     if (extras.life_timeout == 0) return kNever;
-    if (record != nullptr && record->life_end() != 0) return record->life_end();
-    return std::max(extras.run_time, create_time) + extras.life_timeout;
+    const Span retention = extras.follows_retention && queue != nullptr ? queue->metadata->message_retention : 0;
+    const Span timeout = retention != 0 ? retention : extras.life_timeout;
+    if (record != nullptr && record->life_end() != 0) return record->life_end() - extras.life_timeout + timeout;
+    return std::max(extras.run_time, create_time) + timeout;
   }
   // When a task that waits dies of waiting, and as what.
   struct Deadline {
     Time time = kNever;
     DeadReason reason = DeadReason::kExpired;
   };
-  static Deadline DeadlineOf(const SlotExtras& extras, Time create_time, const records::TaskRecord* record) {
+  static Deadline DeadlineOf(const SlotExtras& extras, Time create_time, const records::TaskRecord* record,
+                             const QueueState* queue = nullptr) {
     Deadline deadline;
     if (record != nullptr && record->ending()) return deadline;
     if (extras.expire_time != kNever && MayExpire(record)) deadline.time = extras.expire_time;
     if (extras.life_timeout == 0) return deadline;
-    const Time life_end = LifeEnd(extras, create_time, record);
+    const Time life_end = LifeEnd(extras, create_time, record, queue);
     if (life_end < deadline.time) deadline = {life_end, DeadReason::kTimedOut};
     return deadline;
   }
   // Scheduled or retryable, and due now; or dead, and redriven. FailedPrecondition for other states.
   absl::Status RunNow(TaskId task);
+
+  // --- of pull leases (core/pull/) ---
+  // Uses an attempt, without backoff. With `sqs`, attempts are unlimited unless the queue has a dead-letter queue or
+  // the task has its own retry policy.
+  void ExpireLease(Lease* lease, std::string_view worker, const ErrorText& error, bool sqs);
+  // Undoes a delivery.
+  void Recall(Lease* lease);
+  // For old SQS receipts. REQUIRES: the task waits and has a record.
+  absl::Status CompleteWaiting(const StoredTask& task);
+  absl::Status Hide(const StoredTask& task, Span duration);
 
   // --- of a workflow ---
   // The running handler has stored a new step. From now on the task has `type`, which only capable workers take.
@@ -251,6 +271,11 @@ class Lifecycle {
   // A running task goes back to waiting until `due`; it dies instead if its life is over by then. `stored`: as loaded
   // before; null if it cannot be read. Tells whoever watches it.
   void Return(Lease* lease, const StoredTask* stored, records::TaskRecord&& record, Time due, TimerKind kind);
+  // The task has run out of attempts: it moves to its queue's dead-letter queue, or else becomes dead. The last attempt
+  // is in `record` already. `stored`: as for Return.
+  void Exhaust(Lease* lease, const StoredTask* stored, records::TaskRecord&& record);
+  // False: the target cannot take the task, and nothing has changed.
+  bool DeadLetter(Lease* lease, const StoredTask& stored, QueueState* target, records::TaskRecord* record);
   // Returns it to the position that it had before its delivery, without an attempt.
   void ReturnInPlace(Lease* lease, records::TaskRecord&& record);
   // The janitor passes over tasks that run, and does not know of lives that begin anew: it has to look at `deadline`.
@@ -330,6 +355,7 @@ class Lifecycle {
   Watchers& watchers_;
   Workflows* workflows_ = nullptr;
   records::AttemptRecord attempt_;  // AddAttempt keeps its strings from call to call
+  AdmitDeadLetter admit_dead_letter_;
 };
 
 }  // namespace penstock::broker

@@ -120,9 +120,8 @@ void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& err
   const auto stored = LoadRunning(*lease, record);
   const RetryPolicy policy = stored.ok() ? PolicyOf(*queue, *stored) : queue->settings.retry_policy;
   const uint32_t counted = attempt - record.attempt_base();
-  if (reject || counted >= policy.max_attempts) {
-    return EndWithRecord(lease, std::move(record), State::kDead, reject ? rejected : DeadReason::kAttemptsUsedUp);
-  }
+  if (reject) return EndWithRecord(lease, std::move(record), State::kDead, rejected);
+  if (counted >= policy.max_attempts) return Exhaust(lease, stored.ok() ? &*stored : nullptr, std::move(record));
   const Span wait = retry_after.value_or(BackoffAfter(policy, task, counted));
   Return(lease, stored.ok() ? &*stored : nullptr, std::move(record), context_.now.wall + wait, TimerKind::kRetryable);
 }
@@ -187,7 +186,7 @@ void Lifecycle::Lose(Lease* lease, std::string_view worker, bool suspicious) {
     ++queue->times.quarantined;
     EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kQuarantined);
   } else if (policy.max_attempts == 1) {
-    EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kAttemptsUsedUp);
+    Exhaust(lease, stored.ok() ? &*stored : nullptr, std::move(record));
   } else {
     record.set_attempt_base(record.attempt_base() + 1);
     Return(lease, stored.ok() ? &*stored : nullptr, std::move(record), context_.now.wall, TimerKind::kReturned);
@@ -293,15 +292,16 @@ void Lifecycle::Return(Lease* lease, const StoredTask* stored, records::TaskReco
   const State state = blocked ? State::kBlocked : kind == TimerKind::kRetryable ? State::kRetryable : State::kAvailable;
   if (stored != nullptr && stored->block != nullptr && !record.ending()) {
     const Time create_time = stored->block->create_time();
+    const QueueState* queue = context_.state.FindQueue(lease->queue);
     // A blocked task may wake before it is due, so the janitor decides.
-    if (!blocked && std::max(due, context_.now.wall) >= LifeEnd(stored->extras(), create_time, &record)) {
+    if (!blocked && std::max(due, context_.now.wall) >= LifeEnd(stored->extras(), create_time, &record, queue)) {
       return EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kTimedOut);
     }
-    NoteDeadline(task, DeadlineOf(stored->extras(), create_time, &record).time);
+    NoteDeadline(task, DeadlineOf(stored->extras(), create_time, &record, queue).time);
   }
   // A lane of a FIFO key is not made anew here: its hold keeps it, and purging it, too, while its task runs.
   Lane* lane = LaneFor(LaneOf(record), lease->fifo ? 0 : lease->lane_name);
-  if (lane->hold() != nullptr && lane->hold()->task == task) context_.state.SetHold(lane, KeyHold{task, due});
+  MoveHold(lane, task, due);
   context_.state.Count(lane->queue, Counter::kRunning, -1);
   record.set_state(static_cast<uint32_t>(state));
   record.set_lane_id(lane->id.value());

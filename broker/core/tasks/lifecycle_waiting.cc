@@ -137,7 +137,7 @@ void Lifecycle::Die(const StoredTask& task, DeadReason reason) {
 }
 
 void Lifecycle::MoveHold(Lane* lane, TaskId task, Time due) {
-  if (lane->hold() != nullptr && lane->hold()->task == task) context_.state.SetHold(lane, KeyHold{task, due});
+  if (lane->FindHold(task) != nullptr) context_.state.PutHold(lane, KeyHold{task, due});
 }
 
 void Lifecycle::CountStored(QueueState* queue, const StoredTask& task) {

@@ -82,8 +82,7 @@ absl::StatusOr<UpdateReply> Lifecycle::Change(const StoredTask& stored, const Ta
   Lane* lane = LaneFor(place.lane, place.group);
   const Time due = FreeDue(stored, *lane, change.run_time ? std::max(*change.run_time, now) : Time{record.run_time()});
   if (stored.lane == place.lane) {
-    if (lane->hold() != nullptr && lane->hold()->task == stored.id)
-      context_.state.SetHold(lane, KeyHold{stored.id, due});
+    MoveHold(lane, stored.id, due);
   } else {
     ReleaseKey(stored.lane, stored.id);
   }

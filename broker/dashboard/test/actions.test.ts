@@ -68,6 +68,7 @@ bothWays('a queue is paused, resumed, drained, changed, filled, purged and delet
 
   await broker.paste(`penstock queue update --backoff linear --jitter 0.5 --max-waiting 50 -- ${name}`);
   await tab.see('50 tasks', tab.region('Settings'));
+  await broker.call('AdminService/CreateQueue', { queue: { name: 'exhausted' } });
   const before = (await queue()).settings!;
   await act('Edit', {
     fill: {
@@ -76,6 +77,7 @@ bothWays('a queue is paused, resumed, drained, changed, filled, purged and delet
       'Max waiting': '0',
       'Dead retention': '1 week',
       'Late threshold': '2 hours',
+      'Dead-letter queue': 'exhausted',
       'Keep input': 'yes',
       'Dead key policy': 'block',
     },
@@ -85,11 +87,13 @@ bothWays('a queue is paused, resumed, drained, changed, filled, purged and delet
     retryPolicy: { ...before.retryPolicy, maxAttempts: 7, maxBackoff: '7200s' },
     deadRetention: '604800s',
     lateThreshold: '7200s',
+    deadLetterQueue: 'exhausted',
     keepInput: true,
     deadKeyPolicy: 'DEAD_KEY_POLICY_BLOCK',
   };
   delete expected.maxWaiting;
   assert.deepEqual((await queue()).settings, expected);
+  await broker.call('AdminService/DeleteQueue', { name: 'exhausted' });
 
   await act('Purge', { says: '4 tasks will be deleted', typed: name });
   await broker.has(name, { available: 0, scheduled: 0 });

@@ -15,7 +15,7 @@ import type {
   Throttle,
   ThrottleChange,
 } from './admin_types';
-import { invalidField } from './errors';
+import { invalidField, PenstockError } from './errors';
 import * as api from './gen/messages';
 import { checkConditions, checkOptions, isRecord, type AnyShape } from './options';
 import { Pages, type PageOptions } from './pages';
@@ -80,7 +80,14 @@ export class Queues {
 
   async create(name: string, settings: QueueSettings = {}, options?: CallSettings): Promise<Queue> {
     checkOptions(settings, shapes.queueSettings);
-    return toQueue((await this.#ask(api.adminServiceCreateQueue, { queue: { name, settings } }, options)).queue!);
+    const { queue } = await this.#ask(api.adminServiceCreateQueue, { queue: { name, settings } }, options);
+    if (settings.deadLetterQueue && !queue?.settings?.deadLetterQueue) {
+      throw new PenstockError(
+        'FAILED_PRECONDITION',
+        'the queue was created without deadLetterQueue, which this broker does not support; upgrade the broker, then update the queue',
+      );
+    }
+    return toQueue(queue!);
   }
 
   async get(name: string, options?: CallSettings): Promise<Queue> {
@@ -171,9 +178,11 @@ export class Queues {
   }
 }
 
-/** A broker without quarantine reports no `maxCrashes`, and would reject it in an update. */
+/** An older broker reports no `maxCrashes` or `deadLetterQueue`, and would reject them in an update. */
 function toQueue({ settings, ...queue }: api.Queue): Queue {
-  return { ...queue, settings: settings && { ...settings, maxCrashes: settings.maxCrashes || undefined } };
+  const maxCrashes = settings?.maxCrashes || undefined;
+  const deadLetterQueue = settings?.deadLetterQueue || undefined;
+  return { ...queue, settings: settings && { ...settings, maxCrashes, deadLetterQueue } };
 }
 
 export class Schedules {
@@ -411,7 +420,7 @@ export class Bulk {
 }
 
 function toJob({ jobId, spec, state, ...rest }: api.BulkJob): BulkJob {
-  const { action, filter, limit, rate, reason, dryRun } = spec!;
+  const { action, filter, limit, rate, reason, dryRun, targetQueue } = spec!;
   // Without its unset fields, the spec of a dry run can be passed to `start` again.
   const conditions = Object.entries(filter!).filter(([, value]) =>
     Array.isArray(value) ? value.length > 0 : Boolean(value),
@@ -421,6 +430,6 @@ function toJob({ jobId, spec, state, ...rest }: api.BulkJob): BulkJob {
     ...rest,
     id: jobId,
     state: state!,
-    spec: { action: action!, filter: given, limit: limit || undefined, rate, reason, dryRun },
+    spec: { action: action!, filter: given, limit: limit || undefined, rate, reason, dryRun, targetQueue },
   };
 }

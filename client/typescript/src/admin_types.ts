@@ -29,6 +29,8 @@ export interface QueueSettings {
   keepInput?: boolean | undefined;
   /** How often a suspect may crash a worker before it is quarantined. Default 3. */
   maxCrashes?: number | undefined;
+  /** Receives the tasks that run out of attempts, which otherwise become dead. An empty string removes it. */
+  deadLetterQueue?: string | undefined;
 }
 
 /** A part of a queue: tasks of a type, a group or a FIFO key. */
@@ -211,7 +213,9 @@ export interface ThrottleMeter {
 }
 
 export interface BulkJobSpec {
-  action: 'cancel' | 'retry' | 'delete' | 'rerun';
+  action: 'cancel' | 'retry' | 'delete' | 'rerun' | 'move';
+  /** The target of a move. Default: the queue from which each task was dead-lettered. */
+  targetQueue?: string | undefined;
   filter: TaskFilter;
   /** Tasks a second at most. */
   rate?: number | undefined;

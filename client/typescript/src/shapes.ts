@@ -107,6 +107,7 @@ export const queueSettings: Shape<admin.QueueSettings> = {
   overflowPolicy: true,
   keepInput: true,
   maxCrashes: true,
+  deadLetterQueue: true,
 };
 
 export const queuePart: Shape<admin.QueuePart> = { type: true, group: true, key: true };
@@ -145,6 +146,7 @@ export const throttle: Shape<admin.NewThrottle> = {
 
 export const bulkJob: Shape<admin.BulkJobSpec> = {
   action: true,
+  targetQueue: true,
   filter,
   rate: true,
   limit: true,

@@ -9,6 +9,8 @@ broker:
     http.address: listenHost
     http.allow_remote: networkPolicy.monitoring
     web.address: listenHost
+    sqs.address: sqs.enabled
+    sqs.key_file: access.secretName
     access.file: access.secretName
     tls.cert: tls.secretName
     tls.key: tls.secretName
@@ -66,6 +68,8 @@ broker:
   - limits.tasks_per_worker
   - limits.throttles
   - limits.types
+  - limits.polls
+  - limits.pull_leases
   - limits.watchers
   - limits.web_connections
   - log.file
@@ -84,6 +88,12 @@ broker:
   - sessions.lease_default
   - sessions.lease_max
   - sessions.reclaim_window
+  - sqs.account
+  - sqs.auto_create
+  - sqs.connections
+  - sqs.failover_timeout
+  - sqs.region
+  - sqs.url
   - storage.block_cache
   - storage.memtables
   - storage.scrub_interval

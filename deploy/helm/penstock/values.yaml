@@ -56,6 +56,10 @@ service:
   type: ClusterIP
   annotations: {}
 
+sqs:
+  # Add the SQS-compatible endpoint (9324) to the Service. The Secret of access.secretName then also needs the key sqs.key.
+  enabled: false
+
 tls:
   # Existing Secret with tls.crt, tls.key and ca.crt. Empty: no TLS.
   secretName: ""
@@ -173,7 +177,7 @@ podDisruptionBudget:
 
 networkPolicy:
   enabled: true
-  # NetworkPolicy peers that may use ports 7420 and 7423, besides the release's own pods. Default: this namespace.
+  # NetworkPolicy peers that may use ports 7420, 7423 and 9324, besides the release's own pods. Default: this namespace.
   clients:
     - podSelector: {}
   # Peers that may use the metrics ports of brokers and etcd, such as Prometheus and KEDA. Default: all pods.

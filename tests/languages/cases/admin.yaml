@@ -23,6 +23,14 @@
   then:
     - {call: AdminService.GetQueue, with: {name: $queue}, ok: {queue: {settings: *settings}}}
 
+- rule: a queue names its dead-letter queue
+  given:
+    - {do: queue.create, queue: $queue.failed}
+  when:
+    - {do: queue.create, queue: $queue, settings: {dead_letter_queue: $queue.failed}}
+  then:
+    - {do: queue.get, queue: $queue, ok: {settings: {dead_letter_queue: $queue.failed}}}
+
 - rule: a change of a queue leaves the other settings as they are
   given:
     - {do: queue.create, queue: $queue, settings: {max_waiting: 10, run_timeout: 60}}

@@ -65,19 +65,7 @@ class WorkflowRecoveryTest : public WorkflowFixture, private RebuildListener {
   void Repair() {
     MemoryStore repaired;
     ASSERT_TRUE(RebuildStore(driver_.options(), driver_.store(), driver_.now().wall, &repaired, this).ok());
-    CommitBatch batch;
-    for (int i = 0; i < kFamilyCount; ++i) {
-      const auto family = static_cast<Family>(i);
-      batch.DeleteRange(family, std::string(1, '\0'), "\xff");
-      const auto copy = [&](std::string_view key, std::string_view value) {
-        batch.Put(family, key, value);
-        return true;
-      };
-      ASSERT_TRUE(repaired.Scan(family, "", "", copy).ok());
-    }
-    ASSERT_TRUE(driver_.store().Commit(batch, true).ok());
-    EXPECT_EQ(driver_.Recount(), "");
-    driver_.Crash();
+    driver_.RestartFrom(repaired);
   }
   void OnSaved(const SavedTask& task) override { notes_[task.task] = task.note; }
   void OnLost(const LostTask& task) override { notes_[task.task] = task.why; }

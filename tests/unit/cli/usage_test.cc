@@ -154,6 +154,7 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
       {"dead purge", {"--queue", "mail", "--all", "--yes"}},
       {"bulk cancel", {"--queue", "mail", "--yes"}},
       {"bulk retry", {"--queue", "mail"}},
+      {"bulk move", {"--queue", "mail", "--yes"}},
       {"bulk rerun", {"--queue", "mail", "--yes"}},
       {"bulk delete", {"--queue", "mail", "--yes"}},
       {"bulk get", {job}},

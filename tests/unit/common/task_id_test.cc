@@ -33,6 +33,18 @@ TEST(TaskIdTest, TextComesBackAndSortsLikeTheNumbers) {
   EXPECT_EQ(TaskId(UINT64_MAX).ToString(), "fzzzzzzzzzzzz");
 }
 
+TEST(TaskIdTest, UuidRoundTripsAndDetectsAnyChangedCharacter) {
+  for (const TaskId task : {TaskId(1), TaskId(3, 77, 5), TaskId(UINT64_MAX)}) {
+    const std::string uuid = task.ToUuid();
+    EXPECT_EQ(TaskId::Parse(uuid), task);
+    for (size_t i = 0; i < uuid.size(); ++i) {
+      std::string changed = uuid;
+      changed[i] = changed[i] == 'a' ? 'b' : 'a';
+      EXPECT_EQ(TaskId::Parse(changed), std::nullopt) << changed;
+    }
+  }
+}
+
 TEST(TaskIdTest, OtherTextIsRefused) {
   for (const char* text : {"", "1", "000000000000", "00000000000001", "000000000000i", "000000000000U", "000000000000A",
                            "g000000000000", "zzzzzzzzzzzzz", "00000000000 1"}) {

@@ -2,7 +2,7 @@ import { call } from '../api/connect';
 import { enumWords, seconds, toDuration } from '../api/values';
 import type { Queue, QueueSettings } from '../gen/api';
 import { mayChange } from '../state/session';
-import { command } from '../text/command';
+import { command, keepingEmpty } from '../text/command';
 import { exactSpan } from '../text/format';
 import { parseCount, parseSpan } from '../text/parse';
 import { changed, requireChange, type Action, type Field } from './action';
@@ -41,6 +41,12 @@ function settingsOf(now: QueueSettings): Setting[] {
       initial: String(now.maxCrashes ?? ''),
       write: (text) => ({ maxCrashes: parseCount(text) }),
     },
+    {
+      ...{ name: 'dead-letter-queue', label: 'Dead-letter queue', path: 'deadLetterQueue' },
+      initial: now.deadLetterQueue ?? '',
+      required: false,
+      write: (text) => ({ deadLetterQueue: text }),
+    },
     span('run-timeout', 'Run timeout', 'runTimeout'),
     backoff('initial-backoff', 'Initial backoff', 'initialBackoff'),
     backoff('max-backoff', 'Max backoff', 'maxBackoff'),
@@ -76,14 +82,14 @@ function settingsOf(now: QueueSettings): Setting[] {
 }
 
 export function changeSettings({ name = '', settings: now = {} }: Queue): Action {
-  const fields = settingsOf(now).map((field) => ({ ...field, required: !!field.initial }));
+  const fields = settingsOf(now).map((field) => ({ required: !!field.initial, ...field }));
   return {
     offered: mayChange('administer', name),
     verb: 'Edit',
     title: `Edit the settings of ${name}`,
     text: 'Changes apply to tasks that are enqueued, fail or finish from now on.',
     fields,
-    line: (values) => command('queue update', [name], changed(fields, values)),
+    line: (values) => command('queue update', [name], keepingEmpty(changed(fields, values))),
     async run({ values }) {
       const changes = requireChange(changed(fields, values));
       const touched = fields.filter((field) => field.name in changes);

@@ -46,9 +46,9 @@ const columns = (queues: Queue[]): Column<BulkJob>[] => [
   {
     title: 'Job',
     kind: 'text',
-    cell({ jobId, error, spec: { action, filter = {}, dryRun, limit, rate: perSecond } = {} }) {
+    cell({ jobId, error, spec: { action, filter = {}, dryRun, limit, targetQueue: to, rate: perSecond } = {} }) {
       const { queue, ...others } = toParams(filter);
-      const terms = Object.entries({ ...others, limit, rate: perSecond && rate(perSecond) }).filter(
+      const terms = Object.entries({ ...others, to, limit, rate: perSecond && rate(perSecond) }).filter(
         ([, value]) => value,
       );
       return (

@@ -8,7 +8,7 @@ import { QueueBadges } from '../parts/queue_table';
 import { Ago, When } from '../parts/time';
 import { WorkerTable } from '../parts/worker_table';
 import { lateSeconds, troublesOf } from '../rules/troubles';
-import { href, tasksHref } from '../state/route';
+import { href, queueHref, tasksHref } from '../state/route';
 import type { Status } from '../state/status';
 import { count, duration, estimate, sentence, size, span } from '../text/format';
 import { Lanes } from './queue_lanes';
@@ -48,6 +48,7 @@ function Settings({ queue }: { queue: Queue }) {
   ].filter(Boolean);
   const overflow = enumWords(settings.overflowPolicy, 'OVERFLOW_POLICY') || 'reject';
   const backoff = enumWords(retry.backoff, 'BACKOFF') || 'exponential';
+  const target = settings.deadLetterQueue;
   const weights = Object.entries(groupWeights).map((pair) => pair.join('='));
   return (
     <Card title="Settings" tools={<Actions of={[changeSettings(queue)]} />}>
@@ -55,6 +56,7 @@ function Settings({ queue }: { queue: Queue }) {
         rows={[
           ['Max attempts', retry.maxAttempts],
           ['Max crashes', settings.maxCrashes],
+          ['Dead-letter queue', target && <a href={queueHref(target)}>{target}</a>],
           ['Backoff', `${backoff}, from ${duration(retry.initialBackoff)} to ${duration(retry.maxBackoff)}`],
           ['Run timeout', duration(settings.runTimeout)],
           ['Max waiting', limits.length > 0 ? `${limits.join(', ')}; then ${overflow}` : 'no limit'],

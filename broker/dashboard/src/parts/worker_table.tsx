@@ -15,6 +15,7 @@ function Name({ worker }: { worker: Worker }) {
   const { name, workerId, host, pid, version, connected, draining, stuckTaskIds = [], labels = {} } = worker;
   const details = [
     workerId,
+    worker.pull && 'polling',
     host,
     pid && `pid ${pid}`,
     version,
@@ -60,7 +61,7 @@ const columns: Column<Worker>[] = [
           {rest(queues)}
         </span>
         <small>
-          {types.slice(0, namesShown).join(', ')}
+          {types.slice(0, namesShown).join(', ') || 'any type'}
           {rest(types)}
         </small>
       </>

@@ -18,7 +18,7 @@ from penstock._proto import bulk_service_pb2 as bulk_pb
 from penstock._proto import schedule_service_pb2 as schedule_pb
 from penstock._proto import throttle_service_pb2 as throttle_pb
 from penstock._times import Seconds, to_datetime
-from penstock.errors import InvalidArgument
+from penstock.errors import FailedPrecondition, InvalidArgument
 
 _PAGE = 1_000
 
@@ -75,7 +75,10 @@ _RELEASE_KEY = Method("AdminService/ReleaseKey", admin_pb.ReleaseKeyResponse)
 
 
 def _queue(response: Any) -> models.Queue:
-    return read(models.Queue, response.queue)
+    queue = read(models.Queue, response.queue)
+    if not queue.settings["dead_letter_queue"]:
+        del queue.settings["dead_letter_queue"]  # An older broker would reject it in an update.
+    return queue
 
 
 def create_queue(name: str, settings: Mapping[str, Any]) -> Operation[models.Queue]:
@@ -83,7 +86,16 @@ def create_queue(name: str, settings: Mapping[str, Any]) -> Operation[models.Que
     assign(request.queue, "name", name)
     check_names(settings, models.QueueSettings.__annotations__, "a queue")
     _fill(request.queue.settings, settings)
-    return Operation(_CREATE_QUEUE, request, _queue)
+
+    def created(response: Any) -> models.Queue:
+        if response.queue.settings.dead_letter_queue != request.queue.settings.dead_letter_queue:
+            raise FailedPrecondition(
+                "the queue was created without dead_letter_queue, which this broker does not support; "
+                "upgrade the broker, then update the queue"
+            )
+        return _queue(response)
+
+    return Operation(_CREATE_QUEUE, request, created)
 
 
 def get_queue(name: str) -> Operation[models.Queue]:

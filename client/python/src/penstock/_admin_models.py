@@ -46,6 +46,7 @@ class QueueSettings(TypedDict, total=False):
     overflow_policy: Literal["reject", "drop_oldest"]
     keep_input: bool
     max_crashes: int
+    dead_letter_queue: str
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

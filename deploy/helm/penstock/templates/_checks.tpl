@@ -46,6 +46,8 @@
   {{- fail "this service.type exposes the broker; set tls.secretName, and access.secretName or tls.clientAuth" -}}
 {{- else if and (not .cluster.enabled) (or $etcd.endpoints .cluster.tls.secretName .broker.config.cluster) -}}
   {{- fail "cluster.etcd.endpoints, cluster.tls and broker.config.cluster require cluster.enabled" -}}
+{{- else if and .broker.config.sqs (not .sqs.enabled) -}}
+  {{- fail "broker.config.sqs requires sqs.enabled" -}}
 {{- else if and .cluster.enabled .tls.secretName (has .cluster.tls.secretName (list "" .tls.secretName)) -}}
   {{- fail "a cluster with TLS requires a separate cluster.tls.secretName, because the replication port gives access to all tasks" -}}
 {{- else if and (or $etcd.user $etcd.passwordSecretName) (not (and $etcd.user $etcd.passwordSecretName $etcd.endpoints)) -}}

@@ -72,7 +72,7 @@ TEST(MethodsTest, EveryScopeNamesItsQueuesOrStatesItsFilter) {
         << "the handler of a shared response does not know its caller";
   }
   // These requests have a list of queues, which is empty here.
-  EXPECT_EQ(without_queue, (std::set<std::string_view>{"EnqueueMany", "EnqueueStream", "GetDemand", "Work"}));
+  EXPECT_EQ(without_queue, (std::set<std::string_view>{"EnqueueMany", "EnqueueStream", "GetDemand", "Lease", "Work"}));
 }
 
 TEST(MethodsTest, EveryRouteMatchesItsRequest) {

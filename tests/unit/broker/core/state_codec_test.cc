@@ -90,7 +90,11 @@ class Changer {
       case 6:
         if (Lane* lane = AnyLane(); lane->key.fifo) {
           const KeyHold hold{TaskId(0, static_cast<uint64_t>(1 + Draw(99)), 3), Draw(2) ? kNever : Draw(1'000)};
-          state.SetHold(lane, Draw(2) ? std::optional<KeyHold>(hold) : std::nullopt);
+          if (Draw(2) && lane->CopyHolds().size() < kKeyHoldersMax) {
+            state.PutHold(lane, hold);
+          } else if (lane->hold() != nullptr) {
+            state.RemoveHold(lane, lane->hold()->task);
+          }
         }
         state.SetDueCursor(AnyLane(), {Draw(1'000'000), TaskId(0, static_cast<uint64_t>(Draw(99)), 3)});
         break;

@@ -284,6 +284,13 @@ TEST_F(SlowEngineTest, WhatNobodyWaitsForAnyMoreIsNotGivenOut) {
   EXPECT_TRUE(absl::IsDeadlineExceeded(effects.replies[0].status));
 }
 
+TEST_F(SlowEngineTest, AnExpiredPollDoesNotStopTheCoreClock) {
+  ASSERT_TRUE(mailbox_.Put(pull::PollCommand(), 1, absl::Milliseconds(50)).ok());
+  Turn();
+  EXPECT_EQ(taken_.expired.size(), 1u);
+  EXPECT_EQ(taken_.worker_commands, 1u);
+}
+
 TEST_F(SlowEngineTest, WithoutPatienceNothingIsTaken) {
   EXPECT_TRUE(absl::IsDeadlineExceeded(Put(absl::ZeroDuration())));
   EXPECT_TRUE(absl::IsDeadlineExceeded(mailbox_.MayEnqueue(1, -absl::Seconds(1))));

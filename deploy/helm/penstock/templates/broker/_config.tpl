@@ -20,6 +20,13 @@ web:
     {{- range ternary (list $hosts) $hosts (kindIs "string" $hosts) }}
     - {{ quote . }}
     {{- end }}
+{{- if .sqs.enabled }}
+sqs:
+  address: "{{ .listenHost }}:9324"
+  {{- if .access.secretName }}
+  key_file: /etc/penstock/access/sqs.key
+  {{- end }}
+{{- end }}
 {{- if .tls.secretName }}
 tls:
   cert: /etc/penstock/tls/tls.crt
@@ -78,7 +85,8 @@ cluster:
       {{- include "penstock.secretSource" (list . "etcd" "password") | nindent 6 }}
       {{- end }}
       {{- with .Values.access.secretName }}
-      {{- include "penstock.secretSource" (list . "access" "access.yaml") | nindent 6 }}
+      {{- $keys := ternary (list "access.yaml" "sqs.key") (list "access.yaml") $.Values.sqs.enabled }}
+      {{- include "penstock.secretSource" (concat (list . "access") $keys) | nindent 6 }}
       {{- end }}
       {{- with include "penstock.clientSources" (list . .Values.admin) }}
       {{- trim . | nindent 6 }}

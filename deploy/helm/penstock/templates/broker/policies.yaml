@@ -17,7 +17,7 @@ spec:
     matchLabels: {{- include "penstock.selector" (list . "broker") | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: 7420}, {port: 7423}]
+    - ports: [{port: 7420}, {port: 7423}{{ if .Values.sqs.enabled }}, {port: 9324}{{ end }}]
       from:
         - podSelector:
             matchLabels: {{- include "penstock.releaseSelector" . | nindent 14 }}

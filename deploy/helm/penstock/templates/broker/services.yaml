@@ -12,6 +12,9 @@ spec:
     # appProtocol keeps service meshes from inferring plaintext HTTP/2 from the port's name.
     - {name: grpc, port: 7420, targetPort: grpc, appProtocol: tcp}
     - {name: web, port: 7423, targetPort: web}
+    {{- if .Values.sqs.enabled }}
+    - {name: sqs, port: 9324, targetPort: sqs}
+    {{- end }}
 ---
 # The metrics port has no authentication, so service.type does not apply to it.
 apiVersion: v1

@@ -55,6 +55,9 @@ spec:
             - {name: grpc, containerPort: 7420}
             - {name: metrics, containerPort: 7421}
             - {name: web, containerPort: 7423}
+            {{- if .Values.sqs.enabled }}
+            - {name: sqs, containerPort: 9324}
+            {{- end }}
             {{- if $cluster.enabled }}
             - {name: replication, containerPort: 7422}
             {{- end }}

@@ -1,0 +1,73 @@
+// The methods of BulkCore for BULK_ACTION_MOVE.
+
+#include <algorithm>
+#include <utility>
+#include <variant>
+
+#include "broker/api/bulk/bulk_core.h"
+#include "broker/api/ticket_table.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+namespace {
+
+// Whether the job covers every task that can be ahead of another in its FIFO key.
+bool MovesWholeKeys(const BulkJob& job) {
+  v1::TaskFilter conditions = job.view.spec().filter();
+  conditions.clear_queue();
+  conditions.clear_states();
+  conditions.clear_key();
+  return conditions.ByteSizeLong() == 0 && !job.selection_hash && job.view.spec().limit() == 0 &&
+         job.filter->MayFit(v1::TASK_STATE_AVAILABLE) && job.filter->MayFit(v1::TASK_STATE_RETRYABLE);
+}
+
+}  // namespace
+
+absl::Status BulkCore::CheckSoleMove(const BulkOrder& order) const {
+  if (order.spec.action() != v1::BULK_ACTION_MOVE || order.spec.dry_run()) return absl::OkStatus();
+  const std::string& queue = order.spec.filter().queue();
+  for (const auto& [id, job] : jobs_) {
+    if (!job->moves() || job->over() || job->view.spec().filter().queue() != queue) continue;
+    return absl::FailedPreconditionError(
+        fmt::format("bulk job {} is already moving the tasks of queue {}; wait for it, or stop it", id, queue));
+  }
+  return absl::OkStatus();
+}
+
+void BulkCore::PrepareMove(const Job& job, bool target, BulkEffects* effects) {
+  QueueCommand get;
+  get.verb = QueueVerb::kGet;
+  get.queue = target ? job->view.spec().target_queue() : job->view.spec().filter().queue();
+  const auto on_reply = [this, job, target](const Now& now, const Reply& reply, BulkEffects* more) {
+    if (!reply.status.ok()) {
+      OnStarted(now, job, reply.status, more);
+    } else if (target) {
+      PrepareMove(job, /*target=*/false, more);
+    } else {
+      const QueueCounters& counters = std::get<QueueReply>(reply.value).queue.counters;
+      job->view.set_initial_backlog(counters.scheduled + counters.available + counters.retryable);
+      Put(job, &BulkCore::OnStarted, more);
+    }
+    return !reply.status.ok();
+  };
+  effects->posts.push_back({std::move(get), kSmallCommandBytes, on_reply});
+}
+
+void BulkCore::PostMove(const Job& job, TaskId task, BulkEffects* effects) {
+  MoveTaskCommand command{{}, task, job->view.spec().filter().queue(), job->view.spec().target_queue()};
+  if (job->grant) {
+    command.authorize = [grant = *job->grant](std::string_view target) { return grant.Check(Right::kEnqueue, target); };
+  }
+  // A walk does not list the tasks of a key in delivery order.
+  command.in_key_order = MovesWholeKeys(*job);
+  const auto on_reply = [this, job, task](const Now&, const Reply& reply, BulkEffects*) {
+    if (const auto* moved = std::get_if<MoveReply>(&reply.value); moved != nullptr && moved->task != task) {
+      if (std::erase(job->pending, moved->task) == 0) job->view.set_matched(job->view.matched() + 1);
+      job->pending.push_front(task);
+    }
+    return OnChanged(job, task, reply.status);
+  };
+  effects->posts.push_back({std::move(command), kSmallCommandBytes, on_reply});
+}
+
+}  // namespace penstock::broker

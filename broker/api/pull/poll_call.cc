@@ -1,0 +1,132 @@
+#include "broker/api/pull/poll_call.h"
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+
+#include "broker/api/calls.h"
+#include "broker/api/command_poster.h"
+#include "common/mutex.h"
+#include "fmt/format.h"
+
+namespace penstock::broker::pull {
+namespace {
+
+// The core ends the wait. The call gives up by itself only if no reply has come this much later, which also covers a
+// wait that PollCommand::apply_defaults sets.
+constexpr Span kReplyTimeout = kMinute;
+
+// Posts an AbandonCommand, waiting for room in the mailbox if necessary.
+class AbandonPoster final : public CommandPoster::Owner {
+ public:
+  AbandonPoster(ApiContext& context, Ticket poll)
+      : tickets_(context.tickets), poll_(poll), poster_(context.door, *this) {}
+
+  static void Post(ApiContext& context, AbandonCommand command) {
+    const auto self = std::make_shared<AbandonPoster>(context, command.poll);
+    self->poster_.Post(std::move(command), kSmallCommandBytes, self);
+  }
+  // The engine has stopped. Its polls are gone, and their leases expire by their deadlines.
+  void OnCommandRefused(const absl::Status&) override { tickets_.Remove(poll_); }
+
+ private:
+  TicketTable& tickets_;
+  const Ticket poll_;
+  CommandPoster poster_;
+};
+
+size_t MailboxBytes(const PollerIdentity& poller) {
+  size_t bytes = kSmallCommandBytes;
+  for (const std::string& queue : poller.queues) bytes += sizeof(std::string) + queue.size();
+  for (const std::string& type : poller.types) bytes += sizeof(std::string) + type.size();
+  return bytes;
+}
+
+// Owned by its ticket until the core replies, which may be after the call has ended.
+class PollWaiter final : public Waiter, public OpenCall, public std::enable_shared_from_this<PollWaiter> {
+ public:
+  PollWaiter(ApiContext& context, Call& call, PollDone done) : context_(context), call_(call), done_(std::move(done)) {}
+
+  void Start(PollCommand command) {
+    command.ticket = ticket_ = context_.tickets.Add(shared_from_this());
+    call_.WakeAfter(ToDuration(command.wait + kReplyTimeout), [weak = weak_from_this()] {
+      if (const auto self = weak.lock()) self->Interrupt(absl::UnavailableError("the poll timed out; retry it"));
+    });
+    context_.calls.Add(shared_from_this(), call_.pass());
+    const size_t bytes = MailboxBytes(command.poller);
+    const absl::Status status = context_.door.Post(std::move(command), bytes, call_.Patience());
+    if (!status.ok() && context_.tickets.Remove(ticket_)) OnReply({ticket_, status, {}});
+    std::optional<absl::Status> interruption;
+    {
+      MutexLock lock(mu_);
+      posted_ = true;
+      interruption = interruption_;
+    }
+    if (interruption) Interrupt(*interruption);
+  }
+
+  void OnReply(Reply reply) override {
+    auto* leased = std::get_if<PollReply>(&reply.value);
+    const bool ends_call = Claim();
+    if (ends_call && !reply.status.ok()) return done_(reply.status);
+    if (ends_call && !call_.IsGone()) return done_(std::move(*leased));
+    if (leased != nullptr && !leased->tasks.empty()) {
+      AbandonCommand abandon{ticket_, {}};
+      for (const LeasedTask& task : leased->tasks) abandon.tasks.push_back(task.delivery.task);
+      AbandonPoster::Post(context_, std::move(abandon));
+    }
+    if (ends_call) done_(CallerIsGone());
+  }
+
+  void Stop() override { Interrupt(StoppingError()); }
+
+ private:
+  void Interrupt(const absl::Status& reason) {
+    {
+      // The withdrawal must follow the poll in the mailbox.
+      MutexLock lock(mu_);
+      interruption_ = reason;
+      if (!posted_) return;
+    }
+    if (!Claim()) return;
+    AbandonPoster::Post(context_, {ticket_, {}});
+    done_(call_.IsGone() ? CallerIsGone() : reason);
+  }
+
+  // True for the first caller, which must end the call.
+  bool Claim() {
+    {
+      MutexLock lock(mu_);
+      if (std::exchange(claimed_, true)) return false;
+    }
+    context_.calls.Remove(this);
+    return true;
+  }
+
+  ApiContext& context_;
+  Call& call_;  // valid until done_ is called
+  const PollDone done_;
+  Ticket ticket_;  // constant after Start
+
+  Mutex mu_;
+  bool posted_ ABSL_GUARDED_BY(mu_) = false;
+  bool claimed_ ABSL_GUARDED_BY(mu_) = false;
+  std::optional<absl::Status> interruption_ ABSL_GUARDED_BY(mu_);
+};
+
+}  // namespace
+
+void Poll(Api& api, Call& call, PollCommand command, PollDone done) {
+  std::make_shared<PollWaiter>(api.context, call, std::move(done))->Start(std::move(command));
+}
+
+uint64_t HashPollRequest(const Call& call, std::string_view request_id) {
+  if (request_id.empty()) return 0;
+  const auto principal = PrincipalOf(call.pass());
+  return std::max<uint64_t>(HashId(fmt::format("l{}\n{}", principal != nullptr ? *principal : "", request_id)).low, 1);
+}
+
+}  // namespace penstock::broker::pull

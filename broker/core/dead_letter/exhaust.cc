@@ -1,0 +1,74 @@
+// The methods of Lifecycle for a task that has run out of attempts.
+
+#include <utility>
+
+#include "broker/core/dead_letter/relocate.h"
+#include "broker/core/quarantine/suspicion.h"
+#include "broker/core/tasks/lifecycle.h"
+
+namespace penstock::broker {
+
+void Lifecycle::Exhaust(Lease* lease, const StoredTask* stored, records::TaskRecord&& record) {
+  QueueState* target = context_.state.FindQueue(context_.state.FindQueue(lease->queue)->settings.dead_letter_queue);
+  if (target != nullptr && stored != nullptr && DeadLetter(lease, *stored, target, &record)) return;
+  EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kAttemptsUsedUp);
+}
+
+bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* target, records::TaskRecord* record) {
+  if (!dead_letter::CanRelocate(stored)) return false;
+  const TaskId task = stored.id;
+  QueueState* source = context_.state.FindQueue(lease->queue);
+  v1::TaskSpec spec;
+  if (const absl::Status status = ParseRecord(stored.spec(), &spec); !status.ok()) {
+    context_.Unreadable(status, "the spec of task " + task.ToString());
+    return false;
+  }
+  (*spec.mutable_headers())[kDeadLetterSourceHeader] = source->name;
+  const Span retention = target->metadata->message_retention;
+  const dead_letter::Relocated relocated = dead_letter::Relocate(stored, &spec, *target, retention);
+  Place place{target, WithoutIsolation(lease->type), lease->lane(), stored.group};
+  place.lane.queue = target->id;
+  place.lane.type = WithoutIsolation(place.lane.type);
+  if (!admit_dead_letter_(place, relocated.spec.size()).ok()) return false;
+
+  ReleaseUniqueKeyOf(stored);
+  ReleaseKey(lease->lane(), task);
+  context_.state.Count(source, Counter::kRunning, -1);
+  if (lease->is_settled_at_end()) context_.settle(*lease);
+
+  context_.Promise(*target);
+  SlotExtras extras;
+  extras.terms() = relocated.terms;
+  context_.Put(Family::kTasks, context_.keys.Spec(task), MakeSpecRecord(extras, relocated.spec, place.group));
+  Lane* lane = LaneFor(place.lane, place.group);
+  const Time due = FreeDue(stored, *lane, context_.now.wall);
+  quarantine::ClearSuspicion(record);
+  SetLane(place.lane, place.type, lease->priority, record);
+  record->set_state(static_cast<uint32_t>(State::kAvailable));
+  record->set_lane_id(lane->id.value());
+  record->set_run_time(due);
+  record->set_revision(record->revision() + 1);
+  record->set_attempt_base(record->attempt());
+  record->set_handed_out(true);
+  // As in SQS, only the retention of a FIFO message starts again.
+  record->set_life_end(retention == 0 ? 0 : (lease->fifo ? due : lease->create_time) + retention);
+  PutRecord(task, *record);
+  timers_.Add(lane, due, task, 1, TimerKind::kReturned);
+  context_.state.CountBytes(target, task, static_cast<int64_t>(relocated.spec.size()));
+  // The mark makes the janitor read the new deadline from the record.
+  BlockState* block = TouchBlockOf(task);
+  if (block != nullptr && !block->is_gone(task.slot())) context_.state.MarkGone(block, task.slot());
+  NoteDeadline(task, DeadlineOf(extras, record->create_time(), record).time);
+  context_.state.End(task, {.lease_removed = true}, nullptr, context_.sequence);
+  NotifyWatchers(task, State::kAvailable, record->attempt());
+  return true;
+}
+
+bool Lifecycle::WasDeadLettered(TaskId task) {
+  const auto stored = Load(task);
+  v1::TaskSpec spec;
+  return stored.ok() && stored->changed != nullptr && ParseRecord(stored->spec(), &spec).ok() &&
+         spec.headers().contains(kDeadLetterSourceHeader);
+}
+
+}  // namespace penstock::broker

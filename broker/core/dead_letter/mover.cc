@@ -1,0 +1,99 @@
+#include "broker/core/dead_letter/mover.h"
+
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "broker/core/dead_letter/relocate.h"
+#include "broker/model/labels.h"
+#include "common/status.h"
+#include "fmt/format.h"
+
+namespace penstock::broker::dead_letter {
+
+void Mover::Apply(const MoveTaskCommand& command) {
+  const absl::StatusOr<MoveReply> moved = Move(command);
+  if (!moved.ok()) return context_.ReplyTo(command.ticket, moved.status());
+  context_.effects.needs_sync = true;
+  context_.ReplyTo(command.ticket, *moved);
+}
+
+absl::StatusOr<MoveReply> Mover::Move(const MoveTaskCommand& command) {
+  ASSIGN_OR_RETURN(Lifecycle::StoredTask task, LoadMovable(command.task));
+  Lane* lane = context_.state.FindLane(task.lane);
+  if (lane->queue->name != command.queue) return absl::NotFoundError("the task has left the queue");
+  if (command.in_key_order && lane->key.fifo) {
+    // A predecessor that cannot be moved is overtaken.
+    auto first = LoadMovable(FirstWaiting(lane).value_or(task.id));
+    if (first.ok()) task = *std::move(first);
+  }
+  RETURN_IF_ERROR(Replace(command, task));
+  return MoveReply{task.id};
+}
+
+absl::StatusOr<Lifecycle::StoredTask> Mover::LoadMovable(TaskId task) {
+  ASSIGN_OR_RETURN(Lifecycle::StoredTask stored, lifecycle_.Load(task));
+  if (context_.state.FindLease(task) != nullptr || !lifecycle_.Unfinished(task)) {
+    return absl::FailedPreconditionError("the task is not waiting");
+  }
+  if (!CanRelocate(stored) || context_.state.IsGraph(stored.type)) {
+    return absl::FailedPreconditionError("workflows and their children cannot be moved");
+  }
+  return stored;
+}
+
+std::optional<TaskId> Mover::FirstWaiting(Lane* lane) {
+  for (const KeyHold& hold : lane->CopyHolds()) {
+    if (hold.due != kNever) return hold.task;
+  }
+  return deliverer_.FirstOf(lane);
+}
+
+absl::StatusOr<const QueueState*> Mover::FindTarget(const MoveTaskCommand& command, const std::string& name) {
+  if (command.authorize != nullptr) RETURN_IF_ERROR(command.authorize(name));
+  const QueueState* target = context_.state.FindQueue(name);
+  if (target != nullptr && !target->draining) return target;
+  return absl::InvalidArgumentError(
+      fmt::format("the target queue {} {}, or specify another target", name,
+                  target == nullptr ? "does not exist; create it" : "is draining; resume it"));
+}
+
+absl::Status Mover::Replace(const MoveTaskCommand& command, const Lifecycle::StoredTask& task) {
+  v1::TaskSpec spec;
+  RETURN_IF_ERROR(ParseRecord(task.spec(), &spec));
+  const std::string name = command.target.empty() ? (*spec.mutable_headers())[kDeadLetterSourceHeader] : command.target;
+  spec.mutable_headers()->erase(kDeadLetterSourceHeader);
+  // Any producer can set the header.
+  constexpr size_t kQueueNameMax = 256;
+  if (name.empty() || name.size() > kQueueNameMax || name == command.queue) {
+    return absl::InvalidArgumentError(fmt::format(
+        "task {} has no source queue, because it was not dead-lettered; specify a target queue", task.id.ToString()));
+  }
+  ASSIGN_OR_RETURN(const QueueState* target, FindTarget(command, name));
+  // A task keeps its own life_timeout, but not one that is the retention of its queue.
+  const Span retention = target->metadata->message_retention;
+  const bool keeps_timeout = retention == 0 && !task.extras().follows_retention;
+  const Time due = task.record ? task.record->run_time() : task.extras().run_time;
+  const bool scheduled = due > context_.now.wall && task.state_until_due() == State::kScheduled;
+  if (!scheduled) spec.clear_start();
+  const Relocated relocated = Relocate(task, &spec, *target, keeps_timeout ? task.extras().life_timeout : retention);
+  const std::string labels = LabelText(spec.worker_labels());
+
+  std::vector<NewTask> copies(1);
+  NewTask& copy = copies.front();
+  copy.terms() = relocated.terms;
+  copy.queue = name;
+  copy.type = spec.type();
+  copy.priority = task.priority;
+  copy.key = spec.key();
+  copy.group = spec.group();
+  copy.labels = labels;
+  copy.run_time = scheduled ? due : 0;
+  copy.spec = relocated.spec;
+  RETURN_IF_ERROR(enqueuer_.Admit(copies, task.id));
+  RETURN_IF_ERROR(lifecycle_.Delete(task.id));
+  enqueuer_.Add(copies);
+  return absl::OkStatus();
+}
+
+}  // namespace penstock::broker::dead_letter

@@ -1,0 +1,38 @@
+#ifndef PENSTOCK_BROKER_CORE_DEAD_LETTER_MOVER_H_
+#define PENSTOCK_BROKER_CORE_DEAD_LETTER_MOVER_H_
+
+#include <optional>
+
+#include "broker/core/dispatch/deliverer.h"
+#include "broker/core/tasks/enqueuer.h"
+
+namespace penstock::broker::dead_letter {
+
+// Executes MoveTaskCommand: deletes a waiting task and enqueues its copy in another queue, in one commit.
+//
+//   NotFound, FailedPrecondition       this task cannot be moved
+//   ResourceExhausted                  the target is full
+//   InvalidArgument, PermissionDenied  the target is unusable
+class Mover {
+ public:
+  Mover(CoreContext& context, Lifecycle& lifecycle, Enqueuer& enqueuer, Deliverer& deliverer)
+      : context_(context), lifecycle_(lifecycle), enqueuer_(enqueuer), deliverer_(deliverer) {}
+
+  void Apply(const MoveTaskCommand& command);
+
+ private:
+  absl::StatusOr<MoveReply> Move(const MoveTaskCommand& command);
+  absl::StatusOr<Lifecycle::StoredTask> LoadMovable(TaskId task);
+  std::optional<TaskId> FirstWaiting(Lane* lane);
+  absl::StatusOr<const QueueState*> FindTarget(const MoveTaskCommand& command, const std::string& name);
+  absl::Status Replace(const MoveTaskCommand& command, const Lifecycle::StoredTask& task);
+
+  CoreContext& context_;
+  Lifecycle& lifecycle_;
+  Enqueuer& enqueuer_;
+  Deliverer& deliverer_;
+};
+
+}  // namespace penstock::broker::dead_letter
+
+#endif  // PENSTOCK_BROKER_CORE_DEAD_LETTER_MOVER_H_

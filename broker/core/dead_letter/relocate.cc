@@ -1,0 +1,49 @@
+#include "broker/core/dead_letter/relocate.h"
+
+#include "google/protobuf/io/coded_stream.h"
+#include "google/protobuf/io/zero_copy_stream_impl_lite.h"
+#include "google/protobuf/util/time_util.h"
+
+namespace penstock::broker::dead_letter {
+namespace {
+
+// A replay of the same commands must write the same bytes.
+void SerializeWithSortedMaps(const v1::TaskSpec& spec, std::string* out) {
+  google::protobuf::io::StringOutputStream stream(out);
+  google::protobuf::io::CodedOutputStream coded(&stream);
+  coded.SetSerializationDeterministic(true);
+  spec.SerializeToCodedStream(&coded);
+}
+
+}  // namespace
+
+bool CanRelocate(const Lifecycle::StoredTask& task) {
+  return task.block != nullptr && task.extras().parent.task == 0 && !(task.record && task.record->has_journal());
+}
+
+Relocated Relocate(const Lifecycle::StoredTask& task, v1::TaskSpec* spec, const QueueState& target, Span life_timeout) {
+  Relocated relocated{task.extras(), {}};
+  spec->set_queue(target.name);
+
+  relocated.terms.unique_window = 0;
+  relocated.terms.unique_waiting = false;
+  if (spec->has_unique_key()) (*spec->mutable_headers())[kFormerUniqueKeyHeader] = spec->unique_key().key();
+  spec->clear_unique_key();
+
+  relocated.terms.life_timeout = life_timeout;
+  relocated.terms.follows_retention = target.metadata->message_retention != 0;
+  spec->clear_life_timeout();
+  if (life_timeout != 0) {
+    *spec->mutable_life_timeout() = google::protobuf::util::TimeUtil::MicrosecondsToDuration(life_timeout);
+  }
+
+  if (!Lifecycle::MayExpire(task.record.get())) {
+    relocated.terms.expire_time = kNever;
+    spec->clear_expire_time();
+    spec->clear_start_within();
+  }
+  SerializeWithSortedMaps(*spec, &relocated.spec);
+  return relocated;
+}
+
+}  // namespace penstock::broker::dead_letter

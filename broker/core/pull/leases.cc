@@ -1,0 +1,247 @@
+#include "broker/core/pull/leases.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "common/status.h"
+#include "common/status_details.h"
+#include "fmt/format.h"
+
+namespace penstock::broker::pull {
+namespace {
+
+constexpr Span kReplayWindow = 5 * kMinute;
+constexpr int kExpiriesPerStep = 1'024;
+
+Time FirstReceiveTime(const Lease& lease, const records::TaskRecord* record) {
+  return record != nullptr && record->first_receive_time() != 0 ? record->first_receive_time() : lease.start_time;
+}
+
+absl::Status TooManyLeases(std::string_view owner, uint64_t count) {
+  return LimitReached("limits.pull_leases",
+                      fmt::format("{} already has {} leased tasks; finish some of them first", owner, count),
+                      absl::Seconds(1));
+}
+
+}  // namespace
+
+absl::StatusOr<uint32_t> Leases::Room(const Session& poller, uint32_t wanted) {
+  const uint64_t limit = context_.options.max_pull_leases;
+  if (table().size() + wanted <= limit) return wanted;
+  for (const std::string& name : poller.queues) {
+    const QueueState* queue = context_.state.FindQueue(name);
+    const uint64_t count = queue == nullptr ? 0 : table().CountOf(queue->id);
+    if (count >= limit) return TooManyLeases("queue " + name, count);
+    wanted = static_cast<uint32_t>(std::min<uint64_t>(wanted, limit - count));
+  }
+  const auto usage = [this](tenancy::SharedLimit::Count count) {
+    for (const auto& [queue, leases] : table().counts()) count(context_.state.FindQueue(queue)->name, leases);
+  };
+  if (total_limit_.Admits(tenancy::FirstQueue(poller.queues), table().size(), wanted, usage)) return wanted;
+  return TooManyLeases("the broker", table().size());
+}
+
+Time Leases::Renew(Lease* lease, LeaseTerms terms, Span duration) {
+  terms.deadline = std::min(context_.now.wall + duration, terms.limit);
+  context_.state.SetPullTerms(lease, terms);
+  context_.Promise(*context_.state.FindQueue(lease->queue));
+  return terms.deadline;
+}
+
+PollReply Leases::Begin(const Session& poller, const PollRequest& poll, std::vector<Delivery> deliveries) {
+  PollReply reply;
+  reply.tasks.reserve(deliveries.size());
+  for (Delivery& delivery : deliveries) {
+    Lease* lease = context_.state.FindLease(delivery.task);
+    sessions_.StartNow(poller, lease);
+    const Time limit = context_.now.wall + (poller.sqs ? kMaxVisibility : delivery.run_timeout);
+    const Time deadline = Renew(lease, {.limit = limit, .request = poll.request, .poll = poll.ticket}, poll.duration);
+    reply.tasks.push_back(
+        {std::move(delivery), deadline, FirstReceiveTime(*lease, context_.state.FindRecord(lease->task))});
+  }
+  return reply;
+}
+
+absl::StatusOr<PollReply> Leases::Replay(const Session& poller, const PollRequest& poll) {
+  const Time now = context_.now.wall;
+  PollReply reply;
+  for (TaskId task : table().OfRequest(poller.number, poll.request)) {
+    if (reply.tasks.size() == poll.max_tasks) break;
+    Lease* lease = context_.state.FindLease(task);
+    LeaseTerms terms = *table().Find(task);
+    if (terms.deadline <= now || now - lease->start_time > kReplayWindow) continue;
+    ASSIGN_OR_RETURN(Lifecycle::StoredTask loaded, lifecycle_.Load(task));
+    if (loaded.block == nullptr) {
+      return absl::DataLossError(fmt::format("task {}: its block is missing", task.ToString()));
+    }
+    const auto stored = std::make_shared<const Lifecycle::StoredTask>(std::move(loaded));
+    const RetryPolicy& policy = context_.state.FindQueue(lease->queue)->settings.retry_policy;
+    const records::TaskRecord& record = stored->record ? *stored->record : records::TaskRecord::default_instance();
+    Delivery delivery{.task = task,
+                      .token = lease->token,
+                      .attempt = lease->attempt,
+                      .max_attempts = stored->extras().retry.On(policy).max_attempts + record.attempt_base(),
+                      .create_time = lease->create_time,
+                      .run_timeout = terms.limit - now,
+                      .spec = stored->spec(),
+                      .keepalive = stored,
+                      .checkpoint = lifecycle_.LoadCheckpoint(task, record).value_or("")};
+    terms.poll = poll.ticket;
+    reply.tasks.push_back({std::move(delivery), Renew(lease, terms, poll.duration), FirstReceiveTime(*lease, &record)});
+  }
+  return reply;
+}
+
+Session* Leases::Touch(const Lease& lease) {
+  Session* poller = lease.pulled ? sessions_.Find(lease.session) : nullptr;
+  if (poller != nullptr) poller->last_heard = context_.now.begin();
+  return poller;
+}
+
+Session* Leases::HolderOf(const QueueState* queue, TaskId task, FencingToken token, SessionMessage* message) {
+  const Lease* lease = context_.state.FindLease(task);
+  if (lease != nullptr && queue != nullptr && lease->queue == queue->id && lease->token == token) {
+    if (Session* poller = Touch(*lease)) return poller;
+  }
+  const bool finished =
+      !token.empty() && task.partition() == context_.state.partition() && lifecycle_.FinishedUnder(task) == token;
+  message->refusals.push_back({task, token, finished ? RefusalReason::kAlreadyFinished : RefusalReason::kStaleLease});
+  context_.effects.needs_sync = true;  // what ended the lease may not be on disk yet
+  return nullptr;
+}
+
+void Leases::Finish(Session* poller, TaskOutcome outcome, SessionMessage* message) {
+  if (outcome.run_duration == 0 && outcome.kind != OutcomeKind::kReleased) {
+    outcome.run_duration = context_.now.wall - context_.state.FindLease(outcome.task)->start_time;
+  }
+  sessions_.ApplyOutcome(poller, outcome, *message);
+}
+
+void Leases::Apply(const ReportCommand& command) {
+  const QueueState* queue = context_.state.FindQueue(command.queue);
+  ReportReply reply;
+  SessionMessage message;
+  for (const Extension& extension : command.extensions) {
+    Session* poller = HolderOf(queue, extension.task, extension.token, &message);
+    if (poller == nullptr) continue;
+    Lease* lease = context_.state.FindLease(extension.task);
+    const Time deadline = Renew(lease, *table().Find(lease->task), extension.duration);
+    reply.extended.push_back({lease->task, deadline, lease->cancel_requested});
+    if (const auto& progress = extension.progress) {
+      sessions_.ApplyProgress(
+          poller, {lease->task, lease->token, progress->percent, progress->text, progress->checkpoint}, message);
+    }
+  }
+  if (command.input != nullptr) {
+    for (const LogReport& log : command.input->log_reports) {
+      if (Session* poller = HolderOf(queue, log.task, log.token, &message)) sessions_.ApplyLog(poller, log, message);
+    }
+    for (const TaskOutcome& outcome : command.input->outcomes) {
+      if (Session* poller = HolderOf(queue, outcome.task, outcome.token, &message)) Finish(poller, outcome, &message);
+    }
+  }
+  reply.refusals = std::move(message.refusals);
+  reply.cooldowns = std::move(message.cooldowns);
+  context_.ReplyTo(command.ticket, std::move(reply));
+}
+
+void Leases::Apply(const ReceiptsCommand& command) {
+  const QueueState* queue = context_.state.FindQueue(command.queue);
+  if (queue == nullptr) {
+    return context_.ReplyTo(command.ticket, absl::NotFoundError(fmt::format("queue {} not found", command.queue)));
+  }
+  context_.Promise(*queue);
+  ReceiptsReply reply;
+  for (const ReceiptsCommand::Entry& entry : command.entries) {
+    const auto result = ApplyReceipt(queue->id, command.fenced, entry);
+    if (!result.ok()) return context_.ReplyTo(command.ticket, result.status());
+    reply.results.push_back(*result);
+  }
+  context_.ReplyTo(command.ticket, std::move(reply));
+}
+
+absl::StatusOr<ReceiptResult> Leases::ApplyReceipt(QueueId queue, bool fenced, const ReceiptsCommand::Entry& entry) {
+  if (entry.task.partition() != context_.state.partition()) return ReceiptResult::kGone;
+  Lease* lease = context_.state.FindLease(entry.task);
+  if (lease == nullptr) return ApplyToWaiting(queue, fenced, entry);
+  if (lease->queue != queue) return ReceiptResult::kGone;
+  if (fenced ? entry.token != lease->token : entry.token > lease->token) return ReceiptResult::kStale;
+  Session* poller = Touch(*lease);
+  if (poller == nullptr || !poller->sqs) return ReceiptResult::kStale;
+  if (!entry.visibility) {
+    TaskOutcome completed;
+    completed.task = lease->task;
+    completed.token = lease->token;
+    SessionMessage unused;  // a plain completion is never refused
+    Finish(poller, std::move(completed), &unused);
+  } else if (*entry.visibility == 0) {
+    Expire(lease);
+  } else {
+    const LeaseTerms terms = *table().Find(entry.task);
+    if (context_.now.wall + *entry.visibility > terms.limit) return ReceiptResult::kTooLong;
+    Renew(lease, terms, *entry.visibility);
+  }
+  return ReceiptResult::kApplied;
+}
+
+absl::StatusOr<ReceiptResult> Leases::ApplyToWaiting(QueueId queue, bool fenced, const ReceiptsCommand::Entry& entry) {
+  const auto stored = lifecycle_.Load(entry.task);
+  if (absl::IsNotFound(stored.status())) return ReceiptResult::kGone;
+  RETURN_IF_ERROR(stored.status());
+  if (stored->lane.queue != queue || !lifecycle_.Unfinished(entry.task)) return ReceiptResult::kGone;
+  const records::TaskRecord* record = stored->record.get();
+  // A durable handler that has stored a step owns the task between its runs, too.
+  if (fenced || record == nullptr || record->first_receive_time() == 0 || record->has_steps() || stored->blocked()) {
+    return ReceiptResult::kStale;
+  }
+  RETURN_IF_ERROR(entry.visibility ? lifecycle_.Hide(*stored, *entry.visibility) : lifecycle_.CompleteWaiting(*stored));
+  return ReceiptResult::kApplied;
+}
+
+void Leases::Expire(Lease* lease) {
+  const Session* poller = sessions_.Find(lease->session);
+  const LeaseTerms& terms = *table().Find(lease->task);
+  const bool sqs = poller != nullptr && poller->sqs;
+  ErrorText error{"lease expired", "the worker neither finished the task nor extended its lease in time", ""};
+  if (sqs) {
+    error = {"visibility timeout", "the message was not deleted before its visibility timeout ended", ""};
+  } else if (terms.deadline == terms.limit) {
+    error = {"timeout", "the task exceeded its run timeout", ""};
+  }
+  sessions_.ForgetProgress(lease->task);
+  lifecycle_.ExpireLease(lease, poller != nullptr ? std::string_view(poller->worker_name) : "", error, sqs);
+}
+
+bool Leases::Tick() {
+  for (int i = 0; i < kExpiriesPerStep && next_deadline() <= context_.now.wall; ++i) {
+    Expire(context_.state.FindLease(table().next_to_expire()));
+  }
+  return next_deadline() > context_.now.wall;
+}
+
+void Leases::Recall(TaskId task) {
+  sessions_.ForgetProgress(task);
+  lifecycle_.Recall(context_.state.FindLease(task));
+}
+
+void Leases::Apply(const AbandonCommand& command) {
+  for (TaskId task : command.tasks) {
+    const LeaseTerms* terms = table().Find(task);
+    if (terms != nullptr && terms->poll == command.poll) Recall(task);
+  }
+}
+
+void Leases::Prepare(const QueueCommand& command) {
+  if (!command.end_pull_leases) return;
+  const bool deletes = command.verb == QueueVerb::kDelete && command.force;
+  if (!deletes && command.verb != QueueVerb::kPurge) return;
+  const QueueState* queue = context_.state.FindQueue(command.queue);
+  // The deletion fails if a streaming worker runs a task, and must then change nothing.
+  if (queue == nullptr || (deletes && queue->counters.running > table().CountOf(queue->id))) return;
+  while (table().CountOf(queue->id) > 0) {
+    Recall(table().by_position().lower_bound({queue->id, SessionNumber(), FencingToken()})->second);
+  }
+}
+
+}  // namespace penstock::broker::pull

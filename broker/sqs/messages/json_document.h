@@ -1,0 +1,40 @@
+#ifndef PENSTOCK_BROKER_SQS_MESSAGES_JSON_DOCUMENT_H_
+#define PENSTOCK_BROKER_SQS_MESSAGES_JSON_DOCUMENT_H_
+
+// JSON inside the strings of a request: policies, task handles and attribute types.
+
+#include <nlohmann/json.hpp>
+#include <string>
+#include <string_view>
+
+namespace penstock::broker::sqs {
+
+// Returns null unless the text is an object. Deep nesting is rejected, because copying and printing are recursive.
+inline nlohmann::json ParseJsonObject(std::string_view text) {
+  constexpr size_t kBytesMax = 32 << 10;
+  constexpr int kDepthMax = 16;
+  if (text.size() > kBytesMax) return nullptr;
+  bool too_deep = false;
+  const auto keep = [&](int depth, nlohmann::json::parse_event_t, nlohmann::json&) {
+    too_deep |= depth > kDepthMax;
+    return true;
+  };
+  nlohmann::json parsed = nlohmann::json::parse(text, keep, /*allow_exceptions=*/false);
+  if (too_deep || !parsed.is_object()) return nullptr;
+  return parsed;
+}
+
+// Empty unless `object` has such a member and it is a string.
+inline std::string StringMember(const nlohmann::json& object, const std::string& name) {
+  const auto found = object.find(name);
+  return found != object.end() && found->is_string() ? found->get<std::string>() : "";
+}
+
+// Compact. Unlike a plain dump(), it never throws.
+inline std::string PrintJson(const nlohmann::json& value) {
+  return value.dump(-1, ' ', /*ensure_ascii=*/true, nlohmann::json::error_handler_t::replace);
+}
+
+}  // namespace penstock::broker::sqs
+
+#endif  // PENSTOCK_BROKER_SQS_MESSAGES_JSON_DOCUMENT_H_

@@ -1,0 +1,35 @@
+# The SQS endpoint on real brokers. README.md describes the tests.
+
+# penstock_sqs_check(NAME ENVIRONMENT SCRIPT [OPTION...]): the test sqs_NAME. The options are those of penstock_check.
+function(penstock_sqs_check name environment script)
+  penstock_check(sqs_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run ${environment} ${script}
+    FILTER unittest BUILDS programs REQUIRES python-grpc python-venv ${ARGN})
+endfunction()
+
+penstock_sqs_check(protocol json protocol_test.py FULL_ONLY)
+penstock_sqs_check(signature json signature_test.py FULL_ONLY)
+penstock_sqs_check(port_cluster json port_cluster_test.py FULL_ONLY TIMEOUT 900 REQUIRES etcd)
+
+penstock_sqs_check(messages json messages_test.py FULL_ONLY)
+penstock_sqs_check(messages_query query messages_test.py FULL_ONLY)
+penstock_sqs_check(queues json queues_test.py FULL_ONLY)
+penstock_sqs_check(queues_query query queues_test.py FULL_ONLY)
+penstock_sqs_check(moves json moves_test.py FULL_ONLY TIMEOUT 900 REQUIRES etcd)
+penstock_sqs_check(native json native_test.py FULL_ONLY)
+penstock_sqs_check(permissions json permissions_test.py FULL_ONLY)
+
+penstock_sqs_check(boto3 json boto3_test.py)
+penstock_sqs_check(boto3_query query boto3_test.py FULL_ONLY)
+
+# Their first run downloads or compiles an SDK.
+set(options FULL_ONLY COST 40 TIMEOUT 2400 REQUIRES etcd)
+penstock_sqs_check(celery celery "clients_test.py;Celery" ${options})
+penstock_sqs_check(node json "clients_test.py;Node" ${options} node>=20 npm)
+penstock_sqs_check(go json "clients_test.py;Go" ${options} go>=1.25)
+penstock_sqs_check(spring json "clients_test.py;Spring" ${options} mvn javac keytool)
+penstock_sqs_check(symfony json "clients_test.py;Symfony" ${options} php /usr/share/php/Symfony/Component/EventDispatcher
+  /usr/share/php/Symfony/Component/Messenger/Bridge/AmazonSqs)
+
+penstock_sqs_check(moto moto moto_test.py FULL_ONLY COST 120 PROCESSORS 2)
+penstock_sqs_check(recorder json recorder_test.py FULL_ONLY BUILDS penstock-histcheck)
+penstock_sqs_check(history json history_test.py FULL_ONLY BUILDS penstock-histcheck REQUIRES etcd COST 180 PROCESSORS 2 LABELS reliability)

@@ -1,0 +1,3 @@
+module penstock.test/sqs/load
+
+go 1.25
