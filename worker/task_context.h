@@ -148,8 +148,8 @@ class TaskContext {
   // return at once. Names must be unique in a run. A step that has to wait returns a status for which IsSuspended is
   // true; return it from the handler. T is std::string, a Protobuf message, or another type with a StepCodec.
 
-  // Runs `body` unless its result is stored, and returns once the result is on disk. An error is not stored. Returns
-  // absl::StatusOr<T> if the body returns that or T, and absl::Status if it returns that or nothing.
+  // Runs `body` unless its result is stored, and returns once the result is on disk. An error is stored only if the
+  // handler continues past it. Returns absl::StatusOr<T> if the body returns that or T, and absl::Status otherwise.
   template <class Body>
   [[nodiscard]] auto Step(const std::string& name, Body body);
   // Waits without holding a slot. The time counts from the first run that reaches this step.

@@ -83,7 +83,7 @@ void Journals::Write(Flow* flow) {
   const bool keep = !flow->journal.discarded() || !flow->journal.garbage().empty();
   const bool stored = std::exchange(flow->stored, keep);
   if (keep) {
-    // A workflow that only sleeps or waits for signals is unlikely to change before its next deadline.
+    // If every running step has a deadline, the journal is unlikely to change before the first of them.
     Time next_change = flow->AllStepsEnded() ? context_.now.wall : kNever;
     for (const StepRecord& step : flow->journal.steps()) {
       if (IsRunning(step)) next_change = std::min(next_change, std::max<Time>(step.wake_time(), context_.now.wall));

@@ -48,14 +48,15 @@ bool WasHandled(const Flow& flow, const StoredTask& dead, const StepRecord& step
 }
 
 // Signals address a workflow by its unique key, which it released when it died.
-void RetakeUniqueKey(Env& env, const StoredTask& task) {
+absl::Status RetakeUniqueKey(Env& env, const StoredTask& task) {
   const SlotExtras& extras = task.extras();
-  if (extras.unique_key.empty() || extras.unique_window != 0 || extras.unique_waiting) return;
+  if (extras.unique_key.empty() || extras.unique_window != 0 || extras.unique_waiting) return absl::OkStatus();
   const std::string key = env.context.keys.Unique(task.lane.queue, extras.unique_key);
-  if (!absl::IsNotFound(env.context.commit.Get(Family::kIndex, key).status())) return;
+  if (absl::Status read = env.context.commit.Get(Family::kIndex, key).status(); !absl::IsNotFound(read)) return read;
   records::UniqueRecord record;
   record.set_task_id(task.id.value());
   env.context.Put(Family::kIndex, key, record);
+  return absl::OkStatus();
 }
 
 std::vector<int> DependentsOfRetried(const Flow& flow) {
@@ -165,7 +166,9 @@ absl::Status PrepareRedrive(Env& env, const StoredTask& task) {
   for (StepRecord& step : *flow->journal.mutable_steps()) {
     if (NeedsRetry(*flow, step) && !WasHandled(*flow, task, step)) ReopenStep(env, flow, &step);
   }
-  RetakeUniqueKey(env, task);
+  if (const absl::Status status = RetakeUniqueKey(env, task); !status.ok()) {
+    env.context.Unreadable(status, "the unique key of task " + task.id.ToString());
+  }
   flow->journal.set_start_time(env.now());
   env.journals.Changed(flow);
   env.work.Add(flow->id);
