@@ -118,8 +118,8 @@ class Running(ClusterCase):
         cluster.end(late)
         self.ok("bench", "enqueue", "--tasks", "4000", "--fsync-dir", str(cluster.folder))
         cluster.start(late)
+        until(f"{late} has copied the store", lambda: "a copy of the leader's store has arrived" in cluster.log(late))
         cluster.await_well()
-        self.assertIn("a copy of the leader's store has arrived", cluster.log(late))
 
         cluster.end(damaged)
         newest = max((cluster.data(damaged) / "cluster/log").iterdir())
