@@ -149,7 +149,7 @@ class TaskContext {
   // true; return it from the handler. T is std::string, a Protobuf message, or another type with a StepCodec.
 
   // Runs `body` unless its result is stored, and returns once the result is on disk. An error is stored only if the
-  // handler continues past it. Returns absl::StatusOr<T> if the body returns that or T, and absl::Status otherwise.
+  // handler continues and is suspended. Returns absl::StatusOr<T> if the body returns that or T, else absl::Status.
   template <class Body>
   [[nodiscard]] auto Step(const std::string& name, Body body);
   // Waits without holding a slot. The time counts from the first run that reaches this step.
