@@ -264,7 +264,10 @@ class Describer {
     const Peers::Peer* const peer = parts_.peers.Find(card.id, now_);
     const Followers::Follower* const follower = replica_.follower(card.id);
     const uint64_t synced = follower == nullptr ? 0 : follower->synced;
-    if (synced > 0) shown->set_behind_commits(found_.last.sequence - std::min(synced, found_.last.sequence));
+    // A follower that has not confirmed any commit lags by all of them.
+    if (synced > 0 || (follower != nullptr && follower->state == Followers::Follower::State::kFollows)) {
+      shown->set_behind_commits(found_.last.sequence - std::min(synced, found_.last.sequence));
+    }
     if (peer == nullptr) {
       shown->set_role(Shown::ROLE_AWAY);
       if (shown->behind_commits() > 0) SetDuration(now_ - follower->heard, shown->mutable_behind());
