@@ -239,8 +239,11 @@ void Leases::Prepare(const QueueCommand& command) {
   const QueueState* queue = context_.state.FindQueue(command.queue);
   // The deletion fails if a streaming worker runs a task, and must then change nothing.
   if (queue == nullptr || (deletes && queue->counters.running > table().CountOf(queue->id))) return;
+  context_.Promise(*queue);
   while (table().CountOf(queue->id) > 0) {
-    Recall(table().by_position().lower_bound({queue->id, SessionNumber(), FencingToken()})->second);
+    const TaskId task = table().by_position().lower_bound({queue->id, SessionNumber(), FencingToken()})->second;
+    sessions_.ForgetProgress(task);
+    lifecycle_.RecallForPurge(context_.state.FindLease(task));
   }
 }
 

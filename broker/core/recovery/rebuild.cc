@@ -377,7 +377,8 @@ class Rebuilder {
     const KeyHold* held = known->FindHold(task);
     if (held == nullptr) return;
     // The old state may be from before the task died.
-    if (due == kNever && held->due != kNever && !lane->queue->settings.dead_blocks_key) return;
+    const bool was_dead = held->due == kNever && known_.state.FindLease(task) == nullptr;
+    if (due == kNever && !was_dead && !lane->queue->settings.dead_blocks_key) return;
     new_.state.PutHold(lane, KeyHold{task, due});
     // Tasks are restored by id, which is not always their delivery order.
     for (const KeyHold& old : known->CopyHolds()) {

@@ -180,6 +180,8 @@ class Lifecycle {
   void ExpireLease(Lease* lease, std::string_view worker, const ErrorText& error, bool sqs);
   // Undoes a delivery.
   void Recall(Lease* lease);
+  // Requeues the task without reading its block. REQUIRES: its queue is purged next.
+  void RecallForPurge(Lease* lease);
   // For old SQS receipts. REQUIRES: the task waits and has a record.
   absl::Status CompleteWaiting(const StoredTask& task);
   absl::Status Hide(const StoredTask& task, Span duration);

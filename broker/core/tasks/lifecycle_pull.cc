@@ -43,6 +43,11 @@ void Lifecycle::Recall(Lease* lease) {
   ReturnInPlace(lease, RecordOf(*lease));
 }
 
+void Lifecycle::RecallForPurge(Lease* lease) {
+  if (lease->cancel_requested) return FinishCancelled(lease, "", false);
+  Return(lease, /*stored=*/nullptr, TakeRecord(*lease), context_.now.wall, TimerKind::kReturned);
+}
+
 absl::Status Lifecycle::CompleteWaiting(const StoredTask& task) {
   RETURN_IF_ERROR(LeaveLane(task));
   records::TaskRecord record = *task.record;

@@ -91,6 +91,7 @@ absl::StatusOr<UpdateReply> Lifecycle::Change(const StoredTask& stored, const Ta
   extras.terms() = task;
   extras.parent = stored.extras().parent;
   extras.depth = stored.extras().depth;
+  extras.follows_retention = stored.extras().follows_retention && task.life_timeout == stored.extras().life_timeout;
   if (task.start_within > 0) extras.expire_time = due + task.start_within;
   if (!task.retry.empty()) extras.retry = RetryPolicyChange::To(task.retry.On(to->settings.retry_policy));
   // Its unique key stays, and for how long.
@@ -120,7 +121,7 @@ absl::StatusOr<UpdateReply> Lifecycle::Change(const StoredTask& stored, const Ta
   // The janitor looks through a block for what expires: by the slots, and the tasks that left their place.
   BlockState* block = TouchBlockOf(stored.id);
   if (block != nullptr && !block->is_gone(stored.id.slot())) context_.state.MarkGone(block, stored.id.slot());
-  NoteDeadline(stored.id, DeadlineOf(extras, record.create_time(), &record).time);
+  NoteDeadline(stored.id, DeadlineOf(extras, record.create_time(), &record, to).time);
   NotifyWatchers(stored.id, state, record.attempt());
   return UpdateReply{record.revision(), due};
 }
