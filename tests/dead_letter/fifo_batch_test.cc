@@ -7,13 +7,27 @@
 #include <set>
 
 #include "broker/core/recovery/rebuild.h"
+#include "broker/storage/applied.h"
+#include "broker/storage/keys.h"
 #include "gmock/gmock.h"
 #include "tests/dead_letter/sqs_core.h"
 
 namespace penstock::broker::dead_letter {
 namespace {
 
-class FifoWorld : private RebuildListener {
+struct LosslessListener : RebuildListener {
+  void OnSaved(const SavedTask&) override {}
+  void OnLost(const LostTask& task) override { ADD_FAILURE() << task.why; }
+};
+
+void RepairAndRestart(SqsCore& core) {
+  MemoryStore repaired;
+  LosslessListener listener;
+  ASSERT_TRUE(RebuildStore(core.options(), core.store(), core.now().wall, &repaired, &listener).ok());
+  core.RestartFrom(repaired);
+}
+
+class FifoWorld {
  public:
   FifoWorld(uint64_t seed, std::set<std::string>* reached)
       : core_(OptionsFor(seed)), random_(seed), reached_(*reached) {}
@@ -143,9 +157,7 @@ class FifoWorld : private RebuildListener {
 
   // A repair ends all leases without counting them.
   void Repair() {
-    MemoryStore repaired;
-    ASSERT_TRUE(RebuildStore(core_.options(), core_.store(), core_.now().wall, &repaired, this).ok());
-    core_.RestartFrom(repaired);
+    RepairAndRestart(core_);
     for (auto& [queue, keys] : model_) {
       for (auto& [key, messages] : keys) {
         if (std::count_if(messages.begin(), messages.end(), InFlight) > 1) reached_.insert("repaired batch");
@@ -155,8 +167,6 @@ class FifoWorld : private RebuildListener {
       }
     }
   }
-  void OnSaved(const SavedTask&) override {}
-  void OnLost(const LostTask& task) override { ADD_FAILURE() << task.why; }
 
   void CompareCounts(const std::string& queue) {
     uint64_t running = 0;
@@ -189,6 +199,28 @@ TEST(FifoBatchSimulationTest, ReceivesMatchTheModel) {
     }
   }
   EXPECT_THAT(reached, ::testing::ElementsAre("move", "partial batch", "repaired batch"));
+}
+
+TEST(FifoRepairTest, AHolderThatDiedAfterTheLastReadableDeltaFreesItsKey) {
+  SqsCore core;
+  core.Ask(SqsCore::ForMessage("key", "first"));
+  core.Ask(SqsCore::ForMessage("key", "second"));
+  const std::vector<pull::LeasedTask> batch = core.Receive("source", 2, kHour);
+  ASSERT_EQ(batch.size(), 2u);
+  CommitBatch damage;
+  damage.Delete(Family::kDeltas, Keys(0).Delta(ReadApplied(core.store(), 0)->sequence + 1));
+  const auto input = std::make_shared<SessionInput>();
+  TaskOutcome& outcome = input->outcomes.emplace_back();
+  outcome.task = batch[0].delivery.task;
+  outcome.token = batch[0].delivery.token;
+  outcome.kind = OutcomeKind::kRejected;
+  core.Ask(pull::ReportCommand{{}, "source", {}, input});
+  ASSERT_EQ(core.store().Commit(damage, /*sync=*/false), absl::OkStatus());
+
+  RepairAndRestart(core);
+  const std::vector<pull::LeasedTask> rest = core.Receive("source", 2, kHour);
+  ASSERT_EQ(rest.size(), 1u);
+  EXPECT_EQ(rest[0].delivery.task, batch[1].delivery.task);
 }
 
 }  // namespace

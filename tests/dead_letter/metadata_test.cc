@@ -78,6 +78,24 @@ TEST_F(QueueMetadataTest, ANewRetentionAppliesToExistingMessages) {
   EXPECT_TRUE(core_.Receive("source", 10, kSecond).empty());
 }
 
+TEST_F(QueueMetadataTest, AnUpdatedMessageFollowsTheRetentionUnlessItGetsItsOwnTimeout) {
+  SetRetention("source", kHour);
+  EnqueueCommand send = SqsCore::ForMessage("", "body");
+  UpdateTaskCommand update;
+  update.changed = send.tasks.front();
+  send.tasks.front().life_timeout = kHour;
+  send.tasks.front().follows_retention = true;
+  for (const Span timeout : {kHour, 3 * kHour}) {
+    update.task = std::get<EnqueueReply>(core_.Ask(send).value).results.at(0).task;
+    update.changed.life_timeout = timeout;
+    ASSERT_EQ(core_.Ask(update).status, absl::OkStatus());
+  }
+  SetRetention("source", 5 * kHour);
+  EXPECT_EQ(AvailableAfter(2 * kHour, "source"), 2u);
+  EXPECT_EQ(AvailableAfter(2 * kHour, "source"), 1u);
+  EXPECT_EQ(AvailableAfter(2 * kHour, "source"), 0u);
+}
+
 TEST_F(QueueMetadataTest, DeadLetteringRestartsOnlyTheRetentionOfFifoMessages) {
   SetRetention("failed", 5 * kHour);
   core_.Ask(SqsCore::ForMessage("", "standard"));

@@ -95,6 +95,46 @@ class Dispatch(PullCase):
         self.finish(self.one(durableSteps=True), **completed(3))
         self.assertEqual(self.result(root), 3)
 
+    def test_a_poll_for_any_type_gets_no_graph(self) -> None:
+        poll = self.poll(maxTasks=1000, durableSteps=True)
+        # More graphs than one commit starts.
+        self.call("EnqueueMany", tasks=[{"queue": "q"} | graph(step("a"))] * 1000)
+        self.assertEqual({task["spec"].get("type") for task in self.received(poll)}, {"a"})
+
+    def test_an_expired_step_fails_its_workflow_and_is_fenced(self) -> None:
+        root = self.start(graph(step("a", task={"retryPolicy": {"maxAttempts": 1}})))
+        delivery = self.one(durableSteps=True)
+        self.b.advance(601)
+        self.assertIn("lease", self.failure(root))
+        self.refused("failed_precondition", self.call, "ApplyStep", **lease_of(delivery), name="s", sleep="1s")
+
+    def test_cancelling_a_workflow_reaches_its_leased_step(self) -> None:
+        root = self.start(graph(step("a")))
+        delivery = self.one()
+        self.call("CancelTask", taskId=root)
+        until(lambda: self.extend(delivery)["leases"][0].get("cancelRequested"))
+        self.b.advance(601)
+        self.ends(root, "cancelled")
+
+    def test_expiries_count_as_failures_and_never_quarantine(self) -> None:
+        self.configure("q", maxCrashes=1)
+        task = self.add()
+        for _ in range(5):
+            self.one()
+            self.b.advance(601)
+        self.assertEqual(self.finish(self.one()), [])
+        self.assertNotIn("lostRuns", self.get(task))
+        stats = self.call("GetStats", queue="q", groupBy="type")["rows"][0]["stats"]
+        self.assertEqual((stats["failed"], stats["completed"]), ("5", "1"))
+
+    def test_a_costly_task_waits_for_room_in_its_throttle(self) -> None:
+        self.call("CreateThrottle", throttle={"name": "three", "queues": ["q"], "maxRunning": 3})
+        _, second = self.add(cost=2), self.add(cost=2)
+        delivery = self.one(maxTasks=2)
+        poll = self.poll()
+        self.finish(delivery)
+        self.assertEqual(ids(self.received(poll)), [second])
+
     def test_the_last_expiry_moves_the_task_to_the_dead_letter_queue(self) -> None:
         self.configure("dead")
         self.configure("q", deadLetterQueue="dead", retryPolicy={"maxAttempts": 1})
@@ -150,6 +190,18 @@ class Teams(PullCase):
         self.b.enqueue("other", "other")
         self.assertEqual(refusals(self.b.web("Finish", request, "other")), STALE)
         self.assertEqual(self.finish(delivery, completed={"enqueue": [{"queue": "other", "type": "t"}]}), INVALID)
+
+    def test_principals_do_not_share_request_ids(self) -> None:
+        self.on_disk(access=[TEAMS[0] | {"who": ["q", "other"]}])
+        first, second = self.add(), self.add()
+        self.assertEqual(self.one(requestId="r")["taskId"], first)
+        self.token = "other"
+        self.assertEqual(self.one(requestId="r")["taskId"], second)
+
+    def test_a_team_does_not_see_the_pollers_of_others(self) -> None:
+        self.on_disk(access=TEAMS)
+        self.poll()
+        self.assertNotIn("workers", self.b.web("ListWorkers", {}, "other"))
 
     def test_revoking_the_permission_ends_a_poll(self) -> None:
         self.on_disk(access=TEAMS)
