@@ -34,6 +34,7 @@ penstock_fuzz(api
   DEPENDS penstock_rpc penstock_test_core GTest::gtest)
 penstock_fuzz(cron DEPENDS penstock_common)
 penstock_fuzz(http DEPENDS penstock_http)
+penstock_fuzz(json DEPENDS penstock_web)
 penstock_fuzz(junit DEPENDS penstock_report)
 penstock_fuzz(records DEPENDS penstock_core)
 penstock_fuzz(report_request DEPENDS penstock_report)

@@ -398,6 +398,7 @@ def main():
     kinds = write_stored()
     write_texts()
     write_sqs()
+    write("json", "seed", b"any text seeds the generator")
     print({kind: len(bodies) for kind, bodies in kinds.items()})
 
 
