@@ -1,6 +1,10 @@
 #include "broker/server/memory_broker.h"
 
+#include <utility>
+
+#include "common/logging.h"
 #include "common/status.h"
+#include "common/text.h"
 
 namespace penstock::broker {
 
@@ -17,7 +21,15 @@ void MemoryBroker::MovedClock::Advance(absl::Duration by) {
 
 absl::Status MemoryBroker::Start() {
   if (server_ != nullptr) return absl::OkStatus();
-  ASSIGN_OR_RETURN(server_, Server::StartOn(options_, store_, clock_));
+  auto started = Server::StartOn(options_, store_, clock_);
+  // Most tests never use the SQS port, so losing it must not fail them.
+  if (ToStd(started.status().message()).starts_with("sqs.address") && options_.sqs.address != requested_sqs_address_) {
+    options_.sqs.address = requested_sqs_address_;
+    started = Server::StartOn(options_, store_, clock_);
+    if (started.ok()) LogFor("server").warn("the SQS port is in use; the endpoint is now {}", (*started)->sqs_url());
+  }
+  RETURN_IF_ERROR(started.status());
+  server_ = *std::move(started);
   const auto with_port = [](const std::string& address, int port) {
     return address.substr(0, address.rfind(':') + 1) + std::to_string(port);
   };

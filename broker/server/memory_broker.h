@@ -19,7 +19,7 @@ namespace penstock::broker {
 class MemoryBroker {
  public:
   // `time_runs`: as the machine's does; otherwise it stands still but for Advance. The port of `options` may be 0; a
-  // later Start takes the one that was found.
+  // later Start takes the one that was found. If that SQS port is taken by then, it finds another.
   MemoryBroker(BrokerOptions options, bool time_runs) : options_(std::move(options)), clock_(time_runs) {}
 
   // Does nothing if it runs. Unavailable: the port is taken.
@@ -54,6 +54,7 @@ class MemoryBroker {
   };
 
   BrokerOptions options_;
+  const std::string requested_sqs_address_ = options_.sqs.address;
   MovedClock clock_;
   MemoryStore store_;
   std::unique_ptr<Server> server_;  // null: stopped
