@@ -6,6 +6,7 @@
 
 #include "broker/api/access/claims.h"
 #include "broker/api/access/guard.h"
+#include "broker/api/out_stream.h"
 #include "broker/api/own_call.h"
 #include "broker/api/sign_out/revocation.h"
 #include "broker/api/tasks/task_filter.h"
@@ -223,6 +224,7 @@ void PartitionRouter::RunIn(uint8_t partition, const Method& method, const Messa
   const auto abandonment = std::make_shared<Abandonment>();
   // A wait would keep its place among the leader's watchers. No wait lasts for so long, and other calls end soon.
   if (method.long_poll) {
+    if (call.IsGone()) return call.End(CallerIsGone());
     call.WakeAfter(2 * ToDuration(front().context.limits.wait_max), [abandonment] { abandonment->OnGone(); });
   }
   abandonment->OnPassed(forwarder_.Ask(leader, method, request, caller, call.Patience(), response,

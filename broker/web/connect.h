@@ -35,6 +35,7 @@ class ConnectCall : public std::enable_shared_from_this<ConnectCall> {
   absl::Duration Patience() const;
   // The caller has left, or its deadline has passed; then it was told so.
   bool IsGone() const { return gone_; }
+  bool HasDisconnected() const { return exchange_->HasDisconnected(); }
   void OnGone(std::function<void()> gone);
   // Unless the call is over by then.
   void After(absl::Duration time, std::function<void()> work);

@@ -41,7 +41,8 @@ class UnaryOverConnect final : public Call {
       : call_(std::move(call)),
         caller_(std::move(caller)),
         response_(method.response->New()),
-        web_url_(std::move(web_url)) {}
+        web_url_(std::move(web_url)),
+        leases_tasks_(method.long_poll && method.changes) {}
 
   Message* response() const { return response_.get(); }
 
@@ -50,7 +51,7 @@ class UnaryOverConnect final : public Call {
     return caller_.read_only || caller_.dashboard || caller_.max_age > absl::ZeroDuration();
   }
   absl::Duration Patience() const override { return call_->Patience(); }
-  bool IsGone() const override { return call_->IsGone(); }
+  bool IsGone() const override { return call_->IsGone() || (leases_tasks_ && call_->HasDisconnected()); }
   void WakeAfter(absl::Duration time, std::function<void()> wake) override {
     call_->After(time, wake);
     call_->OnGone(std::move(wake));
@@ -66,6 +67,7 @@ class UnaryOverConnect final : public Call {
   const Caller caller_;
   const std::shared_ptr<Message> response_;
   const std::string web_url_;  // empty: the response keeps the configured URL
+  const bool leases_tasks_;
 };
 
 class StreamOverConnect final : public OutStream {

@@ -46,8 +46,8 @@ struct HttpRequest {
   bool IsFromDashboard() const { return Header("penstock-client") == "dashboard"; }
 };
 
-// One request and its answer. But for Post it is used by the web server's thread alone, which must never wait. What is
-// said after the answer, or to a caller that is gone, is dropped.
+// One request and its answer. Except where noted it is used by the web server's thread alone, which must never wait.
+// What is said after the answer, or to a caller that is gone, is dropped.
 class Exchange {
  public:
   virtual ~Exchange() = default;
@@ -62,6 +62,9 @@ class Exchange {
   // Called once, soon, if the caller leaves or has left before the answer is whole. From now on it counts as leaving
   // if he closes only his half of the connection.
   virtual void OnGone(std::function<void()> gone) = 0;
+  // Any thread. Whether the caller has closed its half of the connection, or the exchange is over. It asks the kernel,
+  // so unlike OnGone it does not lag when the server's thread is busy.
+  virtual bool HasDisconnected() const = 0;
 
   virtual void Answer(int status, std::string body) = 0;
   // An answer of status 200 in parts, each when the one before it is `written`; false: the caller is gone.

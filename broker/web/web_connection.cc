@@ -1,6 +1,7 @@
 #include "broker/web/web_connection.h"
 
 #include <microhttpd.h>
+#include <poll.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
 
@@ -13,6 +14,7 @@
 #include "absl/strings/numbers.h"
 #include "broker/web/web_tls.h"
 #include "common/clock.h"
+#include "common/mutex.h"
 #include "common/peer.h"
 #include "common/text.h"
 
@@ -45,7 +47,8 @@ class WebConnection::Current final : public Exchange {
  public:
   enum class Stage { kReading, kHandled, kAnswered, kStreaming, kStreamEnded };
 
-  explicit Current(WebConnection* its_connection) : connection(its_connection), loop_(connection->port_.loop) {}
+  explicit Current(WebConnection* its_connection)
+      : connection(its_connection), loop_(connection->port_.loop), socket_(connection->fd_) {}
 
   bool Post(std::function<void()> work) override { return loop_->Post(std::move(work)); }
   void Defer(std::function<void()> work) override {
@@ -62,6 +65,11 @@ class WebConnection::Current final : public Exchange {
     // The library does not look at a connection that waits.
     if (gone_.empty()) loop_->Watch(connection->fd_, EPOLLRDHUP | EPOLLONESHOT, [this] { OnHangUp(); });
     gone_.push_back(std::move(gone));
+  }
+  bool HasDisconnected() const override {
+    MutexLock lock(socket_mu_);
+    pollfd watched = {.fd = socket_, .events = POLLRDHUP, .revents = 0};
+    return socket_ < 0 || poll(&watched, 1, 0) > 0;
   }
 
   void Answer(int its_status, std::string body) override {
@@ -92,6 +100,10 @@ class WebConnection::Current final : public Exchange {
   // Lets go of all that may own this.
   void Leave(bool answered) {
     answered_ = answered;
+    {
+      MutexLock lock(socket_mu_);
+      socket_ = -1;
+    }
     loop_->Unwatch(std::exchange(connection, nullptr)->fd_);
     for (const EventLoop::Timer& timer : timers_) loop_->Cancel(timer);
     TellWritten(false);
@@ -133,6 +145,8 @@ class WebConnection::Current final : public Exchange {
   }
 
   const std::shared_ptr<EventLoop> loop_;
+  mutable Mutex socket_mu_;
+  int socket_ ABSL_GUARDED_BY(socket_mu_);  // -1 before the library can close it
   std::vector<EventLoop::Timer> timers_;
   std::vector<std::function<void()>> gone_;
   bool answered_ = false;

@@ -3,18 +3,13 @@
 #include <algorithm>
 #include <functional>
 #include <iterator>
-#include <string>
 #include <string_view>
 #include <utility>
 
 #include "broker/api/access/guard.h"
-#include "broker/api/own_call.h"
-#include "broker/sqs/actions/actions.h"
 #include "common/clock.h"
-#include "common/logging.h"
 #include "common/protobuf_compat.h"
 #include "common/status_details.h"
-#include "common/text.h"
 #include "penstock/internal/v1/sqs.pb.h"
 
 namespace penstock::broker::sqs {
@@ -30,28 +25,6 @@ constexpr absl::Duration kCommitAllowance = absl::Seconds(15);
 // A second run would fail or do more, so these are retried only if the first certainly had no effect.
 constexpr std::string_view kNotIdempotent[] = {"AddPermission", "CancelMessageMoveTask", "DeleteQueue",
                                                "PurgeQueue",    "RemovePermission",      "StartMessageMoveTask"};
-
-// Makes messages visible again whose receiver disconnected after the leader had responded.
-void ReturnMessages(Api& api, const Caller& caller, const sqs_api::ReceiveMessageRequest& receive,
-                    const sqs_api::ReceiveMessageResult& received) {
-  const auto request = std::make_shared<sqs_api::ChangeMessageVisibilityBatchRequest>();
-  const auto result = std::make_shared<sqs_api::ChangeMessageVisibilityBatchResult>();
-  request->set_queue_url(receive.queue_url());
-  *request->mutable_context() = receive.context();
-  for (const sqs_api::Message& message : received.messages()) {
-    sqs_api::ChangeMessageVisibilityBatchRequestEntry& entry = *request->add_entries();
-    entry.set_id(std::to_string(request->entries_size()));
-    entry.set_receipt_handle(message.receipt_handle());
-    entry.set_visibility_timeout(0);
-  }
-  const auto done = [request, result](const absl::Status& status) {
-    if (status.ok()) return;
-    LogFor("web").warn("the messages of an abandoned SQS poll stay hidden until their visibility timeout error=\"{}\"",
-                       ToStd(status.message()));
-  };
-  Run(*FindAction("ChangeMessageVisibilityBatch"), api, *request, result.get(),
-      *new OwnCall(caller, absl::InfiniteDuration(), done));
-}
 
 // Call's methods may run on any thread. Everything else runs on the port's thread.
 class ActionCall final : public Call, public std::enable_shared_from_this<ActionCall> {
@@ -81,7 +54,7 @@ class ActionCall final : public Call, public std::enable_shared_from_this<Action
 
   Caller caller() const override { return caller_; }
   absl::Duration Patience() const override { return absl::InfiniteDuration(); }
-  bool IsGone() const override { return gone_; }
+  bool IsGone() const override { return gone_ || (action_.long_poll && exchange().HasDisconnected()); }
   void WakeAfter(absl::Duration time, std::function<void()> wake) override {
     exchange().Post([self = shared_from_this(), time, wake = std::move(wake)] {
       if (self->gone_) return wake();
@@ -114,13 +87,10 @@ class ActionCall final : public Call, public std::enable_shared_from_this<Action
 
   void OnAttemptEnded(absl::Status status) {
     wake_ = nullptr;
-    if (gone_) {
-      const auto* received = MessageAs<sqs_api::ReceiveMessageResult>(result_.get());
-      if (!status.ok() || received == nullptr || received->messages().empty()) return;
-      return ReturnMessages(environment_.api, caller_, *MessageAs<sqs_api::ReceiveMessageRequest>(request_.get()),
-                            *received);
-    }
+    // Any messages in the result stay hidden, because the SDK's retry may already have received the same ones.
+    if (gone_) return;
     if (status.ok()) return responder_.Succeed(*result_);
+    if (IsGone()) return WatchConnection();  // closes it without counting an error
     if (absl::IsUnimplemented(status))
       status = NotLeader("the leader's version does not support SQS; finish the upgrade", "");
     if (!IsRetryable(status)) return responder_.Fail(status);
