@@ -25,7 +25,7 @@ services:
     ports:
       - 127.0.0.1:7420:7420 # gRPC
       - 127.0.0.1:7423:7423 # dashboard and HTTP API
-      - 127.0.0.1:9324:9324 # SQS
+      # - 127.0.0.1:9324:9324 # SQS; off by default because SQS emulators use the same port
     volumes:
       - broker-data:/var/lib/penstock
     healthcheck:

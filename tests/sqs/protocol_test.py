@@ -147,15 +147,6 @@ class Options(SqsCase):
         self.assertIn('penstock_sqs_requests_total{action="GetQueueAttributes",code="200"} 2\n', metrics)
         self.assertIn('penstock_sqs_requests_total{action="other",code="400"} 1\n', metrics)
 
-    def test_dev_mode_prints_its_endpoint(self) -> None:
-        command = [str(BIN / "penstock-broker"), "--dev", "--until-input-ends"]
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
-            assert process.stdout is not None
-            endpoint = next(line for line in process.stdout if line.startswith("PENSTOCK_SQS=")).strip().split("=")[1]
-            self.assertEqual(
-                self.client(endpoint).create_queue(QueueName="q")["QueueUrl"], f"{endpoint}/000000000000/q"
-            )
-
     def test_invalid_options(self) -> None:
         for option, value, problem in [
             ("address", "0.0.0.0:9324", "TLS is not configured"),

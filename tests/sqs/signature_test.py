@@ -3,12 +3,15 @@
 import json
 import tempfile
 import time
+from functools import partial
 from pathlib import Path
 from subprocess import PIPE, check_output
 
+from botocore import UNSIGNED
 from botocore.auth import SigV4Auth, SigV4QueryAuth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
+from botocore.exceptions import BotoCoreError
 from broker import BIN, main, until
 
 import aws
@@ -20,6 +23,7 @@ INCOMPLETE = (403, "IncompleteSignature")
 RULES = """rules:
   - {who: [admin], queues: ['*'], rights: [all]}
   - {who: [producer], queues: [q], rights: [enqueue]}
+  - {who: ['cert:shop'], queues: [q], rights: [enqueue]}
 """
 
 
@@ -128,6 +132,22 @@ class Signatures(SqsCase):
         endpoint = f"https://localhost:{self.b.sqs_port}"
         self.sqs = self.client(endpoint, self.files.admin, ca_file=f"{tls}/ca.pem")
         self.assertEqual(self.create("q"), f"{endpoint}/000000000000/q")
+
+    def test_mutual_tls(self) -> None:
+        tls = self.files.directory
+        penstock("tls", "init", tls, "--client", "shop")
+        options = ["--tls.cert", f"{tls}/broker.pem", "--tls.key", f"{tls}/broker.key"]
+        self.start(*self.files.options, *options, "--tls.client-ca", f"{tls}/ca.pem", dev=True)
+        connect = partial(self.client, f"https://localhost:{self.b.sqs_port}", ca_file=f"{tls}/ca.pem")
+        certificate = (f"{tls}/shop.pem", f"{tls}/shop.key")
+        self.assertRaises(BotoCoreError, connect(self.files.admin).list_queues)
+        self.sqs = connect(self.files.admin, client_cert=certificate)
+        url = self.create("q")
+        unsigned = connect(client_cert=certificate, signature_version=UNSIGNED)
+        unsigned.send_message(QueueUrl=url, MessageBody="x")
+        self.rejected("AccessDenied", unsigned.receive_message, QueueUrl=url)
+        self.rejected("InvalidClientTokenId", connect(aws.DUMMY, client_cert=certificate).list_queues)
+        self.assertEqual([message["Attributes"]["SenderId"] for message in self.receive(url)], ["cert:shop"])
 
     def test_without_a_key_file_no_signature_is_accepted(self) -> None:
         self.start("--access.file", str(self.files.rules), dev=True)

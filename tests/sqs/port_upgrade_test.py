@@ -1,0 +1,49 @@
+"""The SQS port of an upgraded follower, while the leader runs the last release."""
+
+import os
+import signal
+from pathlib import Path
+
+from broker import BIN, main, until
+from local_cluster import LocalCluster
+from upgrade import RELEASE, build
+
+from sqs_case import bodies
+from sqs_cluster import SqsClusterCase
+
+
+class Upgrade(SqsClusterCase):
+    def check(self, *options: str) -> None:
+        cluster = self.make(*options)
+        cluster.start(*cluster.members)
+        cluster.setup["programs"] = str(Path(os.environ.get("PENSTOCK_OLD_BIN") or build(RELEASE)).resolve())
+        for name in cluster.brokers:
+            cluster.launch(name, LocalCluster.command(cluster, name))  # without sqs.address
+            cluster.await_start(name)
+        cluster.begin()
+        upgraded = self.others(cluster.await_well())[0]
+        cluster.end(upgraded, how=signal.SIGTERM)
+        cluster.setup["programs"] = str(BIN)
+        cluster.launch(upgraded, [*cluster.command(upgraded), "--sqs.failover-timeout", "200ms"])
+        cluster.await_start(upgraded)
+        self.assertNotEqual(cluster.await_well(), upgraded)
+        self.enqueue(at=upgraded)
+
+        self.use(upgraded)
+        for call in (self.create, self.send, self.receive):
+            self.assertIn("the leader's version", self.rejected("ServiceUnavailable", call, "q"))
+        self.assertIn("the leader's version", self.rejected("ServiceUnavailable", self.sqs.list_queues))
+
+        until(lambda: cluster.penstock("cluster", "lead", upgraded, "--partition", "0").returncode == 0)
+        self.enqueue(at=upgraded)
+        self.assertEqual(bodies(self.receive("q")), ["x", "x"])
+
+    def test_an_old_leader_causes_a_503_until_it_hands_over(self) -> None:
+        self.check()
+
+    def test_with_partitions(self) -> None:
+        self.check("--cluster.partitions", "apart")
+
+
+if __name__ == "__main__":
+    main()
