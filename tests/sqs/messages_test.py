@@ -2,6 +2,7 @@
 
 import hashlib
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import broker
@@ -206,6 +207,52 @@ class Standard(SharedSqsCase):
 
 
 class Fifo(SharedSqsCase):
+    def create_group(self, messages: str, **attributes: Any) -> str:
+        """Returns a queue whose group "g" has one message per character."""
+        url = self.create(fifo=True, ContentBasedDeduplication=True, VisibilityTimeout=600, **attributes)
+        entries = [{"Id": body, "MessageBody": body, "MessageGroupId": "g"} for body in messages]
+        self.sqs.send_message_batch(QueueUrl=url, Entries=entries)
+        return url
+
+    def test_a_hidden_message_blocks_its_successors(self) -> None:
+        # https://github.com/localstack/localstack/issues/12457
+        url = self.create_group("abc")
+        self.change_visibility(url, self.receive(url)[0], 1800)
+        self.b.advance(601)
+        self.assertEqual(self.receive(url), [])
+        self.b.advance(1200)
+        self.assertEqual(bodies(self.receive(url)), list("abc"))
+
+    def test_concurrent_receives_do_not_share_a_group(self) -> None:
+        # https://github.com/localstack/localstack/issues/6766
+        url = self.create_group("abcdefghij")
+        with ThreadPoolExecutor(4) as pool:
+            batches = pool.map(lambda _: "".join(bodies(self.receive(url, MaxNumberOfMessages=5))), range(4))
+        self.assertEqual(sorted(batches), ["", "", "", "abcde"])
+
+    def test_an_emptied_group_delivers_again(self) -> None:
+        # https://github.com/localstack/localstack/issues/10107 and 13148
+        url = self.create_group("a")
+        for current, following in ("ab", "bc", "cd"):
+            self.assertEqual(bodies(self.receive(url, VisibilityTimeout=0)), [current])
+            (message,) = self.receive(url)
+            self.delete(url, message)
+            self.send(url, following, MessageGroupId="g")
+
+    def test_a_receive_fills_its_batch_group_by_group(self) -> None:
+        # https://github.com/floci-io/floci/issues/777
+        url = self.create_group("abcdef")
+        for body in "uvwxyz":
+            self.send(url, body, MessageGroupId="h")
+        self.assertEqual(bodies(self.receive(url)), list("abcdefuvwx"))
+
+    def test_delayed_messages_keep_their_order(self) -> None:
+        url = self.create_group("abcde", DelaySeconds=900)
+        self.send(url, "f", MessageGroupId="g", DelaySeconds=0)
+        self.assertEqual(self.receive(url), [])
+        self.b.advance(901)
+        self.assertEqual(bodies(self.receive(url)), list("abcdef"))
+
     def test_required_and_forbidden_parameters(self) -> None:
         url = self.create(fifo=True)
         ids = {"MessageGroupId": "g", "MessageDeduplicationId": "d"}

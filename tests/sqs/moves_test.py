@@ -44,6 +44,24 @@ class Moves(SharedSqsCase):
         self.assertEqual(self.latest(dead)["ApproximateNumberOfMessagesMoved"], 3)
         self.assertEqual(bodies(self.receive(url)), ["a", "b", "c"])
 
+    def test_a_dead_letter_frees_its_group(self) -> None:
+        # https://github.com/localstack/localstack/issues/3013 and 6107
+        url, dead = self.create_pair(fifo=True)
+        self.sqs.set_queue_attributes(QueueUrl=url, Attributes={"ContentBasedDeduplication": "true"})
+        for body in "ab":
+            self.send(url, body, MessageGroupId="g")
+        self.receive(url, MaxNumberOfMessages=1, VisibilityTimeout=0)
+        self.assertEqual(bodies(self.receive(url, VisibilityTimeout=3600)), ["b"])
+        self.assertEqual(bodies(self.receive(dead)), ["a"])
+
+    def test_a_recreated_queue_has_no_move_tasks(self) -> None:
+        _, dead = self.create_pair()
+        self.sqs.start_message_move_task(SourceArn=self.arn(dead))
+        broker.until(lambda: self.latest(dead)["Status"] == "COMPLETED")
+        self.sqs.delete_queue(QueueUrl=dead)
+        self.create(name_of(dead))
+        self.assertFalse(self.sqs.list_message_move_tasks(SourceArn=self.arn(dead)).get("Results"))
+
     def test_cancel(self) -> None:
         url, dead = self.create_pair()
         # The move cannot finish, because its destination is full.

@@ -64,6 +64,12 @@ class Queues(SharedSqsCase):
             self.sqs.remove_permission(QueueUrl=url, Label=label)
         self.assertNotIn("Policy", self.attributes(url))
 
+    def test_the_arn_follows_the_region(self) -> None:
+        name = name_of(self.create())
+        for region, partition in (("eu-west-1", "aws"), ("cn-north-1", "aws-cn"), ("us-gov-west-1", "aws-us-gov")):
+            self.sqs = self.client(self.b.endpoint, region_name=region)
+            self.assertEqual(self.arn(name), f"arn:{partition}:sqs:{region}:000000000000:{name}")
+
     def test_tags(self) -> None:
         url = self.create()
         tags = {str(i): "é" * 256 for i in range(49)}
@@ -109,6 +115,17 @@ class OwnBroker(SqsCase):
         self.b.restart()
         self.assertLessEqual(stored.items(), self.attributes(url).items())
         self.assertEqual(self.sqs.list_queue_tags(QueueUrl=url)["Tags"], {"a": "b"})
+
+    def test_only_a_standard_queue_reports_the_in_flight_limit(self) -> None:
+        self.start("--limits.pull-leases", "1")
+        standard, fifo = self.create(), self.create(fifo=True, ContentBasedDeduplication=True)
+        for url in (standard, fifo):
+            for group in "ab":
+                self.send(url, group, MessageGroupId=group)
+            self.assertEqual(len(self.receive(url, VisibilityTimeout=3600)), 1)
+        self.rejected("OverLimit", self.receive, standard)
+        self.assertEqual(self.receive(standard, WaitTimeSeconds=1), [])
+        self.assertEqual(self.receive(fifo), [])
 
     def test_auto_create_up_to_the_queue_limit(self) -> None:
         self.start("--sqs.auto-create", "--limits.queues", "3")

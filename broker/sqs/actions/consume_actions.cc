@@ -13,6 +13,7 @@
 #include "broker/sqs/messages/batch.h"
 #include "broker/sqs/messages/from_task.h"
 #include "broker/sqs/messages/receipt.h"
+#include "common/status_details.h"
 #include "fmt/format.h"
 
 namespace penstock::broker::sqs {
@@ -66,8 +67,12 @@ absl::Status ReceiveMessage(Api& api, const sqs_api::ReceiveMessageRequest& requ
                             sqs_api::ReceiveMessageResult* response, Call& call) {
   ASSIGN_OR_RETURN(const std::string_view queue, ParseQueueUrl(request.queue_url()));
   RETURN_IF_ERROR(CheckReceive(request));
-  const auto respond = [&request, response, &call](const absl::StatusOr<pull::PollReply>& reply) {
-    if (!reply.ok()) return call.End(FromCore(reply.status()));
+  const auto respond = [&request, response, &call, queue](const absl::StatusOr<pull::PollReply>& reply) {
+    if (!reply.ok()) {
+      // A FIFO queue with too many messages in flight looks empty.
+      const bool empty = IsFifo(queue) && LimitOf(reply.status()) == "limits.pull_leases";
+      return call.End(empty ? absl::OkStatus() : FromCore(reply.status()));
+    }
     absl::Status status;
     for (const pull::LeasedTask& task : reply->tasks) status.Update(FromTask(request, task, response->add_messages()));
     call.End(status);

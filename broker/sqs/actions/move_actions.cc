@@ -45,7 +45,11 @@ void WithMoveJobs(Api& api, Call& call, const std::string& queue,
     if (!jobs.ok()) return call.End(jobs.status());
     std::erase_if(*jobs, [&](const v1::BulkJob& job) {
       const v1::BulkJobSpec& spec = job.spec();
-      return spec.action() != v1::BULK_ACTION_MOVE || spec.dry_run() || spec.filter().queue() != source.queue.name;
+      const bool of_deleted_queue =
+          job.state() != v1::BULK_JOB_STATE_RUNNING &&
+          google::protobuf::util::TimeUtil::TimestampToMicroseconds(job.create_time()) < source.queue.create_time;
+      return spec.action() != v1::BULK_ACTION_MOVE || spec.dry_run() || spec.filter().queue() != source.queue.name ||
+             of_deleted_queue;
     });
     found(*jobs);
   });

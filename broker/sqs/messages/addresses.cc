@@ -36,7 +36,11 @@ std::string QueueUrl(const sqs_api::Context& context, std::string_view queue) {
 }
 
 std::string QueueArn(const sqs_api::Context& context, std::string_view queue) {
-  return fmt::format("arn:aws:sqs:{}:{}:{}", context.region(), context.account(), queue);
+  const std::string& region = context.region();
+  std::string_view aws_partition = "aws";
+  if (region.starts_with("cn-")) aws_partition = "aws-cn";
+  if (region.starts_with("us-gov-")) aws_partition = "aws-us-gov";
+  return fmt::format("arn:{}:sqs:{}:{}:{}", aws_partition, region, context.account(), queue);
 }
 
 }  // namespace penstock::broker::sqs

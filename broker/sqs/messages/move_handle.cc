@@ -1,5 +1,3 @@
-
-
 #include "broker/sqs/messages/move_handle.h"
 
 #include "absl/strings/escaping.h"

@@ -1,5 +1,3 @@
-
-
 #include "broker/sqs/messages/receipt.h"
 
 #include "absl/strings/escaping.h"

@@ -1,4 +1,3 @@
-
 #include "broker/sqs/messages/to_task.h"
 
 #include "absl/strings/escaping.h"
