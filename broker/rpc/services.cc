@@ -240,7 +240,7 @@ ApiServices MakeApiServices(Api& api, CallerReader caller_of, StreamForwarder* f
   ApiServices made;
   for (const Method& method : Methods()) {
     const std::string name(method.name.substr(0, method.name.rfind('.')));
-    if (!made.names.empty() && made.names.back() == name) continue;
+    if (std::find(made.names.begin(), made.names.end(), name) != made.names.end()) continue;
     const auto* service = google::protobuf::DescriptorPool::generated_pool()->FindServiceByName(name);
     made.services.push_back(std::make_unique<ApiService>(Entrance{api, caller_of, forwarder}, *service, Methods()));
     made.names.push_back(name);
