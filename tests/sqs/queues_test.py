@@ -49,6 +49,14 @@ class Queues(SharedSqsCase):
         url = self.create(allowed, RedrivePolicy={"deadLetterTargetArn": self.arn(picky), "maxReceiveCount": 1})
         self.assertEqual(self.sqs.list_dead_letter_source_queues(QueueUrl=picky)["queueUrls"], [url])
 
+    def test_dead_letter_queues_cannot_form_a_cycle(self) -> None:
+        dead = self.create()
+        url = self.create(RedrivePolicy={"deadLetterTargetArn": self.arn(dead), "maxReceiveCount": 1})
+        for target in (url, dead):
+            change = {"RedrivePolicy": json.dumps({"deadLetterTargetArn": self.arn(target), "maxReceiveCount": 1})}
+            error = self.rejected(INVALID, self.sqs.set_queue_attributes, QueueUrl=dead, Attributes=change)
+            self.assertIn("RedrivePolicy", error)
+
     def test_concurrent_permissions_are_all_kept(self) -> None:
         url, labels = self.create(), list("abcdefgh")
 

@@ -1,5 +1,6 @@
 // The transitions that only pull leases and SQS receipts have. core/pull/ decides when they happen.
 
+#include <algorithm>
 #include <utility>
 
 #include "broker/core/quarantine/suspicion.h"
@@ -12,6 +13,8 @@ namespace penstock::broker {
 void Lifecycle::ExpireLease(Lease* lease, std::string_view worker, const ErrorText& error, bool sqs) {
   // The receive count stops here, because Lease::attempt has 16 bits.
   constexpr uint32_t kReceiveCountMax = 60'000;
+  // After more receives, a message goes to the back of its lane, so that it cannot starve the others.
+  constexpr uint32_t kReceivesInPlace = 10;
 
   if (lease->cancel_requested) return FinishCancelled(lease, worker, false);
   QueueState* queue = context_.state.FindQueue(lease->queue);
@@ -34,7 +37,11 @@ void Lifecycle::ExpireLease(Lease* lease, std::string_view worker, const ErrorTe
     if (record.attempt() >= kReceiveCountMax) record.set_attempt(record.attempt() - 1);
     record.set_attempt_base(record.attempt() + 1 - policy.max_attempts);
   }
-  Return(lease, stored, std::move(record), context_.now.wall, TimerKind::kReturned);
+  Time since = context_.now.wall;
+  if (sqs && !lease->fifo && lease->attempt <= kReceivesInPlace && stored != nullptr && stored->block != nullptr) {
+    since = std::min(since, std::max<Time>(record.run_time(), stored->extras().run_time));
+  }
+  Return(lease, stored, std::move(record), since, TimerKind::kReturned);
 }
 
 void Lifecycle::Recall(Lease* lease) {

@@ -9,6 +9,7 @@
 #include "broker/sqs/messages/addresses.h"
 #include "broker/sqs/messages/redrive_policy.h"
 #include "common/status.h"
+#include "common/status_details.h"
 #include "common/text.h"
 
 namespace penstock::broker::sqs {
@@ -38,6 +39,10 @@ void PostQueueCommand(Api& api, Call& call, QueueCommand command, QueueDone done
     }
   }
   auto on_reply = [done = std::move(done)](Reply reply) {
+    if (FieldOf(reply.status) == "queue.settings.dead_letter_queue") {
+      return done(
+          InvalidParameter("The target of a RedrivePolicy must exist and must not lead back to the source queue."));
+    }
     if (!reply.status.ok()) return done(FromCore(reply.status));
     done(std::get<QueueReply>(std::move(reply.value)));
   };
