@@ -40,6 +40,17 @@ void* TlsSessionOf(MHD_Connection* connection) {
   return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session;
 }
 
+// Some clients, such as Python's asyncio, send close_notify and keep the socket open until the server replies. TLS 1.3
+// hides the type of a record, but an alert has a fixed size: two bytes, the type, and a tag of 16 bytes.
+bool NextTlsRecordIsAlert(int socket) {
+  constexpr uint8_t kAlertType = 21;
+  constexpr uint8_t kHiddenAlertBytes = 19;
+  uint8_t header[5];  // type, version, length
+  if (recv(socket, header, sizeof(header), MSG_PEEK | MSG_DONTWAIT) != static_cast<ssize_t>(sizeof(header)))
+    return false;
+  return header[0] == kAlertType || (header[3] == 0 && header[4] == kHiddenAlertBytes);
+}
+
 }  // namespace
 
 // It may outlive its connection, and is destroyed by whichever thread holds it last.
@@ -63,13 +74,17 @@ class WebConnection::Current final : public Exchange {
       return;
     }
     // The library does not look at a connection that waits.
-    if (gone_.empty()) loop_->Watch(connection->fd_, EPOLLRDHUP | EPOLLONESHOT, [this] { OnHangUp(); });
+    if (gone_.empty()) {
+      loop_->Watch(connection->fd_, EPOLLIN | EPOLLRDHUP | EPOLLET, [this] {
+        if (!gone_.empty() && HasDisconnected()) OnHangUp();
+      });
+    }
     gone_.push_back(std::move(gone));
   }
   bool HasDisconnected() const override {
     MutexLock lock(socket_mu_);
     pollfd watched = {.fd = socket_, .events = POLLRDHUP, .revents = 0};
-    return socket_ < 0 || poll(&watched, 1, 0) > 0;
+    return socket_ < 0 || poll(&watched, 1, 0) > 0 || (request.tls && NextTlsRecordIsAlert(socket_));
   }
 
   void Answer(int its_status, std::string body) override {

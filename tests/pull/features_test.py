@@ -55,8 +55,8 @@ class Dispatch(PullCase):
         self.refused("failed_precondition", self.call, "DrainWorker", worker="ruby")
         self.finish(delivery)
         self.assertEqual(self.call("GetStats", queue="q", groupBy="type")["rows"][0]["stats"]["completed"], "1")
-        self.b.advance(62)
-        until(lambda: not self.pollers())
+        # The broker takes most of a jump for its own stall, which does not count as idle time.
+        until(lambda: self.b.advance(62) or not self.pollers())
         self.assertIn("CODE_NO_WORKER", self.reasons(waiting))
 
     def test_a_poller_may_hold_more_than_a_session_and_its_tasks_are_paged(self) -> None:
@@ -106,7 +106,7 @@ class Dispatch(PullCase):
         delivery = self.one(durableSteps=True)
         self.b.advance(601)
         self.assertIn("lease", self.failure(root))
-        self.refused("failed_precondition", self.call, "ApplyStep", **lease_of(delivery), name="s", sleep="1s")
+        self.refused("aborted", self.call, "ApplyStep", **lease_of(delivery), name="s", sleep="1s")
 
     def test_cancelling_a_workflow_reaches_its_leased_step(self) -> None:
         root = self.start(graph(step("a")))
@@ -154,7 +154,7 @@ class Dispatch(PullCase):
 
 class Storage(PullCase):
     def test_receipts_and_request_ids_survive_crashes(self) -> None:
-        self.on_disk("--sessions.reclaim_window", "0s")
+        self.on_disk("--sessions.reclaim-window", "0s")
         self.add()
         self.add()
         kept, short = self.one(requestId="r"), self.one()
@@ -211,7 +211,7 @@ class Teams(PullCase):
         self.await_polls(0)
 
     def test_a_team_at_its_limits_leaves_room_for_others(self) -> None:
-        self.on_disk("--limits.polls", "2", "--limits.pull_leases", "2", access=TEAMS)
+        self.on_disk("--limits.polls", "2", "--limits.pull-leases", "2", access=TEAMS)
         for _ in range(3):
             self.add()
         first, _ = self.lease(maxTasks=3)

@@ -36,6 +36,8 @@ class TlsBroker(Broker):
 
 
 class Tls(PullCase):
+    b: TlsBroker
+
     def setUp(self) -> None:
         self.b = TlsBroker(Path(self.enterContext(tempfile.TemporaryDirectory())) / "tls")
         self.addCleanup(self.b.close, verify=True)
@@ -51,15 +53,22 @@ class Tls(PullCase):
         for call in (self.b.web, self.b.grpc):
             self.refused("permission_denied", call, "Lease", self.request(queues=["q", "other"]))
 
+    def test_a_pipelined_request_does_not_end_a_poll(self) -> None:
+        poll = self.poll()
+        poll.sock.sendall(b"GET / HTTP/1.1\r\n")
+        self.assertEqual(self.add(), self.received(poll)[0]["taskId"])
+
     def test_an_abandoned_poll_takes_nothing(self) -> None:
         self.poll().close()
         self.await_polls(0)
-        # A close_notify alert, after which the TCP connection stays open.
-        connection = self.poll().sock
-        connection.setblocking(False)
-        with contextlib.suppress(OSError):
-            connection.unwrap()
-        self.await_polls(0)
+        # Like Python's asyncio: a close_notify alert, after which the TCP connection stays open.
+        for version in (ssl.TLSVersion.TLSv1_3, ssl.TLSVersion.TLSv1_2):
+            self.b.context.maximum_version = version
+            connection = self.poll().sock
+            connection.setblocking(False)
+            with contextlib.suppress(OSError):
+                connection.unwrap()
+            self.await_polls(0)
         self.add()
         self.assertEqual(self.one()["attempt"], 1)
 
