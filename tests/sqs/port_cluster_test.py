@@ -20,7 +20,7 @@ class Forwarding(SqsClusterCase):
         self.port = Port(self.cluster.port(self.follower, SQS))
 
     def waiting_polls(self) -> int:
-        workers = json.loads(self.ok("worker", "list", "-o", "json")).get("workers", [])
+        workers = json.loads(self.ok("worker", "list", "-o", "json"))["items"]
         return sum(int(worker.get("waiting_polls", 0)) for worker in workers)
 
     def test_every_broker_serves_every_partition(self) -> None:

@@ -13,6 +13,13 @@ from sqs_cluster import SqsClusterCase
 
 
 class Upgrade(SqsClusterCase):
+    def lead(self, name: str, partition: int) -> None:
+        def leads() -> bool:
+            self.cluster.penstock("cluster", "lead", name, "--partition", str(partition))
+            return self.cluster.await_well(partition=partition) == name
+
+        until(leads)
+
     def check(self, *options: str) -> None:
         cluster = self.make(*options)
         cluster.start(*cluster.members)
@@ -21,7 +28,9 @@ class Upgrade(SqsClusterCase):
             cluster.launch(name, LocalCluster.command(cluster, name))  # without sqs.address
             cluster.await_start(name)
         cluster.begin()
-        upgraded = self.others(cluster.await_well())[0]
+        for partition in range(len(cluster.partitions())):
+            self.lead("ab"[partition], partition)  # balanced, so that the leaders stay
+        upgraded = "c"
         cluster.end(upgraded, how=signal.SIGTERM)
         cluster.setup["programs"] = str(BIN)
         cluster.launch(upgraded, [*cluster.command(upgraded), "--sqs.failover-timeout", "200ms"])
@@ -34,7 +43,7 @@ class Upgrade(SqsClusterCase):
             self.assertIn("the leader's version", self.rejected("ServiceUnavailable", call, "q"))
         self.assertIn("the leader's version", self.rejected("ServiceUnavailable", self.sqs.list_queues))
 
-        until(lambda: cluster.penstock("cluster", "lead", upgraded, "--partition", "0").returncode == 0)
+        self.lead(upgraded, 0)
         self.enqueue(at=upgraded)
         self.assertEqual(bodies(self.receive("q")), ["x", "x"])
 

@@ -126,7 +126,7 @@ class Signatures(SqsCase):
         until(lambda: b"Signature expired" in self.port.send("", {}, short_lived, "GET").body)
 
     def test_tls(self) -> None:
-        tls = self.files.directory
+        tls = self.files.directory / "tls"
         penstock("tls", "init", tls)
         self.start(*self.files.options, "--tls.cert", f"{tls}/broker.pem", "--tls.key", f"{tls}/broker.key", dev=True)
         endpoint = f"https://localhost:{self.b.sqs_port}"
@@ -134,7 +134,7 @@ class Signatures(SqsCase):
         self.assertEqual(self.create("q"), f"{endpoint}/000000000000/q")
 
     def test_mutual_tls(self) -> None:
-        tls = self.files.directory
+        tls = self.files.directory / "tls"
         penstock("tls", "init", tls, "--client", "shop")
         options = ["--tls.cert", f"{tls}/broker.pem", "--tls.key", f"{tls}/broker.key"]
         self.start(*self.files.options, *options, "--tls.client-ca", f"{tls}/ca.pem", dev=True)
