@@ -82,11 +82,11 @@ class Recorder:
 
     def deleting(self, lease: Lease) -> None:
         self._write("outcome", **lease.ids, kind="completed")
-        self._final_states[lease.ids["task"]] = "completed"
 
     def deleted(self, lease: Lease, may_have_moved: bool = False) -> None:
         # An expired receipt may delete a message that was delivered again, unless that is now in a dead-letter queue.
         self._write("answer", **lease.ids, phase="ok" if self.now() < lease.until else "unknown")
+        self._final_states[lease.ids["task"]] = "completed"
         if not may_have_moved:
             self._write("seen", task=lease.ids["task"], state="completed")
 

@@ -56,6 +56,13 @@ class RecorderTest(unittest.TestCase):
         self.receive(self.send())
         self.expect("loss")
 
+    def test_a_message_is_lost_after_its_delete_was_rejected(self) -> None:
+        lease = self.receive(self.send())
+        self.tick(VISIBILITY_SECONDS)
+        self.recorder.deleting(lease)
+        self.recorder.delete_rejected(lease)
+        self.expect("loss")
+
     def test_a_deleted_message_returns(self) -> None:
         self.delete(self.receive(body := self.send()))
         self.receive(body, 2)
@@ -71,7 +78,7 @@ class RecorderTest(unittest.TestCase):
     def test_a_valid_receipt_is_rejected(self) -> None:
         self.recorder.deleting(lease := self.receive(self.send()))
         self.recorder.delete_rejected(lease)
-        self.expect("lease")
+        self.expect("lease", "loss")
 
     def test_the_receive_count_is_forgotten(self) -> None:
         self.recorder.releasing(self.receive(body := self.send()))
@@ -82,6 +89,12 @@ class RecorderTest(unittest.TestCase):
         self.delete(self.receive(body := self.send()))
         self.delete(self.receive(body, prefix="other"))
         self.expect("twice")
+
+    def test_a_repeated_send_gets_another_id(self) -> None:
+        self.delete(self.receive(body := self.send("g")))
+        self.recorder.sent(body, f"other-{body}")
+        self.delete(self.receive(body, prefix="other"))
+        self.expect("request", "twice")
 
     def test_a_group_is_reordered(self) -> None:
         for body in reversed([self.send("g"), self.send("g")]):
