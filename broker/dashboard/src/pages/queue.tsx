@@ -85,7 +85,7 @@ function Totals({ queue: { name, createTime, stats = {} } }: { queue: Queue }) {
           ['Completed', count(stats.completedTotal)],
           ['Failed attempts', count(stats.failedTotal)],
           ['Cancelled', count(stats.cancelledTotal)],
-          ['Dead-lettered', count(stats.deadTotal)],
+          ['Became dead', count(stats.deadTotal)],
           ['Created', createTime && <When time={createTime} />],
         ]}
       />

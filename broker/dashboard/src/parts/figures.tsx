@@ -130,7 +130,7 @@ export function HistoryCharts({ history, stats }: { history: History; stats?: Qu
         />
         {stats && (
           <Chart
-            title="Dead-lettered"
+            title="Became dead"
             {...{ history, format: shortCount, tops: [10] }}
             series={[series('in total', 'third', (tasks) => num(tasks?.dead))]}
           />
