@@ -141,6 +141,11 @@ class Standard(SharedSqsCase):
         self.assertEqual([entry["Code"] for entry in changed["Failed"]], ["ReceiptHandleIsInvalid", INVALID])
         self.assertEqual(bodies(self.await_messages(url)), ["c"])
 
+    def test_a_successful_batch_has_no_list_of_failures(self) -> None:
+        # https://github.com/localstack/localstack/issues/9832
+        sent = self.sqs.send_message_batch(QueueUrl=self.create(), Entries=[{"Id": "a", "MessageBody": "a"}])
+        self.assertEqual(set(sent), {"Successful", "ResponseMetadata"})
+
     def test_a_retry_precedes_the_backlog_without_starving_it(self) -> None:
         url = self.create(VisibilityTimeout=600)
         self.send(url, "retried")

@@ -107,6 +107,8 @@ void AppendJsonValue(const Message& message, const FieldDescriptor& field, int i
 // The API declares these lists as required. Other empty members are omitted.
 bool IsRequiredList(const FieldDescriptor& field) {
   const std::string_view name = field.json_name();
+  // AWS omits this one anyway, and callers of the Java SDK's hasFailed() depend on that.
+  if (name == "Failed" && field.containing_type()->name() == "SendMessageBatchResult") return false;
   return name == "Successful" || name == "Failed" || name == "queueUrls";
 }
 
