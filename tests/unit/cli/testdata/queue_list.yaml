@@ -15,6 +15,7 @@ items:
       max_waiting_bytes: "0"
       overflow_policy: OVERFLOW_POLICY_UNSPECIFIED
       max_crashes: 0
+      dead_letter_queue: ""
       result_retention: "86400s"
       dead_retention: "2592000s"
       run_timeout: "1800s"
@@ -56,6 +57,7 @@ items:
       max_waiting_bytes: "0"
       overflow_policy: OVERFLOW_POLICY_UNSPECIFIED
       max_crashes: 0
+      dead_letter_queue: ""
       result_retention: "604800s"
       dead_retention: "2592000s"
       run_timeout: "300s"
