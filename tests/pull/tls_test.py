@@ -65,6 +65,7 @@ class Tls(PullCase):
         for version in (ssl.TLSVersion.TLSv1_3, ssl.TLSVersion.TLSv1_2):
             self.b.context.maximum_version = version
             connection = self.poll().sock
+            assert isinstance(connection, ssl.SSLSocket)
             connection.setblocking(False)
             with contextlib.suppress(OSError):
                 connection.unwrap()
