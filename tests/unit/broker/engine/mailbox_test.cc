@@ -155,7 +155,7 @@ TEST(MailboxTest, FullMailboxRefusesAnEnqueueNamesTheLimitAndLeavesTheCommandAsI
   EXPECT_TRUE(absl::IsResourceExhausted(status)) << status;
   EXPECT_EQ(LimitOf(status), "limits.mailbox");
   EXPECT_TRUE(RetryAfterOf(status).has_value());
-  EXPECT_EQ(NumberOf(command), 77u);
+  EXPECT_EQ(NumberOf(command), 77u);  // NOLINT(bugprone-use-after-move): a rejected command is not moved
   EXPECT_EQ(mailbox.bytes(), bytes);
 }
 
@@ -365,7 +365,7 @@ TEST(MailboxTest, ClosedMailboxTakesNoMoreAndGivesOutWhatItHolds) {
   mailbox.Close(absl::UnavailableError("stopping"));
   Command command = Status(2);
   EXPECT_EQ(mailbox.Put(std::move(command), 1), absl::UnavailableError("stopping"));
-  EXPECT_EQ(NumberOf(command), 2u);
+  EXPECT_EQ(NumberOf(command), 2u);  // NOLINT(bugprone-use-after-move): a rejected command is not moved
   EXPECT_THAT(TakeNow(mailbox), ElementsAre(1));
   EXPECT_EQ(mailbox.bytes(), 0u);
 }
