@@ -57,6 +57,8 @@ broker:
   - limits.message
   - limits.name
   - limits.payload
+  - limits.polls
+  - limits.pull_leases
   - limits.queues
   - limits.reads
   - limits.result
@@ -68,8 +70,6 @@ broker:
   - limits.tasks_per_worker
   - limits.throttles
   - limits.types
-  - limits.polls
-  - limits.pull_leases
   - limits.watchers
   - limits.web_connections
   - log.file
