@@ -247,7 +247,8 @@ absl::StatusOr<int> EnqueueLines(CommandContext& context, const NewTask& model) 
   return LineEnqueuer(context, model).Run();
 }
 
-absl::StatusOr<int> EnqueueLinesAtOnce(CommandContext& context, const NewTask& model, const std::string& request_id) {
+absl::StatusOr<int> EnqueueLinesAtOnce(CommandContext& context, const NewTask& model, const std::string& request_id,
+                                       const SpoolFlags& spool_flags) {
   v1::EnqueueManyRequest request;
   request.set_request_id(request_id);
   std::vector<uint64_t> lines;
@@ -274,9 +275,12 @@ absl::StatusOr<int> EnqueueLinesAtOnce(CommandContext& context, const NewTask& m
   }
   v1::EnqueueManyResponse response;
   if (!lines.empty()) {
-    absl::StatusOr<v1::EnqueueManyResponse> answer = Call(context, &TaskStub::EnqueueMany, request);
+    const bool may_spool = !spool_flags.directory.empty();
+    absl::StatusOr<v1::EnqueueManyResponse> answer =
+        may_spool ? SendOrSpool(context, spool_flags, request) : Call(context, &TaskStub::EnqueueMany, request);
     if (!answer.ok()) return NameLine(answer.status(), lines);
     response = *std::move(answer);
+    if (may_spool && response.results().empty()) return kExitOk;
   }
   if (context.globals.format != Format::kTable) {
     ListPrinter list(context, "tasks");

@@ -294,7 +294,7 @@ void SimWorld::HearWatch(Ticket ticket, const absl::Status& status, const TaskSn
   watches_.erase(found);
   if (to == State::kCompleted && has(Feature::kResults)) Cover(Point::kResultSeen);
   // An event brings the result; of a task that had ended before, the store has it.
-  loop_.After(Delay(), [this, task, to, result = event ? snapshot.result : StoredResult(task)] {
+  loop_.After(Delay(), [this, task, to, result = event ? snapshot.result() : StoredResult(task)] {
     if (drained_) return;
     histcheck::Event& line = Log(Op::kSeen, "watcher");
     line.task = task.value();

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/core/result_cache/entries.h"
 #include "broker/core/state/state_codec.h"
 #include "broker/core/tenancy/producers.h"
 #include "fmt/format.h"
@@ -102,6 +103,7 @@ bool Janitor::ForgetTasks() {
 bool Janitor::ForgetBuckets() {
   const auto passed = static_cast<uint32_t>(context_.now.wall / kMinute);  // buckets up to this one have ended
   std::vector<std::pair<std::string, std::string>> lists;
+  if (list_cursor_.empty() && context_.now.wall < context_.request_grace_end) list_cursor_ = kept_lists_end_;
   const std::string begin = list_cursor_.empty() ? context_.keys.First('X') : std::exchange(list_cursor_, "");
   absl::Status status = context_.commit.Scan(Family::kIndex, begin, context_.keys.ExpiryList(passed + 1, 0),
                                              [&](std::string_view key, std::string_view value) {
@@ -120,6 +122,7 @@ bool Janitor::ForgetBuckets() {
       context_.Unreadable(body.status(), "expiry list");
       continue;
     }
+    std::string kept;
     Decoder decoder(*body);
     while (decoder.ok() && !decoder.done()) {
       const std::string target(decoder.Bytes());
@@ -128,14 +131,25 @@ bool Janitor::ForgetBuckets() {
       if (kind == 'U') {
         auto record = GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex, target);
         if (!record.ok() || record->until() == 0 || record->until() > context_.now.wall) continue;
+      } else if (kind == 'C') {
+        result_cache::Entries(context_, lifecycle_).Expire(target);
+        continue;
       } else if (kind == 'P') {
         tenancy::ExpireProducers(context_, target);
         continue;
       } else if (kind == 'Q') {
         auto record = GetRecord<records::RequestRecord>(context_.commit, Family::kIndex, target);
         if (!record.ok() || record->until() > context_.now.wall) continue;
+        if (context_.Remembers(*record)) {
+          PutBytes(&kept, target);
+          continue;
+        }
       }
       context_.commit.Delete(Family::kIndex, target);
+    }
+    if (!kept.empty()) {
+      context_.PutBody(Family::kIndex, key, kept);
+      kept_lists_end_ = key + '\0';
     }
   }
   if (!list_cursor_.empty()) return false;

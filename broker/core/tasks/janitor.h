@@ -43,6 +43,8 @@ class Janitor {
   BlockId compaction_cursor_;
   // The next expiry list while some are left. A scan from the first would walk over the remains of all before it.
   std::string list_cursor_;
+  // Until CoreContext::request_grace_end, scans start here: after the lists that were kept for request ids.
+  std::string kept_lists_end_;
   QueueId deleted_cursor_;  // finished tasks of queues before this one have been looked at
 };
 
