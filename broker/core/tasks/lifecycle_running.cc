@@ -36,6 +36,7 @@ void Lifecycle::Complete(Lease* lease, std::string_view worker, std::string_view
   record.set_attempt(lease->attempt);
   record.set_last_token(lease->token.value());
   AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_COMPLETED, {}, &record);
+  if (record.has_steps()) workflows_->AttemptEnded(lease->task, &record);
   StoreCompletion(lease, worker, result, content_type, std::move(record));
 }
 
@@ -122,6 +123,7 @@ void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& err
   record.set_attempt(attempt);
   record.set_last_token(lease->token.value());
   AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_FAILED, error, &record);
+  if (record.has_steps()) workflows_->AttemptEnded(lease->task, &record);
   context_.state.Count(queue, Counter::kFailedTotal, 1);
   ++context_.stats.Of(queue, lease->type).failed;
   if (lease->cancel_requested) {
@@ -389,7 +391,8 @@ void Lifecycle::EndWithRecord(Lease* lease, records::TaskRecord record, State st
           .attempt = record.attempt(),
           .lease = lease,
           .result = result,
-          .content_type = content_type});
+          .content_type = content_type,
+          .record = &record});
 }
 
 }  // namespace penstock::broker
