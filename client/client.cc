@@ -6,7 +6,9 @@
 #include <iterator>
 
 #include "absl/time/clock.h"
+#include "client/cache/calls.h"
 #include "client/callback_scope.h"
+#include "client/spool/format.h"
 #include "common/clock.h"
 #include "common/leader_search.h"
 #include "common/status.h"
@@ -35,6 +37,10 @@ std::future<absl::StatusOr<Result>> FutureOf(Start start) {
 
 absl::Status WorkflowsUnsupported() {
   return absl::UnimplementedError("this client does not support workflows; use a TestBroker in tests");
+}
+
+absl::Status CacheUnsupported() {
+  return absl::UnimplementedError("this client has no result cache; use a TestBroker in tests");
 }
 
 }  // namespace
@@ -81,6 +87,27 @@ absl::StatusOr<TaskId> Client::SignalTask(const SignalTarget&, const std::string
 absl::StatusOr<WorkflowInfo> Client::GetWorkflow(TaskId) { return WorkflowsUnsupported(); }
 
 absl::Status Client::RetryWorkflow(TaskId, const std::string&) { return WorkflowsUnsupported(); }
+
+absl::StatusOr<std::optional<EnqueueResult>> Client::EnqueueOrSpool(NewTask task) {
+  ASSIGN_OR_RETURN(EnqueueResult result, Enqueue(std::move(task)));
+  return std::make_optional(std::move(result));
+}
+
+absl::StatusOr<SpoolStatus> Client::FlushSpool(absl::Duration) { return GetSpoolStatus(); }
+
+absl::StatusOr<SpoolStatus> Client::GetSpoolStatus() { return SpoolStatus(); }
+
+absl::StatusOr<FetchResult> Client::Fetch(NewTask task, absl::Duration timeout) {
+  const absl::Duration deadline = ElapsedNow() + timeout;
+  ASSIGN_OR_RETURN(const EnqueueResult enqueued, Enqueue(std::move(task)));
+  return cache_client::ToFetchResult(WaitTask(enqueued.id, deadline - ElapsedNow()));
+}
+
+absl::StatusOr<bool> Client::InvalidateCache(const std::string&, const std::string&) { return CacheUnsupported(); }
+
+absl::StatusOr<bool> Client::InvalidateCacheFor(const NewTask&) { return CacheUnsupported(); }
+
+absl::Status Client::ClearCache(const std::string&) { return CacheUnsupported(); }
 
 absl::StatusOr<TaskInfo> Client::WaitTask(TaskId id, absl::Duration timeout) {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
@@ -143,6 +170,10 @@ absl::Status ClientOptions::Validate() const {
   }
   if (reconnect_min < absl::Milliseconds(1) || reconnect_max < reconnect_min) {
     return InvalidField("reconnect_max", "must be at least reconnect_min, which must be at least 1 ms");
+  }
+  if (spool_max_bytes < spool::kBlockBytes) return InvalidField("spool_max_bytes", "must be at least 4096");
+  if (spool_timeout < absl::Milliseconds(1) || spool_timeout > absl::Minutes(1)) {
+    return InvalidField("spool_timeout", "must be 1 ms to 1 min");
   }
   if (cert_file.empty() != key_file.empty())
     return InvalidField("cert_file", "set both cert_file and key_file, or neither");

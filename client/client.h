@@ -5,6 +5,7 @@
 #include <functional>
 #include <future>
 #include <memory>
+#include <optional>
 #include <string>
 #include <type_traits>
 #include <utility>
@@ -18,6 +19,7 @@
 #include "client/explanation.h"
 #include "client/queues.h"
 #include "client/schedules.h"
+#include "client/spool/status.h"
 #include "client/subscription.h"
 #include "client/task.h"
 #include "client/task_change.h"
@@ -187,7 +189,31 @@ class Client {
   // FailedPrecondition: it is not dead. The call is not retried when its outcome is unknown.
   virtual absl::Status RetryWorkflow(TaskId id, const std::string& from_step = "");
 
- private:
+  // The producer spool; see docs/guides/spool.md. FailedPrecondition: spool_dir is not set, or a file operation failed.
+  // FakeClient enqueues directly and has an empty spool.
+  //
+  // Enqueues the task, or stores it on the local disk for later delivery and returns nullopt. ResourceExhausted also
+  // means that the spool or its disk is full.
+  virtual absl::StatusOr<std::optional<EnqueueResult>> EnqueueOrSpool(NewTask task);
+  // Delivers files until none is pending. DeadlineExceeded: some remain. This call and the client's destructor wait up
+  // to 10 s for a delivery in flight.
+  virtual absl::StatusOr<SpoolStatus> FlushSpool(absl::Duration timeout);
+  virtual absl::StatusOr<SpoolStatus> GetSpoolStatus();
+
+  // The result cache; see docs/guides/cache.md. FakeClient has none, and enqueues every task.
+  //
+  // Enqueues the task and waits for its result, which may come from the cache. Within stale_if_error, returns the
+  // previous result after a failed attempt or at the timeout. Errors are those of Enqueue and Wait.
+  virtual absl::StatusOr<FetchResult> Fetch(NewTask task, absl::Duration timeout);
+  // These return whether the key had a result or an unfinished task. Unimplemented: the broker is too old, or this
+  // client has none.
+  virtual absl::StatusOr<bool> InvalidateCache(const std::string& queue, const std::string& key);
+  // Invalidates the key that this task would use.
+  virtual absl::StatusOr<bool> InvalidateCacheFor(const NewTask& task);
+  // Invalidates all keys of the queue.
+  virtual absl::Status ClearCache(const std::string& queue);
+
+  // Converts the outcome of WaitTask or WaitAsync to that of Wait.
   static absl::StatusOr<std::string> ResultOf(absl::StatusOr<TaskInfo> task);
 };
 

@@ -2,6 +2,7 @@
 #define PENSTOCK_CLIENT_CLIENT_OPTIONS_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <string>
 
@@ -48,6 +49,12 @@ struct ClientOptions {
   std::string server_name = {};
   // Whether to use TLS. Default: yes if a PEM file or server_name is set; otherwise the PENSTOCK_TLS* variables apply.
   std::optional<bool> tls = {};
+  // The directory of the producer spool, for Client::EnqueueOrSpool. Default: no spool.
+  std::string spool_dir = {};
+  // The size limit of the spool's pending files, each rounded up to 4 KiB. At least 4 KiB.
+  uint64_t spool_max_bytes = 1 << 30;
+  // How long EnqueueOrSpool waits for a broker, regardless of when_unavailable. From 1 ms to 1 min.
+  absl::Duration spool_timeout = absl::Seconds(1);
 
   // InvalidArgument names the first field that is wrong.
   absl::Status Validate() const;

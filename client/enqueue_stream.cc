@@ -9,6 +9,7 @@
 #include "client/call_status.h"
 #include "client/callback_scope.h"
 #include "client/proto_time.h"
+#include "client/task_spec.h"
 #include "common/clock.h"
 #include "common/grpc/grpc_threads.h"
 #include "common/random.h"
@@ -292,8 +293,7 @@ void EnqueueStream::Answered(const std::shared_ptr<Frame>& frame, const v1::Enqu
       std::vector<EnqueueResult> results;
       results.reserve(static_cast<size_t>(call.tasks));
       for (int i = 0; i < call.tasks && next < response.results_size(); ++i, ++next) {
-        const v1::EnqueueResult& result = response.results(next);
-        results.push_back({TaskId::Parse(result.task_id()).value_or(TaskId()), result.duplicate(), result.replaced()});
+        results.push_back(ToEnqueueResult(response.results(next)));
       }
       if (call.done) answers->emplace_back(std::move(call.done), std::move(results));
     }

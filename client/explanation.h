@@ -36,6 +36,7 @@ struct WaitReason {
     kSignal = 17,
     kChildren = 18,
     kQueueFull = 19,
+    kCircuitOpen = 20,
   };
   Code code = Code::kUnknown;
   std::string text = {};
@@ -55,6 +56,7 @@ struct TaskExplanation {
   };
   std::optional<Position> position = {};       // while it waits
   std::optional<TimeEstimate> starts_in = {};  // if anybody can tell
+  std::string cache = {};  // for an unfinished task with the cache option: whether its result will be cached
 };
 
 }  // namespace penstock

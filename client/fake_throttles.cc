@@ -11,11 +11,26 @@
 namespace penstock {
 namespace {
 
+absl::Status CheckBreaker(const CircuitBreaker& breaker, const std::string& at) {
+  if (breaker.failure_percent < 1 || breaker.failure_percent > 100) {
+    return InvalidField(at + "failure_percent", "must be 1 to 100");
+  }
+  if (breaker.window < 1 || breaker.window > 1'000) return InvalidField(at + "window", "must be 1 to 1000");
+  if (breaker.open_for < absl::Milliseconds(1) || breaker.open_for > absl::Hours(24)) {
+    return InvalidField(at + "open_for", "must be 1 ms to 24 h");
+  }
+  const absl::Duration longest = breaker.max_open_for.value_or(breaker.open_for);
+  if (longest < breaker.open_for || longest > absl::Hours(24)) {
+    return InvalidField(at + "max_open_for", "must be from open_for to 24 h");
+  }
+  return absl::OkStatus();
+}
+
 // `at`: what the paths of fields begin with in the broker's errors.
 absl::Status Check(const NewThrottle& throttle, const std::string& at) {
   if (throttle.max_running == 0) return InvalidField(at + "max_running", "must be 1 to 1000000");
-  if (!throttle.max_running && !throttle.rate) {
-    return InvalidField(at + "max_running", "must be at least 1 unless a rate is set");
+  if (!throttle.max_running && !throttle.rate && !throttle.circuit_breaker) {
+    return InvalidField(at + "max_running", "must be at least 1 unless a rate or a circuit breaker is set");
   }
   for (const std::vector<std::string>* names : {&throttle.groups, &throttle.keys}) {
     const auto wrong = std::find_if(names->begin(), names->end(),
@@ -32,7 +47,7 @@ absl::Status Check(const NewThrottle& throttle, const std::string& at) {
   if (throttle.rate && (throttle.rate->period < absl::Milliseconds(1) || throttle.rate->period > absl::Hours(24))) {
     return InvalidField(at + "rate.period", "must be 1 ms to 24 h");
   }
-  return absl::OkStatus();
+  return throttle.circuit_breaker ? CheckBreaker(*throttle.circuit_breaker, at + "circuit_breaker.") : absl::OkStatus();
 }
 
 absl::Status NoThrottle(const std::string& name) { return absl::NotFoundError("throttle " + name + " not found"); }
@@ -65,6 +80,7 @@ absl::StatusOr<ThrottleInfo> FakeThrottles::Update(const std::string& name, Thro
   if (change.per) changed.per = *change.per;
   if (change.max_running || change.no_max_running) changed.max_running = change.max_running;
   if (change.rate || change.no_rate) changed.rate = change.rate;
+  if (change.circuit_breaker || change.no_circuit_breaker) changed.circuit_breaker = change.circuit_breaker;
   if (change.note) changed.note = *std::move(change.note);
   RETURN_IF_ERROR(Check(changed, ""));
   found->second = changed;

@@ -21,9 +21,10 @@ absl::Status Explained(const Way& way, const absl::Status& status, absl::Duratio
 
 }  // namespace
 
-absl::Status GrpcCalls::Call(absl::FunctionRef<grpc::Status(Way&, grpc::ClientContext*)> rpc, IfAway if_away) {
+absl::Status GrpcCalls::Call(absl::FunctionRef<grpc::Status(Way&, grpc::ClientContext*)> rpc, IfAway if_away,
+                             absl::Duration timeout) {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
-  const absl::Duration deadline = ElapsedNow() + options_.timeout;
+  const absl::Duration deadline = ElapsedNow() + (timeout > absl::ZeroDuration() ? timeout : options_.timeout);
   {
     MutexLock lock(mu_);
     budget_.OnCall();

@@ -33,11 +33,12 @@ class GrpcCalls {
   // calls.Ask(&v1::AdminService::Stub::GetQueue, request): the response, or an error.
   template <class Stub, class Request, class Response>
   absl::StatusOr<Response> Ask(grpc::Status (Stub::*method)(grpc::ClientContext*, const Request&, Response*),
-                               const Request& request, IfAway if_away = IfAway::kRepeat) {
+                               const Request& request, IfAway if_away = IfAway::kRepeat,
+                               absl::Duration timeout = absl::ZeroDuration()) {
     Response response;
     RETURN_IF_ERROR(Call(
         [&](Way& way, grpc::ClientContext* context) { return (way.stub<Stub>().*method)(context, request, &response); },
-        if_away));
+        if_away, timeout));
     return response;
   }
   // The same with a request that only says what it is about, in its first field: calls.Ask(&Stub::GetQueue, name)
@@ -65,8 +66,9 @@ class GrpcCalls {
     return all;
   }
 
-  // Runs `rpc` once per attempt.
-  absl::Status Call(absl::FunctionRef<grpc::Status(Way&, grpc::ClientContext*)> rpc, IfAway if_away);
+  // Runs `rpc` once per attempt. A `timeout` of 0 means the client's.
+  absl::Status Call(absl::FunctionRef<grpc::Status(Way&, grpc::ClientContext*)> rpc, IfAway if_away,
+                    absl::Duration timeout = absl::ZeroDuration());
 
  private:
   // A broker to which there is a connection. Finds out meanwhile why there is none: gRPC does not say why a call waited

@@ -1,19 +1,23 @@
 // The client that talks to a broker.
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
+#include "client/cache/calls.h"
 #include "client/callback_scope.h"
 #include "client/enqueue_stream.h"
 #include "client/generic_call.h"
 #include "client/grpc_calls.h"
 #include "client/grpc_workflows.h"
 #include "client/proto_time.h"
+#include "client/spool/spool.h"
 #include "client/task_spec.h"
 #include "client/task_streams.h"
 #include "client/trace_context.h"
 #include "client/wait_calls.h"
 #include "common/clock.h"
+#include "common/logging.h"
 #include "common/random.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
@@ -23,13 +27,12 @@ namespace {
 
 // The status of a call for one task, which is a frame's first: for its caller its field is "payload", not
 // "tasks[0].payload".
-absl::Status OfOneTask(const absl::Status& status) {
-  constexpr std::string_view kPrefix = "tasks[0].";
+absl::Status OfOneTask(const absl::Status& status, std::string_view prefix = "tasks[0].") {
   const std::string field = FieldOf(status);
-  if (field.compare(0, kPrefix.size(), kPrefix) != 0) return status;
+  if (!field.starts_with(prefix)) return status;
   std::string problem(status.message());
   if (problem.compare(0, field.size() + 2, field + ": ") == 0) problem.erase(0, field.size() + 2);
-  absl::Status renamed = InvalidField(field.substr(kPrefix.size()), problem);
+  absl::Status renamed = InvalidField(field.substr(prefix.size()), problem);
   status.ForEachPayload([&](absl::string_view url, const absl::Cord& payload) {
     if (!renamed.GetPayload(url)) renamed.SetPayload(url, payload);
   });
@@ -43,10 +46,14 @@ void CallBack(const Callback& done, Result result) {
   done(std::move(result));
 }
 
+absl::Status SpoolDisabled() { return absl::FailedPreconditionError("this client has no spool; set spool_dir"); }
+
+void LogSpoolError(const absl::Status& error) { LogFor("spool").error("{}", ToStd(error.message())); }
+
 class GrpcClient : public Client {
  public:
-  GrpcClient(const ClientOptions& options, std::shared_ptr<Route> route)
-      : options_(options), route_(std::move(route)) {}
+  GrpcClient(const ClientOptions& options, std::shared_ptr<Route> route, std::unique_ptr<spool::Spool> opened_spool)
+      : options_(options), route_(std::move(route)), spool_(std::move(opened_spool)) {}
   ~GrpcClient() override {
     // A callback of one may call the other.
     stream_.Stop();
@@ -60,6 +67,12 @@ class GrpcClient : public Client {
       return CallBack(done, std::move(status));
     }
     AddTrace(CurrentTrace(), tasks[0].mutable_headers());
+    if (tasks[0].has_cache()) {
+      done = [this, next = std::move(done)](absl::StatusOr<EnqueueResult> result) {
+        if (result.ok()) cache_.WarnIfIgnored(*result);
+        next(std::move(result));
+      };
+    }
     stream_.Add(std::move(tasks), deadline,
                 [done = std::move(done)](absl::StatusOr<std::vector<EnqueueResult>> results) {
                   if (!results.ok()) return done(OfOneTask(results.status()));
@@ -79,6 +92,14 @@ class GrpcClient : public Client {
         return CallBack(done, Annotate(status, fmt::format("tasks[{}]", i)));
       }
       AddTrace(trace, specs[i].mutable_headers());
+    }
+    const auto cached = std::find_if(specs.begin(), specs.end(), [](const auto& spec) { return spec.has_cache(); });
+    if (cached != specs.end()) {
+      const auto index = static_cast<size_t>(cached - specs.begin());
+      done = [this, index, next = std::move(done)](absl::StatusOr<std::vector<EnqueueResult>> results) {
+        if (results.ok() && index < results->size()) cache_.WarnIfIgnored((*results)[index]);
+        next(std::move(results));
+      };
     }
     stream_.Add(std::move(specs), deadline, std::move(done));
   }
@@ -187,6 +208,60 @@ class GrpcClient : public Client {
     return grpc_workflows::Retry(calls_, id, from_step);
   }
 
+  absl::StatusOr<std::optional<EnqueueResult>> EnqueueOrSpool(NewTask task) override {
+    if (spool_ == nullptr) return SpoolDisabled();
+    const absl::Duration timeout = task.options.timeout;
+    const bool cached = task.options.cache.has_value();
+    v1::EnqueueManyRequest request;
+    RETURN_IF_ERROR(FillTaskSpec(std::move(task), request.add_tasks()));
+    AddTrace(CurrentTrace(), request.mutable_tasks(0)->mutable_headers());
+    const absl::StatusOr<spool::Spool::Response> sent = spool_->Enqueue(std::move(request), timeout);
+    if (!sent.ok()) return OfOneTask(sent.status());
+    std::optional<EnqueueResult> result;
+    if (const spool::Spool::Response& response = *sent) result = ToEnqueueResult(response->results(0));
+    if (result && cached) cache_.WarnIfIgnored(*result);
+    return result;
+  }
+
+  absl::StatusOr<SpoolStatus> FlushSpool(absl::Duration timeout) override {
+    if (spool_ == nullptr) return SpoolDisabled();
+    return spool_->Flush(timeout);
+  }
+
+  absl::StatusOr<SpoolStatus> GetSpoolStatus() override {
+    if (spool_ == nullptr) return SpoolDisabled();
+    return spool_->GetStatus();
+  }
+
+  absl::StatusOr<FetchResult> Fetch(NewTask task, absl::Duration timeout) override {
+    if (task.options.timeout <= absl::ZeroDuration()) task.options.timeout = std::min(timeout, options_.timeout);
+    if (!task.options.cache) return Client::Fetch(std::move(task), timeout);
+    absl::StatusOr<FetchResult> fetched = cache_.Fetch(std::move(task), timeout);
+    if (!fetched.ok()) return OfOneTask(fetched.status(), "task.");
+    return fetched;
+  }
+
+  absl::StatusOr<bool> InvalidateCache(const std::string& queue, const std::string& key) override {
+    v1::InvalidateCacheRequest request;
+    request.set_queue(queue);
+    request.set_key(key);
+    return cache_.Invalidate(request);
+  }
+
+  absl::StatusOr<bool> InvalidateCacheFor(const NewTask& task) override {
+    v1::InvalidateCacheRequest request;
+    request.set_queue(task.queue);
+    RETURN_IF_ERROR(FillTaskSpec(task, request.mutable_task()));
+    return cache_.Invalidate(request);
+  }
+
+  absl::Status ClearCache(const std::string& queue) override {
+    v1::InvalidateCacheRequest request;
+    request.set_queue(queue);
+    request.set_all(true);
+    return cache_.Invalidate(request).status();
+  }
+
  private:
   using Stub = v1::TaskService::Stub;
 
@@ -196,12 +271,14 @@ class GrpcClient : public Client {
 
   const ClientOptions options_;
   const std::shared_ptr<Route> route_;
+  const std::unique_ptr<spool::Spool> spool_;  // null without spool_dir
   GrpcCalls calls_{options_, route_};
   const std::unique_ptr<BulkClient> bulk_ = MakeGrpcBulk(calls_);
   const std::unique_ptr<QueueClient> queues_ = MakeGrpcQueues(calls_);
   const std::unique_ptr<ScheduleClient> schedules_ = MakeGrpcSchedules(calls_);
   const std::unique_ptr<ThrottleClient> throttles_ = MakeGrpcThrottles(calls_);
   WaitCalls waits_{options_, route_};
+  cache_client::Calls cache_{calls_, waits_};
   EnqueueStream stream_{options_, route_, {}};
 };
 
@@ -221,7 +298,12 @@ absl::StatusOr<std::unique_ptr<Client>> Client::Connect(const ClientOptions& opt
   connection.token = options.token;
   connection.token_file = options.token_file;
   ASSIGN_OR_RETURN(const std::shared_ptr<Route> route, Route::Open(std::move(connection)));
-  return std::make_unique<GrpcClient>(options, route);
+  std::unique_ptr<spool::Spool> opened_spool;
+  if (!options.spool_dir.empty()) {
+    ASSIGN_OR_RETURN(opened_spool, spool::Spool::Open(options, route, LogSpoolError));
+    opened_spool->StartBackgroundDelivery();
+  }
+  return std::make_unique<GrpcClient>(options, route, std::move(opened_spool));
 }
 
 }  // namespace penstock

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "client/cache/types.h"
 #include "common/task_id.h"
 
 namespace penstock {
@@ -52,7 +53,8 @@ struct EnqueueOptions {
   std::map<std::string, std::string> headers = {};
   std::vector<std::string> tags = {};
   std::map<std::string, std::string> worker_labels = {};  // what its worker must have
-  std::string content_type = {};  // default application/octet-stream, for messages application/x-protobuf
+  std::string content_type = {};           // default application/octet-stream, for messages application/x-protobuf
+  std::optional<CacheOptions> cache = {};  // reuses the result of an equal task; see Client::Fetch
 
   absl::Duration timeout = {};  // of this call; 0: the client's
 };
@@ -82,8 +84,10 @@ struct StepValue {
 
 struct EnqueueResult {
   TaskId id = {};
-  bool duplicate = false;  // nothing was enqueued: `id` holds the same unique key
+  bool duplicate = false;  // nothing was enqueued: `id` holds the same unique key or cache key
   bool replaced = false;   // and has become what this task was to be
+  // Present with EnqueueOptions::cache, unless the broker has no cache.
+  std::optional<CacheInfo> cache = {};
 };
 
 enum class TaskState {

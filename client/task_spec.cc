@@ -137,6 +137,26 @@ void SetUniqueKey(const v1::UniqueKey& unique, EnqueueOptions* options) {
   if (unique.conflict() == v1::UNIQUE_CONFLICT_DEBOUNCE) options->unique_conflict = UniqueConflict::kDebounce;
 }
 
+absl::Status FillCachePolicy(const CacheOptions& cache, v1::CachePolicy* policy) {
+  constexpr absl::Duration kZero = absl::ZeroDuration();
+  RETURN_IF_ERROR(CheckText("cache.key", cache.key, 256));
+  RETURN_IF_ERROR(CheckSpan("cache.ttl", cache.ttl, kShortest, kYear));
+  RETURN_IF_ERROR(CheckSpan("cache.stale_while_revalidate", cache.stale_while_revalidate, kZero, kYear));
+  RETURN_IF_ERROR(CheckSpan("cache.stale_if_error", cache.stale_if_error, kZero, kYear));
+  policy->set_key(cache.key);
+  SetProto(cache.ttl, policy->mutable_ttl());
+  if (cache.stale_while_revalidate != kZero) {
+    SetProto(cache.stale_while_revalidate, policy->mutable_stale_while_revalidate());
+  }
+  if (cache.stale_if_error != kZero) SetProto(cache.stale_if_error, policy->mutable_stale_if_error());
+  return absl::OkStatus();
+}
+
+CacheOptions ToCacheOptions(const v1::CachePolicy& policy) {
+  return {policy.key(), FromProto(policy.ttl()), FromProto(policy.stale_while_revalidate()),
+          FromProto(policy.stale_if_error())};
+}
+
 // --- the options that are one field each ---
 
 using TextMap = std::map<std::string, std::string>;
@@ -244,8 +264,8 @@ absl::Status CheckTags(std::string_view field, const std::vector<std::string>& t
 }
 
 // Calls `visit` with each option: its field in the API, its places in EnqueueOptions and in TaskChange (null: it cannot
-// be changed), and its check. Enqueues, updates and the way back all go by this list. Only the retry policy and the
-// unique key stand apart, because each is made of several options.
+// be changed), and its check. Enqueues, updates and the way back all go by this list. Only the retry policy, the
+// cache and the unique key stand apart, because each is made of several options.
 template <class Visit>
 void VisitOptions(Visit visit) {
   using O = EnqueueOptions;
@@ -325,6 +345,12 @@ absl::Status FillChildSpec(NewTask task, v1::TaskSpec* spec) {
   });
   RETURN_IF_ERROR(status);
   if (HasPolicy(options)) RETURN_IF_ERROR(FillPolicy(options, spec->mutable_retry_policy()));
+  if (options.cache) {
+    if (!options.unique_key.empty() || spec->has_run_time() || spec->has_delay()) {
+      return InvalidField("cache", "cannot be combined with unique_key, run_time or delay; omit them");
+    }
+    RETURN_IF_ERROR(FillCachePolicy(*options.cache, spec->mutable_cache()));
+  }
   return FillUniqueKey(options, spec);
 }
 
@@ -335,6 +361,7 @@ NewTask ToNewTask(v1::TaskSpec spec) {
   });
   SetPolicy(ToRetryPolicy(spec.retry_policy()), &task.options);
   SetUniqueKey(spec.unique_key(), &task.options);
+  if (spec.has_cache()) task.options.cache = ToCacheOptions(spec.cache());
   if (spec.has_workflow()) task.workflow = std::make_shared<Workflow>(ToWorkflow(std::move(*spec.mutable_workflow())));
   return task;
 }
@@ -412,7 +439,7 @@ FinishedTask ToFinishedTask(const v1::TaskEvent& event) {
 }
 
 // The library has the contract's numbers in words of its own; a reason that the contract gets is one of these, too.
-static_assert(static_cast<int>(WaitReason::Code::kQueueFull) == v1::WaitReason::Code_MAX);
+static_assert(static_cast<int>(WaitReason::Code::kCircuitOpen) == v1::WaitReason::Code_MAX);
 
 TaskExplanation ToExplanation(const v1::ExplainTaskResponse& response) {
   TaskExplanation explanation;
@@ -428,6 +455,7 @@ TaskExplanation ToExplanation(const v1::ExplainTaskResponse& response) {
   if (response.has_position()) {
     explanation.position = {response.position().expected(), response.position().low(), response.position().high()};
   }
+  explanation.cache = response.cache();
   if (response.has_starts_in()) explanation.starts_in = ToTimeEstimate(response.starts_in());
   return explanation;
 }
@@ -449,6 +477,16 @@ TaskLog ToTaskLog(v1::ListTaskLogLinesResponse response) {
 TaskParent ToTaskParent(const v1::TaskParent& parent) {
   TaskParent out{TaskId::Parse(parent.task_id()).value_or(TaskId()), parent.step()};
   if (parent.has_index()) out.index = parent.index();
+  return out;
+}
+
+EnqueueResult ToEnqueueResult(const v1::EnqueueResult& result) {
+  EnqueueResult out{TaskId::Parse(result.task_id()).value_or(TaskId()), result.duplicate(), result.replaced()};
+  if (result.has_cache()) {
+    const v1::CacheLookup& lookup = result.cache();
+    out.cache =
+        CacheInfo{static_cast<CacheInfo::Status>(lookup.status()), lookup.key(), FromProto(lookup.cached().age())};
+  }
   return out;
 }
 

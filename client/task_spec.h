@@ -25,6 +25,7 @@ NewTask ToNewTask(v1::TaskSpec spec);
 // FillTaskSpec for a step of a workflow, whose queue is optional.
 absl::Status FillChildSpec(NewTask task, v1::TaskSpec* spec);
 
+EnqueueResult ToEnqueueResult(const v1::EnqueueResult& result);
 TaskInfo ToTaskInfo(v1::Task task);
 TaskParent ToTaskParent(const v1::TaskParent& parent);
 TaskLog ToTaskLog(v1::ListTaskLogLinesResponse response);

@@ -25,7 +25,16 @@ struct ThrottleRate {
   uint32_t burst = 0;
 };
 
-// Needs max_running or a rate.
+// Stops dispatch while too many attempts fail. See docs/guides/circuit-breakers.md.
+struct CircuitBreaker {
+  uint32_t failure_percent = 50;
+  uint32_t window = 20;  // attempts
+  absl::Duration open_for = absl::Seconds(10);
+  std::optional<absl::Duration> max_open_for = {};  // default: 5 min, or open_for if that is longer
+  std::vector<std::string> error_types = {};        // empty: all failures count
+};
+
+// Needs max_running, a rate or a circuit breaker.
 struct NewThrottle {
   std::string name = {};
   std::vector<std::string> queues = {};  // whose tasks it counts; empty: all
@@ -37,6 +46,7 @@ struct NewThrottle {
   // One customer's tasks alone, say; empty: all, and those without a group or a FIFO key.
   std::vector<std::string> groups = {};
   std::vector<std::string> keys = {};
+  std::optional<CircuitBreaker> circuit_breaker = {};
 };
 
 // What is not set stays as it is.
@@ -51,9 +61,12 @@ struct ThrottleChange {
   std::optional<std::string> note = {};
   std::optional<std::vector<std::string>> groups = {};
   std::optional<std::vector<std::string>> keys = {};
+  std::optional<CircuitBreaker> circuit_breaker = {};  // replaces all its settings
+  bool no_circuit_breaker = false;
 };
 
 enum class MeterState { kOpen = 1, kFull = 2, kRate = 3, kCooled = 4 };
+enum class CircuitState { kNone = 0, kClosed = 1, kOpen = 2, kHalfOpen = 3 };
 
 struct ThrottleMeter {
   std::string scope = {};  // the queue, type, group or key
@@ -62,6 +75,8 @@ struct ThrottleMeter {
   MeterState state = MeterState::kOpen;
   std::optional<absl::Time> open_time = {};  // when it opens by itself
   uint64_t waiting = 0;                      // lanes that wait for it
+  CircuitState circuit = CircuitState::kNone;
+  uint32_t failures = 0;  // in the window of a closed circuit
 };
 
 struct ThrottleInfo : NewThrottle {
@@ -69,6 +84,7 @@ struct ThrottleInfo : NewThrottle {
   uint64_t waiting_meters = 0;             // meters that something waits for
   std::vector<ThrottleMeter> meters = {};  // at most 100; not in lists
   bool more_meters = false;
+  uint64_t open_circuits = 0;  // including half-open ones
 };
 
 // Makes and changes throttles. Belongs to a Client (client/client.h), whose rules hold: any thread; calls block until
@@ -82,7 +98,7 @@ class ThrottleClient {
   virtual ~ThrottleClient() = default;
 
   // AlreadyExists: one of that name exists, perhaps of this very call, when its answer got lost. ResourceExhausted:
-  // limits.throttles.
+  // limits.throttles. FailedPrecondition, also from Update: an old broker saved it without its circuit breaker.
   virtual absl::StatusOr<ThrottleInfo> Create(NewThrottle throttle) = 0;
   // At once, for what waits already. NotFound.
   virtual absl::StatusOr<ThrottleInfo> Update(const std::string& name, ThrottleChange change) = 0;

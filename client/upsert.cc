@@ -71,7 +71,9 @@ absl::StatusOr<ThrottleInfo> ThrottleClient::Upsert(const NewThrottle& throttle)
                                  .no_rate = !throttle.rate.has_value(),
                                  .note = throttle.note,
                                  .groups = throttle.groups,
-                                 .keys = throttle.keys};
+                                 .keys = throttle.keys,
+                                 .circuit_breaker = throttle.circuit_breaker,
+                                 .no_circuit_breaker = !throttle.circuit_breaker.has_value()};
   return UpdateOrCreate([&] { return Update(throttle.name, change); }, [&] { return Create(throttle); });
 }
 

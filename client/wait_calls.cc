@@ -26,6 +26,11 @@ constexpr int kWaitsPerConnection = 500;
 
 absl::Status WaitAbandoned() { return absl::CancelledError("the client was destroyed while it waited for the task"); }
 
+bool HasFailedAttempt(const v1::Task& task) {
+  return std::any_of(task.attempts().begin(), task.attempts().end(),
+                     [](const auto& attempt) { return attempt.outcome() == v1::ATTEMPT_OUTCOME_FAILED; });
+}
+
 }  // namespace
 
 WaitCalls::WaitCalls(const ClientOptions& options, std::shared_ptr<Route> route) : options_(options) {
@@ -51,7 +56,7 @@ void WaitCalls::Stop() {
   while (!waits_.empty()) ended_.Wait(mu_);
 }
 
-void WaitCalls::Add(TaskId task, absl::Duration deadline, Done done) {
+void WaitCalls::Add(TaskId task, absl::Duration deadline, Done done, bool until_failure) {
   {
     MutexLock lock(mu_);
     if (!stopping_) {
@@ -59,6 +64,7 @@ void WaitCalls::Add(TaskId task, absl::Duration deadline, Done done) {
       wait->deadline = deadline;
       wait->done = std::move(done);
       wait->request.set_task_id(task.ToString());
+      wait->request.set_until_failure(until_failure);
       wait->connection = FindConnection();
       budget_.OnCall();
       ++wait->connection->waits;
@@ -109,7 +115,8 @@ void WaitCalls::OnAnswer(Waits::iterator wait, const absl::Status& status) {
 std::optional<absl::StatusOr<TaskInfo>> WaitCalls::ResultOf(Waits::iterator wait, const absl::Status& status) {
   const absl::Duration now = ElapsedNow();
   if (std::exchange(wait->refused, IsRefusedForNow(status)) && !wait->refused) budget_.OnTaken();
-  if (status.ok() && (wait->response.finished() || now >= wait->deadline)) {
+  const bool failed = wait->request.until_failure() && HasFailedAttempt(wait->response.task());
+  if (status.ok() && (wait->response.finished() || failed || now >= wait->deadline)) {
     return ToTaskInfo(std::move(*wait->response.mutable_task()));
   }
   if (stopping_) return WaitAbandoned();

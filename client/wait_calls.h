@@ -35,8 +35,8 @@ class WaitCalls {
   ~WaitCalls() { Stop(); }
 
   // `done` is called once: with the task when it is finished or the deadline (by ElapsedNow) has passed, or with an
-  // error.
-  void Add(TaskId task, absl::Duration deadline, Done done);
+  // error. With `until_failure`, a failed attempt also ends the wait.
+  void Add(TaskId task, absl::Duration deadline, Done done, bool until_failure = false);
   // Fails what is under way, and what comes later, with Cancelled; waits for callbacks under way. Safe twice.
   void Stop();
 

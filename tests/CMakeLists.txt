@@ -26,6 +26,7 @@ if(PENSTOCK_FUZZ)
   return()
 endif()
 foreach(area unit/common unit/broker unit/cli unit/client unit/worker conformance golden docs scenario checker simulation cluster integration faults fuzz mutations chaos hostile overload install bench languages web
-             workflows dead_letter pull sqs artifacts portability monitoring profiling kubernetes libraries compat lint runner)
+             workflows dead_letter result_cache
+             breaker pull sqs artifacts portability monitoring profiling kubernetes libraries compat lint runner)
   add_subdirectory(${area})
 endforeach()

@@ -79,6 +79,7 @@ penstock_library(penstock_api
   UNIT
     pull/poll_call.cc
     pull/pull_calls.cc
+    result_cache/convert.cc
     workflows/commands.cc
     workflows/permissions.cc
     workflows/validate.cc

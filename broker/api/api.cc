@@ -29,11 +29,13 @@ Api::Api(ApiOptions options, CommandDoor& door, TicketTable& tickets, const Brok
       bulk_jobs(context, options.bulk),
       queues_(door, tickets, /*with_workers=*/false) {}
 
-absl::Status ApiContext::Read(std::function<void(std::unique_ptr<TaskReader> reader)> read) {
-  return reads.Submit([this, read = std::move(read)] {
-    std::unique_ptr<StoreReader> store = door.Snapshot();
-    read(store == nullptr ? nullptr : std::make_unique<TaskReader>(std::move(store), partition, ReadingNow()));
-  });
+absl::Status ApiContext::Read(std::function<void(std::unique_ptr<TaskReader> reader)> read, bool admitted) {
+  return reads.Submit(
+      [this, read = std::move(read)] {
+        std::unique_ptr<StoreReader> store = door.Snapshot();
+        read(store == nullptr ? nullptr : std::make_unique<TaskReader>(std::move(store), partition, ReadingNow()));
+      },
+      admitted);
 }
 
 void Api::Housekeep() {

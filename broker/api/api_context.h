@@ -36,8 +36,8 @@ struct ApiContext {
     return {WallNow() - offset, offset};
   }
   // Runs `read` soon, once, in the pool, with the store as it is then; null: no engine runs. ResourceExhausted,
-  // Unavailable: it does not run.
-  absl::Status Read(std::function<void(std::unique_ptr<TaskReader> reader)> read);
+  // Unavailable: it does not run. `admitted`: see ReadPool::Submit.
+  absl::Status Read(std::function<void(std::unique_ptr<TaskReader> reader)> read, bool admitted = false);
 };
 
 }  // namespace penstock::broker

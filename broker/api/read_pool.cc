@@ -10,11 +10,11 @@ ReadPool::ReadPool(size_t thread_count, size_t queue_max) : queue_max_(queue_max
   for (size_t i = 0; i < thread_count; ++i) threads_.emplace_back([this] { Run(); });
 }
 
-absl::Status ReadPool::Submit(std::function<void()> read) {
+absl::Status ReadPool::Submit(std::function<void()> read, bool admitted) {
   {
     MutexLock lock(mu_);
     if (stopping_) return absl::UnavailableError("the broker is stopping");
-    if (queue_.size() >= queue_max_) {
+    if (!admitted && queue_.size() >= queue_max_) {
       return LimitReached("limits.reads", "too many pending reads; retry later", absl::Seconds(1));
     }
     queue_.push_back(std::move(read));

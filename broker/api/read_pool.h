@@ -22,8 +22,8 @@ class ReadPool {
   ReadPool& operator=(const ReadPool&) = delete;
 
   // Runs `read` soon, once, even if the pool is stopped meanwhile. ResourceExhausted if too many wait, Unavailable
-  // after Stop: then it does not.
-  absl::Status Submit(std::function<void()> read);
+  // after Stop: then it does not. An `admitted` read is bounded by another limit, and may exceed this one.
+  absl::Status Submit(std::function<void()> read, bool admitted = false);
 
   // Waits until nothing is being read and nothing waits to be.
   void AwaitIdle();

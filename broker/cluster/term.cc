@@ -35,6 +35,7 @@ class Term::Log final : public CommitLog {
       return absl::AbortedError("a read of its store failed");
     }
     if (batch.sequence == 0) {
+      if (batch.effects.needs_leadership) return term_->Ask({});
       return term_->IsTrusted() && !TakesFromWorkers(batch.effects) ? absl::OkStatus() : term_->Ask({});
     }
     const absl::Duration began = ElapsedNow();

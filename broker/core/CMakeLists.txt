@@ -59,6 +59,8 @@ penstock_library(penstock_core
     tasks/waiting_bytes.cc
     tasks/watchers.cc
   UNIT
+    breaker/circuit.cc
+    breaker/circuits.cc
     dead_letter/exhaust.cc
     dead_letter/mover.cc
     dead_letter/relocate.cc
@@ -74,6 +76,8 @@ penstock_library(penstock_core
     pull/leases.cc
     pull/polls.cc
     tasks/lifecycle_pull.cc
+    result_cache/enqueue.cc
+    result_cache/entries.cc
   UNIT
     flows/child_task.cc
     flows/children.cc

@@ -21,6 +21,8 @@
 #include "broker/core/flows/flows.h"
 #include "broker/core/pull/leases.h"
 #include "broker/core/pull/polls.h"
+#include "broker/core/result_cache/enqueue.h"
+#include "broker/core/result_cache/entries.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/state/epochs.h"
@@ -135,6 +137,7 @@ struct BrokerCore::Parts {
   Checkpointer checkpointer;
   pull::Leases pull_leases{context, lifecycle, sessions};
   pull::Polls polls{context, sessions, dispatcher, pull_leases};
+  result_cache::Entries cache_entries{context, lifecycle};
 
   Applied applied;
   std::vector<ExplainTaskCommand> explains;  // of this step
@@ -159,6 +162,7 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
   context.now = now;
   context.now.wall = std::max(now.wall, Time{parts->applied.time_micros});
   context.sequence = parts->applied.sequence;
+  context.request_grace_end = context.now.wall + options.request_window;
   RETURN_IF_ERROR(parts->moments.Restore(store));
 
   const auto load = [&](char kind, absl::FunctionRef<absl::Status(std::string_view, std::string_view)> take) {
@@ -261,7 +265,12 @@ void BrokerCore::Parts::Apply(Command& command) {
     enqueuer.CloseBlock();
   }
   std::visit(Overloaded{
-                 [&](EnqueueCommand& enqueue) { enqueuer.Enqueue(enqueue); },
+                 [&](EnqueueCommand& enqueue) {
+                   if (enqueue.cache_lookups.empty()) return enqueuer.Enqueue(enqueue);
+                   result_cache::EnqueueWithLookups(context, lifecycle, enqueuer, enqueue);
+                 },
+                 [&](result_cache::GetCommand& get) { cache_entries.Apply(get); },
+                 [&](result_cache::InvalidateCommand& invalidate) { cache_entries.Apply(invalidate); },
                  [&](SessionInput& input) { sessions.Input(input); },
                  [&](OpenSessionCommand& open) { sessions.Open(open); },
                  [&](SessionBroken& broken) { sessions.Broken(broken.stream); },
@@ -382,7 +391,7 @@ void BrokerCore::Parts::Watch(const WatchTaskCommand& command) {
   TaskSnapshot snapshot = queries.Snapshot(command.task);
   const bool over = snapshot.place == TaskSnapshot::Place::kFinished || snapshot.place == TaskSnapshot::Place::kGone ||
                     IsFinal(snapshot.state);
-  if (!over) watchers.Add(command.ticket, command.task, command.only_end);
+  if (!over) watchers.Add(command);
   context.ReplyTo(command.ticket, TaskReply{std::move(snapshot)});
 }
 

@@ -16,6 +16,7 @@
 
 #include "absl/status/status.h"
 #include "broker/core/pull/commands.h"
+#include "broker/core/result_cache/commands.h"
 #include "broker/model/cooling.h"
 #include "broker/model/demand.h"
 #include "broker/model/queue_metadata.h"
@@ -51,6 +52,7 @@ struct EnqueueCommand {
   bool is_producer = true;  // the principal may wait for the tasks
   // For tasks of one queue: it must exist (NotFound) and have this QueueMetadata::version (Aborted).
   std::optional<uint64_t> queue_version = std::nullopt;
+  std::vector<result_cache::Lookup> cache_lookups = {};  // one for each task with TaskTerms::cached
   static bool read_only() { return false; }
 };
 
@@ -183,7 +185,8 @@ struct GetTaskCommand {
 struct WatchTaskCommand {
   Ticket ticket;
   TaskId task;
-  bool only_end = false;  // Wait: nothing between the first answer and the end
+  bool only_end = false;       // Wait: nothing between the first answer and the end
+  bool until_failure = false;  // with only_end: also each change after which the task waits
   static bool read_only() { return true; }
 };
 
@@ -375,7 +378,7 @@ struct ListSchedulesCommand {
 
 struct ThrottleChange;
 
-enum class ThrottleVerb : uint8_t { kCreate, kUpdate, kGet, kDelete };
+enum class ThrottleVerb : uint8_t { kCreate, kUpdate, kGet, kDelete, kReset };
 
 struct ThrottleCommand {
   Ticket ticket;
@@ -383,6 +386,7 @@ struct ThrottleCommand {
   std::string name;
   std::shared_ptr<const ThrottleChange> change;  // create, update
   uint32_t max_meters = 100;                     // get: told of at most
+  std::string scope = {};                        // reset; empty: all circuits
   bool read_only() const { return verb == ThrottleVerb::kGet; }
 };
 
@@ -487,14 +491,16 @@ struct RetryWorkflowCommand {
 };
 
 // Every command must declare read_only(): true if it changes no stored data. A paused fork accepts only such commands.
-using Command = std::variant<
-    EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
-    WatchTaskCommand, UnwatchCommand, CancelTaskCommand, RetryTaskCommand, UpdateTaskCommand, DeleteTaskCommand,
-    MoveTaskCommand, ExplainTaskCommand, SubscribeCommand, PutRecordsCommand, ListLanesCommand, ListRunningCommand,
-    RecentBlocksCommand, QueueCommand, DeadTasksCommand, ListKeysCommand, ReleaseKeyCommand, StatusCommand,
-    ScheduleCommand, ListSchedulesCommand, ThrottleCommand, ListThrottlesCommand, FollowCoolingsCommand, CoolCommand,
-    TakeStatsCommand, DemandCommand, GetStepsCommand, ListChildrenCommand, ApplyStepCommand, SignalCommand,
-    RetryWorkflowCommand, pull::PollCommand, pull::AbandonCommand, pull::ReportCommand, pull::ReceiptsCommand>;
+using Command =
+    std::variant<EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
+                 WatchTaskCommand, UnwatchCommand, CancelTaskCommand, RetryTaskCommand, UpdateTaskCommand,
+                 DeleteTaskCommand, MoveTaskCommand, ExplainTaskCommand, SubscribeCommand, PutRecordsCommand,
+                 ListLanesCommand, ListRunningCommand, RecentBlocksCommand, QueueCommand, DeadTasksCommand,
+                 ListKeysCommand, ReleaseKeyCommand, StatusCommand, ScheduleCommand, ListSchedulesCommand,
+                 ThrottleCommand, ListThrottlesCommand, FollowCoolingsCommand, CoolCommand, TakeStatsCommand,
+                 DemandCommand, GetStepsCommand, ListChildrenCommand, ApplyStepCommand, SignalCommand,
+                 RetryWorkflowCommand, pull::PollCommand, pull::AbandonCommand, pull::ReportCommand,
+                 pull::ReceiptsCommand, result_cache::GetCommand, result_cache::InvalidateCommand>;
 
 }  // namespace penstock::broker
 

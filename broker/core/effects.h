@@ -57,9 +57,11 @@ struct TaskSnapshot {
   // Why nobody runs it although it is available; empty: no outward reason.
   std::string waiting_reason;
   // Watch events about the end of a task; its history may be forgotten already.
-  std::string result;
+  std::shared_ptr<const std::string> shared_result;  // one copy for all watchers; null: empty
   std::string result_content_type;
   Time end_time = 0;
+
+  std::string result() const { return shared_result == nullptr ? std::string() : *shared_result; }
 };
 
 struct TaskReply {
@@ -113,6 +115,7 @@ struct WaitReason {
     kSignal = 17,
     kChildren = 18,
     kQueueFull = 19,
+    kCircuitOpen = 20,
   };
   Code code = Code::kTurn;
   std::string text;
@@ -130,6 +133,7 @@ struct ExplainReply {
   uint64_t before_low = 0;
   uint64_t before_high = 0;
   SpanEstimate starts_in;
+  std::string cache = {};  // as in penstock.v1.ExplainTaskResponse
 };
 
 // A run of waiting tasks of one lane in one block.
@@ -253,6 +257,9 @@ struct WorkerView {
 struct ThrottleLoad {
   std::string name;
   uint64_t waiting = 0;
+  bool has_breaker = false;
+  uint64_t open_circuits = 0;
+  uint64_t circuits_opened = 0;  // since the core started
 };
 
 struct StatusReply {
@@ -309,6 +316,7 @@ struct SchedulesReply {
 
 struct ThrottleReply {
   ThrottleView throttle;
+  uint64_t closed_circuits = 0;  // reset
 };
 
 struct ThrottlesReply {
@@ -322,6 +330,8 @@ struct CoolingsReply {
 
 struct EnqueueReply {
   std::vector<EnqueueResult> results;
+  std::vector<result_cache::LookupReply> cache_lookups = {};
+  bool repeated = false;  // the results are those of an earlier command with the same request ID
 };
 
 struct WorkflowReply {
@@ -393,7 +403,8 @@ struct Reply {
   std::variant<std::monostate, EnqueueReply, TaskReply, CancelReply, RetryReply, UpdateReply, MoveReply, ExplainReply,
                LanesReply, RunningReply, RecentBlocksReply, QueueReply, DeadTasksReply, KeysReply, StatusReply,
                ScheduleReply, SchedulesReply, ThrottleReply, ThrottlesReply, CoolingsReply, stats::Sample,
-               demand::Count, WorkflowReply, pull::PollReply, pull::ReportReply, pull::ReceiptsReply>
+               demand::Count, WorkflowReply, pull::PollReply, pull::ReportReply, pull::ReceiptsReply,
+               result_cache::CachedResult, result_cache::InvalidateReply>
       value;
 };
 
@@ -460,6 +471,8 @@ struct LogFact {
     kScheduleChanged,
     kScheduleFailed,
     kThrottleChanged,
+    kCircuitOpened,
+    kCircuitClosed,
     kRecordUnreadable,
   };
   Kind kind;
@@ -475,6 +488,8 @@ struct Effects {
   std::vector<LogFact> facts;
   // Something in the batch was promised to be on disk before it is released.
   bool needs_sync = false;
+  // Even if the batch writes nothing, a cluster must confirm that this broker still leads.
+  bool needs_leadership = false;
 
   void Clear() {
     replies.clear();
@@ -483,6 +498,7 @@ struct Effects {
     task_events.clear();
     facts.clear();
     needs_sync = false;
+    needs_leadership = false;
   }
   bool empty() const {
     return replies.empty() && session_messages.empty() && watch_events.empty() && task_events.empty() && facts.empty();

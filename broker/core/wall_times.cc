@@ -43,6 +43,8 @@ class Shifter {
   void operator()(stats::Sample&) const {}
   void operator()(demand::Count&) const {}
   void operator()(WorkflowReply&) const {}
+  void operator()(result_cache::CachedResult&) const {}
+  void operator()(result_cache::InvalidateReply&) const {}
   void operator()(pull::ReceiptsReply&) const {}
   void operator()(pull::PollReply& reply) const {
     for (pull::LeasedTask& task : reply.tasks) {

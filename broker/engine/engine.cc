@@ -177,6 +177,12 @@ void Engine::LogFacts(const std::vector<LogFact>& facts) {
       case LogFact::Kind::kThrottleChanged:
         log(spdlog::level::info, "throttle");
         break;
+      case LogFact::Kind::kCircuitOpened:
+        log(spdlog::level::warn, "circuit opened");
+        break;
+      case LogFact::Kind::kCircuitClosed:
+        log(spdlog::level::info, "circuit closed");
+        break;
       case LogFact::Kind::kScheduleFailed:
         log(spdlog::level::warn, "schedule failed");
         break;

@@ -42,6 +42,14 @@ struct QueueTimes {
   uint64_t refused = 0;        // tasks, because the queue was full
   uint64_t dropped = 0;        // tasks that were given up for others, because it was full
   uint64_t quarantined = 0;
+  // As in penstock.v1.CacheStats.
+  uint64_t cache_hits = 0;
+  uint64_t cache_stale = 0;
+  uint64_t cache_joined = 0;
+  uint64_t cache_misses = 0;
+  uint64_t cache_invalidations = 0;
+
+  bool uses_cache() const { return cache_hits + cache_stale + cache_joined + cache_misses + cache_invalidations > 0; }
 };
 
 }  // namespace penstock::broker

@@ -29,6 +29,7 @@ struct TaskTerms {
   std::optional<bool> keep_input;        // once it is completed or cancelled; absent: as the queue says
   uint8_t depth = 0;                     // the number of its ancestors
   bool follows_retention = false;        // life_timeout is the queue's message_retention, and changes with it
+  bool cached = false;                   // its spec has a cache policy with an effective key
   flows::ParentLink parent = {};
 
   // Of what has them, among others: x.terms() = y copies these alone.
@@ -59,10 +60,11 @@ void VisitTerms(Visit visit, Terms&... terms) {
   visit(17, terms.parent.step...);
   visit(18, terms.parent.index...);
   visit(19, terms.follows_retention...);
+  visit(20, terms.cached...);
 }
 // A field that was added to either does not fit here any more: it needs a line above.
 inline void CountFields(const TaskTerms& terms) {
-  [[maybe_unused]] const auto& [a, b, c, d, e, f, g, h, i, depth, follows_retention, parent] = terms;
+  [[maybe_unused]] const auto& [a, b, c, d, e, f, g, h, i, depth, follows_retention, cached, parent] = terms;
   [[maybe_unused]] const auto& [j, k, l, m, n, o] = terms.retry;
 }
 

@@ -15,9 +15,8 @@ absl::Status Validate(const ThrottleDefinition& definition, std::string_view at)
   const auto invalid = [at](std::string_view field, std::string_view problem) {
     return InvalidField(fmt::format("{}{}", at, field), problem);
   };
-  if (definition.max_running == 0 && definition.rate.tasks == 0) {
-    return invalid("max_running",
-                   "must be at least 1 unless a rate is set: a throttle needs a concurrency limit or a rate limit");
+  if (definition.max_running == 0 && definition.rate.tasks == 0 && !definition.circuit_breaker) {
+    return invalid("max_running", "must be at least 1 unless a rate or a circuit breaker is set");
   }
   if ((definition.per == ThrottlePer::kKey || definition.keys.size() == 1) && definition.max_running != 0) {
     return invalid("max_running",

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "broker/model/breaker.h"
 #include "broker/model/meter.h"
 #include "broker/model/types.h"
 
@@ -37,6 +38,7 @@ struct ThrottleDefinition {
   uint32_t max_running = 0;  // units that run at once; 0: as many as there are
   ThrottleRate rate;
   std::string note;
+  std::optional<breaker::Settings> circuit_breaker = {};
 };
 
 // Some parts of a definition; the rest stays, or is the default.
@@ -49,6 +51,8 @@ struct ThrottleChange {
   std::optional<uint32_t> max_running;
   std::optional<ThrottleRate> rate;  // without tasks: none any more
   std::optional<std::string> note;
+  std::optional<breaker::Settings> circuit_breaker = {};
+  bool no_circuit_breaker = false;
 };
 
 // Whether a definition says something that can be kept. InvalidArgument names the field; `at`: what its path begins
@@ -75,6 +79,8 @@ struct MeterView {
   MeterState state = MeterState::kOpen;
   Time opens = 0;        // when it opens by itself, if it is not open and time is all it needs
   uint64_t waiting = 0;  // queues, groups and keys that wait for it
+  breaker::CircuitState circuit = breaker::CircuitState::kNone;
+  uint32_t failures = 0;
 };
 
 struct ThrottleView {
@@ -86,6 +92,7 @@ struct ThrottleView {
   uint64_t waiting_meters = 0;  // meters that something waits for
   std::vector<MeterView> meters;
   bool more_meters = false;
+  uint64_t open_circuits = 0;
 };
 
 }  // namespace penstock::broker

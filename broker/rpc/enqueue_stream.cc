@@ -222,8 +222,7 @@ class EnqueueStream final : public StreamHandler,
     frame->answered = true;
     frame->response.set_frame_number(frame->number);
     if (status.ok() && reply != nullptr) {
-      frame->response.mutable_results()->Reserve(static_cast<int>(reply->results.size()));
-      for (const EnqueueResult& result : reply->results) ToProto(result, frame->response.add_results());
+      ToProto(*reply, frame->response.mutable_results());
       return;
     }
     frame->response.set_error_code(static_cast<int>(status.code()));

@@ -59,6 +59,21 @@ class Families {
   std::vector<MetricFamily> families_;
 };
 
+void AddResultCaches(const std::vector<QueueView>& queues, Families* out) {
+  out->Start("penstock_cache_lookups_total", "Enqueues with a cache policy, by what they found.");
+  for (const QueueView& queue : queues) {
+    if (!queue.times.uses_cache()) continue;
+    out->Add({{"queue", queue.name}, {"outcome", "hit"}}, queue.times.cache_hits);
+    out->Add({{"queue", queue.name}, {"outcome", "stale"}}, queue.times.cache_stale);
+    out->Add({{"queue", queue.name}, {"outcome", "joined"}}, queue.times.cache_joined);
+    out->Add({{"queue", queue.name}, {"outcome", "miss"}}, queue.times.cache_misses);
+  }
+  out->Start("penstock_cache_invalidations_total", "Invalidations of one or all cached results.");
+  for (const QueueView& queue : queues) {
+    if (queue.times.uses_cache()) out->Add({{"queue", queue.name}}, queue.times.cache_invalidations);
+  }
+}
+
 void AddQueues(const std::vector<QueueView>& queues, Time now, Families* out) {
   const auto family = [&](std::string name, std::string help, auto value) {
     out->Start(std::move(name), std::move(help));
@@ -112,6 +127,7 @@ void AddQueues(const std::vector<QueueView>& queues, Time now, Families* out) {
   times("penstock_task_wait_seconds", "Histogram of the time from becoming available to starting.", &QueueTimes::wait);
   times("penstock_task_run_seconds", "Histogram of the run time of attempts, as measured by workers.",
         &QueueTimes::run);
+  AddResultCaches(queues, out);
 }
 
 void AddCoreCounts(const StatusReply& status, Families* out) {
@@ -237,6 +253,25 @@ void AddThrottles(const StatusReply& status, Families* out) {
     out->Add({{"throttle", name}}, waiting);
   }
   if (other) out->Add({{"throttle", kOther}}, *other);
+}
+
+void AddCircuits(const StatusReply& status, Families* out) {
+  std::map<std::string, const ThrottleLoad*> breakers;
+  for (const ThrottleLoad& throttle : status.throttles) {
+    if (throttle.has_breaker) breakers[throttle.name] = &throttle;
+  }
+  std::map<std::string, uint64_t> open;
+  size_t left = BrokerMetrics::kThrottlesMax;
+  out->Start("penstock_circuits_opened_total", "Times that a circuit of the throttle opened, including failed probes.");
+  for (const auto& [name, throttle] : breakers) {
+    const bool named = left > 0 && name != kOther;
+    open[named ? name : kOther] += throttle->open_circuits;
+    if (!named) continue;
+    --left;
+    out->Add({{"throttle", name}}, throttle->circuits_opened);
+  }
+  out->Start("penstock_circuits_open", "Circuits of the throttle that are open or half-open.");
+  for (const auto& [name, count] : open) out->Add({{"throttle", name}}, count);
 }
 
 void AddBulk(const BulkJobs::Figures& bulk, Families* out) {
@@ -388,6 +423,7 @@ std::vector<MetricFamily> OfPartition(const MetricsSnapshot& snapshot, QueueSeri
     AddCapacity(status, queues, &out);
     AddQueues(queues, snapshot.wall, &out);
     AddThrottles(status, &out);
+    AddCircuits(status, &out);
     AddSchedules(snapshot.schedules, snapshot.schedules_time, &out);
     AddTypes(snapshot.types, status, &out);
   }

@@ -8,8 +8,10 @@ namespace penstock::broker {
 namespace {
 
 // These begin anew with the broker's engine.
-constexpr uint64_t QueueTimes::*kSinceStart[] = {&QueueTimes::attempts_lost, &QueueTimes::refused, &QueueTimes::dropped,
-                                                 &QueueTimes::quarantined};
+constexpr uint64_t QueueTimes::*kSinceStart[] = {
+    &QueueTimes::attempts_lost, &QueueTimes::refused,      &QueueTimes::dropped,
+    &QueueTimes::quarantined,   &QueueTimes::cache_hits,   &QueueTimes::cache_stale,
+    &QueueTimes::cache_joined,  &QueueTimes::cache_misses, &QueueTimes::cache_invalidations};
 constexpr uint64_t QueueCounters::*kSinceCreation[] = {&QueueCounters::enqueued_total, &QueueCounters::completed_total,
                                                        &QueueCounters::failed_total, &QueueCounters::cancelled_total,
                                                        &QueueCounters::dead_total};

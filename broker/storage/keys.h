@@ -26,6 +26,7 @@ class Keys {
   std::string Schedule(std::string_view name) const { return First('d') + std::string(name); }
   std::string ScheduleProgress(std::string_view name) const { return First('n') + std::string(name); }
   std::string Throttle(std::string_view name) const { return First('l') + std::string(name); }
+  std::string Circuit(uint64_t throttle, uint64_t scope) const { return Make('i', throttle, scope); }
   std::string OfApi(ApiRecord kind, std::string_view id) const {
     return First(static_cast<char>(kind)) + std::string(id);
   }
@@ -59,6 +60,7 @@ class Keys {
     key += unique_key;
     return key;
   }
+  std::string Cache(QueueId queue, std::string_view key) const { return Make('C', queue.value()) + std::string(key); }
   std::string Request(uint64_t high, uint64_t low) const { return Make('Q', high, low); }
   std::string Done(QueueId queue, State state, Time end, TaskId task) const {
     return Make('D', queue.value(), state, end, task.value());

@@ -79,7 +79,9 @@ void AddCommands(const CommandGroup& root) {
   AddScheduleCommands(root);
   AddThrottleCommands(root);
   AddKeyCommands(root);
+  AddCacheCommands(root);
   AddWorkerCommands(root);
+  AddSpoolCommands(root);
   AddBackupCommands(root);
   AddClusterCommands(root);
   AddAccessCommands(root);

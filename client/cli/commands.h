@@ -22,6 +22,7 @@ void AddWorkflowCommands(const CommandGroup& root);
 // list, into the group `workflow`.
 void AddWorkflowListCommand(const CommandGroup& group);
 void AddKeyCommands(const CommandGroup& root);
+void AddCacheCommands(const CommandGroup& root);
 void AddWorkerCommands(const CommandGroup& root);
 void AddDeadCommands(const CommandGroup& root);
 // list, into the group `dead`.
@@ -30,6 +31,7 @@ void AddBulkCommands(const CommandGroup& root);
 void AddScheduleCommands(const CommandGroup& root);
 void AddThrottleCommands(const CommandGroup& root);
 void AddEnqueueCommand(const CommandGroup& root);
+void AddSpoolCommands(const CommandGroup& root);
 void AddBackupCommands(const CommandGroup& root);
 void AddClusterCommands(const CommandGroup& root);
 void AddAccessCommands(const CommandGroup& root);

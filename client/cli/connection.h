@@ -72,6 +72,7 @@ class Connection {
     });
   }
 
+  const std::shared_ptr<Route>& route() const { return route_; }
   // Whether any call has succeeded.
   bool has_succeeded() const { return has_succeeded_; }
 

@@ -4,6 +4,7 @@
 #include "client/cli/commands.h"
 #include "client/cli/enqueue_lines.h"
 #include "client/cli/json_payload.h"
+#include "client/cli/spool_command.h"
 #include "client/cli/task_fields.h"
 #include "client/cli/task_wait.h"
 #include "client/proto_time.h"
@@ -17,6 +18,7 @@ namespace {
 struct EnqueueArguments : TaskArguments {
   std::optional<absl::Duration> expire_in;
   std::string request_id;
+  SpoolFlags spool;
   bool stdin_lines = false;
   bool all_or_none = false;
   bool wait = false;
@@ -27,6 +29,11 @@ NewTask ToTask(const EnqueueArguments& arguments, absl::Time now) {
   constexpr absl::Duration kLongest = absl::Hours(365 * 24);  // of start_within
   NewTask task = ToNewTask(arguments.spec);
   AddTrace(TraceOfEnvironment(), &task.options.headers);
+  // Delivering older files takes time, which must count for the delay as it does for the expiry.
+  if (!arguments.spool.directory.empty() && !task.options.run_time && task.options.delay > absl::ZeroDuration()) {
+    task.options.run_time = now + task.options.delay;
+    task.options.delay = absl::ZeroDuration();
+  }
   if (!arguments.expire_in) return task;
   // When it expires is said as a span from when it is first due, which the broker counts: a moment that is reckoned
   // here would be wrong by as much as this machine's clock.
@@ -34,7 +41,8 @@ NewTask ToTask(const EnqueueArguments& arguments, absl::Time now) {
   const absl::Duration wait =
       options.run_time ? std::max(*options.run_time - now, absl::ZeroDuration()) : options.delay;
   const absl::Duration left = *arguments.expire_in - wait;
-  if (left > absl::ZeroDuration() && left <= kLongest) {
+  // With a spool, the time before delivery must count too.
+  if (left > absl::ZeroDuration() && left <= kLongest && arguments.spool.directory.empty()) {
     options.start_within = left;
   } else {
     options.expire_time = now + *arguments.expire_in;
@@ -49,8 +57,30 @@ absl::StatusOr<int> EnqueueOne(CommandContext& context, const EnqueueArguments& 
   v1::EnqueueRequest request;
   request.set_request_id(arguments.request_id);
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), request.mutable_task()));
+  if (!arguments.spool.directory.empty()) {
+    v1::EnqueueManyRequest batch;
+    batch.add_tasks()->Swap(request.mutable_task());
+    ASSIGN_OR_RETURN(const auto sent, SendOrSpool(context, arguments.spool, std::move(batch)));
+    if (sent.results().empty()) return kExitOk;
+    return ReportEnqueued(context, arguments.spec, sent.results(0), /*wait=*/false);
+  }
   ASSIGN_OR_RETURN(const v1::EnqueueResponse response, Call(context, &TaskStub::Enqueue, request));
-  return ReportEnqueued(context, response.result(), arguments.wait);
+  return ReportEnqueued(context, arguments.spec, response.result(), arguments.wait);
+}
+
+absl::Status CheckSpoolFlags(const EnqueueArguments& arguments) {
+  if (arguments.spool.directory.empty()) {
+    if (!arguments.spool.max_bytes && !arguments.spool.timeout) return absl::OkStatus();
+    return absl::InvalidArgumentError("--spool-max-bytes and --spool-timeout require --spool");
+  }
+  if (arguments.wait) return absl::InvalidArgumentError("use either --spool or --wait; a spooled task has no ID yet");
+  if (!arguments.request_id.empty()) {
+    return absl::InvalidArgumentError("--spool chooses its own request ID; use --unique-key instead of --request-id");
+  }
+  if (arguments.stdin_lines && !arguments.all_or_none) {
+    return absl::InvalidArgumentError("--spool with --stdin-lines requires --all-or-none");
+  }
+  return absl::OkStatus();
 }
 
 absl::Status Check(const EnqueueArguments& arguments) {
@@ -68,6 +98,9 @@ absl::Status Check(const EnqueueArguments& arguments) {
   if (arguments.stdin_lines && !arguments.all_or_none && !arguments.request_id.empty()) {
     return absl::InvalidArgumentError("--request-id with --stdin-lines requires --all-or-none");
   }
+  if (arguments.stdin_lines && arguments.Has("cache.key")) {
+    return absl::InvalidArgumentError("--cache-key applies to a single task and cannot be used with --stdin-lines");
+  }
   if (expires && arguments.expire_in)
     return absl::InvalidArgumentError("use either --expire-at or --expire-in, not both");
   if (arguments.expire_in && arguments.Has("delay") && *arguments.expire_in <= FromProto(arguments.spec.delay())) {
@@ -82,9 +115,10 @@ absl::Status Check(const EnqueueArguments& arguments) {
 
 absl::StatusOr<int> Enqueue(CommandContext& context, const EnqueueArguments& arguments) {
   RETURN_IF_ERROR(Check(arguments));
+  RETURN_IF_ERROR(CheckSpoolFlags(arguments));
   if (!arguments.stdin_lines) return EnqueueOne(context, arguments);
   const NewTask model = ToTask(arguments, context.Now());
-  if (arguments.all_or_none) return EnqueueLinesAtOnce(context, model, arguments.request_id);
+  if (arguments.all_or_none) return EnqueueLinesAtOnce(context, model, arguments.request_id, arguments.spool);
   return EnqueueLines(context, model);
 }
 
@@ -109,8 +143,15 @@ void AddEnqueueCommand(const CommandGroup& root) {
   command.add_flag("--wait", arguments.wait, "Wait for the task to finish, up to --timeout, and print its result");
   AddText(command, "--request-id", &arguments.request_id, "ID",
           "Set an idempotency key: retrying with the same ID within 10 minutes returns the same task");
+  AddText(command, "--spool", &arguments.spool.directory, "DIR",
+          "Store the task in this directory if no broker responds, for later delivery")
+      ->check([](const std::string& value) { return std::string(value.empty() ? "must not be empty" : ""); });
+  AddSize(command, "--spool-max-bytes", &arguments.spool.max_bytes, "Limit the size of the spool [1GiB]", 4096);
+  AddDuration(command, "--spool-timeout", &arguments.spool.timeout, "Wait this long for a broker before spooling [1s]",
+              absl::Milliseconds(1));
   AddTimeFields(command, FieldsOf::kNewTask, &arguments, &arguments.expire_in);
   AddTaskFields(command, FieldsOf::kNewTask, &arguments);
+  AddCacheFields(command, &arguments);
 }
 
 }  // namespace penstock::cli

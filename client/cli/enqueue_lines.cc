@@ -170,6 +170,10 @@ class LineEnqueuer {
     item.set_task_id(result.id.ToString());
     item.set_duplicate(result.duplicate);
     item.set_replaced(result.replaced);
+    if (result.cache) {
+      item.mutable_cache()->set_status(static_cast<v1::CacheStatus>(result.cache->status));
+      item.mutable_cache()->set_key(result.cache->key);
+    }
     list_.Add(item, {});
   }
 
@@ -247,7 +251,8 @@ absl::StatusOr<int> EnqueueLines(CommandContext& context, const NewTask& model) 
   return LineEnqueuer(context, model).Run();
 }
 
-absl::StatusOr<int> EnqueueLinesAtOnce(CommandContext& context, const NewTask& model, const std::string& request_id) {
+absl::StatusOr<int> EnqueueLinesAtOnce(CommandContext& context, const NewTask& model, const std::string& request_id,
+                                       const SpoolFlags& spool_flags) {
   v1::EnqueueManyRequest request;
   request.set_request_id(request_id);
   std::vector<uint64_t> lines;
@@ -274,16 +279,27 @@ absl::StatusOr<int> EnqueueLinesAtOnce(CommandContext& context, const NewTask& m
   }
   v1::EnqueueManyResponse response;
   if (!lines.empty()) {
-    absl::StatusOr<v1::EnqueueManyResponse> answer = Call(context, &TaskStub::EnqueueMany, request);
+    const bool may_spool = !spool_flags.directory.empty();
+    absl::StatusOr<v1::EnqueueManyResponse> answer =
+        may_spool ? SendOrSpool(context, spool_flags, request) : Call(context, &TaskStub::EnqueueMany, request);
     if (!answer.ok()) return NameLine(answer.status(), lines);
     response = *std::move(answer);
+    if (may_spool && response.results().empty()) return kExitOk;
   }
   if (context.globals.format != Format::kTable) {
     ListPrinter list(context, "tasks");
     for (const v1::EnqueueResult& result : response.results()) list.Add(result, {});
     list.Finish();
   }
-  context.Note(fmt::format("enqueued {} atomically", CountOf(lines.size(), "task")));
+  const auto& results = response.results();
+  if (model.options.cache && !results.empty() && !results[0].has_cache()) {
+    context.Note("the broker has no result cache, so the tasks run uncached; upgrade the broker");
+  }
+  const auto duplicates = static_cast<size_t>(
+      std::count_if(results.begin(), results.end(), [](const auto& result) { return result.duplicate(); }));
+  std::string summary = fmt::format("enqueued {} atomically", CountOf(lines.size() - duplicates, "task"));
+  if (duplicates > 0) summary += fmt::format("; {} already existed", FormatCount(duplicates));
+  context.Note(summary);
   return kExitOk;
 }
 

@@ -5,6 +5,7 @@
 
 #include "absl/status/statusor.h"
 #include "client/cli/context.h"
+#include "client/cli/spool_command.h"
 #include "client/task.h"
 
 namespace penstock::cli {
@@ -15,7 +16,8 @@ namespace penstock::cli {
 absl::StatusOr<int> EnqueueLines(CommandContext& context, const NewTask& model);
 
 // The same in one call: all lines become tasks, or none does. At most 10,000. `request_id` may be empty.
-absl::StatusOr<int> EnqueueLinesAtOnce(CommandContext& context, const NewTask& model, const std::string& request_id);
+absl::StatusOr<int> EnqueueLinesAtOnce(CommandContext& context, const NewTask& model, const std::string& request_id,
+                                       const SpoolFlags& spool_flags);
 
 }  // namespace penstock::cli
 

@@ -56,11 +56,12 @@ std::string ExplainLines(const CommandContext& context, const v1::ExplainTaskRes
     if (reason.code() == v1::WaitReason::CODE_TURN) continue;
     facts.Add(label, Paint(Printable(reason.text()), Style::kYellow, context.Color()));
     label.clear();
-    if (reason.task_ids_size() > 0 && reason.code() == v1::WaitReason::CODE_THROTTLED) {
+    if (reason.task_ids_size() > 0 && !reason.throttle().empty()) {
       const std::vector<std::string> tasks(reason.task_ids().begin(), reason.task_ids().end());
       facts.Add("", "  by " + absl::StrJoin(tasks, ", "));
     }
   }
+  facts.Add("cache", Printable(explain.cache()));
   if (!explain.has_position()) return facts.text;
   facts.Add("ahead", PositionText(explain.position()));
   facts.Add("starts", explain.has_starts_in() ? EstimateText(explain.starts_in()) : "unknown");

@@ -152,6 +152,7 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
   if (settings.max_crashes() != 0) {
     facts.Add("max crashes", fmt::format("{}; {} now", settings.max_crashes(), CountOf(stats.suspects(), "suspect")));
   }
+  if (stats.has_cache()) facts.Add("cache", CacheSummary(stats.cache()));
   facts.Add("run timeout", penstock::FormatDuration(FromProto(settings.run_timeout())));
   if (settings.has_late_threshold()) {
     const absl::Duration threshold = FromProto(settings.late_threshold());

@@ -205,6 +205,10 @@ class Screen {
                      penstock::FormatDuration(FromProto(broker.commit_latency_p50())),
                      penstock::FormatDuration(FromProto(broker.commit_latency_p99()))));
     if (!broker.web_url().empty()) Line("  web      " + Printable(broker.web_url()));
+    if (broker.open_circuits() > 0) {
+      Line(fmt::format("  breaker  {} open: penstock throttle list", CountOf(broker.open_circuits(), "circuit")));
+    }
+    if (status_.totals().has_cache()) Line("  cache    " + CacheSummary(status_.totals().cache()));
     if (broker.throttles_waiting() > 0) {
       Line(fmt::format("  throttle tasks are waiting for {}: penstock throttle list",
                        CountOf(broker.throttles_waiting(), "throttle")));
@@ -321,6 +325,12 @@ std::string FlagsOf(const v1::Queue& queue) {
   }
   if (settings.durability() == v1::DURABILITY_RELAXED) flags.push_back("relaxed");
   return absl::StrJoin(flags, ", ");
+}
+
+std::string CacheSummary(const v1::CacheStats& cache) {
+  return fmt::format("{}, {} stale, {} joined, {} missed; {}", CountOf(cache.hits(), "hit"), FormatCount(cache.stale()),
+                     FormatCount(cache.joined()), FormatCount(cache.misses()),
+                     CountOf(cache.invalidations(), "invalidation"));
 }
 
 std::string BlockedSuffix(const v1::QueueStats& stats) {

@@ -37,6 +37,9 @@ std::string FlagsOf(const v1::Queue& queue);
 // ", 3 blocked" for a list of counts, or empty if no task is blocked.
 std::string BlockedSuffix(const v1::QueueStats& stats);
 
+// The counts of a result cache, on one line.
+std::string CacheSummary(const v1::CacheStats& cache);
+
 }  // namespace penstock::cli
 
 #endif  // PENSTOCK_CLIENT_CLI_STATUS_SCREEN_H_

@@ -160,6 +160,22 @@ void AddGraphFields(CLI::App& command, TaskArguments* out) {
   }
 }
 
+void AddCacheFields(CLI::App& command, TaskArguments* out) {
+  const auto add = [&](const char* option, const char* field, const char* help) {
+    return AddField(command, &out->spec, option, field, help, 0, kAnyNumber, &out->given);
+  };
+  CLI::Option* ttl =
+      add("--cache-ttl DURATION", "cache.ttl", "Reuse the result of an equal task that completed within this time");
+  add("--cache-key KEY", "cache.key", "Cache the result under this key [a hash of type, group and payload]")
+      ->needs(ttl);
+  add("--stale-while-revalidate DURATION", "cache.stale_while_revalidate",
+      "For this long after the TTL, return the old result and refresh it")
+      ->needs(ttl);
+  add("--stale-if-error DURATION", "cache.stale_if_error",
+      "For this long after the TTL, let --wait return the old result if the task fails or times out")
+      ->needs(ttl);
+}
+
 void AddRetryFields(CLI::App& command, FieldsOf of, google::protobuf::Message* message,
                     google::protobuf::FieldMask* given) {
   for (const TaskField& field : kTaskFields) {

@@ -42,6 +42,8 @@ absl::Status CheckStart(const TaskArguments& arguments);
 void AddTaskFields(CLI::App& command, FieldsOf of, TaskArguments* out);
 // Those that apply to a graph, which no worker runs.
 void AddGraphFields(CLI::App& command, TaskArguments* out);
+// The result cache, which only a direct enqueue can use.
+void AddCacheFields(CLI::App& command, TaskArguments* out);
 // Those of them that are about retries, for a message with a `retry_policy`.
 void AddRetryFields(CLI::App& command, FieldsOf of, google::protobuf::Message* message,
                     google::protobuf::FieldMask* given);

@@ -40,6 +40,7 @@ class Story : private Facts {
     const std::map<std::string, std::string> headers(spec.headers().begin(), spec.headers().end());
     for (const auto& [key, value] : headers) Add("header", Printable(fmt::format("{}={}", key, value)));
     if (spec.has_unique_key()) Add("unique", UniqueKey());
+    Add("cache key", Printable(spec.cache().effective_key()));
     ShowTaskFields(spec, this);
     const std::map<std::string, std::string> labels(spec.worker_labels().begin(), spec.worker_labels().end());
     Add("labels", Printable(absl::StrJoin(labels, ", ", absl::PairFormatter("="))));

@@ -34,14 +34,56 @@ absl::StatusOr<v1::WaitTaskResponse> PollTask(CommandContext& context, const std
   return response;
 }
 
+bool AnyAttemptFailed(const v1::Task& task) {
+  return std::any_of(task.attempts().begin(), task.attempts().end(),
+                     [](const v1::Attempt& attempt) { return attempt.outcome() == v1::ATTEMPT_OUTCOME_FAILED; });
+}
+
+std::string CacheNotice(const v1::EnqueueResult& result) {
+  if (!result.has_cache()) return "the broker has no result cache, so the task runs uncached; upgrade the broker";
+  const v1::CacheLookup& lookup = result.cache();
+  std::string text = fmt::format("cache {}: key {}", Word(v1::CacheStatus_Name(lookup.status()), "CACHE_STATUS_"),
+                                 Printable(lookup.key()));
+  if (lookup.has_cached()) text += ", age " + penstock::FormatDuration(FromProto(lookup.cached().age()));
+  if (lookup.status() != v1::CACHE_STATUS_STALE) return text;
+  if (lookup.refresh_task_id().empty()) return text + "; the queue rejected the refresh";
+  return fmt::format("{}; task {} refreshes it", text, lookup.refresh_task_id());
+}
+
+// The task whose result to print: the enqueued one or, within stale_if_error, its predecessor.
+absl::StatusOr<std::string> ChooseResultTask(CommandContext& context, const std::string& queue,
+                                             const v1::EnqueueResult& result, absl::Duration deadline) {
+  const std::string& id = result.task_id();
+  if (!result.cache().has_fallback_max_age()) return id;
+  const auto task = WaitUntilFinished(context, id, deadline, absl::Minutes(10), nullptr, /*until_failure=*/true);
+  if (!task.ok() && !absl::IsDeadlineExceeded(task.status())) return task.status();
+  if (task.ok() && (task->state() == v1::TASK_STATE_COMPLETED || task->state() == v1::TASK_STATE_CANCELLED)) return id;
+  v1::GetCachedResultRequest request;
+  request.set_queue(queue);
+  request.set_key(result.cache().key());
+  *request.mutable_max_age() = result.cache().fallback_max_age();
+  const auto fallback = Call(context, &TaskStub::GetCachedResult, request);
+  if (absl::IsNotFound(fallback.status())) return id;
+  RETURN_IF_ERROR(fallback.status());
+  const v1::CachedResult& cached = fallback->cached();
+  if (cached.task_id() != id) {
+    context.Note(fmt::format("task {} {}; using a stale result, age {}", id,
+                             task.ok() ? "failed" : "did not finish in time",
+                             penstock::FormatDuration(FromProto(cached.age()))));
+  }
+  return cached.task_id();
+}
+
 }  // namespace
 
 absl::StatusOr<v1::Task> WaitUntilFinished(CommandContext& context, const std::string& id, absl::Duration deadline,
                                            absl::Duration every,
-                                           const std::function<absl::Status(const v1::Task&)>& look) {
+                                           const std::function<absl::Status(const v1::Task&)>& look,
+                                           bool until_failure) {
   ASSIGN_OR_RETURN(Connection * broker, context.Broker());
   v1::WaitTaskRequest request;
   request.set_task_id(id);
+  request.set_until_failure(until_failure);
   bool answered = false;
   bool polling = false;
   std::string state = "unknown";
@@ -58,7 +100,9 @@ absl::StatusOr<v1::Task> WaitUntilFinished(CommandContext& context, const std::s
       answered = true;
       state = StateWord(response->task().state());
       if (look) RETURN_IF_ERROR(look(response->task()));
-      if (response->finished()) return std::move(*response->mutable_task());
+      if (response->finished() || (until_failure && AnyAttemptFailed(response->task()))) {
+        return std::move(*response->mutable_task());
+      }
     } else if (!broker->has_succeeded() || ExitCodeOf(response.status()) != kExitUnavailable) {
       return response.status();
     } else {
@@ -98,13 +142,13 @@ void BlockedNotice::Update(const v1::Task& task) {
   context_.Note(fmt::format("workflow {} is waiting:{}", task.task_id(), text));
 }
 
-absl::StatusOr<int> WaitForResult(CommandContext& context, const std::string& id) {
+absl::StatusOr<int> WaitForResult(CommandContext& context, const std::string& id, absl::Duration deadline) {
   BlockedNotice notice(context);
   const auto look = [&](const v1::Task& current) {
     notice.Update(current);
     return absl::OkStatus();
   };
-  ASSIGN_OR_RETURN(const v1::Task task, WaitUntilFinished(context, id, context.WaitDeadline(), absl::Seconds(5), look));
+  ASSIGN_OR_RETURN(const v1::Task task, WaitUntilFinished(context, id, deadline, absl::Seconds(5), look));
   if (task.state() == v1::TASK_STATE_COMPLETED && task.result().empty()) RETURN_IF_ERROR(CheckResultReadable(task));
   if (context.globals.format != Format::kTable) {
     RETURN_IF_ERROR(PrintMessage(context, task, task.task_id(), nullptr));
@@ -114,16 +158,21 @@ absl::StatusOr<int> WaitForResult(CommandContext& context, const std::string& id
   return ReportOutcome(context, task);
 }
 
-absl::StatusOr<int> ReportEnqueued(CommandContext& context, const v1::EnqueueResult& result, bool wait) {
+absl::StatusOr<int> ReportEnqueued(CommandContext& context, const v1::TaskSpec& spec, const v1::EnqueueResult& result,
+                                   bool wait) {
   const std::string& id = result.task_id();
-  if (result.replaced()) {
+  if (spec.has_cache()) {
+    context.Note(CacheNotice(result));
+  } else if (result.replaced()) {
     context.Note(fmt::format("task {} has the same unique key and was replaced", id));
   } else if (result.duplicate()) {
     context.Note(fmt::format("nothing was enqueued: task {} has the same unique key", id));
   }
   if (wait) {
     if (!result.duplicate()) context.Note(fmt::format("task {}", id));
-    return WaitForResult(context, id);
+    const absl::Duration deadline = context.WaitDeadline();
+    ASSIGN_OR_RETURN(const std::string source, ChooseResultTask(context, spec.queue(), result, deadline));
+    return WaitForResult(context, source, deadline);
   }
   RETURN_IF_ERROR(PrintMessage(context, result, id, [&] { return id + "\n"; }));
   return kExitOk;

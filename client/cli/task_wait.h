@@ -13,9 +13,11 @@ namespace penstock::cli {
 
 // Waits in the broker until the task is finished. A broker that goes away is waited for as well, once it has answered.
 // DeadlineExceeded at `deadline`. With `look`: it is called with the task at least once every `every`.
+// With `until_failure`, a failed attempt also ends the wait.
 absl::StatusOr<v1::Task> WaitUntilFinished(CommandContext& context, const std::string& id, absl::Duration deadline,
                                            absl::Duration every = absl::Minutes(10),
-                                           const std::function<absl::Status(const v1::Task&)>& look = nullptr);
+                                           const std::function<absl::Status(const v1::Task&)>& look = nullptr,
+                                           bool until_failure = false);
 
 // Says on standard error why a finished task did not complete. 0 if it did, 1 if it is dead or cancelled.
 int ReportOutcome(CommandContext& context, const v1::Task& task);
@@ -34,9 +36,10 @@ class BlockedNotice {
 };
 
 // Waits for the task, prints its result, and returns the exit code of ReportOutcome.
-absl::StatusOr<int> WaitForResult(CommandContext& context, const std::string& id);
+absl::StatusOr<int> WaitForResult(CommandContext& context, const std::string& id, absl::Duration deadline);
 // Prints the ID of a new task or, with `wait`, its result.
-absl::StatusOr<int> ReportEnqueued(CommandContext& context, const v1::EnqueueResult& result, bool wait);
+absl::StatusOr<int> ReportEnqueued(CommandContext& context, const v1::TaskSpec& spec, const v1::EnqueueResult& result,
+                                   bool wait);
 
 }  // namespace penstock::cli
 

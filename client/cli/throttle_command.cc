@@ -1,4 +1,5 @@
 #include "absl/strings/str_join.h"
+#include "client/breaker_support.h"
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
 #include "client/proto_time.h"
@@ -14,7 +15,14 @@ std::string PerText(v1::ThrottlePer per) {
   return per == v1::THROTTLE_PER_UNSPECIFIED ? "all" : Word(v1::ThrottlePer_Name(per), "THROTTLE_PER_");
 }
 
-std::string StateText(v1::MeterState state) {
+std::string StateText(const v1::ThrottleMeter& meter) {
+  const v1::MeterState state = meter.state();
+  if (meter.circuit() == v1::CIRCUIT_STATE_OPEN) return "circuit open";
+  if (meter.circuit() == v1::CIRCUIT_STATE_HALF_OPEN) return "circuit half-open";
+  // An "open" meter lets tasks start, which would read as the opposite here.
+  if (meter.circuit() == v1::CIRCUIT_STATE_CLOSED && state == v1::METER_STATE_OPEN) {
+    return "circuit closed, " + CountOf(meter.failures(), "failure");
+  }
   return state == v1::METER_STATE_UNSPECIFIED ? "open" : Word(v1::MeterState_Name(state), "METER_STATE_");
 }
 
@@ -34,15 +42,20 @@ std::string OfText(const v1::Throttle& throttle) {
   return text.empty() ? "all" : text;
 }
 
+std::string CircuitsText(const v1::Throttle& throttle) {
+  if (!throttle.has_circuit_breaker()) return "-";
+  return throttle.open_circuits() == 0 ? "closed" : FormatCount(throttle.open_circuits()) + " open";
+}
+
 Row MeterRow(const v1::Throttle& throttle, const v1::ThrottleMeter& meter, absl::Time now) {
   std::string scope = meter.scope();
   if (scope.empty()) scope = throttle.per() <= v1::THROTTLE_PER_ALL ? "all" : "?";
-  const std::string state = StateText(meter.state());
+  const bool admits = meter.state() <= v1::METER_STATE_OPEN && meter.circuit() <= v1::CIRCUIT_STATE_CLOSED;
   return {{{.title = "METER", .shrink_to = 12}, {scope, Style::kBold}},
           {{.title = "RUNNING", .right = true}, throttle.has_max_running() ? FormatCount(meter.running()) : "-"},
           {{.title = "AVAILABLE", .right = true}, throttle.has_rate() ? std::to_string(meter.available()) : "-"},
           {{.title = "WAITING", .right = true}, FormatCount(meter.waiting())},
-          {{.title = "STATE"}, {state, state == "open" ? Style::kPlain : Style::kYellow}},
+          {{.title = "STATE"}, {StateText(meter), admits ? Style::kPlain : Style::kYellow}},
           {{.title = "NEXT START"}, Relative(FromProto(meter.open_time()), now)}};
 }
 
@@ -63,6 +76,15 @@ std::string RenderThrottle(const CommandContext& context, const v1::Throttle& th
   if (throttle.has_rate()) {
     facts.Add("rate", fmt::format("{}, burst {}", RateText(throttle.rate()), FormatCount(throttle.rate().burst())));
   }
+  if (throttle.has_circuit_breaker()) {
+    const v1::CircuitBreaker& breaker = throttle.circuit_breaker();
+    facts.Add("breaker",
+              fmt::format("opens when {}% of the last {} failed, for {} to {}", breaker.failure_percent(),
+                          CountOf(breaker.window(), "attempt"), penstock::FormatDuration(FromProto(breaker.open_for())),
+                          penstock::FormatDuration(FromProto(breaker.max_open_for()))));
+    facts.Add("error types", NamesText(breaker.error_types()));
+    facts.Add("circuits", CircuitsText(throttle));
+  }
   facts.Add("created", RelativeAndExact(FromProto(throttle.create_time()), now));
   facts.Add("updated", RelativeAndExact(FromProto(throttle.update_time()), now));
   if (throttle.meters().empty()) return facts.text;
@@ -74,18 +96,20 @@ std::string RenderThrottle(const CommandContext& context, const v1::Throttle& th
 Row ThrottleRow(const v1::Throttle& throttle, absl::Time) {
   const bool caps = throttle.has_max_running();
   const uint64_t waiting = throttle.waiting_meters();
-  return {{{.title = "NAME", .shrink_to = 12}, {throttle.name(), Style::kBold}},
-          {{.title = "QUEUES", .shrink_to = 10, .optional = 2}, NamesText(throttle.queues())},
-          {{.title = "TYPES", .shrink_to = 10, .optional = 1}, NamesText(throttle.types())},
-          {{.title = "GROUPS/KEYS", .shrink_to = 12}, OfText(throttle)},
-          {{.title = "PER"}, PerText(throttle.per())},
-          {{.title = "MAX", .right = true}, caps ? FormatCount(throttle.max_running()) : "-"},
-          {{.title = "RUNNING", .right = true}, caps ? FormatCount(throttle.running()) : "-"},
-          {{.title = "RATE", .right = true}, throttle.has_rate() ? RateText(throttle.rate()) : "-"},
-          {{.title = "BURST", .right = true, .optional = 3},
-           throttle.has_rate() ? FormatCount(throttle.rate().burst()) : "-"},
-          {{.title = "WAITING METERS", .right = true},
-           {FormatCount(waiting), waiting > 0 ? Style::kYellow : Style::kPlain}}};
+  return {
+      {{.title = "NAME", .shrink_to = 12}, {throttle.name(), Style::kBold}},
+      {{.title = "QUEUES", .shrink_to = 10, .optional = 2}, NamesText(throttle.queues())},
+      {{.title = "TYPES", .shrink_to = 10, .optional = 1}, NamesText(throttle.types())},
+      {{.title = "GROUPS/KEYS", .shrink_to = 12}, OfText(throttle)},
+      {{.title = "PER"}, PerText(throttle.per())},
+      {{.title = "MAX", .right = true}, caps ? FormatCount(throttle.max_running()) : "-"},
+      {{.title = "RUNNING", .right = true}, caps ? FormatCount(throttle.running()) : "-"},
+      {{.title = "RATE", .right = true}, throttle.has_rate() ? RateText(throttle.rate()) : "-"},
+      {{.title = "BURST", .right = true, .optional = 3},
+       throttle.has_rate() ? FormatCount(throttle.rate().burst()) : "-"},
+      {{.title = "WAITING METERS", .right = true},
+       {FormatCount(waiting), waiting > 0 ? Style::kYellow : Style::kPlain}},
+      {{.title = "CIRCUITS"}, {CircuitsText(throttle), throttle.open_circuits() > 0 ? Style::kYellow : Style::kPlain}}};
 }
 
 absl::Status PrintThrottle(CommandContext& context, const v1::Throttle& throttle) {
@@ -105,10 +129,35 @@ absl::Status CheckRate(const v1::ThrottleRate& rate) {
 absl::Status CreateThrottle(CommandContext& context, const v1::CreateThrottleRequest& request) {
   RETURN_IF_ERROR(CheckRate(request.throttle().rate()));
   ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::CreateThrottle, request));
+  RETURN_IF_ERROR(CheckBreakerSaved(request.throttle().has_circuit_breaker(), response.throttle()));
   return PrintThrottle(context, response.throttle());
 }
 
-absl::Status UpdateThrottle(CommandContext& context, const v1::UpdateThrottleRequest& request) {
+// The API replaces the entire circuit breaker, but a flag changes only its own setting.
+absl::Status KeepBreakerSettings(CommandContext& context, const std::string& name, v1::CircuitBreaker* breaker) {
+  v1::GetThrottleRequest request;
+  request.set_name(name);
+  ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::GetThrottle, request));
+  v1::CircuitBreaker merged = response.throttle().circuit_breaker();
+  if (breaker->has_open_for()) merged.clear_open_for();
+  if (breaker->has_max_open_for()) merged.clear_max_open_for();
+  if (!breaker->error_types().empty()) merged.clear_error_types();
+  merged.MergeFrom(*breaker);
+  *breaker = merged;
+  return absl::OkStatus();
+}
+
+struct ThrottleUpdate {
+  v1::UpdateThrottleRequest request;
+  bool default_breaker = false;
+};
+
+absl::Status UpdateThrottle(CommandContext& context, const ThrottleUpdate& given) {
+  v1::UpdateThrottleRequest request = given.request;
+  if (given.default_breaker) request.mutable_circuit_breaker();
+  if (request.no_circuit_breaker() && request.has_circuit_breaker()) {
+    return absl::InvalidArgumentError("use either circuit breaker settings or --no-circuit-breaker, not both");
+  }
   if (request.no_max_running() && request.has_max_running()) {
     return absl::InvalidArgumentError("use either --max-running or --no-max-running, not both");
   }
@@ -120,8 +169,19 @@ absl::Status UpdateThrottle(CommandContext& context, const v1::UpdateThrottleReq
   if (request.SerializeAsString() == nothing.SerializeAsString()) {
     return absl::InvalidArgumentError("nothing to update; specify a setting, for example --max-running 5");
   }
+  if (request.has_circuit_breaker() && !given.default_breaker) {
+    RETURN_IF_ERROR(KeepBreakerSettings(context, request.name(), request.mutable_circuit_breaker()));
+  }
   ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::UpdateThrottle, request));
+  RETURN_IF_ERROR(CheckBreakerSaved(request.has_circuit_breaker(), response.throttle()));
   return PrintThrottle(context, response.throttle());
+}
+
+absl::Status ResetThrottle(CommandContext& context, const v1::ResetThrottleRequest& request) {
+  ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::ResetThrottle, request));
+  return PrintMessage(context, response, request.name(), [&] {
+    return fmt::format("throttle {}: {} closed\n", request.name(), CountOf(response.closed_circuits(), "circuit"));
+  });
 }
 
 // What create and update have in common: fields of a Throttle, or of a request to change one.
@@ -142,6 +202,16 @@ void AddThrottleFields(CLI::App& command, Message* out) {
   AddRate(command, "--rate", set_rate, "Limit the rate at which tasks start, for example 100/s or 5/10m");
   AddField(command, out, "--burst NUMBER", "rate.burst",
            "Let this many tasks start at once after an idle period [the count in --rate]", 1, kUnitsMax);
+  AddField(command, out, "--failure-percent NUMBER", "circuit_breaker.failure_percent",
+           "Open the circuit when this percentage of the window has failed [50]", 1, 100);
+  AddField(command, out, "--window NUMBER", "circuit_breaker.window",
+           "Measure the failure rate over this many recent attempts [20]", 1, 1'000);
+  AddField(command, out, "--open-for DURATION", "circuit_breaker.open_for",
+           "Keep the circuit open this long before the first probe [10s]");
+  AddField(command, out, "--max-open-for DURATION", "circuit_breaker.max_open_for",
+           "Double that time after each failed probe, up to this limit [5m]");
+  AddField(command, out, "--error-type TEXT", "circuit_breaker.error_types",
+           "Count only failures with this error type (repeatable) [all failures]");
   AddField(command, out, "--note TEXT", "note", "Attach a description");
 }
 
@@ -149,7 +219,7 @@ void AddThrottleFields(CLI::App& command, Message* out) {
 
 void AddThrottleCommands(const CommandGroup& root) {
   const CommandGroup group =
-      root.AddGroup("throttle", "Manage rate limits and concurrency limits (throttles)",
+      root.AddGroup("throttle", "Manage rate limits, concurrency limits and circuit breakers",
                     "penstock throttle create mail-api --type mail.send --max-running 10 --rate 100/s\n"
                     "penstock throttle create tenants --queue reports --per group --max-running 2\n"
                     "penstock throttle create acme --queue reports --group acme --rate 5/s\n"
@@ -166,18 +236,26 @@ void AddThrottleCommands(const CommandGroup& root) {
       group.Add("create", "Create a throttle, effective immediately",
                 "penstock throttle create mail-api --type mail.send --max-running 10 --rate 100/s\n"
                 "penstock throttle create polite --per key --rate 1/10s\n"
+                "penstock throttle create crm --type crm.sync --per group --circuit-breaker\n"
                 "penstock throttle create acme --queue mail --group acme --rate 5/s",
                 CreateThrottle);
   AddThrottleFields(create, created.mutable_throttle());
+  create.add_flag_callback(
+      "--circuit-breaker", [throttle = created.mutable_throttle()] { throttle->mutable_circuit_breaker(); },
+      "Stop dispatch while too many attempts fail; implied by the circuit's settings");
   AddField(create, &created, "--max-running NUMBER", "throttle.max_running",
            "Limit the number of concurrently running tasks [no limit]", 1, kUnitsMax);
 
-  auto [update, updated] =
+  auto [update, update_arguments] =
       group.Add("update", "Update a throttle immediately, including for tasks that are already waiting",
                 "penstock throttle update mail-api --max-running 20\n"
                 "penstock throttle update mail-api --no-rate",
                 UpdateThrottle);
+  v1::UpdateThrottleRequest& updated = update_arguments.request;
   AddThrottleFields(update, &updated);
+  update.add_flag("--circuit-breaker", update_arguments.default_breaker,
+                  "Add or replace the circuit breaker, with defaults for omitted settings");
+  AddField(update, &updated, "--no-circuit-breaker", "no_circuit_breaker", "Remove the circuit breaker");
   AddField(update, &updated, "--max-running NUMBER", "max_running", "Limit the number of concurrently running tasks", 1,
            kUnitsMax);
   AddField(update, &updated, "--no-max-running", "no_max_running", "Remove the concurrency limit");
@@ -186,6 +264,13 @@ void AddThrottleCommands(const CommandGroup& root) {
   AddField(update, &updated, "--all-types", "all_types", "Remove the task type filter");
   AddField(update, &updated, "--all-groups", "all_groups", "Remove the group filter");
   AddField(update, &updated, "--all-keys", "all_keys", "Remove the FIFO key filter");
+
+  auto [reset, reset_request] =
+      group.Add("reset", "Close a throttle's circuits without waiting for probes",
+                "penstock throttle reset crm\npenstock throttle reset crm --scope acme", ResetThrottle);
+  AddField(reset, &reset_request, "THROTTLE", "name", "Throttle name")->required();
+  AddField(reset, &reset_request, "--scope NAME", "scope",
+           "Close only the circuit of this queue, type, group or key [all]");
 
   group.AddForEach("delete", "Delete a throttle and release the tasks it was holding back",
                    "penstock throttle delete mail-api", "THROTTLE", "One or more throttle names",

@@ -28,6 +28,12 @@ penstock_program(explain_example
 penstock_program(bulk_example
   SOURCES bulk.cc
   DEPENDS penstock_client)
+penstock_program(cache_example
+  SOURCES cache.cc
+  DEPENDS penstock_client)
+penstock_program(spool_example
+  SOURCES spool.cc
+  DEPENDS penstock_client)
 penstock_program(queues_example
   SOURCES queues.cc
   DEPENDS penstock_client penstock_worker)

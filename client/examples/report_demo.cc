@@ -48,7 +48,9 @@ penstock::NewTask ReportWorkflow(const std::vector<ReportPage>& pages, const std
   // The join reads the files itself, because their stack traces can exceed the size limit of a result.
   report.payload = ReportRequest(pages.back(), out, links).dump();
   flow.Add("whole-run", report, {.depends_on = {"suites"}});
-  return flow.ToTask(kQueue, suites.dump(), {.content_type = "application/json"});
+  penstock::NewTask task = flow.ToTask(kQueue, suites.dump(), {.content_type = "application/json"});
+  task.options.cache = penstock::CacheOptions{.ttl = absl::Hours(1)};
+  return task;
 }
 
 // The result of each child of the workflow's fan-out, in input order.
@@ -91,6 +93,19 @@ bool Print(const std::string& title, const absl::StatusOr<std::string>& result) 
   return true;
 }
 
+// Requests the same reports again. Returns whether the result cache served them.
+bool Repeat(penstock::Client& client, const penstock::NewTask& task) {
+  const absl::StatusOr<penstock::FetchResult> again = client.Fetch(task, kReportTimeout);
+  if (!again.ok() || !again->cache || again->cache->status != penstock::CacheInfo::Status::kHit) {
+    std::cerr << "report_demo: the repeated request was not a cache hit: " << again.status().ToString() << std::endl;
+    return false;
+  }
+  std::cout << fmt::format("a repeated request was served from the cache: the result of {}, with no new task",
+                           again->id.ToString())
+            << std::endl;
+  return true;
+}
+
 int Run(const std::string& broker, const std::string& out, const std::vector<std::string>& files) {
   auto client = penstock::Client::Connect(broker);
   if (!client.ok()) {
@@ -98,7 +113,13 @@ int Run(const std::string& broker, const std::string& out, const std::vector<std
     return 1;
   }
   const std::vector<ReportPage> pages = PagesOf(files);
-  const absl::StatusOr<penstock::EnqueueResult> workflow = (*client)->Enqueue(ReportWorkflow(pages, out));
+  const penstock::NewTask task = ReportWorkflow(pages, out);
+  // The cache key covers the names of the files, but their contents may have changed since the last run.
+  if (const absl::Status status = (*client)->InvalidateCacheFor(task).status(); !status.ok()) {
+    std::cerr << "report_demo: cannot invalidate the cache: " << status.ToString() << std::endl;
+    return 1;
+  }
+  const absl::StatusOr<penstock::EnqueueResult> workflow = (*client)->Enqueue(task);
   if (!workflow.ok()) {
     std::cerr << "report_demo: cannot enqueue: " << workflow.status().ToString() << std::endl;
     return 1;
@@ -118,7 +139,7 @@ int Run(const std::string& broker, const std::string& out, const std::vector<std
     if (Print(pages[i].title, (*results)[i])) ++made;
   }
   std::cout << fmt::format("{} of {} reports were generated in {}", made, pages.size(), out) << std::endl;
-  return made == pages.size() ? 0 : 1;
+  return made == pages.size() && Repeat(**client, task) ? 0 : 1;
 }
 
 }  // namespace

@@ -1,6 +1,7 @@
 package penstock
 
 import (
+	"cmp"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -28,6 +29,7 @@ func checkSpec(spec *pb.TaskSpec) error {
 		checkSpan("run_timeout", spec.RunTimeout, time.Millisecond, month),
 		checkSpan("result_retention", spec.ResultRetention, 0, year),
 		checkPolicy(spec.RetryPolicy),
+		checkCache(spec),
 	}
 	if spec.Priority != nil && (*spec.Priority < 0 || *spec.Priority > 9) {
 		checks = append(checks, invalid("priority", "must be 0 to 9, got %d", *spec.Priority))
@@ -84,6 +86,32 @@ func checkPolicy(policy *pb.RetryPolicy) error {
 		return err
 	}
 	return checkSpan("retry_policy.max_backoff", policy.MaxBackoff, time.Millisecond, year)
+}
+
+func checkCache(spec *pb.TaskSpec) error {
+	policy := spec.Cache
+	switch {
+	case policy == nil:
+		return nil
+	case spec.UniqueKey != nil || spec.Start != nil:
+		return invalid("cache", "cannot be combined with Unique, Delay or RunAt; remove that option, or add NoCache")
+	case policy.Ttl == nil:
+		return invalid("cache.ttl", "is required; set it to how long a result stays fresh")
+	}
+	return cmp.Or(
+		checkSize("cache.key", policy.Key, 0, 256),
+		checkSpan("cache.ttl", policy.Ttl, time.Millisecond, year),
+		checkSpan("cache.stale_while_revalidate", policy.StaleWhileRevalidate, 0, year),
+		checkSpan("cache.stale_if_error", policy.StaleIfError, 0, year),
+	)
+}
+
+// checkIndirectSpec is checkSpec for a task that the broker enqueues for a handler or a schedule.
+func checkIndirectSpec(spec *pb.TaskSpec) error {
+	if spec.Cache != nil {
+		return invalid("cache", "is not allowed in a follow-up task, child or schedule; add the option NoCache")
+	}
+	return checkSpec(spec)
 }
 
 func checkSize(field, text string, least, most int) error {

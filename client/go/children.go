@@ -117,7 +117,7 @@ func (s stepScope) childSpec(ctx context.Context, step string, task NewTask) (*p
 		for _, task := range tasks {
 			spec, err := task.spec()
 			if err == nil {
-				err = checkSpec(spec)
+				err = checkIndirectSpec(spec)
 			}
 			if err != nil {
 				return nil, s.journal.Reject(step, err.Error())

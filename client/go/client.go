@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"iter"
+	"log/slog"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,7 @@ import (
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/rpc"
 	"penstock.internal/penstock/internal/shape"
+	"penstock.internal/penstock/internal/spool"
 )
 
 // ClientOptions of a client. The zero value suits a service beside its broker.
@@ -42,6 +44,14 @@ type ClientOptions struct {
 	FailFast bool
 	// InFlightBytes of tasks may be on their way to the broker; further enqueues wait for room. Default: 16 MiB.
 	InFlightBytes int
+	// SpoolDir is where EnqueueOrSpool stores tasks while no broker responds. Processes may share it. Default: no spool.
+	SpoolDir string
+	// SpoolMaxBytes limits the size of the spool's pending files. At least 4,096. Default: 1 GiB.
+	SpoolMaxBytes int64
+	// SpoolTimeout is how long EnqueueOrSpool waits for the broker. From 1 ms to 1 min. Default: 1 s.
+	SpoolTimeout time.Duration
+	// Logger receives problems that no call can return, such as a rejected spool file. Default: slog.Default().
+	Logger *slog.Logger
 }
 
 // A Client is how a service hands over tasks and learns what became of them. Any goroutine may use it; concurrent
@@ -57,6 +67,10 @@ type Client struct {
 	closing context.Context // ends with Close
 	close   context.CancelFunc
 	closed  sync.Once
+	logger  *slog.Logger
+
+	spool        *spool.Spool // nil without SpoolDir
+	cacheWarning sync.Once
 
 	middleware atomic.Pointer[[]EnqueueMiddleware]
 	backend    bridge.Backend // replaces all connections in a client of penstocktest.Queue
@@ -88,21 +102,30 @@ func newClient(options ClientOptions, getenv environment) (*Client, error) {
 		return nil, invalid("Endpoint", "%v", err)
 	}
 	closing, end := context.WithCancel(context.Background())
-	return &Client{
+	client := &Client{
+		logger:  orDefault(options.Logger, slog.Default()),
 		closing: closing,
 		close:   end,
 		options: connection,
 		caller:  rpc.NewCaller(connection, channel),
 		stream:  enqueue.NewStream(channel, connection, options.InFlightBytes),
 		waits:   waits{options: connection, connections: []*waitConnection{{channel: channel}}},
-	}, nil
+	}
+	if err := client.openSpool(options); err != nil {
+		_ = client.Close() // nothing has connected yet
+		return nil, err
+	}
+	return client, nil
 }
 
-// Close ends the client. Calls that are under way fail with ErrClosed.
+// Close ends the client. Calls that are under way fail with ErrClosed. Spooled tasks stay on disk; see FlushSpool.
 func (c *Client) Close() error {
 	var err error
 	c.closed.Do(func() {
 		c.close()
+		if c.spool != nil {
+			c.spool.Close()
+		}
 		if c.backend == nil {
 			c.stream.Stop()
 		}
@@ -126,7 +149,11 @@ func (c *Client) Enqueue(ctx context.Context, queue, taskType string, payload an
 
 // EnqueueTask is Enqueue for a task that is a value, and says whether it is a duplicate.
 func (c *Client) EnqueueTask(ctx context.Context, task NewTask) (Enqueued, error) {
-	results, err := c.EnqueueMany(ctx, []NewTask{task})
+	return c.enqueueOne(ctx, task, (*Client).sendOnStream)
+}
+
+func (c *Client) enqueueOne(ctx context.Context, task NewTask, send transport) (Enqueued, error) {
+	results, err := c.enqueueMany(ctx, []NewTask{task}, send)
 	if err != nil {
 		return Enqueued{}, ofOneTask(err)
 	}
@@ -135,13 +162,22 @@ func (c *Client) EnqueueTask(ctx context.Context, task NewTask) (Enqueued, error
 
 // EnqueueMany stores up to 10,000 tasks, all or none. An error names the task: tasks[3].queue.
 func (c *Client) EnqueueMany(ctx context.Context, tasks []NewTask) ([]Enqueued, error) {
-	if middleware := c.middleware.Load(); middleware != nil && len(tasks) > 0 {
-		return enqueueThrough(ctx, *middleware, tasks, c.enqueueTasks)
-	}
-	return c.enqueueTasks(ctx, tasks)
+	return c.enqueueMany(ctx, tasks, (*Client).sendOnStream)
 }
 
-func (c *Client) enqueueTasks(ctx context.Context, tasks []NewTask) ([]Enqueued, error) {
+// A transport enqueues tasks that have passed middleware and tracing.
+type transport func(c *Client, ctx context.Context, specs []*pb.TaskSpec) ([]Enqueued, error)
+
+func (c *Client) enqueueMany(ctx context.Context, tasks []NewTask, send transport) ([]Enqueued, error) {
+	if middleware := c.middleware.Load(); middleware != nil && len(tasks) > 0 {
+		return enqueueThrough(ctx, *middleware, tasks, func(ctx context.Context, tasks []NewTask) ([]Enqueued, error) {
+			return c.enqueueTasks(ctx, tasks, send)
+		})
+	}
+	return c.enqueueTasks(ctx, tasks, send)
+}
+
+func (c *Client) enqueueTasks(ctx context.Context, tasks []NewTask, send transport) ([]Enqueued, error) {
 	if len(tasks) == 0 {
 		return []Enqueued{}, nil
 	}
@@ -156,10 +192,10 @@ func (c *Client) enqueueTasks(ctx context.Context, tasks []NewTask) ([]Enqueued,
 		}
 		specs[i] = spec
 	}
-	return c.enqueue(ctx, specs)
+	return c.enqueue(ctx, specs, send)
 }
 
-func (c *Client) enqueue(ctx context.Context, specs []*pb.TaskSpec) (enqueued []Enqueued, err error) {
+func (c *Client) enqueue(ctx context.Context, specs []*pb.TaskSpec, send transport) (enqueued []Enqueued, err error) {
 	if hook.Enqueue != nil {
 		headers, end := hook.Enqueue(ctx, hook.Message{Queue: specs[0].Queue, Type: orDefault(specs[0].Type, specs[0].Workflow.GetName()), Count: len(specs)})
 		addHeaders(specs, headers)
@@ -171,6 +207,10 @@ func (c *Client) enqueue(ctx context.Context, specs []*pb.TaskSpec) (enqueued []
 			end(id, err)
 		}()
 	}
+	return send(c, ctx, specs)
+}
+
+func (c *Client) sendOnStream(ctx context.Context, specs []*pb.TaskSpec) ([]Enqueued, error) {
 	bytes, err := encodeTasks(specs)
 	if err != nil {
 		return nil, err
@@ -185,9 +225,19 @@ func (c *Client) enqueue(ctx context.Context, specs []*pb.TaskSpec) (enqueued []
 	if err != nil {
 		return nil, err
 	}
-	enqueued = make([]Enqueued, len(results))
+	return c.readResults(specs, results)
+}
+
+func (c *Client) readResults(specs []*pb.TaskSpec, results []*pb.EnqueueResult) ([]Enqueued, error) {
+	if len(results) != len(specs) {
+		return nil, &Error{Message: "the broker did not return one result per task", code: codes.Internal}
+	}
+	enqueued := make([]Enqueued, len(results))
 	for i, result := range results {
-		enqueued[i] = Enqueued{ID: result.TaskId, Duplicate: result.Duplicate, Replaced: result.Replaced}
+		enqueued[i] = Enqueued{ID: result.GetTaskId(), Duplicate: result.GetDuplicate(), Replaced: result.GetReplaced()}
+		if specs[i].Cache != nil {
+			enqueued[i].Cache = c.readLookup(specs[i].Queue, result.GetCache())
+		}
 	}
 	return enqueued, nil
 }

@@ -61,6 +61,21 @@ func (d Definition[In, Out]) Result(ctx context.Context, client *Client, id stri
 	return Result[Out](ctx, client, id)
 }
 
+// EnqueueOrSpool stores a task in the broker or on the local disk; see Client.EnqueueOrSpool.
+func (d Definition[In, Out]) EnqueueOrSpool(ctx context.Context, client *Client, in In, options ...TaskOption) (Enqueued, error) {
+	return client.EnqueueOrSpool(ctx, d.With(in, options...))
+}
+
+// Fetch returns the result for this input, from the cache if possible; see the function Fetch.
+func (d Definition[In, Out]) Fetch(ctx context.Context, client *Client, in In, options ...TaskOption) (Fetched[Out], error) {
+	return Fetch[Out](ctx, client, d.With(in, options...))
+}
+
+// Invalidate removes the cached result that Fetch would return for the same arguments; see ResultCache.InvalidateTask.
+func (d Definition[In, Out]) Invalidate(ctx context.Context, client *Client, in In, options ...TaskOption) (found bool, err error) {
+	return client.Cache().InvalidateTask(ctx, d.With(in, options...))
+}
+
 // Handle registers the task's handler; see the function Handle.
 func (d Definition[In, Out]) Handle(worker *Worker, handle func(ctx context.Context, task *Task, in In) (Out, error), options ...HandlerOptions) {
 	Handle(worker, d.task.Type, handle, options...)

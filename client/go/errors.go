@@ -135,8 +135,10 @@ func fromStatus(err error) error {
 
 // ofOneTask renames the field of a call for one task, which travels as the first of several: for its caller it is
 // "payload", not "tasks[0].payload".
-func ofOneTask(err error) error {
-	const prefix = "tasks[0]."
+func ofOneTask(err error) error { return trimField(err, "tasks[0].") }
+
+// trimField removes a prefix from the field that an error names.
+func trimField(err error, prefix string) error {
 	var e *Error
 	if !errors.As(err, &e) || !strings.HasPrefix(e.Field, prefix) {
 		return err

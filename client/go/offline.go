@@ -3,6 +3,7 @@ package penstock
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"slices"
 
 	"google.golang.org/grpc/status"
@@ -30,7 +31,7 @@ func (testSupport) Encode(task NewTask) (*pb.TaskSpec, error) { return task.spec
 
 func (testSupport) NewClient(backend bridge.Backend) *Client {
 	closing, end := context.WithCancel(context.Background())
-	return &Client{closing: closing, close: end, backend: backend}
+	return &Client{closing: closing, close: end, backend: backend, logger: slog.Default()}
 }
 
 func (c *Client) enqueueOffline(ctx context.Context, specs []*pb.TaskSpec) ([]*pb.EnqueueResult, error) {

@@ -223,7 +223,7 @@ func ofTask(err error, i int) error {
 func notUTF8(spec *pb.TaskSpec, i int) error {
 	texts := []struct{ field, text string }{
 		{"queue", spec.Queue}, {"type", spec.Type}, {"content_type", spec.ContentType}, {"key", spec.Key},
-		{"group", spec.Group}, {"unique_key", spec.UniqueKey.GetKey()},
+		{"group", spec.Group}, {"unique_key", spec.UniqueKey.GetKey()}, {"cache.key", spec.Cache.GetKey()},
 	}
 	for name, value := range spec.Headers {
 		texts = append(texts, struct{ field, text string }{"headers", name + value})

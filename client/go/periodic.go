@@ -51,7 +51,7 @@ func checkSchedule(schedule NewSchedule) error {
 	case message.Task.Start != nil || message.Task.ExpireTime != nil:
 		return invalid("task", "remove Delay, RunAt and ExpireAt; the schedule decides when the task runs")
 	}
-	return cmp.Or(checkSpec(message.Task), checkName("name", schedule.Name, 256))
+	return cmp.Or(checkIndirectSpec(message.Task), checkName("name", schedule.Name, 256))
 }
 
 // upsertPeriodic retries until every schedule is stored or denied, one is invalid, or the context ends.

@@ -94,6 +94,7 @@ type QueueStats struct {
 	WaitingBytes   int           // counted while there is a MaxWaitingBytes
 	DrainedIn      *TimeEstimate // when all that is due will have run; nil: nobody can tell
 	Suspects       int           // tasks that are suspected of crashing workers
+	Cache          *CacheStats   // nil if the result cache is unused
 }
 
 // A Queue is a named set of tasks with common settings.

@@ -35,6 +35,10 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		{Attempt{}, &pb.Attempt{}, ""},
 		{Progress{}, &pb.Progress{}, ""},
 		{Enqueued{}, &pb.EnqueueResult{}, ""},
+		{CachePolicy{}, &pb.CachePolicy{}, ""},
+		{CacheLookup{}, &pb.CacheLookup{}, "fallback_max_age"}, // Fetch uses the omitted fields
+		{CachedResult{}, &pb.CachedResult{}, "result_included result result_content_type"},
+		{CacheStats{}, &pb.CacheStats{}, ""},
 		{LogLine{}, &pb.LogLine{}, ""},
 		{TaskLog{}, &pb.ListTaskLogLinesResponse{}, ""},
 		{TaskFilter{}, &pb.TaskFilter{}, ""},
@@ -55,6 +59,7 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		{ScheduleChange{}, &pb.UpdateScheduleRequest{}, "name task"}, // the first is an argument, the second a NewTask
 		{Throttle{}, &pb.Throttle{}, ""},
 		{ThrottleRate{}, &pb.ThrottleRate{}, ""},
+		{CircuitBreaker{}, &pb.CircuitBreaker{}, ""},
 		{ThrottleMeter{}, &pb.ThrottleMeter{}, ""},
 		// Empty lists and zeros say these.
 		{ThrottleChange{}, &pb.UpdateThrottleRequest{}, "name all_queues all_types all_groups all_keys no_max_running no_rate"},

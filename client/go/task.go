@@ -180,7 +180,7 @@ func (t *Task) addFollowUp(ctx context.Context, task NewTask) error {
 	if err != nil {
 		return err
 	}
-	if err := checkSpec(spec); err != nil {
+	if err := checkIndirectSpec(spec); err != nil {
 		return err
 	}
 	if _, err := encodeTasks([]*pb.TaskSpec{spec}); err != nil { // texts that are no UTF-8

@@ -5,6 +5,9 @@ import (
 	"iter"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/shape"
 )
@@ -14,6 +17,16 @@ type ThrottleRate struct {
 	Tasks  int
 	Period time.Duration
 	Burst  int // default: as many as Tasks
+}
+
+// A CircuitBreaker stops dispatch while too many attempts fail, and resumes it when probe tasks succeed. Zero fields
+// select the broker's defaults.
+type CircuitBreaker struct {
+	FailurePercent int           // of the last Window attempts, at which the circuit opens
+	Window         int           // in attempts
+	OpenFor        time.Duration // before the first probe; doubles with each failed probe
+	MaxOpenFor     time.Duration // the limit of that doubling
+	ErrorTypes     []string      // only failures with one of these as TaskFailure.Type count; default: all
 }
 
 // ThrottlePer is what a throttle counts apart.
@@ -28,7 +41,8 @@ const (
 	PerKey   ThrottlePer = "key"
 )
 
-// A Throttle limits how many tasks run at once, and how many start in a time. It needs MaxRunning or Rate.
+// A Throttle limits how many tasks run at once, and how many start in a time. It needs MaxRunning, Rate or
+// CircuitBreaker.
 type Throttle struct {
 	Name       string
 	Queues     []string // whose tasks it counts; none: all
@@ -40,6 +54,8 @@ type Throttle struct {
 	Rate       *ThrottleRate
 	Note       string // for people
 
+	CircuitBreaker *CircuitBreaker
+
 	// From here on the broker's; what a new one says of them does not count.
 
 	CreateTime    time.Time
@@ -48,6 +64,7 @@ type Throttle struct {
 	WaitingMeters int             // meters that something waits for
 	Meters        []ThrottleMeter // at most 100; not in lists
 	MoreMeters    bool
+	OpenCircuits  int // open or half-open
 }
 
 // A ThrottleMeter is what a throttle counts apart.
@@ -58,6 +75,8 @@ type ThrottleMeter struct {
 	State     string // open, full, rate or cooled
 	OpenTime  time.Time
 	Waiting   int
+	Circuit   string // closed, open or half_open; empty without a CircuitBreaker
+	Failures  int    // in the window of a closed circuit
 }
 
 // A ThrottleChange changes a throttle. What is nil or empty stays as it is; an empty slice that is not nil means all.
@@ -70,6 +89,9 @@ type ThrottleChange struct {
 	MaxRunning *int          // 0: no limit any more
 	Rate       *ThrottleRate // a zero one: no limit any more
 	Note       *string
+
+	CircuitBreaker   *CircuitBreaker // replaces all settings of the circuit breaker
+	NoCircuitBreaker bool            // removes the circuit breaker
 }
 
 // Throttles makes and changes throttles; see Client.Throttles.
@@ -87,6 +109,14 @@ func throttleOf(throttle *pb.Throttle, err error) (*Throttle, error) {
 	return made, nil
 }
 
+// checkBreakerSupport detects an older broker, which ignores a circuit breaker.
+func checkBreakerSupport(sent *CircuitBreaker, stored *pb.Throttle) error {
+	if sent == nil || stored.GetCircuitBreaker() != nil {
+		return nil
+	}
+	return fromStatus(status.Errorf(codes.FailedPrecondition, "throttle %s was saved without its circuit breaker, which the broker does not support; upgrade the broker", stored.GetName()))
+}
+
 // Create makes a throttle, which counts at once. ErrExists: there is one of that name, perhaps of this very call, when its
 // answer got lost.
 func (t Throttles) Create(ctx context.Context, throttle Throttle) (*Throttle, error) {
@@ -95,6 +125,9 @@ func (t Throttles) Create(ctx context.Context, throttle Throttle) (*Throttle, er
 		return nil, invalid("throttle", "%v", err)
 	}
 	response, err := ask[pb.CreateThrottleResponse](ctx, t.client, "ThrottleService/CreateThrottle", &pb.CreateThrottleRequest{Throttle: made})
+	if err == nil {
+		err = checkBreakerSupport(throttle.CircuitBreaker, response.Throttle)
+	}
 	return throttleOf(response.GetThrottle(), err)
 }
 
@@ -115,6 +148,9 @@ func (t Throttles) Update(ctx context.Context, name string, change ThrottleChang
 		request.Rate, request.NoRate = nil, true
 	}
 	response, err := ask[pb.UpdateThrottleResponse](ctx, t.client, "ThrottleService/UpdateThrottle", request)
+	if err == nil {
+		err = checkBreakerSupport(change.CircuitBreaker, response.Throttle)
+	}
 	return throttleOf(response.GetThrottle(), err)
 }
 

@@ -93,6 +93,7 @@ type TaskSpec struct {
 	WorkerLabels    map[string]string
 	Workflow        *WorkflowSpec // nil unless the task is a graph
 	Parent          *TaskParent   // nil unless a workflow enqueued the task
+	Cache           *CachePolicy
 }
 
 // A TaskFailure is why an attempt failed.
@@ -208,9 +209,14 @@ func (e *EndedError) Is(target error) bool {
 
 // Enqueued is what became of a new task.
 type Enqueued struct {
-	ID        string `api:"task_id"` // of the new task, or of the one that has the same unique key
-	Duplicate bool   // nothing was enqueued: ID has the same unique key
+	ID        string `api:"task_id"` // of the new task, or of the one that has the same unique key or cache key
+	Duplicate bool   // nothing was enqueued: ID has the same unique key or cache key
 	Replaced  bool   // and has become what this task was to be
+
+	// Cache is nil without the option Cache, or if the broker is too old to have a cache.
+	Cache *CacheLookup
+	// Spooled reports that EnqueueOrSpool wrote the task to the local disk. The other fields are then empty.
+	Spooled bool `api:"-"`
 }
 
 // A LogLine is a line that a handler logged.
@@ -284,6 +290,7 @@ type Explanation struct {
 	Reasons  []WaitReason   // what to do about it first; none: the task has started, is finished or is next in line
 	Position *QueuePosition // while it waits
 	StartsIn *TimeEstimate  // nil: nobody can tell
+	Cache    string         // says whether the result of an unfinished task with the option Cache will be cached
 }
 
 // A FinishedTask is what Client.Subscribe tells of a task that has finished.

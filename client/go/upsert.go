@@ -36,6 +36,7 @@ func (t Throttles) Upsert(ctx context.Context, throttle Throttle) (*Throttle, er
 	change := ThrottleChange{
 		Queues: orAll(throttle.Queues), Types: orAll(throttle.Types), Groups: orAll(throttle.Groups), Keys: orAll(throttle.Keys),
 		Per: cmp.Or(throttle.Per, PerAll), MaxRunning: &throttle.MaxRunning, Rate: cmp.Or(throttle.Rate, &ThrottleRate{}), Note: &throttle.Note,
+		CircuitBreaker: throttle.CircuitBreaker, NoCircuitBreaker: throttle.CircuitBreaker == nil,
 	}
 	return upsert(ctx, t.client,
 		func(ctx context.Context) (*Throttle, error) { return t.Update(ctx, throttle.Name, change) },

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 	"sync"
 	"time"
 
@@ -83,6 +84,15 @@ func (w *waits) close() error {
 // Wait returns the task once it is finished, however it ended, with its result. It waits as long as the context allows,
 // also over restarts of the broker. Thousands of goroutines may wait.
 func (c *Client) Wait(ctx context.Context, id string) (*TaskInfo, error) {
+	return c.wait(ctx, id, false)
+}
+
+func isFailed(attempt *pb.Attempt) bool {
+	return attempt.Outcome == pb.AttemptOutcome_ATTEMPT_OUTCOME_FAILED
+}
+
+// wait with untilFailure also returns an unfinished task that has a failed attempt.
+func (c *Client) wait(ctx context.Context, id string, untilFailure bool) (*TaskInfo, error) {
 	if c.backend != nil {
 		return c.waitOffline(ctx, id)
 	}
@@ -97,12 +107,12 @@ func (c *Client) Wait(ctx context.Context, id string) (*TaskInfo, error) {
 	var search rpc.Search
 	route := connection.channel.Route
 	for failures := 0; ; {
-		request := &pb.WaitTaskRequest{TaskId: id, Timeout: durationpb.New(waitPiece)}
+		request := &pb.WaitTaskRequest{TaskId: id, Timeout: durationpb.New(waitPiece), UntilFailure: untilFailure}
 		response := &pb.WaitTaskResponse{}
 		piece, cancel := context.WithTimeout(ctx, waitPiece+2*time.Second)
 		turn, err := connection.channel.Invoke(piece, "TaskService/WaitTask", request, response)
 		cancel()
-		if err == nil && response.Finished {
+		if err == nil && (response.Finished || untilFailure && slices.ContainsFunc(response.Task.GetAttempts(), isFailed)) {
 			return taskInfo(response.Task), nil
 		}
 		if err == nil {

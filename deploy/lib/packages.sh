@@ -32,6 +32,7 @@ test_packages=(
   git                                                             # a project that fetches Penstock
   etcd-server etcd-client iproute2                                # a cluster, and its network
   chromium                                                        # the dashboard
+  strace                                                          # faults of the producer spool
   fish zsh                                                        # shell completion
   systemd procps                                                  # systemd-analyze checks the units; pgrep
   clang-format clang-tidy shellcheck                              # linters

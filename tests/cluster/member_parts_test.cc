@@ -121,6 +121,16 @@ TEST_F(TermTest, WhatTakesFromAWorkerWaitsForEtcdAndFailsIfAnotherLeads) {
   EXPECT_TRUE(absl::IsAborted(log_->Commit({}, &written_)));
 }
 
+TEST_F(TermTest, ADeposedLeaderServesNoCachedResult) {
+  Begin(absl::Hours(1));
+  term_->TrustUntil(absl::InfiniteDuration());
+  CoreBatch hit;
+  hit.effects.needs_leadership = true;
+  EXPECT_FALSE(Commit(std::move(hit)).entry);
+  term_->End("deposed");
+  EXPECT_EQ(outcome_.get(), absl::AbortedError("deposed"));
+}
+
 TEST_F(TermTest, NothingIsCommittedOrAnsweredAfterAnUnreadableRecord) {
   Begin(absl::Milliseconds(1));
   term_->TrustUntil(absl::InfiniteDuration());

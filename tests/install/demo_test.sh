@@ -40,6 +40,7 @@ run 0 --out 'my reports'
 says out ' are installed'
 says out 'Building what changed'
 says out test-report
+says out 'served from the cache'
 says out "$folder/my reports/The-whole-run.html"
 grep -qF '</html>' "$folder/my reports/The-whole-run.html"
 suites=$(find "$folder/my reports" -name '*.html' | wc -l)

@@ -57,7 +57,7 @@ penstock_test(examples_test
   SOURCES examples_test.cc
   DEPENDS penstock_test_process)
 add_dependencies(examples_test bulk_example enqueueing_example explain_example handlers_example hello_worker maintenance_example penstock penstock-broker
-                 queues_example retries_example schedule_example tenants throttle_example)
+                 queues_example retries_example schedule_example cache_example spool_example tenants throttle_example)
 
 penstock_test(backup_test
   SOURCES backup_test.cc

@@ -66,6 +66,23 @@ TEST_F(ExamplesTest, Schedule) {
   EXPECT_EQ(worker.Wait(), 0) << worker.output();
 }
 
+TEST_F(ExamplesTest, Cache) {
+  Process worker({kBin + "hello_worker", address_});
+  EXPECT_THAT(Run("cache_example"), ContainsRegex("computed: Hello, Ann.*cached: Hello, Ann.*computed: Hello, Ann"));
+  worker.Signal(SIGTERM);
+  EXPECT_EQ(worker.Wait(), 0) << worker.output();
+}
+
+TEST_F(ExamplesTest, SpoolDeliversWhatTheCliHasSpooled) {
+  const std::string directory = folder_.path() + "/spool";
+  broker_.Signal(SIGSTOP);
+  const std::string output = Cli({"enqueue", "orders", "order.pack", "--spool", directory, "--spool-timeout", "10ms"});
+  broker_.Signal(SIGCONT);
+  EXPECT_THAT(output, HasSubstr("spooled"));
+  EXPECT_THAT(Run("spool_example", {directory}), HasSubstr("0 failed"));
+  EXPECT_THAT(Cli({"task", "list", "--queue", "orders"}), AllOf(HasSubstr("order.pack"), HasSubstr("order.ship")));
+}
+
 TEST_F(ExamplesTest, Throttle) {
   EXPECT_THAT(Run("throttle_example"), HasSubstr("at most 3 at a time, 10 per second"));
   EXPECT_THAT(Run("throttle_example"), HasSubstr("20 tasks are waiting for throttle mail-provider"));

@@ -206,7 +206,7 @@ TEST_F(ThrottlesTest, AreSteeredByTheCommandLine) {
   EXPECT_THAT(Cli({"throttle", "update", "mail-api", "--burst", "3"}).err, HasSubstr("--burst requires --rate"));
   EXPECT_THAT(Cli({"throttle", "create", "x", "--rate", "fast"}).err, HasSubstr("expected TASKS/PERIOD"));
   EXPECT_THAT(Cli({"throttle", "create", "x"}).err,
-              HasSubstr("throttle.max_running: must be at least 1 unless a rate is set"));
+              HasSubstr("throttle.max_running: must be at least 1 unless a rate or a circuit breaker is set"));
   EXPECT_THAT(Cli({"throttle", "create", "x", "--rate", "1/s", "--max-running", "0"}).err, HasSubstr("--max-running"));
   EXPECT_THAT(Cli({"throttle", "get", "mail-api", "-o", "json"}).out, HasSubstr("\"max_running\": 3"));
   EXPECT_EQ(Cli({"enqueue", "mail", "mail.send", "--cost", "2"}).code, 0);

@@ -11,6 +11,12 @@ penstock_check(languages_cpp COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --bin ${bin
 penstock_check(languages_cpp_soak COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/soak --bin ${bin} --seconds 5 -- ${bin}/language_driver
   LABELS reliability COST 10 ${options})
 
+set(spool_suite ${CMAKE_CURRENT_SOURCE_DIR}/spool_test.py --bin ${bin})
+penstock_check(languages_spool_cpp COMMAND ${spool_suite} --slow -- ${bin}/language_driver
+  FULL_ONLY BUILDS programs language_driver REQUIRES python-grpc strace etcd COST 40)
+penstock_check(languages_spool_cli COMMAND ${spool_suite} --slow
+  FULL_ONLY BUILDS programs REQUIRES python-grpc strace etcd COST 40)
+
 # Typed values between all four libraries.
 penstock_program(payload_peer SOURCES payloads/peer.cc DEPENDS penstock_client penstock_worker)
 target_include_directories(payload_peer SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})

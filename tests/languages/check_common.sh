@@ -56,6 +56,17 @@ unit_tests() {
   fi
 }
 
+# spool_cases DRIVER...: the fault suite of the producer spool.
+spool_cases() {
+  local slow=yes
+  if ! command -v strace > /dev/null; then
+    skipped spool-faults "strace is missing"
+    slow=''
+  fi
+  say "spool cases: $*"
+  "$kit/spool_test.py" --bin "$PENSTOCK_BIN" ${slow:+--slow} -- "$@"
+}
+
 # shared_cases DRIVER...: runs the cases of this tier that match the filter.
 shared_cases() {
   local matching
@@ -65,6 +76,7 @@ shared_cases() {
   fi
   say "shared cases: $*"
   "$kit/run" --bin "$PENSTOCK_BIN" ${full:+--slow} ${filter:+"--case=$filter"} -- "$@"
+  [[ -z $full || -n $filter ]] || spool_cases "$@"
   tests_ran=yes
 }
 

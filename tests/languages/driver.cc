@@ -326,6 +326,27 @@ class RunningWorker {
 
 TaskId IdOf(const Json& request) { return TaskId::Parse(request.at("task_id").get<std::string>()).value_or(TaskId()); }
 
+Json EnqueueOrSpool(Client& client, const Json& request) {
+  const auto sent = client.EnqueueOrSpool(ToNewTask(request.at("task")));
+  if (!sent.ok()) return Error(sent.status());
+  const std::optional<EnqueueResult>& result = *sent;
+  return result ? Ok(ToJson(*result)) : Ok({{"spooled", true}});
+}
+
+Json Fetch(Client& client, const Json& request) {
+  const auto fetched = client.Fetch(ToNewTask(request.at("task")), ToDuration(request, "timeout", kTimeout));
+  const bool failed = absl::IsAborted(fetched.status()) || absl::IsCancelled(fetched.status());
+  return failed ? Error(absl::FailedPreconditionError(fetched.status().message())) : Answer(fetched);
+}
+
+Json InvalidateCache(Client& client, const Json& request) {
+  if (request.value("all", false)) return Answer(client.ClearCache(request.value("queue", "")));
+  const absl::StatusOr<bool> found = request.contains("task")
+                                         ? client.InvalidateCacheFor(ToNewTask(request.at("task")))
+                                         : client.InvalidateCache(request.value("queue", ""), request.value("key", ""));
+  return found.ok() ? Ok({{"found", *found}}) : Error(found.status());
+}
+
 using Call = std::function<Json(Client&, const Json&)>;
 
 const std::map<std::string, Call>& TaskCalls() {
@@ -369,6 +390,12 @@ const std::map<std::string, Call>& TaskCalls() {
       {"workflow.get", [](Client& c, const Json& r) { return Answer(c.GetWorkflow(IdOf(r))); }},
       {"workflow.retry",
        [](Client& c, const Json& r) { return Answer(c.RetryWorkflow(IdOf(r), r.value("from_step", ""))); }},
+      {"enqueue_or_spool", EnqueueOrSpool},
+      {"spool.status", [](Client& c, const Json&) { return Answer(c.GetSpoolStatus()); }},
+      {"spool.flush",
+       [](Client& c, const Json& r) { return Answer(c.FlushSpool(ToDuration(r, "timeout", kTimeout))); }},
+      {"fetch", Fetch},
+      {"cache.invalidate", InvalidateCache},
       {"bulk.start", [](Client& c, const Json& r) { return Answer(c.Bulk().Start(ToBulkJobSpec(r.at("spec")))); }},
       {"bulk.get", [](Client& c, const Json& r) { return Answer(c.Bulk().Get(r.at("job_id"))); }},
       {"bulk.list", [](Client& c, const Json&) { return Answer("jobs", c.Bulk().List()); }},
@@ -577,6 +604,9 @@ class Driver {
     options.token = request.value("token", "");
     options.token_file = request.value("token_file", "");
     options.timeout = ToDuration(request, "timeout", options.timeout);
+    options.spool_dir = request.value("spool_dir", "");
+    options.spool_max_bytes = request.value("spool_max_bytes", options.spool_max_bytes);
+    options.spool_timeout = ToDuration(request, "spool_timeout", options.spool_timeout);
     if (request.value("fail_fast", false)) options.when_unavailable = WhenUnavailable::kFailFast;
     absl::StatusOr<std::unique_ptr<Client>> client = Client::Connect(options);
     if (!client.ok()) return Error(client.status());

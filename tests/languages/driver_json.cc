@@ -85,7 +85,7 @@ struct Words<WaitReason::Code> {
                                            "workers_draining", "workers_busy", "turn",
                                            "broker_stopping",  "reclaim",      "prefetched",
                                            "suspect",          "sleep",        "signal",
-                                           "children",         "queue_full"};
+                                           "children",         "queue_full",   "circuit_open"};
 };
 template <>
 struct Words<StepCondition> {
@@ -143,6 +143,7 @@ void Take(const Json& from, std::map<std::string, Item>* to) {
 }
 void Take(const Json& from, TaskRetryPolicy* to);
 void Take(const Json& from, ThrottleRate* to);
+void Take(const Json& from, CircuitBreaker* to);
 void Take(const Json& from, NewTask* to) { *to = ToNewTask(from); }
 void Take(const Json& from, ScheduleTimes* to) { *to = ToScheduleTimes(from); }
 template <class Item>
@@ -169,6 +170,14 @@ void Take(const Json& from, ThrottleRate* to) {
   Take(from, "tasks", &to->tasks);
   Take(from, "period", &to->period);
   Take(from, "burst", &to->burst);
+}
+
+void Take(const Json& from, CircuitBreaker* to) {
+  Take(from, "failure_percent", &to->failure_percent);
+  Take(from, "window", &to->window);
+  Take(from, "open_for", &to->open_for);
+  Take(from, "max_open_for", &to->max_open_for);
+  Take(from, "error_types", &to->error_types);
 }
 
 void TakeUniqueKey(const Json& from, EnqueueOptions* to) {
@@ -393,6 +402,14 @@ NewTask ToNewTask(const Json& spec) {
   Take(spec, "headers", &options.headers);
   Take(spec, "tags", &options.tags);
   Take(spec, "worker_labels", &options.worker_labels);
+  if (spec.contains("cache")) {
+    const Json& given = spec.at("cache");
+    CacheOptions& cache = options.cache.emplace();
+    Take(given, "key", &cache.key);
+    Take(given, "ttl", &cache.ttl);
+    Take(given, "stale_while_revalidate", &cache.stale_while_revalidate);
+    Take(given, "stale_if_error", &cache.stale_if_error);
+  }
   if (spec.contains("workflow")) return BuildWorkflow(spec.at("workflow")).ToTask(task.queue, task.payload, options);
   return task;
 }
@@ -517,6 +534,7 @@ ScheduleChange ToScheduleChange(const Json& schedule) {
 NewThrottle ToNewThrottle(const Json& throttle) {
   NewThrottle out;
   Take(throttle, "name", &out.name);
+  Take(throttle, "circuit_breaker", &out.circuit_breaker);
   Take(throttle, "queues", &out.queues);
   Take(throttle, "types", &out.types);
   Take(throttle, "per", &out.per);
@@ -537,6 +555,8 @@ ThrottleChange ToThrottleChange(const Json& throttle) {
   Take(throttle, "no_max_running", &out.no_max_running);
   Take(throttle, "rate", &out.rate);
   Take(throttle, "no_rate", &out.no_rate);
+  Take(throttle, "circuit_breaker", &out.circuit_breaker);
+  Take(throttle, "no_circuit_breaker", &out.no_circuit_breaker);
   Take(throttle, "note", &out.note);
   Take(throttle, "groups", &out.groups);
   Take(throttle, "keys", &out.keys);
@@ -565,7 +585,25 @@ Json ToJson(const absl::Status& error) {
 }
 
 Json ToJson(const EnqueueResult& result) {
-  return {{"task_id", result.id.ToString()}, {"duplicate", result.duplicate}, {"replaced", result.replaced}};
+  Json json = {{"task_id", result.id.ToString()}, {"duplicate", result.duplicate}, {"replaced", result.replaced}};
+  if (result.cache) {
+    constexpr const char* kCacheStatuses[] = {"unknown", "miss", "hit", "stale", "joined"};
+    json["cache"] = {{"status", kCacheStatuses[static_cast<int>(result.cache->status)]},
+                     {"key", result.cache->key},
+                     {"age", Show(result.cache->age)}};
+  }
+  return json;
+}
+
+Json ToJson(const FetchResult& fetched) {
+  Json json = {{"task_id", fetched.id.ToString()}, {"stale", fetched.stale}};
+  PutBytes("result", fetched.result, &json);
+  Put("result_content_type", fetched.content_type, &json);
+  return json;
+}
+
+Json ToJson(const SpoolStatus& status) {
+  return {{"pending", status.pending}, {"pending_bytes", status.pending_bytes}, {"failed", status.failed}};
 }
 
 Json ToJson(const TaskInfo& task) {
@@ -687,6 +725,14 @@ Json ToJson(const ThrottleInfo& throttle) {
     json["rate"] = {{"tasks", throttle.rate->tasks}, {"period", Show(throttle.rate->period)}};
     Put("burst", throttle.rate->burst, &json["rate"]);
   }
+  if (const auto& breaker = throttle.circuit_breaker) {
+    json["circuit_breaker"] = {{"failure_percent", breaker->failure_percent},
+                               {"window", breaker->window},
+                               {"open_for", Show(breaker->open_for)}};
+    Put("max_open_for", breaker->max_open_for, &json["circuit_breaker"]);
+    Put("error_types", breaker->error_types, &json["circuit_breaker"]);
+  }
+  Put("open_circuits", throttle.open_circuits, &json);
   Put("note", throttle.note, &json);
   Put("running", throttle.running, &json);
   Put("waiting_meters", throttle.waiting_meters, &json);

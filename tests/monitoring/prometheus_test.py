@@ -42,6 +42,7 @@ class Scraping(InstallationCase):
         self.prometheus.await_values("sum(up)", len(self.broker_targets) + 1)
 
     def run_workload(self) -> None:
+        self.penstock("throttle", "create", "breaker", "--queue=unused", "--circuit-breaker")
         self.penstock("schedule", "create", "rare", "other", "succeed", "x", "--every=8760h")
         self.penstock("backup", "create")
         # A rate needs two samples that differ.

@@ -30,6 +30,8 @@ std::string CodeText(WaitReason::Code code) {
       return "children";
     case WaitReason::Code::kQueueFull:
       return "queue full";
+    case WaitReason::Code::kCircuitOpen:
+      return "circuit open";
     case WaitReason::Code::kNoWorker:
       return "no worker";
     case WaitReason::Code::kNoWorkerWithLabels:

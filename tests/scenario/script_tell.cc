@@ -221,7 +221,8 @@ std::string Script::TellSnapshot(const TaskSnapshot& snapshot) {
   if (snapshot.end_time != 0) {
     std::string out = fmt::format("{} {} attempt={} ended={}", NameOf(snapshot.task), NameOfState(snapshot.state),
                                   snapshot.attempt, When(snapshot.end_time));
-    if (!snapshot.result.empty()) out += fmt::format(" result={} ({})", snapshot.result, snapshot.result_content_type);
+    if (!snapshot.result().empty())
+      out += fmt::format(" result={} ({})", snapshot.result(), snapshot.result_content_type);
     return out + "\n";
   }
   return TellStored(snapshot);

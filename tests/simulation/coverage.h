@@ -183,6 +183,15 @@ namespace penstock::broker {
   P(ShelfAbandoned, "cache: shelf abandoned")                  \
   P(ScratchWriteFailed, "cache: scratch write failed")         \
   P(YoungKeysFull, "cache: young key buffer full")             \
+  /* Circuit breakers and the result cache. */                 \
+  P(Probe, "circuit: probe")                                   \
+  P(ProbeRepeated, "circuit: a task probes again")             \
+  P(ProbeAfterRestart, "circuit: probe after a restart")       \
+  P(LookupHit, "lookup: hit")                                  \
+  P(LookupStale, "lookup: stale")                              \
+  P(LookupJoined, "lookup: joined")                            \
+  P(LookupInvalidated, "lookup: fresh but invalidated")        \
+  P(ResultAfterRestart, "lookup: served after a restart")      \
   /* Faults. */                                                \
   P(Killed, "broker killed")                                   \
   P(KilledMidCommitKept, "killed in a commit, which is there") \

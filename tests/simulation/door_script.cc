@@ -49,6 +49,9 @@ constexpr const char* kThrottleVerbs[] = {"create", "update", "get", "delete"};
 constexpr const char* kPers[] = {"", "all", "queue", "type", "group", "key"};
 
 std::string ThrottleLine(const ThrottleCommand& command) {
+  if (command.verb == ThrottleVerb::kReset || (command.change != nullptr && command.change->circuit_breaker)) {
+    return "# a circuit breaker command";
+  }
   std::string line = fmt::format("throttle {} {}", kThrottleVerbs[static_cast<size_t>(command.verb)], command.name);
   if (command.change == nullptr) return line;
   const ThrottleChange& change = *command.change;

@@ -32,6 +32,15 @@ void MakeShares(SimConfig* config) {
   config->span = 150 * kSecond;
 }
 
+constexpr uint64_t kResilienceEvery = 7;
+
+// Adds the workload with a circuit breaker and cached tasks. It needs a queue, a type and events of its own.
+void AddResilience(SimConfig* config) {
+  config->features |= Bit(Feature::kResilience);
+  config->features &= ~Bit(Feature::kSmallLimits);
+  config->events += 1'000;
+}
+
 ShelfOptions DrawTinyShelves(SimRandom& random) {
   ShelfOptions shelves;
   shelves.reads = static_cast<uint32_t>(1 + random.Below(2));
@@ -82,6 +91,7 @@ SimConfig DrawConfig(uint64_t seed) {
   for (int i = kFirstFeatures; i < static_cast<int>(Feature::kShares); ++i) {
     if (random.Percent(chance)) config.features |= uint64_t{1} << i;
   }
+  if (seed % kResilienceEvery == kResilienceEvery - 1) AddResilience(&config);
   if (seed % kSharesEvery == kSharesEvery - 1) MakeShares(&config);
   Derive(&config);
   return config;

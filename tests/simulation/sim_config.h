@@ -76,7 +76,8 @@ namespace penstock::broker {
   F(Searches, "searches")              \
   F(Results, "results")                \
   F(Places, "places")                  \
-  F(Shares, "shares")
+  F(Shares, "shares")                  \
+  F(Resilience, "resilience")
 // clang-format on
 
 enum class Feature : uint8_t {

@@ -11,6 +11,7 @@
 #include "common/coding.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
+#include "tests/simulation/resilience/workload.h"
 #include "tests/simulation/sim_bulk.h"
 #include "tests/simulation/sim_operator.h"
 #include "tests/simulation/sim_producer.h"
@@ -65,6 +66,7 @@ SimWorld::SimWorld(const SimConfig& config, bool record_script)
   if (has(Feature::kSchedules)) scheduler_ = std::make_unique<SimScheduler>(*this);
   // They read as bulk jobs do.
   if (has(Feature::kSearches) && has(Feature::kBulkJobs)) searcher_ = std::make_unique<SimSearcher>(*this);
+  if (has(Feature::kResilience)) resilience_ = std::make_unique<resilience::Workload>(*this);
 }
 
 SimWorld::~SimWorld() {
@@ -120,6 +122,7 @@ void SimWorld::StartAll() {
   if (bulk_client_ != nullptr) bulk_client_->Start();
   if (scheduler_ != nullptr) scheduler_->Start();
   if (searcher_ != nullptr) searcher_->Start();
+  if (resilience_ != nullptr) resilience_->Start();
 }
 
 void SimWorld::RunPhases() {
@@ -294,7 +297,7 @@ void SimWorld::HearWatch(Ticket ticket, const absl::Status& status, const TaskSn
   watches_.erase(found);
   if (to == State::kCompleted && has(Feature::kResults)) Cover(Point::kResultSeen);
   // An event brings the result; of a task that had ended before, the store has it.
-  loop_.After(Delay(), [this, task, to, result = event ? snapshot.result : StoredResult(task)] {
+  loop_.After(Delay(), [this, task, to, result = event ? snapshot.result() : StoredResult(task)] {
     if (drained_) return;
     histcheck::Event& line = Log(Op::kSeen, "watcher");
     line.task = task.value();
@@ -481,6 +484,7 @@ void SimWorld::OnEffects(Effects effects) {
 }
 
 void SimWorld::OnUp() {
+  up_since_ = loop_.now();
   // Every recorded session has the reclaim window to come back.
   for (auto& [worker, vouch] : vouches_) {
     vouch.stream = Ticket();
@@ -702,6 +706,7 @@ void SimWorld::LogEnd() {
     const auto* status = std::get_if<StatusReply>(&reply.value);
     if (status == nullptr) continue;
     for (const QueueView& queue : status->queues) {
+      if (queue.name == resilience::Workload::kQueue) continue;
       const QueueCounters& c = queue.counters;
       histcheck::Event& line = Log(Op::kCounters);
       line.q = queue.name;
@@ -807,6 +812,8 @@ void SimWorld::ExpectNothingLeft() {
     broker_.Reboot();
     if (bulk_ != nullptr) bulk_->Wake();
     run(25 * kSecond);
+    // Each start keeps request IDs for one more window. Waiting for it would double the events of a world.
+    config_.core.request_window = 0;
   }
   // A full mailbox lets one stay until the next start.
   if (const Keys keys(config_.core.partition); bulk_client_ != nullptr && !has(Feature::kSmallLimits)) {

@@ -26,6 +26,9 @@ class SimScheduler;
 class SimSearcher;
 class SimOperator;
 class SimWorker;
+namespace resilience {
+class Workload;
+}  // namespace resilience
 
 struct SimProblem {
   std::string rule;
@@ -62,6 +65,9 @@ class SimWorld : private SimBroker::Edge {
   const SimBroker& broker() const { return broker_; }
   void Cover(Point point) { ++coverage_[static_cast<size_t>(point)]; }
   bool quiet() const { return quiet_; }
+  bool drained() const { return drained_; }
+  // The time of the last restart or failover.
+  Span up_since() const { return up_since_; }
   // Something is wrong that histories do not say: the world ends.
   void OnProblem(std::string rule, std::string what) override;
   // A history line; the caller fills the rest.
@@ -162,7 +168,7 @@ class SimWorld : private SimBroker::Edge {
   void ExpectNothingLeft();
   void Judge();
 
-  const SimConfig config_;
+  SimConfig config_;
   SimLoop loop_;
   SimClock clock_;
   Coverage coverage_{};
@@ -192,12 +198,14 @@ class SimWorld : private SimBroker::Edge {
   std::unique_ptr<SimScheduler> scheduler_;  // null: without the feature
   std::unique_ptr<SimSearcher> searcher_;    // null: without the feature
   std::vector<std::unique_ptr<SimWorker>> workers_;
+  std::unique_ptr<resilience::Workload> resilience_;  // null: without the feature
 
   bool quiet_ = false;
   bool resumed_ = false;
   bool drained_ = false;
   bool over_ = false;
   Span quiet_since_ = 0;
+  Span up_since_ = 0;
   Span clock_right_since_ = -kMinute;
   Time log_time_ = 0;
 };

@@ -129,7 +129,8 @@ TEST(ShrinkTest, TheCommandLineNamesWhatWasDropped) {
 TEST(DoorScriptTest, AScenarioCanSayWhatHappened) {
   for (uint64_t seed = 1; seed <= 12; ++seed) {
     SimConfig config = DrawConfig(seed);
-    config.Drop(Feature::kPowerLoss);  // a scenario cannot take back what it was told
+    config.Drop(Feature::kPowerLoss);   // a scenario cannot take back what it was told
+    config.Drop(Feature::kResilience);  // scenarios have no polls, circuit breakers or cache policies
     config.events = 200;
     SimWorld world(config, true);
     world.Run();

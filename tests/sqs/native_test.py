@@ -56,6 +56,34 @@ class Native(SharedSqsCase):
         self.delete(queue, message)
         self.assertEqual(self.b.web("WaitTask", {"taskId": workflow})["task"]["state"], "TASK_STATE_COMPLETED")
 
+    def test_only_deleting_the_message_fills_the_result_cache(self) -> None:
+        queue = name_of(self.create(VisibilityTimeout=600))
+        request = {"task": {"queue": queue, "type": "t", "cache": {"ttl": "86400s"}}}
+
+        def look_up() -> tuple[str, str]:
+            result = self.b.web("Enqueue", request)["result"]
+            return result["taskId"], result["cache"]["status"]
+
+        task, _ = look_up()
+        (message,) = self.receive(queue)
+        self.change_visibility(queue, message, 0)
+        self.assertEqual(look_up(), (task, "CACHE_STATUS_JOINED"))
+        self.delete(queue, *self.await_messages(queue))
+        self.assertEqual(look_up(), (task, "CACHE_STATUS_HIT"))
+
+        self.b.web("InvalidateCache", {"queue": queue, "all": True})
+        look_up()
+        self.await_messages(queue)
+        self.sqs.purge_queue(QueueUrl=queue)
+        task, status = look_up()
+        self.assertEqual(status, "CACHE_STATUS_MISS")
+
+        (message,) = self.await_messages(queue)
+        self.b.advance(601)
+        broker.until(lambda: self.counts(queue) == (1, 0, 0))
+        self.delete(queue, message)
+        self.assertEqual(look_up(), (task, "CACHE_STATUS_HIT"))
+
     def test_pauses_throttles_and_demand_apply(self) -> None:
         queue = name_of(self.create(VisibilityTimeout=600))
         sent = [self.send(queue) for _ in range(3)]

@@ -18,6 +18,7 @@ void AppendEffects(Effects more, Effects* effects) {
   append(more.task_events, effects->task_events);
   append(more.facts, effects->facts);
   effects->needs_sync = effects->needs_sync || more.needs_sync;
+  effects->needs_leadership = effects->needs_leadership || more.needs_leadership;
 }
 
 CoreDriver::CoreDriver(CoreOptions options)

@@ -519,6 +519,12 @@ class FakeBroker::Throttles : public v1::ThrottleService::Service {
                  [&](const v1::Throttle& throttle) { *response->add_throttles() = throttle; }));
     return grpc::Status::OK;
   }
+  grpc::Status ResetThrottle(grpc::ServerContext*, const v1::ResetThrottleRequest* request,
+                             v1::ResetThrottleResponse*) override {
+    RETURN_IF_FAILED(ResetThrottle);
+    v1::Throttle throttle;
+    return Find(request->name(), &throttle);
+  }
   grpc::Status DeleteThrottle(grpc::ServerContext*, const v1::DeleteThrottleRequest* request,
                               v1::DeleteThrottleResponse*) override {
     RETURN_IF_FAILED(DeleteThrottle);

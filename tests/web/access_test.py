@@ -68,6 +68,8 @@ NEEDS = {
     "ListBulkJobs": ("read", "any", {}),
     "WaitTask": ("read-payloads", "its", TASK | {"timeout": "0s"}),
     "CreateResultLink": ("read-payloads", "its", TASK),
+    "GetCachedResult": ("read-payloads", "its", IN_QUEUE | {"key": "k"}),
+    "InvalidateCache": ("operate", "its", IN_QUEUE | {"key": "k"}),
     "UpdateTask": ("operate", "its", TASK | {"spec": {"priority": 1}}),
     "RetryTask": ("operate", "its", TASK),
     "CancelTask": ("operate", "its", TASK),
@@ -102,9 +104,10 @@ NEEDS = {
     "CreateSchedule": ("administer", "its", {"schedule": NAMED | {"times": TIMES, "task": SPEC}}),
     "UpdateSchedule": ("administer", "its", NAMED | {"note": "n"}),
     "DeleteSchedule": ("administer", "its", NAMED),
-    "CreateThrottle": ("administer", "its", {"throttle": NAMED | {"queues": ["mail-a"], "maxRunning": 1}}),
+    "CreateThrottle": ("administer", "its", {"throttle": NAMED | {"queues": ["mail-a"], "circuitBreaker": {}}}),
     "UpdateThrottle": ("administer", "its", NAMED | {"note": "n"}),
     "DeleteThrottle": ("administer", "its", NAMED),
+    "ResetThrottle": ("operate", "its", NAMED),
     "CreateBackup": ("administer", "all", {}),
     "ListBackups": ("administer", "all", {}),
     "VerifyBackup": ("administer", "all", {"backupId": 1}),
@@ -398,4 +401,5 @@ class Audit(Case):
         until(lambda: [(e["position"], e["who"]) for e in self.entries(b)] == [("111", "anonymous")])
 
 
-main()
+if __name__ == "__main__":
+    main()

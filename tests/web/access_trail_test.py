@@ -158,4 +158,5 @@ class Trail(Case):
         until(lambda: "penstock_access_file_valid 0\n" in metrics(b))
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -91,6 +91,8 @@ dead show {dead} => withheld
 read-payloads> dead show {dead} => private-text
 key list mail => {dead}
 key release mail k
+cache get mail-cache k => {cached}
+cache invalidate mail-cache k => invalidated
 dead redrive {dead}
 dead redrive --queue mail --all
 dead redrive --queue mail --all --error full
@@ -119,8 +121,12 @@ schedule delete nightly
 throttle create smtp --queue mail --rate 5/s
 throttle list => smtp
 throttle get smtp
-throttle update smtp --rate 2/s
+throttle update smtp --rate 2/s --window 10
+throttle reset smtp
 throttle delete smtp
+enqueue mail-spool t --spool spool
+spool status spool => 0 pending
+spool flush spool => 0 pending
 worker list => mailer
 worker drain mailer
 queue create mail-new
@@ -206,6 +212,8 @@ class LeastPermission(CliCase):
         self.process("mail", {"completed": {"result": b64(SECRET)}})
         ids["dead"] = self.b.enqueue("mail", ROOT, payloadText=SECRET, key="k")
         self.process("mail", {"failed": {"reject": True, "error": {"message": "mailbox full"}}})
+        ids["cached"] = self.b.enqueue("mail-cache", ROOT, cache={"key": "k", "ttl": "24h"})
+        self.process("mail-cache", {"completed": {"result": b64(SECRET)}})
         ids["waiting"] = self.b.enqueue("mail", ROOT, payloadText=SECRET, delay="3600s")
         self.enterContext(self.b.worker("mail", token=ROOT, name="mailer"))
         self.cli("enqueue", "mail-slow", "t", "--delay", "1d", "--stdin-lines", stdin=b"x\n" * 60, token=ROOT)

@@ -180,4 +180,5 @@ class Commands(Case):
         self.assertIsNone(web("new", "old/billing"))
 
 
-main()
+if __name__ == "__main__":
+    main()

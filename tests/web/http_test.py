@@ -332,4 +332,5 @@ class Port(Case):
         self.assertEqual(broker.http("GET", link).body, b"kept")
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -215,4 +215,5 @@ class UrlAndHeaders(InputCase):
         self.assertEqual(self.b.http("GET", f"{path}?wait=7d").status, 200)
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -43,4 +43,5 @@ class JsonLogs(Case):
         self.assertEqual((entry["broker"], entry["resumed"]), (address, "false"))
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -166,4 +166,5 @@ class Cardinality(Case):
         self.assertEqual(len(metrics.values("schedule_ticks_total", outcome="fired")), 200)
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -193,4 +193,5 @@ class Sessions(Case):
         self.assertEqual([caller(broker, other), caller(broker, sign_in(broker))], ["root", "bob"])
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -57,4 +57,5 @@ class States(Case):
         self.assertIn("text/html", page.getheader("Content-Type"))
 
 
-main()
+if __name__ == "__main__":
+    main()

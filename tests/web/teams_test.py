@@ -262,4 +262,5 @@ class OwnTasks(Case):
             self.assertEqual((producer.communicate(timeout=LIMIT)[0], producer.returncode), (b"receipt", 0))
 
 
-main()
+if __name__ == "__main__":
+    main()

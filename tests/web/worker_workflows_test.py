@@ -111,6 +111,7 @@ class Demo(WorkerCase):
         output = self.demo({"large.xml": SUITE.format(failure * 400), "small.xml": SUITE.format(PASSED)}, 0)
         totals = re.findall(r"^(.+?) +(\d+) tests", output, re.MULTILINE)
         self.assertEqual(totals, [("large", "400"), ("small", "1"), ("The whole run", "401")])
+        self.assertIn(f"served from the cache: the result of {output.split()[1]}", output)
         self.assertGreater((self.out / "The-whole-run.html").stat().st_size, 2 << 20)
         suites, join = self.b.web("GetWorkflow", {"taskId": output.split()[1]})["steps"]
         self.assertEqual((suites["completed"], join["dependsOn"]), (2, ["suites"]))

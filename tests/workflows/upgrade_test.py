@@ -1,45 +1,16 @@
 #!/usr/bin/python3
 """Workflows with the brokers and workers of the last release, which has none."""
 
-import os
-import signal
-import subprocess
-import sys
-import tempfile
-from pathlib import Path
+from broker import main, until
 
-from broker import BIN, main, until
-from upgrade import RELEASE, build, git
-
-from workflow_case import WorkflowCase, child, graph, step
-from workflow_cluster import TWO_PARTITIONS, WorkflowCluster
-
-OLD_WORKER = """
-import penstock
-worker = penstock.Worker(queues=["q"])
-
-@worker.task("h")
-def double(number: int) -> int:
-    return 2 * number
-
-worker.run()
-"""
+from old_release import MixedCluster, OldWorkerCase
+from workflow_case import child, graph, step
 
 
-class OldBroker(WorkflowCluster):
-    def upgrade(self, name: str) -> None:
-        self.cluster.end(name, how=signal.SIGTERM)
-        self.cluster.setup["programs"] = str(BIN)
-        self.cluster.start(name)
-        self.cluster.await_well()
-
+class OldBroker(MixedCluster):
     def test_an_old_leader_rejects_workflows_and_never_inherits_one(self) -> None:
-        cluster = self.make(*TWO_PARTITIONS)
-        cluster.setup["programs"] = str(Path(os.environ.get("PENSTOCK_OLD_BIN") or build(RELEASE)).resolve())
-        cluster.start()
-        cluster.begin()
-        self.lead("a", "b")
-        self.upgrade("c")
+        self.begin_mixed()
+        cluster = self.cluster
         spec = {"queue": "q", **graph(step("w", signal="go"), step("a", input="w"))}
         self.use("a")
         plain, run = self.start(child()), self.handler()
@@ -72,22 +43,13 @@ class OldBroker(WorkflowCluster):
         self.verify()
 
 
-class OldWorker(WorkflowCase):
+class OldWorker(OldWorkerCase):
     def test_an_old_worker_runs_graph_steps_but_no_task_with_a_journal(self) -> None:
-        directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        sources = git("archive", RELEASE, "CMakeLists.txt", "LICENSE", "proto", "client/python")
-        subprocess.run(["tar", "-x", "-C", directory], input=sources, check=True)
-        subprocess.run([sys.executable, "-m", "venv", directory / "env"], check=True)
-        python = directory / "env/bin/python"
-        subprocess.run([python, "-m", "pip", "install", "--quiet", directory / "client/python"], check=True)
-
         self.on_disk()
         durable = self.handler(payloadJson={"number": 1})
         durable.apply("s", run={})
         durable.end({"released": {}})
-        environment = {"PENSTOCK_ENDPOINT": f"127.0.0.1:{self.b.grpc_port}"}
-        worker = self.enterContext(subprocess.Popen([python, "-c", OLD_WORKER], env=environment))
-        self.addCleanup(worker.kill)
+        self.start_old_worker()
         first = step("h", forEach="$input", inputs={"number": "$item"})
         second = step("again", forEach="h", inputs={"number": "$item"}, task={"type": "h"})
         self.assertEqual(self.result(self.start(graph(first, second, output="again"), payloadJson=[1, 2])), [4, 8])

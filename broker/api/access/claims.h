@@ -62,6 +62,11 @@ absl::Status CheckClaim(const Grant& grant, const Claim& claim, const std::vecto
 // Claims the filter's queue. A condition on payloads reveals their content, so it also needs read-payloads.
 void ClaimTaskFilter(const v1::TaskFilter& filter, Claim* claim);
 
+// The result cache returns the results of other producers' tasks.
+inline void ClaimCache(const v1::TaskSpec& task, Claim* claim) {
+  if (task.has_cache()) claim->extra.emplace(Right::kReadPayloads, task.queue());
+}
+
 // Dead-lettering enqueues into `target` (empty: none), where the payloads of `source` can then be read.
 void ClaimDeadLetterQueue(const std::string& source, const std::string& target, Claim* claim);
 

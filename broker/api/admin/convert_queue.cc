@@ -384,6 +384,14 @@ void AddToTotals(const QueueView& queue, Time now, v1::QueueStats* totals) {
   totals->set_failed_total(totals->failed_total() + counters.failed_total);
   totals->set_cancelled_total(totals->cancelled_total() + counters.cancelled_total);
   totals->set_dead_total(totals->dead_total() + counters.dead_total);
+  if (queue.times.uses_cache()) {
+    v1::CacheStats& cache = *totals->mutable_cache();
+    cache.set_hits(cache.hits() + queue.times.cache_hits);
+    cache.set_stale(cache.stale() + queue.times.cache_stale);
+    cache.set_joined(cache.joined() + queue.times.cache_joined);
+    cache.set_misses(cache.misses() + queue.times.cache_misses);
+    cache.set_invalidations(cache.invalidations() + queue.times.cache_invalidations);
+  }
   const google::protobuf::Duration& oldest = totals->oldest_age();
   const Span age = queue.oldest_available == kNever ? 0 : now - queue.oldest_available;
   if (age > oldest.seconds() * kSecond + oldest.nanos() / 1'000) SetDuration(age, totals->mutable_oldest_age());

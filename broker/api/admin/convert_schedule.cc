@@ -81,6 +81,8 @@ absl::StatusOr<ScheduledTask> ToScheduledTask(const FieldPath& at, const v1::Tas
   if (spec.has_start_within()) {
     return BadField(FieldPath(at, "start_within"), "must be omitted; set start_within on the schedule instead");
   }
+  if (spec.has_cache())
+    return BadField(FieldPath(at, "cache"), "must be omitted: every tick of a schedule runs its task");
   ASSIGN_OR_RETURN(const Sized<EnqueueCommand> sized, ToTasks(at, spec, limits, now));
   const NewTask& checked = sized.command.tasks.front();
   ScheduledTask task;

@@ -1,5 +1,6 @@
 #include "broker/api/admin/convert_throttle.h"
 
+#include <algorithm>
 #include <memory>
 #include <optional>
 #include <string>
@@ -41,6 +42,41 @@ absl::StatusOr<ThrottleRate> ToRate(const FieldPath& at, const v1::ThrottleRate&
   return rate;
 }
 
+absl::StatusOr<breaker::Settings> ToBreaker(const FieldPath& at, const v1::CircuitBreaker& request) {
+  constexpr int64_t kBreakerWindowMax = 1'000;
+  constexpr size_t kBreakerErrorTypesMax = 100;
+  constexpr size_t kBreakerErrorTypeBytes = 256;
+  breaker::Settings settings;
+  if (request.has_failure_percent()) settings.failure_percent = request.failure_percent();
+  RETURN_IF_ERROR(CheckNumber(FieldPath(at, "failure_percent"), settings.failure_percent, 1, 100));
+  if (request.has_window()) settings.window = request.window();
+  RETURN_IF_ERROR(CheckNumber(FieldPath(at, "window"), settings.window, 1, kBreakerWindowMax));
+  RETURN_IF_ERROR(ReadSpan(FieldPath(at, "open_for"), request.has_open_for(), request.open_for(), kMilli, kDay,
+                           &settings.open_for));
+  settings.max_open_for = std::max(settings.max_open_for, settings.open_for);
+  const FieldPath max_open_for(at, "max_open_for");
+  RETURN_IF_ERROR(
+      ReadSpan(max_open_for, request.has_max_open_for(), request.max_open_for(), kMilli, kDay, &settings.max_open_for));
+  if (settings.max_open_for < settings.open_for) {
+    return BadField(max_open_for, "must not be shorter than open_for; raise it, or lower open_for");
+  }
+  const FieldPath types(at, "error_types");
+  RETURN_IF_ERROR(CheckCount(types, static_cast<size_t>(request.error_types_size()), kBreakerErrorTypesMax));
+  for (int i = 0; i < request.error_types_size(); ++i) {
+    RETURN_IF_ERROR(CheckSize(types.At(i), request.error_types(i), 1, kBreakerErrorTypeBytes));
+    settings.error_types.push_back(request.error_types(i));
+  }
+  return settings;
+}
+
+void FillBreaker(const breaker::Settings& settings, v1::CircuitBreaker* out) {
+  out->set_failure_percent(settings.failure_percent);
+  out->set_window(settings.window);
+  SetDuration(settings.open_for, out->mutable_open_for());
+  SetDuration(settings.max_open_for, out->mutable_max_open_for());
+  out->mutable_error_types()->Assign(settings.error_types.begin(), settings.error_types.end());
+}
+
 // What a new throttle and a changed one have in common. `parent`: where the fields stand; null: in the request itself.
 template <class Request>
 absl::Status ReadCommon(const FieldPath* parent, const Request& request, const ApiLimits& limits,
@@ -62,6 +98,9 @@ absl::Status ReadCommon(const FieldPath* parent, const Request& request, const A
   }
   if (request.has_rate()) {
     ASSIGN_OR_RETURN(change->rate, ToRate(at("rate"), request.rate(), limits));
+  }
+  if (request.has_circuit_breaker()) {
+    ASSIGN_OR_RETURN(change->circuit_breaker, ToBreaker(at("circuit_breaker"), request.circuit_breaker()));
   }
   RETURN_IF_ERROR(CheckSize(at("note"), request.note(), 0, limits.text));
   return absl::OkStatus();
@@ -100,6 +139,9 @@ absl::StatusOr<ThrottleCommand> ToCommand(const v1::UpdateThrottleRequest& reque
     return BadField(FieldPath("max_running"), "cannot be combined with no_max_running");
   }
   if (request.no_rate() && request.has_rate()) return BadField(FieldPath("rate"), "cannot be combined with no_rate");
+  if (request.no_circuit_breaker() && request.has_circuit_breaker()) {
+    return BadField(FieldPath("circuit_breaker"), "cannot be combined with no_circuit_breaker");
+  }
   ThrottleChange change;
   RETURN_IF_ERROR(ReadCommon(nullptr, request, limits, &change));
   const auto give_up = [](bool all, std::string_view field, auto* names) {
@@ -114,8 +156,16 @@ absl::StatusOr<ThrottleCommand> ToCommand(const v1::UpdateThrottleRequest& reque
   RETURN_IF_ERROR(give_up(request.all_keys(), "keys", &change.keys));
   if (request.no_max_running()) change.max_running = 0;
   if (request.no_rate()) change.rate.emplace();
+  change.no_circuit_breaker = request.no_circuit_breaker();
   if (request.has_note()) change.note = request.note();
   return Finish(ThrottleVerb::kUpdate, request.name(), std::move(change));
+}
+
+absl::StatusOr<ThrottleCommand> ToCommand(const v1::ResetThrottleRequest& request, const ApiLimits& limits) {
+  ASSIGN_OR_RETURN(ThrottleCommand command, ToNamedCommand<ThrottleCommand>(ThrottleVerb::kReset, request, limits));
+  RETURN_IF_ERROR(CheckSize(FieldPath("scope"), request.scope(), 0, std::max<size_t>(limits.key, limits.name)));
+  command.scope = request.scope();
+  return command;
 }
 
 void ToProto(const ThrottleView& throttle, v1::Throttle* out) {
@@ -132,6 +182,8 @@ void ToProto(const ThrottleView& throttle, v1::Throttle* out) {
     SetDuration(definition.rate.period, out->mutable_rate()->mutable_period());
     out->mutable_rate()->set_burst(MakeBucket(definition.rate).burst);
   }
+  if (definition.circuit_breaker) FillBreaker(*definition.circuit_breaker, out->mutable_circuit_breaker());
+  out->set_open_circuits(throttle.open_circuits);
   out->set_note(definition.note);
   SetTimestamp(throttle.create_time, out->mutable_create_time());
   SetTimestamp(throttle.update_time, out->mutable_update_time());
@@ -145,6 +197,8 @@ void ToProto(const ThrottleView& throttle, v1::Throttle* out) {
     view->set_state(static_cast<v1::MeterState>(meter.state));
     if (meter.opens != 0) SetTimestamp(meter.opens, view->mutable_open_time());
     view->set_waiting(meter.waiting);
+    view->set_circuit(static_cast<v1::CircuitState>(meter.circuit));
+    view->set_failures(meter.failures);
   }
   out->set_more_meters(throttle.more_meters);
 }

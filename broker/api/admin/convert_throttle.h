@@ -14,6 +14,7 @@ namespace penstock::broker {
 
 absl::StatusOr<ThrottleCommand> ToCommand(const v1::CreateThrottleRequest& request, const ApiLimits& limits);
 absl::StatusOr<ThrottleCommand> ToCommand(const v1::UpdateThrottleRequest& request, const ApiLimits& limits);
+absl::StatusOr<ThrottleCommand> ToCommand(const v1::ResetThrottleRequest& request, const ApiLimits& limits);
 inline auto ToCommand(const v1::GetThrottleRequest& request, const ApiLimits& limits) {
   return ToNamedCommand<ThrottleCommand>(ThrottleVerb::kGet, request, limits);
 }

@@ -70,14 +70,20 @@ v1::Cluster OwnViewOf(const PartAnswer& answer) {
 
 bool IsAway(const absl::Status& status) { return absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status); }
 
-void AddStats(const v1::QueueStats& stats, v1::QueueStats* sum) {
-  const google::protobuf::Descriptor& type = *v1::QueueStats::descriptor();
-  const google::protobuf::Reflection& fields = *v1::QueueStats::GetReflection();
+template <class Stats>
+void AddCountFields(const Stats& stats, Stats* sum) {
+  const google::protobuf::Descriptor& type = *Stats::descriptor();
+  const google::protobuf::Reflection& fields = *Stats::GetReflection();
   for (int i = 0; i < type.field_count(); ++i) {
     const google::protobuf::FieldDescriptor* const field = type.field(i);
     if (field->cpp_type() != google::protobuf::FieldDescriptor::CPPTYPE_UINT64) continue;
     fields.SetUInt64(sum, field, fields.GetUInt64(*sum, field) + fields.GetUInt64(stats, field));
   }
+}
+
+void AddStats(const v1::QueueStats& stats, v1::QueueStats* sum) {
+  AddCountFields(stats, sum);
+  if (stats.has_cache()) AddCountFields(stats.cache(), sum->mutable_cache());
   sum->set_enqueue_rate(sum->enqueue_rate() + stats.enqueue_rate());
   sum->set_finish_rate(sum->finish_rate() + stats.finish_rate());
   if (stats.oldest_age() > sum->oldest_age()) *sum->mutable_oldest_age() = stats.oldest_age();
@@ -91,6 +97,7 @@ void AddBroker(const v1::BrokerStatus& one, v1::BrokerStatus* sum) {
   sum->set_sync_count(sum->sync_count() + one.sync_count());
   sum->set_mailbox_bytes(sum->mailbox_bytes() + one.mailbox_bytes());
   sum->set_throttles_waiting(sum->throttles_waiting() + one.throttles_waiting());
+  sum->set_open_circuits(sum->open_circuits() + one.open_circuits());
   sum->set_cooled_waiting(sum->cooled_waiting() + one.cooled_waiting());
   sum->set_bulk_jobs_running(sum->bulk_jobs_running() + one.bulk_jobs_running());
   if (one.commit_latency_p50() > sum->commit_latency_p50())

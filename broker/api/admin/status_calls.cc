@@ -26,6 +26,7 @@ void FillBroker(const Api& api, const StatusReply& status, v1::BrokerStatus* out
   out->set_epoch(status.epoch);
   out->set_throttles_waiting(static_cast<uint32_t>(std::count_if(status.throttles.begin(), status.throttles.end(),
                                                                  [](const ThrottleLoad& t) { return t.waiting > 0; })));
+  for (const ThrottleLoad& load : status.throttles) out->set_open_circuits(out->open_circuits() + load.open_circuits);
   out->set_cooled_waiting(status.cooled_waiting);
   out->set_bulk_jobs_running(static_cast<uint32_t>(api.bulk_jobs.figures().running));
 }

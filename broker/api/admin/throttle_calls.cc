@@ -44,6 +44,10 @@ void ShowThrottles(const Api&, const ThrottlesReply& reply, v1::ListThrottlesRes
   if (reply.more || shown < reply.throttles.size()) response->set_next_page_token(reply.throttles[shown - 1].name);
 }
 
+void ShowClosedCircuits(const Api&, const ThrottleReply& reply, v1::ResetThrottleResponse* response) {
+  response->set_closed_circuits(reply.closed_circuits);
+}
+
 // --- scopes and routes ---
 
 NameLookup LookUpThrottle(const std::string& name) {
@@ -114,6 +118,9 @@ std::vector<Method> ThrottleMethods() {
           kAsks, Right::kRead, scope::AnyQueue<FilterThrottles>(), route::FanOut<MergeThrottles>(), ShowThrottles)),
       ByCore<v1::DeleteThrottleRequest, v1::DeleteThrottleResponse>(
           kChanges, Right::kAdminister, scope::Named<kThrottleResource>(), route::DeleteByName<kLookUpThrottle>()),
+      ByCore<v1::ResetThrottleRequest, v1::ResetThrottleResponse, ThrottleReply>(
+          kChanges, Right::kOperate, scope::Named<kThrottleResource>(), route::ByName<kLookUpThrottle>(),
+          ShowClosedCircuits),
   });
 }
 

@@ -5,7 +5,9 @@
 #include <memory>
 
 #include "broker/api/fields.h"
+#include "broker/api/result_cache/convert.h"
 #include "broker/api/wire_writer.h"
+#include "broker/api/workflows/specs.h"
 #include "broker/api/workflows/validate.h"
 #include "broker/core/flows/graph.h"
 #include "broker/model/labels.h"
@@ -14,8 +16,6 @@
 #include "common/status.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
-#include "google/protobuf/io/coded_stream.h"
-#include "google/protobuf/io/zero_copy_stream_impl_lite.h"
 #include "xxhash.h"
 
 namespace penstock::broker {
@@ -102,18 +102,6 @@ absl::Status CheckNames(const FieldPath& at, const v1::TaskSpec& spec, const Api
 
 absl::Status RejectParent(const FieldPath& at) {
   return BadField(FieldPath(at, "parent"), "is set by the broker; omit it, and create children with workflow steps");
-}
-
-// Sorts map entries, so that equal graphs have equal bytes.
-std::string CanonicalBytes(const v1::Workflow& workflow) {
-  std::string bytes;
-  {
-    google::protobuf::io::StringOutputStream stream(&bytes);
-    google::protobuf::io::CodedOutputStream coded(&stream);
-    coded.SetSerializationDeterministic(true);
-    workflow.SerializeToCodedStream(&coded);
-  }
-  return bytes;
 }
 
 // Of a spec that has nothing but what most tasks have, in the order of its fields.
@@ -220,7 +208,7 @@ class ContentHash {
   void Add(const v1::TaskSpec& spec, bool same_names) {
     if (!same_names) {
       queue_ = Hash(spec.queue());
-      type_ = spec.has_workflow() ? Hash(CanonicalBytes(spec.workflow())) : Hash(spec.type());
+      type_ = spec.has_workflow() ? Hash(workflows::CanonicalBytes(spec.workflow())) : Hash(spec.type());
     }
     for (uint64_t part : {queue_, type_, Hash(spec.unique_key().key()), Hash(spec.payload())}) Mix(part);
     if (!spec.key().empty()) Mix(Hash(spec.key()));
@@ -246,6 +234,7 @@ absl::StatusOr<Sized<EnqueueCommand>> ConvertTasks(const FieldPath& field, bool 
   Sized<EnqueueCommand> sized;
   std::vector<NewTask>& tasks = sized.command.tasks;
   tasks.resize(count);
+  bool uses_cache = false;
   size_t size = 0;
   for (size_t i = 0; i < count; ++i) {
     const v1::TaskSpec& spec = *specs[i];
@@ -264,6 +253,7 @@ absl::StatusOr<Sized<EnqueueCommand>> ConvertTasks(const FieldPath& field, bool 
     if (spec_size == PlainSize(spec)) continue;
     RETURN_IF_ERROR(ConvertOptions(at, spec, limits, now, &tasks[i]));
     if (spec.has_parent() && !allow_parent) return RejectParent(at);
+    uses_cache |= spec.has_cache();
     if (spec.has_workflow()) {
       RETURN_IF_ERROR(workflows::CheckGraph(at, spec, limits, now));
       tasks[i].labels = flows::kGraphLabel;
@@ -289,6 +279,7 @@ absl::StatusOr<Sized<EnqueueCommand>> ConvertTasks(const FieldPath& field, bool 
   sized.command.content_hash = hash.value();
   sized.command.keepalive = buffer.keepalive();
   sized.bytes = sizeof(EnqueueCommand) + count * sizeof(NewTask) + size;
+  if (uses_cache) RETURN_IF_ERROR(result_cache::AddLookups(field, is_list, specs, limits, &sized));
   return sized;
 }
 
@@ -449,10 +440,11 @@ void ToProto(const SpanEstimate& estimate, v1::TimeEstimate* out) {
 }
 
 // The core has the contract's numbers in words of its own; a reason that the contract gets is one of the core's, too.
-static_assert(static_cast<int>(WaitReason::Code::kQueueFull) == v1::WaitReason::Code_MAX);
+static_assert(static_cast<int>(WaitReason::Code::kCircuitOpen) == v1::WaitReason::Code_MAX);
 
 void ToProto(const ExplainReply& explain, v1::ExplainTaskResponse* out) {
   out->set_state(ToProto(explain.state));
+  out->set_cache(explain.cache);
   for (const WaitReason& reason : explain.reasons) {
     v1::WaitReason* shown = out->add_reasons();
     shown->set_code(static_cast<v1::WaitReason::Code>(reason.code));
@@ -472,6 +464,14 @@ void ToProto(const EnqueueResult& result, v1::EnqueueResult* out) {
   out->set_task_id(result.task.ToString());
   out->set_duplicate(result.duplicate);
   out->set_replaced(result.replaced);
+}
+
+void ToProto(const EnqueueReply& reply, RepeatedPtrField<v1::EnqueueResult>* out) {
+  out->Reserve(static_cast<int>(reply.results.size()));
+  for (const EnqueueResult& result : reply.results) ToProto(result, out->Add());
+  for (const result_cache::LookupReply& lookup : reply.cache_lookups) {
+    result_cache::ShowLookup(lookup, out->Mutable(static_cast<int>(lookup.index))->mutable_cache());
+  }
 }
 
 absl::Status CheckPartition(const FieldPath& field, std::string_view queue, const ApiLimits& limits) {

@@ -97,6 +97,8 @@ absl::StatusOr<RetryPolicyChange> ToRetryPolicyChange(const FieldPath& field, co
 void ToProto(const RetryPolicy& policy, v1::RetryPolicy* out);
 
 void ToProto(const EnqueueResult& result, v1::EnqueueResult* out);
+// REQUIRES: `out` is empty.
+void ToProto(const EnqueueReply& reply, google::protobuf::RepeatedPtrField<v1::EnqueueResult>* out);
 void ToProto(const ExplainReply& explain, v1::ExplainTaskResponse* out);
 // REQUIRES: it is known.
 void ToProto(const SpanEstimate& estimate, v1::TimeEstimate* out);

@@ -35,6 +35,7 @@ absl::StatusOr<v1::TaskSpec> SpecToRerun(v1::Task task) {
   v1::TaskSpec spec = std::move(*task.mutable_spec());
   workflows::ClearShownType(&spec);
   spec.clear_parent();
+  spec.clear_cache();
   spec.clear_start();
   spec.clear_expire_time();
   // The old task may still have such a key.

@@ -5,6 +5,7 @@
 
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
+#include "broker/api/result_cache/convert.h"
 #include "broker/api/search/search_calls.h"
 #include "broker/api/tasks/task_reader.h"
 #include "broker/api/tasks/task_walk.h"
@@ -17,10 +18,13 @@ namespace {
 
 void ShowResult(const Api&, const EnqueueReply& reply, v1::EnqueueResponse* response) {
   for (const EnqueueResult& result : reply.results) ToProto(result, response->mutable_result());
+  for (const result_cache::LookupReply& lookup : reply.cache_lookups) {
+    result_cache::ShowLookup(lookup, response->mutable_result()->mutable_cache());
+  }
 }
 
 void ShowResults(const Api&, const EnqueueReply& reply, v1::EnqueueManyResponse* response) {
-  for (const EnqueueResult& result : reply.results) ToProto(result, response->add_results());
+  ToProto(reply, response->mutable_results());
 }
 
 // Asks the core for a task, then calls `read` in the pool with what it said and a reader of the store as it then was.
@@ -76,12 +80,14 @@ void ListTaskLogLines(Api& api, const v1::ListTaskLogLinesRequest& request, v1::
 void ClaimEnqueue(const v1::EnqueueRequest& request, Claim* claim) {
   claim->queues = {request.task().queue()};
   workflows::ClaimGraph(request.task(), claim);
+  ClaimCache(request.task(), claim);
 }
 
 constexpr auto kClaimQueuesOfTasks = [](const auto& request, Claim* claim) {
   for (const v1::TaskSpec& task : request.tasks()) {
     if (claim->queues.empty() || claim->queues.back() != task.queue()) claim->queues.push_back(task.queue());
     if (task.has_workflow()) workflows::ClaimGraph(task, claim);
+    ClaimCache(task, claim);
   }
 };
 
@@ -116,7 +122,7 @@ void ClaimUpdateTask(const v1::UpdateTaskRequest& request, Claim* claim) {
 // The tasks that fill a throttle may belong to other queues.
 void FilterExplanation(const Grant&, v1::ExplainTaskResponse* response) {
   for (v1::WaitReason& reason : *response->mutable_reasons()) {
-    if (reason.code() == v1::WaitReason::CODE_THROTTLED) reason.clear_task_ids();
+    if (!reason.throttle().empty()) reason.clear_task_ids();
   }
 }
 
@@ -159,6 +165,12 @@ std::vector<Method> TaskMethods() {
                                                          RerunTask),
       Unary<v1::CreateResultLinkRequest, v1::CreateResultLinkResponse>(kChanges, Right::kReadPayloads, scope::Task(),
                                                                        route::ByTask(), CreateResultLink),
+      ByCore<v1::GetCachedResultRequest, v1::GetCachedResultResponse, result_cache::CachedResult>(
+          kAsks, Right::kReadPayloads, scope::Queue(), route::ByQueue(),
+          [](auto&, auto& reply, auto* out) { result_cache::ShowCachedResult(reply, out->mutable_cached()); }),
+      ByCore<v1::InvalidateCacheRequest, v1::InvalidateCacheResponse, result_cache::InvalidateReply>(
+          kChanges, Right::kOperate, scope::Queue(), route::ByQueue(),
+          [](auto&, auto& reply, auto* out) { out->set_found(reply.found); }),
   };
 }
 

@@ -315,7 +315,7 @@ void TaskReader::FillEnd(const TaskSnapshot& snapshot, const TaskParts& parts, v
   out->set_attempt(static_cast<int32_t>(snapshot.attempt));
   SetTimestamp(snapshot.end_time, out->mutable_end_time());
   if (parts.result && snapshot.state == State::kCompleted) {
-    out->set_result(snapshot.result);
+    out->set_result(snapshot.result());
     out->set_result_content_type(snapshot.result_content_type);
   }
 }

@@ -9,12 +9,13 @@ namespace penstock::broker {
 TaskWatch::TaskWatch(ApiContext& context, std::shared_ptr<Listener> listener)
     : context_(context), poster_(context.door, *this), listener_(std::move(listener)) {}
 
-void TaskWatch::Start(TaskId task, bool only_end) {
+void TaskWatch::Start(TaskId task, bool only_end, bool until_failure) {
   ticket_ = context_.tickets.AddLasting(shared_from_this());
   WatchTaskCommand command;
   command.ticket = ticket_;
   command.task = task;
   command.only_end = only_end;
+  command.until_failure = until_failure;
   const absl::Status status = context_.door.Post(command, kSmallCommandBytes);
   if (!status.ok()) Hear(status, {});
 }
@@ -38,14 +39,16 @@ void TaskWatch::Hear(const absl::Status& status, TaskSnapshot snapshot) {
 
 void TaskWatch::ReadNewest() {
   TaskSnapshot snapshot;
+  bool admitted = false;
   {
     MutexLock lock(mu_);
     if (busy_ || !newest_ || listener_ == nullptr) return;
     busy_ = true;
+    admitted = std::exchange(admitted_, true);
     snapshot = *std::exchange(newest_, std::nullopt);
   }
-  const absl::Status refused =
-      context_.Read([self = shared_from_this(), snapshot = std::move(snapshot)](std::unique_ptr<TaskReader> reader) {
+  const absl::Status refused = context_.Read(
+      [self = shared_from_this(), snapshot = std::move(snapshot)](std::unique_ptr<TaskReader> reader) {
         const std::shared_ptr<Listener> to = self->listener();
         if (to == nullptr) return;
         v1::Task task;
@@ -53,7 +56,8 @@ void TaskWatch::ReadNewest() {
             reader == nullptr ? StoppingError() : reader->Read(snapshot, {.attempts = true, .result = true}, &task);
         if (!status.ok()) return self->Fail(status);
         to->OnTask(task, IsFinal(static_cast<State>(task.state())));
-      });
+      },
+      admitted);
   if (!refused.ok()) Fail(refused);
 }
 

@@ -31,7 +31,7 @@ class TaskWatch final : public Waiter, private CommandPoster::Owner, public std:
 
   TaskWatch(ApiContext& context, std::shared_ptr<Listener> listener);
 
-  void Start(TaskId task, bool only_end);
+  void Start(TaskId task, bool only_end, bool until_failure = false);
   // Ready for the next change.
   void Next();
   // No more is wanted; tells the core. Safe twice.
@@ -56,6 +56,8 @@ class TaskWatch final : public Waiter, private CommandPoster::Owner, public std:
   std::optional<TaskSnapshot> newest_ ABSL_GUARDED_BY(mu_);
   bool busy_ ABSL_GUARDED_BY(mu_) = false;  // from the start of a read until Next
   bool over_ ABSL_GUARDED_BY(mu_) = false;  // the core says no more
+  // Only the first read counts against limits.reads, because one event wakes all watchers of a task at once.
+  bool admitted_ ABSL_GUARDED_BY(mu_) = false;
 };
 
 }  // namespace penstock::broker

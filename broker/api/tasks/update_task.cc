@@ -27,7 +27,8 @@ const std::vector<std::string_view>& Changeable() {
     const google::protobuf::Descriptor& spec = *v1::TaskSpec::descriptor();
     for (int i = 0; i < spec.field_count(); ++i) {
       const std::string_view name = spec.field(i)->name();
-      if (name != "type" && name != "unique_key" && name != "key" && name != "workflow" && name != "parent")
+      if (name != "type" && name != "unique_key" && name != "key" && name != "workflow" && name != "parent" &&
+          name != "cache")
         all->push_back(name);
     }
     return all;
@@ -143,6 +144,10 @@ absl::StatusOr<std::vector<std::string>> ChangedFields(const v1::UpdateTaskReque
   if (request.spec().has_workflow()) {
     return BadField(FieldPath(FieldPath("spec"), "workflow"), "cannot be changed; enqueue a new workflow instead");
   }
+  if (request.spec().has_cache()) {
+    return BadField(FieldPath(FieldPath("spec"), "cache"),
+                    "cannot be changed; invalidate the key and enqueue a new task");
+  }
   for (std::string_view field : Changeable()) {
     if (IsSet(request.spec(), field)) fields.emplace_back(field);
   }
@@ -174,6 +179,11 @@ absl::StatusOr<Sized<UpdateTaskCommand>> ToCommand(const v1::UpdateTaskRequest& 
   };
   if (named("expire_time") && request.spec().has_expire_time()) spec.clear_start_within();
   if (named("start_within") && request.spec().has_start_within()) spec.clear_expire_time();
+  // The task would no longer compute what its cache key stands for, or would keep new callers waiting.
+  if (starts_anew || named("queue") || named("group") || named("payload") || named("content_type") ||
+      named("headers")) {
+    spec.clear_cache();
+  }
   google::protobuf::util::FieldMaskUtil::MergeOptions options;
   options.set_replace_message_fields(true);
   options.set_replace_repeated_fields(true);

@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -9,12 +10,17 @@
 namespace penstock::broker {
 namespace {
 
+bool HasFailedAttempt(const v1::Task& task) {
+  return std::any_of(task.attempts().begin(), task.attempts().end(),
+                     [](const v1::Attempt& attempt) { return attempt.outcome() == v1::ATTEMPT_OUTCOME_FAILED; });
+}
+
 // One WaitTask call: ends with the task, the timeout, the caller or the broker, whichever comes first. Its watch owns
 // it until then.
 class TaskWaiter final : public OpenCall, public TaskWatch::Listener, public std::enable_shared_from_this<TaskWaiter> {
  public:
-  TaskWaiter(ApiContext& context, TaskId task, v1::WaitTaskResponse* response, Call& call)
-      : context_(context), task_(task), response_(*response), call_(call) {}
+  TaskWaiter(ApiContext& context, TaskId task, bool until_failure, v1::WaitTaskResponse* response, Call& call)
+      : context_(context), task_(task), until_failure_(until_failure), response_(*response), call_(call) {}
 
   void Start(Span timeout) {
     watch_ = std::make_shared<TaskWatch>(context_, shared_from_this());
@@ -22,7 +28,7 @@ class TaskWaiter final : public OpenCall, public TaskWatch::Listener, public std
       if (const auto waiting = weak.lock()) waiting->OnWake();
     });
     context_.calls.Add(shared_from_this(), call_.pass());
-    watch_->Start(task_, true);
+    watch_->Start(task_, /*only_end=*/true, until_failure_);
     std::optional<absl::Status> end;
     {
       MutexLock lock(mu_);
@@ -33,7 +39,7 @@ class TaskWaiter final : public OpenCall, public TaskWatch::Listener, public std
   }
 
   void OnTask(v1::Task task, bool finished) override {
-    if (!finished) return watch_->Next();
+    if (!finished && !(until_failure_ && HasFailedAttempt(task))) return watch_->Next();
     if (Claim()) Answer(std::move(task));
   }
   void OnWatchFailed(const absl::Status& status) override {
@@ -81,6 +87,7 @@ class TaskWaiter final : public OpenCall, public TaskWatch::Listener, public std
 
   ApiContext& context_;
   const TaskId task_;
+  const bool until_failure_;
   v1::WaitTaskResponse& response_;
   Call& call_;
   std::shared_ptr<TaskWatch> watch_;  // constant after Start
@@ -97,7 +104,7 @@ class TaskWaiter final : public OpenCall, public TaskWatch::Listener, public std
 void WaitTask(Api& api, const v1::WaitTaskRequest& request, v1::WaitTaskResponse* response, Call& call) {
   const auto wait = ToWait(request, api.context.limits);
   if (!wait.ok()) return call.End(wait.status());
-  std::make_shared<TaskWaiter>(api.context, wait->task, response, call)->Start(wait->timeout);
+  std::make_shared<TaskWaiter>(api.context, wait->task, request.until_failure(), response, call)->Start(wait->timeout);
 }
 
 }  // namespace penstock::broker

@@ -108,6 +108,11 @@ absl::Status ConvertEnqueue(const FieldPath& at, const v1::TaskOutcome::Complete
   RETURN_IF_ERROR(CheckCount(FieldPath(at, "enqueue"), static_cast<size_t>(completed.enqueue_size()),
                              limits.enqueued_by_completion));
   ASSIGN_OR_RETURN(Sized<EnqueueCommand> sized, ToTasks(FieldPath(at, "enqueue"), completed.enqueue(), limits, now));
+  if (!sized.command.cache_lookups.empty()) {
+    const FieldPath task(at, "enqueue", static_cast<int>(sized.command.cache_lookups.front().index));
+    return BadField(FieldPath(task, "cache"),
+                    "is not allowed in a completion; omit it, or enqueue the task with a client");
+  }
   const auto kept = std::make_shared<const EnqueueCommand>(std::move(sized.command));
   outcome->enqueue = {kept, &kept->tasks};
   return absl::OkStatus();

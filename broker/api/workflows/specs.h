@@ -3,6 +3,10 @@
 
 // Converts between the stored spec of a graph and the form that reads return. Other specs are left unchanged.
 
+#include <string>
+
+#include "google/protobuf/io/coded_stream.h"
+#include "google/protobuf/io/zero_copy_stream_impl_lite.h"
 #include "penstock/v1/task.pb.h"
 
 namespace penstock::broker::workflows {
@@ -23,6 +27,18 @@ inline void ClearStepPayloads(v1::TaskSpec* spec) {
     step.mutable_task()->clear_payload();
     ClearStepPayloads(step.mutable_task());
   }
+}
+
+// Sorts map entries, so that equal graphs have equal bytes.
+inline std::string CanonicalBytes(const v1::Workflow& workflow) {
+  std::string bytes;
+  {
+    google::protobuf::io::StringOutputStream stream(&bytes);
+    google::protobuf::io::CodedOutputStream coded(&stream);
+    coded.SetSerializationDeterministic(true);
+    workflow.SerializeToCodedStream(&coded);
+  }
+  return bytes;
 }
 
 // For lists. Unlike clear_steps, this frees the memory.

@@ -60,6 +60,9 @@ class Validator {
     if (spec.has_unique_key()) {
       return BadField(FieldPath(at, "unique_key"), "is not allowed on a child; set it on the workflow instead");
     }
+    if (spec.has_cache()) {
+      return BadField(FieldPath(at, "cache"), "is not allowed on a child; set it on the workflow instead");
+    }
     RETURN_IF_ERROR(CheckTaskOptions(at, spec, limits_, now_));
     for (const Ancestor& ancestor : ancestors_) {
       if (spec.key().empty() || ancestor.key != spec.key() || ancestor.queue != queue) continue;

@@ -74,6 +74,7 @@ constexpr auto kClaimLeasedTask = [](const auto& request, Claim* claim) {
 void ClaimValidateWorkflow(const v1::ValidateWorkflowRequest& request, Claim* claim) {
   claim->queues = {request.task().queue()};
   workflows::ClaimGraph(request.task(), claim);
+  ClaimCache(request.task(), claim);
 }
 
 void ClaimSignalTask(const v1::SignalTaskRequest& request, Claim* claim) {

@@ -144,6 +144,16 @@ records::ThrottleRecord ToRecord(const ThrottleView& throttle, ThrottleId id, co
   record.set_rate_tasks(definition.rate.tasks);
   record.set_rate_period(definition.rate.period);
   record.set_rate_burst(definition.rate.burst);
+  if (const auto& settings = definition.circuit_breaker) {
+    records::ThrottleRecord::Breaker* stored = record.mutable_breaker();
+    stored->set_failure_percent(settings->failure_percent);
+    stored->set_window(settings->window);
+    stored->set_open_for(settings->open_for);
+    stored->set_max_open_for(settings->max_open_for);
+    stored->mutable_error_types()->Assign(settings->error_types.begin(), settings->error_types.end());
+  } else {
+    record.clear_breaker();
+  }
   record.set_note(definition.note);
   record.set_create_time(throttle.create_time);
   record.set_update_time(throttle.update_time);
@@ -159,6 +169,12 @@ void ReadRecord(const records::ThrottleRecord& record, ThrottleView* throttle) {
   definition.per = static_cast<ThrottlePer>(record.per() != 0 ? record.per() : record.per_of_parts());
   definition.max_running = record.max_running();
   definition.rate = {record.rate_tasks(), record.rate_period(), record.rate_burst()};
+  if (record.has_breaker()) {
+    const records::ThrottleRecord::Breaker& stored = record.breaker();
+    definition.circuit_breaker =
+        breaker::Settings{stored.failure_percent(), stored.window(), stored.open_for(), stored.max_open_for()};
+    definition.circuit_breaker->error_types.assign(stored.error_types().begin(), stored.error_types().end());
+  }
   definition.note = record.note();
   throttle->create_time = record.create_time();
   throttle->update_time = record.update_time();

@@ -33,6 +33,7 @@ absl::Status Throttles::Restore(const StoreReader& store) {
     return absl::OkStatus();
   };
   RETURN_IF_ERROR(ScanEach(store, Family::kMeta, keys.First('l'), keys.Past('l'), load));
+  RETURN_IF_ERROR(meters_.circuits().Restore(store));
   meters_.Restore();
   return absl::OkStatus();
 }
@@ -87,11 +88,16 @@ absl::Status Throttles::Change(const ThrottleCommand& command, ThrottleReply* re
       RETURN_IF_ERROR(Update(*command.change, "", &found->second));
       context_.Fact(LogFact::Kind::kThrottleChanged, FormatLogMessage("updated throttle={}", command.name));
       break;
+    case ThrottleVerb::kReset: {
+      ASSIGN_OR_RETURN(reply->closed_circuits, Reset(found->second, command.scope));
+      return absl::OkStatus();
+    }
     case ThrottleVerb::kDelete: {
       const ThrottleId id = found->second.id;
       throttles_.erase(found);
       context_.commit.Delete(Family::kMeta, context_.keys.Throttle(command.name));
       rules_.Remove(id);
+      meters_.circuits().Remove(id);
       meters_.Recount(id, true);
       context_.Fact(LogFact::Kind::kThrottleChanged, FormatLogMessage("deleted throttle={}", command.name));
       return absl::OkStatus();
@@ -111,9 +117,11 @@ absl::Status Throttles::Update(const ThrottleChange& change, std::string_view at
   if (change.max_running) definition.max_running = *change.max_running;
   if (change.rate) definition.rate = *change.rate;
   if (change.note) definition.note = *change.note;
+  if (change.circuit_breaker || change.no_circuit_breaker) definition.circuit_breaker = change.circuit_breaker;
   RETURN_IF_ERROR(Validate(definition, at));
   const ThrottleDefinition& before = throttle->view.definition;
   const bool new_rate = definition.rate != before.rate || definition.per != before.per;
+  if (!definition.circuit_breaker || definition.per != before.per) meters_.circuits().Remove(throttle->id);
   throttle->view.definition = std::move(definition);
   throttle->view.update_time = context_.now.wall;
   context_.Put(Family::kMeta, context_.keys.Throttle(throttle->view.name),
@@ -121,6 +129,25 @@ absl::Status Throttles::Update(const ThrottleChange& change, std::string_view at
   rules_.Set(throttle->id, throttle->view.name, throttle->view.definition);
   meters_.Recount(throttle->id, new_rate);
   return absl::OkStatus();
+}
+
+absl::StatusOr<uint64_t> Throttles::Reset(const Throttle& throttle, const std::string& scope) {
+  const ThrottleDefinition& definition = throttle.view.definition;
+  if (!definition.circuit_breaker) {
+    return absl::FailedPreconditionError(
+        fmt::format("throttle {} has no circuit breaker to reset", throttle.view.name));
+  }
+  if (scope.empty()) return meters_.circuits().Reset(throttle.id, std::nullopt);
+  if (definition.per == ThrottlePer::kAll) {
+    return InvalidField("scope", "must be empty, because the throttle has one circuit for all its tasks");
+  }
+  uint64_t number = NameHash(scope);
+  if (definition.per == ThrottlePer::kType) number = context_.state.FindBaseType(scope).value();
+  if (definition.per == ThrottlePer::kQueue) {
+    const QueueState* queue = context_.state.FindQueue(scope);
+    number = queue == nullptr ? 0 : queue->id.value();
+  }
+  return meters_.circuits().Reset(throttle.id, number);
 }
 
 void Throttles::Answer(const ListThrottlesCommand& command) {
@@ -146,7 +173,9 @@ void Throttles::FindSamples(const Throttle& throttle, ThrottleView* view) {
   const ThrottlePer per = throttle.view.definition.per;
   if (view->meters.empty() || (per != ThrottlePer::kGroup && per != ThrottlePer::kKey)) return;
   absl::flat_hash_map<uint64_t, MeterView*> nameless;
-  for (MeterView& meter : view->meters) nameless[meter.scope_number] = &meter;
+  for (MeterView& meter : view->meters) {
+    if (meter.scope.empty()) nameless[meter.scope_number] = &meter;
+  }
   const ThrottleDefinition& definition = throttle.view.definition;
   for (const std::string& name : per == ThrottlePer::kGroup ? definition.groups : definition.keys) {
     auto found = nameless.find(NameHash(name));

@@ -40,6 +40,8 @@ class Throttles {
   absl::Status Change(const ThrottleCommand& command, ThrottleReply* reply);
   // All or nothing. `throttle` may be a new one; `at`: see Validate.
   absl::Status Update(const ThrottleChange& change, std::string_view at, Throttle* throttle);
+  // Returns how many circuits were open or half-open.
+  absl::StatusOr<uint64_t> Reset(const Throttle& throttle, const std::string& scope);
   ThrottleId NewId();
   // With a task for each group or key, so that the edge can tell its name.
   ThrottleView Describe(const Throttle& throttle, size_t max_meters);

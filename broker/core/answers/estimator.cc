@@ -350,6 +350,7 @@ SpanEstimate Estimator::DrainedIn(const QueueState& queue) {
     const double waiting = static_cast<double>(Waiting(lane));
     if (waiting == 0 || type.empty()) continue;
     const TaskPlace place = dispatcher_.deliverer().PlaceOf(lane, type);
+    if (dispatcher_.meters().HasOpenCircuit(place)) return {};
     Span wait = std::max<Span>(dispatcher_.meters().LeftAloneUntil(place) - context_.now.wall, 0);
     if (lane.hold() != nullptr && context_.state.FindLease(lane.hold()->task) == nullptr) {
       if (lane.hold()->due >= flows::kIndefinite) return {};  // a dead task keeps its key until somebody does something
@@ -448,7 +449,7 @@ SpanEstimate Estimator::DrainedIn(const Lane& lane) {
   if (type.empty() && runs) type = lease->type;
   if (type.empty()) return {};
   const Time opens = dispatcher_.meters().LeftAloneUntil(dispatcher_.deliverer().PlaceOf(lane, type));
-  if (opens == kNever) return {};
+  if (opens == kNever || dispatcher_.meters().HasOpenCircuit(dispatcher_.deliverer().PlaceOf(lane, type))) return {};
   const double slots = dispatcher_.FindWorkers(*lane.queue, type).fitting.slots;
   if (slots == 0) return {};
   const RunSketch* sketch = SketchOf(type);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "broker/core/flows/json_values.h"
+#include "broker/core/result_cache/entries.h"
 #include "broker/core/tasks/last_attempt.h"
 #include "broker/model/labels.h"
 #include "common/status.h"
@@ -39,6 +40,7 @@ bool EndsByItself(const WaitReason& reason) {
     case Code::kWorkersDraining:
     case Code::kBrokerStopping:
     case Code::kSuspect:
+    case Code::kCircuitOpen:
       return false;
     case Code::kKeyHeld:
       return reason.until != kNever;
@@ -91,6 +93,7 @@ WaitReason Explainer::Paused(std::string text, Time until) const {
 void Explainer::Answer(const ExplainTaskCommand& command) {
   auto reply = Explain(command.task);
   if (!reply.ok()) return context_.ReplyTo(command.ticket, reply.status());
+  if (!IsFinal(reply->state)) reply->cache = result_cache::Entries(context_, lifecycle_).Describe(command.task);
   context_.ReplyTo(command.ticket, *std::move(reply));
 }
 
@@ -369,7 +372,13 @@ void Explainer::AddMeters(const Lifecycle::StoredTask& task, const Lane& lane, s
     WaitReason reason = Reason(closed.state == MeterState::kCooled ? Code::kCooling : Code::kThrottled,
                                meters.Explain(closed), closed.opens);
     reason.throttle = meters.ThrottleOf(closed);
-    if (closed.state == MeterState::kFull) reason.tasks = meters.RunningOf(closed.key, kTasksShown);
+    if (closed.by_circuit) {
+      reason.code = Code::kCircuitOpen;
+      reason.tasks = meters.circuits().Find(closed.key)->probes;
+      reason.tasks.resize(std::min(reason.tasks.size(), kTasksShown));
+    } else if (closed.state == MeterState::kFull) {
+      reason.tasks = meters.RunningOf(closed.key, kTasksShown);
+    }
     reasons->push_back(std::move(reason));
   }
 }

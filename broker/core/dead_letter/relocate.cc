@@ -29,6 +29,8 @@ Relocated Relocate(const Lifecycle::StoredTask& task, v1::TaskSpec* spec, const 
   relocated.terms.unique_waiting = false;
   if (spec->has_unique_key()) (*spec->mutable_headers())[kFormerUniqueKeyHeader] = spec->unique_key().key();
   spec->clear_unique_key();
+  relocated.terms.cached = false;
+  spec->clear_cache();
 
   relocated.terms.life_timeout = life_timeout;
   relocated.terms.follows_retention = target.metadata->message_retention != 0;

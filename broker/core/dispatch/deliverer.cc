@@ -405,7 +405,7 @@ void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, cons
     lifecycle_.ReleaseKeyOfWaiting(queue.id, loan.task, extras);
     lease.has_unique_key = false;
   }
-  if (meters_.any()) lease.metered = meters_.Take(PlaceOf(*lane, loan.type), extras.cost);
+  if (meters_.any()) lease.metered = meters_.Take(PlaceOf(*lane, loan.type), extras.cost, &lease);
   if (queue.shared) {
     lease.group = lane->group;
     lease.charged = expected_;

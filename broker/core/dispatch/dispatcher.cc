@@ -438,7 +438,7 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
 }
 
 void Dispatcher::Settle(const Lease& lease) {
-  if (lease.metered) meters_.GiveBack(Meters::PlaceOf(context_.state, lease), lease.cost);
+  if (lease.metered) meters_.GiveBack(Meters::PlaceOf(context_.state, lease), lease.cost, &lease);
   if (lease.charged == 0) return;
   const Span used = lease.started ? std::max<Span>(context_.now.wall - lease.start_time, 1) : 0;
   ready_.Settle(lease.queue, lease.group, lease.charged, used);

@@ -122,6 +122,9 @@ class Dispatcher : public SessionObserver {
     if (lease.charged > 0) ready_.Learn(lease.type, run_duration);
     context_.state.AddRun(context_.state.BaseType(lease.type), run_duration);
   }
+  breaker::RetryTerms CountOutcome(const Lease& lease, const ErrorText* error) override {
+    return meters_.CountOutcome(lease, error);
+  }
   void HandlerCools(const Lease& lease, CoolScope scope, Time until, SessionMessage* message) override {
     cooldowns_.Start(lease, scope, until, message);
   }

@@ -22,6 +22,14 @@ const ThrottleRule kLeftAlone;
 
 }  // namespace
 
+Meters::Meters(CoreContext& context, Lifecycle& lifecycle, const ThrottleRules& rules)
+    : context_(context),
+      lifecycle_(lifecycle),
+      rules_(rules),
+      circuits_(context, lifecycle, rules, [this](const MeterKey& key) {
+        if (Meter* meter = Find(key)) NoteOpening(key, *meter);
+      }) {}
+
 Meters::Meter& Meters::At(const MeterKey& key) {
   std::unique_ptr<Meter>& meter = meters_[key];
   if (meter == nullptr) {
@@ -116,6 +124,7 @@ MeterVerdict Meters::Judge(const ThrottleRule& rule, const MeterKey& key, uint16
   verdict.whole_class = key.throttle == kCooledQueue || key.throttle == kCooledType ||
                         key.throttle == kCooledQueueType || key.throttle == kPausedType ||
                         (key.throttle.value() >= kThrottleIdsBegin && !rule.is_apart());
+  if (rule.circuit_breaker && BlockedByCircuit(&verdict)) return verdict;
   const Time now = context_.now.wall;
   const Meter* meter = Find(key);
   if (cost == 0) cost = meter == nullptr ? 1 : meter->need;
@@ -134,6 +143,27 @@ MeterVerdict Meters::Judge(const ThrottleRule& rule, const MeterKey& key, uint16
     }
   }
   return verdict;
+}
+
+bool Meters::BlockedByCircuit(MeterVerdict* verdict) const {
+  const breaker::Circuit* circuit = circuits_.Find(verdict->key);
+  if (circuit == nullptr || circuit->closed()) return false;
+  const bool open = circuit->StateAt(context_.now.wall) == breaker::CircuitState::kOpen;
+  if (!open && circuit->FreeProbes() > 0) return false;
+  verdict->state = open ? MeterState::kCooled : MeterState::kFull;
+  verdict->opens = open ? circuit->open_until : 0;
+  verdict->by_circuit = true;
+  return true;
+}
+
+bool Meters::HasOpenCircuit(const TaskPlace& place) {
+  bool open = false;
+  ForEachCounting(place, [&](const ThrottleRule&, const MeterKey& key) {
+    const breaker::Circuit* circuit = circuits_.Find(key);
+    open = circuit != nullptr && !circuit->closed();
+    return !open;
+  });
+  return open;
 }
 
 MeterVerdict Meters::JudgeByKey(const MeterKey& key, uint16_t cost) {
@@ -178,6 +208,7 @@ std::vector<TaskId> Meters::RunningOf(const MeterKey& key, size_t max) {
 std::vector<Meters::Pace> Meters::PacesOf(const TaskPlace& place) {
   std::vector<Pace> paces;
   ForEachCounting(place, [&](const ThrottleRule& rule, const MeterKey& key) {
+    if (rule.max_running == 0 && rule.bucket.interval == 0) return true;
     const Load load = LoadOf(rule.id);
     const double cost = load.taken == 0 ? 1 : static_cast<double>(load.cost) / static_cast<double>(load.taken);
     Pace& pace = paces.emplace_back();
@@ -216,6 +247,9 @@ std::vector<Meters::Capacity> Meters::CapacitiesOf(const TaskPlace& place, Span 
     const Load load = LoadOf(rule.id);
     const double cost = load.cost == 0 ? 1 : static_cast<double>(load.cost) / static_cast<double>(load.taken);
     capacity.tasks = static_cast<uint64_t>(std::max(static_cast<double>(units) / cost, 1.0));
+    if (const breaker::Circuit* circuit = circuits_.Find(key); circuit != nullptr && !circuit->closed()) {
+      capacity.tasks = std::min<uint64_t>(capacity.tasks, circuit->FreeProbes());
+    }
     return true;
   });
   return capacities;
@@ -237,6 +271,7 @@ void Meters::Wait(const MeterVerdict& closed, const Parked& waiter) {
 }
 
 void Meters::Wake() {
+  if (circuits_.next_expiry() <= context_.now.wall) circuits_.Expire();
   while (!wakes_.empty() && wakes_.begin()->first <= context_.now.wall) {
     const MeterKey key = wakes_.begin()->second;
     Meter& meter = At(key);
@@ -299,13 +334,17 @@ TaskPlace Meters::PlaceOf(CoreState& state, QueueId queue, const QueuePart& part
   return {queue, part.scope == CoolScope::kType ? state.FindBaseType(part.name) : TypeId(), name, name};
 }
 
-bool Meters::Take(const TaskPlace& place, uint16_t cost) {
+bool Meters::Take(const TaskPlace& place, uint16_t cost, const Lease* lease) {
   bool counted = false;
   const Time now = context_.now.wall;
   ForEachCounting(place, [&](const ThrottleRule& rule, const MeterKey& key) {
     Load& load = loads_[rule.id];
     ++load.taken;
     load.cost += cost;
+    if (rule.circuit_breaker && lease != nullptr) {
+      circuits_.AddLease(key, *lease);
+      counted = true;
+    }
     if (rule.max_running > 0) {
       Meter& meter = At(key);
       meter.running += cost;
@@ -323,8 +362,9 @@ bool Meters::Take(const TaskPlace& place, uint16_t cost) {
   return counted;
 }
 
-void Meters::GiveBack(const TaskPlace& place, uint16_t cost) {
+void Meters::GiveBack(const TaskPlace& place, uint16_t cost, const Lease* lease) {
   ForEachCounting(place, [&](const ThrottleRule& rule, const MeterKey& key) {
+    if (rule.circuit_breaker && lease != nullptr) circuits_.RemoveLease(key, lease->task);
     if (rule.max_running == 0) return true;
     Meter* meter = Find(key);
     if (meter == nullptr) return true;
@@ -335,6 +375,18 @@ void Meters::GiveBack(const TaskPlace& place, uint16_t cost) {
     DropIfIdle(key);
     return true;
   });
+}
+
+breaker::RetryTerms Meters::CountOutcome(const Lease& lease, const ErrorText* error) {
+  breaker::RetryTerms all;
+  if (error == nullptr && circuits_.empty()) return all;
+  ForEachCounting(PlaceOf(context_.state, lease), [&](const ThrottleRule& rule, const MeterKey& key) {
+    if (!rule.circuit_breaker) return true;
+    const breaker::RetryTerms one = circuits_.Count(rule, key, lease, error);
+    all = {all.refund || one.refund, std::max(all.not_before, one.not_before)};
+    return true;
+  });
+  return all;
 }
 
 void Meters::Cool(const MeterKey& key, Time until) {
@@ -435,7 +487,8 @@ void Meters::Recount(ThrottleId throttle, bool new_rate) {
       context_.state.SetTimes(key, kept);
     }
   }
-  if (rule == nullptr || rule->max_running == 0) return;
+  circuits_.RemoveLeases(throttle);
+  if (rule == nullptr || (rule->max_running == 0 && !rule->circuit_breaker)) return;
   context_.state.ForEachLease([&](const Lease& lease) {
     const auto rules = rules_.Of(lease.queue, lease.type);
     if (std::find(rules.begin(), rules.end(), rule) == rules.end()) return;
@@ -444,6 +497,8 @@ void Meters::Recount(ThrottleId throttle, bool new_rate) {
     Lease* counted = context_.state.FindLease(lease.task);
     lifecycle_.LoadDetails(counted);
     counted->metered = true;
+    if (rule->circuit_breaker) circuits_.AddLease(key, lease);
+    if (rule->max_running == 0) return;
     Meter& meter = At(key);
     meter.running += counted->cost;
     meter.load->running += counted->cost;
@@ -498,6 +553,12 @@ std::string Meters::Explain(const MeterVerdict& closed) {
   const ThrottleRule* rule = rules_.Find(closed.key.throttle);
   const std::string who = rule == nullptr ? CooledName(closed.key) : "throttle " + rule->name;
   const std::string opens = penstock::FormatDuration(ToDuration(std::max<Span>(closed.opens - context_.now.wall, 0)));
+  if (closed.by_circuit) {
+    return closed.state == MeterState::kCooled
+               ? fmt::format("the circuit breaker of {} is open after repeated failures; the next probe is in {}", who,
+                             opens)
+               : fmt::format("the circuit breaker of {} is half-open and is waiting for its probes to finish", who);
+  }
   switch (closed.state) {
     case MeterState::kFull: {
       const Meter* meter = Find(closed.key);
@@ -532,7 +593,11 @@ void Meters::Describe(ThrottleId throttle, size_t max_meters, ThrottleView* view
   for (auto it = times.lower_bound(first); it != times.end() && it->first < past && keys.size() <= max_meters; ++it) {
     if (!it->second.is_over(context_.now.wall)) keys.insert(it->first);
   }
-  for (const MeterKey& key : keys) {
+  view->open_circuits = circuits_.TotalsOf(throttle).open;
+  std::vector<MeterKey> listed = circuits_.List(throttle, max_meters + 1);
+  for (const MeterKey& key : listed) keys.erase(key);
+  listed.insert(listed.end(), keys.begin(), keys.end());
+  for (const MeterKey& key : listed) {
     if (view->meters.size() == max_meters) {
       view->more_meters = true;
       break;
@@ -548,7 +613,13 @@ void Meters::Describe(ThrottleId throttle, size_t max_meters, ThrottleView* view
     meter_view.opens = verdict.opens;
     if (const Time cooled = CooledUntil(rule->per, key.scope); cooled > context_.now.wall) {
       meter_view.state = MeterState::kCooled;
-      meter_view.opens = cooled;
+      meter_view.opens = verdict.by_circuit ? std::max(cooled, verdict.opens) : cooled;
+    }
+    if (rule->circuit_breaker) meter_view.circuit = breaker::CircuitState::kClosed;
+    if (const breaker::Circuit* circuit = circuits_.Find(key)) {
+      meter_view.scope = circuit->scope_name;
+      meter_view.circuit = circuit->StateAt(context_.now.wall);
+      meter_view.failures = circuit->window.failures();
     }
     if (rule->bucket.interval > 0) {
       meter_view.available = rule->bucket.Available(context_.state.TimesOf(key).full, context_.now.wall);
@@ -569,7 +640,11 @@ Meters::Load Meters::LoadOf(ThrottleId throttle) const {
 
 std::vector<ThrottleLoad> Meters::Loads() const {
   std::vector<ThrottleLoad> loads;
-  for (ThrottleId id : rules_.ids()) loads.push_back({rules_.Find(id)->name, LoadOf(id).waiting});
+  for (ThrottleId id : rules_.ids()) {
+    const ThrottleRule& rule = *rules_.Find(id);
+    const breaker::Circuits::Totals totals = circuits_.TotalsOf(id);
+    loads.push_back({rule.name, LoadOf(id).waiting, rule.circuit_breaker.has_value(), totals.open, totals.opened});
+  }
   return loads;
 }
 
@@ -582,7 +657,7 @@ uint64_t Meters::CooledWaiting() const {
 }
 
 std::string Meters::DebugState() const {
-  std::string out;
+  std::string out = circuits_.DebugState();
   for (const auto& [key, meter] : meters_) {
     if (meter->running == 0) continue;
     out += fmt::format("throttle {} scope={:016x} running={}\n", key.throttle.value(), key.scope, meter->running);

@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_BROKER_CORE_DISPATCH_METERS_H_
 #define PENSTOCK_BROKER_CORE_DISPATCH_METERS_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -12,6 +13,7 @@
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/functional/function_ref.h"
+#include "broker/core/breaker/circuits.h"
 #include "broker/core/dispatch/throttle_rules.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/tasks/lifecycle.h"
@@ -28,6 +30,8 @@ struct MeterVerdict {
 
   // It keeps back everything of a queue and type, not some groups or keys.
   bool whole_class = true;
+  // The cause is a circuit that is open (kCooled), or half-open with all its probes running (kFull).
+  bool by_circuit = false;
 
   bool open() const { return state == MeterState::kOpen; }
   // By an operator, not by a throttle or a handler.
@@ -43,8 +47,7 @@ struct MeterVerdict {
 // Counts are exact: they change in the step in which a task is lent or ends.
 class Meters {
  public:
-  Meters(CoreContext& context, Lifecycle& lifecycle, const ThrottleRules& rules)
-      : context_(context), lifecycle_(lifecycle), rules_(rules) {}
+  Meters(CoreContext& context, Lifecycle& lifecycle, const ThrottleRules& rules);
 
   // False: nothing is throttled, so nothing needs to be asked.
   bool any() const { return !rules_.empty() || left_alone_until_ > context_.now.wall; }
@@ -73,7 +76,7 @@ class Meters {
     uint32_t waiters = 0;   // classes and lanes that wait for it, up to a few
     bool shared = false;    // some of them are of other queues
   };
-  // One for each throttle that counts the place.
+  // One for each throttle that limits the rate or concurrency of the place.
   std::vector<Pace> PacesOf(const TaskPlace& place);
   // How many more tasks of the throttle's average cost a meter admits.
   struct Capacity {
@@ -87,9 +90,15 @@ class Meters {
   // `waiter` is to look again when the meter may be open. REQUIRES: it is closed.
   void Wait(const MeterVerdict& closed, const Parked& waiter);
 
-  // The task is lent. True: it is counted as running, so GiveBack is to be called at its end.
-  bool Take(const TaskPlace& place, uint16_t cost);
-  void GiveBack(const TaskPlace& place, uint16_t cost);
+  // The task is lent. True: it is counted as running, so GiveBack is to be called at its end. `lease` is null for
+  // a graph, which no worker runs and which therefore cannot be a probe.
+  bool Take(const TaskPlace& place, uint16_t cost, const Lease* lease = nullptr);
+  void GiveBack(const TaskPlace& place, uint16_t cost, const Lease* lease = nullptr);
+  // Reports an outcome to the circuit breakers, before the lease ends. `error` is null for a success.
+  breaker::RetryTerms CountOutcome(const Lease& lease, const ErrorText* error);
+  // Whether a circuit of the place is open or half-open.
+  bool HasOpenCircuit(const TaskPlace& place);
+  breaker::Circuits& circuits() { return circuits_; }
   static TaskPlace PlaceOf(CoreState& state, const Lease& lease);
   // Valid only for the scope of the part.
   static TaskPlace PlaceOf(CoreState& state, QueueId queue, const QueuePart& part);
@@ -124,8 +133,8 @@ class Meters {
   void Wake();
   // Up to a bounded number of those who wait for what may be open: each is out of its waiting. False: nobody.
   bool Unpark(absl::FunctionRef<void(const Parked&)> visit);
-  // When a meter that somebody waits for opens by itself.
-  Time next_wake() const { return wakes_.empty() ? kNever : wakes_.begin()->first; }
+  // When a meter that somebody waits for opens by itself, or a circuit expires.
+  Time next_wake() const { return std::min(wakes_.empty() ? kNever : wakes_.begin()->first, circuits_.next_expiry()); }
 
   // --- views ---
   // The throttle's name; empty: it belongs to none.
@@ -158,6 +167,8 @@ class Meters {
   using MeterMap = absl::btree_map<MeterKey, std::unique_ptr<Meter>>;
 
   MeterVerdict Judge(const ThrottleRule& rule, const MeterKey& key, uint16_t cost);
+  // Sets `verdict` if its circuit lets no task start.
+  bool BlockedByCircuit(MeterVerdict* verdict) const;
   using Visit = absl::FunctionRef<bool(const ThrottleRule& rule, const MeterKey& key)>;
   // Calls `visit` for each meter that counts the task, until it returns false.
   void ForEachCounting(const TaskPlace& place, Visit visit);
@@ -190,6 +201,7 @@ class Meters {
   absl::btree_map<MeterKey, Time> paused_;
   Time cooled_until_ = 0;      // the latest of all
   Time left_alone_until_ = 0;  // the same; kNever while anything is paused
+  breaker::Circuits circuits_;
 };
 
 }  // namespace penstock::broker

@@ -292,6 +292,7 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& outcome, Sessio
   }
   switch (outcome.kind) {
     case OutcomeKind::kCompleted:
+      if (lease->metered) observer_.CountOutcome(*lease, nullptr);
       if (outcome.enqueue != nullptr) {
         CompleteAndEnqueue(lease, *session, outcome, message);
         break;
@@ -299,7 +300,8 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& outcome, Sessio
       lifecycle_.Complete(lease, session->worker_name, outcome.result, outcome.content_type);
       break;
     case OutcomeKind::kFailed:
-      lifecycle_.Fail(lease, session->worker_name, outcome.error, outcome.delay);
+      lifecycle_.Fail(lease, session->worker_name, outcome.error, outcome.delay, DeadReason::kNone,
+                      CountFailure(*lease, outcome.error));
       break;
     case OutcomeKind::kRejected:
       lifecycle_.Fail(lease, session->worker_name, outcome.error, std::nullopt,

@@ -74,6 +74,8 @@ class SessionObserver {
   virtual void TaskRan(const Lease& lease, Span run_duration) = 0;
   // The handler of a running task wants what shares this with it left alone until then.
   virtual void HandlerCools(const Lease& lease, CoolScope scope, Time until, SessionMessage* message) = 0;
+  // An attempt under a throttle has failed, or succeeded if `error` is null.
+  virtual breaker::RetryTerms CountOutcome(const Lease& lease, const ErrorText* error) = 0;
 };
 
 // Who is connected, and what becomes of the tasks of those who are not. docs/reference/task-lifecycle.md
@@ -117,6 +119,10 @@ class Sessions {
   void StartNow(const Session& session, Lease* lease);
   void Record(const Session& session);
   void ApplyOutcome(Session* session, const TaskOutcome& outcome, SessionMessage& message);
+  // Reports a failed attempt to the task's circuit breakers.
+  breaker::RetryTerms CountFailure(const Lease& lease, const ErrorText& error) {
+    return lease.metered ? observer_.CountOutcome(lease, &error) : breaker::RetryTerms();
+  }
   void ApplyLog(Session* session, const LogReport& report, SessionMessage& message);
   void ApplyProgress(Session* session, const ProgressReport& report, SessionMessage& message);
 

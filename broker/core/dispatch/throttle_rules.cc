@@ -43,6 +43,7 @@ void ThrottleRules::Set(ThrottleId id, const std::string& name, const ThrottleDe
   rule->rule.per = definition.per;
   rule->rule.max_running = definition.max_running;
   rule->rule.bucket = MakeBucket(definition.rate);
+  rule->rule.circuit_breaker = definition.circuit_breaker;
   matches_.clear();
 }
 

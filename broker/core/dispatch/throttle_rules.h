@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -27,6 +28,7 @@ struct ThrottleRule {
   ThrottlePer per = ThrottlePer::kAll;
   uint32_t max_running = 0;
   Bucket bucket;
+  std::optional<breaker::Settings> circuit_breaker = {};
 
   // Of a queue and type it may count some groups or keys and not others.
   bool of_parts() const { return !groups.empty() || !keys.empty(); }

@@ -97,7 +97,7 @@ absl::StatusOr<TaskId> StoreSignal(Env& env, const SignalCommand& command) {
 absl::StatusOr<TaskId> StoreSignalOnce(Env& env, const SignalCommand& command) {
   const std::string key = env.context.keys.Request(command.request_id.high, command.request_id.low);
   const auto earlier = GetRecord<records::RequestRecord>(env.context.commit, Family::kIndex, key);
-  if (earlier.ok() && earlier->until() > env.now()) {
+  if (earlier.ok() && env.context.Remembers(*earlier)) {
     if (earlier->content_hash() == command.content_hash && earlier->runs_size() == 1)
       return TaskId(earlier->runs(0).first_task_id());
     return InvalidField("request_id", "was used for a different signal within the last 10 minutes; use a new id");

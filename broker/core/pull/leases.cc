@@ -210,7 +210,8 @@ void Leases::Expire(Lease* lease) {
     error = {"timeout", "the task exceeded its run timeout", ""};
   }
   sessions_.ForgetProgress(lease->task);
-  lifecycle_.ExpireLease(lease, poller != nullptr ? std::string_view(poller->worker_name) : "", error, sqs);
+  lifecycle_.ExpireLease(lease, poller != nullptr ? std::string_view(poller->worker_name) : "", error, sqs,
+                         sessions_.CountFailure(*lease, error));
 }
 
 bool Leases::Tick() {

@@ -536,11 +536,17 @@ class Audit {
     Each(Family::kIndex, 'P', [&](std::string_view key, std::string_view value) {
       Read<records::ProducersRecord>(key, value, "the producers of a block");
     });
+    absl::flat_hash_set<std::string> unlisted_cache_keys;
+    Each(Family::kIndex, 'C', [&](std::string_view key, std::string_view value) {
+      Read<records::CacheRecord>(key, value, "a cache entry");
+      unlisted_cache_keys.insert(std::string(key));
+    });
     Each(Family::kIndex, 'X', [&](std::string_view key, std::string_view value) {
       Decoder decoder(Open(key, value, "expiry list"));
-      while (decoder.ok() && !decoder.done()) decoder.Bytes();
+      while (decoder.ok() && !decoder.done()) unlisted_cache_keys.erase(std::string(decoder.Bytes()));
       if (!decoder.ok()) Problem("an expiry list is corrupt");
     });
+    if (!unlisted_cache_keys.empty()) Problem("{} cache entries are on no expiry list", unlisted_cache_keys.size());
     Each(Family::kIndex, 'F', [&](std::string_view key, std::string_view value) {
       Need(DecodeAddresses(Open(key, value, "history addresses")).status(), "history addresses");
       const BlockId block(Decoder(key.substr(2)).Big64());
@@ -600,11 +606,20 @@ class Audit {
         Problem("found a progress record for schedule {}, which does not exist", name);
       }
     });
+    std::set<uint64_t> breakers;
     Each(Family::kMeta, 'l', [&](std::string_view key, std::string_view value) {
       const std::string name(key.substr(2));
       const auto record = Read<records::ThrottleRecord>(key, value, "throttle " + name);
       if (record && record->id() < kThrottleIdsBegin) {
         Problem("throttle {} has the invalid number {}", name, record->id());
+      }
+      if (record && record->has_breaker()) breakers.insert(record->id());
+    });
+    Each(Family::kMeta, 'i', [&](std::string_view key, std::string_view value) {
+      Read<records::CircuitRecord>(key, value, "a circuit");
+      const uint64_t throttle = Decoder(key.substr(2)).Big64();
+      if (!breakers.contains(throttle)) {
+        Problem("found a circuit of throttle number {}, which has no circuit breaker", throttle);
       }
     });
     Each(Family::kMeta, 'b', [&](std::string_view key, std::string_view value) {

@@ -45,6 +45,7 @@ records::QueueRecord MakeQueueRecord(const QueueState& queue) {
   record.set_dead_letter_queue(queue.settings.dead_letter_queue);
   WriteMetadata(*queue.metadata, &record);
   record.set_draining(queue.draining);
+  record.set_cache_generation(queue.cache_generation);
   record.set_create_time(queue.create_time);
   return record;
 }
@@ -89,6 +90,7 @@ void ReadQueueRecord(const records::QueueRecord& record, QueueState* queue) {
   queue->settings.dead_letter_queue = record.dead_letter_queue();
   queue->metadata = ReadMetadata(record);
   queue->draining = record.draining();
+  queue->cache_generation = record.cache_generation();
   queue->create_time = record.create_time();
   queue->newer_record = IfNewer(record);
 }

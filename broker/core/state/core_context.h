@@ -47,6 +47,12 @@ struct CoreContext {
   // What clocks on the wall show, for what people name by it.
   Time WallNow() const { return now.wall + clock.offset; }
 
+  // No request id expires before this time, so that producers can retry after an outage of any length.
+  Time request_grace_end = 0;
+  bool Remembers(const records::RequestRecord& record) const {
+    return record.until() > now.wall || request_grace_end > now.wall;
+  }
+
   // Of the batch being built:
   CoreNow now;
   uint64_t sequence = 0;

@@ -84,6 +84,7 @@ struct QueueState {
   }
 
   std::shared_ptr<const QueueMetadata> metadata = QueueMetadata::Empty();
+  uint64_t cache_generation = 0;  // see result_cache/README.md
 };
 
 // A block of which something has been taken, and which still holds living tasks. In this order its members fill two
@@ -143,6 +144,7 @@ struct Lease {
   Span result_retention = -1;  // -1: the queue's
   std::optional<bool> keep_input;
   bool pulled = false;  // it has pull::LeaseTerms
+  bool cached = false;  // as in TaskTerms
   uint32_t previous = kNoLease;
   uint32_t next = kNoLease;
   uint64_t lane_name = 0;  // as in its lane's key
@@ -156,6 +158,7 @@ struct Lease {
     result_retention = terms.result_retention.value_or(-1);
     keep_input = terms.keep_input;
     cost = terms.cost;
+    cached = terms.cached;
   }
   bool is_settled_at_end() const { return charged > 0 || metered; }
   LaneKey lane() const {

@@ -83,25 +83,31 @@ std::string Enqueuer::RequestKeyOfPrincipal(const EnqueueCommand& command) {
   if (now < unscoped_requests_end_) {
     std::string unscoped = context_.keys.Request(id.high, id.low);
     const auto record = GetRecord<records::RequestRecord>(context_.commit, Family::kIndex, unscoped);
-    if (record.ok() && record->until() > now && record->content_hash() == command.content_hash) return unscoped;
+    if (record.ok() && context_.Remembers(*record) && record->content_hash() == command.content_hash) return unscoped;
   }
   return context_.keys.Request(id.high, id.low ^ NameHash(*command.principal));
 }
 
 void Enqueuer::Enqueue(const EnqueueCommand& command) {
+  auto reply = Submit(command);
+  if (!reply.ok()) return context_.ReplyTo(command.ticket, reply.status());
+  context_.ReplyTo(command.ticket, *std::move(reply));
+}
+
+absl::StatusOr<EnqueueReply> Enqueuer::Submit(const EnqueueCommand& command) {
   std::string request_key;
   if (!command.request_id.empty()) {
     request_key = command.principal != nullptr ? RequestKeyOfPrincipal(command)
                                                : context_.keys.Request(command.request_id.high, command.request_id.low);
     auto record = GetRecord<records::RequestRecord>(context_.commit, Family::kIndex, request_key);
-    if (record.ok() && record->until() > context_.now.wall) {
+    if (record.ok() && context_.Remembers(*record)) {
       if (record->content_hash() != 0 && record->content_hash() != command.content_hash) {
-        context_.ReplyTo(command.ticket, InvalidField("request_id",
-                                                      "was used for a different request within the last 10 minutes; "
-                                                      "retry the original request, or use a new id"));
-        return;
+        return InvalidField("request_id",
+                            "was used for a different request within the last 10 minutes; "
+                            "retry the original request, or use a new id");
       }
       EnqueueReply reply;
+      reply.repeated = true;
       for (const auto& run : record->runs()) {
         for (uint32_t i = 0; i < run.count(); ++i) {
           reply.results.push_back({TaskId(run.first_task_id() + i), run.duplicate(), run.replaced()});
@@ -109,21 +115,14 @@ void Enqueuer::Enqueue(const EnqueueCommand& command) {
       }
       // The first enqueue may be in a batch that is still being synced, or in one that was promised less.
       context_.effects.needs_sync = true;
-      context_.ReplyTo(command.ticket, std::move(reply));
-      return;
+      return reply;
     }
-    if (!record.ok() && !absl::IsNotFound(record.status())) {
-      context_.ReplyTo(command.ticket, record.status());
-      return;
-    }
+    if (!record.ok() && !absl::IsNotFound(record.status())) return record.status();
   }
   absl::Status status = CheckDelays(command.tasks, command.single ? "" : "tasks");
   if (command.queue_version) status.Update(CheckQueueVersion(context_.state, command));
   if (status.ok()) status = admission_.Admit(command.tasks, TaskId());
-  if (!status.ok()) {
-    context_.ReplyTo(command.ticket, std::move(status));
-    return;
-  }
+  if (!status.ok()) return status;
   EnqueueReply reply;
   reply.results = Add(command.tasks);
   if (command.principal != nullptr && command.is_producer) producers_.Add(*command.principal, reply.results);
@@ -135,7 +134,7 @@ void Enqueuer::Enqueue(const EnqueueCommand& command) {
     context_.Put(Family::kIndex, request_key, record);
     context_.forgotten[BucketOf(record.until())].push_back(request_key);
   }
-  context_.ReplyTo(command.ticket, std::move(reply));
+  return reply;
 }
 
 std::vector<EnqueueResult> Enqueuer::Add(const std::vector<NewTask>& tasks) {

@@ -27,6 +27,10 @@ class Enqueuer {
   }
 
   void Enqueue(const EnqueueCommand& command);
+  // Like Enqueue, but returns the reply.
+  absl::StatusOr<EnqueueReply> Submit(const EnqueueCommand& command);
+  // None expires before its delay is over. `field` names them in the request; empty: there is one, "task".
+  absl::Status CheckDelays(const std::vector<NewTask>& tasks, std::string_view field) const;
   void Update(const UpdateTaskCommand& command);
 
   // Tasks that come in the place of another, in two steps: see Admission::Admit. Nothing but the end of `ending` may
@@ -51,8 +55,6 @@ class Enqueuer {
   void Forget(std::string_view queue) { admission_.Forget(queue); }
 
  private:
-  // None expires before its delay is over. `field` names them in the request; empty: there is one, "task".
-  absl::Status CheckDelays(const std::vector<NewTask>& tasks, std::string_view field) const;
   // The key of the request ID of a command that has a principal.
   std::string RequestKeyOfPrincipal(const EnqueueCommand& command);
   EnqueueResult Add(const NewTask& task, const Admission::Candidate& candidate);

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/core/result_cache/entries.h"
 #include "broker/core/state/state_codec.h"
 #include "broker/core/tenancy/producers.h"
 #include "fmt/format.h"
@@ -23,6 +24,10 @@ constexpr size_t kCompactBytes = 4 << 10;
 constexpr Span kCompactRest = kMinute;
 constexpr Span kCompactPause = kSecond;
 constexpr int kBlocksPerLook = 64;
+// Each start extends the request ids, so frequent restarts need another bound. A bucket is a minute in which the broker
+// accepted requests, so neither an outage nor a crash loop counts. Trimming several at once saves scans.
+constexpr size_t kKeptBucketsMax = 30;
+constexpr size_t kKeptBucketsAfterTrim = 20;
 
 }  // namespace
 
@@ -102,6 +107,7 @@ bool Janitor::ForgetTasks() {
 bool Janitor::ForgetBuckets() {
   const auto passed = static_cast<uint32_t>(context_.now.wall / kMinute);  // buckets up to this one have ended
   std::vector<std::pair<std::string, std::string>> lists;
+  if (list_cursor_.empty() && context_.now.wall < context_.request_grace_end) list_cursor_ = kept_lists_end_;
   const std::string begin = list_cursor_.empty() ? context_.keys.First('X') : std::exchange(list_cursor_, "");
   absl::Status status = context_.commit.Scan(Family::kIndex, begin, context_.keys.ExpiryList(passed + 1, 0),
                                              [&](std::string_view key, std::string_view value) {
@@ -120,6 +126,7 @@ bool Janitor::ForgetBuckets() {
       context_.Unreadable(body.status(), "expiry list");
       continue;
     }
+    std::string kept;
     Decoder decoder(*body);
     while (decoder.ok() && !decoder.done()) {
       const std::string target(decoder.Bytes());
@@ -128,17 +135,30 @@ bool Janitor::ForgetBuckets() {
       if (kind == 'U') {
         auto record = GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex, target);
         if (!record.ok() || record->until() == 0 || record->until() > context_.now.wall) continue;
+      } else if (kind == 'C') {
+        result_cache::Entries(context_, lifecycle_).Expire(target);
+        continue;
       } else if (kind == 'P') {
         tenancy::ExpireProducers(context_, target);
         continue;
       } else if (kind == 'Q') {
         auto record = GetRecord<records::RequestRecord>(context_.commit, Family::kIndex, target);
         if (!record.ok() || record->until() > context_.now.wall) continue;
+        const uint32_t bucket = BucketOf(record->until());
+        if (context_.Remembers(*record) && bucket >= first_kept_bucket_) {
+          kept_buckets_.insert(bucket);
+          PutBytes(&kept, target);
+          continue;
+        }
       }
       context_.commit.Delete(Family::kIndex, target);
     }
+    if (!kept.empty()) {
+      context_.PutBody(Family::kIndex, key, kept);
+      kept_lists_end_ = key + '\0';
+    }
   }
-  if (!list_cursor_.empty()) return false;
+  if (!list_cursor_.empty() || TrimKeptBuckets()) return false;
   const std::string first = context_.keys.History(0, 0);
   const std::string end = context_.keys.History(passed + 1, 0);
   bool any = false;
@@ -149,6 +169,14 @@ bool Janitor::ForgetBuckets() {
   if (!status.ok()) context_.Unreadable(status, "history");
   if (any) context_.commit.DeleteRange(Family::kHistory, first, end);
   next_bucket_ = EndOfBucket(passed + 1);
+  return true;
+}
+
+bool Janitor::TrimKeptBuckets() {
+  if (kept_buckets_.size() <= kKeptBucketsMax) return false;
+  while (kept_buckets_.size() > kKeptBucketsAfterTrim) kept_buckets_.erase(kept_buckets_.begin());
+  first_kept_bucket_ = *kept_buckets_.begin();
+  kept_lists_end_.clear();
   return true;
 }
 

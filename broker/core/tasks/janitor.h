@@ -1,6 +1,8 @@
 #ifndef PENSTOCK_BROKER_CORE_TASKS_JANITOR_H_
 #define PENSTOCK_BROKER_CORE_TASKS_JANITOR_H_
 
+#include <cstdint>
+#include <set>
 #include <string>
 
 #include "broker/core/dispatch/dispatcher.h"
@@ -26,6 +28,8 @@ class Janitor {
  private:
   bool ForgetTasks();
   bool ForgetBuckets();
+  // Returns whether it gave up the oldest request ids, which the next scan deletes.
+  bool TrimKeptBuckets();
   bool ExpireTasks();
   bool ClearPurged();
   bool ClearDeletedQueues();
@@ -43,6 +47,10 @@ class Janitor {
   BlockId compaction_cursor_;
   // The next expiry list while some are left. A scan from the first would walk over the remains of all before it.
   std::string list_cursor_;
+  // Until CoreContext::request_grace_end, scans start here: after the lists that were kept for request ids.
+  std::string kept_lists_end_;
+  std::set<uint32_t> kept_buckets_;  // of those request ids
+  uint32_t first_kept_bucket_ = 0;
   QueueId deleted_cursor_;  // finished tasks of queues before this one have been looked at
 };
 

@@ -270,7 +270,7 @@ void Lifecycle::NotifyWatchers(TaskId task, State state, uint32_t attempt, std::
   }
   if (IsFinal(state)) {
     snapshot.end_time = context_.now.wall;
-    snapshot.result = result;
+    snapshot.shared_result = std::make_shared<const std::string>(result);
     snapshot.result_content_type = content_type;
     if (const BlockState* block = context_.state.FindBlock(BlockId(task.block())); block != nullptr) {
       snapshot.finishes = block->finishes.ToVector();

@@ -14,6 +14,7 @@
 #include "broker/core/tasks/place.h"
 #include "broker/core/tasks/timers.h"
 #include "broker/core/tasks/watchers.h"
+#include "broker/model/breaker.h"
 #include "broker/storage/task_records.h"
 
 namespace penstock::broker {
@@ -86,7 +87,7 @@ class Lifecycle {
   // --- of a running task ---
   void Complete(Lease* lease, std::string_view worker, std::string_view result, std::string_view content_type);
   void Fail(Lease* lease, std::string_view worker, const ErrorText& error, std::optional<Span> retry_after,
-            DeadReason rejected = DeadReason::kNone);
+            DeadReason rejected = DeadReason::kNone, breaker::RetryTerms terms = {});
   void Snooze(Lease* lease, std::string_view worker, Span delay);
   // Given back unfinished; not an attempt. `reported`: by its worker, under this lease; otherwise the broker takes it
   // back.
@@ -177,7 +178,7 @@ class Lifecycle {
   // --- of pull leases (core/pull/) ---
   // Uses an attempt, without backoff. With `sqs`, attempts are unlimited unless the queue has a dead-letter queue or
   // the task has its own retry policy.
-  void ExpireLease(Lease* lease, std::string_view worker, const ErrorText& error, bool sqs);
+  void ExpireLease(Lease* lease, std::string_view worker, const ErrorText& error, bool sqs, breaker::RetryTerms terms);
   // Undoes a delivery.
   void Recall(Lease* lease);
   // Requeues the task without reading its block. REQUIRES: its queue is purged next.
@@ -332,6 +333,8 @@ class Lifecycle {
   void NotifySubscribers(const QueueState& queue, TypeId type, TaskId task, State state, uint32_t attempt,
                          DeadReason reason);
   static RetryPolicy PolicyOf(const QueueState& queue, const StoredTask& task);
+  // Excludes the last attempt from max_attempts. False: the task must run at most once, or has too many attempts.
+  static bool RefundAttempt(const RetryPolicy& policy, records::TaskRecord* record);
   // A task that has its FIFO key waits again from now on.
   void MoveHold(Lane* lane, TaskId task, Time due);
   // The attempt is in `record` already.

@@ -10,7 +10,8 @@
 
 namespace penstock::broker {
 
-void Lifecycle::ExpireLease(Lease* lease, std::string_view worker, const ErrorText& error, bool sqs) {
+void Lifecycle::ExpireLease(Lease* lease, std::string_view worker, const ErrorText& error, bool sqs,
+                            breaker::RetryTerms terms) {
   // The receive count stops here, because Lease::attempt has 16 bits.
   constexpr uint32_t kReceiveCountMax = 60'000;
   // After more receives, a message goes to the back of its lane, so that it cannot starve the others.
@@ -28,7 +29,8 @@ void Lifecycle::ExpireLease(Lease* lease, std::string_view worker, const ErrorTe
   const auto loaded = LoadRunning(*lease, record);
   const StoredTask* stored = loaded.ok() ? &*loaded : nullptr;
   const RetryPolicy policy = stored != nullptr ? PolicyOf(*queue, *stored) : queue->settings.retry_policy;
-  if (record.attempt() - record.attempt_base() >= policy.max_attempts) {
+  const bool refunded = terms.refund && RefundAttempt(policy, &record);
+  if (!refunded && record.attempt() - record.attempt_base() >= policy.max_attempts) {
     const bool own_policy = stored != nullptr && stored->block != nullptr && !stored->extras().retry.empty();
     if (!sqs || own_policy || !queue->settings.dead_letter_queue.empty()) {
       return Exhaust(lease, stored, std::move(record));
@@ -37,6 +39,7 @@ void Lifecycle::ExpireLease(Lease* lease, std::string_view worker, const ErrorTe
     if (record.attempt() >= kReceiveCountMax) record.set_attempt(record.attempt() - 1);
     record.set_attempt_base(record.attempt() + 1 - policy.max_attempts);
   }
+  if (terms.not_before != 0) return Return(lease, stored, std::move(record), terms.not_before, TimerKind::kRetryable);
   Time since = context_.now.wall;
   if (sqs && !lease->fifo && lease->attempt <= kReceivesInPlace && stored != nullptr && stored->block != nullptr) {
     since = std::min(since, std::max<Time>(record.run_time(), stored->extras().run_time));

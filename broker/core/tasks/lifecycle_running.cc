@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "broker/core/quarantine/suspicion.h"
+#include "broker/core/result_cache/entries.h"
 #include "broker/core/state/lane_head.h"
 #include "broker/core/tasks/backoff.h"
 #include "broker/core/tasks/lifecycle.h"
@@ -27,6 +28,7 @@ void Lifecycle::Complete(Lease* lease, std::string_view worker, std::string_view
   LoadDetails(lease);
   if (!lease->exceptional && !lease->keep_input.value_or(queue->settings.keep_input)) {
     if (lease->has_unique_key) ReleaseUniqueKeyOf(lease);
+    if (lease->cached) result_cache::Entries(context_, *this).Fill(lease, result, content_type);
     return EndInHistory(lease, queue, worker, result, content_type, nullptr);
   }
   records::TaskRecord record = TakeRecord(*lease);
@@ -40,6 +42,7 @@ void Lifecycle::Complete(Lease* lease, std::string_view worker, std::string_view
 void Lifecycle::StoreCompletion(Lease* lease, std::string_view worker, std::string_view result,
                                 std::string_view content_type, records::TaskRecord&& record) {
   if (record.has_journal() && DeferEnd(lease, {.result = result, .content_type = content_type}, &record)) return;
+  if (lease->cached) result_cache::Entries(context_, *this).Fill(lease, result, content_type);
   if (lease->has_unique_key) ReleaseUniqueKeyOf(lease);
   const TaskId task = lease->task;
   QueueState* queue = context_.state.FindQueue(lease->queue);
@@ -100,8 +103,15 @@ void Lifecycle::EndInHistory(Lease* lease, QueueState* queue, std::string_view w
           .bucket = bucket});
 }
 
+bool Lifecycle::RefundAttempt(const RetryPolicy& policy, records::TaskRecord* record) {
+  constexpr uint32_t kRefundsMax = 50'000;  // Lease::attempt has 16 bits
+  if (policy.max_attempts == 1 || record->attempt() > kRefundsMax) return false;
+  record->set_attempt_base(record->attempt_base() + 1);
+  return true;
+}
+
 void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& error, std::optional<Span> retry_after,
-                     DeadReason rejected) {
+                     DeadReason rejected, breaker::RetryTerms terms) {
   const bool reject = rejected != DeadReason::kNone;
   const TaskId task = lease->task;
   const uint32_t attempt = lease->attempt;
@@ -121,9 +131,13 @@ void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& err
   const RetryPolicy policy = stored.ok() ? PolicyOf(*queue, *stored) : queue->settings.retry_policy;
   const uint32_t counted = attempt - record.attempt_base();
   if (reject) return EndWithRecord(lease, std::move(record), State::kDead, rejected);
-  if (counted >= policy.max_attempts) return Exhaust(lease, stored.ok() ? &*stored : nullptr, std::move(record));
+  const bool refunded = terms.refund && RefundAttempt(policy, &record);
+  if (!refunded && counted >= policy.max_attempts) {
+    return Exhaust(lease, stored.ok() ? &*stored : nullptr, std::move(record));
+  }
   const Span wait = retry_after.value_or(BackoffAfter(policy, task, counted));
-  Return(lease, stored.ok() ? &*stored : nullptr, std::move(record), context_.now.wall + wait, TimerKind::kRetryable);
+  Return(lease, stored.ok() ? &*stored : nullptr, std::move(record),
+         std::max(context_.now.wall + wait, terms.not_before), TimerKind::kRetryable);
 }
 
 void Lifecycle::Snooze(Lease* lease, std::string_view worker, Span delay) {

@@ -5,9 +5,9 @@
 
 namespace penstock::broker {
 
-void Watchers::Add(Ticket ticket, TaskId task, bool only_end) {
-  tasks_[ticket] = task;
-  watchers_[task].push_back({ticket, only_end});
+void Watchers::Add(const WatchTaskCommand& command) {
+  tasks_[command.ticket] = command.task;
+  watchers_[command.task].push_back({command.ticket, command.only_end, command.until_failure});
 }
 
 void Watchers::Remove(Ticket ticket) {
@@ -56,7 +56,7 @@ void Watchers::Notify(const TaskSnapshot& snapshot) {
   if (found == watchers_.end()) return;
   const bool final = IsFinal(snapshot.state);
   for (const Watcher& watcher : found->second) {
-    if (final || !watcher.only_end)
+    if (final || !watcher.only_end || (watcher.until_failure && snapshot.state != State::kRunning))
       context_.effects.watch_events.push_back({watcher.ticket, absl::OkStatus(), snapshot});
     if (final) tasks_.erase(watcher.ticket);
   }

@@ -17,7 +17,7 @@ class Watchers {
   explicit Watchers(CoreContext& context) : context_(context) {}
 
   bool full() const { return tasks_.size() + subscribers_.size() >= context_.options.max_watchers; }
-  void Add(Ticket ticket, TaskId task, bool only_end);
+  void Add(const WatchTaskCommand& command);
   void Remove(Ticket ticket);
 
   // Tells of every task of the queue that finishes; with a type, of those only.
@@ -41,6 +41,7 @@ class Watchers {
   struct Watcher {
     Ticket ticket;
     bool only_end = false;
+    bool until_failure = false;
   };
   CoreContext& context_;
   absl::flat_hash_map<TaskId, std::vector<Watcher>> watchers_;

@@ -85,7 +85,7 @@ test('what one may not do or read is hidden', async (t) => {
     await tab.see(text);
     assert.deepEqual(await actionsOf(tab), actions, address);
   };
-  await offers('queues/mail-eu', 'Max attempts', ['Pause', 'Drain']);
+  await offers('queues/mail-eu', 'Max attempts', ['Pause', 'Drain', 'Invalidate cache']);
   await offers('queues/news', 'Max attempts', []);
   await offers('queues/salaries', 'Queue not found', []);
   await offers('tasks?queue=mail-eu', mail!, ['Retry all', 'Cancel all']);

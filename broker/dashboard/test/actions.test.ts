@@ -2,44 +2,10 @@
 import assert from 'node:assert/strict';
 import { once as event } from 'node:events';
 import { test } from 'node:test';
-import { until, type Broker } from './support/broker';
-import { openTab, startBroker, type Tab } from './support/browser';
+import { bothWays } from './support/both_ways';
+import { until } from './support/broker';
+import { openTab, startBroker } from './support/browser';
 import { failAsTold, once } from './support/scenes';
-
-interface Step {
-  /** The row that has the button. Default: the first button of the page. */
-  row?: string | RegExp;
-  fill?: Record<string, string>;
-  /** What the dialog must say before it can be confirmed. */
-  says?: string | RegExp;
-  /** What must be typed first. */
-  typed?: string;
-}
-
-type Act = (verb: string, step?: Step) => Promise<void>;
-
-function bothWays(name: string, story: (broker: Broker, tab: Tab, act: Act) => Promise<void>): void {
-  for (const way of ['button', 'line']) {
-    test(`${name}, by the ${way}`, async (t) => {
-      const broker = await startBroker(t, { options: ['--backup.dir', 'backups'] });
-      const tab = await openTab(t, broker.url);
-      await story(broker, tab, async (verb, { row, fill = {}, says, typed } = {}) => {
-        await tab.button(verb, row ? tab.row(row) : undefined).click();
-        await tab.fill(fill);
-        if (says) await tab.see(says, tab.dialog);
-        if (typed) {
-          assert.ok(await tab.dialog.locator('button.main').isDisabled());
-          await tab.fill({ 'To confirm': typed });
-        }
-        if (way === 'button') return tab.confirm();
-        const line = (await tab.dialog.locator('code').textContent())!;
-        await tab.button('Close', tab.dialog).click();
-        await broker.paste(line.startsWith('penstock bulk') && fill.Rate ? `${line} --detach` : line);
-        await tab.page.keyboard.press('r');
-      });
-    });
-  }
-}
 
 const awkward = `-it's "$HOME" & more`;
 

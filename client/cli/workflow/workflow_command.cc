@@ -43,7 +43,7 @@ absl::StatusOr<int> Run(CommandContext& context, const RunArguments& arguments) 
   AddTrace(TraceOfEnvironment(), request.mutable_task()->mutable_headers());
   const absl::StatusOr<v1::EnqueueResponse> response = Call(context, &TaskStub::Enqueue, request);
   if (!response.ok()) return definition.sources.Locate(response.status());
-  return ReportEnqueued(context, response->result(), arguments.wait);
+  return ReportEnqueued(context, request.task(), response->result(), arguments.wait);
 }
 
 void AddRun(const CommandGroup& group) {
@@ -66,6 +66,7 @@ void AddRun(const CommandGroup& group) {
           "Set an idempotency key: retrying with the same ID within 10 minutes returns the same workflow");
   AddTimeFields(command, FieldsOf::kNewTask, &arguments, nullptr);
   AddGraphFields(command, &arguments);
+  AddCacheFields(command, &arguments);
   command.get_option("--content-type")->description("Set the input's media type [detected: JSON, text or binary]");
 }
 
@@ -198,7 +199,7 @@ absl::StatusOr<int> Retry(CommandContext& context, const RetryArguments& argumen
   };
   ASSIGN_OR_RETURN(const int code, context.ForEach(arguments.ids, retry));
   if (code != kExitOk || !arguments.wait) return code;
-  return WaitForResult(context, arguments.ids.front());
+  return WaitForResult(context, arguments.ids.front(), context.WaitDeadline());
 }
 
 void AddRetry(const CommandGroup& group) {

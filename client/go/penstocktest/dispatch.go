@@ -134,7 +134,7 @@ func (s *store) finishAttempt(t *task, outcome *pb.TaskOutcome) {
 	switch outcome := outcome.Outcome.(type) {
 	case *pb.TaskOutcome_Completed_:
 		attempt.Outcome = pb.AttemptOutcome_ATTEMPT_OUTCOME_COMPLETED
-		t.State, t.EndTime = pb.TaskState_TASK_STATE_COMPLETED, attempt.EndTime
+		t.State, t.EndTime, t.completed = pb.TaskState_TASK_STATE_COMPLETED, attempt.EndTime, s.advanced
 		t.Result, t.ResultContentType = outcome.Completed.Result, outcome.Completed.ContentType
 	case *pb.TaskOutcome_Failed_:
 		attempt.Outcome, attempt.Error = pb.AttemptOutcome_ATTEMPT_OUTCOME_FAILED, outcome.Failed.Error

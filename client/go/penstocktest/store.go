@@ -46,6 +46,8 @@ type task struct {
 	journal
 	firstDue, due time.Duration // on the scale of store.advanced, so that real time decides nothing
 	log           []*pb.LogLine
+	completed     time.Duration // on the same scale
+	cacheKey      string        // empty without a cache, and after an invalidation
 }
 
 func (t *task) finished() bool { return t.EndTime != nil }
@@ -93,16 +95,24 @@ func (s *store) add(specs []*pb.TaskSpec) ([]*pb.EnqueueResult, error) {
 			results = append(results, &pb.EnqueueResult{TaskId: holder.TaskId, Duplicate: true})
 			continue
 		}
+		holder, lookup, err := s.lookUpCache(tasks, spec)
+		if err != nil {
+			return nil, err
+		}
+		if holder != nil {
+			results = append(results, &pb.EnqueueResult{TaskId: holder.TaskId, Duplicate: true, Cache: lookup})
+			continue
+		}
 		due := s.advanced + spec.GetDelay().AsDuration()
 		if at := spec.GetRunTime(); at != nil {
 			due = max(due, time.Until(at.AsTime()))
 		}
-		added := &task{firstDue: due, due: due, Task: &pb.Task{
+		added := &task{firstDue: due, due: due, cacheKey: lookup.GetKey(), Task: &pb.Task{
 			TaskId: rand.Text(), State: pb.TaskState_TASK_STATE_AVAILABLE, Spec: proto.Clone(spec).(*pb.TaskSpec),
 			CreateTime: s.now(), MaxAttempts: maxAttempts(spec), Priority: cmp.Or(spec.Priority, proto.Int32(defaultPriority)),
 		}}
 		tasks = append(tasks, added)
-		results = append(results, &pb.EnqueueResult{TaskId: added.TaskId})
+		results = append(results, &pb.EnqueueResult{TaskId: added.TaskId, Cache: lookup})
 	}
 	for _, added := range tasks[len(s.tasks):] {
 		s.byID[added.TaskId] = added
@@ -136,6 +146,10 @@ func (s *store) Call(method string, request, response proto.Message) error {
 			return s.runUntilIdle()
 		}
 		return err
+	}
+	if request, ok := request.(*pb.InvalidateCacheRequest); ok {
+		proto.Merge(response, &pb.InvalidateCacheResponse{Found: s.invalidateCache(request)})
+		return nil
 	}
 	ofTask, ok := request.(interface{ GetTaskId() string })
 	if !ok || !slices.Contains([]string{"TaskService/GetTask", "TaskService/WaitTask", "TaskService/ListTaskLogLines"}, method) {

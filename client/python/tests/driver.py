@@ -26,6 +26,7 @@ from penstock import Context, NewTask, errors
 
 ASYNC = "async" in sys.argv[1:]
 Json = dict[str, Any]
+_SPOOL = ("spool_dir", "spool_max_bytes", "spool_timeout")
 _TOKENS = ("token", "token_file")
 
 _output = threading.Lock()
@@ -122,7 +123,10 @@ def new_task(spec: Json) -> NewTask:
 
 
 def show_id(task: Any) -> Json:
-    return {"task_id": str(task), "duplicate": task.duplicate, "replaced": task.replaced}
+    cache = show(task.cache)
+    if cache is not None and cache["age"] is not None:
+        cache["cached"] = {"task_id": str(task), "age": cache["age"]}
+    return {"task_id": str(task), "duplicate": task.duplicate, "replaced": task.replaced, "cache": cache}
 
 
 # Handlers.
@@ -367,7 +371,9 @@ def now(value: Any) -> Any:
 
 def open_client(request: Json) -> Json:
     made = penstock.AsyncClient if ASYNC else penstock.Client
-    options = {name: request[name] for name in ("endpoint", "timeout", "fail_fast", *_TOKENS) if name in request}
+    options = {
+        name: request[name] for name in ("endpoint", "timeout", "fail_fast", *_SPOOL, *_TOKENS) if name in request
+    }
     _clients[request["client"]] = made(tls=tls_of(request), **options)
     return {}
 
@@ -482,12 +488,46 @@ def signal(client: Any, request: Json) -> Json:
     return {}
 
 
+def fetch(client: Any, request: Json) -> Json:
+    try:
+        fetched = now(client.fetch(new_task(request["task"]), request.get("timeout", 30)))
+    except (errors.TaskDead, errors.TaskCancelled) as error:
+        raise errors.FailedPrecondition(str(error)) from None
+    # The library returns a decoded value, whose type shows the content type.
+    result, content_type = fetched.value or b"", ""
+    if isinstance(fetched.value, str):
+        result, content_type = fetched.value.encode(), "text/plain"
+    elif not isinstance(fetched.value, bytes | None):
+        result, content_type = json.dumps(fetched.value).encode(), "application/json"
+    return {
+        "task_id": fetched.task_id,
+        "stale": fetched.stale,
+        "result": show(result),
+        "result_content_type": content_type,
+    }
+
+
+def invalidate(client: Any, request: Json) -> Json:
+    target = new_task(request["task"]) if "task" in request else request["queue"]
+    return {"found": now(client.invalidate_cache(target, key=request.get("key"), all=request.get("all", False)))}
+
+
+def enqueue_or_spool(client: Any, request: Json) -> Json:
+    task = now(client.enqueue_or_spool(new_task(request["task"])))
+    return {"spooled": True} if task is None else show_id(task)
+
+
 CALLS: dict[str, Callable[[Any, Json], Any]] = {
     "enqueue": lambda c, r: show_id(now(enqueue(c, r))),
     "enqueue_many": lambda c, r: [
         show_id(task) for task in now(c.enqueue_many(map(new_task, r["tasks"]), timeout=r.get("timeout")))
     ],
     "call": lambda c, r: now(c.call(r["method"], r["request"])),
+    "fetch": fetch,
+    "cache.invalidate": invalidate,
+    "enqueue_or_spool": enqueue_or_spool,
+    "spool.status": lambda c, r: show(now(c.spool_status())),
+    "spool.flush": lambda c, r: show(now(c.flush_spool(r.get("timeout")))),
     "wait": wait,
     "get": lambda c, r: show_task(now(c.get(r["task_id"], include_payload=r.get("include_payload", False)))),
     "cancel": lambda c, r: {"cancelled": now(c.cancel(r["task_id"], r.get("reason", "")))},

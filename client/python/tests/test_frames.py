@@ -8,7 +8,7 @@ import pytest
 
 from penstock import Client
 from penstock._calls import Attempts
-from penstock._enqueue import _ENQUEUE_MANY
+from penstock._enqueue import ENQUEUE_MANY
 from penstock._frames import Frame, Frames, Part
 from penstock.errors import DeadlineExceeded, InvalidArgument, PermissionDenied, Unauthenticated, Unavailable
 
@@ -70,7 +70,7 @@ def test_a_call_gets_the_results_of_its_own_tasks() -> None:
 def test_a_message_that_is_denied_after_a_lost_answer_is_not_sent_again() -> None:
     frames, frame, callers = together("one", "two")
     with Client() as client:
-        attempts = Attempts(client._core.calls, _ENQUEUE_MANY, float("inf"), None)
+        attempts = Attempts(client._core.calls, ENQUEUE_MANY, float("inf"), None)
         way = client._core.connection.way()
         attempts.after(Unavailable("cut"), way)
         with pytest.raises(PermissionDenied, match="the outcome is unknown") as denied:

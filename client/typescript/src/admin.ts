@@ -56,7 +56,16 @@ const scheduleStatus = [
   'error',
   'errorTime',
 ];
-const throttleStatus = ['name', 'createTime', 'updateTime', 'running', 'waitingMeters', 'meters', 'moreMeters'];
+const throttleStatus = [
+  'name',
+  'createTime',
+  'updateTime',
+  'running',
+  'waitingMeters',
+  'meters',
+  'moreMeters',
+  'openCircuits',
+];
 
 /** As `checkOptions`, but a modified copy of what `get` returned may keep its read-only `status` fields. */
 function checkResource(value: unknown, known: AnyShape, status: readonly string[]): void {
@@ -299,12 +308,13 @@ export class Throttles {
 
   async create(name: string, throttle: NewThrottle, options?: CallSettings): Promise<Throttle> {
     checkResource(throttle, shapes.throttle, throttleStatus);
-    return toThrottle(await this.#ask(api.throttleServiceCreateThrottle, { throttle: { ...throttle, name } }, options));
+    const request = { throttle: { ...throttle, name } };
+    return storedThrottle(throttle, await this.#ask(api.throttleServiceCreateThrottle, request, options));
   }
 
   async update(name: string, change: ThrottleChange, options?: CallSettings): Promise<Throttle> {
     checkResource(change, shapes.throttle, throttleStatus);
-    const { queues, types, groups, keys, maxRunning, rate, per, note } = change;
+    const { queues, types, groups, keys, maxRunning, rate, circuitBreaker, per, note } = change;
     const request: api.UpdateThrottleRequestInit = {
       name,
       per,
@@ -321,15 +331,17 @@ export class Throttles {
       noMaxRunning: maxRunning === null,
       rate: rate ?? undefined,
       noRate: rate === null,
+      circuitBreaker: circuitBreaker ?? undefined,
+      noCircuitBreaker: circuitBreaker === null,
     };
-    return toThrottle(await this.#ask(api.throttleServiceUpdateThrottle, request, options));
+    return storedThrottle(change, await this.#ask(api.throttleServiceUpdateThrottle, request, options));
   }
 
   /** Creates the throttle or replaces its definition; omitted settings are removed. An unchanged rate keeps its buckets. */
   async upsert(name: string, throttle: NewThrottle, options?: CallSettings): Promise<Throttle> {
     checkResource(throttle, shapes.throttle, throttleStatus);
-    const { per = 'all', note = '', maxRunning = null, rate = null } = throttle;
-    const change: ThrottleChange = { per, note, maxRunning, rate };
+    const { per = 'all', note = '', maxRunning = null, rate = null, circuitBreaker = null } = throttle;
+    const change: ThrottleChange = { per, note, maxRunning, rate, circuitBreaker };
     for (const list of ['queues', 'types', 'groups', 'keys'] as const) {
       change[list] = throttle[list]?.length === 0 ? null : (throttle[list] ?? null);
     }
@@ -362,6 +374,13 @@ export class Throttles {
 }
 
 const toThrottle = (response: { throttle?: api.Throttle | undefined }): Throttle => response.throttle!;
+
+function storedThrottle(sent: ThrottleChange, response: { throttle?: api.Throttle | undefined }): Throttle {
+  const throttle = toThrottle(response);
+  if (!sent.circuitBreaker || throttle.circuitBreaker !== undefined) return throttle;
+  const message = 'the broker stored the throttle without its circuit breaker; upgrade the broker';
+  throw new PenstockError('FAILED_PRECONDITION', message);
+}
 
 /** Cancels, retries, deletes or reruns all tasks that a filter names. */
 export class Bulk {

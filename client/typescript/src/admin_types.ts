@@ -71,6 +71,8 @@ export interface QueueStats {
   unhandledTypes: string[];
   waitingBytes: number;
   drainedIn?: TimeEstimate | undefined;
+  /** The use of the result cache since the broker started or became the leader. */
+  cache?: { hits: number; stale: number; joined: number; misses: number; invalidations: number } | undefined;
 }
 
 export interface Queue {
@@ -165,6 +167,20 @@ export interface ThrottleRate {
   burst?: number | undefined;
 }
 
+/** Stops dispatch while too many attempts fail, and resumes it when probes succeed. `{}` selects all defaults. */
+export interface CircuitBreaker {
+  /** The circuit opens when this percentage of the last `window` attempts has failed. Default 50. */
+  failurePercent?: number | undefined;
+  /** A number of attempts. Default 20. */
+  window?: number | undefined;
+  /** The time until the first probe, which doubles with each failed probe. Default 10 s. */
+  openFor?: Span | undefined;
+  /** The limit of that doubling. Default 5 min. */
+  maxOpenFor?: Span | undefined;
+  /** Only failures with these error types count. Default: all. */
+  errorTypes?: readonly string[] | undefined;
+}
+
 export interface NewThrottle {
   /** Whose tasks it counts. Default: all. */
   queues?: readonly string[] | undefined;
@@ -177,6 +193,7 @@ export interface NewThrottle {
   maxRunning?: number | undefined;
   /** Tasks that start in a time. */
   rate?: ThrottleRate | undefined;
+  circuitBreaker?: CircuitBreaker | undefined;
   note?: string | undefined;
 }
 
@@ -201,6 +218,9 @@ export interface Throttle {
   waitingMeters: number;
   meters: ThrottleMeter[];
   moreMeters: boolean;
+  circuitBreaker?: CircuitBreaker | undefined;
+  /** The circuits that are open or half-open. */
+  openCircuits: number;
 }
 
 export interface ThrottleMeter {
@@ -210,6 +230,9 @@ export interface ThrottleMeter {
   state?: 'open' | 'full' | 'rate' | 'cooled' | undefined;
   openTime?: Date | undefined;
   waiting: number;
+  circuit?: 'closed' | 'open' | 'half_open' | undefined;
+  /** The failed attempts in the window of a closed circuit. */
+  failures: number;
 }
 
 export interface BulkJobSpec {

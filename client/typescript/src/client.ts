@@ -1,4 +1,6 @@
 import { Bulk, Queues, Schedules, Throttles } from './admin';
+import { resolveCached, toLookup, type ResultSource } from './cache/results';
+import type { CacheKeys, CacheLookup, Fetched } from './cache/types';
 import { enqueueThrough, type EnqueueMiddleware } from './enqueue_middleware';
 import { EnqueueStreams } from './enqueue_stream';
 import { invalidField, PenstockError, shown, withField } from './errors';
@@ -9,8 +11,11 @@ import {
   taskServiceCancelTask,
   taskServiceCreateResultLink,
   taskServiceDeleteTask,
+  taskServiceEnqueue,
   taskServiceExplainTask,
+  taskServiceGetCachedResult,
   taskServiceGetTask,
+  taskServiceInvalidateCache,
   taskServiceListTaskLogLines,
   taskServiceListTasks,
   taskServiceRerunTask,
@@ -22,6 +27,7 @@ import {
   workflowServiceRetryWorkflow,
   workflowServiceSignalTask,
   type EnqueueResult,
+  type InvalidateCacheRequestInit,
   type TaskSpecInit,
 } from './gen/messages';
 import { findUnaryMethod } from './generic/method';
@@ -38,6 +44,8 @@ import { findTls } from './rpc/tls';
 import { findToken, Token, type TokenOptions } from './rpc/token';
 import * as shapes from './shapes';
 import { toMillis, type Span } from './span';
+import { openSpool, type Spool } from './spool/spool';
+import type { SpoolOptions, SpoolStatus } from './spool/types';
 import type { PreparedTask, TaskArguments, TaskDefinition } from './task_definition';
 import { addOptions, checkIsTask, protoName, specOf, toSpec, toTask } from './task_spec';
 import type {
@@ -66,7 +74,7 @@ import type { SignalTarget, WorkflowStatus } from './workflows/types';
 import { Workflow, type WorkflowRunOptions } from './workflows/workflow';
 import { randomUUID } from 'node:crypto';
 
-export interface ClientOptions extends TokenOptions {
+export interface ClientOptions extends TokenOptions, SpoolOptions {
   /** The broker's host:port, or those of a cluster's brokers. Default: `PENSTOCK_ENDPOINT`, or else 127.0.0.1:7420. */
   endpoint?: string | readonly string[];
   /** `true` or `{}` uses the system's root certificates, and `false` plaintext. Default: the `PENSTOCK_TLS*` variables. */
@@ -81,25 +89,51 @@ export interface ClientOptions extends TokenOptions {
   inFlightBytes?: number;
 }
 
+const clientOptions = [
+  'endpoint',
+  'tls',
+  'token',
+  'tokenFile',
+  'timeout',
+  'failFast',
+  'codecs',
+  'inFlightBytes',
+  'spoolDir',
+  'spoolMaxBytes',
+  'spoolTimeout',
+] as const;
+
 /** A task that the broker has. */
 export class EnqueuedTask<Result = unknown> {
+  /** What the enqueue found in the result cache. Absent for a task without the option `cache`. */
+  declare readonly cache?: CacheLookup;
   readonly #client: Client<never>;
+  readonly #fetch: ((options: CallSettings) => Promise<Fetched>) | undefined;
 
   /** @internal */
   constructor(
     client: Client<never>,
     readonly id: string,
-    /** Nothing was enqueued: the task `id` has the same unique key. */
+    /** Nothing was enqueued: the task `id` has the same unique key or cache key. */
     readonly duplicate: boolean,
     /** And it has become what this task was to be. */
     readonly replaced: boolean,
+    cached?: { lookup: CacheLookup; fetch: (options: CallSettings) => Promise<Fetched> },
   ) {
     this.#client = client;
+    this.#fetch = cached?.fetch;
+    if (cached !== undefined) this.cache = cached.lookup;
   }
 
-  /** Waits for what its handler returns; as `Client.result`. */
-  result(options?: CallSettings): Promise<Result> {
-    return this.#client.result<Result>(this.id, options);
+  /** Waits for what its handler returns; as `Client.result`. It also applies `staleIfError`. */
+  async result(options?: CallSettings): Promise<Result> {
+    return (await this.fetch(options ?? {})).value;
+  }
+
+  /** @internal */
+  async fetch(options: CallSettings): Promise<Fetched<Result>> {
+    if (this.#fetch !== undefined) return (await this.#fetch(options)) as Fetched<Result>;
+    return { value: await this.#client.result<Result>(this.id, options), taskId: this.id, stale: false };
   }
 }
 
@@ -123,9 +157,11 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   private readonly waits: Waits;
   private readonly feeds: Feeds;
   private readonly middleware: EnqueueMiddleware[] = [];
+  private readonly spool: Spool | undefined;
+  private warnedOfCache = false;
 
   constructor(options: ClientOptions = {}) {
-    checkOptions(options, ['endpoint', 'tls', 'token', 'tokenFile', 'timeout', 'failFast', 'codecs', 'inFlightBytes']);
+    checkOptions(options, clientOptions);
     this.timeout = toMillis(options.timeout ?? 30_000, 'timeout');
     checkCodecs(options.codecs);
     this.codecs = options.codecs;
@@ -151,9 +187,10 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     this.schedules = new Schedules(links);
     this.throttles = new Throttles(links);
     this.bulk = new Bulk(links);
+    this.spool = openSpool(options, this.calls, connection);
   }
 
-  /** Wraps every `enqueue` and `enqueueMany` of this client, the first middleware outermost. */
+  /** Wraps every call of this client that takes a task, the first middleware outermost. */
   use(middleware: EnqueueMiddleware): this {
     if (typeof middleware !== 'function')
       throw invalidField('middleware', `must be a function, got ${shown(middleware)}`);
@@ -182,7 +219,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       const type = second as string;
       if (this.middleware.length === 0) {
         const spec = toSpec(first, type, payload, options, this.codecs, shapes.enqueueOptions);
-        return this.addTraced([spec], options, reject, (results, at) => resolve(this.enqueued(results[at]!)));
+        return this.addTraced([spec], options, reject, (results, at) => resolve(this.enqueued(results[at]!, spec)));
       }
       checkOptions(options ?? {}, shapes.enqueueOptions);
       const { timeout, signal, ...rest } = options ?? {};
@@ -213,6 +250,58 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       });
       return this.enqueueSpecs(specs, options);
     });
+  }
+
+  /**
+   * Like `enqueue`, but writes the task to `spoolDir` and resolves with undefined if no broker responds. It also spools
+   * while earlier tasks are pending, which preserves their order.
+   */
+  enqueueOrSpool<Result>(task: PreparedTask<Result>, options?: CallSettings): Promise<EnqueuedTask<Result> | undefined>;
+  enqueueOrSpool(task: NewTask<Types>, options?: CallSettings): Promise<EnqueuedTask | undefined>;
+  async enqueueOrSpool(task: unknown, options?: CallSettings): Promise<EnqueuedTask | undefined> {
+    const enqueued = await this.enqueueAlone(task as NewTask, (spec) => this.sendOrSpool(spec, options));
+    return enqueued.id === '' ? undefined : enqueued;
+  }
+
+  /** Delivers all spooled tasks, or rejects with `DEADLINE_EXCEEDED`. Check `failed` in the result. */
+  async flushSpool(options?: CallSettings): Promise<SpoolStatus> {
+    await this.requireSpool().drainer.flush(this.settings(options));
+    return this.spoolStatus();
+  }
+
+  /** Counts the files in `spoolDir`. It needs no broker. */
+  async spoolStatus(): Promise<SpoolStatus> {
+    return await this.requireSpool().status();
+  }
+
+  /** Enqueues a task and waits for its result, as `result` does. A small cached result takes one round trip. */
+  fetch<Result>(task: PreparedTask<Result>, options?: CallSettings): Promise<Fetched<Result>>;
+  fetch(task: NewTask<Types>, options?: CallSettings): Promise<Fetched>;
+  async fetch(task: unknown, options: CallSettings = {}): Promise<Fetched> {
+    const deadline = performance.now() + waitTimeOf(options);
+    const enqueued = await this.enqueueAlone(task as NewTask, (spec) => this.sendUnary(spec, options));
+    return enqueued.fetch(waitSettings(deadline - performance.now(), options.signal));
+  }
+
+  /**
+   * Removes the cached result of a task, of one key, or all results of a queue. Resolves with whether there was a
+   * result or an unfinished task, and for `all` with whether the queue exists.
+   */
+  invalidateCache(target: PreparedTask | NewTask<Types> | CacheKeys, options?: CallSettings): Promise<boolean>;
+  async invalidateCache(target: unknown, options?: CallSettings): Promise<boolean> {
+    const task = target as NewTask;
+    checkIsTask(task);
+    if (task.type === undefined) {
+      checkOptions(target, { queue: true, key: true, all: true }, 'target');
+      return this.invalidate(target as CacheKeys, options);
+    }
+    let found = false;
+    // Middleware and the option itself affect the key. The TTL does not.
+    await enqueueThrough(this.middleware, [{ ...task, cache: { ttl: 1, ...task.cache } }], async ([final]) => {
+      found = await this.invalidate({ queue: final!.queue, task: specOf(final!, this.codecs) }, options);
+      return [this.enqueued(notEnqueued)];
+    });
+    return found;
   }
 
   /** Starts a graph. The workflow is a task, so `result`, `cancel` and `explain` apply to it. */
@@ -447,7 +536,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     this.feeds.close();
     this.streams.close();
     this.waits.close();
-    return Promise.resolve();
+    return this.spool?.drainer.close() ?? Promise.resolve();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -466,16 +555,78 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
 
   /** @internal */
   protected async finished(taskId: string, options: CallSettings): ReturnType<Waits['wait']> {
-    checkOptions(options, shapes.call);
-    const { timeout, signal } = options;
-    const time = timeout === undefined ? Infinity : toMillis(timeout, 'timeout');
-    const task = await this.waits.wait(taskId, time, signal);
+    const task = await this.waits.wait(taskId, waitTimeOf(options), options.signal);
     if (isFinished(task.state)) return task;
     throw new PenstockError('DEADLINE_EXCEEDED', `task ${taskId} is not finished yet: it is ${task.state}`);
   }
 
-  private enqueued<Result>({ taskId, duplicate, replaced }: EnqueueResult): EnqueuedTask<Result> {
-    return new EnqueuedTask<Result>(this, taskId, duplicate, replaced);
+  /**
+   * Unlike the stream, this call returns a small cached result inline.
+   * @internal
+   */
+  protected async sendUnary(task: TaskSpecInit, options?: CallSettings): Promise<EnqueueResult | undefined> {
+    return (await this.calls.ask(taskServiceEnqueue, { requestId: randomUUID(), task }, this.settings(options))).result;
+  }
+
+  /** @internal */
+  protected sendOrSpool(spec: TaskSpecInit, options?: CallSettings): Promise<EnqueueResult | undefined> {
+    return this.requireSpool().enqueue(spec, this.settings(options));
+  }
+
+  /** @internal */
+  protected async invalidate(request: InvalidateCacheRequestInit, options?: CallSettings): Promise<boolean> {
+    return (await this.calls.ask(taskServiceInvalidateCache, request, this.settings(options))).found;
+  }
+
+  private requireSpool(): Spool {
+    if (this.spool !== undefined) return this.spool;
+    throw new PenstockError('FAILED_PRECONDITION', 'this client has no spool; create it with the option spoolDir');
+  }
+
+  private enqueued<Result>(result: EnqueueResult, spec?: TaskSpecInit): EnqueuedTask<Result> {
+    const { taskId, duplicate, replaced, cache } = result;
+    if (cache === undefined) {
+      if (spec?.cache !== undefined && !this.warnedOfCache) {
+        this.warnedOfCache = true;
+        console.error('penstock: the broker has no result cache, so every call runs its task; upgrade the broker');
+      }
+      return new EnqueuedTask<Result>(this, taskId, duplicate, replaced);
+    }
+    const fallback = { queue: spec?.queue, key: cache.key, maxAge: cache.fallbackMaxAge };
+    const codec = this.codecs?.[spec?.type ?? spec?.workflow?.name ?? '']?.result;
+    const fetch = (options: CallSettings): Promise<Fetched> => {
+      const { signal } = options;
+      const source: ResultSource = {
+        codec,
+        result: (id, timeout) => this.result(id, waitSettings(timeout ?? this.timeout, signal)),
+        waitUntilFailure: (timeout) => this.waits.wait(taskId, timeout, signal, true),
+        fallback: () => this.calls.ask(taskServiceGetCachedResult, fallback, this.settings({ signal })),
+      };
+      return resolveCached(source, taskId, cache, waitTimeOf(options));
+    };
+    return new EnqueuedTask<Result>(this, taskId, duplicate, replaced, { lookup: toLookup(cache), fetch });
+  }
+
+  /** Applies middleware and tracing to a task that does not use the enqueue stream. */
+  private async enqueueAlone(
+    task: NewTask,
+    send: (spec: TaskSpecInit) => Promise<EnqueueResult | undefined>,
+  ): Promise<EnqueuedTask> {
+    checkIsTask(task);
+    const [enqueued] = await enqueueThrough(this.middleware, [task], async ([final]) => {
+      const spec = specOf(final!, this.codecs);
+      const span = traceSend(final!.queue, final!.type, 1);
+      try {
+        span?.inject(spec);
+        const result = await send(spec);
+        span?.end(undefined, result?.taskId);
+        return [result === undefined ? this.enqueued(notEnqueued) : this.enqueued(result, spec)];
+      } catch (error) {
+        span?.end(error);
+        throw error instanceof PenstockError ? ofOneTask(error) : error;
+      }
+    });
+    return enqueued!;
   }
 
   private enqueueOne(
@@ -487,9 +638,8 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     checkIsTask(task);
     if (options !== undefined) checkOptions(options, shapes.call);
     if (this.middleware.length === 0) {
-      return this.addTraced([specOf(task, this.codecs)], options, reject, (results, at) =>
-        resolve(this.enqueued(results[at]!)),
-      );
+      const spec = specOf(task, this.codecs);
+      return this.addTraced([spec], options, reject, (results, at) => resolve(this.enqueued(results[at]!, spec)));
     }
     const send = ([final]: readonly NewTask[]): Promise<EnqueuedTask[]> =>
       this.enqueueSpecs([specOf(final!, this.codecs)], options);
@@ -499,7 +649,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   private enqueueSpecs(specs: readonly TaskSpecInit[], options: CallSettings | undefined): Promise<EnqueuedTask[]> {
     return new Promise((resolve, reject) => {
       this.addTraced(specs, options, reject, (results, first) => {
-        resolve(results.slice(first, first + specs.length).map((result) => this.enqueued(result)));
+        resolve(specs.map((spec, index) => this.enqueued(results[first + index]!, spec)));
       });
     });
   }
@@ -583,6 +733,19 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   }
 }
 
+/** What middleware sees of a task that was spooled or invalidated. */
+const notEnqueued: EnqueueResult = { taskId: '', duplicate: false, replaced: false };
+
+/** Waits have no timeout by default. */
+function waitTimeOf(options: CallSettings): number {
+  checkOptions(options, shapes.call);
+  return options.timeout === undefined ? Infinity : toMillis(options.timeout, 'timeout');
+}
+
+function waitSettings(millis: number, signal: AbortSignal | undefined): CallSettings {
+  return { timeout: millis === Infinity ? undefined : Math.max(0, millis), signal };
+}
+
 function isFinished(state: TaskState | undefined): boolean {
   return state === 'completed' || state === 'cancelled' || state === 'dead';
 }
@@ -602,7 +765,7 @@ function inTask(index: number, error: unknown): unknown {
 
 /** For the caller of one task its field is `payload`, not `tasks[0].payload`. */
 function ofOneTask(error: PenstockError): PenstockError {
-  const prefix = 'tasks[0].';
+  const prefix = error.field?.startsWith('task.') ? 'task.' : 'tasks[0].';
   if (!error.field?.startsWith(prefix)) return error;
   const message = error.message.startsWith(prefix) ? error.message.slice(prefix.length) : error.message;
   return withField(error, error.field.slice(prefix.length), message);

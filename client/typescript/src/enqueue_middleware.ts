@@ -2,7 +2,10 @@ import type { EnqueuedTask } from './client';
 import { invalidField, shown } from './errors';
 import type { NewTask } from './task_types';
 
-/** Wraps `enqueue` and `enqueueMany`. It passes the tasks, or changed copies, to `next` and returns that result. */
+/**
+ * Wraps every call that takes a task. It passes the tasks, or changed copies, to `next` and returns that result. A task
+ * that was spooled, or passed to `invalidateCache`, has an empty `id` there.
+ */
 export type EnqueueMiddleware = (
   tasks: readonly Readonly<NewTask>[],
   next: (tasks: readonly NewTask[]) => Promise<EnqueuedTask[]>,

@@ -1,5 +1,6 @@
 export type { Bulk, Queues, Schedules, Throttles } from './admin';
 export type * from './admin_types';
+export type * from './cache/types';
 export { Client, EnqueuedTask, type ClientOptions } from './client';
 export type { EnqueueMiddleware } from './enqueue_middleware';
 export { PenstockError, type ErrorCode, type ErrorDetails } from './errors';
@@ -9,6 +10,7 @@ export { Raw, type Codec, type Codecs } from './payload';
 export type { TlsOptions } from './rpc/endpoint';
 export type { TokenOptions } from './rpc/token';
 export type { Moment, Span } from './span';
+export type * from './spool/types';
 export { ChildFailed, Suspended } from './steps/errors';
 export type * from './steps/types';
 export { defineTask, type PreparedTask, type TaskArguments, type TaskDefinition } from './task_definition';

@@ -36,13 +36,13 @@ export interface Encoded {
 
 const json = 'application/json';
 
-export function encodeValue(value: unknown, codec: AnyCodec | undefined, field: string): Encoded {
+export function encodeValue(value: unknown, codec: AnyCodec | undefined, field: string, sortKeys = false): Encoded {
   if (codec !== undefined) return { bytes: codec.encode(value), contentType: codec.contentType };
   if (value === undefined) return { bytes: undefined, contentType: undefined };
   if (value instanceof Raw) return value;
   if (ArrayBuffer.isView(value) && types.isUint8Array(value))
     return { bytes: value, contentType: 'application/octet-stream' };
-  return { bytes: toJson(value, field), contentType: json };
+  return { bytes: toJson(value, field, sortKeys), contentType: json };
 }
 
 /** The value in bytes of a content type. Bytes of no type, as from the command line, may be JSON or not. */

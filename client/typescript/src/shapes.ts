@@ -19,6 +19,15 @@ const retryPolicy: Shape<tasks.RetryPolicy> = {
 
 export const uniqueKey: Shape<tasks.UniqueKey> = { key: true, window: true, scope: true, conflict: true };
 
+/** A policy that was read from the broker also has the key `effectiveKey`. */
+const cache: Shape<NonNullable<tasks.TaskSpec['cache']>> = {
+  ttl: true,
+  staleWhileRevalidate: true,
+  staleIfError: true,
+  key: true,
+  effectiveKey: true,
+};
+
 export const taskOptions: Shape<tasks.TaskOptions> = {
   delay: true,
   runTime: true,
@@ -32,6 +41,7 @@ export const taskOptions: Shape<tasks.TaskOptions> = {
   key: true,
   group: true,
   uniqueKey: true,
+  cache,
   cost: true,
   workerLabels: true,
   resultRetention: true,
@@ -133,6 +143,14 @@ export const newSchedule: Shape<admin.NewSchedule> = { ...scheduleChange, paused
 
 const rate: Shape<admin.ThrottleRate> = { tasks: true, period: true, burst: true };
 
+const circuitBreaker: Shape<admin.CircuitBreaker> = {
+  failurePercent: true,
+  window: true,
+  openFor: true,
+  maxOpenFor: true,
+  errorTypes: true,
+};
+
 export const throttle: Shape<admin.NewThrottle> = {
   queues: true,
   types: true,
@@ -141,6 +159,7 @@ export const throttle: Shape<admin.NewThrottle> = {
   per: true,
   maxRunning: true,
   rate,
+  circuitBreaker,
   note: true,
 };
 

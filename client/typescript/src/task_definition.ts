@@ -36,7 +36,7 @@ export class TaskDefinition<Payload extends TaskArguments = void, Result = unkno
     this.options = Object.freeze({ ...options });
   }
 
-  /** Prepares one task. `options` override the definition's; `headers` and `retryPolicy` are merged by key. */
+  /** Prepares one task. `options` override the definition's; `headers`, `retryPolicy` and `cache` are merged by key. */
   with(payload: Payload, options?: TaskOptions & { queue?: string | undefined }): PreparedTask<Result> {
     const task: NewTask = { queue: this.queue, type: this.type, payload, ...this.options };
     if (this.workflow !== undefined) task.workflow = this.workflow;
@@ -59,7 +59,7 @@ const overrides = { ...shapes.taskOptions, queue: true } as const;
 /** @internal */
 export function override(task: TaskOptions, options: TaskOptions): void {
   checkOptions(options, overrides);
-  const { headers, retryPolicy } = task;
+  const { headers, retryPolicy, cache } = task;
   // An override also replaces the default's other spelling.
   if (options.runTime !== undefined) task.delay = undefined;
   if (options.delay !== undefined) task.runTime = undefined;
@@ -67,6 +67,7 @@ export function override(task: TaskOptions, options: TaskOptions): void {
   assignDefined(task, options);
   if (headers && isRecord(options.headers)) task.headers = { ...headers, ...options.headers };
   if (retryPolicy && options.retryPolicy) task.retryPolicy = assignDefined({ ...retryPolicy }, options.retryPolicy);
+  if (cache && options.cache) task.cache = assignDefined({ ...cache }, options.cache);
 }
 
 function assignDefined<Target extends object>(target: Target, source: Target): Target {

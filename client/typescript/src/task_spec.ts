@@ -1,4 +1,5 @@
 // Between the tasks of users and those of the API.
+import { toCachePolicy } from './cache/policy';
 import { invalidField, PenstockError, shown } from './errors';
 import {
   decodeTaskSpec,
@@ -16,7 +17,7 @@ import type { NewTask, Task, TaskOptions, UniqueKey } from './task_types';
 import { noBytes, Reader, Writer } from './wire';
 
 /** Options that are fields of TaskSpec under the same name. */
-const copied = new Set(Object.keys(shapes.taskOptions).filter((name) => name !== 'maxAttempts'));
+const copied = new Set(Object.keys(shapes.taskOptions).filter((name) => name !== 'maxAttempts' && name !== 'cache'));
 
 function toUniqueKey(unique: string | UniqueKey): UniqueKeyInit {
   if (typeof unique === 'string') return { key: unique };
@@ -34,7 +35,9 @@ export function toSpec(
   known = shapes.taskOptions,
 ): TaskSpecInit {
   if (options !== undefined) checkOptions(options, known);
-  const { bytes, contentType } = encodeValue(payload, codecs?.[type]?.payload, 'payload');
+  // The default cache key is a hash of the bytes, so equal values need the same encoding.
+  const sortKeys = Boolean(options?.cache);
+  const { bytes, contentType } = encodeValue(payload, codecs?.[type]?.payload, 'payload', sortKeys);
   const spec: TaskSpecInit = { queue, type, payload: bytes, contentType };
   if (options !== undefined) addOptions(spec, options);
   return spec;
@@ -110,6 +113,7 @@ export function addOptions(spec: TaskSpecInit, options: TaskOptions): void {
     if (options.maxAttempts !== undefined) spec.retryPolicy.maxAttempts = options.maxAttempts;
   }
   if (options.uniqueKey !== undefined) spec.uniqueKey = toUniqueKey(options.uniqueKey);
+  if (options.cache) spec.cache = toCachePolicy(options.cache);
 }
 
 /** Of a task that was forgotten as soon as it was completed. */

@@ -1,3 +1,4 @@
+import type { CachePolicy } from './cache/types';
 import type { ErrorCode } from './errors';
 import type { Moment, Span } from './span';
 
@@ -86,6 +87,8 @@ export interface TaskOptions {
   /** Groups share the worker time of a queue. */
   group?: string | undefined;
   uniqueKey?: string | UniqueKey | undefined;
+  /** Reuses the result of an equal task. `null` turns off the cache of a task definition. */
+  cache?: CachePolicy | null | undefined;
   /** What it counts for in throttles. */
   cost?: number | undefined;
   /** Only a worker with all of these labels runs it. */
@@ -129,7 +132,7 @@ export type NewTask<Types extends TaskMap<Types> = AnyTasks> = {
 }[keyof Types & string];
 
 /** What to change of a task that waits. What is not named stays; headers, tags, labels and the retry policy are replaced as a whole. */
-export interface TaskChange extends Omit<TaskOptions, 'key' | 'uniqueKey' | 'keepInput'> {
+export interface TaskChange extends Omit<TaskOptions, 'key' | 'uniqueKey' | 'keepInput' | 'cache'> {
   /** It moves there. */
   queue?: string | undefined;
   payload?: unknown;
@@ -219,6 +222,7 @@ export interface TaskSpec {
   workerLabels: Record<string, string>;
   resultRetention?: number | undefined;
   keepInput?: boolean | undefined;
+  cache?: (CachePolicy & { effectiveKey: string }) | undefined;
   workflow?: WorkflowGraph | undefined;
   parent?: TaskParent | undefined;
 }
@@ -331,6 +335,8 @@ export interface Explanation {
   /** How many tasks run before it. */
   position?: { expected: number; low: number; high: number } | undefined;
   startsIn?: TimeEstimate | undefined;
+  /** For an unfinished task with the option `cache`: whether its result will be cached. */
+  cache: string;
 }
 
 export interface LogLine {

@@ -30,8 +30,8 @@ export class Waits {
     this.connections = [{ channel, calls, waits: 0 }];
   }
 
-  /** The task once it is finished, or as it is when the time is up. */
-  async wait(taskId: string, timeout: number, signal: AbortSignal | undefined): Promise<Task> {
+  /** The task once it is finished, or as it is when the time is up or, with `untilFailure`, an attempt has failed. */
+  async wait(taskId: string, timeout: number, signal: AbortSignal | undefined, untilFailure = false): Promise<Task> {
     const deadline = elapsed() + timeout;
     const connection = this.connection();
     const { route } = connection.channel;
@@ -43,10 +43,12 @@ export class Waits {
         try {
           const response = await connection.calls.ask(
             taskServiceWaitTask,
-            { taskId, timeout: time },
+            { taskId, timeout: time, untilFailure },
             { timeout: time + answerTime, signal, once: true, waits: true },
           );
-          if (response.finished || elapsed() >= deadline) return response.task!;
+          const task = response.task!;
+          if (response.finished || elapsed() >= deadline) return task;
+          if (untilFailure && task.attempts.some(({ outcome }) => outcome === 'failed')) return task;
           failures = 0;
         } catch (error) {
           const away = error instanceof PenstockError && /^(UNAVAILABLE|DEADLINE_EXCEEDED)$/.test(error.code);

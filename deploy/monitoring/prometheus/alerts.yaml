@@ -221,6 +221,14 @@ groups:
           summary: "Queue {{ $labels.queue }} has been paused for over an hour."
           runbook_url: docs/operations/troubleshooting.md#a-queue-is-paused-or-draining
 
+      - alert: PenstockCircuitOpen
+        expr: max by (cluster, namespace, job, throttle) (last_over_time(penstock_circuits_open[2m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Throttle {{ $labels.throttle }} has had open circuits for 10 minutes."
+          runbook_url: docs/operations/troubleshooting.md#a-circuit-breaker-is-open
+
       - alert: PenstockQueueFull
         expr: |
           sum by (cluster, namespace, job, queue) (

@@ -313,6 +313,20 @@ tests:
           - {labels: '{alertname="PenstockBulkJobFailed"}', value: 1}
       - {expr: *firing, eval_time: 80m, exp_samples: []}
 
+  - name: a circuit that stays open across a failover
+    interval: 1m
+    input_series:
+      - {series: 'penstock_circuits_open{job="penstock", instance="a", throttle="crm"}', values: 1x4 stale}
+      - {series: 'penstock_circuits_open{job="penstock", instance="b", throttle="crm"}', values: _x6 1x6 0x4}
+      - {series: 'penstock_circuits_open{job="penstock", instance="a", throttle="brief"}', values: 1x3 0x12}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 9m, exp_samples: []}
+      - expr: *firing
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="PenstockCircuitOpen", throttle="crm"}', value: 1}
+      - {expr: *firing, eval_time: 15m, exp_samples: []}
+
   - name: failing tasks and schedules
     interval: 1m
     input_series:

@@ -41,6 +41,10 @@ TEST_F(ClusterSimulationTest, NothingIsLostWhileOneReplicaIsIntact) {
         "lost disks", "tasks checked"}) {
     EXPECT_GT(events[event], 0u) << event;
   }
+  for (const char* event :
+       {"circuit: probe after a restart", "lookup: served after a restart", "lookup: fresh but invalidated"}) {
+    EXPECT_GT(events[event], 0u) << event;
+  }
 }
 
 TEST_F(ClusterSimulationTest, TheSeedDeterminesTheRun) {

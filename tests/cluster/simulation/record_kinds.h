@@ -12,7 +12,8 @@ namespace penstock::broker::cluster_sim {
 struct RecordKind {
   std::string_view name;
   Family family;
-  char tag;  // 0: the family has only this kind
+  char tag;                    // 0: the family has only this kind
+  bool of_resilience = false;  // only worlds with Feature::kResilience have it
 };
 
 // Those of broker/storage/keys.h, and "applied".
@@ -24,6 +25,7 @@ inline constexpr auto kRecordKinds = std::to_array<RecordKind>({
     {"schedule", Family::kMeta, 'd'},
     {"schedule progress", Family::kMeta, 'n'},
     {"throttle", Family::kMeta, 'l'},
+    {"circuit", Family::kMeta, 'i', true},
     {"bulk job", Family::kMeta, 'b'},
     {"audit entry", Family::kMeta, 'u'},
     {"signing key", Family::kMeta, 'g'},
@@ -42,6 +44,7 @@ inline constexpr auto kRecordKinds = std::to_array<RecordKind>({
     {"timer", Family::kIndex, 'T'},
     {"expiry", Family::kIndex, 'E'},
     {"unique key", Family::kIndex, 'U'},
+    {"cache entry", Family::kIndex, 'C', true},
     {"request", Family::kIndex, 'Q'},
     {"done", Family::kIndex, 'D'},
     {"retention", Family::kIndex, 'R'},

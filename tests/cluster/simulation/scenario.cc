@@ -63,7 +63,7 @@ class Scenario {
         host_(world_, cluster_),
         nemesis_(cluster_, seed) {
     for (const RecordKind& kind : kRecordKinds) {
-      if (random_.OneIn(kind.family == Family::kMeta ? 6 : 3))
+      if (kind.of_resilience ? world_.has(Feature::kResilience) : random_.OneIn(kind.family == Family::kMeta ? 6 : 3))
         nemesis_.Target(kind.name, random_.Between(0, world_.config().span));
     }
     for (const char* rare : {"segment", "compacted block", "attempt", "result"}) nemesis_.Target(rare, 0);
@@ -83,6 +83,9 @@ class Scenario {
       result.problems += fmt::format("{}: {}\n", problem.rule, problem.what);
     for (const histcheck::Event& event : world_.history()) {
       if (event.op == histcheck::Op::kTask) ++result.events["tasks checked"];
+    }
+    for (const Point point : {Point::kProbeAfterRestart, Point::kResultAfterRestart, Point::kLookupInvalidated}) {
+      result.events[std::string(NameOf(point))] += world_.coverage()[static_cast<size_t>(point)];
     }
     return result;
   }

@@ -82,6 +82,7 @@ std::optional<Command> FlowOperator::DrawQueueAction() {
     change->per = random_.OneIn(2) ? ThrottlePer::kAll : ThrottlePer::kType;
     change->max_running = static_cast<uint32_t>(random_.Between(1, 3));
     if (random_.OneIn(2)) change->rate = ThrottleRate{2, kSecond, 0};
+    if (change->max_running == 3u) change->circuit_breaker = breaker::Settings{50, 2, kSecond, 2 * kSecond};
     log_.Trace("  throttle {}", command.queue);
     return ThrottleCommand{command.ticket, ThrottleVerb::kCreate, command.queue, change};
   }

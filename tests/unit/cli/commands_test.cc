@@ -73,6 +73,13 @@ TEST_F(CommandsTest, StatusSaysWhatIsWrongAndExitsWith1) {
   ExpectGolden("status_problems.txt", ran.out);
 }
 
+TEST_F(CommandsTest, ABrokerThatIgnoresTheCircuitBreakerIsReported) {
+  broker.throttles.emplace_back().set_name("crm");
+  const Ran ran = Run({"throttle", "update", "crm", "--circuit-breaker"});
+  EXPECT_NE(ran.code, 0);
+  EXPECT_THAT(ran.err, HasSubstr("saved without its circuit breaker; upgrade the broker"));
+}
+
 TEST_F(CommandsTest, StatusSaysWhatHoldsTasksBack) {
   broker.status.mutable_broker()->set_throttles_waiting(2);
   broker.status.mutable_broker()->set_cooled_waiting(1);

@@ -104,6 +104,9 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
       "bench latency",
       "bench fill",
       "bench idle",
+      // These need a real broker; result_cache_features tests their output.
+      "cache get",
+      "cache invalidate",
       // These need an access file or write keys; web_commands tests their output.
       "access token",
       "access token create",
@@ -115,6 +118,9 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
       "task link",
       "tls init",
       "debug profile",  // needs a metrics port; see tests/profiling
+      // These need a spool directory; see spool_test.py.
+      "spool status",
+      "spool flush",
       // These need a real broker; see cli_workflow_test.py.
       "workflow run",
       "workflow list",
@@ -171,6 +177,7 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
       {"throttle get", {"mail-api"}},
       {"throttle create", {"mail-api", "--max-running", "10"}},
       {"throttle update", {"mail-api", "--max-running", "20"}},
+      {"throttle reset", {"mail-api"}},
       {"throttle delete", {"mail-api"}},
       {"key list", {"orders"}},
       {"key release", {"orders", "customer-42"}},

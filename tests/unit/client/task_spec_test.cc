@@ -54,11 +54,11 @@ TEST(TaskSpecTest, WhatWasAskedForComesBack) {
          key: "k" group: "g" cost: 5 life_timeout { seconds: 70 } worker_labels { key: "gpu" value: "yes" }
          keep_input: false)",
       &spec));
-  // A new field of the API fails here until it stands above. Only delay and start_within come below.
+  // A new field of the API fails here until it stands above. Only delay, start_within and cache come below.
   // `parent` is output only, and `workflow` has its own builder.
   std::vector<const google::protobuf::FieldDescriptor*> given;
   v1::TaskSpec::GetReflection()->ListFields(spec, &given);
-  EXPECT_EQ(static_cast<int>(given.size()) + 4, v1::TaskSpec::descriptor()->field_count());
+  EXPECT_EQ(static_cast<int>(given.size()) + 5, v1::TaskSpec::descriptor()->field_count());
   v1::TaskSpec again;
   ASSERT_TRUE(FillTaskSpec(ToNewTask(spec), &again).ok());
   EXPECT_EQ(again.DebugString(), spec.DebugString());
@@ -69,6 +69,31 @@ TEST(TaskSpecTest, WhatWasAskedForComesBack) {
   again.Clear();
   ASSERT_TRUE(FillTaskSpec(ToNewTask(spec), &again).ok());
   EXPECT_EQ(again.DebugString(), spec.DebugString());
+}
+
+TEST(TaskSpecTest, CacheOptionsRoundTrip) {
+  NewTask task = Good();
+  task.options.cache = CacheOptions{"k", absl::Seconds(1), absl::Seconds(2), absl::Seconds(3)};
+  v1::TaskSpec spec;
+  ASSERT_TRUE(FillTaskSpec(task, &spec).ok());
+  EXPECT_EQ(spec.cache().ShortDebugString(),
+            R"(key: "k" ttl { seconds: 1 } stale_while_revalidate { seconds: 2 } stale_if_error { seconds: 3 })");
+  v1::TaskSpec again;
+  ASSERT_TRUE(FillTaskSpec(ToNewTask(spec), &again).ok());
+  EXPECT_EQ(again.DebugString(), spec.DebugString());
+}
+
+TEST(TaskSpecTest, InvalidCacheOptionsNameTheField) {
+  const auto rejected = [](const EnqueueOptions& options) {
+    v1::TaskSpec spec;
+    return FieldOf(FillTaskSpec({"q", "t", "", options}, &spec));
+  };
+  const absl::Duration hour = absl::Hours(1);
+  EXPECT_EQ(rejected({.cache = CacheOptions{}}), "cache.ttl");
+  EXPECT_EQ(rejected({.cache = CacheOptions{.key = "\xFC", .ttl = hour}}), "cache.key");
+  EXPECT_EQ(rejected({.cache = CacheOptions{.ttl = hour, .stale_if_error = -hour}}), "cache.stale_if_error");
+  EXPECT_EQ(rejected({.unique_key = "u", .cache = CacheOptions{.ttl = hour}}), "cache");
+  EXPECT_EQ(rejected({.delay = hour, .cache = CacheOptions{.ttl = hour}}), "cache");
 }
 
 TEST(TaskSpecTest, LivesAndBackoffsArrive) {
@@ -132,8 +157,8 @@ TEST(TaskSpecTest, EveryFieldThatTheApiLetsChangeCanBeChanged) {
   std::set<std::string> named(request.update_mask().paths().begin(), request.update_mask().paths().end());
   for (int i = 0; i < v1::TaskSpec::descriptor()->field_count(); ++i) {
     const std::string field(v1::TaskSpec::descriptor()->field(i)->name());
-    const bool fixed =
-        field == "type" || field == "unique_key" || field == "key" || field == "workflow" || field == "parent";
+    const bool fixed = field == "type" || field == "unique_key" || field == "key" || field == "workflow" ||
+                       field == "parent" || field == "cache";
     EXPECT_EQ(named.count(field) == 0, fixed || field == "run_time") << field;
   }
 }

@@ -7,6 +7,7 @@ import { command } from '../text/command';
 import { throttleRate } from '../text/format';
 import { ifGiven, parseCount, parseRate } from '../text/parse';
 import { changed, requireChange, type Action, type Values } from './action';
+import { breakerFields, breakerOptions, parseBreaker } from './circuit_breaker';
 
 /** A throttle without queues applies to all of them. */
 const mayManage = (queues = ['*']) => queues.every((queue) => mayChange('administer', queue));
@@ -24,7 +25,7 @@ export function createThrottle(): Action {
     offered: maySomewhere('administer') && !session.value.data?.readOnly,
     verb: 'Create throttle',
     title: 'Create a throttle',
-    text: 'Set a concurrency limit, a rate limit or both. Separate multiple queues or task types with commas.',
+    text: 'Set at least one of concurrency limit, rate limit and circuit breaker. Separate multiple queues or task types with commas.',
     fields: [
       { name: 'name', label: 'Name', required: true },
       { name: 'queue', label: 'Queues', hint: global ? 'All queues' : 'Queues you administer', required: !global },
@@ -35,9 +36,12 @@ export function createThrottle(): Action {
       ...limitFields({}),
       { name: 'burst', label: 'Burst', hint: 'Same as the rate' },
       { name: 'note', label: 'Note', hint: 'Optional' },
+      ...breakerFields(),
     ],
-    line: ({ name, queue, type, ...options }) =>
-      command('throttle create', [name || 'NAME'], { queue: namesIn(queue), type: namesIn(type), ...options }),
+    line({ name, queue, type, ...values }) {
+      const options = { queue: namesIn(queue), type: namesIn(type), ...values, ...breakerOptions(values) };
+      return command('throttle create', [name || 'NAME'], options);
+    },
     async run({ values }) {
       const { name = '', group, key, per = 'all', note } = values;
       const rate = ifGiven(values.rate, parseRate);
@@ -54,6 +58,7 @@ export function createThrottle(): Action {
         per: `THROTTLE_PER_${per.toUpperCase()}` as ThrottlePer,
         maxRunning: ifGiven(values['max-running'], parseCount),
         rate: rate && { tasks: rate.tasks, period: toDuration(rate.period), burst },
+        circuitBreaker: parseBreaker(values),
       };
       const created = await call('ThrottleService/CreateThrottle', { throttle });
       return { text: `Created ${name}.`, leaveTo: href('throttles', created.throttle?.name) };
@@ -61,13 +66,17 @@ export function createThrottle(): Action {
   };
 }
 
-export function changeThrottle({ name = '', queues, maxRunning, rate }: Throttle): Action {
-  const fields = limitFields({ maxRunning, rate });
+export function changeThrottle({ name = '', queues, maxRunning, rate, circuitBreaker }: Throttle): Action {
+  const breaker = breakerFields(circuitBreaker);
+  const fields = [...limitFields({ maxRunning, rate }), ...breaker];
+  // The circuit breaker is replaced as a whole, and only if it was edited.
+  const breakerValues = (values: Values): Values => (Object.keys(changed(breaker, values)).length > 0 ? values : {});
   // A burst that was chosen stays; one that was the default follows the rate.
   const burst = rate?.burst !== rate?.tasks ? rate?.burst : undefined;
   const removed = (values: Values) => ({
     'no-max-running': maxRunning !== undefined && !values['max-running'],
     'no-rate': rate !== undefined && !values.rate,
+    'no-circuit-breaker': circuitBreaker !== undefined && values['circuit-breaker'] === 'off',
   });
   return {
     offered: mayManage(queues),
@@ -78,7 +87,8 @@ export function changeThrottle({ name = '', queues, maxRunning, rate }: Throttle
     line(values) {
       const changes = changed(fields, values);
       const kept = { burst: changes.rate && burst?.toString() };
-      return command('throttle update', [name], { ...changes, ...kept, ...removed(values) });
+      const options = { ...changes, ...kept, ...breakerOptions(breakerValues(values)), ...removed(values) };
+      return command('throttle update', [name], options);
     },
     async run({ values }) {
       const changes = requireChange(changed(fields, values));
@@ -89,6 +99,8 @@ export function changeThrottle({ name = '', queues, maxRunning, rate }: Throttle
         rate: newRate && { tasks: newRate.tasks, period: toDuration(newRate.period), burst },
         noMaxRunning: removed(values)['no-max-running'],
         noRate: removed(values)['no-rate'],
+        circuitBreaker: parseBreaker(breakerValues(values)),
+        noCircuitBreaker: removed(values)['no-circuit-breaker'],
       });
       return { text: `Updated ${name}.` };
     },

@@ -1,4 +1,4 @@
-import { seconds, waitingOf } from '../api/values';
+import { num, seconds, waitingOf } from '../api/values';
 import type { BrokerStatus, Cluster, Queue } from '../gen/api';
 import { Card, Facts, Heading } from '../parts/bits';
 import { ClusterHealth } from '../parts/cluster_health';
@@ -31,10 +31,17 @@ function queueFinding(queue: Queue): Finding[] {
   return [{ level: worst.level, subject: name, href: address, text: told.join(' ') }];
 }
 
+function circuitFinding({ openCircuits }: BrokerStatus): Finding[] {
+  if (!openCircuits) return [];
+  const text = `${some(num(openCircuits), 'circuit')} opened after repeated failures.`;
+  return [{ level: 'warn', subject: 'Circuit breakers', href: href('throttles'), text }];
+}
+
 function findingsOf({ broker, queues, workers }: Status): Finding[] {
   const ofBroker = (level: Level) => (text: string) => ({ level, subject: 'Broker', text: sentence(text) });
   const findings = [
     ...(broker.problems ?? []).map(ofBroker('bad')),
+    ...circuitFinding(broker),
     ...queues.toSorted((a, b) => seconds(b.stats?.oldestAge) - seconds(a.stats?.oldestAge)).flatMap(queueFinding),
     ...workers.flatMap((worker): Finding[] => {
       const [text, subject] = [workerTrouble(worker), worker.name ?? ''];

@@ -3,6 +3,7 @@ import { changeSettings } from '../actions/queue_settings';
 import { enumWords, num, waitingOf } from '../api/values';
 import type { Queue } from '../gen/api';
 import { Actions, Card, Empty, Facts, Heading } from '../parts/bits';
+import { QueueCache } from '../parts/cache';
 import { Charts, Counts } from '../parts/figures';
 import { QueueBadges } from '../parts/queue_table';
 import { Ago, When } from '../parts/time';
@@ -127,7 +128,10 @@ export function OneQueue({ name, status }: { name: string; status: Status }) {
       </Card>
       <div class="columns">
         <Settings queue={queue} />
-        <Totals queue={queue} />
+        <div class="stack">
+          <Totals queue={queue} />
+          <QueueCache queue={name} stats={stats.cache} />
+        </div>
       </div>
     </>
   );

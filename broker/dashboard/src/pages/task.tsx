@@ -3,6 +3,7 @@ import { call } from '../api/connect';
 import { isFinal, isUnfinished, isWaiting, seconds, stateOf } from '../api/values';
 import type { ExplainTaskResponse, GetWorkflowResponse, Task, WaitReasonCode } from '../gen/api';
 import { Actions, Badge, Bar, Card, Copyable, Empty, Facts, Heading, Note, StateBadge } from '../parts/bits';
+import { TaskCache } from '../parts/cache';
 import { Content } from '../parts/content';
 import { Loading } from '../parts/loading';
 import { Reasons } from '../parts/reasons';
@@ -261,6 +262,7 @@ export function OneTask({ id }: { id: string }) {
                   {!workflow?.graph && <Attempts task={task} />}
                   {(workflow ? !workflow.graph : !!task.attempt) && <Log task={task} />}
                   <Contents task={task} />
+                  <TaskCache spec={task.spec} explanation={why?.cache} />
                 </div>
                 <Details task={task} workflow={workflow} />
               </div>

@@ -4,6 +4,7 @@ import { allPages } from '../api/lists';
 import { enumWords, num } from '../api/values';
 import type { Throttle, ThrottleMeter } from '../gen/api';
 import { Actions, Badge, Card, Empty, Facts, Heading } from '../parts/bits';
+import { BreakerCard, CircuitBadge, circuitColumns, isTripped } from '../parts/circuit_breaker';
 import { Loading } from '../parts/loading';
 import { found, Search } from '../parts/search';
 import { Table, type Column } from '../parts/table';
@@ -29,6 +30,7 @@ function countsOf({ queues, types, groups, keys }: Throttle): string {
 function limitOf(throttle: Throttle): string {
   const { maxRunning, rate } = throttle;
   const limits = [maxRunning && `${count(maxRunning)} concurrent`, rate && throttleRate(rate)].filter(Boolean);
+  if (throttle.circuitBreaker) limits.push('circuit breaker');
   return limits.join(', ') + (perOf(throttle) === 'all' ? '' : ` per ${perOf(throttle)}`);
 }
 
@@ -42,6 +44,11 @@ function Waiters({ throttle, meter: { scope } }: { throttle: Throttle; meter: Th
   return <a href={tasksHref({ ...filter, state: 'available' })}>{text}</a>;
 }
 
+function ThrottleBadge({ throttle }: { throttle: Throttle }) {
+  if (throttle.openCircuits) return <Badge tone="bad">{some(num(throttle.openCircuits), 'open circuit')}</Badge>;
+  return throttle.waitingMeters ? <Badge tone="warn">throttling</Badge> : null;
+}
+
 const waitingMeters = ({ meters = [] }: Throttle) => meters.filter((meter) => meter.waiting);
 
 const columns: Column<Throttle>[] = [
@@ -52,7 +59,7 @@ const columns: Column<Throttle>[] = [
       <>
         <span class="tagged">
           <a href={href('throttles', throttle.name)}>{throttle.name}</a>
-          {throttle.waitingMeters && <Badge tone="warn">throttling</Badge>}
+          <ThrottleBadge throttle={throttle} />
         </span>
         <small class="clipped">{countsOf(throttle)}</small>
       </>
@@ -105,7 +112,7 @@ export function Throttles() {
           {(all) =>
             all.length === 0 ? (
               <Empty title="No throttles" line="penstock throttle create mail-api --queue mail --rate 100/s">
-                A throttle sets a rate limit or a concurrency limit for tasks.
+                A throttle sets a rate limit, a concurrency limit or a circuit breaker for tasks.
               </Empty>
             ) : shown.length > 0 ? (
               <Table label="Throttles" columns={columns} rows={shown} id={({ name }) => name} />
@@ -125,16 +132,21 @@ const meterColumns = (throttle: Throttle): Column<ThrottleMeter>[] => [
   { title: 'Scope', kind: 'text', cell: (meter) => <Waiters throttle={throttle} meter={meter} /> },
   {
     title: 'State',
-    cell({ state }) {
-      const closed = meterWords[enumWords(state, 'METER_STATE')];
-      return <Badge tone={closed ? 'warn' : 'good'}>{closed ?? 'open'}</Badge>;
+    cell(meter) {
+      const limited = meterWords[enumWords(meter.state, 'METER_STATE')];
+      if (isTripped(meter) || (meter.circuit && !limited)) return <CircuitBadge meter={meter} />;
+      return <Badge tone={limited ? 'warn' : 'good'}>{limited ?? 'ready'}</Badge>;
     },
   },
-  { title: 'Reopens', cell: ({ openTime }) => openTime && <Ago time={openTime} /> },
+  { title: 'Next start', cell: ({ openTime }) => openTime && <Ago time={openTime} /> },
   { title: 'Running', kind: 'number', cell: ({ running }) => throttle.maxRunning && count(running) },
   { title: 'Tokens left', kind: 'number', cell: ({ available }) => throttle.rate && count(available) },
   { title: 'Waiting lanes', kind: 'number', cell: ({ waiting }) => count(waiting) },
+  ...(throttle.circuitBreaker ? circuitColumns(throttle) : []),
 ];
+
+const byUrgency = (a: ThrottleMeter, b: ThrottleMeter) =>
+  Number(isTripped(b)) - Number(isTripped(a)) || num(b.waiting) - num(a.waiting);
 
 export function OneThrottle({ name }: { name: string }) {
   const loaded = useLoad<Throttle>(
@@ -145,8 +157,8 @@ export function OneThrottle({ name }: { name: string }) {
     [name],
   );
   const { data } = loaded;
-  const meters = data?.meters?.toSorted((a, b) => num(b.waiting) - num(a.waiting)) ?? [];
-  const badge = data?.waitingMeters && <Badge tone="warn">throttling</Badge>;
+  const meters = data?.meters?.toSorted(byUrgency) ?? [];
+  const badge = data && <ThrottleBadge throttle={data} />;
   return (
     <>
       <Heading title={name} above={{ href: href('throttles'), text: 'Throttles' }} badges={badge}>
@@ -166,6 +178,7 @@ export function OneThrottle({ name }: { name: string }) {
                 ]}
               />
             </Card>
+            <BreakerCard throttle={throttle} />
             <Card title="Current usage">
               {meters.length > 0 ? (
                 <Table

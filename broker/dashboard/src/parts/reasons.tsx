@@ -12,6 +12,8 @@ function remedy({ code, throttle }: WaitReason, queue: string | undefined): [hre
       return [href('queues'), 'View queues'];
     case 'CODE_THROTTLED':
       return [href('throttles', throttle), 'View throttle'];
+    case 'CODE_CIRCUIT_OPEN':
+      return [href('throttles', throttle), 'View circuit breaker'];
     case 'CODE_NO_WORKER':
     case 'CODE_NO_WORKER_WITH_LABELS':
     case 'CODE_WORKERS_DRAINING':

@@ -92,6 +92,33 @@ var calls = map[string]call{
 		return shown(c.Log(ctx, text(r, "task_id"), uint64(get(r, "after_position", 0))))
 	},
 
+	"fetch": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		got, err := penstock.Fetch[penstock.Payload](ctx, c, taskOf(r["task"].(object)))
+		return object{"task_id": got.ID, "result": got.Value.Bytes, "result_content_type": got.Value.ContentType, "stale": got.Stale}, err
+	},
+	"cache.invalidate": func(ctx context.Context, c *penstock.Client, r object) (_ any, err error) {
+		var found bool
+		switch {
+		case r["task"] != nil:
+			found, err = c.Cache().InvalidateTask(ctx, taskOf(r["task"].(object)))
+		case get(r, "all", false):
+			found, err = c.Cache().InvalidateAll(ctx, text(r, "queue"))
+		default:
+			found, err = c.Cache().Invalidate(ctx, text(r, "queue"), text(r, "key"))
+		}
+		return object{"found": found}, err
+	},
+
+	"enqueue_or_spool": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		return shown(c.EnqueueOrSpool(ctx, taskOf(r["task"].(object))))
+	},
+	"spool.status": func(_ context.Context, c *penstock.Client, _ object) (any, error) {
+		return shown(c.SpoolStatus())
+	},
+	"spool.flush": func(ctx context.Context, c *penstock.Client, _ object) (any, error) {
+		return shown(c.FlushSpool(ctx))
+	},
+
 	"signal": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
 		if r["task_id"] != nil {
 			return nothing(c.Signal(ctx, text(r, "task_id"), text(r, "name"), r["json"]))

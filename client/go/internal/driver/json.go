@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"reflect"
+	"strings"
 	"time"
 
 	"penstock.internal/penstock/internal/shape"
@@ -42,7 +43,7 @@ func showValue(value reflect.Value) any {
 			if part := value.FieldByIndex(field.Index); !field.Anonymous && field.IsExported() && !part.IsZero() {
 				name := shape.Name(field)
 				if name == "-" {
-					name = "gap"
+					name = strings.ToLower(field.Name)
 				}
 				out[name] = showValue(part)
 			}
@@ -114,7 +115,7 @@ func readValue(from any, into reflect.Value) {
 		into.SetBool(from.(bool))
 	case reflect.Float64:
 		into.SetFloat(number(from))
-	case reflect.Int:
+	case reflect.Int, reflect.Int64:
 		into.SetInt(int64(number(from)))
 	default:
 		panic(fmt.Errorf("no way to read %v", into.Type()))

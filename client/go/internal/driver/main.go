@@ -113,6 +113,9 @@ func showError(err error) object {
 	if errors.Is(err, context.DeadlineExceeded) {
 		code = codes.DeadlineExceeded
 	}
+	if errors.Is(err, penstock.ErrDead) || errors.Is(err, penstock.ErrCancelled) {
+		code = codes.FailedPrecondition
+	}
 	names := []string{
 		"OK", "CANCELLED", "UNKNOWN", "INVALID_ARGUMENT", "DEADLINE_EXCEEDED", "NOT_FOUND", "ALREADY_EXISTS", "PERMISSION_DENIED",
 		"RESOURCE_EXHAUSTED", "FAILED_PRECONDITION", "ABORTED", "OUT_OF_RANGE", "UNIMPLEMENTED", "INTERNAL", "UNAVAILABLE",
@@ -157,6 +160,8 @@ func (d *driver) do(request object) (any, error) {
 		client, err := penstock.NewClient(penstock.ClientOptions{
 			Endpoint: get(request, "endpoint", ""), Timeout: get(request, "timeout", time.Duration(0)), FailFast: get(request, "fail_fast", false),
 			Token: get(request, "token", penstock.Token("")), TokenFile: get(request, "token_file", ""), TLS: config,
+			SpoolDir: get(request, "spool_dir", ""), SpoolMaxBytes: get(request, "spool_max_bytes", int64(0)),
+			SpoolTimeout: get(request, "spool_timeout", time.Duration(0)),
 		})
 		if err != nil {
 			return nil, err

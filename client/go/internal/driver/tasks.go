@@ -75,6 +75,8 @@ func optionsOf(spec object, update bool) []penstock.TaskOption {
 			add(penstock.Retry(get(spec, name, penstock.RetryPolicy{})))
 		case "unique_key":
 			add(penstock.UniqueAs(get(spec, name, penstock.UniqueKey{})))
+		case "cache":
+			add(penstock.Cache(get(spec, name, penstock.CachePolicy{})))
 		case "result_retention":
 			add(penstock.Retention(get(spec, name, time.Duration(0))))
 		case "keep_input":

@@ -14,7 +14,9 @@ from penstock._admin_models import (
     BulkAction,
     BulkJob,
     BulkJobState,
+    CacheStats,
     CatchUp,
+    CircuitBreaker,
     HeldKey,
     Overlap,
     Queue,
@@ -32,6 +34,8 @@ from penstock._admin_models import (
 )
 from penstock._async_client import AsyncClient
 from penstock._async_stream import AsyncStream
+from penstock._cache.models import CacheLookup, Fetched
+from penstock._cache.policy import CachePolicy
 from penstock._client import Client
 from penstock._codecs.resolve import register_codec
 from penstock._connection import Endpoint
@@ -67,6 +71,7 @@ from penstock._options import EnqueueOptions
 from penstock._outcome import Cancelled, Reject, Release, Result, Retry, Snooze
 from penstock._outgoing import on_enqueue
 from penstock._registry import Handlers
+from penstock._spool.directory import SpoolStatus
 from penstock._streams import Stream
 from penstock._task import Task
 from penstock._task_id import AsyncTaskId, TaskId
@@ -100,11 +105,15 @@ __all__ = [
     "BulkAction",
     "BulkJob",
     "BulkJobState",
+    "CacheLookup",
+    "CachePolicy",
+    "CacheStats",
     "CancelReason",
     "Cancelled",
     "CatchUp",
     "Changed",
     "ChildFailed",
+    "CircuitBreaker",
     "Client",
     "Context",
     "DeadReason",
@@ -113,6 +122,7 @@ __all__ = [
     "Error",
     "Explanation",
     "Failure",
+    "Fetched",
     "FinishedState",
     "FinishedTask",
     "Handlers",
@@ -144,6 +154,7 @@ __all__ = [
     "Seconds",
     "Signal",
     "Snooze",
+    "SpoolStatus",
     "Step",
     "StepFailed",
     "StepInfo",

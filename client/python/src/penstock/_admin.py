@@ -261,6 +261,7 @@ _WITHOUT = {
     "keys": "all_keys",
     "max_running": "no_max_running",
     "rate": "no_rate",
+    "circuit_breaker": "no_circuit_breaker",
 }
 
 
@@ -268,12 +269,18 @@ def _throttle(response: Any) -> models.Throttle:
     return read(models.Throttle, response.throttle)
 
 
+def _stored_throttle(settings: Mapping[str, Any], response: Any) -> models.Throttle:
+    if settings.get("circuit_breaker") is not None and not response.throttle.HasField("circuit_breaker"):
+        raise FailedPrecondition("the broker stored the throttle without its circuit breaker; upgrade the broker")
+    return _throttle(response)
+
+
 def create_throttle(name: str, settings: Mapping[str, Any]) -> Operation[models.Throttle]:
     request = throttle_pb.CreateThrottleRequest()
     assign(request.throttle, "name", name)
     check_names(settings, models.ThrottleSettings.__annotations__, "a throttle")
     _fill(request.throttle, settings)
-    return Operation(_CREATE_THROTTLE, request, _throttle)
+    return Operation(_CREATE_THROTTLE, request, lambda response: _stored_throttle(settings, response))
 
 
 def update_throttle(name: str, settings: Mapping[str, Any]) -> Operation[models.Throttle]:
@@ -283,7 +290,7 @@ def update_throttle(name: str, settings: Mapping[str, Any]) -> Operation[models.
     for setting, value in settings.items():
         if value is None and setting in _WITHOUT:
             setattr(request, _WITHOUT[setting], True)
-    return Operation(_UPDATE_THROTTLE, request, _throttle)
+    return Operation(_UPDATE_THROTTLE, request, lambda response: _stored_throttle(settings, response))
 
 
 def get_throttle(name: str) -> Operation[models.Throttle]:

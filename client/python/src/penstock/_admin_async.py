@@ -9,7 +9,7 @@ from typing import Any, Protocol, Unpack
 
 from penstock import _admin as admin
 from penstock import _admin_models as models
-from penstock import _upsert
+from penstock import _call_sequence, _upsert
 from penstock._admin import Part, ScheduleSettings, Times
 from penstock._clock import monotonic
 from penstock._names import suggest_names
@@ -49,7 +49,7 @@ class AsyncQueues:
 
     async def upsert(self, name: str, **settings: Unpack[models.QueueSettings]) -> models.Queue:
         """Creates the queue, or changes the given settings."""
-        return await _upsert.run_async(_upsert.queue(name, settings), self._do)
+        return await _call_sequence.run_async(_upsert.queue(name, settings), self._do)
 
     async def get(self, name: str) -> models.Queue:
         """The queue with its settings and counts."""
@@ -107,7 +107,7 @@ class AsyncSchedules:
 
     async def upsert(self, name: str, task: NewTask, **settings: Unpack[ScheduleSettings]) -> models.Schedule:
         """Creates the schedule, or replaces its definition. A pause stays, and unchanged times keep their ticks."""
-        return await _upsert.run_async(_upsert.schedule(name, task, settings), self._do)
+        return await _call_sequence.run_async(_upsert.schedule(name, task, settings), self._do)
 
     async def get(self, name: str) -> models.Schedule:
         """The schedule with its counts and next ticks."""
@@ -157,7 +157,7 @@ class AsyncThrottles:
 
     async def upsert(self, name: str, **settings: Unpack[models.ThrottleSettings]) -> models.Throttle:
         """Creates the throttle, or replaces its definition. An unchanged rate keeps its buckets."""
-        return await _upsert.run_async(_upsert.throttle(name, settings), self._do)
+        return await _call_sequence.run_async(_upsert.throttle(name, settings), self._do)
 
     async def get(self, name: str) -> models.Throttle:
         """The throttle and its meters."""

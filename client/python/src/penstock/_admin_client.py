@@ -9,7 +9,7 @@ from typing import Any, Protocol, Unpack
 
 from penstock import _admin as admin
 from penstock import _admin_models as models
-from penstock import _upsert
+from penstock import _call_sequence, _upsert
 from penstock._admin import Part, ScheduleSettings, Times
 from penstock._clock import monotonic
 from penstock._names import suggest_names
@@ -49,7 +49,7 @@ class Queues:
 
     def upsert(self, name: str, **settings: Unpack[models.QueueSettings]) -> models.Queue:
         """Creates the queue, or changes the given settings."""
-        return _upsert.run(_upsert.queue(name, settings), self._do)
+        return _call_sequence.run(_upsert.queue(name, settings), self._do)
 
     def get(self, name: str) -> models.Queue:
         """The queue with its settings and counts."""
@@ -107,7 +107,7 @@ class Schedules:
 
     def upsert(self, name: str, task: NewTask, **settings: Unpack[ScheduleSettings]) -> models.Schedule:
         """Creates the schedule, or replaces its definition. A pause stays, and unchanged times keep their ticks."""
-        return _upsert.run(_upsert.schedule(name, task, settings), self._do)
+        return _call_sequence.run(_upsert.schedule(name, task, settings), self._do)
 
     def get(self, name: str) -> models.Schedule:
         """The schedule with its counts and next ticks."""
@@ -157,7 +157,7 @@ class Throttles:
 
     def upsert(self, name: str, **settings: Unpack[models.ThrottleSettings]) -> models.Throttle:
         """Creates the throttle, or replaces its definition. An unchanged rate keeps its buckets."""
-        return _upsert.run(_upsert.throttle(name, settings), self._do)
+        return _call_sequence.run(_upsert.throttle(name, settings), self._do)
 
     def get(self, name: str) -> models.Throttle:
         """The throttle and its meters."""

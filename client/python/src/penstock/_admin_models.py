@@ -61,6 +61,17 @@ class QueuePause:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
+class CacheStats:
+    """The use of a queue's result cache since the broker started or became the leader."""
+
+    hits: int
+    stale: int
+    joined: int
+    misses: int
+    invalidations: int
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
 class QueueStats:
     """How many tasks a queue has, and had since it was created."""
 
@@ -83,6 +94,7 @@ class QueueStats:
     """Waiting or running tasks that are suspected of crashing workers."""
     blocked: int = 0
     """Workflows that are waiting for children, a sleep or a signal."""
+    cache: CacheStats | None = None
     drained_in: TimeEstimate | None
 
 
@@ -153,6 +165,17 @@ class ThrottleRate(TypedDict, total=False):
     burst: int
 
 
+class CircuitBreaker(TypedDict, total=False):
+    """Stops dispatch while too many attempts fail: docs/guides/circuit-breakers.md. `{}` selects all defaults."""
+
+    failure_percent: int
+    window: int
+    """A number of attempts."""
+    open_for: Seconds
+    max_open_for: Seconds
+    error_types: list[str]
+
+
 class ThrottleSettings(TypedDict, total=False):
     """What a throttle counts, and how much of it may run: docs/guides/throttles.md."""
 
@@ -163,6 +186,7 @@ class ThrottleSettings(TypedDict, total=False):
     per: ThrottlePer
     max_running: int | None
     rate: ThrottleRate | None
+    circuit_breaker: CircuitBreaker | None
     note: str
 
 
@@ -176,6 +200,9 @@ class ThrottleMeter:
     state: Literal["open", "full", "rate", "cooled"]
     open_time: datetime | None
     waiting: int
+    circuit: Literal["closed", "open", "half_open"] | None = None
+    failures: int = 0
+    """The failed attempts in the window of a closed circuit."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -197,6 +224,9 @@ class Throttle:
     waiting_meters: int
     meters: list[ThrottleMeter]
     more_meters: bool
+    circuit_breaker: CircuitBreaker | None = None
+    open_circuits: int = 0
+    """The circuits that are open or half-open."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

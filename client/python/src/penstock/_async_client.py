@@ -7,14 +7,17 @@ import uuid
 from collections.abc import AsyncIterator, Iterable, Mapping
 from typing import Any, Unpack, overload
 
-from penstock import _intercept
+from penstock import _call_sequence, _intercept
 from penstock import _models as models
 from penstock import _operations as operations
 from penstock._admin_async import AsyncBulk, AsyncQueues, AsyncSchedules, AsyncThrottles
 from penstock._async_stream import AsyncStream
+from penstock._cache import operations as cache_operations
+from penstock._cache import results as cache_results
+from penstock._cache.models import Fetched
 from penstock._connection import Endpoint
 from penstock._core import Core
-from penstock._frames import Part
+from penstock._frames import Part, nobody
 from penstock._generic_call import generic_call
 from penstock._loop import waiter
 from penstock._names import check_names, suggest_names
@@ -22,6 +25,8 @@ from penstock._new_task import NewTask, explain_queue_option, new_task, require_
 from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
 from penstock._options import EnqueueOptions
 from penstock._proto import task_service_pb2 as pb
+from penstock._spool.directory import SpoolStatus
+from penstock._spool.spool import open_spool
 from penstock._task_id import AsyncTaskId, make_id
 from penstock._times import Seconds
 from penstock._tls import TlsOption
@@ -46,8 +51,12 @@ class AsyncClient:
         timeout: Seconds = 30.0,
         fail_fast: bool = False,
         in_flight_bytes: int = 16 << 20,
+        spool_dir: FilePath | None = None,
+        spool_max_bytes: int | None = None,
+        spool_timeout: Seconds | None = None,
     ) -> None:
         self._set(Core(endpoint, tls, Token(token, token_file), timeout, fail_fast, in_flight_bytes))
+        self._core.spool = open_spool(self._core.calls, spool_dir, spool_max_bytes, spool_timeout)
 
     def _set(self, core: Core) -> None:
         self._core = core
@@ -65,7 +74,7 @@ class AsyncClient:
     async def close(self, *, wait: bool = True) -> None:
         """Waits for enqueues that are under way, and ends the connection. Other calls fail with `errors.Cancelled`."""
         if wait:
-            await asyncio.to_thread(self._core.enqueuer.flush, self._core.timeout)
+            await asyncio.to_thread(self._core.finish_sending)
         self._core.close()
 
     async def __aenter__(self) -> AsyncClient:
@@ -94,8 +103,9 @@ class AsyncClient:
         self, queue: str, type: str, payload: Any, options: EnqueueOptions, result: Any
     ) -> AsyncTaskId[Any]:
         future, done = waiter()
-        await self._send(self._core.part(queue, type, payload, options, done))
-        return make_id(AsyncTaskId, (await future)[0], self, result)
+        part = self._core.part(queue, type, payload, options, done)
+        await self._send(part)
+        return make_id(AsyncTaskId, (await future)[0], self, result, part.queues[0], options)
 
     async def enqueue_many(
         self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None
@@ -105,10 +115,11 @@ class AsyncClient:
         if not tasks:
             return []
         future, done = waiter()
-        await self._send(self._core.part_of_many(tasks, timeout, done))
+        part = self._core.part_of_many(tasks, timeout, done)
+        await self._send(part)
         return [
-            make_id(AsyncTaskId, enqueued, self, task._result)
-            for task, enqueued in zip(tasks, await future, strict=True)
+            make_id(AsyncTaskId, enqueued, self, task._result, queue, task.options)
+            for task, queue, enqueued in zip(tasks, part.queues, await future, strict=True)
         ]
 
     async def _send(self, part: Part) -> None:
@@ -116,6 +127,51 @@ class AsyncClient:
             self._core.watched_enqueuer().add(part)
         else:
             part.done(await _intercept.aenqueue(_intercept.current, part.data))
+
+    @overload
+    async def enqueue_or_spool(
+        self, task: NewTask[T], /, **options: Unpack[EnqueueOptions]
+    ) -> AsyncTaskId[T] | None: ...
+    @overload
+    async def enqueue_or_spool(
+        self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]
+    ) -> AsyncTaskId[Any] | None: ...
+    @explain_queue_option
+    async def enqueue_or_spool(
+        self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
+    ) -> AsyncTaskId[Any] | None:
+        """Like `enqueue`, but writes the task to `spool_dir` and returns None if no broker responds.
+
+        It also spools while earlier tasks are pending, which preserves their order.
+        """
+        task, spool = new_task(queue, type, payload, options), self._core.require_spool()
+        if _intercept.current is not None:
+            return await self.enqueue(task)
+        part = self._core.part(task.queue, task.type, task.payload, task.options, nobody)
+        enqueued = await asyncio.to_thread(spool.enqueue, part)
+        if enqueued is None:
+            return None
+        return make_id(AsyncTaskId, enqueued, self, task._result, part.queues[0], task.options)
+
+    async def flush_spool(self, timeout: Seconds | None = None) -> SpoolStatus:
+        """Delivers all spooled tasks, or raises `errors.DeadlineExceeded`. Check `failed` in the result."""
+        return await asyncio.to_thread(self._core.require_spool().flush, self._core.deadline(timeout))
+
+    async def spool_status(self) -> SpoolStatus:
+        """Counts the files in `spool_dir`. It needs no broker."""
+        return await asyncio.to_thread(self._core.require_spool().status)
+
+    async def fetch(self, task: NewTask[T], timeout: Seconds = 30.0) -> Fetched[T]:
+        """Enqueues a task and waits for its result. A small cached result takes one round trip. Errors as in `wait`."""
+        steps = cache_results.fetch(self, require_new_task(task), self._core.deadline(timeout))
+        return await _call_sequence.run_async(steps, lambda call: call())
+
+    async def invalidate_cache(self, target: NewTask | str, /, *, key: str | None = None, all: bool = False) -> bool:
+        """Removes the cached result of a task, of a queue's `key`, or `all` results of a queue.
+
+        Returns whether there was a result or an unfinished task. With `all`, returns whether the queue exists.
+        """
+        return await self._do(cache_operations.invalidate(target, key, all))
 
     async def wait(self, task: str, timeout: Seconds = 30.0, *, type: Any = Any) -> Any:
         """The task's result, once it is completed. Errors as `Client.wait`."""
@@ -126,10 +182,13 @@ class AsyncClient:
 
     async def wait_task(self, task: str, timeout: Seconds = 30.0) -> models.TaskInfo:
         """The task when it is finished, however it ended, or when the time has passed."""
+        return await self._wait(task, self._core.deadline(timeout), False)
+
+    async def _wait(self, task: str, deadline: float, until_failure: bool) -> models.TaskInfo:
         if _intercept.current is not None:
             await _intercept.current.before_wait(task)
         future, done = waiter()
-        wait = self._core.waits.start(task, self._core.deadline(timeout), done)
+        wait = self._core.waits.start(task, deadline, until_failure, done)
         try:
             info: models.TaskInfo = await future
         except asyncio.CancelledError:
@@ -195,7 +254,7 @@ class AsyncClient:
     async def rerun(self, task: str) -> AsyncTaskId[Any]:
         """Enqueues the input of a finished task once more, if it was kept (`keep_input`)."""
         made = await self._do(operations.rerun(task, uuid.uuid4().hex))
-        return make_id(AsyncTaskId, pb.EnqueueResult(task_id=made), self, Any)
+        return make_id(AsyncTaskId, pb.EnqueueResult(task_id=made), self, Any, "", {})
 
     async def update(self, task: str, *, revision: int | None = None, **changes: Unpack[TaskChange]) -> models.Changed:
         """Changes a task that waits; what is not named stays, and None takes away what it had."""

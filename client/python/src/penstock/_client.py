@@ -7,19 +7,26 @@ from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from typing import Any, Unpack, overload
 
+from penstock import _call_sequence, _intercept
 from penstock import _models as models
 from penstock import _operations as operations
 from penstock._admin_client import Bulk, Queues, Schedules, Throttles
 from penstock._async_client import AsyncClient
+from penstock._cache import operations as cache_operations
+from penstock._cache import results as cache_results
+from penstock._cache.models import Fetched
 from penstock._connection import Endpoint
 from penstock._core import Core
 from penstock._enqueue import Waiter
+from penstock._frames import nobody
 from penstock._generic_call import generic_call
 from penstock._names import check_names, suggest_names
 from penstock._new_task import NewTask, explain_queue_option, new_task, require_new_task
 from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
 from penstock._options import EnqueueOptions
 from penstock._proto import task_service_pb2 as pb
+from penstock._spool.directory import SpoolStatus
+from penstock._spool.spool import open_spool
 from penstock._streams import Stream
 from penstock._submitted import Submitted
 from penstock._task_id import TaskId, make_id
@@ -46,6 +53,9 @@ class Client:
 
     `timeout`: how long a call may take. While the broker is away, calls wait for it; with `fail_fast` they raise
     `errors.Unavailable` at once. `in_flight_bytes`: `submit` blocks while so much is on its way.
+
+    `spool_dir`: where `enqueue_or_spool` stores tasks if no broker responds within `spool_timeout` (default 1 s), up
+    to `spool_max_bytes` (default 1 GiB). The client delivers them in the background until it is closed.
     """
 
     def __init__(
@@ -58,8 +68,12 @@ class Client:
         timeout: Seconds = 30.0,
         fail_fast: bool = False,
         in_flight_bytes: int = 16 << 20,
+        spool_dir: FilePath | None = None,
+        spool_max_bytes: int | None = None,
+        spool_timeout: Seconds | None = None,
     ) -> None:
         self._core = Core(endpoint, tls, Token(token, token_file), timeout, fail_fast, in_flight_bytes)
+        self._core.spool = open_spool(self._core.calls, spool_dir, spool_max_bytes, spool_timeout)
         self._async: AsyncClient | None = None
         self.queues = Queues(self._do)
         self.schedules = Schedules(self._do)
@@ -75,7 +89,7 @@ class Client:
     def close(self, *, wait: bool = True) -> None:
         """Waits for enqueues that are under way, and ends the connection. Other calls fail with `errors.Cancelled`."""
         if wait:
-            self._core.enqueuer.flush(self._core.timeout)
+            self._core.finish_sending()
         self._core.close()
 
     def __enter__(self) -> Client:
@@ -105,8 +119,8 @@ class Client:
 
     def _enqueue(self, queue: str, type: str, payload: Any, options: EnqueueOptions, result: Any) -> TaskId[Any]:
         waiter = Waiter()
-        results = self._core.enqueuer.ask(self._core.part(queue, type, payload, options, waiter), waiter)
-        return make_id(TaskId, results[0], self, result)
+        part = self._core.part(queue, type, payload, options, waiter)
+        return make_id(TaskId, self._core.enqueuer.ask(part, waiter)[0], self, result, part.queues[0], options)
 
     def enqueue_many(self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None) -> list[TaskId[T]]:
         """Enqueues up to 10,000 tasks: all or none."""
@@ -114,8 +128,12 @@ class Client:
         if not tasks:
             return []
         waiter = Waiter()
-        results = self._core.enqueuer.ask(self._core.part_of_many(tasks, timeout, waiter), waiter)
-        return [make_id(TaskId, enqueued, self, task._result) for task, enqueued in zip(tasks, results, strict=True)]
+        part = self._core.part_of_many(tasks, timeout, waiter)
+        results = self._core.enqueuer.ask(part, waiter)
+        return [
+            make_id(TaskId, enqueued, self, task._result, queue, task.options)
+            for task, queue, enqueued in zip(tasks, part.queues, results, strict=True)
+        ]
 
     @overload
     def submit(self, task: NewTask[T], /, **options: Unpack[EnqueueOptions]) -> Future[TaskId[T]]: ...
@@ -144,10 +162,59 @@ class Client:
             if isinstance(answer, Exception):
                 future.set_exception(answer)
             else:
-                future.set_result(make_id(TaskId, answer[0], self, result))
+                future.set_result(make_id(TaskId, answer[0], self, result, queue, options))
 
-        self._core.submit(self._core.part(queue, type, payload, options, done))
+        part = self._core.part(queue, type, payload, options, done)
+        queue = part.queues[0]  # middleware may have changed it
+        self._core.submit(part)
         return future
+
+    # The producer spool.
+
+    @overload
+    def enqueue_or_spool(self, task: NewTask[T], /, **options: Unpack[EnqueueOptions]) -> TaskId[T] | None: ...
+    @overload
+    def enqueue_or_spool(
+        self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]
+    ) -> TaskId[Any] | None: ...
+    @explain_queue_option
+    def enqueue_or_spool(
+        self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
+    ) -> TaskId[Any] | None:
+        """Like `enqueue`, but writes the task to `spool_dir` and returns None if no broker responds.
+
+        It also spools while earlier tasks are pending, which preserves their order.
+        """
+        task, spool = new_task(queue, type, payload, options), self._core.require_spool()
+        if _intercept.current is not None:
+            return self.enqueue(task)
+        part = self._core.part(task.queue, task.type, task.payload, task.options, nobody)
+        enqueued = spool.enqueue(part)
+        if enqueued is None:
+            return None
+        return make_id(TaskId, enqueued, self, task._result, part.queues[0], task.options)
+
+    def flush_spool(self, timeout: Seconds | None = None) -> SpoolStatus:
+        """Delivers all spooled tasks, or raises `errors.DeadlineExceeded`. Check `failed` in the result."""
+        return self._core.require_spool().flush(self._core.deadline(timeout))
+
+    def spool_status(self) -> SpoolStatus:
+        """Counts the files in `spool_dir`. It needs no broker."""
+        return self._core.require_spool().status()
+
+    # The result cache.
+
+    def fetch(self, task: NewTask[T], timeout: Seconds = 30.0) -> Fetched[T]:
+        """Enqueues a task and waits for its result. A small cached result takes one round trip. Errors as in `wait`."""
+        steps = cache_results.fetch(self, require_new_task(task), self._core.deadline(timeout))
+        return _call_sequence.run(steps, lambda call: call())
+
+    def invalidate_cache(self, target: NewTask | str, /, *, key: str | None = None, all: bool = False) -> bool:
+        """Removes the cached result of a task, of a queue's `key`, or `all` results of a queue.
+
+        Returns whether there was a result or an unfinished task. With `all`, returns whether the queue exists.
+        """
+        return self._do(cache_operations.invalidate(target, key, all))
 
     # Waiting and looking.
 
@@ -164,7 +231,10 @@ class Client:
 
     def wait_task(self, task: str, timeout: Seconds = 30.0) -> models.TaskInfo:
         """The task when it is finished, however it ended, or when the time has passed."""
-        return self._core.waits.ask(task, self._core.deadline(timeout))
+        return self._wait(task, self._core.deadline(timeout), False)
+
+    def _wait(self, task: str, deadline: float, until_failure: bool) -> models.TaskInfo:
+        return self._core.waits.ask(task, deadline, until_failure)
 
     def get(self, task: str, *, include_payload: bool = False) -> models.TaskInfo:
         """The task as it is."""
@@ -225,7 +295,7 @@ class Client:
     def rerun(self, task: str) -> TaskId[Any]:
         """Enqueues the input of a finished task once more, if it was kept (`keep_input`)."""
         made = self._do(operations.rerun(task, uuid.uuid4().hex))
-        return make_id(TaskId, pb.EnqueueResult(task_id=made), self, Any)
+        return make_id(TaskId, pb.EnqueueResult(task_id=made), self, Any, "", {})
 
     def update(self, task: str, *, revision: int | None = None, **changes: Unpack[TaskChange]) -> models.Changed:
         """Changes a task that waits; what is not named stays, and None takes away what it had."""

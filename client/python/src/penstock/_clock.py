@@ -17,10 +17,14 @@ monotonic = _real("monotonic")
 _wall = _real("time")
 
 
+def wall_time() -> float:
+    escape = getattr(sys.modules.get("time_machine"), "escape_hatch", None)
+    real: float = escape.time.time() if escape is not None and escape.is_travelling() else _wall()
+    return real
+
+
 class GrpcTimeout(float):
     """A timeout in seconds. gRPC computes `time.time() + timeout`, and its C core compares that with the real clock."""
 
     def __radd__(self, now: float) -> float:
-        escape = getattr(sys.modules.get("time_machine"), "escape_hatch", None)
-        real: float = escape.time.time() if escape is not None and escape.is_travelling() else _wall()
-        return real + float(self)
+        return wall_time() + float(self)

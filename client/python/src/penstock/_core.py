@@ -14,11 +14,12 @@ from penstock._enqueue import Enqueuer
 from penstock._frames import Part
 from penstock._new_task import NewTask as NewTask
 from penstock._options import EnqueueOptions, varint
+from penstock._spool.spool import Spool
 from penstock._times import Seconds, to_seconds
 from penstock._tls import TlsOption
 from penstock._token import Token
 from penstock._waits import Waits
-from penstock.errors import InvalidArgument
+from penstock.errors import FailedPrecondition, InvalidArgument
 
 
 class Core:
@@ -42,7 +43,14 @@ class Core:
         self.calls = Calls(self.connection, fail_fast=fail_fast)
         self.enqueuer = Enqueuer(self.calls, in_flight_bytes)
         self.waits = Waits(self.calls, self.connect)
+        self.spool: Spool | None = None
+        self.warned_of_cache = False
         _cores.add(self)
+
+    def require_spool(self) -> Spool:
+        if self.spool is None:
+            raise FailedPrecondition("this client has no spool; create it with spool_dir=...")
+        return self.spool
 
     def connect(self) -> Connection:
         return Connection(self._endpoint, self._tls, self._token)
@@ -101,7 +109,15 @@ class Core:
         if _at_exit.exiting:  # the final flush may have just missed it
             enqueuer.flush(self.timeout)
 
+    def finish_sending(self) -> None:
+        """Blocks for the enqueues and the spooled task that are in flight."""
+        self.enqueuer.flush(self.timeout)
+        if self.spool is not None:
+            self.spool.drainer.close(wait=True)
+
     def close(self) -> None:
+        if self.spool is not None:
+            self.spool.drainer.close(wait=False)
         self.enqueuer.stop()
         self.waits.close()
         self.connection.close()
@@ -111,6 +127,8 @@ class Core:
         self.calls = Calls(self.connection, fail_fast=self.fail_fast)
         self.enqueuer = Enqueuer(self.calls, self.enqueuer.in_flight_bytes)
         self.waits = Waits(self.calls, self.connect)
+        if self.spool is not None:
+            self.spool = self.spool.for_child(self.calls)
 
 
 _cores: weakref.WeakSet[Core] = weakref.WeakSet()

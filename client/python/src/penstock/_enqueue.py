@@ -31,7 +31,7 @@ from penstock._status import NotTaken, in_doubt
 from penstock.errors import Cancelled, DeadlineExceeded, Error, InvalidArgument, PermissionDenied, Unavailable
 
 _log = logging.getLogger("penstock")
-_ENQUEUE_MANY = Method("TaskService/EnqueueMany", pb.EnqueueManyResponse)
+ENQUEUE_MANY = Method("TaskService/EnqueueMany", pb.EnqueueManyResponse)
 # The broker remembers request ids for 10 minutes. Later it would store a repeated message once more.
 _SEND_AGAIN = 540.0
 # So many messages can be under way without a thread that waits for one of its tasks.
@@ -235,7 +235,7 @@ class Enqueuer:
         answer: Any
         try:
             answer = self._calls.ask(
-                _ENQUEUE_MANY,
+                ENQUEUE_MANY,
                 frame.request,
                 deadline,
                 lambda error: not (alone or _is_of_broker(error)),

@@ -229,6 +229,8 @@ class Explanation:
     reasons: list[WaitReason]
     position: QueuePosition | None
     starts_in: TimeEstimate | None
+    cache: str = ""
+    """For an unfinished task with the option `cache`: whether its result will be cached."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, cast
 
 from penstock._names import check_names, wrap_like
-from penstock._options import GRAPH, OPTION_NAMES, EnqueueOptions, write_task
+from penstock._options import GRAPH, OPTION_NAMES, EnqueueOptions, override, write_task
 
 if TYPE_CHECKING:
     import typing_extensions
@@ -74,7 +74,7 @@ def new_task(queue: str | NewTask, type: str | None, payload: Any, options: Enqu
     task = require_new_task(queue)
     if type is not None or payload is not None:
         raise TypeError("a NewTask already has a type and a payload; only options may follow it")
-    merged: EnqueueOptions = {**task.options, **options}
+    merged = override(task.options, options)
     copy = NewTask(task.queue, task.type, task.payload, **merged)
     copy._result, copy._client = task._result, task._client
     return copy

@@ -42,7 +42,7 @@ def nothing(response: Any) -> None:
 
 
 class TaskChange(EnqueueOptions, total=False):
-    """What can be changed of a task that waits. Not its key and unique key."""
+    """What can be changed of a task that waits. Not its key, unique key and cache."""
 
     queue: str
     payload: Any

@@ -6,9 +6,10 @@ import datetime
 import functools
 import re
 from collections.abc import Iterable, Mapping
-from typing import Any, Literal, TypedDict
+from typing import Any, Literal, TypedDict, cast
 
 from penstock import _payload
+from penstock._cache.policy import CachePolicy, fill_cache, sort_arguments
 from penstock._convert import assign
 from penstock._names import check_names
 from penstock._proto import task_pb2 as task_pb
@@ -62,6 +63,8 @@ class EnqueueOptions(TypedDict, total=False):
     """The key is held until a worker gets the task."""
     unique_conflict: Literal["keep", "replace", "debounce"] | None
     """What a second task with the key does to the first."""
+    cache: CachePolicy | None
+    """Reuses the result of an equal task, as in `cache={"ttl": 60}`."""
     result_retention: Seconds | None
     """How long the finished task and its result are kept. Default: the queue's, 24 hours."""
     keep_input: bool | None
@@ -101,6 +104,15 @@ OPTION_NAMES = frozenset(EnqueueOptions.__annotations__)
 GRAPH = "_graph"
 
 
+def override(defaults: EnqueueOptions, options: Mapping[str, Any]) -> EnqueueOptions:
+    """`cache` is merged by key, so that a call can set its cache key and keep the definition's durations."""
+    merged = {**defaults, **options}
+    default, cache = defaults.get("cache"), options.get("cache")
+    if isinstance(default, dict) and isinstance(cache, dict):
+        merged["cache"] = dict(default) | cache
+    return cast(EnqueueOptions, merged)
+
+
 def fill_spec(spec: task_pb.TaskSpec, options: Mapping[str, Any]) -> None:
     for name, value in options.items():
         if name not in OPTION_NAMES:
@@ -119,6 +131,8 @@ def fill_spec(spec: task_pb.TaskSpec, options: Mapping[str, Any]) -> None:
         elif name == "unique_while_waiting":
             if value:
                 spec.unique_key.scope = task_pb.UNIQUE_SCOPE_WAITING
+        elif name == "cache":
+            fill_cache(spec, value)
         elif name in _PLACES:
             part, own_name = _PLACES[name]
             assign(getattr(spec, part), own_name, value, name)
@@ -153,6 +167,8 @@ def _head(queue: str, type_: str, content_type: str, options: Mapping[str, Any])
 
 def write_task(queue: str, type_: str, payload: Any, options: Mapping[str, Any]) -> bytes:
     """A TaskSpec on the wire. Its fields may come in any order, so that all but the payload is written once for many."""
+    if options and options.get("cache"):
+        payload = sort_arguments(payload)
     data, content_type = _payload.encode(payload)
     if options:
         head = _head(queue, type_, content_type, options)

@@ -9,6 +9,7 @@ from typing import Any, cast
 from penstock import _tracing
 from penstock._new_task import NewTask
 from penstock._options import GRAPH, EnqueueOptions, write_task
+from penstock.errors import InvalidArgument
 
 EnqueueMiddleware = Callable[[NewTask[Any]], NewTask[Any]]
 
@@ -44,6 +45,8 @@ def _apply_middleware(task: NewTask) -> NewTask:
     options["worker_labels"] = dict(options.get("worker_labels") or {})
     if not isinstance(tags := options.get("tags"), str):
         options["tags"] = list(tags or ())
+    if isinstance(cache := options.get("cache"), dict):
+        options["cache"] = cache.copy()
     graph = cast("dict[str, Any]", options).pop(GRAPH, None)
     for middleware in _middleware:
         task = middleware(task)
@@ -56,5 +59,7 @@ def _apply_middleware(task: NewTask) -> NewTask:
 
 def write_follow_up(task: NewTask) -> bytes:
     """For a task that a handler enqueues with its completion. It continues the handler's trace."""
+    if task.options.get("cache") is not None:
+        raise InvalidArgument("cache: is not allowed in a follow-up or child task; pass cache=None", field="cache")
     trace = _tracing.current_headers() if _tracing.enabled else None
     return write(task.queue, task.type, task.payload, task.options, trace)[1]

@@ -9,7 +9,7 @@ from google.protobuf.message import DecodeError, Message
 
 from penstock._codecs.base import Codec
 from penstock._codecs.resolve import codec_for
-from penstock._codecs.untyped import dumps
+from penstock._codecs.untyped import dumps, to_plain
 from penstock.errors import PayloadError
 
 JSON = "application/json"
@@ -23,6 +23,11 @@ def encode(value: Any, what: str = "payload") -> tuple[bytes, str]:
     if type(value) is dict or not isinstance(value, BINARY):
         return dumps(value, what), JSON
     return (value.SerializeToString(), PROTOBUF) if isinstance(value, Message) else (bytes(value), BYTES)
+
+
+def copy_json(value: Any, *, cached: bool) -> Any:
+    """Returns a payload's JSON form. Parsing is faster, but a cache key depends on which dicts are ordered."""
+    return to_plain(value, "payload") if cached else decode_json(dumps(value, "payload"))
 
 
 def is_read_directly(wanted: Any) -> bool:

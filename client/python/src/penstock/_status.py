@@ -120,6 +120,15 @@ def _plain(message: str) -> str:
     return message
 
 
+def of_one_task(error: errors.Error) -> errors.Error:
+    """For the caller of a single task, a field is `priority` instead of `task.priority` or `tasks[0].priority`."""
+    for prefix in ("task.", "tasks[0]."):
+        if error.field and error.field.startswith(prefix):
+            message, field = error.message.removeprefix(prefix), error.field.removeprefix(prefix)
+            return type(error)(message, field=field, limit=error.limit, retry_after=error.retry_after)
+    return error
+
+
 def is_refused_for_now(error: errors.Error) -> bool:
     """The broker is busy, has done nothing, and says when to come again."""
     return isinstance(error, errors.ResourceExhausted) and error.retry_after is not None

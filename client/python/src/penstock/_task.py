@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, SupportsIndex, TypeVar, Unpack, cast
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, SupportsIndex, TypeVar, Unpack
 
 from penstock import _payload
 from penstock._admin import ScheduleSettings
@@ -13,7 +13,7 @@ from penstock._client import Client
 from penstock._defaults import default_client
 from penstock._names import check_names
 from penstock._new_task import NewTask
-from penstock._options import OPTION_NAMES, EnqueueOptions, check_name, fill_spec
+from penstock._options import OPTION_NAMES, EnqueueOptions, check_name, fill_spec, override
 from penstock._periodic import Declaration
 from penstock._proto import task_pb2 as task_pb
 from penstock._signature import Signature
@@ -94,7 +94,7 @@ class Task(Generic[P, R]):
         copy = self._copy()
         if isinstance(options.get("depends_on"), Iterator):
             options["depends_on"] = list(options["depends_on"])
-        copy._options = _reusable(cast(EnqueueOptions, {**self._options, **options}))
+        copy._options = _reusable(override(self._options, options))
         if queue is not None:
             name = check_name(queue, "queue")
             copy._queue = lambda: name
@@ -111,7 +111,7 @@ class Task(Generic[P, R]):
 
         The arguments are checked and copied now.
         """
-        payload = _payload.decode_json(_payload.encode(self._signature.write(args, kwargs))[0])
+        payload = _payload.copy_json(self._signature.write(args, kwargs), cached=bool(self._options.get("cache")))
         task: NewTask[R] = NewTask(self._queue(), self.type, payload, **self._options)
         task._result, task._client = self._signature.result, self._client
         return task
@@ -133,6 +133,22 @@ class Task(Generic[P, R]):
         payload = self._signature.write(args, kwargs)
         client = (self._client or default_client()).as_async()
         return await client._enqueue(self._queue(), self.type, payload, self._options, self._signature.result)
+
+    def enqueue_or_spool(self, /, *args: P.args, **kwargs: P.kwargs) -> TaskId[R] | None:
+        """Like `enqueue`, but writes the task to the client's spool and returns None if no broker responds."""
+        return (self._client or default_client()).enqueue_or_spool(self.with_args(*args, **kwargs))
+
+    async def aenqueue_or_spool(self, /, *args: P.args, **kwargs: P.kwargs) -> AsyncTaskId[R] | None:
+        """Like `enqueue_or_spool`, for asyncio."""
+        return await (self._client or default_client()).as_async().enqueue_or_spool(self.with_args(*args, **kwargs))
+
+    def invalidate(self, /, *args: P.args, **kwargs: P.kwargs) -> bool:
+        """Removes the cached result of this call. Returns whether there was a result or an unfinished task."""
+        return (self._client or default_client()).invalidate_cache(self.with_args(*args, **kwargs))
+
+    async def ainvalidate(self, /, *args: P.args, **kwargs: P.kwargs) -> bool:
+        """Like `invalidate`, for asyncio."""
+        return await (self._client or default_client()).as_async().invalidate_cache(self.with_args(*args, **kwargs))
 
     def periodic(
         self,

@@ -4,6 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
+from penstock import _call_sequence
+from penstock._cache import results
+from penstock._cache.models import CacheLookup
+from penstock._convert import read
+from penstock._options import EnqueueOptions
+
 if TYPE_CHECKING:
     from penstock._async_client import AsyncClient
     from penstock._client import Client
@@ -15,12 +21,19 @@ R = TypeVar("R")
 class EnqueuedTask(str):
     """A str: store it, print it, compare it. It is what all calls about the task take."""
 
-    __slots__ = ("duplicate", "replaced")
+    __slots__ = ("_lookup", "_queue", "duplicate", "replaced")
 
     duplicate: bool
-    """Nothing was enqueued: this task holds the same unique key."""
+    """Nothing was enqueued: this task holds the same unique key or cache key."""
     replaced: bool
     """And it has become what the new one was to be."""
+    _lookup: Any  # the CacheLookup message, or None
+    _queue: str  # set only with a lookup
+
+    @property
+    def cache(self) -> CacheLookup | None:
+        """What the enqueue found in the result cache. None for a task without the option `cache`."""
+        return None if self._lookup is None else read(CacheLookup, self._lookup)
 
     def __reduce__(self) -> tuple[Any, ...]:
         return (str, (str(self),))
@@ -40,8 +53,14 @@ class TaskId(EnqueuedTask, Generic[R]):
     _result: Any
 
     def wait(self, timeout: Seconds = 30.0) -> R:
-        """The result, as `Client.wait`."""
-        result: R = self._client.wait(self, timeout, type=self._result)
+        """The result, as `Client.wait`. It also applies `stale_if_error`."""
+        result: R
+        if self._lookup is None:
+            result = self._client.wait(self, timeout, type=self._result)
+        else:
+            deadline = self._client._core.deadline(timeout)
+            steps = results.resolve(self._client, self._queue, self, self._lookup, self._result, deadline)
+            result = _call_sequence.run(steps, lambda call: call()).value
         return result
 
 
@@ -53,19 +72,30 @@ class AsyncTaskId(EnqueuedTask, Generic[R]):
     _result: Any
 
     async def wait(self, timeout: Seconds = 30.0) -> R:
-        """The result, as `AsyncClient.wait`."""
-        result: R = await self._client.wait(self, timeout, type=self._result)
+        """The result, as `AsyncClient.wait`. It also applies `stale_if_error`."""
+        result: R
+        if self._lookup is None:
+            result = await self._client.wait(self, timeout, type=self._result)
+        else:
+            deadline = self._client._core.deadline(timeout)
+            steps = results.resolve(self._client, self._queue, self, self._lookup, self._result, deadline)
+            result = (await _call_sequence.run_async(steps, lambda call: call())).value
         return result
 
 
 Made = TypeVar("Made", TaskId[Any], AsyncTaskId[Any])
 
 
-def make_id(kind: type[Made], enqueued: Any, client: Any, result: Any) -> Made:
+def make_id(kind: type[Made], enqueued: Any, client: Any, result: Any, queue: str, options: EnqueueOptions) -> Made:
     """Of a task_service.proto EnqueueResult."""
     made = kind(enqueued.task_id)
     made.duplicate = enqueued.duplicate
     made.replaced = enqueued.replaced
     made._client = client
     made._result = result
+    made._lookup = None
+    if enqueued.HasField("cache"):
+        made._lookup, made._queue = enqueued.cache, queue
+    elif options and options.get("cache"):
+        results.warn_unsupported(client._core)
     return made

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import contextlib
 import copy
-from collections.abc import Awaitable, Callable, Generator, Iterator, Mapping
-from typing import Any, cast
+from collections.abc import Callable, Generator, Iterator, Mapping
+from typing import Any
 
 from penstock import _admin as admin
 from penstock import _admin_models as models
 from penstock._new_task import NewTask, require_new_task
 from penstock._operations import Operation, T
 from penstock._times import to_seconds
-from penstock.errors import AlreadyExists, Error, InvalidArgument, NotFound
+from penstock.errors import AlreadyExists, InvalidArgument, NotFound
 
 Steps = Generator[Operation[Any], Any, T]
 """Yields calls. The client sends back the result of each, or throws in its error."""
@@ -78,31 +78,3 @@ def _same_times(times: models.ScheduleTimes, definition: Mapping[str, Any]) -> b
         and (times.time_zone or "UTC") == (definition.get("time_zone") or "UTC")
         and (times.start_time, times.end_time) == (definition.get("start_time"), definition.get("end_time"))
     )
-
-
-def run(steps: Steps[T], do: Callable[[Operation[Any]], Any]) -> T:
-    try:
-        operation = next(steps)
-        while True:
-            try:
-                result = do(operation)
-            except Error as error:
-                operation = steps.throw(error)
-            else:
-                operation = steps.send(result)
-    except StopIteration as finished:
-        return cast(T, finished.value)
-
-
-async def run_async(steps: Steps[T], do: Callable[[Operation[Any]], Awaitable[Any]]) -> T:
-    try:
-        operation = next(steps)
-        while True:
-            try:
-                result = await do(operation)
-            except Error as error:
-                operation = steps.throw(error)
-            else:
-                operation = steps.send(result)
-    except StopIteration as finished:
-        return cast(T, finished.value)

@@ -15,6 +15,7 @@ from penstock._calls import Call, Calls, Method
 from penstock._clock import monotonic
 from penstock._connection import Connection
 from penstock._convert import read
+from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
 from penstock.errors import Error, TaskCancelled, TaskDead
 
@@ -49,19 +50,19 @@ class Waits:
         with self._lock:
             self._counts[index] -= 1
 
-    def ask(self, task: str, deadline: float) -> models.TaskInfo:
-        """The task when it is finished or the deadline has passed."""
+    def ask(self, task: str, deadline: float, until_failure: bool) -> models.TaskInfo:
+        """The task when it is finished or the deadline has passed, or with `until_failure` after a failed attempt."""
         index = self._begin()
         try:
             while True:
-                request, until = _piece(task, deadline)
+                request, until = _piece(task, deadline, until_failure)
                 answer = self._calls[index].ask(_WAIT, request, until)
-                if answer.finished or monotonic() >= deadline:
+                if _is_over(answer, deadline, until_failure):
                     return read(models.TaskInfo, answer.task)
         finally:
             self._end(index)
 
-    def start(self, task: str, deadline: float, done: Callable[[Any], None]) -> Wait:
+    def start(self, task: str, deadline: float, until_failure: bool, done: Callable[[Any], None]) -> Wait:
         """The same for a callback, which may also get an Error."""
         index = self._begin()
 
@@ -69,7 +70,7 @@ class Waits:
             self._end(index)
             done(answer)
 
-        wait = Wait(self._calls[index], task, deadline, ended)
+        wait = Wait(self._calls[index], task, deadline, until_failure, ended)
         wait.send()
         return wait
 
@@ -78,34 +79,43 @@ class Waits:
             calls.connection.close()
 
 
-def _piece(task: str, deadline: float) -> tuple[bytes, float]:
+def _is_over(answer: pb.WaitTaskResponse, deadline: float, until_failure: bool) -> bool:
+    if answer.finished or monotonic() >= deadline:
+        return True
+    return until_failure and any(each.outcome == task_pb.ATTEMPT_OUTCOME_FAILED for each in answer.task.attempts)
+
+
+def _piece(task: str, deadline: float, until_failure: bool) -> tuple[bytes, float]:
     """The next call of a wait, and its own deadline."""
     now = monotonic()
     seconds = min(max(deadline - now, 0.0), _PIECE)
-    request = pb.WaitTaskRequest(task_id=task)
+    request = pb.WaitTaskRequest(task_id=task, until_failure=until_failure)
     request.timeout.seconds, request.timeout.nanos = int(seconds), int(seconds % 1 * 1e9)
     return request.SerializeToString(), now + seconds + _ANSWER
 
 
 class Wait:
-    __slots__ = ("_call", "_calls", "_deadline", "_done", "_task")
+    __slots__ = ("_call", "_calls", "_deadline", "_done", "_task", "_until_failure")
 
-    def __init__(self, calls: Calls, task: str, deadline: float, done: Callable[[Any], None]) -> None:
+    def __init__(
+        self, calls: Calls, task: str, deadline: float, until_failure: bool, done: Callable[[Any], None]
+    ) -> None:
         self._calls = calls
         self._task = task
         self._deadline = deadline
+        self._until_failure = until_failure
         self._done = done
         self._call: Call | None = None
 
     def send(self) -> None:
-        request, until = _piece(self._task, self._deadline)
+        request, until = _piece(self._task, self._deadline, self._until_failure)
         self._call = self._calls.start(_WAIT, request, until, self._answered)
 
     def _answered(self, answer: Any) -> None:
         self._call = None
         if isinstance(answer, Error):
             self._done(answer)
-        elif answer.finished or monotonic() >= self._deadline:
+        elif _is_over(answer, self._deadline, self._until_failure):
             self._done(read(models.TaskInfo, answer.task))
         else:
             self.send()

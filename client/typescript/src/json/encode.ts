@@ -8,9 +8,9 @@ const plainDepthMax = 64;
 const unsupported = 'which JSON cannot represent';
 const { isRawJSON } = JSON as { isRawJSON?: (value: unknown) => boolean };
 
-export function toJson(value: unknown, field: string): string {
+export function toJson(value: unknown, field: string, sortKeys = false): string {
   try {
-    return isPlain(value, 0) ? JSON.stringify(value) : write(value, '', field, new Set());
+    return !sortKeys && isPlain(value, 0) ? JSON.stringify(value) : write(value, '', field, new Set(), sortKeys);
   } catch (error) {
     if (error instanceof PenstockError) throw error;
     const why = types.isNativeError(error) ? error.message : shown(error);
@@ -36,7 +36,7 @@ function isPlain(value: unknown, depth: number): boolean {
   return true;
 }
 
-function write(given: unknown, key: string, path: string, ancestors: Set<object>): string {
+function write(given: unknown, key: string, path: string, ancestors: Set<object>, sortKeys: boolean): string {
   const value = converted(given, key, path);
   const problem = problemOf(value);
   if (problem !== undefined) throw invalidField(path, problem);
@@ -46,12 +46,17 @@ function write(given: unknown, key: string, path: string, ancestors: Set<object>
   if (ancestors.has(value)) throw invalidField(path, `contains itself, ${unsupported}`);
   ancestors.add(value);
   const parts = Array.isArray(value)
-    ? Array.from(value, (item, index) => write(item, String(index), `${path}[${index}]`, ancestors))
-    : Object.entries(value)
+    ? Array.from(value, (item, index) => write(item, String(index), `${path}[${index}]`, ancestors, sortKeys))
+    : entriesOf(value, sortKeys)
         .filter(([, part]) => part !== undefined)
-        .map(([name, part]) => `${JSON.stringify(name)}:${write(part, name, `${path}.${name}`, ancestors)}`);
+        .map(([name, part]) => `${JSON.stringify(name)}:${write(part, name, `${path}.${name}`, ancestors, sortKeys)}`);
   ancestors.delete(value);
   return Array.isArray(value) ? `[${parts.join()}]` : `{${parts.join()}}`;
+}
+
+function entriesOf(value: object, sortKeys: boolean): [string, unknown][] {
+  const entries: [string, unknown][] = Object.entries(value);
+  return sortKeys ? entries.sort(([a], [b]) => (a < b ? -1 : 1)) : entries;
 }
 
 function writeNumber(value: number): string {

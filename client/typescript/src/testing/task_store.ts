@@ -46,7 +46,9 @@ export class TaskStore {
     if (conflict !== undefined) throw notModeled(`uniqueKey.conflict '${conflict.uniqueKey!.conflict}'`);
     return specs.map((spec) => {
       const duplicate = this.duplicateOf(spec);
-      return { taskId: (duplicate ?? this.insert(spec)).taskId, duplicate: duplicate !== undefined, replaced: false };
+      const { taskId } = duplicate ?? this.insert(spec);
+      const cache = spec.cache && { status: 'miss' as const, key: spec.cache.key || taskId, refreshTaskId: '' };
+      return { taskId, duplicate: duplicate !== undefined, replaced: false, cache };
     });
   }
 

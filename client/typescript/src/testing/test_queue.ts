@@ -155,6 +155,9 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
       if (inline) this.runUntilIdle().then(() => resolve(results, 0), reject);
       else resolve(results, 0);
     };
+    const sendUnary: Client['sendUnary'] = (spec, options) =>
+      new Promise((resolve, reject) => add([spec], options, reject, (results) => resolve(results[0])));
+    const invalidate: Client['invalidate'] = () => Promise.resolve(false);
     const finished: Client['finished'] = async (id) => {
       const task = await this.#task(id);
       if (!this.#store.unfinished.has(task)) return task;
@@ -168,7 +171,8 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
     const other = (): never => {
       throw notModeled('calls other than enqueue, enqueueMany, get, wait and result');
     };
-    return { add, finished, get, settings: other, watch: other, subscribe: other };
+    const unmodeled = { settings: other, watch: other, subscribe: other };
+    return { add, sendUnary, sendOrSpool: sendUnary, invalidate, finished, get, ...unmodeled };
   }
 }
 

@@ -190,6 +190,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
     const { codecs } = this.#links;
     const spec = typeof first === 'string' ? toSpec(first, type!, payload, options, codecs) : specOf(first, codecs);
     checkSpec(spec, followUpPayloadMax);
+    if (spec.cache) throw invalidField('cache', 'is not allowed in a follow-up task; pass { cache: null }');
     injectTrace(spec);
     const w = (this.#followUps ??= new Writer());
     const start = w.pos;

@@ -20,7 +20,30 @@ export function newTask(task: Request): { queue: string; type: string; payload: 
   return { queue, type, payload: json ?? bytes, ...options };
 }
 
-const enqueued = ({ id, duplicate, replaced }: EnqueuedTask): Json => ({ task_id: id, duplicate, replaced });
+function enqueued({ id, duplicate, replaced, cache }: EnqueuedTask): Json {
+  const cached = cache?.age === undefined ? undefined : { taskId: id, age: cache.age };
+  return { task_id: id, duplicate, replaced, cache: cache && toKit({ ...cache, cached }) };
+}
+
+function taskOrGraph(task: Request): ReturnType<typeof newTask> {
+  if (!task.workflow) return newTask(task);
+  const { flow, input, output } = buildWorkflow(fromKit(task) as Request);
+  return flow.define({ output }).with(input);
+}
+
+async function fetchResult(client: Client, task: Request, timeout: number | undefined): Promise<unknown> {
+  try {
+    // The library returns a decoded value, whose type shows the content type.
+    const { value, ...origin } = await client.fetch(taskOrGraph(task), { timeout });
+    if (value === undefined || Buffer.isBuffer(value)) return toKit({ ...origin, result: value });
+    if (typeof value === 'string')
+      return toKit({ ...origin, result: Buffer.from(value), resultContentType: 'text/plain' });
+    return toKit({ ...origin, result: Buffer.from(JSON.stringify(value)), resultContentType: 'application/json' });
+  } catch (error) {
+    if (!(error instanceof PenstockError) || !/^task \w+ (is dead|was cancelled)/.test(error.message)) throw error;
+    throw new PenstockError('FAILED_PRECONDITION', error.message);
+  }
+}
 
 function follow(id: number, kind: string, send: Send, items: (signal: AbortSignal) => AsyncIterable<Json>): Json {
   const stop = new AbortController();
@@ -50,8 +73,9 @@ const job = ({ id, ...rest }: { id: string }): unknown => toKit({ jobId: id, ...
 export async function clientRequest(request: Request, send: Send): Promise<unknown> {
   const r = fromKit(request) as Request;
   if (r.do === 'open') {
-    const { endpoint, timeout, failFast, token, tokenFile } = r;
-    clients.set(r.client, new Client({ endpoint, timeout, failFast, token, tokenFile, ...tlsOption(r.tlsCa) }));
+    const { endpoint, timeout, failFast, token, tokenFile, spoolDir, spoolMaxBytes, spoolTimeout } = r;
+    const settings = { endpoint, timeout, failFast, token, tokenFile, spoolDir, spoolMaxBytes, spoolTimeout };
+    clients.set(r.client, new Client({ ...settings, ...tlsOption(r.tlsCa) }));
     return {};
   }
   const client = clients.get(r.client);
@@ -81,6 +105,20 @@ export async function clientRequest(request: Request, send: Send): Promise<unkno
     }
     case 'enqueue_many':
       return (await client.enqueueMany(request.tasks.map(newTask), options)).map(enqueued);
+    case 'fetch':
+      return fetchResult(client, request.task, r.timeout);
+    case 'cache.invalidate': {
+      const keys: Request = { queue: r.queue, key: r.key, all: r.all };
+      return { found: await client.invalidateCache(r.task ? taskOrGraph(request.task) : keys) };
+    }
+    case 'enqueue_or_spool': {
+      const task = await client.enqueueOrSpool(taskOrGraph(request.task));
+      return task === undefined ? { spooled: true } : enqueued(task);
+    }
+    case 'spool.status':
+      return toKit(await client.spoolStatus());
+    case 'spool.flush':
+      return toKit(await client.flushSpool(options));
     case 'call':
       return client.call(request.method, request.request);
     case 'wait':

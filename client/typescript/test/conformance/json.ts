@@ -12,9 +12,9 @@ export function tlsOption(caFile: string | undefined): { tls?: { ca: Buffer } } 
 const durations = new Set(
   (
     'delay start_within run_timeout life_timeout initial_backoff max_backoff window result_retention dead_retention ' +
-    'late_threshold ' +
+    'late_threshold ttl stale_while_revalidate stale_if_error age fallback_max_age spool_timeout ' +
     'cancelled_retention interval period duration timeout lease drain_grace batch_wait remaining time_left oldest_age ' +
-    'expected low high retry_after'
+    'expected low high retry_after open_for max_open_for'
   ).split(' '),
 );
 /** Their keys are texts of users. */
@@ -24,13 +24,17 @@ const bytes = new Set(['payload', 'result', 'checkpoint']);
 export const snake = (name: string): string => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 const camel = (name: string): string => name.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase());
 
+/** The window of a circuit breaker counts attempts, so it must not be converted like a duration. */
+const within = (parent: string, key: string): string => (parent === 'circuit_breaker' && key === 'window' ? '' : key);
+
 export function fromKit(value: unknown, name = ''): unknown {
   if (Array.isArray(value)) return value.map((item) => fromKit(item, name));
   if (typeof value === 'number' && durations.has(name)) return value * 1000;
   if (typeof value === 'string' && bytes.has(name)) return Buffer.from(value, 'base64');
   if (value === null || typeof value !== 'object' || maps.has(name) || name === 'json' || name === 'workflow')
     return value;
-  return Object.fromEntries(Object.entries(value).map(([key, part]) => [camel(key), fromKit(part, key)]));
+  const fields = Object.entries(value).map(([key, part]) => [camel(key), fromKit(part, within(name, key))]);
+  return Object.fromEntries(fields);
 }
 
 export function toKit(value: unknown, name = ''): unknown {
@@ -41,7 +45,8 @@ export function toKit(value: unknown, name = ''): unknown {
   if (typeof value === 'number' && durations.has(name)) return value / 1000;
   // A position has numbers of tasks under the names that times have elsewhere.
   if (value === null || typeof value !== 'object' || maps.has(name) || name === 'position') return value;
-  return Object.fromEntries(Object.entries(value).map(([key, part]) => [snake(key), toKit(part, snake(key))]));
+  const fields = Object.entries(value).map(([key, part]) => [snake(key), toKit(part, within(name, snake(key)))]);
+  return Object.fromEntries(fields);
 }
 
 export function errorToKit(error: unknown): Json {

@@ -797,7 +797,7 @@ TEST_F(CoreLifeTest, WatcherHearsTheEndWithTheResult) {
   Effects effects = Report(stream, outcome);
   ASSERT_EQ(effects.watch_events.size(), 1u);
   EXPECT_EQ(effects.watch_events[0].snapshot.state, State::kCompleted);
-  EXPECT_EQ(effects.watch_events[0].snapshot.result, "r");
+  EXPECT_EQ(effects.watch_events[0].snapshot.result(), "r");
 }
 
 TEST_F(CoreLifeTest, HalfDeadBlockIsCompacted) {

@@ -509,6 +509,8 @@ class World {
       case Code::kChildren:
       case Code::kQueueFull:
         FAIL() << "this model has no workflows";
+      case Code::kCircuitOpen:
+        FAIL() << "this model has no circuit breakers";
       case Code::kQueuePaused:
         if (reason.until == 0 || Draw(2) == 0) return ResumeAll(tasks_[task].queue);
         Take(driver_.Advance(reason.until - driver_.now().wall));

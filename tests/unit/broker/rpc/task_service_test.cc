@@ -388,7 +388,7 @@ TaskSnapshot Completed() {
   snapshot.state = State::kCompleted;
   snapshot.attempt = 1;
   snapshot.end_time = 9 * kSecond;
-  snapshot.result = "done";
+  snapshot.shared_result = std::make_shared<const std::string>("done");
   return snapshot;
 }
 

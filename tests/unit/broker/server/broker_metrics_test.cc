@@ -252,6 +252,18 @@ TEST(QueueSeriesTest, CountersOfTheOthersNeverFallAndCountWhatGrows) {
   }
 }
 
+TEST(BrokerMetricsTest, OnlyTheFirstCircuitBreakersHaveSeries) {
+  StatusReply status;
+  status.throttles.push_back({"plain", 0});
+  for (size_t i = 0; i < BrokerMetrics::kThrottlesMax + 10; ++i) {
+    status.throttles.push_back({"t" + std::to_string(1'000 + i), 0, true, 2, 5});
+  }
+  const std::string text = TextOf(WithStatus(status));
+  EXPECT_THAT(text, HasSubstr("penstock_circuits_opened_total{throttle=\"t1199\"} 5\n"));
+  EXPECT_THAT(text, HasSubstr("penstock_circuits_open{throttle=\"_other\"} 20\n"));
+  EXPECT_THAT(text, Not(HasSubstr("penstock_circuits_open{throttle=\"plain\"}")));
+}
+
 TEST(BrokerMetricsTest, ThrottlesBeyondTheFirstAreSummed) {
   StatusReply status;
   for (size_t i = 0; i < BrokerMetrics::kThrottlesMax + 10; ++i) {

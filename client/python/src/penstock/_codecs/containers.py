@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import json
+from collections import OrderedDict
 from collections.abc import Iterable, Mapping
 from typing import Any
 
 from penstock._codecs.base import ANY, Codec, mismatch, reject, require_same
-from penstock._codecs.untyped import key_text, to_plain
+from penstock._codecs.untyped import key_text, to_list, to_plain
 from penstock.errors import PayloadError
 
 
@@ -29,7 +30,7 @@ class Array(Codec):
         if type(value) is not list:
             if isinstance(value, str | bytes | bytearray | Mapping) or not isinstance(value, Iterable):
                 mismatch(value, place, "an array")
-            value = list(value)
+            value = to_list(value)
         if not _need_no_conversion(value, self._item):
             value = [self._item.encode(item, f"{place}[{index}]") for index, item in enumerate(value)]
         if self._concrete in (set, frozenset):
@@ -92,6 +93,8 @@ class Dictionary(Codec):
         encoded = {
             self._encode_key(key, place): self._item.encode(item, f"{place}.{key}") for key, item in value.items()
         }
+        if isinstance(value, OrderedDict):  # a cached task keeps its order
+            encoded = OrderedDict(encoded)
         return encoded if len(encoded) == len(value) else reject(place, "two of its keys are the same string in JSON")
 
     def _encode_key(self, key: Any, place: str) -> str:

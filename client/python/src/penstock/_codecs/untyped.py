@@ -8,8 +8,8 @@ import json
 import math
 import re
 import sys
-from collections import deque
-from collections.abc import Mapping
+from collections import OrderedDict, deque
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from google.protobuf.message import Message
@@ -37,8 +37,11 @@ def dumps(value: Any, place: str) -> bytes:
         reject(place, str(error))
 
 
-def to_plain(value: Any, place: str, *, lossy: bool = False, parents: tuple[int, ...] = ()) -> Any:
-    """Returns what a JSON parser would read. With `lossy`, Pydantic models need not round-trip."""
+def to_plain(value: Any, place: str, *, lossy: bool = False, sort: bool = False, parents: tuple[int, ...] = ()) -> Any:
+    """Returns what a JSON parser would read. With `lossy`, Pydantic models need not round-trip.
+
+    An OrderedDict keeps its class and order. With `sort`, the keys of every other dict are sorted.
+    """
     if value is None or isinstance(value, bool):
         return value
     if isinstance(value, int):
@@ -56,16 +59,30 @@ def to_plain(value: Any, place: str, *, lossy: bool = False, parents: tuple[int,
         reject(place, "it is nested too deeply")
     parents = (*parents, id(value))
     if isinstance(value, list | tuple):
-        return [to_plain(item, f"{place}[{index}]", lossy=lossy, parents=parents) for index, item in enumerate(value)]
+        return [
+            to_plain(item, f"{place}[{index}]", lossy=lossy, sort=sort, parents=parents)
+            for index, item in enumerate(value)
+        ]
     if isinstance(value, dict):
         plain = {
-            key_text(key, place): to_plain(item, f"{place}.{key}", lossy=lossy, parents=parents)
+            key_text(key, place): to_plain(item, f"{place}.{key}", lossy=lossy, sort=sort, parents=parents)
             for key, item in value.items()
         }
+        if isinstance(value, OrderedDict):
+            plain = OrderedDict(plain)
+        elif sort:
+            plain = dict(sorted(plain.items()))
         return plain if len(plain) == len(value) else reject(place, "two of its keys are the same string in JSON")
     if lossy and hasattr(type(value), "model_dump"):
         return value.model_dump(mode="json", by_alias=True)
-    return to_plain(_by_class(value, place), place, lossy=lossy, parents=parents)
+    return to_plain(_by_class(value, place), place, lossy=lossy, sort=sort, parents=parents)
+
+
+def to_list(items: Iterable[Any]) -> list[Any]:
+    """Sorts a set, whose order would otherwise vary between processes and change the cache key."""
+    if not isinstance(items, set | frozenset):
+        return list(items)
+    return sorted(items) if set(map(type, items)) in ({int}, {str}) else sorted(items, key=repr)
 
 
 def key_text(key: Any, place: str) -> str:
@@ -89,7 +106,7 @@ def _by_class(value: Any, place: str = "") -> Any:
     if isinstance(value, enum.Enum):
         return value.value
     if isinstance(value, set | frozenset | deque):
-        return list(value)
+        return to_list(value)
     if isinstance(value, Mapping):
         return dict(value)
     if isinstance(value, getattr(sys.modules.get("django.utils.functional"), "Promise", ())) and hasattr(

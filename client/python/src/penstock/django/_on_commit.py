@@ -27,7 +27,7 @@ def enqueue_on_commit(task: NewTask[Any], *, using: str | None = None, robust: b
     """Enqueues `task` once every open transaction of this thread has committed, or at once if there is none.
 
     A rollback discards the task. `using` waits for that database only. With `robust`, a failed enqueue is logged
-    instead of raised; the transaction stays committed either way.
+    instead of raised; the transaction stays committed either way. A client with a spool uses it while no broker responds.
     """
     if not isinstance(task, NewTask):
         raise TypeError(
@@ -71,7 +71,11 @@ class OnCommit:
 
 def _enqueue(client: Client | None, task: NewTask[Any], robust: bool) -> None:
     try:
-        (client or default_client()).enqueue(task)
+        client = client or default_client()
+        if client._core.spool is None:
+            client.enqueue(task)
+        else:
+            client.enqueue_or_spool(task)
     except Error as error:
         if not robust or isinstance(error, TaskDead):  # an inline task of a test
             raise

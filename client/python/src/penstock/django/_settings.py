@@ -16,7 +16,7 @@ from penstock._names import nearest
 from penstock._worker import Worker
 
 _CONNECTION = ("ENDPOINT", "TOKEN", "TOKEN_FILE", "TLS")
-_CLIENT = ("TIMEOUT", "FAIL_FAST")
+_CLIENT = ("TIMEOUT", "FAIL_FAST", "SPOOL_DIR", "SPOOL_MAX_BYTES", "SPOOL_TIMEOUT")
 
 
 @dataclass(frozen=True)
@@ -40,6 +40,8 @@ def read_settings() -> Settings:
     connection = {name.lower(): given[name] for name in _CONNECTION if name in given}
     if os.environ.get("PENSTOCK_TEST_BROKER"):  # set by the penstock_broker fixture
         connection = {}
+    if "SPOOL_DIR" in given:  # the fixture also keeps the real spool away from its broker
+        given["SPOOL_DIR"] = os.environ.get("PENSTOCK_TEST_SPOOL_DIR") or given["SPOOL_DIR"]
     worker_options = inspect.signature(Worker).parameters.keys() - {"include", "client", "endpoint", "tls"}
     return Settings(
         client=connection | {name.lower(): given[name] for name in _CLIENT if name in given},

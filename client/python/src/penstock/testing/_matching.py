@@ -49,7 +49,7 @@ def _contains(actual: Message, expected: Message) -> bool:
         found = getattr(actual, field.name)
         if field.has_presence and not actual.HasField(field.name):
             matches = (field.name, value) == ("priority", DEFAULT_PRIORITY)
-        elif field.name in ("retry_policy", "unique_key"):
+        elif field.name in ("retry_policy", "unique_key", "cache"):
             matches = _contains(found, value)
         elif field.name == "headers":
             matches = dict(value).items() <= dict(found).items()

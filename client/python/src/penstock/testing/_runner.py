@@ -78,6 +78,11 @@ class Runner:
         if path == _GET:
             task = self._store.get(service_pb.GetTaskRequest.FromString(request).task_id)
             return service_pb.GetTaskResponse(task=task).SerializeToString()
+        if path == "TaskService/Enqueue":  # from `fetch`, whose wait runs the task
+            (result,) = self._store.add([service_pb.EnqueueRequest.FromString(request).task])
+            return service_pb.EnqueueResponse(result=result).SerializeToString()
+        if path == "TaskService/InvalidateCache":
+            return service_pb.InvalidateCacheResponse(found=False).SerializeToString()
         if path != _WAIT:
             raise NotModeled(path)
         task = self._store.get(service_pb.WaitTaskRequest.FromString(request).task_id)

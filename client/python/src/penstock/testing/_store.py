@@ -103,7 +103,10 @@ class Store(MemorySteps):
         if spec.unique_key.key:
             self._unique[spec.queue, spec.unique_key.key] = (task, self._offset)
         self._schedule(task, delay)
-        return service_pb.EnqueueResult(task_id=task.task_id)
+        result = service_pb.EnqueueResult(task_id=task.task_id)
+        if spec.HasField("cache"):
+            result.cache.status, result.cache.key = service_pb.CACHE_STATUS_MISS, spec.cache.key or task.task_id
+        return result
 
     def _replace(self, task: pb.Task, spec: pb.TaskSpec, delay: datetime.timedelta | None) -> None:
         available, line = self._available[task.priority], self._line(task)

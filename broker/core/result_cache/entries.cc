@@ -1,0 +1,182 @@
+#include "broker/core/result_cache/entries.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/status.h"
+#include "common/units.h"
+#include "fmt/format.h"
+#include "penstock/v1/task.pb.h"
+
+namespace penstock::broker::result_cache {
+namespace {
+
+// The engine thread copies a result up to this size for each hit. The read pool serves larger ones.
+constexpr size_t kMaxCopyBytes = 4 << 10;
+// How long a caller that got a task ID has to read the result.
+constexpr Span kReadGrace = kMinute;
+// How often the janitor checks whether a pending task has ended without a result.
+constexpr Span kPendingCheck = 10 * kMinute;
+
+// Rounds up, as the API does.
+Span PolicySpan(const google::protobuf::Duration& duration) {
+  return duration.seconds() * kSecond + (duration.nanos() + 999) / 1'000;
+}
+
+Span Lifetime(const v1::CachePolicy& policy) {
+  return PolicySpan(policy.ttl()) +
+         std::max(PolicySpan(policy.stale_while_revalidate()), PolicySpan(policy.stale_if_error()));
+}
+
+absl::StatusOr<v1::CachePolicy> LoadPolicy(Lifecycle& lifecycle, TaskId task) {
+  ASSIGN_OR_RETURN(const Lifecycle::StoredTask stored, lifecycle.Load(task));
+  if (stored.block == nullptr) return absl::DataLossError("its block is missing");
+  v1::TaskSpec spec;
+  RETURN_IF_ERROR(ParseRecord(stored.spec(), &spec));
+  return spec.cache();
+}
+
+}  // namespace
+
+std::optional<records::CacheRecord> Entries::Find(const QueueState& queue, std::string_view key) {
+  auto record = GetRecord<records::CacheRecord>(context_.commit, Family::kIndex, context_.keys.Cache(queue.id, key));
+  if (!record.ok() && !absl::IsNotFound(record.status())) {
+    context_.Unreadable(record.status(), "a cache entry of queue " + queue.name);
+  }
+  if (!record.ok() || record->generation() != queue.cache_generation) return std::nullopt;
+  if (record->result().expire_time() <= context_.now.wall) record->clear_result();
+  return *std::move(record);
+}
+
+TaskId Entries::Joinable(const records::CacheRecord& record) {
+  const TaskId task(record.pending_task_id());
+  // A task in the open block cannot be loaded yet, and nothing can have happened to it.
+  if (task.empty() || task.block() == context_.state.next().block) return task;
+  if (Lease* lease = context_.state.FindLease(task)) {
+    lifecycle_.LoadDetails(lease);
+    return lease->cached && !lease->cancel_requested ? task : TaskId();
+  }
+  const auto stored = lifecycle_.Load(task);
+  if (!stored.ok() && !absl::IsNotFound(stored.status())) {
+    context_.Unreadable(stored.status(), "task " + task.ToString());
+  }
+  if (!stored.ok() || stored->block == nullptr || !stored->extras().cached) return {};
+  if (stored->record && (stored->record->ending() || IsFinal(static_cast<State>(stored->record->state())))) return {};
+  return lifecycle_.WasPurged(task) ? TaskId() : task;
+}
+
+CachedResult Entries::Serve(const records::CacheRecord& record, bool include_result) {
+  context_.effects.needs_leadership = true;
+  const records::CacheRecord::Result& stored = record.result();
+  CachedResult cached;
+  cached.task = TaskId(stored.task_id());
+  cached.age = context_.now.wall - stored.end_time();
+  cached.included = include_result && stored.has_copy();
+  if (cached.included) {
+    cached.result = stored.copy().result();
+    cached.content_type = stored.copy().content_type();
+  }
+  return cached;
+}
+
+void Entries::Start(const QueueState& queue, std::string_view key, uint64_t scope, TaskId task) {
+  const std::string store_key = context_.keys.Cache(queue.id, key);
+  const std::optional<records::CacheRecord> existing = Find(queue, key);
+  if (!existing) context_.forgotten[BucketOf(context_.now.wall + kPendingCheck)].push_back(store_key);
+  records::CacheRecord record = existing.value_or(records::CacheRecord());
+  record.set_generation(queue.cache_generation);
+  record.set_scope(scope);
+  record.set_pending_task_id(task.value());
+  context_.Put(Family::kIndex, store_key, record);
+}
+
+void Entries::Fill(Lease* lease, std::string_view result, std::string_view content_type) {
+  const QueueState& queue = *context_.state.FindQueue(lease->queue);
+  const Span retention = lease->result_retention >= 0 ? lease->result_retention : queue.settings.result_retention;
+  lease->result_retention = std::max(retention, kReadGrace);
+  const auto policy = LoadPolicy(lifecycle_, lease->task);
+  if (!policy.ok()) return context_.Unreadable(policy.status(), "task " + lease->task.ToString());
+  std::optional<records::CacheRecord> record = Find(queue, policy->effective_key());
+  if (!record || record->pending_task_id() != lease->task.value()) return;
+
+  lease->result_retention = std::max(retention, Lifetime(*policy) + kReadGrace);
+  record->clear_pending_task_id();
+  record->clear_result();
+  records::CacheRecord::Result& stored = *record->mutable_result();
+  stored.set_task_id(lease->task.value());
+  stored.set_end_time(context_.now.wall);
+  stored.set_expire_time(context_.now.wall + Lifetime(*policy));
+  if (result.size() <= kMaxCopyBytes) {
+    stored.mutable_copy()->set_result(std::string(result));
+    stored.mutable_copy()->set_content_type(std::string(content_type));
+  }
+  const std::string store_key = context_.keys.Cache(queue.id, policy->effective_key());
+  context_.Put(Family::kIndex, store_key, *record);
+  context_.forgotten[BucketOf(stored.expire_time())].push_back(store_key);
+}
+
+void Entries::Expire(std::string_view store_key) {
+  constexpr size_t kPrefixBytes = 1 + 1 + 4;  // see Keys::Cache
+  const QueueState* queue = store_key.size() < kPrefixBytes
+                                ? nullptr
+                                : context_.state.FindQueue(QueueId(Decoder(store_key.substr(2)).Big32()));
+  if (queue != nullptr) {
+    const std::optional<records::CacheRecord> record = Find(*queue, store_key.substr(kPrefixBytes));
+    if (record && record->has_result()) return;  // Fill has put it on a later list
+    if (record && !Joinable(*record).empty()) {
+      context_.forgotten[BucketOf(context_.now.wall + kPendingCheck)].emplace_back(store_key);
+      return;
+    }
+  }
+  context_.commit.Delete(Family::kIndex, store_key);
+}
+
+void Entries::Apply(const GetCommand& command) {
+  if (const QueueState* queue = context_.state.FindQueue(command.queue)) {
+    const std::optional<records::CacheRecord> record = Find(*queue, command.key);
+    if (record && record->has_result() && context_.now.wall - record->result().end_time() < command.max_age) {
+      return context_.ReplyTo(command.ticket, Serve(*record, /*include_result=*/true));
+    }
+  }
+  context_.ReplyTo(command.ticket,
+                   absl::NotFoundError(fmt::format("queue {} has no cached result for this key{}", command.queue,
+                                                   command.max_age == kNever ? "" : " within max_age")));
+}
+
+void Entries::Apply(const InvalidateCommand& command) {
+  // Also in a relaxed queue, and if nothing is found.
+  context_.effects.needs_sync = true;
+  context_.effects.needs_leadership = true;
+  QueueState* queue = context_.state.FindQueue(command.queue);
+  if (queue == nullptr) return context_.ReplyTo(command.ticket, InvalidateReply{false});
+  ++queue->times.cache_invalidations;
+  if (!command.key) {
+    ++queue->cache_generation;
+    PutQueueRecord(context_, *queue);
+    return context_.ReplyTo(command.ticket, InvalidateReply{true});
+  }
+  const std::optional<records::CacheRecord> record = Find(*queue, *command.key);
+  const bool found = record && (record->has_result() || !Joinable(*record).empty());
+  context_.commit.Delete(Family::kIndex, context_.keys.Cache(queue->id, *command.key));
+  context_.ReplyTo(command.ticket, InvalidateReply{found});
+}
+
+std::string Entries::Describe(TaskId task) {
+  const auto stored = lifecycle_.Load(task);
+  if (!stored.ok() || stored->block == nullptr || !stored->extras().cached) return "";
+  const auto policy = LoadPolicy(lifecycle_, task);
+  if (!policy.ok()) return fmt::format("its result will not be cached: {}", ToStd(policy.status().message()));
+  const auto record = Find(*context_.state.FindQueue(stored->lane.queue), policy->effective_key());
+  if (!record || record->pending_task_id() != task.value()) {
+    return "its result will not be cached, because its key was invalidated or released";
+  }
+  std::string text =
+      fmt::format("its result will be cached for {}", penstock::FormatDuration(ToDuration(PolicySpan(policy->ttl()))));
+  if (record->has_result()) {
+    text += fmt::format(", replacing that of task {}, which is {} old", TaskId(record->result().task_id()).ToString(),
+                        penstock::FormatDuration(ToDuration(context_.now.wall - record->result().end_time())));
+  }
+  return text;
+}
+
+}  // namespace penstock::broker::result_cache

@@ -1,0 +1,46 @@
+#ifndef PENSTOCK_BROKER_CORE_RESULT_CACHE_ENTRIES_H_
+#define PENSTOCK_BROKER_CORE_RESULT_CACHE_ENTRIES_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "broker/core/result_cache/commands.h"
+#include "broker/core/state/core_context.h"
+#include "broker/core/tasks/lifecycle.h"
+
+namespace penstock::broker::result_cache {
+
+// Reads and writes the cache's records. It has no state of its own.
+class Entries {
+ public:
+  Entries(CoreContext& context, Lifecycle& lifecycle) : context_(context), lifecycle_(lifecycle) {}
+
+  // The key's record, without its result if that has expired. A corrupt record is reported, and counts as absent.
+  std::optional<records::CacheRecord> Find(const QueueState& queue, std::string_view key);
+  // The record's pending task if callers can still join it, or else an empty ID.
+  TaskId Joinable(const records::CacheRecord& record);
+  // REQUIRES: the record has a result.
+  CachedResult Serve(const records::CacheRecord& record, bool include_result);
+
+  // Makes `task` the key's pending task.
+  void Start(const QueueState& queue, std::string_view key, uint64_t scope, TaskId task);
+  // Called before a cached task completes. Stores its result if it is still pending, and raises its retention.
+  void Fill(Lease* lease, std::string_view result, std::string_view content_type);
+  // Deletes the record with this store key, unless it is still in use.
+  void Expire(std::string_view store_key);
+
+  void Apply(const GetCommand& command);
+  void Apply(const InvalidateCommand& command);
+  // The text of ExplainTaskResponse.cache.
+  std::string Describe(TaskId task);
+
+ private:
+  CoreContext& context_;
+  Lifecycle& lifecycle_;
+};
+
+}  // namespace penstock::broker::result_cache
+
+#endif  // PENSTOCK_BROKER_CORE_RESULT_CACHE_ENTRIES_H_

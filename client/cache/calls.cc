@@ -1,0 +1,84 @@
+#include "client/cache/calls.h"
+
+#include <future>
+#include <utility>
+
+#include "client/task_spec.h"
+#include "client/trace_context.h"
+#include "common/clock.h"
+#include "common/logging.h"
+#include "common/random.h"
+
+namespace penstock::cache_client {
+
+absl::StatusOr<FetchResult> ToFetchResult(absl::StatusOr<TaskInfo> task) {
+  if (!task.ok()) return task.status();
+  FetchResult fetched{.id = task->id, .content_type = task->result_content_type};
+  ASSIGN_OR_RETURN(fetched.result, Client::ResultOf(std::move(task)));
+  return fetched;
+}
+
+absl::StatusOr<FetchResult> Calls::Fetch(NewTask task, absl::Duration timeout) {
+  const absl::Duration deadline = ElapsedNow() + timeout;
+  const absl::Duration call_timeout = task.options.timeout;
+  // Only the unary call returns a cached result inline.
+  v1::EnqueueRequest request;
+  request.set_request_id(RandomHexId());  // for a broker without a cache
+  RETURN_IF_ERROR(FillTaskSpec(std::move(task), request.mutable_task()));
+  AddTrace(CurrentTrace(), request.mutable_task()->mutable_headers());
+  const auto response = calls_.Ask(&v1::TaskService::Stub::Enqueue, request, GrpcCalls::IfAway::kRepeat, call_timeout);
+  if (!response.ok()) return response.status();
+  EnqueueResult enqueued = ToEnqueueResult(response->result());
+  WarnIfIgnored(enqueued);
+  auto fetched = Resolve(request.task().queue(), enqueued.id, response->result().cache(), deadline);
+  if (fetched.ok()) fetched->cache = std::move(enqueued.cache);
+  return fetched;
+}
+
+absl::StatusOr<FetchResult> Calls::Resolve(const std::string& queue, TaskId id, const v1::CacheLookup& lookup,
+                                           absl::Duration deadline) {
+  if (lookup.has_cached()) return Read(lookup.cached(), lookup.status() == v1::CACHE_STATUS_STALE);
+  if (!lookup.has_fallback_max_age()) return ToFetchResult(Await(id, deadline));
+  ASSIGN_OR_RETURN(TaskInfo task, Await(id, deadline, /*until_failure=*/true));
+  if (task.state == TaskState::kCompleted || task.state == TaskState::kCancelled) return ToFetchResult(std::move(task));
+  // The previous result may have been invalidated since the enqueue.
+  v1::GetCachedResultRequest request;
+  request.set_queue(queue);
+  request.set_key(lookup.key());
+  *request.mutable_max_age() = lookup.fallback_max_age();
+  const auto fallback = calls_.Ask(&v1::TaskService::Stub::GetCachedResult, request);
+  if (fallback.ok()) return Read(fallback->cached(), fallback->cached().task_id() != id.ToString());
+  if (!absl::IsNotFound(fallback.status())) return fallback.status();
+  return task.finished() ? ToFetchResult(std::move(task)) : ToFetchResult(Await(id, deadline));
+}
+
+absl::StatusOr<FetchResult> Calls::Read(const v1::CachedResult& cached, bool stale) {
+  FetchResult fetched{TaskId::Parse(cached.task_id()).value_or(TaskId()), cached.result(),
+                      cached.result_content_type()};
+  if (!cached.result_included()) {
+    ASSIGN_OR_RETURN(auto response, calls_.Ask(&v1::TaskService::Stub::WaitTask, cached.task_id()));
+    ASSIGN_OR_RETURN(fetched, ToFetchResult(ToTaskInfo(std::move(*response.mutable_task()))));
+  }
+  fetched.stale = stale;
+  return fetched;
+}
+
+absl::StatusOr<TaskInfo> Calls::Await(TaskId id, absl::Duration deadline, bool until_failure) {
+  auto promise = std::make_shared<std::promise<absl::StatusOr<TaskInfo>>>();
+  auto future = promise->get_future();
+  const auto done = [promise](absl::StatusOr<TaskInfo> task) { promise->set_value(std::move(task)); };
+  waits_.Add(id, deadline, done, until_failure);
+  return future.get();
+}
+
+absl::StatusOr<bool> Calls::Invalidate(const v1::InvalidateCacheRequest& request) {
+  ASSIGN_OR_RETURN(const auto response, calls_.Ask(&v1::TaskService::Stub::InvalidateCache, request));
+  return response.found();
+}
+
+void Calls::WarnIfIgnored(const EnqueueResult& result) {
+  if (result.cache || warned_.exchange(true)) return;
+  LogFor("client").warn("the broker has no result cache, so tasks run uncached; upgrade it");
+}
+
+}  // namespace penstock::cache_client

@@ -1,0 +1,191 @@
+package spool
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"google.golang.org/genproto/googleapis/rpc/code"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/rpc"
+)
+
+const (
+	drainInterval     = time.Second
+	flushInterval     = 100 * time.Millisecond
+	deliveryTimeout   = 10 * time.Second
+	cancelGrace       = 250 * time.Millisecond
+	temporaryLifetime = time.Hour
+)
+
+// drain runs passes until the context ends.
+func (s *Spool) drain(ctx context.Context) {
+	for previous := codes.OK; ctx.Err() == nil; pause(ctx, drainInterval) {
+		_, err := s.pass(ctx)
+		if err != nil && status.Code(err) != previous && ctx.Err() == nil {
+			s.options.Logger.Warn("penstock: cannot deliver spooled tasks; retrying", "spool", s.options.Dir, "reason", describe(err))
+		}
+		previous = status.Code(err)
+	}
+}
+
+// Flush runs passes until no file is pending.
+func (s *Spool) Flush(ctx context.Context) error {
+	reason := "the broker has not acknowledged them"
+	for ; ctx.Err() == nil; pause(ctx, flushInterval) {
+		empty, err := s.pass(ctx)
+		if isUnreachable(err) || status.Code(err) == codes.ResourceExhausted {
+			reason = status.Convert(err).Message()
+		} else if empty || err != nil {
+			return err
+		}
+	}
+	return status.Errorf(status.FromContextError(ctx.Err()).Code(), "tasks may remain in the spool %s: %s", s.options.Dir, reason)
+}
+
+func pause(ctx context.Context, duration time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(duration):
+	}
+}
+
+func describe(err error) string {
+	return fmt.Sprintf("%s: %s", code.Code(status.Code(err)), status.Convert(err).Message())
+}
+
+// pass delivers files until none is pending or one fails. It returns false without an error if the lock is taken.
+func (s *Spool) pass(ctx context.Context) (empty bool, err error) {
+	if err := s.removeAbandoned(); err != nil {
+		return false, diskStatus(err)
+	}
+	if pending, err := s.hasPending(); !pending {
+		return err == nil, err
+	}
+	held := lock(s.path(lockName))
+	if acquired, err := held.acquire(); !acquired || err != nil {
+		return false, diskStatus(err)
+	}
+	defer func() { err = cmp.Or(err, diskStatus(held.release())) }()
+	for {
+		files, err := s.listWithoutGaps()
+		if len(files) == 0 {
+			return err == nil, diskStatus(err)
+		}
+		for _, f := range files {
+			if err := held.renew(); err != nil {
+				return false, diskStatus(err)
+			}
+			if err := s.deliver(ctx, f.name); err != nil {
+				return false, err
+			}
+		}
+	}
+}
+
+// removeAbandoned removes the temporary files of processes that died during a write.
+func (s *Spool) removeAbandoned() error {
+	files, err := list(s.path(temporaryDir))
+	for _, f := range files {
+		path := s.path(temporaryDir, f.name)
+		info, err := os.Lstat(path)
+		if err == nil && time.Since(info.ModTime()) > temporaryLifetime {
+			err = os.Remove(path)
+		}
+		if ignoreMissing(err) != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// listWithoutGaps lists twice, because one listing can miss a file that was added meanwhile and include its successor.
+func (s *Spool) listWithoutGaps() ([]file, error) {
+	for {
+		first, err := list(s.options.Dir)
+		if len(first) == 0 {
+			return nil, err
+		}
+		second, err := list(s.options.Dir)
+		second = slices.DeleteFunc(second, func(f file) bool { return f.name > first[len(first)-1].name })
+		if len(second) > 0 || err != nil {
+			return second, err
+		}
+	}
+}
+
+// deliver succeeds once the file is no longer pending.
+func (s *Spool) deliver(ctx context.Context, name string) error {
+	path := s.path(name)
+	content, err := os.ReadFile(path)
+	if err != nil {
+		if isMissing(path) {
+			return nil
+		}
+		return diskStatus(err)
+	}
+	request, err := decode(content)
+	if err != nil {
+		return diskStatus(s.setAside(name, err))
+	}
+	if err := s.sendGracefully(ctx, request); isPermanent(err) {
+		return diskStatus(s.setAside(name, err))
+	} else if err != nil {
+		return err
+	}
+	return diskStatus(cmp.Or(ignoreMissing(os.Remove(path)), syncDir(s.options.Dir)))
+}
+
+// sendGracefully lets a call finish shortly after a cancellation. A file whose response is lost becomes a duplicate if it
+// is sent again after the broker has forgotten its request id.
+func (s *Spool) sendGracefully(ctx context.Context, request *pb.EnqueueManyRequest) error {
+	if err := ctx.Err(); err != nil {
+		return status.FromContextError(err).Err()
+	}
+	timeout := deliveryTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline))
+	}
+	detached, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(cancelGrace, cancel) })
+	defer stop()
+	_, err := s.send(detached, request, timeout)
+	return err
+}
+
+func isPermanent(err error) bool {
+	switch status.Code(err) {
+	case codes.InvalidArgument, codes.FailedPrecondition, codes.NotFound, codes.AlreadyExists, codes.OutOfRange:
+		return true
+	case codes.ResourceExhausted:
+		_, temporary := rpc.RetryAfter(err)
+		return !temporary
+	}
+	return false
+}
+
+func (s *Spool) setAside(name string, reason error) error {
+	// An operator may have removed the directory with its files.
+	if err := makeDir(s.path(failedDir)); err != nil {
+		return err
+	}
+	path := s.path(failedDir, name)
+	if err := os.Rename(s.path(name), path); err != nil {
+		if isMissing(s.path(name)) {
+			return nil
+		}
+		return err
+	}
+	s.options.Logger.Error("penstock: a spool file cannot be delivered and was set aside", "file", path, "reason", describe(reason))
+	if err := os.WriteFile(path+".error", []byte(describe(reason)+"\n"), 0o600); err != nil {
+		s.options.Logger.Error("penstock: cannot record why a spool file was set aside", "file", path, "reason", err)
+	}
+	return nil
+}

@@ -1,0 +1,75 @@
+"""Gets the result of a task that may be cached. The generators yield the calls of either client."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Generator
+from typing import TYPE_CHECKING, Any
+
+from penstock import _payload
+from penstock._cache import operations
+from penstock._cache.models import Fetched
+from penstock._clock import monotonic
+from penstock._core import Core
+from penstock._frames import nobody
+from penstock._models import TaskInfo
+from penstock._new_task import NewTask
+from penstock._proto import task_service_pb2 as pb
+from penstock._status import of_one_task
+from penstock._waits import result_of
+from penstock.errors import DeadlineExceeded, Error, NotFound
+
+if TYPE_CHECKING:
+    from penstock._async_client import AsyncClient
+    from penstock._client import Client
+
+_log = logging.getLogger("penstock")
+
+Steps = Generator[Callable[[], Any], Any, Fetched[Any]]
+
+
+def warn_unsupported(core: Core) -> None:
+    if not core.warned_of_cache:
+        core.warned_of_cache = True
+        _log.warning("the broker has no result cache, so every call runs its task; upgrade the broker")
+
+
+def fetch(client: Client | AsyncClient, task: NewTask, deadline: float) -> Steps:
+    part = client._core.part(task.queue, task.type, task.payload, task.options, nobody)
+    timeout = min(deadline, part.deadline) - monotonic()
+    try:
+        enqueued = yield lambda: client._do(operations.enqueue(part), timeout)
+    except Error as error:
+        part.done(error)
+        raise of_one_task(error) from None
+    part.done([enqueued])
+    if task.options.get("cache") and not enqueued.HasField("cache"):
+        warn_unsupported(client._core)
+    return (yield from resolve(client, part.queues[0], enqueued.task_id, enqueued.cache, task._result, deadline))
+
+
+def resolve(
+    client: Client | AsyncClient, queue: str, task_id: str, lookup: pb.CacheLookup, wanted: Any, deadline: float
+) -> Steps:
+    if lookup.HasField("cached"):
+        return (yield from _read(client, lookup.cached, wanted, stale=lookup.status == pb.CACHE_STATUS_STALE))
+    has_fallback = lookup.HasField("fallback_max_age")
+    info: TaskInfo = yield lambda: client._wait(task_id, deadline, has_fallback)
+    if has_fallback and info.state not in ("completed", "cancelled"):
+        try:
+            cached = yield lambda: client._do(operations.get_fallback(queue, lookup))
+            return (yield from _read(client, cached, wanted, stale=cached.task_id != task_id))
+        except NotFound:  # invalidated or expired since the enqueue
+            if not info.finished:
+                info = yield lambda: client._wait(task_id, deadline, False)
+    if not info.finished:
+        raise DeadlineExceeded(f"task {task_id} ({info.type}) is still {info.state} at the timeout")
+    return Fetched(result_of(info, wanted), task_id, False)
+
+
+def _read(client: Client | AsyncClient, cached: pb.CachedResult, wanted: Any, *, stale: bool) -> Steps:
+    if cached.result_included:
+        value = _payload.decode(cached.result, cached.result_content_type, wanted, "result")
+    else:
+        value = yield lambda: client.wait(cached.task_id, client._core.timeout, type=wanted)
+    return Fetched(value, cached.task_id, stale)

@@ -1,0 +1,141 @@
+"""Delivers the files of a spool in order."""
+
+from __future__ import annotations
+
+import atexit
+import logging
+import os
+import threading
+
+from penstock import _intercept
+from penstock._calls import Calls
+from penstock._clock import monotonic
+from penstock._connection import Connection
+from penstock._enqueue import ENQUEUE_MANY
+from penstock._gevent import start_daemon
+from penstock._spool.directory import Directory
+from penstock._spool.lock import DrainLock
+from penstock.errors import Cancelled, DataLoss, DeadlineExceeded, Error, ResourceExhausted, Unavailable
+
+_log = logging.getLogger("penstock.spool")
+
+_PASS_INTERVAL = 1.0
+_FLUSH_INTERVAL = 0.05
+_CALL_TIMEOUT = 10.0
+_STOP_GRACE = 1.0
+_REJECTIONS = ("INVALID_ARGUMENT", "FAILED_PRECONDITION", "NOT_FOUND", "ALREADY_EXISTS")
+
+
+class Drainer:
+    """Belongs to one process."""
+
+    def __init__(self, directory: Directory, connection: Connection) -> None:
+        self._directory = directory
+        self._calls = Calls(connection, fail_fast=True)  # the next pass is the retry
+        self._lock = DrainLock(directory.path)
+        self._in_pass = threading.Lock()
+        self._started = threading.Lock()  # never released
+        self._stopped = threading.Event()
+        self._pid = os.getpid()
+
+    def start(self) -> None:
+        """Idempotent."""
+        if not self._started.acquire(blocking=False):
+            return
+        try:
+            atexit.register(self._stop, _STOP_GRACE)
+            start_daemon("penstock-spool", self._run)
+        except RuntimeError as error:  # Python 3.12 starts no thread during shutdown
+            _log.warning("this process does not deliver the spool %s: %s", self._directory.path, error)
+
+    def close(self, *, wait: bool) -> None:
+        """With `wait`, a delivery in flight may finish. Otherwise the next client sends that file again."""
+        atexit.unregister(self._stop)
+        self._stop(_STOP_GRACE if wait else 0)
+
+    def _stop(self, grace: float) -> None:
+        if self._pid != os.getpid():  # a forked child inherits exit handlers
+            return
+        self._stopped.set()
+        if self._in_pass.acquire(timeout=grace):
+            self._in_pass.release()
+        self._lock.release()
+
+    def _run(self) -> None:
+        last_code = None
+        while self._pid == os.getpid():  # a greenlet survives a fork
+            try:
+                if _intercept.current is None:
+                    self._pass(float("inf"))
+                last_code = None
+            except Error as error:
+                if error.code != last_code and not self._stopped.is_set():
+                    _log.warning("cannot deliver the spool %s yet: %s: %s", self._directory.path, error.code, error)
+                last_code = error.code
+            except Exception:
+                _log.exception("cannot deliver the spool %s", self._directory.path)
+            if self._stopped.wait(_PASS_INTERVAL):
+                return
+
+    def flush(self, deadline: float) -> None:
+        reason = "a delivery is in progress"
+        while True:
+            pause = _FLUSH_INTERVAL
+            try:
+                if self._pass(deadline):
+                    return
+            except (Unavailable, DeadlineExceeded, ResourceExhausted) as error:
+                reason, pause = error.message, max(pause, error.retry_after or 0)
+            if self._stopped.wait(min(pause, deadline - monotonic())):
+                raise Cancelled("the client was closed")
+            if monotonic() >= deadline:
+                raise DeadlineExceeded(f"the spool {self._directory.path} still has pending tasks: {reason}")
+
+    def _pass(self, deadline: float) -> bool:
+        """Returns whether the spool is now empty."""
+        if not self._in_pass.acquire(blocking=False):
+            return False
+        try:
+            self._directory.remove_abandoned()
+            return not self._directory.has_pending() or self._deliver_all(deadline)
+        except OSError as error:
+            raise self._directory.translate(error) from None
+        finally:
+            self._in_pass.release()
+
+    def _deliver_all(self, deadline: float) -> bool:
+        if self._stopped.is_set() or not self._lock.acquire():
+            return False
+        try:
+            while self._directory.has_pending():
+                for name in self._directory.deliverable():
+                    if self._stopped.is_set() or monotonic() >= deadline:
+                        return False
+                    self._lock.refresh()
+                    self._deliver(name, min(deadline, monotonic() + _CALL_TIMEOUT))
+            return True
+        finally:
+            self._lock.release()
+
+    def _deliver(self, name: str, deadline: float) -> None:
+        try:
+            request = self._directory.read(name)
+        except FileNotFoundError:  # another process has delivered it
+            return
+        except DataLoss as corruption:
+            self._directory.set_aside(name, corruption)
+            return
+        # An invalid connection setting also raises InvalidArgument, but says nothing about the file.
+        from_broker: list[Error] = []
+        try:
+            self._calls.ask(ENQUEUE_MANY, request, deadline, on_failure=lambda failure, _: from_broker.append(failure))
+        except Error as error:
+            if error not in from_broker or not _is_permanent(error):
+                raise
+            self._directory.set_aside(name, error)
+        else:
+            self._directory.remove(name)
+
+
+def _is_permanent(error: Error) -> bool:
+    return error.code in _REJECTIONS or (isinstance(error, ResourceExhausted) and error.retry_after is None)

@@ -1,0 +1,143 @@
+#include "client/spool/spool.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <system_error>
+#include <utility>
+
+#include "absl/time/clock.h"
+#include "client/callback_scope.h"
+#include "client/proto_time.h"
+#include "common/clock.h"
+#include "common/grpc/grpc_time.h"
+#include "common/random.h"
+#include "fmt/format.h"
+
+namespace penstock::spool {
+namespace {
+
+constexpr absl::Duration kPassInterval = absl::Seconds(1);
+constexpr absl::Duration kFlushInterval = absl::Milliseconds(100);
+// Their sum must stay below the age at which a lock is stale.
+constexpr absl::Duration kDeliveryConnectTimeout = absl::Seconds(1);
+constexpr absl::Duration kDeliveryResponseTimeout = absl::Seconds(10);
+
+bool IsBrokerDown(const absl::Status& status) {
+  return absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status);
+}
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<Spool>> Spool::Open(ClientOptions options, std::shared_ptr<Route> route,
+                                                   Reporter report) {
+  // The process may change its working directory later.
+  std::error_code error;
+  const Path root = std::filesystem::absolute(options.spool_dir, error);
+  if (error) return FileError(error.value(), "resolve", options.spool_dir);
+  RETURN_IF_ERROR(CreateDirectories(root / kTemporaryDirectory));
+  RETURN_IF_ERROR(CreateDirectories(root / kFailedDirectory));
+  // A read-only spool must not go unnoticed until the first outage.
+  if (::access(root.c_str(), R_OK | W_OK | X_OK) != 0) return FileError(errno, "use", root);
+  options.spool_dir = root.string();
+  options.timeout = options.spool_timeout;
+  options.when_unavailable = WhenUnavailable::kWait;
+  return std::unique_ptr<Spool>(new Spool(options, std::move(route), std::move(report)));
+}
+
+Spool::Spool(const ClientOptions& options, std::shared_ptr<Route> route, Reporter report)
+    : root_(options.spool_dir),
+      report_(std::move(report)),
+      calls_(options, std::move(route)),
+      writer_(root_, options.spool_max_bytes) {}
+
+Spool::~Spool() {
+  {
+    MutexLock lock(mu_);
+    stopping_ = true;
+    stop_.Signal();
+  }
+  if (thread_.joinable()) thread_.join();
+}
+
+absl::StatusOr<Spool::Response> Spool::Enqueue(v1::EnqueueManyRequest request, absl::Duration timeout) {
+  RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+  const absl::Time start = WallNow();
+  request.set_request_id(RandomHexId());
+  ASSIGN_OR_RETURN(const bool has_pending, writer_.HasPending());
+  if (!has_pending) {
+    auto response = calls_.Ask(&v1::TaskService::Stub::EnqueueMany, request, GrpcCalls::IfAway::kRepeat, timeout);
+    if (response.ok()) {
+      if (response->results_size() != request.tasks_size()) return absl::InternalError("the broker returned no result");
+      return Response(*std::move(response));
+    }
+    if (!IsBrokerDown(response.status())) return response.status();
+  }
+  for (v1::TaskSpec& task : *request.mutable_tasks()) {
+    const absl::Duration delay = FromProto(task.delay());
+    if (delay > absl::ZeroDuration()) SetProto(start + delay, task.mutable_run_time());
+  }
+  RETURN_IF_ERROR(writer_.Append(request));
+  return Response();
+}
+
+absl::Status Spool::Send(const v1::EnqueueManyRequest& request, absl::Duration connect_timeout) {
+  v1::EnqueueManyResponse response;
+  const auto attempt = [&](Way& way, grpc::ClientContext* context) {
+    context->set_deadline(GrpcDeadline(kDeliveryResponseTimeout));
+    context->set_wait_for_ready(false);
+    return way.stub<v1::TaskService::Stub>().EnqueueMany(context, request, &response);
+  };
+  RETURN_IF_ERROR(calls_.Call(attempt, GrpcCalls::IfAway::kRepeat, connect_timeout));
+  if (response.results_size() != request.tasks_size()) return absl::InternalError("the broker returned no result");
+  return absl::OkStatus();
+}
+
+absl::StatusOr<bool> Spool::Deliver(absl::Duration timeout) {
+  const absl::Duration deadline = ElapsedNow() + timeout;
+  const absl::Duration connect_timeout = std::min(timeout, kDeliveryConnectTimeout);
+  return RunPass({.root = root_,
+                  .send = [&](const v1::EnqueueManyRequest& request) { return Send(request, connect_timeout); },
+                  .should_stop = [&] { return ElapsedNow() >= deadline || IsStopping(); },
+                  .report = report_});
+}
+
+absl::StatusOr<SpoolStatus> Spool::Flush(absl::Duration timeout) {
+  RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+  const absl::Duration deadline = ElapsedNow() + timeout;
+  std::string cause = "delivery is in progress";
+  do {
+    const absl::StatusOr<bool> emptied = Deliver(deadline - ElapsedNow());
+    if (!emptied.ok()) {
+      if (!IsBrokerDown(emptied.status()) && !absl::IsResourceExhausted(emptied.status())) return emptied.status();
+      cause = ToStd(emptied.status().message());
+    } else if (*emptied) {
+      return GetStatus();
+    }
+    absl::SleepFor(std::min(emptied.ok() ? kFlushInterval : kPassInterval, deadline - ElapsedNow()));
+  } while (ElapsedNow() < deadline);
+  return absl::DeadlineExceededError(fmt::format("the spool is not empty yet: {}", cause));
+}
+
+void Spool::StartBackgroundDelivery() {
+  thread_ = std::thread([this] { DeliverUntilStopped(); });
+}
+
+void Spool::DeliverUntilStopped() {
+  absl::StatusCode reported = absl::StatusCode::kOk;
+  while (!IsStopping()) {
+    const absl::StatusOr<bool> emptied = Deliver(absl::InfiniteDuration());
+    if (!emptied.ok() && emptied.status().code() != reported) report_(emptied.status());
+    if (!emptied.ok() || *emptied) reported = emptied.status().code();
+    MutexLock lock(mu_);
+    if (!stopping_) stop_.WaitFor(mu_, kPassInterval);
+  }
+}
+
+bool Spool::IsStopping() {
+  MutexLock lock(mu_);
+  return stopping_;
+}
+
+}  // namespace penstock::spool

@@ -1,0 +1,136 @@
+// Delivers the files of a spool in order.
+import { PenstockError, type ErrorCode } from '../errors';
+import { Calls, gone, type CallOptions } from '../rpc/calls';
+import { Channel, type ChannelOptions } from '../rpc/channel';
+import { elapsed } from '../rpc/pause';
+import { Stops } from '../rpc/stops';
+import { clearTimeout, setTimeout, settlesWithin } from '../timers';
+import type { Directory } from './directory';
+import { enqueueSerialized, fromFile } from './format';
+import { DrainLock } from './lock';
+
+const passInterval = 1000;
+const flushInterval = 100;
+const callTimeout = 10_000;
+const closeGrace = 1000;
+const rejections = ['INVALID_ARGUMENT', 'FAILED_PRECONDITION', 'NOT_FOUND', 'ALREADY_EXISTS', 'OUT_OF_RANGE'];
+const transient = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'RESOURCE_EXHAUSTED'];
+
+/** Keeps the process alive only during a pass. */
+export class Drainer {
+  closed = false;
+  private readonly lock: DrainLock;
+  private readonly stops = new Stops();
+  private timer: NodeJS.Timeout | undefined;
+  private running: Promise<boolean> | undefined;
+  private calls: Calls | undefined;
+  private lastCode: ErrorCode | undefined;
+
+  constructor(
+    private readonly directory: Directory,
+    private readonly connection: ChannelOptions,
+  ) {
+    this.lock = new DrainLock(directory.path);
+    this.schedule(0);
+  }
+
+  async flush({ timeout, signal }: CallOptions): Promise<void> {
+    const deadline = elapsed() + timeout;
+    let reason = 'a delivery is in progress';
+    do {
+      let pause = flushInterval;
+      try {
+        if (await this.stops.within(() => this.pass(), deadline - elapsed(), signal)) return;
+      } catch (error) {
+        if (!(error instanceof PenstockError) || !transient.includes(error.code)) throw error;
+        if (elapsed() < deadline) reason = error.message;
+        pause = Math.max(pause, error.retryAfter ?? 0);
+      }
+      await this.stops.sleep(Math.min(pause, deadline - elapsed()), signal);
+    } while (elapsed() < deadline);
+    throw new PenstockError('DEADLINE_EXCEEDED', `the spool ${this.directory.path} still has pending tasks: ${reason}`);
+  }
+
+  /** Lets a delivery in flight finish, because the next client would send that file again. */
+  async close(): Promise<void> {
+    this.closed = true;
+    clearTimeout(this.timer);
+    this.stops.close(gone());
+    const { running } = this;
+    if (running === undefined || (await settlesWithin(running, closeGrace))) return;
+    this.calls?.close();
+    await Promise.allSettled([running]);
+  }
+
+  private schedule(delay: number): void {
+    if (!this.closed) this.timer = setTimeout(() => void this.passInBackground(), delay).unref();
+  }
+
+  private async passInBackground(): Promise<void> {
+    try {
+      await this.pass();
+      this.lastCode = undefined;
+    } catch (error) {
+      const { code, message } = error as PenstockError;
+      if (code !== this.lastCode && !this.closed) {
+        console.error(`penstock: cannot deliver the spool ${this.directory.path} yet: ${code}: ${message}`);
+      }
+      this.lastCode = code;
+    }
+    this.schedule(passInterval);
+  }
+
+  /** Returns whether it left the spool empty. It does nothing while another pass runs. */
+  private async pass(): Promise<boolean> {
+    if (this.running !== undefined) return false;
+    try {
+      this.running = this.deliverAll();
+      return await this.running;
+    } catch (error) {
+      throw this.directory.translate(error);
+    } finally {
+      this.running = undefined;
+    }
+  }
+
+  private async deliverAll(): Promise<boolean> {
+    await this.directory.removeAbandoned();
+    if (!(await this.directory.hasPending())) return true;
+    if (!this.lock.acquire()) return false;
+    // Each pass has its own connection, so that no attempt to connect outlives it.
+    const channel = new Channel(this.connection);
+    // In a cluster, a slow handshake takes several rounds. Otherwise the next pass is the retry.
+    const calls = (this.calls = new Calls(channel, !channel.route.inCluster));
+    try {
+      while (await this.directory.hasPending()) {
+        for (const name of await this.directory.deliverable()) {
+          if (this.closed) return false;
+          await this.lock.refresh();
+          await this.deliver(calls, name);
+        }
+      }
+      return true;
+    } finally {
+      channel.close();
+      this.lock.release();
+    }
+  }
+
+  private async deliver(calls: Calls, name: string): Promise<void> {
+    const file = await this.directory.read(name);
+    if (file === undefined) return;
+    const request = fromFile(file);
+    if (request === undefined) return this.directory.setAside(name, 'DATA_LOSS: the file is corrupt');
+    try {
+      await calls.ask(enqueueSerialized, request, { timeout: callTimeout });
+    } catch (error) {
+      if (!(error instanceof PenstockError) || !isPermanent(error)) throw error;
+      return this.directory.setAside(name, `${error.code}: ${error.message}`);
+    }
+    await this.directory.remove(name);
+  }
+}
+
+function isPermanent({ code, retryAfter }: PenstockError): boolean {
+  return rejections.includes(code) || (code === 'RESOURCE_EXHAUSTED' && retryAfter === undefined);
+}

@@ -1,0 +1,98 @@
+// Sends an enqueue to the broker, or else to the local disk. docs/internals/spool-format.md specifies the protocol.
+import { randomBytes } from 'node:crypto';
+import { resolve } from 'node:path';
+import { invalidField, PenstockError, shown } from '../errors';
+import { checkNotExiting, setPending } from '../exit_warning';
+import { encodeEnqueueManyRequest, type EnqueueResult, type TaskSpecInit } from '../gen/messages';
+import type { CallOptions, Calls } from '../rpc/calls';
+import type { ChannelOptions } from '../rpc/channel';
+import { toMillis } from '../span';
+import { checkSpec } from '../task_spec';
+import { hasCode } from '../upsert';
+import { Writer } from '../wire';
+import { blockBytes, Directory } from './directory';
+import { Drainer } from './drainer';
+import { enqueueSerialized, toFile } from './format';
+import type { SpoolOptions, SpoolStatus } from './types';
+
+/** Validates the client's options. Returns undefined if they ask for no spool. */
+export function openSpool(options: SpoolOptions, calls: Calls, connection: ChannelOptions): Spool | undefined {
+  const { spoolDir, spoolMaxBytes = 1 << 30, spoolTimeout = 1000 } = options;
+  if (spoolDir === undefined) {
+    if (options.spoolMaxBytes === undefined && options.spoolTimeout === undefined) return undefined;
+    throw invalidField('spoolDir', 'is required with spoolMaxBytes or spoolTimeout');
+  }
+  if (typeof spoolDir !== 'string' || spoolDir === '') {
+    throw invalidField('spoolDir', `must be the path of a directory, got ${shown(spoolDir)}`);
+  }
+  if (!Number.isInteger(spoolMaxBytes) || spoolMaxBytes < blockBytes) {
+    throw invalidField('spoolMaxBytes', `must be an integer of at least ${blockBytes}, got ${shown(spoolMaxBytes)}`);
+  }
+  const timeout = toMillis(spoolTimeout, 'spoolTimeout');
+  if (timeout < 1 || timeout > 60_000) {
+    throw invalidField('spoolTimeout', `must be from 1 ms to 1 min, got ${shown(spoolTimeout)}`);
+  }
+  const directory = new Directory(resolve(spoolDir), spoolMaxBytes);
+  return new Spool(directory, new Drainer(directory, connection), calls, timeout);
+}
+
+export class Spool {
+  constructor(
+    private readonly directory: Directory,
+    readonly drainer: Drainer,
+    private readonly calls: Calls,
+    private readonly timeout: number,
+  ) {}
+
+  /** Resolves with undefined if the task was spooled. */
+  async enqueue(spec: TaskSpecInit, { timeout, signal }: CallOptions): Promise<EnqueueResult | undefined> {
+    checkNotExiting();
+    signal?.throwIfAborted();
+    if (this.drainer.closed) throw new PenstockError('CANCELLED', 'the client was closed; nothing was sent');
+    checkSpec(spec, Infinity);
+    // Both forms are serialized now, because the caller may reuse the payload's buffer.
+    const id = randomBytes(16).toString('hex');
+    const request = serialize(id, spec);
+    const delay = toMillis(spec.delay ?? 0, 'delay');
+    const runTime = new Date(Date.now() + delay);
+    const stored = delay > 0 ? serialize(id, { ...spec, delay: undefined, runTime }) : request;
+    setPending(spec, true);
+    try {
+      if (!(await this.onDisk(this.directory.hasPending()))) {
+        const result = await this.send(request, { timeout: Math.min(timeout, this.timeout), signal });
+        if (result !== undefined) return result;
+      }
+      await this.onDisk(this.directory.append(id, toFile(stored)));
+      return undefined;
+    } finally {
+      setPending(spec, false);
+    }
+  }
+
+  status(): Promise<SpoolStatus> {
+    return this.onDisk(this.directory.status());
+  }
+
+  private async send(request: Buffer, options: CallOptions): Promise<EnqueueResult | undefined> {
+    try {
+      return (await this.calls.ask(enqueueSerialized, request, options)).results[0];
+    } catch (error) {
+      if (hasCode(error, 'UNAVAILABLE') || hasCode(error, 'DEADLINE_EXCEEDED')) return undefined;
+      throw error;
+    }
+  }
+
+  private async onDisk<Value>(operation: Promise<Value>): Promise<Value> {
+    try {
+      return await operation;
+    } catch (error) {
+      throw this.directory.translate(error);
+    }
+  }
+}
+
+function serialize(requestId: string, spec: TaskSpecInit): Buffer {
+  const writer = new Writer();
+  encodeEnqueueManyRequest(writer, { requestId, tasks: [spec] });
+  return writer.written();
+}

@@ -1,0 +1,81 @@
+#!/usr/bin/python3
+"""Circuit breakers in backups, and with the brokers and workers of the last release, which has none."""
+
+import subprocess
+import tempfile
+
+from broker import BIN, LIMIT, main, until
+from old_release import MixedCluster, OldWorkerCase
+from workflow_case import child
+
+from breaker_case import BreakerCase
+
+
+class Backup(BreakerCase):
+    def test_a_restore_keeps_open_circuits_and_refunded_attempts(self) -> None:
+        backups = self.enterContext(tempfile.TemporaryDirectory())
+        self.on_disk("--backup.dir", backups)
+        self.create("q", per="THROTTLE_PER_GROUP")
+        task = self.trip(group="acme", retryPolicy={"maxAttempts": 2})
+        with self.b.grpc_stream("CreateBackup", {}) as progress:
+            self.assertIn("backup", list(progress)[-1])
+        self.call("DeleteThrottle", name="crm")
+
+        self.b.stop()
+        data = self.b.folder / "data"
+        data.rename(self.b.folder / "lost")
+        restore = [BIN / "penstock-broker", "--restore", f"{backups}/default", "--data-dir", data]
+        subprocess.run(restore, check=True, stdout=subprocess.DEVNULL, timeout=LIMIT)
+        self.b.start()
+        self.assertEqual(self.start(child(group="initech", priority=1)), self.take("c").complete())
+        self.assertEqual(self.reset("acme"), 1)
+        run = self.take("c")
+        self.assertEqual((run.complete(), run.delivery["attempt"], run.delivery["maxAttempts"]), (task, 2, 3))
+        self.trip(group="acme")
+        self.assertEqual(self.open_circuits(), 1)
+
+
+class OldWorker(BreakerCase, OldWorkerCase):
+    def test_an_old_worker_opens_probes_and_closes_a_circuit(self) -> None:
+        self.on_disk()
+        self.create("q", circuitBreaker={"window": 1, "openFor": "0.010s", "maxOpenFor": "0.010s"})
+        self.start_old_worker()
+        policy = {"maxAttempts": 2, "initialBackoff": "0.010s"}
+        failing = self.start(child("h"), payloadJson={"number": -1}, retryPolicy=policy)
+        until(lambda: self.count("failedTotal") > 3)
+        self.call("CancelTask", taskId=failing)
+        self.ends(failing, "cancelled")
+        for number in range(4):
+            self.assertEqual(self.open_circuits(), 1)
+            self.assertEqual(self.result(self.start(child("h"), payloadJson={"number": number})), 2 * number)
+        self.assertEqual(self.open_circuits(), 0)
+
+
+class OldBroker(BreakerCase, MixedCluster):  # type: ignore[misc]  # both fixtures define `refused`
+    def test_an_old_leader_is_reported_and_old_followers_replicate_circuits(self) -> None:
+        self.begin_mixed()
+        for name in "ac":
+            for verb in "create", "update":
+                flags = ["--queue=unused", "--max-running=1", "--circuit-breaker"]
+                run = self.cluster.penstock("throttle", verb, name, *flags, at=name)
+                self.assertNotEqual(run.returncode, 0)
+                self.assertIn("upgrade the broker", run.stderr)
+            self.use(name)
+            self.refused("unimplemented", self.b.grpc, "ResetThrottle", {"name": name})
+
+        self.lead("c", "b")
+        self.use("c")
+        self.create("q")
+        task = self.trip()
+        for name in "ab":
+            self.upgrade(name)
+        self.lead("a", "b")
+        self.use("a")
+        self.assertEqual(self.reason(task)["throttle"], "crm")
+        self.assertEqual(self.reset(), 1)
+        self.assertEqual(self.take("c").complete(), task)
+        self.verify()
+
+
+if __name__ == "__main__":
+    main()
