@@ -48,8 +48,9 @@ enum LeaseFlag : uint8_t {
 };
 enum EndingFlag : uint8_t { kLeaseRemoved = 1, kSlotFinished = 2, kHasHistory = 4, kHistoryAsBefore = 8 };
 
+// Flattened, because GCC stops inlining std::string::push_back in a unit of this size.
 template <class... Numbers>
-void PutVarints(std::string* out, Numbers... numbers) {
+[[gnu::flatten]] void PutVarints(std::string* out, Numbers... numbers) {
   (PutVarint(out, numbers), ...);
 }
 // The beginning of a section.
