@@ -140,7 +140,10 @@ absl::Status KeepBreakerSettings(CommandContext& context, const std::string& nam
   ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::GetThrottle, request));
   v1::CircuitBreaker merged = response.throttle().circuit_breaker();
   if (breaker->has_open_for()) merged.clear_open_for();
-  if (breaker->has_max_open_for()) merged.clear_max_open_for();
+  // Without a maximum, the broker raises it to open_for.
+  if (breaker->has_max_open_for() || FromProto(breaker->open_for()) > FromProto(merged.max_open_for())) {
+    merged.clear_max_open_for();
+  }
   if (!breaker->error_types().empty()) merged.clear_error_types();
   merged.MergeFrom(*breaker);
   *breaker = merged;

@@ -108,6 +108,11 @@ class Cli(BreakerCase, CliCase):
         replaced = self.cli_json("throttle", "update", "flags", "--circuit-breaker")["circuit_breaker"]
         self.assertEqual((replaced["window"], replaced["error_types"]), (20, []))
 
+    def test_a_longer_wait_raises_the_maximum(self) -> None:
+        self.cli("throttle", "create", "longer", "--queue=unused", "--circuit-breaker")
+        updated = self.cli_json("throttle", "update", "longer", "--open-for=10m")["circuit_breaker"]
+        self.assertEqual((updated["open_for"], updated["max_open_for"]), ("600s", "600s"))
+
     def test_an_open_circuit_is_shown(self) -> None:
         self.create("q")
         self.call("CancelTask", taskId=self.trip())
