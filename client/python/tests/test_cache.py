@@ -163,6 +163,19 @@ def test_an_old_broker_is_reported(monkeypatch: pytest.MonkeyPatch, caplog: pyte
         client.throttles.upsert("crm", max_running=1, circuit_breaker={})
 
 
+@pytest.mark.parametrize(
+    ("breaker", "message"),
+    [
+        (True, "circuit_breaker: must be a dict of settings, not True; pass {} for the defaults"),
+        ({"error_types": [ConnectionError]}, "circuit_breaker.error_types: must be a list of str, but contains <class"),
+    ],
+)
+def test_breaker_settings_of_a_wrong_type_name_the_remedy(breaker: Any, message: str) -> None:
+    with penstock.Client() as client, pytest.raises(errors.InvalidArgument) as raised:
+        client.throttles.upsert("crm", circuit_breaker=breaker)
+    assert message in str(raised.value)
+
+
 def test_a_test_queue_runs_every_call(penstock_queue: TestQueue) -> None:
     task = first_day.options(cache={"key": "may"}).with_args(2030, 5)
     assert penstock.Client().fetch(task).value == MAY

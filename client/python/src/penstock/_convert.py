@@ -62,6 +62,8 @@ def assign(message: Any, name: str, value: Any, label: str = "") -> None:
                 raise TypeError(f"must be a list, not one str: [{value!r}]")
             if field.enum_type is not None:
                 value = [enum_number(field.enum_type, word, label) for word in value]
+            elif field.type == FieldDescriptor.TYPE_STRING:
+                value = [_require_string(item) for item in value]
             getattr(message, name).extend(value)
         elif field.enum_type is not None:
             setattr(message, name, enum_number(field.enum_type, value, label))
@@ -72,6 +74,8 @@ def assign(message: Any, name: str, value: Any, label: str = "") -> None:
         elif field.message_type.full_name == "google.protobuf.Timestamp":
             set_timestamp(getattr(message, name), value, label)
         else:
+            if not hasattr(value, "keys"):
+                raise TypeError(f"must be a dict of settings, not {value!r}; pass {{}} for the defaults")
             part = getattr(message, name)
             part.SetInParent()
             check_names(value.keys(), list(field.message_type.fields_by_name), "it")
@@ -82,6 +86,12 @@ def assign(message: Any, name: str, value: Any, label: str = "") -> None:
         if isinstance(error, InvalidArgument):
             raise
         raise InvalidArgument(f"{label}: {error}", field=label) from None
+
+
+def _require_string(item: object) -> str | bytes:
+    if not isinstance(item, str | bytes):
+        raise TypeError(f"must be a list of str, but contains {item!r}")
+    return item
 
 
 def read(made: type[T], message: Any) -> T:
