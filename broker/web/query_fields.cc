@@ -101,8 +101,10 @@ const FieldChain* FindMisspelledField(const FieldIndex& index, const std::string
 // Rejects a parameter that names no field of `type` if the caller may have meant it as one.
 absl::Status CheckUnknownParameter(const std::map<const Descriptor*, FieldIndex>& indexes, const Descriptor& type,
                                    const std::string& parameter, bool url_has_fields) {
-  const bool unrelated = parameter.empty() || parameter.starts_with('_') || parameter.starts_with("utm_");
   const std::string name = NormalizeName(parameter);
+  // "nocache" is a common cache buster, not a misspelling of the field "cache".
+  const bool unrelated =
+      parameter.empty() || parameter.starts_with('_') || parameter.starts_with("utm_") || name == "nocache";
   const FieldChain* const meant = FindMisspelledField(indexes.at(&type), name);
   const auto has_field = [&](const auto& entry) { return entry.second.contains(name); };
   if ((unrelated || (meant == nullptr && !url_has_fields)) && std::none_of(indexes.begin(), indexes.end(), has_field)) {

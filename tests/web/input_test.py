@@ -163,7 +163,8 @@ class UrlAndHeaders(InputCase):
     def test_unrelated_parameters_are_ignored(self) -> None:
         for query in ("t=1&ts=1&cb=1&rand=1&nocache=1&connect=v1", "priority=1&&_ts=1&utm_medium=x&"):
             self.b.web("Enqueue", {"task": self.task()}, query="?" + query)
-        self.assertEqual(self.available(), 2)
+        self.b.web("Enqueue", {"task": self.task()}, query="?no-cache=1&noCache=1&cachebust=1&cacheBuster=1")
+        self.assertEqual(self.available(), 3)
         self.b.web("GetQueue", {}, query=f"?name={self.queue}&nmae=x&cb=1")
 
     def test_fields_in_the_url_are_applied(self) -> None:
